@@ -7,13 +7,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
-import { ADMIN_ROUTES } from '../../src/http/management/admin-routes.ts'
-import type { HttpContext, HttpRequest } from '../../src/http/route.ts'
-import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
 import { checkDisk } from '../../src/process/check-disk.ts'
 import { withFlippedBit } from '../support/simulated-disk.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
 import { DiskFixture } from './disk-fixture.ts'
+import { post } from './operator.ts'
 
 const RESUME_MS = 20_000
 
@@ -249,14 +247,7 @@ test('a disk repaired by check --fix does not count', async (context) => {
 
 /** Returns the response of node 0 to `hypercache forget n2 --dry-run`. */
 function dryRunForget(scenario: DiskFixture): string {
-  const { mesh, node } = scenario.mesh.nodes[0]!
-  const context = { mesh, node, overviews: new OverviewFeed(mesh.management) } as HttpContext
-  const request = { body: Buffer.from('{"node":"n2","dryRun":true}'), query: new Map() }
-  const route = ADMIN_ROUTES.find(({ path }) => path === '/cluster/forget')!
-  let text = ''
-  route.serve(context, request as unknown as HttpRequest, (response) => (text = JSON.stringify(response)))
-  runUntil(scenario.mesh, 'the response arrives', () => text !== '', 1)
-  return text
+  return post(scenario.mesh, 0, '/cluster/forget', { node: 'n2', dryRun: true })
 }
 
 for (const [appendfsync, withOne, withTwo] of [

@@ -180,6 +180,7 @@ for (const spared of ['the primary', 'a replica']) {
       assertHealth(mesh, node, false)
       for (const number of hung) assert.match(problemOf(node), new RegExp(`The disk of n${number} `))
     }
+    assert.equal(status(mesh, primary).summary.match(/The disk of/g)?.length, hung.length)
     for (const number of hung) mesh.disks[number]!.recover()
     runUntilIdle(mesh)
     for (const node of mesh.up) assertHealth(mesh, node, true)

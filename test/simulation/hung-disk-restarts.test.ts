@@ -1,9 +1,10 @@
 /*
- * Tests restarts while another owner's disk hangs. That owner stays a member, but replies to no recovery query.
+ * Tests restarts and drains while an owner's disk hangs. That owner stays a member, but replies to no recovery query.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { BadDiskFixture } from './bad-disk-fixture.ts'
+import { post } from './operator.ts'
 
 for (const [placement, count] of [
   ['together', 1],
@@ -39,5 +40,35 @@ for (const fault of ['hung disk', 'dead node'])
     mesh.start(1)
     fixture.runFor(60_000)
     fixture.assertServes([0, 1], 1000)
+    fixture.assertNothingLost()
+  })
+
+function besideHungDisk(size: number, placement: string) {
+  const fixture = new BadDiskFixture({ size, directives: { placement } })
+  fixture.assertServes([0], 1000)
+  fixture.impair('hung', 2)
+  fixture.load([0], 3500)
+  const forceLeave = (node: string): string => post(fixture.mesh, 0, '/cluster/leave', { node, force: true })
+  return { fixture, forceLeave }
+}
+
+test('a forced drain is refused if the quorum would need a hung disk, whose own node may leave', () => {
+  const { fixture, forceLeave } = besideHungDisk(3, 'together')
+  assert.match(forceLeave('n1'), /without n1 there is no quorum, because the disk of n2 is stalled/)
+  fixture.assertServes([0, 1], 1000)
+  for (const name of ['n2', 'n1']) {
+    assert.match(forceLeave(name), /is handing over its keys/)
+    fixture.assertServes([0], 3000)
+  }
+  fixture.assertNothingLost()
+})
+
+for (const placement of ['together', 'spread'])
+  test(`a forced drain beside a hung disk causes no error if a quorum remains (${placement})`, () => {
+    const { fixture, forceLeave } = besideHungDisk(4, placement)
+    assert.match(forceLeave('n1'), /is handing over its keys/)
+    assert.match(forceLeave('n3'), /NO_QUORUM/)
+    fixture.assertServes([0, 3], 5000)
+    assert.equal(fixture.mesh.nodes[1]!.mesh.members.decommission.state, 'gone')
     fixture.assertNothingLost()
   })

@@ -10,6 +10,8 @@
  * without an operator command.
  */
 import { meshIdText } from '../../gossip/index.ts'
+import { ADMIN_ROUTES } from '../../src/http/management/admin-routes.ts'
+import type { HttpContext, HttpRequest } from '../../src/http/route.ts'
 import { collectDiagnostics, diagnose } from '../../src/mesh/management/diagnosis.ts'
 import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
 import type { Overview } from '../../src/mesh/management/reports.ts'
@@ -39,6 +41,20 @@ export function status(mesh: DataMesh, number: number): Overview {
   overviewAt(mesh.nodes[number]!, (current) => (overview = current))
   runUntil(mesh, 'an overview', () => overview !== undefined, 1)
   return overview!
+}
+
+/** Sends an administrative request to a node's management API, and returns the response as JSON text. */
+export function post(dataMesh: DataMesh, number: number, path: string, body: object): string {
+  const { mesh, node } = dataMesh.nodes[number]!
+  const { management } = mesh
+  const context = { management, mesh, node, overviews: new OverviewFeed(management) } as HttpContext
+  const head = { remoteAddress: 'operator' }
+  const request = { body: Buffer.from(JSON.stringify(body)), head, query: new Map() }
+  const route = ADMIN_ROUTES.find((candidate) => candidate.path === path)!
+  let text = ''
+  route.serve(context, request as unknown as HttpRequest, (response) => (text = JSON.stringify(response)))
+  runUntil(dataMesh, 'the response arrives', () => text !== '', 1)
+  return text
 }
 
 /** The warnings and problems that `hypercache doctor` finds in one of its checks. */

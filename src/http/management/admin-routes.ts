@@ -14,7 +14,12 @@ import {
   type InputOf,
 } from '../../mesh/management/agent-requests.ts'
 import { outputOf } from '../../mesh/management/management.ts'
-import { membersOf, riskOfFactor, riskOfLeaving } from '../../mesh/management/overview.ts'
+import {
+  membersOf,
+  quorumLossOnLeaving,
+  riskOfFactor,
+  riskOfLeaving,
+} from '../../mesh/management/overview.ts'
 import {
   DEPARTURE,
   MESSAGE,
@@ -248,6 +253,8 @@ function startDeparture(
     return done(
       problem(409, 'UNSUPPORTED', `${name} is an edge node, not a member: POST /cluster/drain stops it`),
     )
+  const quorumLoss = quorumLossOnLeaving(overview, target)
+  if (quorumLoss !== undefined) return done(problem(409, 'NO_QUORUM', quorumLoss))
   const risk = force || state === 'draining' || state === 'left' ? undefined : riskOfLeaving(overview, target)
   if (risk !== undefined) return done(problem(409, 'UNSAFE', risk))
   management.request(id, verb, { from, timeoutSeconds }, (reply) => {

@@ -82,7 +82,9 @@ export function meshHealthOf(
   const texts = problems.map(({ text }) => text)
   const states = statesOf(present)
   if (isDown) {
-    const summary = [...texts, ...(states === '' ? [] : [`${states}.`])].join(' ')
+    // The reason for the outage may quote another problem, such as a bad disk.
+    const distinct = texts.filter((text, at) => at === 0 || !texts[0]!.includes(text))
+    const summary = [...distinct, ...(states === '' ? [] : [`${states}.`])].join(' ')
     return { state: 'down', summary, troubles: problems, awaited, otherMesh }
   }
   const isSlow = present.some(({ state }) => state === 'slow')

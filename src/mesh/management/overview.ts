@@ -6,6 +6,7 @@
 import { splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET } from '../../config/ports.ts'
 import { compareNames } from '../../log/member-messages.ts'
+import { formatList } from '../../log/operator-log.ts'
 import { placementText } from '../../log/placement-messages.ts'
 import type { LocalMeshView, MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
@@ -143,6 +144,27 @@ export function riskOfLeaving(
     if (figures?.slotsImporting) return `${other} is still fetching slots: wait until it has them`
   }
   return undefined
+}
+
+/**
+ * Returns why the node must not leave even by force: the remaining owners would need a stalled disk for their quorum.
+ * The handover could not finish, and unlike after a stop, the node's return would not end the outage.
+ */
+export function quorumLossOnLeaving(
+  { nodes, replicationFactor }: Overview,
+  target: NodeOverview,
+): string | undefined {
+  const isStalled = ({ figures }: NodeOverview): boolean => figures?.disk?.condition === 'stalled'
+  const staying = nodes.filter(
+    ({ state, virtualNodes }) => virtualNodes > 0 && state !== 'draining' && state !== 'left',
+  )
+  if (!staying.includes(target) || isStalled(target)) return undefined
+  const others = staying.filter((node) => node !== target)
+  const stalled = others.filter(isStalled)
+  const copies = Math.min(replicationFactor, others.length)
+  if (stalled.length === 0 || 2 * (others.length - stalled.length) > copies) return undefined
+  const names = formatList(stalled.map(({ name }) => name))
+  return `without ${target.name} there is no quorum, because the disk of ${names} is stalled: first fix the disk, add a node, or drain ${names}`
 }
 
 /** Returns why the mesh should not change to this replication factor now, or undefined if it is safe. */
