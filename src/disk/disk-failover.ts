@@ -124,7 +124,7 @@ export class DiskFailover {
   }
 
   #isExclusionDue(nowMs: number): boolean {
-    const { members, node, peerStatuses, roles, selfId } = this.#deps
+    const { members, node, peerStatuses } = this.#deps
     const evictMs =
       node.config.number('dead-timeout') +
       stableAfterFor(members.agreed.size, splitBrainSettings(node.config))
@@ -132,6 +132,14 @@ export class DiskFailover {
     const isReady = (id: string): boolean => peerStatuses.mayBePrimary(id)
     if ([...members.agreed.keys()].filter(isReady).length < members.replicationFactor) return false
     // Without a quorum, the new owners could not recover the slots, and this node's copy would no longer be complete.
+    return this.isStalledAndUnneeded
+  }
+
+  /** Whether this disk is stalled, while the other owners of each of its slots are a ready quorum. */
+  get isStalledAndUnneeded(): boolean {
+    const { peerStatuses, roles, selfId } = this.#deps
+    if (this.#stalledSinceMs === NEVER) return false
+    const isReady = (id: string): boolean => peerStatuses.mayBePrimary(id)
     return roles.lists.all.every((owners) => !owners.includes(selfId) || isQuorum(owners, isReady))
   }
 

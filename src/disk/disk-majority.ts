@@ -117,9 +117,8 @@ export class DiskMajority {
       past.clearWitnesses()
     }
     if (this.#log === undefined) return
-    // The other owners stop waiting for a node that leaves, so they may use the configuration without querying it.
     const { status } = membership.generation.agreement
-    if (status === 'leaving' || status === 'exiting') this.history.onUsed()
+    if (status === 'leaving' || status === 'exiting') this.history.onMembersWhileLeaving()
     this.#syncHistory()
   }
 

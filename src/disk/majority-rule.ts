@@ -15,9 +15,12 @@
  *      its node that the disk does not know.
  *   4. Starting from any checkpoint, the intact disks must be a majority of each slot's owners. The same must hold for
  *      every configuration that these disks name, and so on. The disks visited are the WITNESSES.
+ *   5. Recovery does not wait for a node that leaves, so rule 1 does not cover its disk. Instead, the node syncs its
+ *      DEPARTURE before announcing it. If all intact owners of a slot were leaving, one of them must name a successor
+ *      that contains none of them.
  *
- * By 1, the search reaches every configuration that has committed a write since the checkpoint. By 3 and 4, a witness
- * has that write. The missing nodes cannot resume separately, because they would need one of the witnesses.
+ * By 1 and 5, the search reaches every configuration that has committed a write since the checkpoint. By 3 and 4, a
+ * witness has that write. The missing nodes cannot resume separately, because they would need one of the witnesses.
  *
  * EXAMPLE. A, B and C are the owners. A fails and is replaced by D. Then B fails and is replaced by E. The checkpoints
  * are A: ABC; B: BCD; C, D and E: CDE. After a power loss:
@@ -25,7 +28,7 @@
  *   - C starts. B and C are a majority of BCD, but C names CDE. They wait.
  *   - D starts. C and D are a majority of CDE and name nothing else. The mesh resumes without E.
  */
-import { type Configuration, hasMajorities } from './owner-configuration.ts'
+import { type Configuration, hasMajorities, type Owner } from './owner-configuration.ts'
 import { coversGeneration, type History } from './owner-history.ts'
 
 /** By node id. */
@@ -64,6 +67,7 @@ function searchFrom(checkpoint: Configuration, intact: Histories): string[] | un
   const required = new Map([[checkpoint.hash, checkpoint]])
   for (const configuration of required.values()) {
     if (!hasMajorities(configuration, (id) => intact.has(id))) return undefined
+    if (mayHaveUnknownSuccessor(configuration, intact)) return undefined
     for (const { birth, id } of configuration.owners) {
       const history = intact.get(id)
       if (history === undefined) continue
@@ -72,6 +76,20 @@ function searchFrom(checkpoint: Configuration, intact: Histories): string[] | un
     }
   }
   return [...witnesses]
+}
+
+/** Rule 5. */
+function mayHaveUnknownSuccessor({ copies, ownerSets, owners }: Configuration, intact: Histories): boolean {
+  const isMissing = ({ id }: Owner): boolean => !intact.has(id)
+  const wasLeaving = ({ birth, id }: Owner): boolean => birth <= (intact.get(id)?.departure?.birth ?? -1)
+  const sets = ownerSets?.map((set) => owners.filter((_, index) => set.includes(index))) ?? [owners]
+  return sets.some((set) => {
+    const leavingIds = set.filter(wasLeaving).map(({ id }) => id)
+    if (leavingIds.length + set.filter(isMissing).length < copies) return false
+    const namesSuccessor = (id: string): boolean =>
+      intact.get(id)!.departure!.successorIds?.every((other) => !leavingIds.includes(other)) === true
+    return !leavingIds.some(namesSuccessor)
+  })
 }
 
 /**

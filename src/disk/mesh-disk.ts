@@ -27,6 +27,7 @@ import type { OwnerHistory } from './owner-history.ts'
 import { HOLDERS_MAX, type Holder, REMOVED_MEMBERS_MAX, type Roster } from './roster.ts'
 import { removalsSection } from './sections.ts'
 import { StoredSecrets } from './stored-secrets.ts'
+import { SyncMark } from './sync-mark.ts'
 
 export interface MeshDiskDeps
   extends TermsDeps,
@@ -72,6 +73,8 @@ export class MeshDisk implements OutputGate {
   #isPruningRoster = false
   /** Until this record is synced, all frames wait. */
   #recoveredLsn = 0
+  /** Undefined until the mark may be overwritten. */
+  #syncMark: SyncMark | undefined
 
   constructor(deps: MeshDiskDeps, disk: Disk) {
     const { atomic, batches, directives, migrating, node, pool, roles, tombstones } = deps
@@ -165,6 +168,7 @@ export class MeshDisk implements OutputGate {
     const load = (): void =>
       this.disk.load(owner, () => {
         this.#restore()
+        this.#checkSyncMark()
         pool.isAccepting = true
         done()
       })
@@ -201,6 +205,42 @@ export class MeshDisk implements OutputGate {
     if (roster.isDamaged) history.onDataDropped()
     for (const { id, name } of roster.holders) eventLog.names.remember(id, name)
     membership.restore(roster, toGossipState(roster.settings, roster.ended))
+  }
+
+  /** A log that has lost its end is still a valid copy, but it no longer counts toward a majority of disks. */
+  #checkSyncMark(): void {
+    const { history, node } = this.#deps
+    const { directory, log, manifest } = this.disk
+    const mark = new SyncMark(directory, manifest.current!.salt)
+    if (mark.lsn <= log.synced) {
+      this.#syncMark = mark
+      return
+    }
+    if (this.#roster?.isDamaged === false)
+      node.log.warning(
+        'the log has lost records that were synced: this node fetches them from the others. Check its disk',
+        { path: directory.path, lastRecord: log.synced, syncedRecord: mark.lsn },
+      )
+    history.onDataDropped()
+    // The mark is the only evidence until the log records that the history was discarded.
+    log.whenSynced(() => (this.#syncMark = mark))
+  }
+
+  #updateSyncMark(): void {
+    const { log } = this.disk
+    const mark = this.#syncMark
+    if (mark === undefined) return
+    const mayBeWitness = log.syncsAlways && this.holders.length > 1
+    if (mayBeWitness || mark.lsn > log.synced) mark.update(log.synced, this.#deps.clock.monotonicMs())
+  }
+
+  /** Calls `done` once the disk records that this node is about to leave the mesh (rule 5 in majority-rule.ts). */
+  recordDeparture(done: () => void): void {
+    const { history, membership } = this.#deps
+    // Such a node has no mesh to notify.
+    if (!membership.isRunning || membership.detachment !== undefined) return done()
+    history.beginDeparture()
+    this.disk.log.whenSynced(done)
   }
 
   /** Called once gossip has started. */
@@ -305,6 +345,7 @@ export class MeshDisk implements OutputGate {
 
   onTick(): void {
     this.#checkDisk()
+    this.#updateSyncMark()
     this.refreshRoster()
     const { atomic, members, replication } = this.#deps
     const roster = this.#roster

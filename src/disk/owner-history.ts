@@ -23,6 +23,14 @@ export interface HistoryEntry {
   readonly queriedBy: string[]
 }
 
+/** Synced before a node announces that it leaves the mesh. */
+interface Departure {
+  /** The generation that leaves. */
+  readonly birth: number
+  /** The owners of the last configuration that the node recorded while leaving, or null if there is none. */
+  readonly successorIds: readonly string[] | null
+}
+
 export interface History {
   /**
    * The last configuration under which all owners were known to have recovered their slots, with this node's
@@ -32,6 +40,7 @@ export interface History {
   /** The other configurations, and this node's further generations, since the checkpoint. */
   readonly entries: HistoryEntry[]
   readonly births: number[]
+  readonly departure?: Departure
 }
 
 export interface OwnerHistoryDeps {
@@ -54,6 +63,8 @@ export class OwnerHistory implements Section, OwnershipJournal {
   #isDirty = false
   /** Lets `onUsed`, which is called for every slot, return early. */
   #lastUsed: Configuration | undefined
+  /** Also kept outside the history, because a checkpoint may complete before the departure is announced. */
+  #departure: Departure | undefined
 
   constructor(deps: OwnerHistoryDeps) {
     this.#deps = deps
@@ -114,6 +125,23 @@ export class OwnerHistory implements Section, OwnershipJournal {
     this.#isDirty = true
   }
 
+  /** The node must not announce its departure until this is synced. */
+  beginDeparture(): void {
+    if (this.#departure?.birth !== this.#deps.birth()) this.#setDeparture(null)
+  }
+
+  /** The other owners stop waiting for a node that leaves, so they may use a configuration without querying it. */
+  onMembersWhileLeaving(): void {
+    this.onUsed()
+    const ids = this.#deps.configuration()?.owners.map(({ id }) => id)
+    if (ids !== undefined && ids.join() !== this.#departure?.successorIds?.join()) this.#setDeparture(ids)
+  }
+
+  #setDeparture(successorIds: Departure['successorIds']): void {
+    this.#departure = { birth: this.#deps.birth(), successorIds }
+    this.#replace(this.#history)
+  }
+
   onDataDropped(): void {
     if (this.#history !== null) this.#replace(null)
   }
@@ -139,7 +167,9 @@ export class OwnerHistory implements Section, OwnershipJournal {
   }
 
   #replace(history: History | null): void {
-    this.#history = history
+    const departure = this.#departure
+    const isLeaving = departure !== undefined && departure.birth === this.#deps.birth()
+    this.#history = history !== null && isLeaving ? { ...history, departure } : history
     this.#lastUsed = undefined
     this.#isDirty = true
   }
@@ -180,13 +210,19 @@ export function coversGeneration({ births, checkpoint }: History, birth: number)
   return birth <= (checkpoint?.birth ?? -1) || births.includes(birth)
 }
 
+const areIds = isListOf(isId, HOLDERS_MAX)
 const CHECKPOINT_FIELDS = { configuration: isConfiguration, birth: isCount }
 const isCheckpoint = hasFields(CHECKPOINT_FIELDS)
-const isEntry = hasFields({ ...CHECKPOINT_FIELDS, isUsed: isFlag, queriedBy: isListOf(isId, HOLDERS_MAX) })
+const isEntry = hasFields({ ...CHECKPOINT_FIELDS, isUsed: isFlag, queriedBy: areIds })
+const isDeparture = hasFields({
+  birth: isCount,
+  successorIds: (value) => value === null || areIds(value),
+})
 const isHistory = hasFields({
   checkpoint: (value) => value === null || isCheckpoint(value),
   entries: isListOf(isEntry, ENTRIES_MAX),
   births: isListOf(isCount, BIRTHS_MAX),
+  departure: (value) => value === undefined || isDeparture(value),
 })
 
 export function isHistoryOrNull(value: unknown): value is History | null {

@@ -6,8 +6,7 @@
  * synced, the disk has lost durable data: this is damage. Any error in a snapshot is damage too, because the manifest
  * lists a snapshot only after it is synced.
  *
- * A log truncated at a record boundary looks valid. That is harmless in a mesh as long as all nodes return, because
- * their copies are then compared (docs/internals/disk-majority.md).
+ * A log that has lost its end looks valid here. A mesh detects that with the sync mark (sync-mark.ts).
  */
 import type { DataDirectory } from './data-directory.ts'
 import { logName, type Manifest, snapshotName } from './manifest.ts'

@@ -24,7 +24,7 @@ import { PlacementCache } from '../placement/placement-cache.ts'
 import { REPLICATION_MAX } from '../placement/ring.ts'
 import type { MeshTime } from '../replication/clocks/mesh-time.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
-import { Decommission } from '../replication/rebalance/decommission.ts'
+import { Decommission, type DecommissionPorts } from '../replication/rebalance/decommission.ts'
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
 import { hostOf, portOf } from '../session/announced-address.ts'
 import type { DiskStatus } from '../session/disk.ts'
@@ -53,6 +53,12 @@ export interface MembersCallbacks {
   epoch(): Epoch
   /** True if no slot of this node is recovering or being copied. */
   hasRecovered(): boolean
+  /** Calls `done` once this node may announce that it leaves. */
+  recordDeparture(done: () => void): void
+  /** True if this node's disk is stalled, and the other owners can do without its data. */
+  isDiskDispensable(): boolean
+  /** The number of slots that this node owns. */
+  ownedCount(): number
   /** The number of slots that this node has yet to hand over. */
   migratingCount(): number
   /** The number of slots that this node has handed over, but not yet deleted. */
@@ -166,21 +172,31 @@ export class MeshMembers {
       },
     )
     handlers.bind('gossip', (from, { body }) => this.membership.onStream(from.peer.address, body))
-    this.decommission = new Decommission({
-      monotonicMs: ports.monotonicMs,
-      leave: () => this.membership.leave(true),
-      reset: () => this.membership.reset(),
-      exit: () => this.membership.completeLeave(),
-      isOwner: () => this.placement.numberOf(id) >= 0,
-      pendingCount: () => deps.migratingCount(),
-      droppingCount: () => deps.droppingCount(),
-    })
+    this.decommission = new Decommission(this.#decommissionPorts())
     // Gossip continues during a long script, but its events must not change ownership until the script ends.
     this.membership.events.subscribe((event) => {
       if (event.type === 'mesh_changed' && event.formerMeshId === NO_MESH_ID)
         deps.pool.announceMesh(this.membership.identity)
       pause.run('data', () => this.#onGossip(event))
     })
+  }
+
+  #decommissionPorts(): DecommissionPorts {
+    const deps = this.#deps
+    return {
+      monotonicMs: this.#ports.monotonicMs,
+      recordDeparture: (done) => deps.recordDeparture(done),
+      isDiskDispensable: () => deps.isDiskDispensable(),
+      leave: () => this.membership.leave(true),
+      reset: () => this.membership.reset(),
+      canReset: () => this.isUp || this.membership.detachment !== undefined,
+      exit: () => this.membership.completeLeave(),
+      quit: () => this.membership.quit(),
+      isOwner: () => this.placement.numberOf(this.#settings.id) >= 0,
+      ownedCount: () => deps.ownedCount(),
+      pendingCount: () => deps.migratingCount(),
+      droppingCount: () => deps.droppingCount(),
+    }
   }
 
   get agreed(): ReadonlyMap<string, StateMember> {

@@ -572,6 +572,9 @@ export class MeshNode {
     return {
       epoch: () => this.replication.placementSwitch.epoch,
       hasRecovered: () => this.replication.hasRecovered,
+      recordDeparture: (done) => (this.disk === undefined ? done() : this.disk.recordDeparture(done)),
+      isDiskDispensable: () => this.disk?.failover.isStalledAndUnneeded === true,
+      ownedCount: () => this.replication.recovery.completeSlots.ownedCount,
       migratingCount: () => this.replication.migrating.pendingCount,
       droppingCount: () => this.replication.migrating.droppingCount,
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,

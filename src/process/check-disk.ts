@@ -18,6 +18,7 @@ import {
   ManifestCopies,
 } from '../disk/manifest.ts'
 import { type ScanResult, scan, type TruncationPoint, truncateLog } from '../disk/scan.ts'
+import { SyncMark } from '../disk/sync-mark.ts'
 import { formatList, pluralize } from '../log/operator-log.ts'
 import { printLine } from './arguments.ts'
 import { RealDirectory } from './disk-directory.ts'
@@ -44,7 +45,15 @@ async function check(directory: RealDirectory, mayFix: boolean): Promise<boolean
     throw new DiskFailure(`both copies of the manifest in ${directory.path} are corrupt: restore a backup`)
   printLine(ownerText(directory.path, manifest))
   for (const name of unreadable) printLine(`${name} is missing or corrupt. The next start rewrites it.`)
-  const { cut: truncationPoint, damage } = readAll(directory, manifest)
+  // Read the mark first, because a running node keeps advancing it.
+  const mark = new SyncMark(directory, manifest.salt)
+  const { cut: truncationPoint, damage, lastRecord } = readAll(directory, manifest)
+  const isShort = lastRecord < mark.lsn && canRecoverFromPeers(manifest) && !manifest.roll?.isDamaged
+  if (damage === undefined && isShort) {
+    printLine(`Damage: the log ends at record ${lastRecord}, but record ${mark.lsn} was synced.`)
+    printLine('Start the node: it fetches the missing writes from the others.')
+    return false
+  }
   if (damage === undefined) {
     printLine(
       truncationPoint?.isTorn

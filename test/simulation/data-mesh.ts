@@ -68,7 +68,7 @@ export class DataMesh {
   readonly #leaving = new Set<number>()
   readonly #departed = new Set<number>()
   /** IDs of departed nodes that were partitioned or timed out before handing over their slots. */
-  readonly #leftWithoutHandover: string[] = []
+  readonly #leftWithoutHandover = new Set<string>()
   readonly #isolated = new Set<string>()
   #movesCount = 0
   /** An external lease service that is always reachable. */
@@ -183,6 +183,7 @@ export class DataMesh {
       },
       onLine: onLine && ((line) => onLine(name, line)),
     })
+    this.#leftWithoutHandover.delete(this.nodes[number].mesh.settings.id)
     this.#watchScrub(this.nodes[number])
     this.onStart?.(this.nodes[number])
   }
@@ -207,8 +208,8 @@ export class DataMesh {
     const { members, settings } = this.nodes[number]!.mesh
     const onExit = (): void => {
       this.#departed.add(number)
-      const { leftMs, state } = members.decommission
-      if (state !== 'gone' || leftMs === 0) this.#leftWithoutHandover.push(settings.id)
+      const { isWaitingForDisk, leftMs, state } = members.decommission
+      if (state !== 'gone' || leftMs === 0 || isWaitingForDisk) this.#leftWithoutHandover.add(settings.id)
     }
     this.terminate(number, onExit, timeoutMs)
   }

@@ -39,8 +39,8 @@ function crashWhileLagging(
   scenario.runFor(3500)
   const client = scenario.at((lagging + 1) % 3)
   for (const request of requests) assert.doesNotMatch(client.call(request), /^-/)
-  // `everysec` may lose the last second.
-  scenario.runFor(1000)
+  // `everysec` may lose the last second, and the sync mark lags by as much.
+  scenario.runFor(1200)
   for (const number of crashed) mesh.abandon(number)
   mesh.isolate(mesh.addresses[lagging]!, false)
 }
@@ -110,6 +110,13 @@ for (const [returning, missing] of [
       assert.deepEqual(['GET a', 'SET a new'].map(scenario.at(returning).call), ['"old"', '+OK'])
     })
 
+/** Changes the log of node 1. `position` is the start of the record with the last write. */
+function damageLog({ mesh }: DiskFixture, change: (log: Buffer, position: number) => Buffer): void {
+  const disk = mesh.disks[1]!
+  const log = disk.image.get('log.1')!
+  disk.image = new Map(disk.image).set('log.1', change(log, log.lastIndexOf('HCR1', log.indexOf('new'))))
+}
+
 /** Each prepares node 1, and may return a function that changes its disk after the crash. */
 const UNTRUSTED_DISKS: Record<string, (scenario: DiskFixture) => (() => void) | undefined> = {
   'an empty disk':
@@ -122,6 +129,9 @@ const UNTRUSTED_DISKS: Record<string, (scenario: DiskFixture) => (() => void) | 
     () => {
       mesh.disks[1]!.image = withFlippedBit(mesh.disks[1]!.image, 'log.1', 0)
     },
+  'a truncated log': (scenario) => () => damageLog(scenario, (log, position) => log.subarray(0, position)),
+  'a log with a zeroed end': (scenario) => () =>
+    damageLog(scenario, (log, position) => log.fill(0, position)),
   'a backup from before the last restart'(scenario) {
     const disk = scenario.mesh.disks[1]!
     const backup = disk.image
@@ -243,6 +253,83 @@ test('a disk repaired by check --fix does not count', async (context) => {
   disk.image = new Map([...image.keys()].map((name) => [name, readFileSync(join(path, name))]))
   scenario.start([0, 1])
   assertWaits(scenario)
+})
+
+test('a truncated log is reported, and counts again once its node has caught up', async (context) => {
+  const scenario = createScenario()
+  crashWhileLagging(scenario, 0, [0, 1, 2])
+  damageLog(scenario, (log, position) => log.subarray(0, position))
+  const path = mkdtempSync(join(tmpdir(), 'hypercache-check-'))
+  context.after(() => rmSync(path, { recursive: true }))
+  for (const [name, bytes] of scenario.mesh.disks[1]!.image) writeFileSync(join(path, name), bytes)
+  assert.equal(await checkDisk(path, false), 1)
+  scenario.start()
+  settle(scenario)
+  crashWhileLagging(scenario, 0, [0, 1, 2])
+  scenario.start([0, 1])
+  assertResumes(scenario)
+  assert.equal(scenario.lines.filter((line) => line.includes('the log has lost records')).length, 1)
+})
+
+/** Drains the nodes at once. Their disks hang from the start, or from the moment that they announce it. */
+function drainWithHungDisks({ mesh }: DiskFixture, numbers: number[], moment: 'before' | 'after'): void {
+  for (const number of numbers) {
+    const { membership } = mesh.nodes[number]!.mesh
+    const leave = membership.leave.bind(membership)
+    membership.leave = (defersRemoval) => {
+      mesh.disks[number]!.impair('hung')
+      leave(defersRemoval)
+    }
+    if (moment === 'before') mesh.disks[number]!.impair('hung')
+    mesh.leave(number, 5000)
+  }
+  runUntil(mesh, 'the drained nodes exit', () => !numbers.some((number) => mesh.isUp(number)))
+}
+
+for (const moment of ['before', 'after'] as const)
+  test(`a drained majority whose disks hang ${moment} the announcement does not resume with old data`, () => {
+    const scenario = createScenario()
+    const { mesh } = scenario
+    const disks = mesh.disks.slice(0, 2)
+    drainWithHungDisks(scenario, [0, 1], moment)
+    scenario.runFor(5000)
+    // Node 2 may continue alone only if the other disks record the drain.
+    assert.match(scenario.at(2).call('SET a new'), moment === 'before' ? /^-CLUSTERDOWN/ : /^\+OK/)
+    mesh.abandon(2)
+    for (const disk of disks) {
+      disk.losePower(0)
+      disk.recover()
+    }
+    scenario.start([0, 1])
+    if (moment === 'after') return assertWaits(scenario)
+    assertResumes(scenario)
+    assert.deepEqual(scenario.call('GET a'), ['"old"'])
+  })
+
+test('a drained node whose disk hangs is removed as a failed node, and the others keep serving', () => {
+  const scenario = createScenario()
+  scenario.mesh.disks[scenario.primary]!.impair('hung')
+  scenario.mesh.leave(scenario.primary, 600_000)
+  scenario.runFor(5000)
+  assert.equal(scenario.mesh.up.length, 2)
+  assertResumes(scenario)
+  assert.deepEqual(scenario.call('GET a', 'SET a new'), ['"old"', '+OK'])
+  assert.ok(scenario.mesh.up.every(({ mesh }) => mesh.members.isAnyMissing))
+})
+
+test('a reset that is waiting for the disk is canceled if the mesh removes the node', () => {
+  const scenario = createScenario()
+  const { mesh } = scenario
+  const { decommission } = mesh.nodes[1]!.mesh.members
+  mesh.disks[1]!.impair('hung')
+  decommission.beginReset()
+  mesh.isolate(mesh.addresses[1]!, true)
+  scenario.runFor(30_000)
+  mesh.isolate(mesh.addresses[1]!, false)
+  runUntil(mesh, 'the node rejoins', () => decommission.state === 'staying')
+  mesh.disks[1]!.recover()
+  settle(scenario)
+  assert.equal(scenario.at(1).call('GET a'), '"old"')
 })
 
 /** Returns the response of node 0 to `hypercache forget n2 --dry-run`. */

@@ -217,9 +217,9 @@ export function acceptEmptyDisks(all: DataMesh, logEvent: LogEvent): void {
 }
 
 /**
- * A truncated or restored log may look intact. Together with a missing node, that is outside the guarantees
+ * Random damage may amount to an undetectable restore. Together with a missing node, that is outside the guarantees
  * (docs/internals/disk-majority.md), so the disk no longer counts toward a majority after a restart. lost-machines.ts
- * covers detectable damage.
+ * covers detectable damage, including truncated logs.
  */
 export function excludeFromMajorities(mesh: DataMesh, number: number): void {
   const { onStart } = mesh

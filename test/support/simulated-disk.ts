@@ -122,9 +122,9 @@ export class SimulatedDisk {
     for (const resume of this.#hanging.splice(0)) resume()
   }
 
-  losePower(): void {
+  /** `keptShare` is the probability that an unsynced sector survives. */
+  losePower(keptShare = [0, 0, 0.5, 0.9, 1][this.#rng.below(5)]!): void {
     const rng = this.#rng
-    const keptShare = [0, 0, 0.5, 0.9, 1][rng.below(5)]!
     for (const rename of this.#unsyncedNames.splice(0)) if (rng.chance(0.5)) rename(this.#storedNames)
     this.#names = new Map(this.#storedNames)
     for (const inode of this.#names.values()) {

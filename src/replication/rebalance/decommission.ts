@@ -1,21 +1,33 @@
 /**
- * Removes this node from the mesh without losing data. The node gives up its slots immediately, but stays reachable
+ * Removes this node from the mesh without losing data. The node gives up its slots first, but stays reachable
  * until their new owners have all its data or the timeout expires.
  *
  *   staying -> handing over -> gone
  *
  * A reset (CLUSTER RESET) has no timeout, and the node is `staying` again once it rejoins.
+ *
+ * The other nodes stop waiting for the data of a node that leaves, so a persistent node first records its departure
+ * (disk/majority-rule.ts). If its disk cannot do that, it quits, and the mesh removes it as a failed node.
  */
 import type { Clock } from '../../scheduling/clock.ts'
 
 export interface DecommissionPorts extends Pick<Clock, 'monotonicMs'> {
+  /** Calls `done` once the departure is durable, which is immediately without persistence. */
+  recordDeparture(done: () => void): void
+  /** Whether the disk is stalled, and the other owners can do without its data. */
+  isDiskDispensable(): boolean
   /** Gives up all slots. The node stays reachable until `exit`. */
   leave(): void
   /** Like `leave`, but the node can rejoin later. */
   reset(): void
+  /** False while the mesh is removing or readmitting this node. */
+  canReset(): boolean
   exit(): void
+  /** Exits without having called `leave`. */
+  quit(): void
   /** Whether the local view of the placement still lists this node as an owner. */
   isOwner(): boolean
+  ownedCount(): number
   /** Number of slots whose new owners may still lack data held here. */
   pendingCount(): number
   /** Number of slots that have been handed over, but not yet deleted here. */
@@ -36,6 +48,8 @@ export class Decommission {
   readonly #ports: DecommissionPorts
   #deadlineMs: number | undefined
   #beforeExit: BeforeExit = exitImmediately
+  /** The announcement that is waiting for the disk. */
+  #announcement: (() => void) | undefined
 
   constructor(ports: DecommissionPorts) {
     this.#ports = ports
@@ -48,41 +62,66 @@ export class Decommission {
       : Math.max(0, this.#deadlineMs - this.#ports.monotonicMs())
   }
 
+  /** True until the departure is recorded. Stays true if the node quits. */
+  get isWaitingForDisk(): boolean {
+    return this.#announcement !== undefined
+  }
+
   /** Supersedes a reset. Repeated calls only replace `beforeExit`. */
   begin(timeoutMs: number, beforeExit = this.#beforeExit): void {
     this.#beforeExit = beforeExit
     if (this.#deadlineMs !== undefined) return
     this.state = 'handing-over'
     this.#deadlineMs = this.#ports.monotonicMs() + timeoutMs
-    this.#ports.leave()
+    this.#announce(this.#ports.leave)
   }
 
   beginReset(): void {
     this.state = 'handing-over'
-    this.#ports.reset()
+    this.#announce(() => {
+      if (this.#ports.canReset()) this.#ports.reset()
+      else this.state = 'staying'
+    })
+  }
+
+  #announce(send: () => void): void {
+    const announcement = (): void => {
+      if (this.#announcement !== announcement || this.state !== 'handing-over') return
+      this.#announcement = undefined
+      send()
+    }
+    this.#announcement = announcement
+    this.#ports.recordDeparture(announcement)
   }
 
   /** The mesh no longer lists this node, so it has nothing more to hand over. */
   onDetached(): void {
-    this.state = 'gone'
+    const isAboutToExit = this.isWaitingForDisk && this.#deadlineMs !== undefined
+    if (!isAboutToExit) this.state = 'gone'
   }
 
   onRejoining(): void {
-    if (this.#deadlineMs === undefined) this.state = 'staying'
+    if (this.#deadlineMs === undefined) {
+      this.state = 'staying'
+      this.#announcement = undefined
+    } else if (this.isWaitingForDisk) {
+      // The pending record covers only the previous generation.
+      this.#announce(this.#ports.leave)
+    }
   }
 
   onTick(nowMs: number): void {
     if (this.state !== 'handing-over') return
-    const { droppingCount, exit, isOwner, pendingCount } = this.#ports
-    const isHandedOver = !isOwner() && pendingCount() === 0
+    const { droppingCount, exit, isDiskDispensable, isOwner, ownedCount, pendingCount, quit } = this.#ports
+    const isHandedOver = !this.isWaitingForDisk && !isOwner() && pendingCount() === 0
     // A node that is reset keeps running, so it also frees its memory first.
     const isDone =
       this.#deadlineMs === undefined
         ? isHandedOver && droppingCount() === 0
-        : isHandedOver || nowMs >= this.#deadlineMs
+        : isHandedOver || (this.isWaitingForDisk && isDiskDispensable()) || nowMs >= this.#deadlineMs
     if (!isDone) return
-    this.abandonedCount = pendingCount()
+    this.abandonedCount = pendingCount() + (this.isWaitingForDisk ? ownedCount() : 0)
     this.state = 'gone'
-    this.#beforeExit(exit)
+    this.#beforeExit(this.isWaitingForDisk ? quit : exit)
   }
 }

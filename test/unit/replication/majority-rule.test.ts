@@ -100,6 +100,31 @@ test('a node that has just rejoined does not require the owners from before its 
   assert.equal(witnessesOf({ A: history(ABC, used(ADE, 2)), D, E: D }), 'ADE')
 })
 
+test('owners that were all leaving count only if one names a successor without them', () => {
+  const leaving = (successor?: Configuration): History => ({
+    ...history(ABC, ...(successor ? [used(successor)] : [])),
+    departure: { birth: 1, successorIds: successor?.owners.map(({ id }) => id) ?? null },
+  })
+  const [D, E] = [history(null), history(null)]
+  assert.equal(witnessesOf({ A: leaving(), B: history(ABC) }), 'AB')
+  assert.equal(witnessesOf({ A: leaving(), B: leaving() }), undefined)
+  assert.equal(witnessesOf({ A: leaving(BCD), B: leaving(owners('ACD')), D }), undefined)
+  assert.equal(witnessesOf({ A: leaving(), B: leaving(CDE), D }), undefined)
+  assert.equal(witnessesOf({ A: leaving(), B: leaving(CDE), D, E }), 'ABDE')
+})
+
+test('a departure survives checkpoints until the node has rejoined', () => {
+  let birth = 1
+  const own = new OwnerHistory({ configuration: () => ABC, birth: () => birth, syncsAlways: () => true })
+  own.onDataDropped()
+  own.beginDeparture()
+  own.checkpoint(ABC)
+  assert.deepEqual(own.current?.departure, { birth: 1, successorIds: null })
+  birth++
+  own.checkpoint(ABC)
+  assert.equal(own.current?.departure, undefined)
+})
+
 test('a whole zone may be missing, but not two owners of one slot', () => {
   const zoned = owners('ACE BDF ADE BCF')
   assert.ok(hasMajorities(zoned, (id) => !'AB'.includes(id)))
