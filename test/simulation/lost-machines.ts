@@ -7,7 +7,9 @@
  * either way. Machines that were lost earlier come back with their old disks at the worst moment: while another one is
  * missing. Disks are never restored undetectably, which the majority rule excludes.
  */
-import { ManifestCopies } from '../../src/disk/manifest.ts'
+import { logName, ManifestCopies } from '../../src/disk/manifest.ts'
+import { RecordReader } from '../../src/disk/records.ts'
+import { SyncMark } from '../../src/disk/sync-mark.ts'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
@@ -36,6 +38,7 @@ const CHANGES = [
   'factor',
 ] as const
 const MACHINES_MAX = 7
+const DRAIN_TIMEOUT_MS = 5000
 /** From the last start, after all nodes were down. */
 const RESUME_MS = 20_000
 /** Nodes that kept running must first agree to remove the missing ones, and each restart delays that decision. */
@@ -129,6 +132,7 @@ class LostMachines {
   *#run(): Steps {
     const rng = this.#rng
     yield* this.#settle()
+    if (rng.chance(0.1)) yield* this.#drainMajority()
     for (let left = this.#pick(0, 1, 1, 1, 2, 3); left > 0; left--) {
       yield* this.#change(this.#pick(...CHANGES))
       if (left > 1 || rng.chance(0.4)) yield* this.#settle()
@@ -192,6 +196,37 @@ class LostMachines {
     yield this.#rng.between(0, this.#pick(0, 100, 500, 2000))
   }
 
+  /** Drains a majority at once, with disks that may hang, and restarts it while all other machines are off. */
+  *#drainMajority(): Steps {
+    const [mesh, rng] = [this.#mesh, this.#rng]
+    const drained = this.#running
+    while (2 * (drained.length - 1) > mesh.size) drained.splice(rng.below(drained.length), 1)
+    // A drain that times out abandons the keys that no other node has.
+    const mayHang = mesh.up.every((node) => node.mesh.roles.ownsAll)
+    yield 1000
+    this.#logEvent('drain', drained)
+    for (const number of drained) mesh.leave(number, mayHang ? DRAIN_TIMEOUT_MS : SETTLE_MS)
+    for (const number of drained.filter(() => mayHang && rng.chance(0.8))) {
+      if (rng.chance(0.5)) yield rng.between(0, this.#pick(3, 30))
+      this.#logEvent('hang', [number])
+      mesh.disks[number]!.impair('hung')
+    }
+    yield* this.#until(() => !drained.some((number) => mesh.isUp(number)), SETTLE_MS)
+    this.#burst()
+    yield 1000
+    this.#powerOff(this.#running)
+    this.end()
+    for (const number of drained) {
+      mesh.disks[number]!.losePower()
+      mesh.disks[number]!.recover()
+    }
+    this.#start(drained)
+    // They may resume only if the others did not continue without them, which the reads verify.
+    yield* this.#check(() => 'either', RESUME_MS)
+    this.#start([...this.#lost])
+    yield* this.#settle()
+  }
+
   #join(count: number): void {
     const mesh = this.#mesh
     for (let left = count; left > 0 && mesh.addresses.length < MACHINES_MAX; left--) {
@@ -248,13 +283,13 @@ class LostMachines {
     yield* this.#check(expectation, survivors.length > 0 ? RESUME_WITH_SURVIVORS_MS : RESUME_MS)
   }
 
-  *#check(expectation: Expectation, limitMs: number): Steps {
-    this.#logEvent(`expected: ${expectation}, without`, this.#lost)
+  *#check(expectation: () => Expectation, limitMs: number): Steps {
+    this.#logEvent(`expected: ${expectation()}, without`, this.#lost)
     yield* this.#until(() => this.#hasResumed, limitMs)
     const outcome = this.#hasResumed ? 'resume' : 'wait'
     this.#logEvent(`outcome: ${outcome}`)
-    if (expectation !== 'either' && outcome !== expectation)
-      throw new Error(`the mesh was expected to ${expectation}: ${this.#mesh.describe()}`)
+    if (expectation() !== 'either' && outcome !== expectation())
+      throw new Error(`the mesh was expected to ${expectation()}: ${this.#mesh.describe()}`)
     this.#burst(this.#keys.read)
     yield 100
     this.#burst()
@@ -269,14 +304,34 @@ class LostMachines {
     return Boolean(new ManifestCopies(this.#mesh.disks[number]!.directory(() => {})).current?.roll)
   }
 
+  /** Truncates or zeroes the log, starting before the sync mark. Returns false if the last log starts after it. */
+  #loseEndOfLog(number: number): boolean {
+    const disk = this.#mesh.disks[number]!
+    const directory = disk.directory(() => {})
+    const { logs, salt } = new ManifestCopies(directory).current!
+    const name = logName(logs.at(-1)!)
+    const { lsn } = new SyncMark(directory, salt)
+    const reader = new RecordReader(directory.open(name)!, name, salt)
+    let markedPosition = 0
+    while (reader.next() && reader.number < lsn) markedPosition = reader.position
+    if (markedPosition === 0) return false
+    const position = this.#pick(markedPosition, this.#rng.below(markedPosition))
+    const log = disk.image.get(name)!
+    const damaged = this.#rng.chance(0.5) ? log.subarray(0, position) : log.fill(0, position)
+    disk.image = new Map(disk.image).set(name, damaged)
+    this.#logEvent('a log without its end at', [number])
+    return true
+  }
+
   #spoil(number: number): void {
+    this.#spoiled.add(number)
+    if (this.#rng.chance(0.35) && this.#loseEndOfLog(number)) return
     const disk = this.#mesh.disks[number]!
     const { image } = disk
     const backup = this.#backups.get(number)
     const isCorrupt = image.has('log.1') && !image.has('log.2') && this.#rng.chance(0.5)
     this.#logEvent(backup ? 'an old backup at' : `${isCorrupt ? 'a corrupt' : 'an empty'} disk at`, [number])
     disk.image = backup ?? (isCorrupt ? withFlippedBit(image, 'log.1', 0) : new Map())
-    this.#spoiled.add(number)
   }
 
   #powerOff(numbers: readonly number[]): void {

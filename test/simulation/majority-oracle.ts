@@ -10,12 +10,20 @@ export type Expectation = 'resume' | 'wait' | 'either'
 /** Distinct sets of node ids, keyed by their sorted text. */
 type NodeSets = Map<string, readonly string[]>
 
+/** The members that the node has not given up on, each with its generation. */
+function generationsOf({ mesh }: DataNode): string[] {
+  const members = [...mesh.members.agreed.values()].filter(({ status }) => status !== 'down')
+  return members.map(({ birth, id }) => `${id} ${birth}`)
+}
+
 export class MajorityOracle {
   readonly #mesh: DataMesh
   /** Every set that a member has seen since the mesh was last settled. */
   readonly #memberSets: NodeSets = new Map()
   readonly #ownerSets: NodeSets = new Map()
   #settledCount = 0
+  /** Revises the expectation for the latest outage. */
+  #onPlacement: ((node: DataNode) => void) | undefined
 
   constructor(mesh: DataMesh) {
     this.#mesh = mesh
@@ -45,10 +53,31 @@ export class MajorityOracle {
     this.#settledCount = this.#setCount
   }
 
-  /** Call at the moment of the outage, with the nodes that will be running with intact disks afterward. */
-  expect(intactIds: readonly string[], missingIds: readonly string[]): Expectation {
+  /**
+   * Call at the moment of the outage, with the nodes that will be running with intact disks afterward.
+   *
+   * Until a survivor reacts to the outage, it may still complete a change, such as admitting a node that has just lost
+   * power. Those new owners need a majority too, so the returned function gives the latest expectation.
+   */
+  expect(intactIds: readonly string[], missingIds: readonly string[]): () => Expectation {
     const hasMajority = (ids: readonly string[]): boolean =>
       2 * ids.filter((id) => intactIds.includes(id)).length > ids.length
+    const generationsAtOutage = new Map(this.#mesh.up.map((node) => [node, generationsOf(node)]))
+    let expectation = this.#expectationOf(hasMajority, missingIds)
+    this.#onPlacement = (node) => {
+      const current = generationsOf(node)
+      const isUnaware = generationsAtOutage.get(node)?.every((generation) => current.includes(generation))
+      const sets = [node.mesh.placement.members, ...node.mesh.roles.lists.all]
+      if (expectation === 'resume' && isUnaware && sets.some((ids) => ids.length > 0 && !hasMajority(ids)))
+        expectation = 'either'
+    }
+    return () => expectation
+  }
+
+  #expectationOf(
+    hasMajority: (ids: readonly string[]) => boolean,
+    missingIds: readonly string[],
+  ): Expectation {
     const ownerSets = [...this.#ownerSets.values()]
     if ([...this.#memberSets.values(), ...ownerSets].every(hasMajority)) return 'resume'
     const isBlocked = ownerSets.some((ids) => !hasMajority(ids) && ids.some((id) => missingIds.includes(id)))
@@ -61,6 +90,7 @@ export class MajorityOracle {
     roles.update = (...args) => {
       update(...args)
       this.#record(node)
+      this.#onPlacement?.(node)
     }
   }
 
