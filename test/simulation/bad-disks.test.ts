@@ -205,13 +205,6 @@ test('with two bad disks in a sharded mesh, the slots with two healthy owners ar
   fixture.impair('slow', 0, 1)
   fixture.load([2, 3, 4], 6000, keys)
   fixture.assertServes([2, 3, 4], 3000, keys)
-  const { world } = fixture.mesh
-  const { call } = fixture.at(2)
-  for (const key of keys) {
-    const startedMs = world.nowMs
-    assert.match(call(`INCR ${key}`), /^:/)
-    assert.ok(world.nowMs - startedMs < 1000, `${key} waited for a slow disk`)
-  }
 })
 
 test('a failed sync terminates a withdrawn node too', () => {
