@@ -56,10 +56,9 @@ test('a forced drain is refused if the quorum would need a hung disk, whose own 
   const { fixture, forceLeave } = besideHungDisk(3, 'together')
   assert.match(forceLeave('n1'), /without n1 there is no quorum, because the disk of n2 is stalled/)
   fixture.assertServes([0, 1], 1000)
-  for (const name of ['n2', 'n1']) {
-    assert.match(forceLeave(name), /is handing over its keys/)
-    fixture.assertServes([0], 3000)
-  }
+  assert.match(forceLeave('n2'), /is handing over its keys/)
+  assert.match(forceLeave('n1'), /NO_QUORUM/)
+  fixture.assertServes([0, 1], 3000)
   fixture.assertNothingLost()
 })
 

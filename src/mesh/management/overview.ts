@@ -155,16 +155,16 @@ export function quorumLossOnLeaving(
   target: NodeOverview,
 ): string | undefined {
   const isStalled = ({ figures }: NodeOverview): boolean => figures?.disk?.condition === 'stalled'
-  const staying = nodes.filter(
-    ({ state, virtualNodes }) => virtualNodes > 0 && state !== 'draining' && state !== 'left',
-  )
+  const isLeaving = ({ state }: NodeOverview): boolean => state === 'draining' || state === 'left'
+  // A node with a stalled disk may keep its slots while it is draining.
+  const staying = nodes.filter((node) => node.virtualNodes > 0 && (isStalled(node) || !isLeaving(node)))
   if (!staying.includes(target) || isStalled(target)) return undefined
   const others = staying.filter((node) => node !== target)
   const stalled = others.filter(isStalled)
   const copies = Math.min(replicationFactor, others.length)
   if (stalled.length === 0 || 2 * (others.length - stalled.length) > copies) return undefined
   const names = formatList(stalled.map(({ name }) => name))
-  return `without ${target.name} there is no quorum, because the disk of ${names} is stalled: first fix the disk, add a node, or drain ${names}`
+  return `without ${target.name} there is no quorum, because the disk of ${names} is stalled: fix the disk or add a node first`
 }
 
 /** Returns why the mesh should not change to this replication factor now, or undefined if it is safe. */
