@@ -91,6 +91,11 @@ async function untilReady(
 ): Promise<void> {
   const members = nodes.flatMap(({ mesh }) => mesh?.mesh ?? [])
   const endMs = monotonicMs() + timeoutMs
+  // Even with a new name, a node may have loaded an existing mesh from disk.
+  let needsBootstrap = request.isNewMesh && members.every(({ membership }) => membership.mayBootstrap)
+  // In a slow start, discovery would otherwise let another node bootstrap a second mesh before it learns of the first.
+  const joiners = needsBootstrap ? members.slice(1) : []
+  for (const { membership } of joiners) membership.mayBootstrap = false
   while (!members.every((member) => isSettled(member, members))) {
     if (request.isCancelled?.() || !nodes.every((node) => node.isRunning))
       throw (
@@ -101,11 +106,13 @@ async function untilReady(
       const why = silentSeeds.length > 0 ? `: no response from the seeds ${silentSeeds.join(', ')}` : ''
       throw new Error(`not ready after ${timeoutMs} ms${why}`)
     }
-    // Even with a new name, a node may have loaded an existing mesh from disk.
-    const isNew = request.isNewMesh && members.every(({ membership }) => membership.mayBootstrap)
-    if (isNew && silentSeeds.length === 0) members[0]!.membership.bootstrap()
+    if (needsBootstrap && silentSeeds.length === 0) {
+      members[0]!.membership.bootstrap()
+      needsBootstrap = false
+    }
     await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
   }
+  for (const { membership } of joiners) membership.mayBootstrap = true
 }
 
 /** Whether the node is ready and no slot is about to move to another of these nodes. Edge nodes (proxies) own no slots. */

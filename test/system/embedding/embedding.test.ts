@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import dns from 'node:dns/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import test from 'node:test'
+import { Membership } from '../../../gossip/index.ts'
 import { connect } from '../../../resp/index.ts'
 import { supportedDirectives } from '../../../src/config/directives.ts'
 import { flagsOf, toOptionsError } from '../../../src/embedding/options.ts'
@@ -147,6 +148,18 @@ test('nodes that close hand over the only copies of their keys', async () => {
   await writeAll(joined.nodes[0])
   await joined.close()
   await readAll(node)
+})
+
+test('only the first node bootstraps a new mesh, even if discovery on another node is due first', async (t) => {
+  const { mock: starts } = t.mock.method(Membership.prototype, 'start')
+  const { bootstrap } = Membership.prototype
+  t.mock.method(Membership.prototype, 'bootstrap', () => {
+    for (const call of starts.calls.toReversed()) bootstrap.call(call.this as Membership)
+  })
+  const lines: string[] = []
+  await using mesh = await startMesh({ nodes: 2, log: (line) => lines.push(line) })
+  const founders = lines.filter((line) => line.includes('mesh-founded')).map((line) => JSON.parse(line).node)
+  assert.deepEqual(founders, [mesh.nodes[0].name])
 })
 
 test('closing a mesh also stops a node that is still being added', async () => {
