@@ -148,6 +148,15 @@ const HARMLESS: Record<string, (fixture: ReturnType<typeof createFixture>) => vo
     mesh.world.runFor(50)
     for (const number of [replica, other]) faults.throttle(number, 50, 50)
   },
+  'its election is slow on a machine that starves all nodes': ({ faults, mesh, primary, writeFor }) => {
+    for (const number of [0, 1, 2]) faults.throttle(number, 180, 20)
+    const { replication, roles } = mesh.nodes[primary]!.mesh
+    const { limits } = replication.recovery
+    replication.recovery.limits = { ...limits, queriesMax: 0 }
+    roles.recoverAll()
+    writeFor(12_000)
+    replication.recovery.limits = limits
+  },
   'its links lose packets': ({ mesh, primary }) => mesh.nodes[primary]!.chaos.setAll({ dropShare: 0.1 }),
   'its own work delays it': ({ faults, mesh, primary, writeFor }) => {
     const { ports } = mesh.nodes[primary]!.node.state

@@ -16,6 +16,8 @@
  *   hour. A stalled one stays for a quarter of that and a minute at most, because nothing is served meanwhile.
  * - A primary that an operator chose, by a failover or by replica-priority, may be up to 250 ms from a quorum. The
  *   clients may be next to it.
+ * - Time by which the replica's own ticks are late does not count toward the 5 s. On starved machines an election can
+ *   take that long, and the replica's would be no faster.
  * - Replicas wait longer the worse they rank, so that only the best one acts.
  *
  * Example: A and B are 1 ms apart, and C is 80 ms from both. After A and B have restarted, C is the oldest member and
@@ -30,7 +32,7 @@ import type { CommitTimes } from './commit-times.ts'
 import { type Failover, SIGNIFICANT_MS } from './failover.ts'
 
 export interface AutomaticFailoverDeps
-  extends Pick<MeshServices, 'members' | 'node' | 'recovery' | 'roles' | 'selfId'> {
+  extends Pick<MeshServices, 'members' | 'node' | 'pool' | 'recovery' | 'roles' | 'selfId'> {
   readonly eventLog: MeshEventLog
   readonly failover: Failover
 }
@@ -66,8 +68,10 @@ export class AutomaticFailover {
   }
 
   onTick(nowMs: number): void {
-    const { roles, selfId } = this.#deps
+    const { pool, roles, selfId } = this.#deps
     this.#times.onTick(nowMs, this.#isWatching)
+    if (this.#problemSinceMs !== undefined)
+      this.#problemSinceMs += Math.max(0, nowMs - pool.context.tickDueMs)
     const primaryId = roles.isSinglePrimary && roles.ownsAll ? roles.primaryId(0) : undefined
     if (primaryId !== this.#primaryId) {
       const hasFailed = this.#primaryId !== undefined && !roles.mayBePrimary(this.#primaryId)
