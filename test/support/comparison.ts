@@ -38,6 +38,11 @@ export type Comparison =
 
 export const EXACT: Comparison = { how: 'exact' }
 
+/** Scales a time tolerance, which allows for one second, to replies that were produced up to `seconds` apart. */
+export function scaleTolerance(comparison: Comparison, seconds: number): Comparison {
+  return comparison.how === 'near' ? { how: 'near', tolerance: comparison.tolerance * seconds } : comparison
+}
+
 /** The reason why the replies differ, or undefined if they are equal. */
 export function difference(ours: Reply, theirs: Reply, comparison: Comparison = EXACT): string | undefined {
   if (comparison.how === 'ignore') return undefined

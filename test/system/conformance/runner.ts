@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import test, { after, before } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { difference } from '../../support/comparison.ts'
+import { difference, scaleTolerance } from '../../support/comparison.ts'
 import { type Subject, startBrokeredSubject, startDefaultSubject } from '../../support/mesh-subject.ts'
 import { startSubject } from '../../support/our-node.ts'
 import { hasServer, type ServerKind, startServer } from '../../support/real-redis.ts'
@@ -87,6 +87,7 @@ export function conformance(family: string, cases: readonly Case[], options: Con
       for (const protocol of one.protocol === undefined ? protocols : [one.protocol]) {
         for (const delivery of deliveriesOf(index, actions, isBrief)) {
           const run = { testCase: one, actions, protocol, delivery }
+          const startMs = performance.now()
           const theirTranscript = await transcriptOf(theirs, run)
           const ourTranscript = await transcriptOf(
             ours,
@@ -94,7 +95,8 @@ export function conformance(family: string, cases: readonly Case[], options: Con
             options.expectedDifference?.error,
             theirTranscript,
           )
-          const found = firstDifference(actions, ourTranscript, theirTranscript, options.expectedDifference)
+          const scaled = scaleTolerances(actions, performance.now() - startMs)
+          const found = firstDifference(scaled, ourTranscript, theirTranscript, options.expectedDifference)
           assert.ok(found === undefined, `${one.name} (RESP${protocol}, ${delivery})\n  ${found}`)
         }
       }
@@ -120,6 +122,12 @@ function deliveriesOf(index: number, actions: readonly Action[], isBrief: boolea
   if (isBrief) return ['stepwise', 'together']
   const bytes = actions.reduce((sum, action) => sum + encodeRequest(action.argv).length, 0)
   return bytes <= BYTEWISE_BYTES_MAX ? ['stepwise', 'bytewise', 'together'] : ['stepwise', 'together']
+}
+
+/** The servers run a case one after the other, so times in their replies differ by up to the duration of both runs. */
+function scaleTolerances(actions: readonly Action[], durationMs: number): Action[] {
+  const seconds = Math.ceil(durationMs / 1000)
+  return actions.map((action) => ({ ...action, comparison: scaleTolerance(action.comparison, seconds) }))
 }
 
 function firstDifference(

@@ -6,7 +6,7 @@
  * are sent in one write. A failing sequence is rerun alone and shrunk for as long as the difference persists.
  */
 
-import { type Comparison, difference, EXACT } from '../../support/comparison.ts'
+import { type Comparison, difference, EXACT, scaleTolerance } from '../../support/comparison.ts'
 import { Prng, seedOf } from '../../support/prng.ts'
 import type { ServerKind } from '../../support/real-redis.ts'
 import { type Argument, encodeRequest, type Reply, showCommand } from '../../support/reply.ts'
@@ -232,11 +232,7 @@ function differs(command: Command, ours: Reply, theirs: Reply): string | undefin
  * by at most that.
  */
 function scaleTolerances(commands: readonly Command[], seconds: number): Command[] {
-  return commands.map(({ argv, comparison }) => ({
-    argv,
-    comparison:
-      comparison.how === 'near' ? { how: 'near', tolerance: comparison.tolerance * seconds } : comparison,
-  }))
+  return commands.map(({ argv, comparison }) => ({ argv, comparison: scaleTolerance(comparison, seconds) }))
 }
 
 export class Differential {
