@@ -6,7 +6,7 @@
  * dist/tests/TIER. Failures are printed again at the end, because CI may keep only the tail of the log.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
-import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
+import { closeSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { ROOT } from '../repository.ts'
@@ -14,6 +14,8 @@ import { compile, type Job, jobsOf, reportOf, type Totals } from './jobs.ts'
 import { TIERS, type TierName } from './table.ts'
 
 const FAILURE_LINES_MAX = 40
+/** A failed test may leave clients open, which reconnect forever. Its job is killed after this long without output. */
+const SILENCE_AFTER_FAILURE_MS = 90_000
 const UNSHARE_NETWORK = ['--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh']
 
 const { positionals, values } = parseArgs({
@@ -38,6 +40,11 @@ function commandOf({ argv, hasOwnNetwork }: Job): [command: string, argv: readon
   return isIsolated ? ['unshare', [...UNSHARE_NETWORK, process.execPath, ...argv]] : [process.execPath, argv]
 }
 
+function hangsAfterFailure(logFile: string): boolean {
+  const isSilent = Date.now() - statSync(logFile).mtimeMs >= SILENCE_AFTER_FAILURE_MS
+  return isSilent && /^\s*✖ /m.test(readFileSync(logFile, 'utf8'))
+}
+
 /** Resolves with the failure reason, if any. Output goes to a file, because an orphaned child would keep a pipe open. */
 function execute(job: Job, logFile: string): Promise<string | undefined> {
   const log = openSync(logFile, 'w')
@@ -48,9 +55,16 @@ function execute(job: Job, logFile: string): Promise<string | undefined> {
     killSignal: 'SIGKILL',
   })
   closeSync(log)
+  let killReason = `it did not end within ${tier.jobMinutesMax} minutes`
+  const watchdog = setInterval(() => {
+    if (job.isScript || !hangsAfterFailure(logFile)) return
+    killReason = 'a test failed, and the process did not exit'
+    child.kill('SIGKILL')
+  }, SILENCE_AFTER_FAILURE_MS / 10)
   return new Promise((resolve, reject) => {
     child.once('error', reject).once('exit', (code, signal) => {
-      if (child.killed) resolve(`it did not end within ${tier.jobMinutesMax} minutes`)
+      clearInterval(watchdog)
+      if (child.killed) resolve(killReason)
       else resolve(code === 0 ? undefined : `it ended with ${signal ?? `exit code ${code}`}`)
     })
   })

@@ -326,7 +326,13 @@ export const TEST_GROUPS: readonly TestGroup[] = [
   },
 ]
 
-/** These jobs start first, in this order, so that no long job is left running alone at the end. */
+/**
+ * These jobs start first, in this order, so that no long job is left running alone at the end. The others follow in
+ * alphabetical order, which puts the simulations next.
+ *
+ * frameworks.test.ts and running.test.ts start so many processes that their neighbors run several times slower. They are
+ * therefore placed among simulations, which use virtual time.
+ */
 export const LONGEST_FIRST: readonly string[] = [
   'test/unit/replication/',
   'test/simulation/',
@@ -335,21 +341,26 @@ export const LONGEST_FIRST: readonly string[] = [
   'test/unit/commands/',
   'test/unit/gossip/',
   'test/unit/placement/',
+  'test/system/frameworks/frameworks.test.ts',
+  'test/simulation/scrub.test.ts',
+  'test/simulation/placement.test.ts',
   'test/system/conformance/mesh.test.ts',
   'test/system/conformance/single-primary.test.ts',
   'test/system/namespaces/readme.test.ts',
   'test/system/libraries/libraries.test.ts',
-  'test/system/frameworks/frameworks.test.ts',
   'test/system/process/mesh-failures.test.ts',
   'test/system/process/mesh-rebalance.test.ts',
+  'test/system/process/rolling-restart.test.ts',
+  'test/system/embedding/package.test.ts',
   'test/system/namespaces/mesh.test.ts',
   'test/system/page/data.test.ts',
   'test/system/page/mesh.test.ts',
   'test/system/process/examples.test.ts',
   'test/system/process/mesh-chaos.test.ts',
   'test/system/process/mesh-scripts.test.ts',
-  'test/system/process/rolling-restart.test.ts',
   'test/system/process/waiting.test.ts',
   'test/simulation/progress.test.ts',
-  'test/system/embedding/package.test.ts',
+  'test/simulation/edge-nodes.test.ts',
+  'test/simulation/single-primary.test.ts',
+  'test/system/deploy/running.test.ts',
 ]
