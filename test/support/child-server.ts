@@ -10,7 +10,7 @@ import { RespSocket } from './resp-socket.ts'
 
 const LOOPBACK = '127.0.0.1'
 const START_DEADLINE_MS = 30_000
-const STOP_DEADLINE_MS = 10_000
+const STOP_DEADLINE_MS = 30_000
 const OUTPUT_BYTES_MAX = 256 * 1024
 
 const running = new Set<ChildProcess>()

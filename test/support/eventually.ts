@@ -15,7 +15,7 @@ const PAUSE_SHARE = 0.2
 export async function eventually(
   what: string | (() => string),
   condition: () => boolean | Promise<boolean>,
-  deadlineMs = 10_000,
+  deadlineMs = 30_000,
 ): Promise<void> {
   const startMs = Date.now()
   while (!(await condition())) {

@@ -18,6 +18,7 @@ import { Batches } from '../../../src/replication/writes/batches.ts'
 import { Replica } from '../../../src/replication/writes/replica.ts'
 import { Router } from '../../../src/routing/router.ts'
 import { eventually } from '../../support/eventually.ts'
+import { byRank } from './ranks.ts'
 
 async function call({ host, port }: EmbeddedNode, ...args: string[]): Promise<string> {
   const client = await connect({ host, port, deadlineMs: 60_000 })
@@ -32,7 +33,7 @@ type Trigger = (node: EmbeddedNode) => Promise<unknown>
 const write: Trigger = (node) => call(node, 'SET', 'key', 'new')
 const wait: Trigger = async () => {}
 
-/** The method fails once, at the node that calls it first. With `placement together` the first node is the primary. */
+/** The method fails once, at the node that calls it first. The trigger is sent to the primary. */
 const ENTRIES: readonly (readonly [where: string, prototype: object, method: string, trigger: Trigger])[] = [
   ['the request of a client', Router.prototype, 'onWritten', write],
   [
@@ -53,10 +54,11 @@ for (const [where, prototype, method, trigger] of ENTRIES) {
     const mesh = await startMesh({ placement: 'together', log: (line) => void lines.push(line) })
     t.after(() => mesh.close())
     assert.equal(await call(mesh.nodes[0], 'SET', 'confirmed', 'yes'), 'OK')
+    const [primary] = await byRank(mesh.nodes)
     const warned = once(process, 'warning')
     const fail = (): never => assertionFailed('The test wants this.', { term: 7 })
     t.mock.method(prototype as Record<string, () => void>, method, fail, { times: 1 })
-    const reply = trigger(mesh.nodes[0]).catch(() => 'no reply')
+    const reply = trigger(primary).catch(() => 'no reply')
     const failed = await Promise.race(mesh.nodes.map((node) => node.closed.then(() => node)))
     assert.ok(failed.error instanceof AssertionFailure)
     assert.match(String((await warned)[0]), /has stopped.*The test wants this/)
@@ -83,9 +85,10 @@ test('an assertion that fails in the gossip library closes its node', async (t) 
 test('other exceptions in a forwarded request do not stop any node', async (t) => {
   const mesh = await startMesh({ nodes: 3, placement: 'together' })
   t.after(() => mesh.close())
+  const [, replica] = await byRank(mesh.nodes)
   t.mock.method(Router.prototype, 'onUnchanged', () => assert.fail('The test wants this.'), { times: 1 })
-  assert.match(await call(mesh.nodes[1]!, 'DEL', 'key'), /ERR internal error/)
-  assert.deepEqual([await call(mesh.nodes[1]!, 'DEL', 'key'), mesh.urls.length], ['0', 3])
+  assert.match(await call(replica, 'DEL', 'key'), /ERR internal error/)
+  assert.deepEqual([await call(replica, 'DEL', 'key'), mesh.urls.length], ['0', 3])
 })
 
 test('on assertion failure, the process logs the invariant and its state, and exits with code 70', () => {

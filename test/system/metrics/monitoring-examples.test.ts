@@ -12,6 +12,7 @@ import { Authority, CertificateFiles } from '../../support/certificates.ts'
 import { eventually } from '../../support/eventually.ts'
 import { ROOT, readText } from '../../support/repository.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
+import { byRank } from '../embedding/ranks.ts'
 import { ALERTS } from './alert-rules.ts'
 
 const skip = spawnSync('promtool', ['--version']).status === 0 ? false : 'SKIPPED: promtool not found'
@@ -33,13 +34,13 @@ const series = [`up{${TARGET}}`, ...(await scrapeAfterFaults())]
 
 /** An error's series exists only after that error has occurred. */
 async function scrapeAfterFaults(): Promise<string[]> {
-  // The first node must be the primary. A request for a key of the killed node would wait, and then get another error.
   const { ca, cert, key } = new CertificateFiles(new Authority())
   const tls = { tlsPort: 0, tlsCertFile: cert, tlsKeyFile: key, tlsCaCertFile: ca }
   const dir = mkdtempSync(join(tmpdir(), 'hypercache-scrape-'))
   process.once('exit', () => rmSync(dir, { recursive: true }))
   await using mesh = await startMesh({ nodes: 2, placement: 'together', ...tls, appendonly: true, dir })
-  const client = await RespSocket.connect(mesh.nodes[0]!.port)
+  const [primary, replica] = await byRank(mesh.nodes)
+  const client = await RespSocket.connect(primary.port)
   const provoke = (code: string): Promise<void> =>
     eventually(code, async () => `${(await client.call('SET', 'key', 'v')).value}`.startsWith(code))
   await client.call('CONFIG', 'SET', 'maxmemory', '1')
@@ -47,10 +48,10 @@ async function scrapeAfterFaults(): Promise<string[]> {
   await client.call('CONFIG', 'SET', 'maxmemory', '0')
   // A primary that is still recovering when its replica dies replies -CLUSTERDOWN instead.
   await provoke('OK')
-  await mesh.nodes[1]!.kill()
+  await replica.kill()
   await provoke('NOREPLICAS')
   client.destroy()
-  const text = await (await fetch(`${mesh.nodes[0]!.httpUrl}/metrics`)).text()
+  const text = await (await fetch(`${primary.httpUrl}/metrics`)).text()
   return Array.from(
     text.matchAll(/^(\w+)(?:\{(.*)\})? /gm),
     ([, name, labels]) => `${name}{${TARGET}${labels ? `,${labels}` : ''}}`,

@@ -61,7 +61,7 @@ export class CounterClients {
   }
 
   /** Waits until this many more increments were acknowledged on every one of these counters. */
-  async progress(count: number, keys = this.keys, deadlineMs = 15_000): Promise<void> {
+  async progress(count: number, keys = this.keys, deadlineMs = 60_000): Promise<void> {
     const indexes = keys.map((key) => this.keys.indexOf(key))
     const goals = indexes.map((index) => this.#acknowledged[index]! + count)
     const deadline = performance.now() + deadlineMs

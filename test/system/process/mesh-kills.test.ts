@@ -23,7 +23,6 @@ const DOWN_MS = 1000
  * sharded mode.
  */
 const FAILED_SHARE_MAX = { together: 0.2, spread: 0.1 }
-const WHOLE_MS = 30_000
 
 type Accident = (mesh: MeshProcesses) => Promise<void>
 
@@ -57,7 +56,7 @@ for (const placement of PLACEMENTS)
         const [a, b, c] = await mesh.primaryAndReplicas()
         for (const accident of [kill(a), kill(b), freeze(c), kill(c), kill(a), kill(c)]) {
           await accident(mesh)
-          await mesh.formed(3, WHOLE_MS)
+          await mesh.formed(3)
         }
         await workload.stop()
         const unread = await workload.readAll()

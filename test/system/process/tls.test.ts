@@ -26,6 +26,7 @@ import { eventually } from '../../support/eventually.ts'
 import { nodeCommand } from '../../support/our-node.ts'
 import { hasRealRedis } from '../../support/real-redis.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
+import { byRank } from '../embedding/ranks.ts'
 import { hypercache, send, until } from '../management/operator.ts'
 import { run } from './redis-tool.ts'
 
@@ -43,15 +44,9 @@ function optionsOf({ ca, cert, key }: CertificateFiles) {
   return { tlsPort: 0, tlsCertFile: cert, tlsKeyFile: key, tlsCaCertFile: ca }
 }
 
-/** The primary of all keys comes first. */
-async function byRank({ nodes }: EmbeddedMesh): Promise<EmbeddedNode[]> {
-  const owners = JSON.stringify(await send(nodes[0], ['MESH', 'OWNERS', 'k']))
-  return nodes.toSorted((a, b) => owners.indexOf(`"${a.name}"`) - owners.indexOf(`"${b.name}"`))
-}
-
 before(async () => {
   mesh = await startMesh({ ...optionsOf(nodeFiles), placement: 'together', log: (line) => lines.push(line) })
-  ;[primary, entry] = (await byRank(mesh)) as [EmbeddedNode, EmbeddedNode]
+  ;[primary, entry] = await byRank(mesh.nodes)
 })
 after(() => mesh.close())
 
@@ -133,7 +128,7 @@ test('cluster and Sentinel replies give TLS or plaintext ports to match the clie
 test('MOVING and +switch-master give TLS or plaintext ports to match the client', async (t) => {
   const own = await startMesh({ ...optionsOf(nodeFiles), placement: 'together', sentinelMasterNames: ['m'] })
   t.after(() => own.close())
-  const [leaving, ...staying] = (await byRank(own)) as [EmbeddedNode, EmbeddedNode, EmbeddedNode]
+  const [leaving, ...staying] = await byRank(own.nodes)
   const moving = await secure(t, leaving)
   await moving.call('HELLO', '3')
   await moving.call('CLIENT', 'MAINT_NOTIFICATIONS', 'ON')
