@@ -345,7 +345,11 @@ export class PastOwners {
   #count({ dataLost, lists }: Interval, slot: number, replyOf: (id: string) => number): void {
     const replies = this.#replies
     replies.clear()
-    for (const id of lists.of(slot)) replies.add(dataLost.has(id) ? REPLIED : replyOf(id))
+    for (const id of lists.of(slot)) {
+      // A node that is exiting need not reply, but its complete copy still counts if it does.
+      const reply = replyOf(id)
+      replies.add(reply === NO_REPLY && dataLost.has(id) ? REPLIED : reply)
+    }
     if (replies.count === 0) assertionFailed('A slot that lost an owner had owners.', { slot })
   }
 

@@ -152,6 +152,14 @@ test('recovery does not wait for a node that was marked as lost while it owned s
   assert.equal(past.haveReplied(SLOT, replies({ b: REPLIED }), 'b'), false)
 })
 
+test('the complete copy of an exiting node counts while another past owner cannot reply', () => {
+  const past = new PastOwners()
+  past.onOwners(table('a', 'b', 'c'), table('b', 'c', 'd'))
+  past.markDataLost('a')
+  assert.equal(past.haveReplied(SLOT, replies({ c: REPLIED_COMPLETE }), 'c'), false)
+  assert.equal(past.haveReplied(SLOT, replies({ a: REPLIED_COMPLETE, c: REPLIED_COMPLETE }), 'c'), true)
+})
+
 test('only the latest 32 ownership changes are kept', () => {
   const past = new PastOwners()
   for (let i = 0; i < 40; i++) {
