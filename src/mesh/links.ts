@@ -150,8 +150,12 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
     },
     onLinkReplaced: (peerId, link) => {
       if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
-      if (link.peer.isEdge) deps.edgeLinks.onLinkReplaced(link)
-      else if (!link.isRenewal) deps.routing.lease.onReconnected(peerId, isRelayed)
+      if (link.peer.isEdge) return deps.edgeLinks.onLinkReplaced(link)
+      if (link.isRenewal) return
+      // The peer may have seen the old link close, and dropped the state that it had received on it.
+      deps.datagrams.onLinkUp(link)
+      deps.eviction.onLinkUp(peerId)
+      deps.routing.lease.onReconnected(peerId, isRelayed)
     },
     onLinkDown: (peerId, isLost, reason) => {
       deps.readiness.reports.onLinkDown(peerId)

@@ -7,6 +7,9 @@
  * If nothing can be evicted, or the disk is full, peers are notified. Primaries then refuse writes that would grow this
  * node, because a replica that cannot store a write would leave it uncommitted. A full disk has this effect only if
  * the other owners are not a quorum (disk/disk-failover.ts).
+ *
+ * A peer that missed the end of that condition would refuse writes for ever. The state is therefore sent until it is
+ * acknowledged, and again on each new link: a reconnect may look like a seamless switch to one of the two nodes.
  */
 
 import type { Eviction, RemoteEvictor } from '../../store/eviction/eviction.ts'
@@ -20,7 +23,7 @@ const BATCH_BYTES_MIN = 65_536
 const BATCH_BYTES_MAX = 2 ** 20
 const BATCH_FRACTION = 1 / 128
 const DEADLINE_MS = 1000
-/** Delay before retrying a primary that evicted nothing or did not reply. */
+/** Delay before retrying a primary that evicted nothing, or a peer that did not reply. */
 const RETRY_MS = 100
 
 interface EvictionDebt {
@@ -40,6 +43,9 @@ export class MeshEviction implements RemoteEvictor {
   readonly #full = new Map<string, boolean>()
   /** All linked peers are notified, because any of them may become an owner later. */
   readonly #linked = new Set<string>()
+  /** Peers for which a repeat of the notice is scheduled. */
+  readonly #retrying = new Set<string>()
+  #hasBeenFull = false
   #isFull = false
   #isDiskFull = false
 
@@ -53,7 +59,8 @@ export class MeshEviction implements RemoteEvictor {
     })
     deps.handlers.bind('out-of-space', (from, { correlation, fields }) => {
       const [isFull, isDiskFull] = fields
-      if (isFull) this.#full.set(from.peer.id, isDiskFull)
+      // A closing link can still deliver a notice after `onPeerGone`, and nothing would clear it.
+      if (isFull && this.#linked.has(from.peer.id)) this.#full.set(from.peer.id, isDiskFull)
       else this.#full.delete(from.peer.id)
       this.#onFullPeers()
       from.reply(correlation, [])
@@ -96,9 +103,10 @@ export class MeshEviction implements RemoteEvictor {
     return hasFullDisk && 2 * writableCount <= peerIds.length + 1
   }
 
+  /** Also called when the peer has reconnected before this node noticed the loss of the link. */
   onLinkUp(peerId: string): void {
     this.#linked.add(peerId)
-    if (this.#isFull || this.#isDiskFull) this.#notifyPeer(peerId)
+    if (this.#hasBeenFull) this.#notifyPeer(peerId)
   }
 
   onPeerGone(peerId: string): void {
@@ -138,15 +146,29 @@ export class MeshEviction implements RemoteEvictor {
     const isFull = storesWrites && isOutOfMemory
     const isDiskFull = storesWrites && disk?.isFull === true
     if (isFull === this.#isFull && isDiskFull === this.#isDiskFull) return
+    this.#hasBeenFull = true
     this.#isFull = isFull
     this.#isDiskFull = isDiskFull
     for (const id of this.#linked) this.#notifyPeer(id)
   }
 
-  /** The notice is lost if the link drops; `onLinkUp` resends it. */
   #notifyPeer(id: string): void {
     const fields = [this.#isFull || this.#isDiskFull, this.#isDiskFull] as const
-    this.#deps.peers.request(id, verbs.outOfSpace, fields, EMPTY_BODY, DEADLINE_MS, () => {})
+    this.#deps.peers.request(id, verbs.outOfSpace, fields, EMPTY_BODY, DEADLINE_MS, (outcome) => {
+      if (outcome.kind !== 'reply') this.#notifyLater(id)
+    })
+  }
+
+  /** A request can fail on a link that stays up, for example under overload or while its circuit is open. */
+  #notifyLater(id: string): void {
+    if (this.#retrying.has(id)) return
+    this.#retrying.add(id)
+    this.#deps.clock.after(RETRY_MS, () => {
+      this.#retrying.delete(id)
+      if (!this.#linked.has(id)) return
+      this.#notifyPeer(id)
+      this.#deps.wake()
+    })
   }
 
   #requestEviction(id: string, debt: EvictionDebt): void {
