@@ -54,7 +54,7 @@ const FRAME_OVER_BUDGET =
   'TRYAGAIN earlier requests of this pipeline have used up request-memory-limit: nothing was run'
 const ERROR_PREFIX = 45
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
-/** Commands that run immediately inside MULTI instead of being queued. */
+/** Commands that run immediately inside MULTI instead of being queued. Subcommands such as CLUSTER RESET do not. */
 const RUNS_INSIDE_MULTI = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
 /** Queued commands need memory too. When memory is full, only these commands are accepted inside MULTI. */
 const ENDS_MULTI = new Set(['exec', 'discard', 'quit', 'reset'])
@@ -101,7 +101,8 @@ export class Dispatch {
     session.replyStart = before
     const spec = this.#admit(session, args)
     if (spec !== null) {
-      if (session.transaction !== null && !RUNS_INSIDE_MULTI.has(spec.name)) this.#queue(session, spec, args)
+      if (session.transaction !== null && !RUNS_INSIDE_MULTI.has(spec.fullName))
+        this.#queue(session, spec, args)
       else this.#run(session, spec, args)
     }
     if (session.replyMode !== 'on') this.#suppressReply(session, spec, before)
@@ -399,7 +400,8 @@ export class Dispatch {
     if (disk?.isLoading === true) return this.#admitWhileLoading(disk, session, spec)
     if (scripting.long !== null) return this.#admitDuringScript(scripting.long, session, spec, args)
     scripting.isMemoryFull = this.ensureCapacity() !== undefined
-    const isGrowth = (flags & DENYOOM) !== 0 || (session.transaction !== null && !ENDS_MULTI.has(spec.name))
+    const isGrowth =
+      (flags & DENYOOM) !== 0 || (session.transaction !== null && !ENDS_MULTI.has(spec.fullName))
     if (isGrowth && this.#lacksCapacity(scripting.isMemoryFull, spec, args)) {
       return this.#reject(session, spec, outOfSpaceError(this.#node))
     }

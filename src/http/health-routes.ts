@@ -28,8 +28,9 @@ function readiness(
   respond: Respond,
 ): void {
   const { health } = state.mesh
-  if (isDraining || state.isShuttingDown || health.isDraining)
-    respond({ status: 503, json: { status: 'draining' } })
+  // After CLUSTER RESET or FORGET, a node has finished draining, and refuses requests until it rejoins.
+  const isLeaving = health.isDraining && health.problem?.cause !== 'refusal'
+  if (isDraining || state.isShuttingDown || isLeaving) respond({ status: 503, json: { status: 'draining' } })
   else if (!health.isReady)
     respond({ status: 503, json: { status: 'not ready', reason: health.problem?.text } })
   else respond({ status: 200, json: { status: 'ready' } })

@@ -12,6 +12,8 @@ export const FAILOVER_REFUSALS = {
   notReady: (name: string) => `${name} is unreachable or not ready: see hypercache status`,
   behind: (name: string) =>
     `${name} is still receiving writes that it missed: try again later, or force the failover`,
+  timeoutTooShort: (name: string, ms: number) =>
+    `${name} could not take over within ${ms} ms, so the primary is unchanged: try again with a longer timeout`,
   noQuorum: (name: string) => `${name} cannot reach a quorum of the owners: run hypercache doctor`,
   superseded: (name: string) =>
     `another failover or a failure has interrupted the move to ${name}: see hypercache status`,

@@ -83,6 +83,16 @@ export class MemberMessages {
     if (entry !== undefined) entry.removedBy = by
   }
 
+  /** An operator has taken this node out of its mesh. It may join another one, so it starts over like a new node. */
+  onDetached(cause: keyof typeof messages.SELF_DETACHED): void {
+    const level = cause === 'reset' ? 'notice' : 'warning'
+    this.#operatorLog.report(level, 'detached-here', messages.SELF_DETACHED[cause])
+    this.#entries.clear()
+    this.#isMember = undefined
+    this.#contactMs = 0
+    this.#noteQuorum(0, 0)
+  }
+
   poll(view: MemberView, nowMs: number): void {
     if (!view.isReady) return this.#pollWhileNotReady(view, nowMs)
     if (this.#isMember !== true) this.#onReady(view, nowMs)
@@ -171,6 +181,7 @@ export class MemberMessages {
 
   /** Handles a node that is no longer in the member list. */
   #onMissing(entry: Entry, nowMs: number): void {
+    entry.returnedMs = 0
     if (entry.state === 'met') this.#entries.delete(entry.id)
     // Its departure was already reported, and a brief return is not worth reporting.
     else if (entry.state === 'removed' || entry.state === 'left') entry.next = undefined

@@ -67,6 +67,11 @@ export function selfRemoved(): string {
   return 'the mesh removed this node because it did not respond: rejoining and fetching missed writes'
 }
 
+export const SELF_DETACHED = {
+  reset: 'this node has left its mesh after CLUSTER RESET: use CLUSTER MEET to rejoin',
+  forgotten: 'this node was removed by CLUSTER FORGET: stop it, or it rejoins after 60 seconds',
+}
+
 export function selfRejoined(others: Names, awayMs: number, caughtUp: CaughtUp): string {
   const where =
     others.length === 0 ? 'this node is serving again' : `this node has reconnected to ${formatList(others)}`

@@ -163,6 +163,7 @@ export class MeshEventLog implements OperatorLog {
     }
     if (event.type === 'member_forgotten' && this.#deps.peerStatuses.get(event.id))
       this.#locallyRemoved.set(event.id, 'an operator')
+    if (event.type === 'self_detached') this.memberMessages.onDetached(event.detachment)
     if (event.type === 'mesh_changed') this.#onMeshChanged(event.meshId, event.formerMeshId)
     if (event.type === 'member_downed' || (event.type === 'member_removed' && this.#wasNotDowned(event)))
       this.memberMessages.onRemoved(event.member.id, this.#deciderOf(event.member.id))

@@ -9,6 +9,7 @@ import type { DiskFault } from '../support/simulated-disk.ts'
 import { BadDiskFixture, testOneBadDisk } from './bad-disk-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
 import type { DiskFixtureOptions } from './disk-fixture.ts'
+import { status } from './operator.ts'
 
 testOneBadDisk('very slow', 'primary', 'everysec', 'spread')
 testOneBadDisk('full', 'replica', 'always', 'together')
@@ -164,6 +165,13 @@ test('if the data fills all disks, deleting keys ends the condition', () => {
   for (let at = 0; at < count; at++) assert.match(call(`DEL k${at}`), /^:/)
   runUntilStable(fixture.mesh)
   assert.equal(call('SET a 1'), '+OK')
+})
+
+test('the status advises fixing a withdrawn disk instead of starting a node', () => {
+  const { fixture, healthy } = afterWithdrawal('slow')
+  const overview = JSON.stringify(status(fixture.mesh, healthy[0]!))
+  assert.match(overview, /Fix the disk of/)
+  assert.doesNotMatch(overview, /Start the missing node/)
 })
 
 test('a slow node returns when a quorum needs it', () => {

@@ -58,6 +58,32 @@ test('a reset primary stops serving until either side sends MEET, and no other c
   assert.ok(counter.history.every((operation, index) => replyOf(operation) === String(index + 1)))
 })
 
+test('subcommands named RESET are queued in a transaction', () => {
+  const { at, mesh, primary, replica } = createClientFixture()
+  for (const client of [at(primary), at(replica)]) {
+    for (const request of ['CLUSTER RESET', 'SLOWLOG RESET', 'LATENCY RESET'])
+      assert.deepEqual(['MULTI', request, 'DISCARD'].map(client.call), ['+OK', '+QUEUED', '+OK'])
+    assert.match(['MULTI', 'CLUSTER RESET', 'EXEC'].map(client.call)[2]!, /cannot be part of a transaction/)
+  }
+  assert.ok(mesh.isStable)
+})
+
+for (const command of ['RESET', 'FORGET'])
+  test(`a node logs that it left because of ${command}, and not because it failed`, () => {
+    const { lines, mesh } = new DiskFixture()
+    mesh.world.runFor(2000)
+    lines.length = 0
+    if (command === 'RESET') call(mesh, 0, 'CLUSTER RESET')
+    else call(mesh, 1, `CLUSTER FORGET ${viewAt(mesh, 0).selfId}`)
+    mesh.world.runFor(3000)
+    assert.match(lines.join('\n'), new RegExp(`this node .* CLUSTER ${command}`))
+    meet(mesh, 1, 0)
+    runUntilStable(mesh)
+    mesh.world.runFor(2000)
+    assert.match(lines.join('\n'), /this node has joined/)
+    assert.doesNotMatch(lines.join('\n'), /did not respond/)
+  })
+
 test('RESET hands over the only copy of a key, and the last node with keys refuses it', () => {
   const { mesh } = createClientFixture(() => SPREAD, 2, 1)
   for (let i = 0; i < 20; i++) send(mesh, 0, `SET k${i} v`)
@@ -237,6 +263,10 @@ test('each failover command replies once the primary has moved, and +switch-mast
   assert.match(call(mesh, other, `FAILOVER TO ${addressOf(primary)}`), /is not a replica/)
   assert.match(call(mesh, other, 'FAILOVER FORCE'), /requires both a timeout and target/)
   assert.match(['MULTI', 'FAILOVER', 'EXEC'].map(at(other).call)[2]!, /cannot be part of a transaction/)
+  assert.match(
+    call(mesh, other, `FAILOVER TO ${addressOf(replica)} TIMEOUT 1`),
+    /within 1 ms.*longer timeout/,
+  )
   assert.equal(failOver(replica, 'CLUSTER FAILOVER'), replica)
   assert.equal(failOver(other, 'CLUSTER FAILOVER TAKEOVER'), other)
   assert.equal(failOver(other, `FAILOVER TO ${addressOf(replica)} TIMEOUT 5000`), replica)

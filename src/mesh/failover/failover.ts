@@ -220,7 +220,7 @@ export class Failover {
     const primary = checks.get(roles.primaryId(0)!)
     if (!hasQuorum && isOverdue) return done(REFUSALS.noQuorum(name))
     if (nowMs - startedMs >= timeoutMs)
-      return done(primary?.isBehind ? REFUSALS.behind(name) : REFUSALS.notReady(name))
+      return done(primary?.isBehind ? REFUSALS.behind(name) : REFUSALS.timeoutTooShort(name, timeoutMs))
 
     const isPrimaryReady = primary?.isServing ? !primary.isBehind : isOverdue || this.#isServing
     // Recovery skips the yield request if it follows this node's last claim too closely.

@@ -187,10 +187,12 @@ export function discoveryText(
   }
 }
 
-function underReplicated({ copies, isOn, replicationFactor, spareOwners }: Mesh): Text | undefined {
+function underReplicated({ copies, isOn, nodes, replicationFactor, spareOwners }: Mesh): Text | undefined {
   if (!isOn || spareOwners > 0) return undefined
-  const advice =
-    replicationFactor < 3 ? 'Run hypercache replication-factor 3.' : 'Start the missing node, or another one.'
+  const withdrawn = nodes.filter(({ figures }) => figures?.disk?.isWithdrawn)
+  let advice = 'Start the missing node, or another one.'
+  if (replicationFactor < 3) advice = 'Run hypercache replication-factor 3.'
+  else if (withdrawn.length > 0) advice = `Fix the disk of ${namesOf(withdrawn)}.`
   return {
     text: `Some or all keys have only ${pluralize(copies, 'copy', 'copies')}: one more failure makes them unavailable.`,
     advice,

@@ -38,7 +38,9 @@ test('a persistent node that was reset or forgotten serves no keys until CLUSTER
   const [a, b] = mesh.nodes
   const keys = await fill(a, 100)
   const rejoin = async (from: EmbeddedNode, to: EmbeddedNode): Promise<void> => {
-    assert.equal((await fetch(`${a.httpUrl}/readyz`)).status, 503)
+    const readiness = await fetch(`${a.httpUrl}/readyz`)
+    assert.equal(readiness.status, 503)
+    assert.match(await readiness.text(), /"not ready".*CLUSTER (RESET|FORGET)/)
     await settled(b, 2)
     const [host, busPort] = to.busAddress.split(':')
     assert.deepEqual(await send(from, ['CLUSTER', 'MEET', host!, String(to.port), busPort!]), ['OK'])

@@ -106,6 +106,21 @@ test('a node that fails, is removed and comes back gets three lines', () => {
   assert.deepEqual(world.heard(), ['notice: node-3 is back after 30 s: this node sent it 212 keys in 0.8 s'])
 })
 
+test('the absence of a node that was removed while reachable counts from its removal', () => {
+  const world = new World('node-2', 'node-3')
+  world.keysSent = 100
+  world.pass(20_000)
+  world.remove('node-3', 'an operator')
+  world.pass(30_000)
+  world.heard()
+  world.set('catching-up', 'node-3')
+  world.pass(2000)
+  world.keysSent += 12
+  world.set('ready', 'node-3')
+  world.pass(5000)
+  assert.deepEqual(world.heard(), ['notice: node-3 is back after 30 s: this node sent it 12 keys in 2.0 s'])
+})
+
 test('a node that fails before its join was logged is logged as failed', () => {
   const world = new World('node-1')
   world.set('ready', 'node-2')
