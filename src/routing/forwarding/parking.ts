@@ -3,6 +3,9 @@
  * started and does not know the slot owners. A session reads no further requests until its parked one resumes, which
  * preserves order.
  *
+ * Requests resume in the order in which they arrived, and a resumed session that parks again keeps its position. Each
+ * forwarded frame is a session of its own, and would otherwise fall behind later frames of the same client.
+ *
  * A request that times out is passed to `onExpired`. From then on, requests fail fast if they need something that was
  * unavailable at that point and still is; otherwise each request in a pipeline would wait out its own timeout. Closing
  * a session drops its parked request.
@@ -59,6 +62,10 @@ export class Parking {
   /** The most recently resumed postponed session. The rest of its frame runs ahead of the other sessions. */
   #first: Session | null = null
   readonly #bySession = new Map<Session, Parked>()
+  /** The sessions that are parked or being resumed, in order of arrival. */
+  readonly #queue = new Set<Session>()
+  /** How often a session was postponed at its existing position, which a running scan may have passed. */
+  #postponedInPlaceCount = 0
   #bytes = 0
   /** Slots (or NO_CAPACITY and NO_OWNERS) whose requests fail immediately until the next release. */
   readonly #failFastSlots = new Set<number>()
@@ -121,6 +128,8 @@ export class Parking {
     }
     const untilMs = this.#nowMs() + (slot === NO_OWNERS ? startMs : waitMs)
     this.#bySession.set(session, { session, args: keepArgs(args), slot, refusal, bytes, untilMs })
+    if (slot === POSTPONED && this.#queue.has(session)) this.#postponedInPlaceCount++
+    this.#queue.add(session)
     this.#bytes += bytes
     session.isBlocked = true
     session.connection.block()
@@ -163,31 +172,40 @@ export class Parking {
   releasePostponed(pause: Pause): void {
     if (this.#holdStage === 'on') return
     this.#holdStage = 'off'
-    const queued = [...this.#bySession.values()]
-    for (const { session, slot } of this.#bySession.values()) {
+    for (const session of this.#postponedSessions()) {
       // One of these requests may be another flush.
-      if (this.#holdStage !== 'off') {
-        this.#requeuePostponed(queued)
-        break
-      }
-      if (slot !== POSTPONED) continue
+      if (this.#holdStage !== 'off') break
       if (pause.holds('request')) return pause.run('request', () => this.releasePostponed(pause))
       this.#first = session
       session.maySuspend = true
       this.releaseOne(session)
       session.maySuspend = false
+      // After a long script, the rest of its frame may still park.
+      pause.run('request', () => this.#dequeueUnlessParked(session))
     }
     this.#hasPostponed = this.#holdStage !== 'off'
     this.#first = null
   }
 
-  /** Requests that were resumed and parked again must stay ahead of those that were not resumed yet. */
-  #requeuePostponed(queued: readonly Parked[]): void {
-    for (const parked of queued) {
-      if (parked.slot !== POSTPONED || this.#bySession.get(parked.session) !== parked) continue
-      this.#bySession.delete(parked.session)
-      this.#bySession.set(parked.session, parked)
+  /** Yields the earliest postponed session until none is left. The caller must resume each. */
+  *#postponedSessions(): Generator<Session> {
+    let countAtStart: number
+    do {
+      countAtStart = this.#postponedInPlaceCount
+      for (const session of this.#queue) {
+        if (this.#bySession.get(session)?.slot === POSTPONED) yield session
+        if (countAtStart !== this.#postponedInPlaceCount) break
+      }
+    } while (countAtStart !== this.#postponedInPlaceCount)
+  }
+
+  #parkedInOrder(): Parked[] {
+    const requests: Parked[] = []
+    for (const session of this.#queue) {
+      const parked = this.#bySession.get(session)
+      if (parked !== undefined) requests.push(parked)
     }
+    return requests
   }
 
   /** Discards the session's postponed request. Returns false if it has none. */
@@ -202,6 +220,15 @@ export class Parking {
   }
 
   forget(session: Session): void {
+    this.#removeRequest(session)
+    this.#queue.delete(session)
+  }
+
+  #dequeueUnlessParked(session: Session): void {
+    if (!this.has(session)) this.#queue.delete(session)
+  }
+
+  #removeRequest(session: Session): void {
     this.#bytes -= this.#bySession.get(session)?.bytes ?? 0
     this.#bySession.delete(session)
     if (this.count === 0 && this.#bytes !== 0)
@@ -211,19 +238,14 @@ export class Parking {
   /** Resumes the requests for slots that have been recovered or have a new primary. */
   release(slots: ReadonlySet<number>): void {
     if (this.#failFastSlots.size > 0) for (const slot of slots) this.#failFastSlots.delete(slot)
-    for (const parked of [...this.#bySession.values()]) {
-      const { args, session, slot } = parked
-      if (!slots.has(slot) || this.#bySession.get(session) !== parked) continue
-      // Parking the request anew would put it behind later frames of its client.
-      if (this.#holdStage !== 'off') this.#bySession.set(session, { ...parked, slot: POSTPONED })
-      else this.#resume(parked, () => this.#run(session, args))
-    }
+    for (const parked of this.#parkedInOrder())
+      if (slots.has(parked.slot)) this.#resume(parked, () => this.#run(parked.session, parked.args))
   }
 
   /** Resumes requests parked as NO_CAPACITY, in order, while capacity lasts. */
   releaseOnCapacity(hasCapacity: () => boolean): void {
     this.#failFastSlots.delete(NO_CAPACITY)
-    for (const parked of [...this.#bySession.values()]) {
+    for (const parked of this.#parkedInOrder()) {
       if (parked.slot !== NO_CAPACITY) continue
       if (!hasCapacity()) return
       this.#resume(parked, () => this.#run(parked.session, parked.args))
@@ -262,11 +284,12 @@ export class Parking {
     const { session } = parked
     // An earlier request of the same release may have closed this session, or released it already.
     if (this.#bySession.get(session) !== parked) return
-    this.forget(session)
+    this.#removeRequest(session)
     session.isBlocked = false
     session.connection.unblock()
     action()
     session.connection.markDirty()
+    if (session !== this.#first) this.#dequeueUnlessParked(session)
   }
 }
 

@@ -13,6 +13,21 @@ function someone(): Session {
   return { connection: quiet, isBlocked: false } as unknown as Session
 }
 
+/** Like the router, postpones a resumed request that would overtake others. */
+function createParking(run: (session: Session, args: Args) => void): Parking {
+  const parking: Parking = new Parking(
+    (session, args) => {
+      if (parking.wouldOvertake(session)) parking.park(session, args, POSTPONED)
+      else run(session, args)
+    },
+    () => {},
+    () => 0,
+    () => [],
+    () => {},
+  )
+  return parking
+}
+
 test('a request over the limit is refused and counted, and freed capacity is reused', () => {
   let nowMs = 0
   const run: Session[] = []
@@ -101,13 +116,7 @@ test('a request is not resumed when an earlier one has closed its session or has
 test('a request whose slot recovers during a hold runs after the hold, ahead of later requests', () => {
   const [early, late] = [someone(), someone()]
   const run: string[] = []
-  const parking = new Parking(
-    (session) => void run.push(session === early ? 'early' : 'late'),
-    () => {},
-    () => 0,
-    () => [],
-    () => {},
-  )
+  const parking = createParking((session) => void run.push(session === early ? 'early' : 'late'))
   parking.park(early, Args.from('GET', 'k'), 1)
   parking.hold()
   parking.park(late, Args.from('GET', 'k'), POSTPONED)
@@ -123,17 +132,11 @@ test('requests keep their order if a second hold begins while they are being res
   const [early, flush, late] = [someone(), someone(), someone()]
   const run: string[] = []
   let isRecovering = true
-  const parking: Parking = new Parking(
-    (session, args) => {
-      if (session === flush) parking.hold()
-      else if (isRecovering) parking.park(session, args, 1)
-      else run.push(session === early ? 'early' : 'late')
-    },
-    () => {},
-    () => 0,
-    () => [],
-    () => {},
-  )
+  const parking = createParking((session, args) => {
+    if (session === flush) parking.hold()
+    else if (isRecovering) parking.park(session, args, 1)
+    else run.push(session === early ? 'early' : 'late')
+  })
   parking.hold()
   for (const session of [early, flush, late]) parking.park(session, Args.from('GET', 'k'), POSTPONED)
   parking.endHold()
@@ -143,4 +146,49 @@ test('requests keep their order if a second hold begins while they are being res
   parking.endHold()
   parking.releasePostponed(new Pause())
   assert.deepEqual(run, ['early', 'late'])
+})
+
+for (const parksAgain of ['before', 'after']) {
+  test(`a frame that parks again ${parksAgain} a long script stays ahead of later frames`, () => {
+    const [early, script, late] = [someone(), someone(), someone()]
+    const pause = new Pause()
+    const request = Args.from('GET', 'k')
+    const run: Session[] = []
+    let isRecovering = true
+    const parking = createParking((session) => {
+      if (session === script && isRecovering) pause.stage = 'waiting'
+      else if (isRecovering) parking.park(session, request, 1)
+      else run.push(session)
+    })
+    for (const session of [early, script, late]) parking.tryPostpone(session, request)
+    parking.releasePostponed(pause)
+    if (parksAgain === 'after') parking.park(script, request, 1)
+    const recover = (): void => {
+      isRecovering = false
+      parking.release(new Set([1]))
+    }
+    if (parksAgain === 'before') recover()
+    pause.stage = 'off'
+    pause.release()
+    recover()
+    const order = run.map((session) => [early, script, late].indexOf(session))
+    assert.deepEqual(order, parksAgain === 'before' ? [0, 2] : [0, 1, 2])
+  })
+}
+
+test('a request that is released by a postponed one runs next, and loses its position once it has run', () => {
+  const sessions = [someone(), someone(), someone()] as const
+  const request = Args.from('GET', 'k')
+  const run: number[] = []
+  const parking = createParking((session) => {
+    run.push(sessions.indexOf(session))
+    parking.release(new Set([1]))
+  })
+  parking.park(sessions[0], request, 1)
+  for (const session of sessions.slice(1)) parking.tryPostpone(session, request)
+  parking.releasePostponed(new Pause())
+  assert.deepEqual(run.splice(0), [1, 0, 2])
+  for (const session of sessions.toReversed()) parking.park(session, request, 2)
+  parking.release(new Set([2]))
+  assert.deepEqual(run, [2, 1, 0])
 })
