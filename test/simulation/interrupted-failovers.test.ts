@@ -1,9 +1,10 @@
 /* Tests moves of the primary that coincide with a second fault. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import type { FailoverResult } from '../../src/session/mesh-interface.ts'
 import { createClientFixture } from './client-fixture.ts'
-import { runUntil, runUntilStable } from './data-helpers.ts'
+import { runUntil, runUntilStable, withoutRelays } from './data-helpers.ts'
 import { failOver, moveReasons, primaryOf } from './failover-helpers.ts'
 import { PermanentFaults } from './permanent-faults.ts'
 
@@ -62,3 +63,24 @@ test('a forced failover away from a frozen, isolated primary leaves it no stale 
   mesh.world.resume(mesh.addresses[primary]!)
   assert.match(reader.call('GET k'), /^-/)
 })
+
+for (const fault of ['frozen', 'cut off from its successor']) {
+  test(`an automatic move leaves no stale read at a primary that is ${fault}`, () => {
+    const { at, faults, mesh, other, primary, replica, writeFor } = createFixture()
+    withoutRelays(mesh)
+    mesh.nodes[other]!.mesh.detection.timeoutMs = () => 1600
+    const [reader, writer] = [at(primary), at(replica)]
+    writeFor(400)
+    if (fault === 'frozen') {
+      faults.isolate(primary)
+      faults.freeze(primary)
+    } else faults.reject(primary, replica)
+    const { failover, roles } = mesh.nodes[replica]!.mesh
+    mesh.world.runFor(100)
+    failover.takeOver({ reason: 'stalled', streak: 1, isForced: true }, () => {})
+    runUntil(mesh, 'the successor serves', () => roles.roles[0] === SERVING, 1)
+    assert.equal(writer.call('SET k new'), '+OK')
+    mesh.world.resume(mesh.addresses[primary]!)
+    assert.notEqual(reader.call('GET k'), '"old"')
+  })
+}

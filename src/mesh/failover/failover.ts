@@ -15,6 +15,7 @@
  *    do not wait for a long recovery. A primary that does not reply or serve cannot veto its replacement.
  * 4. The target sends the new setting to all members over its links, ahead of its yield request. With gossip alone, the
  *    old primary could reply to that request and keep serving, and the election would fail its writes.
+ * 5. The other owners vote only once the old primary's read lease has ended (lease-revocation.ts).
  *
  * Example: A is the primary, and an operator asks C for a failover to B.
  *   C -> B      failover
@@ -37,6 +38,7 @@ import type { FailoverResult } from '../../session/mesh-interface.ts'
 import { EMPTY_BODY, type PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { CommitTimes, type CommitTimesDeps } from './commit-times.ts'
+import { LeaseRevocation, type LeaseRevocationDeps } from './lease-revocation.ts'
 
 export interface FailoverDeps
   extends CommitTimesDeps,
@@ -45,6 +47,7 @@ export interface FailoverDeps
       'hints' | 'isEdge' | 'members' | 'membership' | 'placementSwitch' | 'pool' | 'recovery'
     > {
   readonly eventLog: MeshEventLog
+  readonly replication: CommitTimesDeps['replication'] & LeaseRevocationDeps['replication']
 }
 
 interface TakeoverOptions {
@@ -93,6 +96,7 @@ export class Failover {
   changedMs = Number.NEGATIVE_INFINITY
   readonly commitTimes: CommitTimes
   readonly #deps: FailoverDeps
+  readonly #revocation: LeaseRevocation
   #setting: string | undefined
   #isTakingOver = false
 
@@ -100,6 +104,7 @@ export class Failover {
     const { handlers, hints } = deps
     this.#deps = deps
     this.commitTimes = new CommitTimes(deps)
+    this.#revocation = new LeaseRevocation(deps)
     handlers.bind('failover', (from, { correlation, fields: [isForced, timeoutMsMax] }) => {
       const timeoutMs = Math.min(timeoutMsMax, CATCH_UP_TIMEOUT_MS)
       this.takeOver({ reason: 'manual', streak: 0, isForced, timeoutMs, from }, (refusal = '') => {
@@ -162,6 +167,7 @@ export class Failover {
     if (setting === this.#setting) return
     this.#setting = setting
     this.changedMs = clock.monotonicMs()
+    if (members.preference !== undefined) this.#revocation.onPreferred(members.preference.id)
     // A joining node receives a preference that may be old.
     if (members.preference === undefined || !members.isReady) return
     const { id, reason } = members.preference
@@ -225,9 +231,7 @@ export class Failover {
     const isPrimaryReady = primary?.isServing ? !primary.isBehind : isOverdue || this.#isServing
     // Recovery skips the yield request if it follows this node's last claim too closely.
     const mayClaim = nowMs - this.changedMs > recovery.limits.reclaimMs
-    // An operator may force a failover while the primary is frozen, and still holds a read lease from another owner.
-    const maySkipWait = isForced && (takeover.reason !== 'manual' || primary?.isServing === true)
-    if (hasQuorum && mayClaim && (maySkipWait || isPrimaryReady)) return this.#preferSelf(takeover)
+    if (hasQuorum && mayClaim && (isForced || isPrimaryReady)) return this.#preferSelf(takeover)
     for (const id of roles.peersOf(0)) this.#check(id, takeover)
     clock.after(POLL_INTERVAL_MS, () => this.#prepare(takeover))
   }

@@ -75,6 +75,8 @@ export class OwnerReplies {
   #owners: readonly string[] | null = null
   #isAccepted = false
   #mean = { bytes: 0, untilMs: Number.NEGATIVE_INFINITY }
+  /** For each call of `holdVotes` that is in effect, the votes that wait for it. */
+  readonly #voteHolds = new Set<(() => void)[]>()
 
   constructor(deps: OwnerRepliesDeps) {
     this.#deps = deps
@@ -83,6 +85,25 @@ export class OwnerReplies {
     deps.handlers.bind('versions', (from, frame) => this.#onVersions(from, frame))
     deps.handlers.bind('offer', (from, frame) => this.#onOffer(from, frame))
     deps.handlers.bind('read', (from, frame) => this.#onRead(from, frame))
+  }
+
+  /** Delays the replies to claims until the returned function is first called. */
+  holdVotes(): () => void {
+    const held: (() => void)[] = []
+    this.#voteHolds.add(held)
+    return () => {
+      if (!this.#voteHolds.delete(held)) return
+      for (const send of held) this.#voteAfterLeases(send)
+      this.#deps.wake()
+    }
+  }
+
+  /** The claimant must not write while a lease that depends on this node is valid (rule 5 in granted-leases.ts). */
+  #voteAfterLeases(send: () => void): void {
+    const [held] = this.#voteHolds
+    if (held !== undefined) held.push(send)
+    else if (this.#deps.leases.isHolding) this.#deps.leases.whenStable(send)
+    else send()
   }
 
   #onDigests(from: PeerChannel, { correlation, fields, bytes, start, end }: FrameOf<'digests'>): void {
@@ -128,10 +149,9 @@ export class OwnerReplies {
     }
     writer.end()
     if (query.isBroken) from.fail(correlation, 'not a list of slots')
-    else if (isClaim && this.#deps.leases.isHolding) {
-      // The claimant must not write while a lease granted by this node is valid (rule 5 in granted-leases.ts).
+    else if (isClaim && (this.#deps.leases.isHolding || this.#voteHolds.size > 0)) {
       const reply = this.#out.copy()
-      this.#deps.leases.whenStable(() => from.reply(correlation, [], reply))
+      this.#voteAfterLeases(() => from.reply(correlation, [], reply))
     } else from.reply(correlation, [], this.#out.bytes, 0, this.#out.length)
     if (preempted.length === 0) return
     this.counters.outclaimed += preempted.length

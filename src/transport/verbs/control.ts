@@ -47,6 +47,14 @@ export const controlVerbs = {
     bodyBytesMax: 0,
     reply: { fields: tuple<[isServing: boolean, isBehind: boolean]>(isFlag, isFlag), bodyBytesMax: 0 },
   },
+  /** Ends the receiver's read lease in favor of a preferred primary (mesh/failover/lease-revocation.ts). */
+  stepDown: {
+    number: 123,
+    name: 'step-down',
+    fields: tuple<[successorId: string]>(isId),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[isServing: boolean]>(isFlag), bodyBytesMax: 0 },
+  },
   /** Measures a round trip between two owners, and carries their estimates (mesh/failover/commit-times.ts). */
   commitTime: {
     ...notice,
@@ -109,7 +117,7 @@ export const controlVerbs = {
     bodyBytesMax: 1024,
     reply: { fields: tuple<[stage: ColdStartStage]>(isOneOf(...COLD_START_STAGES)), bodyBytesMax },
   },
-  /** disk/history-checkpoints.ts: has the receiver durably recovered its slots under this configuration? */
+  /** Asks whether the receiver has durably recovered its slots under this configuration (disk/history-checkpoints.ts). */
   hasRecovered: {
     number: 107,
     name: 'has-recovered',
