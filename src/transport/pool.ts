@@ -467,7 +467,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
 
   onDown(peer: Peer, reason: CloseReason): void {
     this.#events.onLinkDown(peer.id, isLoss(reason), reason)
-    this.relays.onLinkDown(peer.id)
+    this.relays.onLinkDown(peer.id, reason)
     for (const link of [...this.#links])
       if (link.via[0] === peer.id) link.close(this.#isLeaving ? 'dropped' : 'silent')
   }

@@ -7,6 +7,7 @@ import test from 'node:test'
 import { connect, createClientFixture } from './client-fixture.ts'
 import { keyAt, runUntil, runUntilStable, withoutRelays } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
+import { PermanentFaults } from './permanent-faults.ts'
 
 /** A producer at the primary of `key`, and a worker at another node. */
 function setUp(placement: string, coordinator: 'first replica' | 'second replica' | 'edge node') {
@@ -129,4 +130,49 @@ test('a pop is not repeated silently after a running primary was deposed, becaus
   worker.send(`BLPOP ${key} 0`)
   runUntil(mesh, 'the wait ends', () => worker.state.isClosed || worker.replies.length > 0)
   assert.deepEqual(worker.replies, [])
+})
+
+/** `block` returns a worker that waits for `queue` at the node `other`, whose link to the primary `replica` relays. */
+function setUpRelayed() {
+  const fixture = createClientFixture()
+  const { at, mesh, other, primary } = fixture
+  const faults = new PermanentFaults(mesh)
+  faults.cut(primary, other)
+  const { id } = mesh.nodes[other]!.mesh.settings
+  const block = () => {
+    runUntil(mesh, 'a relay', () => mesh.nodes[primary]!.mesh.pool.upLink(id)?.isRelayed === true)
+    runUntilStable(mesh)
+    const worker = at(other)
+    worker.send('BLPOP queue 0')
+    mesh.world.runFor(200)
+    return worker
+  }
+  return { ...fixture, block, faults, producer: at(primary) }
+}
+
+test('a worker behind a relay gets its job, or the job stays, whenever its node is killed', () => {
+  const { block, mesh, other, producer } = setUpRelayed()
+  for (let step = 0; step < 12; step++) {
+    const worker = block()
+    producer.send('RPUSH queue job')
+    mesh.world.runFor(0.3 * step)
+    mesh.crash(other, false)
+    mesh.world.runFor(step % 2 === 0 ? 3000 : 300)
+    mesh.start(other)
+    runUntilStable(mesh)
+    producer.take()
+    assert.equal(producer.call('DEL queue'), `:${1 - worker.replies.length}`, `step ${step}`)
+  }
+})
+
+test('a delivered job is not put back if a firewall rejects the connections of the relay', () => {
+  const { block, faults, mesh, other, producer, replica } = setUpRelayed()
+  const worker = block()
+  mesh.world.cut(mesh.addresses[other]!, mesh.addresses[replica]!)
+  producer.call('RPUSH queue job')
+  assert.equal(worker.take(), '["queue", "job"]')
+  faults.reject(other, replica, 'tcp')
+  mesh.world.mend(mesh.addresses[other]!, mesh.addresses[replica]!)
+  mesh.world.runFor(8000)
+  assert.equal(producer.call('LLEN queue'), ':0')
 })

@@ -144,6 +144,7 @@ export class LocalWaits {
       // Scripts never block, so the error text cannot come from one and can be trusted.
       takeSignal(reply)
       wait.reply = reply
+      const relayId = this.#deps.lastRelayTo(peerId)
       this.#sendReply(peerId, waitId, reply, (failure) => {
         this.#remove(peerId, waitId)
         if (failure !== 'closed' || wait.isDelivered || isRead(head)) return
@@ -151,6 +152,7 @@ export class LocalWaits {
         this.#undelivered.keep(peerId, {
           generation,
           waitId,
+          relayId,
           caller,
           request: body.subarray(rawRequestsOffset(body)),
           reply,

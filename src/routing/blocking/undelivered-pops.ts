@@ -11,9 +11,12 @@
  * the link closed for any other reason, the client may have the element, so it stays popped.
  *
  * A refused connection alone does not prove that the process died, because firewalls refuse connections too. Its
- * heartbeats must also stop, or a new process must appear under its ID.
+ * heartbeats must also stop, or a new process must appear under its ID. If the link was relayed, this node cannot dial
+ * the coordinator, and gets that evidence from the relay next to it.
  */
 import { ReplyToken } from '../../../resp/index.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
 import {
   type Caller,
   parseRequest,
@@ -27,6 +30,8 @@ export interface Pop {
   readonly generation: number
   /** Unique within that process. */
   readonly waitId: number
+  /** The relay next to that process, if the reply was sent on a relayed link. */
+  readonly relayId: string | undefined
   readonly caller: Caller
   readonly request: Buffer
   readonly reply: Buffer
@@ -38,6 +43,7 @@ const RESTORE_WINDOW_MS = 5000
 const REPLY_RETENTION_MS = 30_000
 /** A heartbeat that arrives this soon after the refusal may have been sent before it. */
 const IN_FLIGHT_MS = 300
+const RELAY_POLL_MS = 50
 const ARRAY = '*'.charCodeAt(0)
 
 export interface PeerHeartbeats {
@@ -56,13 +62,20 @@ export class UndeliveredPops {
   readonly #retained = new Map<string, Pop>()
   /** The retained pops that may still be put back: by peer, in the order in which they were popped. */
   readonly #restorable = new Map<string, Pop[]>()
-  /** Peers that have refused a connection since their link closed. */
-  readonly #refusing = new Set<string>()
+  /** Peers that have refused a connection since their link closed, and when. */
+  readonly #refusing = new Map<string, number>()
+  /** Peers with restorable pops that have refused a connection from their relay. */
+  readonly #refusingRelay = new Set<string>()
   readonly #heartbeats: PeerHeartbeats
 
   constructor(deps: SubRequestDeps, heartbeats: PeerHeartbeats) {
     this.#deps = deps
     this.#heartbeats = heartbeats
+    deps.handlers.bind('exit-evidence', (from, { correlation, fields: [peerId] }) => {
+      const refusedMs = this.#refusing.get(peerId)
+      const isSilent = refusedMs !== undefined && this.#isSilentSince(peerId, refusedMs + IN_FLIGHT_MS)
+      from.reply(correlation, [refusedMs !== undefined, isSilent])
+    })
   }
 
   /** Retains a reply that was still unacknowledged when the link to the peer closed. */
@@ -77,6 +90,7 @@ export class UndeliveredPops {
     const pops = [pop]
     this.#restorable.set(peerId, pops)
     if (this.#refusing.has(peerId)) return this.#awaitSilence(peerId)
+    if (pop.relayId !== undefined) this.#pollRelay(pop.relayId, peerId, pops, this.#deps.clock.monotonicMs())
     this.#deps.clock.after(RESTORE_WINDOW_MS, () => {
       if (this.#restorable.get(peerId) === pops && !this.#refusing.has(peerId)) this.#take(peerId)
     })
@@ -96,13 +110,13 @@ export class UndeliveredPops {
 
   onRefused(peerId: string): void {
     if (this.#refusing.has(peerId)) return
-    this.#refusing.add(peerId)
+    this.#refusing.set(peerId, this.#deps.clock.monotonicMs())
     this.#deps.clock.after(RESTORE_WINDOW_MS, () => this.#refusing.delete(peerId))
     this.#awaitSilence(peerId)
   }
 
   onLinkUp(peerId: string, generation: number): void {
-    const hasRefused = this.#refusing.delete(peerId)
+    const hasRefused = this.#refusing.delete(peerId) || this.#refusingRelay.has(peerId)
     if (hasRefused && this.#restorable.get(peerId)?.every((pop) => pop.generation !== generation))
       this.#putBack(peerId)
     else this.#take(peerId)
@@ -121,6 +135,28 @@ export class UndeliveredPops {
     })
   }
 
+  /** Repeats until the elements are put back or the restore window ends. */
+  #pollRelay(relayId: string, peerId: string, pops: readonly Pop[], closedMs: number): void {
+    const { clock, peers, wake } = this.#deps
+    clock.after(RELAY_POLL_MS, () => {
+      peers.request(relayId, verbs.exitEvidence, [peerId], EMPTY_BODY, RESTORE_WINDOW_MS, (outcome) => {
+        // A relay that has failed may have lost the acknowledgment.
+        if (outcome.kind !== 'reply' || this.#restorable.get(peerId) !== pops) return
+        const [isRefusing, isSilent] = outcome.fields
+        if (isRefusing) this.#refusingRelay.add(peerId)
+        if (isSilent && this.#isSilentSince(peerId, closedMs + IN_FLIGHT_MS)) this.#putBack(peerId)
+        else this.#pollRelay(relayId, peerId, pops, closedMs)
+      })
+      wake()
+    })
+  }
+
+  /** Whether at least two heartbeats were due since that time, and none has arrived. */
+  #isSilentSince(peerId: string, sinceMs: number): boolean {
+    const areDue = this.#deps.clock.monotonicMs() >= sinceMs + 2 * this.#heartbeats.intervalMs(peerId)
+    return areDue && this.#heartbeats.lastMs(peerId) < sinceMs
+  }
+
   #putBack(peerId: string): void {
     for (const pop of this.#take(peerId).reverse()) {
       this.#discard(peerId, pop.waitId)
@@ -132,6 +168,7 @@ export class UndeliveredPops {
   #take(peerId: string): Pop[] {
     const pops = this.#restorable.get(peerId) ?? []
     this.#restorable.delete(peerId)
+    this.#refusingRelay.delete(peerId)
     return pops
   }
 

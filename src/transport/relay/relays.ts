@@ -30,6 +30,7 @@ import type { BusyNotice } from '../busy-notice.ts'
 import { Link } from '../link.ts'
 import type { LinkContext } from '../link-context.ts'
 import {
+  type CloseReason,
   EMPTY_BODY,
   type FrameOf,
   type LinkOwner,
@@ -56,6 +57,8 @@ export interface RelayHost {
 
 /** A splice without traffic for a whole interval is closed. Even an idle link pings several times as often. */
 export const SWEEP_INTERVAL_MS = 60_000
+/** How long a tunnel may outlive a link that its endpoint has closed. */
+const DRAIN_MS = 50
 /** The share of the splices and of the waiting queries that non-members, such as edge nodes, may use together. */
 const NON_MEMBER_SHARE = 0.5
 
@@ -72,6 +75,8 @@ export class Relays {
   readonly #wires: Wires
   readonly #encryption: WireLayer
   readonly #splices = new Set<Splice>()
+  /** Splices that are about to be closed, and when. */
+  readonly #draining = new Map<Splice, number>()
   /** The handshakes of outgoing tunnels. */
   readonly #dialing = new Set<Link>()
   /** The queries that wait for a ping on each link. */
@@ -80,7 +85,10 @@ export class Relays {
     onCopied: (bytes) => {
       this.counters.bytesCopied += bytes
     },
-    onClosed: (splice) => void this.#splices.delete(splice),
+    onClosed: (splice) => {
+      this.#splices.delete(splice)
+      this.#draining.delete(splice)
+    },
   }
   #nextSweepMs = 0
 
@@ -148,16 +156,22 @@ export class Relays {
     }
   }
 
-  onLinkDown(id: string): void {
+  onLinkDown(id: string, reason: CloseReason): void {
     for (const splice of this.#splices) {
       const { route } = splice
       const at = route.indexOf(this.#selfId)
-      if (route[at - 1] === id || route[at + 1] === id) splice.close()
+      if (route[at - 1] !== id && route[at + 1] !== id) continue
+      // The sockets of a killed process close in any order, and its last bytes may acknowledge a blocking pop.
+      const mayHaveExited =
+        (reason === 'closed' || reason === 'reset') && (route[0] === id || route.at(-1) === id)
+      if (mayHaveExited) this.#draining.set(splice, this.#host.context.ports.monotonicMs() + DRAIN_MS)
+      else splice.close()
     }
   }
 
   onTick(nowMs: number): void {
     for (const handshake of this.#dialing) handshake.onTick(nowMs)
+    for (const [splice, closeAtMs] of this.#draining) if (nowMs >= closeAtMs) splice.close()
     if (nowMs < this.#nextSweepMs) return
     this.#nextSweepMs = nowMs + SWEEP_INTERVAL_MS
     for (const splice of this.#splices) {

@@ -256,6 +256,14 @@ export const routingVerbs = {
     bodyBytesMax: longBodyBytesMax,
     reply: { fields: tuple<[isAccepted: boolean]>(isFlag), bodyBytesMax: 0 },
   },
+  /** Asks a relay for evidence that its neighbor's process has exited (undelivered-pops.ts). */
+  exitEvidence: {
+    number: 127,
+    name: 'exit-evidence',
+    fields: tuple<[peerId: string]>(isId),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[isRefusing: boolean, isSilent: boolean]>(isFlag, isFlag), bodyBytesMax: 0 },
+  },
   /** Cancels the sender's waits in an inclusive range of wait numbers. Those still blocked get a nil reply. */
   cancelWaits: {
     number: 45,
