@@ -96,6 +96,22 @@ test('a node of a sharded mesh is no primary while its round trips take 600 ms',
   assert.equal(send(mesh, 0, `GET ${key}`), 'new')
 })
 
+test('a node of a sharded mesh waits twice as long for its rank after each relapse, up to a limit', () => {
+  const mesh = threeNodes(SPREAD)
+  const faults = new PermanentFaults(mesh)
+  const { peerStatuses } = mesh.nodes[0]!.mesh
+  const waitsMs = [0, 0, 0, 0, 300_000].map((healthyMs) => {
+    mesh.world.runFor(healthyMs)
+    faults.throttle(0, 2000, 500)
+    runUntil(mesh, 'the node reports that it is slow', () => peerStatuses.isLocalSlow)
+    faults.heal()
+    const healedMs = mesh.world.nowMs
+    runUntil(mesh, 'the node regains its rank', () => !peerStatuses.isLocalSlow, 1000)
+    return 10_000 * Math.round((mesh.world.nowMs - healedMs) / 10_000)
+  })
+  assert.deepEqual(waitsMs, [20_000, 40_000, 80_000, 80_000, 20_000])
+})
+
 test('a flapping replica causes no elections while the other replica is relayed', () => {
   assertAvailable({ size: 4 }, 10_000, (faults, runFor) => {
     faults.network.cut(0, 1)

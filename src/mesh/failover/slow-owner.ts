@@ -11,7 +11,8 @@
  *    command is no outage, because it would follow the role.
  * 2. The node announces this through gossip, so that all nodes rank it alike: after the other owners of each slot. It
  *    remains a replica, and is the primary if no other owner can be. If all nodes are slow, nothing changes.
- * 3. It regains its rank after 20 s without a symptom.
+ * 3. It regains its rank after 20 s without a symptom. If it is slow again within five minutes, it waits twice as long,
+ *    up to 80 s, which outlasts the gaps of a job that runs every minute.
  *
  * Example: a CPU quota stops A for 2.5 s at a time. After the first two stops, B hands A's slots back. After the third,
  * A announces that it is slow, and B keeps them until the quota has been raised.
@@ -31,7 +32,9 @@ const ROUND_TRIP_MS_MAX = 500
 const SLOW_AFTER_MS = 5000
 const PAUSE_MS_MIN = 700
 const OUTAGES_MAX = 3
-const RECOVERY_MS = 20_000
+const OUTAGE_GAP_MS_MAX = 20_000
+const [RECOVERY_MS_MIN, RECOVERY_MS_MAX] = [20_000, 80_000]
+const RELAPSE_WINDOW_MS = 300_000
 
 type Contact = 'fast' | 'slow' | 'lost'
 
@@ -42,6 +45,8 @@ export class SlowOwner {
   #outages = 0
   #wasLost = false
   #lastOutageMs = Number.NEGATIVE_INFINITY
+  #recoveryMs = RECOVERY_MS_MIN
+  #recoveredMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: SlowOwnerDeps) {
     this.#deps = deps
@@ -58,11 +63,20 @@ export class SlowOwner {
     // An idle node rarely pings, so one slow round trip would count for too long.
     if (contact !== 'slow' || node.idleMode.isOn || lateMs >= PAUSE_MS_MIN) this.#lastFastMs = nowMs
     if (contact === 'slow') this.#lastSymptomMs = nowMs
-    if (nowMs - this.#lastOutageMs >= RECOVERY_MS) this.#outages = 0
+    if (nowMs - this.#lastOutageMs >= OUTAGE_GAP_MS_MAX) this.#outages = 0
     const isSlow = peerStatuses.isLocalSlow
-      ? nowMs - this.#lastSymptomMs < RECOVERY_MS
+      ? nowMs - this.#lastSymptomMs < this.#recoveryMs
       : this.#outages >= OUTAGES_MAX || nowMs - this.#lastFastMs >= SLOW_AFTER_MS
-    this.#announce(isSlow && !roles.isSinglePrimary)
+    this.#setSlow(isSlow && !roles.isSinglePrimary, nowMs)
+  }
+
+  #setSlow(isSlow: boolean, nowMs: number): void {
+    if (isSlow === this.#deps.peerStatuses.isLocalSlow) return
+    if (isSlow) {
+      const isRelapse = nowMs - this.#recoveredMs < RELAPSE_WINDOW_MS
+      this.#recoveryMs = isRelapse ? Math.min(RECOVERY_MS_MAX, 2 * this.#recoveryMs) : RECOVERY_MS_MIN
+    } else this.#recoveredMs = nowMs
+    this.#announce(isSlow)
   }
 
   #onOutage(nowMs: number): void {
@@ -90,8 +104,7 @@ export class SlowOwner {
   }
 
   #announce(isSlow: boolean): void {
-    const { eventLog, members, peerStatuses } = this.#deps
-    if (isSlow === peerStatuses.isLocalSlow) return
+    const { eventLog, members } = this.#deps
     members.announceSlow(isSlow)
     if (!isSlow)
       return eventLog.report('notice', 'slow-node-ended', 'this node has regained its rank as a primary')
