@@ -6,6 +6,7 @@
  */
 
 import type { MeshServices } from '../membership/services.ts'
+import { hasMajority } from '../placement/majority.ts'
 import { CatalogSync, type CatalogSyncPorts } from '../replication/catalog-sync.ts'
 import { errorReply } from '../routing/forwarding/refusals.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
@@ -159,9 +160,6 @@ export class MeshCatalogs {
   /** True if this node and these peers are more than half of the nodes that own slots. */
   isMajority(peerIds: ReadonlySet<string>, countsSelf = true): boolean {
     const { members } = this.#deps.members.placement
-    return (
-      2 * members.filter((id) => (countsSelf && id === this.#deps.settings.id) || peerIds.has(id)).length >
-      members.length
-    )
+    return hasMajority(members, (id) => (countsSelf && id === this.#deps.settings.id) || peerIds.has(id))
   }
 }

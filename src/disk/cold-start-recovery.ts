@@ -36,6 +36,7 @@
 import type { MeshState } from '../../gossip/index.ts'
 import { formatList } from '../log/operator-log.ts'
 import type { MeshServices } from '../membership/services.ts'
+import { hasMajority, majorityOf } from '../placement/majority.ts'
 import { type ColdStartStage, verbs } from '../transport/verbs.ts'
 import { findWitnesses } from './majority-rule.ts'
 import { type History, isHistoryOrNull, type OwnerHistory } from './owner-history.ts'
@@ -130,7 +131,7 @@ function holderPresenceOf(selfId: string, rosters: ReadonlyMap<string, Roster | 
   const emptied = list.filter(({ id }) => rosters.get(id) === null || rosters.get(id)?.isDamaged)
   const factor = Math.max(...[...visited].map((id) => rosters.get(id)?.replicationFactor ?? 0))
   const copies = Math.min(factor, list.length)
-  const areTooManyEmpty = emptied.length > copies >> 1 && all.some(({ isWritten }) => isWritten)
+  const areTooManyEmpty = emptied.length >= majorityOf(copies) && all.some(({ isWritten }) => isWritten)
   return {
     holders: list,
     absent: list.filter(({ id }) => !rosters.has(id)),
@@ -302,7 +303,7 @@ export class ColdStartRecovery {
     const { ended, holders } = storedRoster()!
     const removedBirths = new Map(ended.map(({ birth, id }) => [id, birth]))
     const members = holders.filter(({ birth, id }) => birth > (removedBirths.get(id) ?? -1))
-    if (2 * members.filter(({ id }) => this.hasReplied(id)).length <= members.length) return false
+    if (!hasMajority(members, ({ id }) => this.hasReplied(id))) return false
     const histories = new Map(Array.from(this.#replies, ([id, reply]) => [id, reply.history]))
     return findWitnesses(histories.set(settings.id, history.current)) !== undefined
   }

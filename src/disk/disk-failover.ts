@@ -33,13 +33,13 @@ import { stableAfterFor } from '../../gossip/index.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
+import { hasMajority } from '../placement/majority.ts'
 import { NO_PRIMARY } from '../replication/ownership/slot-roles.ts'
 import type { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
 import type { DiskCondition } from '../session/disk.ts'
 import type { Disk } from './disk.ts'
 import { DiskMonitor } from './disk-monitor.ts'
 import {
-  isQuorum,
   type Participation,
   participationOf,
   REPLICA_ONLY,
@@ -140,7 +140,7 @@ export class DiskFailover {
     const { peerStatuses, roles, selfId } = this.#deps
     if (this.#stalledSinceMs === NEVER) return false
     const isReady = (id: string): boolean => peerStatuses.mayBePrimary(id)
-    return roles.lists.all.every((owners) => !owners.includes(selfId) || isQuorum(owners, isReady))
+    return roles.lists.all.every((owners) => !owners.includes(selfId) || hasMajority(owners, isReady))
   }
 
   get #condition(): DiskCondition {

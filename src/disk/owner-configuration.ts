@@ -3,6 +3,7 @@
  * of owners. It omits ranks and slot numbers. Nodes persist and exchange configurations (owner-history.ts).
  */
 import { isCount, isId, isListOf, isU32 } from '../../gossip/index.ts'
+import { hasMajority, majorityOf } from '../placement/majority.ts'
 import { OwnerLists, type OwnersTable } from '../replication/ownership/owners-table.ts'
 import { fingerprintOf } from '../store/xxhash.ts'
 import { HOLDERS_MAX, hasFields } from './roster.ts'
@@ -53,9 +54,9 @@ export function hasMajorities(configuration: Configuration, counts: (id: string)
   const { copies, ownerSets, owners } = configuration
   const isCounted = owners.map(({ id }) => counts(id))
   const missingCount = isCounted.filter((each) => !each).length
-  if (2 * missingCount >= owners.length) return false
-  if (ownerSets === null) return 2 * missingCount < copies
-  return ownerSets.every((set) => 2 * set.filter((index) => isCounted[index]).length > set.length)
+  if (owners.length - missingCount < majorityOf(owners.length)) return false
+  if (ownerSets === null) return copies - missingCount >= majorityOf(copies)
+  return ownerSets.every((set) => hasMajority(set, (index) => isCounted[index] === true))
 }
 
 const areOwnerSets = isListOf(isListOf(isU32, HOLDERS_MAX), OWNER_SETS_MAX)

@@ -4,6 +4,8 @@
  * A node defers only to owners whose disks are strictly better, and regardless of what those with bad disks have
  * decided. Two nodes therefore never defer to each other, and equally bad disks change nothing.
  */
+
+import { hasMajority } from '../placement/majority.ts'
 import { DISK_CONDITIONS, type DiskCondition } from '../session/disk.ts'
 
 /** The node stores no writes and casts no votes. */
@@ -36,16 +38,12 @@ export function participationOf(view: OwnersView, current: Participation): Parti
 
   const owned = lists.filter((owners) => owners.includes(selfId))
   // A standby compares itself with the owners. Slots without a reachable quorum are down whatever this node does.
-  const relevant = (owned.length > 0 ? owned : lists).filter((owners) => isQuorum(owners, isReachable))
+  const relevant = (owned.length > 0 ? owned : lists).filter((owners) => hasMajority(owners, isReachable))
   if (relevant.length === 0) return current
   if (!relevant.some((owners) => owners.some(isBetter))) return UNRESTRICTED
-  if (condition === 'stalled' || relevant.every((owners) => isQuorum(owners, isBetter))) return WITHDRAWN
+  if (condition === 'stalled' || relevant.every((owners) => hasMajority(owners, isBetter))) return WITHDRAWN
   if (relevant.some(isLastCandidate)) return UNRESTRICTED
   // If every quorum needs this disk, moving the primary in either direction gains nothing.
-  const isFailoverUseful = relevant.some((owners) => isQuorum(owners, isBetter))
+  const isFailoverUseful = relevant.some((owners) => hasMajority(owners, isBetter))
   return isFailoverUseful || current !== UNRESTRICTED ? REPLICA_ONLY : UNRESTRICTED
-}
-
-export function isQuorum(owners: readonly string[], counts: (id: string) => boolean): boolean {
-  return 2 * owners.filter(counts).length > owners.length
 }

@@ -11,6 +11,7 @@ import type { MemberState, MemberView, SeenNode } from '../log/member-texts.ts'
 import * as messages from '../log/member-texts.ts'
 import type { MessageLevel, OperatorLog } from '../log/operator-log.ts'
 import { placementMismatch } from '../log/placement-messages.ts'
+import { majorityOf } from '../placement/majority.ts'
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-table.ts'
 import { NO_PRIMARY, RECOVERING } from '../replication/ownership/slot-roles.ts'
@@ -252,7 +253,7 @@ export class MeshEventLog implements OperatorLog {
     let lostCount = 0
     let missingCount = Number.POSITIVE_INFINITY
     roles.lists.all.forEach((owners, list) => {
-      const quorum = (owners.length >> 1) + 1
+      const quorum = majorityOf(owners.length)
       const missing = quorum - owners.filter((id) => peerStatuses.mayHold(id)).length
       if (missing <= 0) return
       lostCount += counts[list]!

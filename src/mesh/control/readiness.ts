@@ -12,6 +12,7 @@ import { meshIdText } from '../../../gossip/index.ts'
 import type { ColdStartRecovery } from '../../disk/cold-start-recovery.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
+import { majorityOf } from '../../placement/majority.ts'
 import { NO_PRIMARY, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { NO_OWNERS } from '../../routing/forwarding/parking.ts'
 import { WAS_FORGOTTEN, WAS_RESET } from '../../routing/forwarding/refusals.ts'
@@ -175,7 +176,7 @@ export class MeshReadiness {
             : membership.awaited,
       peerIds: members.isUp ? [] : members.reachableIds,
       replicationFactor: members.replicationFactor,
-      copies: spareOwners + (roles.table.copies >> 1) + 1,
+      copies: spareOwners + majorityOf(roles.table.copies),
       spareOwners,
       lost: lost.flatMap(({ address, id }) =>
         peerStatuses.mayHold(id) ? [] : { id, address, name: eventLog.names.of(id, address) },

@@ -20,6 +20,7 @@
  * When the link returns, A sends its report on it, and C serves again without having received a request.
  */
 import type { MeshServices } from '../../membership/services.ts'
+import { majorityMargin } from '../../placement/majority.ts'
 import { RECOVERING } from '../../replication/ownership/slot-roles.ts'
 import type { DiskStatus } from '../../session/disk.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -68,13 +69,13 @@ export class ServedSlots {
 
   /** Returns how many more of these owners can fail without losing quorum. */
   quorumMargin(owners: readonly string[]): number {
-    return marginOf(owners, (id) => this.#deps.peerStatuses.mayHold(id))
+    return majorityMargin(owners, (id) => this.#deps.peerStatuses.mayHold(id))
   }
 
   /** Like `quorumMargin`, but counts only the owners that can store writes. */
   commitMargin(owners: readonly string[]): number {
     const { peerStatuses } = this.#deps
-    return marginOf(owners, (id) => peerStatuses.mayHold(id) && this.#storesWrites(id))
+    return majorityMargin(owners, (id) => peerStatuses.mayHold(id) && this.#storesWrites(id))
   }
 
   #storesWrites(id: string): boolean {
@@ -147,7 +148,9 @@ export class ServedSlots {
     const { isClosed, refusal } = routing.router
     const margins = roles.lists.all.map((owners) => this.quorumMargin(owners))
     // A stalled disk also holds up its node's reports, so use the disk conditions from gossip.
-    const diskMargins = roles.lists.all.map((owners) => marginOf(owners, (id) => this.#storesWrites(id)))
+    const diskMargins = roles.lists.all.map((owners) =>
+      majorityMargin(owners, (id) => this.#storesWrites(id)),
+    )
     let failedCount = 0
     this.availableCount = 0
     this.unavailableSlot = -1
@@ -170,10 +173,6 @@ export class ServedSlots {
 /** A disk that is merely slow or full counts while its node uses it: writes are late, or get -OOM on every node. */
 export function storesWrites({ condition, isWithdrawn }: DiskStatus): boolean {
   return condition !== 'stalled' && !isWithdrawn
-}
-
-function marginOf(owners: readonly string[], counts: (id: string) => boolean): number {
-  return owners.filter(counts).length - (owners.length >> 1) - 1
 }
 
 function hasBit(bitmap: Buffer | undefined, slot: number): boolean {

@@ -4,6 +4,7 @@
 import { formatList } from '../../log/operator-log.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
+import { majorityOf } from '../../placement/majority.ts'
 import type { ServiceProblem } from '../../session/mesh-interface.ts'
 import { diskProblem } from '../management/disk-problems.ts'
 import { storesWrites } from './served-slots.ts'
@@ -81,7 +82,7 @@ export function slotProblem(deps: ProblemDeps, slot: number, isServedElsewhere: 
       text: `${noLink}, so requests fail there that succeed on other nodes.`,
       advice: 'Open the bus ports between these nodes for TCP and UDP.',
     }
-  if (unlinked.length > 0 && 2 * unlinked.length >= owners.length)
+  if (unlinked.length > 0 && owners.length - unlinked.length < majorityOf(owners.length))
     return {
       cause: 'quorum',
       text: `${noLink}, and cannot reach a quorum.`,

@@ -18,6 +18,7 @@
  */
 import type { MeshBusy } from '../../membership/busy.ts'
 import type { MeshServices } from '../../membership/services.ts'
+import { peersForMajority } from '../../placement/majority.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 
@@ -217,7 +218,7 @@ export class CommitTimes {
     const times = [...this.#peers].map(([id, peer]) =>
       this.#deps.isPeerAlive(id) ? Math.min(UNREACHABLE_MS, timeOf(peer)) : UNREACHABLE_MS,
     )
-    return times.sort((a, b) => a - b)[Math.ceil(times.length / 2) - 1] ?? 0
+    return times.sort((a, b) => a - b)[peersForMajority(times.length) - 1] ?? 0
   }
 
   /** The second highest sample, so that a single pause does not count. */

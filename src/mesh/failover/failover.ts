@@ -33,6 +33,7 @@ import {
 } from '../../membership/preferred-primary.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { priorityOf } from '../../membership/settings.ts'
+import { peersForMajority } from '../../placement/majority.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { FailoverResult } from '../../session/mesh-interface.ts'
 import { EMPTY_BODY, type PeerChannel } from '../../transport/link-ports.ts'
@@ -240,7 +241,7 @@ export class Failover {
     const { pool, roles } = this.#deps
     const oldestMs = nowMs - CHECK_TTL_MS - pool.context.slowestRoundTripMs
     const recent = [...checks.values()].filter(({ receivedMs }) => receivedMs >= oldestMs)
-    return 2 * recent.length >= roles.peersOf(0).length
+    return recent.length >= peersForMajority(roles.peersOf(0).length)
   }
 
   #check(id: string, { checks, queried }: Takeover): void {

@@ -20,6 +20,7 @@
 import type { MeshBusy } from '../../membership/busy.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
+import { majorityOf } from '../../placement/majority.ts'
 
 export interface SlowOwnerDeps
   extends Pick<MeshServices, 'members' | 'node' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'> {
@@ -98,7 +99,7 @@ export class SlowOwner {
       linkedCount++
       if (link.roundTrip.latestMs <= ROUND_TRIP_MS_MAX) fastCount++
     }
-    const neededCount = members.length >> 1
+    const neededCount = majorityOf(members.length) - 1
     if (fastCount >= neededCount) return 'fast'
     return linkedCount >= neededCount ? 'slow' : 'lost'
   }

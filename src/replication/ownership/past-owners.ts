@@ -21,6 +21,7 @@
  * (disk/majority-rule.ts). Replies from all of these witnesses are then sufficient too.
  */
 import { assertionFailed } from '../../assertion.ts'
+import { majorityOf } from '../../placement/majority.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { isUniform } from './columns.ts'
 import { NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
@@ -62,7 +63,7 @@ class ReplyCounts {
   recovered = 0
 
   get areEnough(): boolean {
-    const quorum = Math.floor(this.count / 2) + 1
+    const quorum = majorityOf(this.count)
     return this.complete > this.count - quorum || this.replied === this.count
   }
 

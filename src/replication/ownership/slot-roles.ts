@@ -14,6 +14,7 @@
  * mode, slow owners rank after the others (mesh/failover/slow-owner.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
+import { peersForMajority } from '../../placement/majority.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { RESUME_GRACE_MS } from '../../transport/pausable-clock.ts'
 import { isUniform } from './columns.ts'
@@ -398,7 +399,7 @@ export class SlotRoles {
       if (group !== undefined) return group
       known.set(name, groups.length)
       // Dead owners count too, so a minority can never form a quorum.
-      return groups.push({ peerIds, acksForQuorum: Math.floor((peerIds.length + 1) / 2) }) - 1
+      return groups.push({ peerIds, acksForQuorum: peersForMajority(peerIds.length) }) - 1
     })
     this.lists.forEachRange((start, end, list) => {
       this.groupOf.fill(groupOfList[list]!, start, end)

@@ -12,6 +12,7 @@
  * replies still count toward other owners' recovery of it (past-owners.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
+import { majorityOf } from '../../placement/majority.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
@@ -393,7 +394,7 @@ export class MigratingSlots {
   #finishHandoff(slot: number, { agreed, own }: Handoff): void {
     const owners = this.#deps.roles.ownersOf(slot)
     const isSafe =
-      agreed.size > owners.length >> 1 &&
+      agreed.size >= majorityOf(owners.length) &&
       owners.every((id) => agreed.has(id) || !this.#deps.isPeerAlive(id)) &&
       this.#isUnchanged(slot, own)
     if (!isSafe) return this.#backOff(slot)

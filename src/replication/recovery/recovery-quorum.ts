@@ -19,6 +19,8 @@
  * FORGET. Otherwise two successive node losses would let it acknowledge writes with a single copy, which one restart
  * would lose.
  */
+
+import { majorityOf } from '../../placement/majority.ts'
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
 import { type DigestReply, PRE_VOTE } from '../owner-queries/digest-query-codec.ts'
 import { AWAITS_PAST_OWNERS, COMPLETE, OWNED, type SlotSummary } from '../owner-queries/slot-summary.ts'
@@ -212,7 +214,7 @@ export class RecoveryQuorum {
     let complete = isComplete && before.includes(selfId) ? 1 : 0
     for (const { flags, peerId } of query.replies)
       if ((flags[index]! & (COMPLETE | needingPast)) === COMPLETE && before.includes(peerId)) complete++
-    return before.length > 0 && complete > before.length >> 1
+    return before.length > 0 && complete >= majorityOf(before.length)
   }
 
   /**

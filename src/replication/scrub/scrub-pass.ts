@@ -22,6 +22,8 @@
  *   A -> B, C   digest of `balance` at version 7?     B: x, C: y; A has y. A and C are a majority.
  *   A -> B, C   PUT balance 101 at version 8, then: digest at version 8?     B: y, C: y.
  */
+
+import { majorityOf } from '../../placement/majority.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -245,7 +247,9 @@ export class ScrubPass {
       return this.#options.onKey(name, this.#findLive(name, EXPIRY_MARGIN_MS) === 0 ? 'gone' : 'skipped')
     }
     const voterIds = [...sums.keys()]
-    const majority = votes.find((sum) => 2 * votes.filter((other) => other === sum).length > ownerCount)
+    const majority = votes.find(
+      (sum) => votes.filter((other) => other === sum).length >= majorityOf(ownerCount),
+    )
     const nodeIds = voterIds.filter((id) => sums.get(id) !== majority)
     const report = (result: MismatchResult, refusal?: string): void =>
       this.#options.onMismatch({ name, result, nodeIds, ...(refusal === undefined ? {} : { refusal }) })

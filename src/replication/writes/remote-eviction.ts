@@ -12,6 +12,7 @@
  * acknowledged, and again on each new link: a reconnect may look like a seamless switch to one of the two nodes.
  */
 
+import { majorityOf } from '../../placement/majority.ts'
 import type { Eviction, RemoteEvictor } from '../../store/eviction/eviction.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
@@ -100,7 +101,7 @@ export class MeshEviction implements RemoteEvictor {
       if (isDiskFull) hasFullDisk = true
       else if (this.#deps.isPeerAlive(id)) writableCount++
     }
-    return hasFullDisk && 2 * writableCount <= peerIds.length + 1
+    return hasFullDisk && writableCount < majorityOf(peerIds.length + 1)
   }
 
   /** Also called when the peer has reconnected before this node noticed the loss of the link. */

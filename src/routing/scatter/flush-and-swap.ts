@@ -22,6 +22,7 @@ import { readInteger } from '../../commands/arguments.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { isSelectable } from '../../commands/connection/connection.ts'
 import { isFlushMode } from '../../commands/keys/databases.ts'
+import { majorityOf } from '../../placement/majority.ts'
 import { NO_MEMBER, type OwnersTable } from '../../replication/ownership/owners-table.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { Barrier } from '../../replication/writes/reply-barrier.ts'
@@ -395,7 +396,7 @@ function hasEnoughOwners(table: OwnersTable, nodes: ReadonlySet<string>, level: 
 
 function requiredOwners(total: number, level: Level): number {
   if (level === 'all') return total
-  return level === 'one' ? Math.min(1, total) : Math.floor(total / 2) + 1
+  return level === 'one' ? Math.min(1, total) : majorityOf(total)
 }
 
 /** Calls `onVersion` for each nonzero version, then `done`, even if there are no peers. */
