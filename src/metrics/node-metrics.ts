@@ -219,7 +219,7 @@ export const nodeMetrics: readonly Metric[] = [
     labelNames: ['mode'],
     help: 'CPU time of the process.',
     read: ({ node }) => {
-      const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readProcess()
+      const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readCpuTime()
       return labeledSamples('mode', Object.entries({ user: cpuUserSeconds, system: cpuSystemSeconds }))
     },
   },

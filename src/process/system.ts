@@ -17,7 +17,7 @@ import { totalmem } from 'node:os'
 import { monotonicMs } from '../../gossip/index.ts'
 import { collectGarbage } from '../lua/runtime/v8.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
-import type { NodePorts, ProcessStats } from '../session/node-state.ts'
+import type { CpuTime, NodePorts, ProcessStats } from '../session/node-state.ts'
 import { luaPorts } from './lua.ts'
 import { OpenTelemetryTracer } from './opentelemetry.ts'
 
@@ -44,6 +44,7 @@ export function systemPorts(
       return reschedule
     },
     readProcess,
+    readCpuTime,
     readFile: (path) => readFileSync(path, 'latin1'),
     writeFile: replaceFile,
     sleepMs(ms) {
@@ -120,20 +121,22 @@ function makeRandom(): () => number {
   }
 }
 
+function readCpuTime(): CpuTime {
+  const { system, user } = process.cpuUsage()
+  return { cpuUserSeconds: user / 1e6, cpuSystemSeconds: system / 1e6 }
+}
+
 function readProcess(): ProcessStats {
   // V8 only subtracts freed external memory from its stats when a buffer is allocated, which an idle process never
   // does.
   void new ArrayBuffer(1)
   const memory = process.memoryUsage()
-  const cpu = process.cpuUsage()
   return {
     pid: process.pid,
     residentBytes: memory.rss,
     heapUsedBytes: memory.heapUsed,
     heapTotalBytes: memory.heapTotal,
     externalBytes: memory.external,
-    cpuUserSeconds: cpu.user / 1e6,
-    cpuSystemSeconds: cpu.system / 1e6,
     totalSystemBytes: totalmem(),
     platform: process.platform,
     architecture: process.arch,

@@ -51,8 +51,9 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
    * returned function to restart the wait with a new interval.
    */
   every(intervalMs: () => number, run: () => void): () => void
-  /** Process stats for INFO: resident set, heap, CPU time, pid and host details. */
+  /** Process stats for INFO: resident set, heap, pid and host details. */
   readProcess(): ProcessStats
+  readCpuTime(): CpuTime
   /** Returns bytes as latin1, one character each. */
   readFile(path: string): string
   /** Replaces an existing file. */
@@ -70,6 +71,11 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   openTracer?(log: Log): TracerPort
 }
 
+export interface CpuTime {
+  cpuUserSeconds: number
+  cpuSystemSeconds: number
+}
+
 export interface ProcessStats {
   pid: number
   residentBytes: number
@@ -77,8 +83,6 @@ export interface ProcessStats {
   heapTotalBytes: number
   /** Memory outside the V8 heap that objects in the heap hold: all buffers, including the complete arenas. */
   externalBytes: number
-  cpuUserSeconds: number
-  cpuSystemSeconds: number
   totalSystemBytes: number
   platform: string
   architecture: string

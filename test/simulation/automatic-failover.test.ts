@@ -160,8 +160,7 @@ const HARMLESS: Record<string, (fixture: ReturnType<typeof createFixture>) => vo
   'its links lose packets': ({ mesh, primary }) => mesh.nodes[primary]!.chaos.setAll({ dropShare: 0.1 }),
   'its own work delays it': ({ faults, mesh, primary, writeFor }) => {
     const { ports } = mesh.nodes[primary]!.node.state
-    const stats = ports.readProcess()
-    ports.readProcess = () => ({ ...stats, cpuUserSeconds: (0.2 * mesh.world.nowMs) / 1000 })
+    ports.readCpuTime = () => ({ cpuSystemSeconds: 0, cpuUserSeconds: (0.2 * mesh.world.nowMs) / 1000 })
     writeFor(2000)
     faults.throttle(primary, 95, 5)
   },

@@ -362,6 +362,7 @@ function nodePortsOf(ports: GossipPorts): NodePorts {
       schedule()
       return schedule
     },
+    readCpuTime: () => ({ cpuUserSeconds: 0, cpuSystemSeconds: 0 }),
     readProcess: () => EMPTY_PROCESS_STATS,
     readFile: () => '',
     writeFile() {},
@@ -378,8 +379,6 @@ const EMPTY_PROCESS_STATS = {
   heapUsedBytes: 0,
   heapTotalBytes: 0,
   externalBytes: 0,
-  cpuUserSeconds: 0,
-  cpuSystemSeconds: 0,
   totalSystemBytes: 0,
   platform: 'simulated',
   architecture: 'none',

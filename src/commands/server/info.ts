@@ -327,7 +327,7 @@ function replication({ node }: Call): string[] {
 }
 
 function cpu({ node }: Call): string[] {
-  const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readProcess()
+  const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readCpuTime()
   return [
     `used_cpu_sys:${cpuSystemSeconds.toFixed(6)}`,
     `used_cpu_user:${cpuUserSeconds.toFixed(6)}`,

@@ -165,7 +165,7 @@ export class CommitTimes {
     const atMs = clock.monotonicMs()
     const lateMs = Math.max(0, atMs - dueMs)
     const wasLongCommand = lateMs >= LONG_COMMAND_MS && busy.wasReportedBusy(lateMs)
-    const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readProcess()
+    const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readCpuTime()
     const { keysPulled, keysPushed } = replication.exchangeCounters
     this.#samples.push({
       atMs,

@@ -149,6 +149,7 @@ function stubPorts(): NodePorts {
     random32: () => 4711,
     secret32: () => 4711,
     every: () => () => {},
+    readCpuTime: () => ({ cpuUserSeconds: 0, cpuSystemSeconds: 0 }),
     readProcess: () => {
       throw new Error('nobody asks')
     },
