@@ -59,8 +59,12 @@ export class ServedSlots {
   readonly #stall = new GracePeriod()
   readonly #plateau = new GracePeriod()
   readonly #progress = { recovered: 0, atMs: Number.NEGATIVE_INFINITY }
-  /** The sum of the change counters of the roles and the reports at the last scan. */
+  /** The sum of the change counters of the roles and the reports at the last update. */
   #changeCount = -1
+  /** The inputs and results of the last scan. An outage can last long, and most updates in it change nothing. */
+  readonly #inputs = new ChangeDetector()
+  #servesOwnSlots = false
+  #failedCount = 0
 
   constructor(deps: ServedSlotsDeps, reports: ServiceReports) {
     this.#deps = deps
@@ -95,10 +99,10 @@ export class ServedSlots {
       this.#progress.atMs = nowMs
     }
     const previousCount = this.availableCount
-    const servesOwnSlots = this.#scanPrimarySlots(nowMs)
-    const failedCount = this.#scanAvailableSlots()
+    this.#scanIfChanged(nowMs)
+    const failedCount = this.#failedCount
     const missingCount = SLOT_COUNT - this.availableCount
-    this.isStalled = this.#stall.hasExpired(!servesOwnSlots, nowMs)
+    this.isStalled = this.#stall.hasExpired(!this.#servesOwnSlots, nowMs)
     this.isSettled =
       this.#plateau.hasExpired(this.availableCount === previousCount, nowMs) || missingCount === 0
     this.unservedCount = this.#partialOutage.hasExpired(missingCount > 0, nowMs) ? missingCount : failedCount
@@ -109,20 +113,39 @@ export class ServedSlots {
     this.#partialOutage.expire()
   }
 
+  #scanIfChanged(nowMs: number): void {
+    const { peerStatuses, roles, routing } = this.#deps
+    // In sharded mode, a slot that a request waits for is recovered ahead of the others.
+    const recoversOnDemand = !roles.isSinglePrimary && nowMs - this.#progress.atMs < PROGRESS_MS
+    const inputs = this.#inputs
+    inputs.begin()
+    inputs.add(roles.version)
+    inputs.add(this.#reports.changeCount)
+    inputs.add(routing.router.isClosed)
+    inputs.add(routing.router.refusal)
+    inputs.add(recoversOnDemand)
+    for (const id of roles.table.members) {
+      inputs.add(peerStatuses.mayHold(id))
+      inputs.add(this.#storesWrites(id))
+    }
+    if (!inputs.hasChanged) return
+    this.#servesOwnSlots = this.#scanPrimarySlots(recoversOnDemand)
+    this.#failedCount = this.#scanAvailableSlots()
+  }
+
   /** Rule 3. */
   get #shouldClientsLeave(): boolean {
     const { members, peerStatuses } = this.#deps
     if (this.availableCount === SLOT_COUNT) return false
     if (this.availableCount === 0 || this.availableCount < this.#reports.availableCountMax) return true
-    const reachable = [...members.agreed.keys()].filter((id) => peerStatuses.mayHold(id))
-    return 2 * reachable.length < members.agreed.size
+    let reachableCount = 0
+    for (const id of members.agreed.keys()) if (peerStatuses.mayHold(id)) reachableCount++
+    return 2 * reachableCount < members.agreed.size
   }
 
   /** Rule 1. Returns true if this node serves all slots of which it is the primary. */
-  #scanPrimarySlots(nowMs: number): boolean {
+  #scanPrimarySlots(recoversOnDemand: boolean): boolean {
     const { roles, routing, selfId } = this.#deps
-    // In sharded mode, a slot that a request waits for is recovered ahead of the others.
-    const recoversOnDemand = !roles.isSinglePrimary && nowMs - this.#progress.atMs < PROGRESS_MS
     const mayBeBlocked = !recoversOnDemand && roles.recoveringSlot !== -1
     const margins = roles.lists.all.map((owners) => this.commitMargin(owners))
     let bitmap: Buffer | undefined
@@ -177,6 +200,23 @@ export function storesWrites({ condition, isWithdrawn }: DiskStatus): boolean {
 
 function hasBit(bitmap: Buffer | undefined, slot: number): boolean {
   return ((bitmap?.[slot >> 3] ?? 0) & (1 << (slot & 7))) !== 0
+}
+
+/** Compares a sequence of values with the previous one, without allocating. */
+class ChangeDetector {
+  hasChanged = false
+  readonly #values: unknown[] = []
+  #index = 0
+
+  begin(): void {
+    this.hasChanged = false
+    this.#index = 0
+  }
+
+  add(value: unknown): void {
+    this.hasChanged ||= this.#values[this.#index] !== value
+    this.#values[this.#index++] = value
+  }
 }
 
 /** Measures how long a condition has held without interruption. One that holds from the start gets no grace. */

@@ -72,6 +72,8 @@ export class SlotRoles {
    * none.
    */
   isSinglePrimary: boolean
+  /** Increases whenever an owner, a primary, a role or the reachability of a quorum changes. */
+  version = 0
   groups: readonly Group[] = []
   table: OwnersTable = NO_TABLE
   lists = new OwnerLists(NO_TABLE)
@@ -138,6 +140,7 @@ export class SlotRoles {
     const preferred = members.indexOf(preferredId)
     if (!hasNewOwners && preferred === this.preferred && members.every(isSame))
       return this.checkQuorums(nowMs)
+    this.version++
     this.preferred = preferred
     const isPreferredEligible = preferred !== -1 && mayBePrimary[preferred]
     this.#isUnreachable = isUnreachable
@@ -198,6 +201,7 @@ export class SlotRoles {
         this.onTopologyChange(nowMs)
       }
       if (!isQuorumLost && this.#quorumLost[group] === 1) recovered.add(group)
+      if (isQuorumLost !== (this.#quorumLost[group] === 1)) this.version++
       this.#quorumLost[group] = isQuorumLost ? 1 : 0
       hasQuorumLoss ||= isQuorumLost
     }
@@ -287,6 +291,7 @@ export class SlotRoles {
     if (!this.owns(slot)) assertionFailed('A primary owns its slot.', { slot })
     if (slot < this.#recoveringFrom) assertionFailed('The search finds every recovering slot.', { slot })
     this.roles[slot] = SERVING
+    this.version++
     this.counters.recoveries++
   }
 
@@ -319,6 +324,7 @@ export class SlotRoles {
       isServing,
     )
     for (const slot of served) this.roles[slot] = RECOVERING
+    this.version++
     this.#recoveringFrom = 0
     if (served.length > 0) this.#events.onRecovering(served)
   }
