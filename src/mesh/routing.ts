@@ -115,7 +115,7 @@ export class MeshRouting {
       settings,
       run,
       reachablePeers: () => members.reachableIds,
-      lastRelayTo: (peerId: string) => pool.upLink(peerId)?.via.at(-1),
+      formerRelayTo: (peerId: string) => pool.formerRelayTo(peerId),
     }
     this.internal = new InternalCommands(deps)
     this.scatterGather = new ScatterGather(deps, this.internal)

@@ -64,6 +64,8 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   sinceMs: number
   /** The link for new frames: either up, or still connecting and queuing frames. */
   current: Link | undefined
+  /** The relay next to the peer, if the last link that became current was relayed. */
+  lastRelayId: string | undefined = undefined
   readonly routes: RouteSearch
   readonly #host: PeerHost
   /** An outgoing link that is connecting while another link is in use. */
@@ -81,8 +83,6 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   /** From when on the direct path counts as broken, while the peer is down. */
   #needsRouteAtMs = Number.POSITIVE_INFINITY
   #prefersRelayUntilMs = Number.NEGATIVE_INFINITY
-  /** Whether the last link that became current was relayed. */
-  #wasRelayed = false
   /** The peer's serial number for the last current link that has closed. */
   #lostSerial = 0
   readonly #damping = new FlapDamping()
@@ -105,6 +105,10 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
 
   get isUp(): boolean {
     return this.#isUp
+  }
+
+  get #wasRelayed(): boolean {
+    return this.lastRelayId !== undefined
   }
 
   /** No link of any kind is left, or about to be dialed. */
@@ -322,7 +326,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   #setCurrent(link: Link): void {
     if (this.#wasRelayed && !link.isRelayed) this.#damping.onReturned(this.#host.ports.monotonicMs())
     this.current = link
-    this.#wasRelayed = link.isRelayed
+    this.lastRelayId = link.via.at(-1)
     this.#needsRouteAtMs = Number.POSITIVE_INFINITY
     this.#lostSerial = 0
     // A dial that has sent its hello must run to its end, because the peer may already be using that link.

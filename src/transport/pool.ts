@@ -178,6 +178,11 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     return link?.isUp ? link : undefined
   }
 
+  /** The relay next to the peer, if the link to it was relayed and is down. */
+  formerRelayTo(id: string): string | undefined {
+    return this.upLink(id) === undefined ? this.#peers.get(id)?.lastRelayId : undefined
+  }
+
   get graceSerial(): number {
     return this.context.graceSerial
   }

@@ -144,7 +144,6 @@ export class LocalWaits {
       // Scripts never block, so the error text cannot come from one and can be trusted.
       takeSignal(reply)
       wait.reply = reply
-      const relayId = this.#deps.lastRelayTo(peerId)
       this.#sendReply(peerId, waitId, reply, (failure) => {
         this.#remove(peerId, waitId)
         if (failure !== 'closed' || wait.isDelivered || isRead(head)) return
@@ -152,7 +151,6 @@ export class LocalWaits {
         this.#undelivered.keep(peerId, {
           generation,
           waitId,
-          relayId,
           caller,
           request: body.subarray(rawRequestsOffset(body)),
           reply,
@@ -307,6 +305,8 @@ export class LocalWaits {
       done()
       return this.#localListener(waitId, true, reply)
     }
+    // The reply would be queued behind a dial on the broken direct path, and could reach a restarted process.
+    if (this.#deps.formerRelayTo(peerId) !== undefined) return done('closed')
     peers.request(peerId, verbs.waitResult, [waitId, true, 0], reply, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'reply') done()
       else if (outcome.reason === 'closed' || tries === TRIES_MAX) done(outcome.reason)

@@ -30,8 +30,6 @@ export interface Pop {
   readonly generation: number
   /** Unique within that process. */
   readonly waitId: number
-  /** The relay next to that process, if the reply was sent on a relayed link. */
-  readonly relayId: string | undefined
   readonly caller: Caller
   readonly request: Buffer
   readonly reply: Buffer
@@ -90,7 +88,8 @@ export class UndeliveredPops {
     const pops = [pop]
     this.#restorable.set(peerId, pops)
     if (this.#refusing.has(peerId)) return this.#awaitSilence(peerId)
-    if (pop.relayId !== undefined) this.#pollRelay(pop.relayId, peerId, pops, this.#deps.clock.monotonicMs())
+    const relayId = this.#deps.formerRelayTo(peerId)
+    if (relayId !== undefined) this.#pollRelay(relayId, peerId, pops, this.#deps.clock.monotonicMs())
     this.#deps.clock.after(RESTORE_WINDOW_MS, () => {
       if (this.#restorable.get(peerId) === pops && !this.#refusing.has(peerId)) this.#take(peerId)
     })

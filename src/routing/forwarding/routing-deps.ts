@@ -38,8 +38,8 @@ export interface RoutingDeps extends MeshContext {
   soon(run: () => void): void
   /** All reachable peers that may hold data. */
   reachablePeers(): readonly string[]
-  /** The relay next to the peer, if the link to it is relayed. */
-  lastRelayTo(peerId: string): string | undefined
+  /** The relay next to the peer, if the link to it was relayed and is down. */
+  formerRelayTo(peerId: string): string | undefined
   /** Called after SWAPDB has changed the mapping from logical to physical databases. */
   onDatabasesSwapped(): void
 }
