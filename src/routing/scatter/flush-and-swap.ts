@@ -67,6 +67,8 @@ export class FlushAndSwap {
   readonly order: DatabaseOrder
   /** The value is false if CLIENT REPLY has turned the reply off. */
   readonly #waiting = new Map<Session, boolean>()
+  /** Peers that may have missed the order of the databases, because its request failed. */
+  readonly #unconfirmed = new Set<string>()
 
   constructor(deps: RoutingDeps) {
     this.#deps = deps
@@ -111,11 +113,14 @@ export class FlushAndSwap {
 
   /**
    * A standalone node runs SWAPDB without the router. This propagates the resulting order to members that hold no data
-   * yet or join later.
+   * yet or join later. It also repeats an order that was lost, since `onLinkUp` does not follow every loss.
    */
   onTick(): void {
-    if (!this.order.adoptLocalChange(this.#deps.clock.wallMs)) return
-    for (const peerId of this.#deps.reachablePeers()) this.#sendOrder(peerId, () => {})
+    const hasChanged = this.order.adoptLocalChange(this.#deps.clock.wallMs)
+    if (!hasChanged && this.#unconfirmed.size === 0) return
+    const peers = this.#deps.reachablePeers().filter((id) => hasChanged || this.#unconfirmed.has(id))
+    this.#unconfirmed.clear()
+    for (const peerId of peers) this.#sendOrder(peerId, () => {})
   }
 
   forget(session: Session): void {
@@ -348,7 +353,10 @@ export class FlushAndSwap {
       [version],
       this.order.bytes(),
       DEADLINE_MS,
-      (outcome) => callback(outcome.kind === 'reply' ? version : 0),
+      (outcome) => {
+        if (outcome.kind === 'failed' && outcome.reason !== 'refused') this.#unconfirmed.add(peerId)
+        callback(outcome.kind === 'reply' ? version : 0)
+      },
     )
   }
 

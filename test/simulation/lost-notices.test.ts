@@ -1,12 +1,12 @@
 /*
- * Tests that peers learn when a node runs out of space and when that ends, even if the notice is lost
- * (src/replication/writes/remote-eviction.ts).
+ * Tests that peers learn of a change even if its notice is lost while they seem to stay connected: that a node is out
+ * of space (src/replication/writes/remote-eviction.ts), and the order of the databases.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Breaker } from '../../src/transport/circuit-breaker.ts'
 import { BadDiskFixture } from './bad-disk-fixture.ts'
-import { runUntil, runUntilStable, threeNodes } from './data-helpers.ts'
+import { runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 
 const fullCounts = (mesh: DataMesh): number[] => mesh.up.map((node) => node.mesh.eviction.fullCount)
@@ -53,3 +53,15 @@ for (const staysFull of [false, true])
       isFull = false
     }
   })
+
+test('a SWAPDB that was lost on open circuits still reaches all nodes', (t) => {
+  const mesh = threeNodes()
+  const primary = mesh.up.findIndex(({ node }) => node.state.mesh.explainSlot(0).isServedHere)
+  const openCircuits = t.mock.method(Breaker.prototype, 'tryAcquire', () => false)
+  send(mesh, primary, 'SWAPDB 0 1')
+  const firstDatabases = () => mesh.up.map(({ node }) => node.space.databaseMap[0])
+  assert.deepEqual(firstDatabases().sort(), [0, 0, 1])
+  openCircuits.mock.restore()
+  mesh.world.runFor(2000)
+  assert.deepEqual(firstDatabases(), [1, 1, 1])
+})
