@@ -10,7 +10,7 @@ import { connect, createClientFixture } from './client-fixture.ts'
 import { repeat, replyOf, runUntil, runUntilStable, SPREAD, send } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { DiskFixture } from './disk-fixture.ts'
-import { status } from './operator.ts'
+import { post, status } from './operator.ts'
 import { PermanentFaults } from './permanent-faults.ts'
 
 const viewAt = (mesh: DataMesh, number: number) => mesh.nodes[number]!.node.state.mesh
@@ -93,6 +93,16 @@ test('RESET hands over the only copy of a key, and the last node with keys refus
   meet(mesh, 1, 0)
   runUntilStable(mesh)
   assert.equal(send(mesh, 0, 'DBSIZE'), '20')
+})
+
+test('the only relay between two nodes refuses to leave, but either of them may', () => {
+  const { mesh } = createClientFixture()
+  new PermanentFaults(mesh).cut(0, 1)
+  mesh.world.runFor(10_000)
+  const leave = (node: string): string => post(mesh, 2, '/cluster/leave', { node })
+  assert.match(leave('n2'), /409.*n0 and n1 reach each other only through n2/)
+  assert.match(call(mesh, 2, 'CLUSTER RESET'), /only through n2/)
+  assert.match(leave('n1'), /n1 is handing over/)
 })
 
 test('RESET of all nodes at once loses nothing', () => {

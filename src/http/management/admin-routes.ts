@@ -13,7 +13,7 @@ import {
   HANDOVER_TIMEOUT,
   type InputOf,
 } from '../../mesh/management/agent-requests.ts'
-import { outputOf } from '../../mesh/management/management.ts'
+import { outputOf, type Replies } from '../../mesh/management/management.ts'
 import {
   membersOf,
   quorumLossOnLeaving,
@@ -221,8 +221,8 @@ interface Departure extends ValueOf<typeof TARGET> {
 function depart(context: HttpContext, departure: Departure, done: Done): void {
   if (context.isDeparturePending) return done(DEPARTURE_IN_PROGRESS)
   context.isDeparturePending = true
-  context.overviews.next((overview) =>
-    startDeparture(context, overview, departure, (outcome) => {
+  context.overviews.next((overview, reports) =>
+    startDeparture(context, overview, reports, departure, (outcome) => {
       context.isDeparturePending = false
       done(outcome)
     }),
@@ -232,6 +232,7 @@ function depart(context: HttpContext, departure: Departure, done: Done): void {
 function startDeparture(
   { management }: HttpContext,
   overview: Overview,
+  reports: Replies<'report'>,
   departure: Departure,
   done: Done,
 ): void {
@@ -255,7 +256,8 @@ function startDeparture(
     )
   const quorumLoss = quorumLossOnLeaving(overview, target)
   if (quorumLoss !== undefined) return done(problem(409, 'NO_QUORUM', quorumLoss))
-  const risk = force || state === 'draining' || state === 'left' ? undefined : riskOfLeaving(overview, target)
+  const risk =
+    force || state === 'draining' || state === 'left' ? undefined : riskOfLeaving(overview, target, reports)
   if (risk !== undefined) return done(problem(409, 'UNSAFE', risk))
   management.request(id, verb, { from, timeoutSeconds }, (reply) => {
     if (reply === 'silent') return done(outcomeUnknown)

@@ -61,7 +61,7 @@ function checkRisk(deps: NodeResetDeps, untilMs: number, done: (risk: string | u
     const overview = overviewOf(node, reports)
     const self = overview.nodes.find(({ isSelf }) => isSelf)!
     const risk = members.isUp
-      ? riskOfLeaving(overview, self)
+      ? riskOfLeaving(overview, self, reports)
       : 'it is not a member of a running mesh: see hypercache status'
     if (risk === undefined || clock.monotonicMs() >= untilMs) done(risk)
     else clock.after(CHECK_INTERVAL_MS, () => checkRisk(deps, untilMs, done))

@@ -2,17 +2,19 @@
  * Collects all nodes' reports for overview requests and event streams. Concurrent callers share one collection, so the
  * load on the mesh does not grow with their number. Nothing runs while there are none.
  */
-import type { Management } from './management.ts'
+import type { Management, Replies } from './management.ts'
 import { overviewOf } from './overview.ts'
 import type { Overview } from './reports.ts'
 
 const COOLDOWN_MS = 100
 const WATCH_INTERVAL_MS = 1000
 
+type Listener = (overview: Overview, reports: Replies<'report'>) => void
+
 export class OverviewFeed {
   readonly #management: Management
   readonly #watchers = new Set<(json: string) => void>()
-  #waiting: ((overview: Overview) => void)[] = []
+  #waiting: Listener[] = []
   /** True during a collection and the cooldown after it. */
   #isBusy = false
   #isWatched = false
@@ -22,7 +24,7 @@ export class OverviewFeed {
   }
 
   /** The collection starts after this call, so the overview reflects every previously acknowledged command. */
-  next(done: (overview: Overview) => void): void {
+  next(done: Listener): void {
     this.#waiting.push(done)
     this.#gather()
   }
@@ -63,7 +65,7 @@ export class OverviewFeed {
         this.#gather()
       })
       const overview = overviewOf(node, reports)
-      for (const done of waiting) done(overview)
+      for (const done of waiting) done(overview, reports)
     })
   }
 }

@@ -134,6 +134,7 @@ function lostNode({ address, id, name }: LocalMeshView['lost'][number]): NodeOve
 export function riskOfLeaving(
   { nodes }: Overview,
   { id, name, virtualNodes }: NodeOverview,
+  reports: Replies<'report'>,
 ): string | undefined {
   if (virtualNodes === 0) return undefined
   const others = nodes.filter((node) => node.id !== id && node.virtualNodes > 0)
@@ -143,7 +144,22 @@ export function riskOfLeaving(
     if (figures?.isRebalancePaused) return `${other} would not fetch the keys: rebalancing is paused there`
     if (figures?.slotsImporting) return `${other} is still fetching slots: wait until it has them`
   }
-  return undefined
+  const pair = pairWithoutPath(others, reports)
+  if (pair === undefined) return undefined
+  return `${formatList(pair)} reach each other only through ${name}: first open the bus ports between them`
+}
+
+/** Returns the names of two of these nodes that no chain of direct links among them connects, if there are any. */
+function pairWithoutPath(nodes: readonly NodeOverview[], reports: Replies<'report'>): string[] | undefined {
+  const isRelayed = (from: NodeOverview, { name }: NodeOverview): boolean =>
+    outputOf(reports.get(from.id))?.condition.relayedLinks.some(({ to }) => to === name) === true
+  const first = nodes[0]!
+  const reached = new Set([first])
+  // The iteration also visits the nodes that it adds.
+  for (const from of reached)
+    for (const to of nodes) if (!isRelayed(from, to) && !isRelayed(to, from)) reached.add(to)
+  const unreached = nodes.find((node) => !reached.has(node))
+  return unreached && [first.name, unreached.name]
 }
 
 /**
