@@ -210,9 +210,10 @@ export class LivenessChecker {
   }
 }
 
-function healthOf({ mesh: { readiness } }: DataNode) {
+/** Includes withdrawal, which replaces the node's links and so may fail the requests that it is forwarding. */
+function healthOf({ mesh: { disk, readiness } }: DataNode) {
   const { isReady, isServing } = readiness.health
-  return { isReady, isServing, unservedSlots: readiness.unservedSlots }
+  return { isReady, isServing, isWithdrawn: disk?.isWithdrawn, unservedSlots: readiness.unservedSlots }
 }
 
 function describe({ failure, number, slot }: ProbeResult): string {
