@@ -465,12 +465,26 @@ export class Agreement {
 
   #observe(): void {
     const { id } = this.#self
-    this.#stranded?.onTick(this.state, this.#ports.monotonicMs(), this.#hooks.deadAfterMs?.())
+    const nowMs = this.#ports.monotonicMs()
+    this.#stranded?.onTick(this.state, nowMs, this.#hooks.deadAfterMs?.(), this.#awaitedLeaderId())
     const row = newRow(this.state, id, (subject) => this.#statusOf(subject), this.#config)
     if (row === undefined) return
     const reachability = withRow(this.state.reachability, id, row)
     const touched = { members: [], removals: [], observers: [id] }
     this.#change({ state: { ...this.state, reachability }, touched })
+  }
+
+  /** The leader, if this node has no stream to it and the state calls for a leader action. */
+  #awaitedLeaderId(): string | undefined {
+    const { leaderId } = this
+    if (leaderId === undefined || leaderId === this.#self.id || this.#hooks.hasStream?.(leaderId))
+      return undefined
+    return this.#actionsOf(leaderId) === undefined ? undefined : leaderId
+  }
+
+  #actionsOf(leaderId: string): Merged | undefined {
+    const settings = { ...this.#config, dc: this.#dc }
+    return leaderActions(this.state, leaderId, settings, removalTimeMs(this.#ports))
   }
 
   /** A member is `terminated` once a later generation of the same node is known. */
@@ -491,8 +505,7 @@ export class Agreement {
 
   #runLeaderActions(): void {
     const { members } = this.state
-    const settings = { ...this.#config, dc: this.#dc }
-    this.#changeIfAny(leaderActions(this.state, this.#self.id, settings, removalTimeMs(this.#ports)))
+    this.#changeIfAny(this.#actionsOf(this.#self.id))
     this.#leaveTracker.notifyRemoved(members)
   }
 

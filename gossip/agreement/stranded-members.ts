@@ -4,6 +4,9 @@
  * A firewall that blocks only TCP leaves a member alive for SWIM. It cannot request a version that it missed, so the
  * state would never converge, and no node could join or rejoin. Such a member is reported as unreachable, which leaves its fate to
  * the split-brain resolver. A member that gets the state from any other node is not affected.
+ *
+ * A leader without streams can have the current version, because it wrote that version, and yet never learn that the
+ * others have seen it. It is therefore also reported if it fails to act on a state that has converged.
  */
 import type { MeshState } from './mesh-state.ts'
 
@@ -51,13 +54,16 @@ export class StrandedMembers {
     }
   }
 
-  /** A crashed member has no stream either, and must not be reported before `deadAfterMs`. */
-  onTick({ members, seen }: MeshState, nowMs: number, deadAfterMs = 0): void {
+  /**
+   * A crashed member has no stream either, and must not be reported before `deadAfterMs`. `awaitedLeaderId` is the
+   * leader, if it is due to act on this state.
+   */
+  onTick({ members, seen }: MeshState, nowMs: number, deadAfterMs = 0, awaitedLeaderId?: string): void {
     this.#cutoffMs = nowMs - Math.max(STRANDED_AFTER_MS_MIN, deadAfterMs)
-    if (seen.size === members.size) return this.#sinceMs.clear()
+    if (seen.size === members.size && awaitedLeaderId === undefined) return this.#sinceMs.clear()
     for (const id of this.#sinceMs.keys()) if (!members.has(id)) this.#sinceMs.delete(id)
     for (const id of members.keys()) {
-      if (seen.has(id) || this.#hasStream(id)) this.#sinceMs.delete(id)
+      if ((seen.has(id) && id !== awaitedLeaderId) || this.#hasStream(id)) this.#sinceMs.delete(id)
       else if (!this.#sinceMs.has(id)) this.#sinceMs.set(id, nowMs)
     }
   }
