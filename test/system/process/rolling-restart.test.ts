@@ -52,9 +52,11 @@ async function underLoad(mesh: MeshProcesses, work: () => Promise<void>): Promis
       assert.equal(await client.get(key), String(round))
     }
   }
-  const loops = Promise.all(Array.from({ length: LOOPS }, write)).catch((error) =>
-    errors.push(`${error} at ${Date.now()}`),
-  )
+  const loops = Promise.all(Array.from({ length: LOOPS }, write)).catch((error) => {
+    errors.push(`${error} at ${Date.now()}`)
+    // The remaining restarts discard these logs.
+    for (const { name, server } of mesh.members) console.error(`${name}, at the error:\n${server.output}`)
+  })
   try {
     await work()
     isOver = true
