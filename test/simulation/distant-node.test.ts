@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { runUntil, runUntilStable, send } from './data-helpers.ts'
+import { runUntil, runUntilStable, SPREAD, send, threeNodes } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { failOver, moveReasons, primaryOf } from './failover-helpers.ts'
 import { PermanentFaults } from './permanent-faults.ts'
@@ -42,6 +42,17 @@ test('a primary that is too distant to finish its switch to sharded mode is repl
   runUntil(mesh, 'the mesh is sharded', () => mesh.up.every((node) => !node.mesh.roles.isSinglePrimary))
   assert.deepEqual(moveReasons(mesh), ['stalled'])
   runUntil(mesh, 'the key is served', () => send(mesh, 1, 'GET k') === 'v')
+})
+
+test('slots that move away from a distant node wait only a few seconds for it', () => {
+  const mesh = threeNodes({ ...SPREAD, 'failover-timeout': '2000', 'scrub-interval': '0' })
+  const { members } = mesh.nodes[mesh.addNode()]!.mesh
+  for (const { node } of mesh.up) node.state.idleMode.mayBegin = () => false
+  new PermanentFaults(mesh).delay(0, 900)
+  runUntil(mesh, 'the node has joined', () => members.isUp)
+  mesh.world.runFor(15_000)
+  assert.equal(members.agreed.size, 4)
+  for (const node of mesh.up.slice(1)) assert.equal(node.mesh.roles.recoveringSlot, -1, node.name)
 })
 
 for (const areDatagramsBlocked of [true, false]) {

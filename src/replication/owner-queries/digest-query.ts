@@ -52,6 +52,8 @@ export class DigestQuery {
   slots: Uint16Array
   /** In the order they arrived. */
   readonly replies: DigestReply[] = []
+  /** Whether an owner has missed the deadline. */
+  hasTimedOut = false
   readonly #claimTerms: Uint32Array
   readonly #slotsByPeer = new Map<string, PeerSlots>()
   readonly #deps: ExchangeDeps
@@ -205,6 +207,7 @@ export class DigestQuery {
     const { peerId, indexes } = owner
     const reply = outcome.kind === 'reply' ? this.#read(peerId, indexes, outcome) : undefined
     if (outcome.kind === 'failed' && outcome.reason === 'refused') this.#onRefusal(owner, sentMs)
+    if (outcome.kind === 'failed' && outcome.reason === 'deadline') this.hasTimedOut = true
     if (reply === undefined || this.#events.prepare === undefined) this.#finishRequest(reply)
     else this.#events.prepare(this, reply, (isDone) => this.#finishRequest(isDone ? reply : undefined))
   }

@@ -20,6 +20,8 @@ export interface RecoveryLimits {
   pullsMax: number
   /** Attempts after which a slot stops waiting for an unresponsive former owner that is considered alive. */
   formerAttemptsMax: number
+  /** Replaces `formerAttemptsMax` if the query timed out. Such attempts are slow, and both limits allow about 5 s. */
+  formerTimeoutsMax: number
   /**
    * Attempts to wait for an unresponsive owner that probably has the whole slot, before pushing it to an owner that is
    * still importing it.
@@ -45,6 +47,7 @@ export const RECOVERY_LIMITS: RecoveryLimits = {
   queriedWhileServingMax: 128,
   pullsMax: SLOT_COUNT,
   formerAttemptsMax: 14,
+  formerTimeoutsMax: 2,
   copyAttemptsMax: 2,
   backoffMsMin: 20,
   backoffMsMax: 500,

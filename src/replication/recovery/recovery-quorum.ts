@@ -28,6 +28,7 @@ import type { OwnerContext } from '../ownership/context.ts'
 import type { Group } from '../ownership/owners-table.ts'
 import { NO_REPLY, REPLIED, REPLIED_COMPLETE, REPLIED_RECOVERED } from '../ownership/past-owners.ts'
 import type { PendingSlots } from '../rebalance/pending-slots.ts'
+import type { RecoveryLimits } from './recovery-limits.ts'
 
 export interface RecoveryQuorumDeps extends Pick<OwnerContext, 'selfId' | 'roles' | 'past' | 'isPeerAlive'> {
   readonly pending: PendingSlots
@@ -103,18 +104,19 @@ export class RecoveryQuorum {
   }
 
   /**
-   * Whether a queried slot has enough replies to proceed. After `attemptsMax` attempts, it stops waiting for
+   * Whether a queried slot has enough replies to proceed. After a limited number of attempts, it stops waiting for
    * unresponsive former owners.
    *
    * A starting node queries thousands of slots at once, and adjacent slots usually have the same owners and replies, so
    * the previous decision is reused where possible.
    */
-  canProceed(slot: number, attemptsMax: number): boolean {
+  canProceed(slot: number, limits: RecoveryLimits): boolean {
     const { attempts, queryIndexes, queries } = this.#deps.pending
     const query = queries[slot]!
     const flagsKey = query.flagsKeyOf(queryIndexes[slot]!)
     const isComplete = this.#deps.isComplete(slot)
-    const mayWait = attempts[slot]! < attemptsMax
+    const mayWait =
+      attempts[slot]! < (query.hasTimedOut ? limits.formerTimeoutsMax : limits.formerAttemptsMax)
     const last = this.#decision
     const isCached =
       last !== null &&

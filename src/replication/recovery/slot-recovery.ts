@@ -439,7 +439,7 @@ export class SlotRecovery implements DigestQueryEvents {
    * recovers this node's promises from before a restart.
    */
   #concludeQuery(slot: number): boolean {
-    const canProceed = this.#recoveryQuorum.canProceed(slot, this.limits.formerAttemptsMax)
+    const canProceed = this.#recoveryQuorum.canProceed(slot, this.limits)
     if (!canProceed) return false
     if (this.#pending.terms[slot] === PRE_VOTE) {
       this.#pending.markPreVoteWon(slot)

@@ -11,10 +11,11 @@ import { AWAITS_PAST_OWNERS, COMPLETE, OWNED } from '../../../src/replication/ow
 import { PastOwners } from '../../../src/replication/ownership/past-owners.ts'
 import { SlotRoles } from '../../../src/replication/ownership/slot-roles.ts'
 import { PendingSlots } from '../../../src/replication/rebalance/pending-slots.ts'
+import { RECOVERY_LIMITS } from '../../../src/replication/recovery/recovery-limits.ts'
 import { RecoveryQuorum } from '../../../src/replication/recovery/recovery-quorum.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 
-const ATTEMPTS_MAX = 14
+const ATTEMPTS_MAX = RECOVERY_LIMITS.formerAttemptsMax
 const NO_EVENTS = { onReply() {}, onEnd() {}, onRecovering() {}, onLost() {} }
 
 /** Node a with responsive peers b, c, d and e. All slots belong to a, b and c, and the test sets each node's replies. */
@@ -60,7 +61,7 @@ class Harness {
   }
 
   mayGoOn(slots: readonly number[]): boolean[] {
-    return slots.map((slot) => this.recoveryQuorum.canProceed(slot, ATTEMPTS_MAX))
+    return slots.map((slot) => this.recoveryQuorum.canProceed(slot, RECOVERY_LIMITS))
   }
 }
 
