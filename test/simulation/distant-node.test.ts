@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { runUntil, runUntilStable, SPREAD, send, threeNodes } from './data-helpers.ts'
+import { slotOf } from '../../src/store/index/hash-slot.ts'
+import { isPrimary, runUntil, runUntilStable, SPREAD, send, threeNodes } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { failOver, moveReasons, primaryOf } from './failover-helpers.ts'
 import { PermanentFaults } from './permanent-faults.ts'
@@ -54,6 +55,30 @@ test('slots that move away from a distant node wait only a few seconds for it', 
   assert.equal(members.agreed.size, 4)
   for (const node of mesh.up.slice(1)) assert.equal(node.mesh.roles.recoveringSlot, -1, node.name)
 })
+
+for (const placement of ['together', 'spread']) {
+  test(`the only neighbor of a primary that is too distant to be relayed stops using it, placement ${placement}`, () => {
+    const mesh = threeNodes({ placement, 'failover-timeout': '2000', 'scrub-interval': '0' })
+    const neighbor = mesh.addNode()
+    runUntilStable(mesh)
+    if (placement === 'together') assert.equal(failOver(mesh, 0, 0), 'OK')
+    // With the neighbor as a replica, the distant node would still have a quorum.
+    const { roles } = mesh.nodes[neighbor]!.mesh
+    const key = Array.from({ length: 200 }, (_, at) => `k${at}`).find(
+      (each) => isPrimary(mesh, 0, each) && !roles.owns(slotOf(Buffer.from(each), 0, each.length)),
+    )!
+    mesh.world.runFor(5000)
+    const faults = new PermanentFaults(mesh)
+    faults.delay(0, 700)
+    for (const other of [1, 2]) faults.reject(0, other, 'tcp')
+    mesh.world.runFor(20_000)
+    assert.equal(send(mesh, neighbor, `SET ${key} v`), 'OK')
+    faults.heal()
+    runUntilStable(mesh)
+    assert.ok(isPrimary(mesh, 0, key))
+    assert.equal(send(mesh, 0, `GET ${key}`), 'v')
+  })
+}
 
 for (const areDatagramsBlocked of [true, false]) {
   test(`a node joins and stays although it has no link to the distant leader, ${areDatagramsBlocked ? 'without' : 'with'} UDP`, () => {

@@ -45,7 +45,7 @@ export interface FailoverDeps
   extends CommitTimesDeps,
     Pick<
       MeshServices,
-      'hints' | 'isEdge' | 'members' | 'membership' | 'placementSwitch' | 'pool' | 'recovery'
+      'hints' | 'isEdge' | 'members' | 'membership' | 'peerStatuses' | 'placementSwitch' | 'pool' | 'recovery'
     > {
   readonly eventLog: MeshEventLog
   readonly replication: CommitTimesDeps['replication'] & LeaseRevocationDeps['replication']
@@ -184,7 +184,7 @@ export class Failover {
       Math.floor((this.commitTimes.of(id)?.commitMs ?? 0) / SIGNIFICANT_MS)
     return roles
       .ownersOf(0)
-      .filter((id) => id !== roles.primaryId(0) && roles.mayBePrimary(id))
+      .filter((id) => id !== roles.primaryId(0) && this.#isEligible(id))
       .sort((a, b) => this.priorityOf(a) - this.priorityOf(b) || slownessOf(a) - slownessOf(b))
   }
 
@@ -206,7 +206,12 @@ export class Failover {
     if (members.agreed.get(id)?.status !== 'up') return REFUSALS.unknown(name)
     const ownerNames = roles.ownersOf(0).map((owner) => this.#nameOf(owner))
     if (!roles.ownersOf(0).includes(id)) return REFUSALS.standby(name, ownerNames.sort())
-    return roles.mayBePrimary(id) ? undefined : REFUSALS.notReady(name)
+    return this.#isEligible(id) ? undefined : REFUSALS.notReady(name)
+  }
+
+  /** The preference has no effect on a node that has announced that it is slow (slow-owner.ts). */
+  #isEligible(id: string): boolean {
+    return this.#deps.roles.mayBePrimary(id) && !this.#deps.peerStatuses.isSlow(id)
   }
 
   /** Applies rules 2 and 3. */

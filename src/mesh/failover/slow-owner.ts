@@ -13,6 +13,8 @@
  *    remains a replica, and is the primary if no other owner can be. If all nodes are slow, nothing changes.
  * 3. It regains its rank after 20 s without a symptom. If it is slow again within five minutes, it waits twice as long,
  *    up to 80 s, which outlasts the gaps of a job that runs every minute.
+ * 4. In either mode, an owner is also slow if for 5 s it has a slow link, but no links to a majority. Its relayed
+ *    handshakes time out, so the majority has replaced it, while its neighbors would keep sending it their requests.
  *
  * Example: a CPU quota stops A for 2.5 s at a time. After the first two stops, B hands A's slots back. After the third,
  * A announces that it is slow, and B keeps them until the quota has been raised.
@@ -43,6 +45,9 @@ export class SlowOwner {
   readonly #deps: SlowOwnerDeps
   #lastFastMs = 0
   #lastSymptomMs = Number.NEGATIVE_INFINITY
+  #lastTickMs = 0
+  #cutOffMs = 0
+  #cutOffUntilMs = Number.NEGATIVE_INFINITY
   #outages = 0
   #wasLost = false
   #lastOutageMs = Number.NEGATIVE_INFINITY
@@ -68,7 +73,23 @@ export class SlowOwner {
     const isSlow = peerStatuses.isLocalSlow
       ? nowMs - this.#lastSymptomMs < this.#recoveryMs
       : this.#outages >= OUTAGES_MAX || nowMs - this.#lastFastMs >= SLOW_AFTER_MS
-    this.#setSlow(isSlow && !roles.isSinglePrimary, nowMs)
+    this.#trackCutOff(nowMs)
+    this.#setSlow((isSlow && !roles.isSinglePrimary) || nowMs < this.#cutOffUntilMs, nowMs)
+  }
+
+  /** Rule 4. The time counts down instead of restarting, because a handshake may briefly succeed at one end only. */
+  #trackCutOff(nowMs: number): void {
+    const elapsedMs = Math.min(PAUSE_MS_MIN, nowMs - this.#lastTickMs)
+    const totalMs = this.#cutOffMs + (this.#isCutOff ? elapsedMs : -elapsedMs)
+    this.#lastTickMs = nowMs
+    this.#cutOffMs = Math.max(0, Math.min(SLOW_AFTER_MS, totalMs))
+    if (totalMs > SLOW_AFTER_MS) this.#cutOffUntilMs = nowMs + this.#recoveryMs
+  }
+
+  get #isCutOff(): boolean {
+    const { pool, roles, selfId } = this.#deps
+    if (!roles.table.members.includes(selfId) || this.#contact !== 'lost') return false
+    return pool.neighbors().some(({ roundTrip }) => roundTrip.latestMs > ROUND_TRIP_MS_MAX)
   }
 
   #setSlow(isSlow: boolean, nowMs: number): void {

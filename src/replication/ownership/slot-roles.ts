@@ -142,7 +142,7 @@ export class SlotRoles {
       return this.checkQuorums(nowMs)
     this.version++
     this.preferred = preferred
-    const isPreferredEligible = preferred !== -1 && mayBePrimary[preferred]
+    const isPreferredEligible = preferred !== -1 && isFastCandidate[preferred]
     this.#isUnreachable = isUnreachable
     this.#mayBePrimary = mayBePrimary
     this.#isFastCandidate = isFastCandidate
@@ -370,7 +370,7 @@ export class SlotRoles {
    */
   acceptsFrom(slot: number, senderId: string): boolean {
     const { members, copies, owners } = this.table
-    if (this.preferred !== -1) {
+    if (this.preferred !== -1 && !this.#liveness.isSlow?.(members[this.preferred]!)) {
       const preferredId = members[this.preferred]!
       if (preferredId === senderId) return true
       if (this.#liveness.mayBePrimary(preferredId)) return false
