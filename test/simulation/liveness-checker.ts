@@ -112,7 +112,8 @@ export class LivenessChecker {
     this.#outsideCoreMs[number] = node.mesh.members.isUp ? Number.NEGATIVE_INFINITY : world.nowMs
     node.mesh.membership.events.subscribe(({ type }) => {
       if (type !== 'self_downed' && type !== 'self_removed') return
-      if (world.nowMs - this.#outsideCoreMs[number]! > REMOVAL_GRACE_MS)
+      // The time is not updated during a sweep, which can take longer than the grace period.
+      if (this.#oracle.isInCore(number) && world.nowMs - this.#outsideCoreMs[number]! > REMOVAL_GRACE_MS)
         this.#report('removed although connected to a majority', node.name)
     })
   }
