@@ -9,7 +9,7 @@
  * The mark is a lower bound, so no write waits for it, and a missing or torn mark is not an error.
  */
 import { hashBytes } from '../store/xxhash.ts'
-import type { DataDirectory } from './data-directory.ts'
+import { type DataDirectory, DiskFailure, type DiskFile } from './data-directory.ts'
 
 const FILE_NAME = 'synced'
 const NUMBER_BYTES = 8
@@ -47,7 +47,7 @@ export class SyncMark {
     const bytes = Buffer.alloc(FILE_BYTES)
     bytes.writeDoubleLE(syncedLsn, 0)
     bytes.writeUInt32LE(this.#hashOf(bytes), NUMBER_BYTES)
-    const file = this.#directory.open(FILE_NAME) ?? this.#directory.create(FILE_NAME)
+    const file = this.#tryOpen()
     if (!file?.write(bytes, FILE_BYTES, 0)) return file?.close()
     const isNewFile = this.#lsn === 0
     const onSaved = (): void => {
@@ -60,6 +60,16 @@ export class SyncMark {
       if (isNewFile) this.#directory.sync(onSaved)
       else onSaved()
     })
+  }
+
+  /** Client connections may have used up all file descriptors, which must not stop the node. */
+  #tryOpen(): DiskFile | undefined {
+    try {
+      return this.#directory.open(FILE_NAME) ?? this.#directory.create(FILE_NAME)
+    } catch (error) {
+      if (error instanceof DiskFailure) return undefined
+      throw error
+    }
   }
 
   #hashOf(bytes: Buffer): number {

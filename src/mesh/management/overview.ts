@@ -3,11 +3,13 @@
  * state per node and one for the mesh. The summary mentions the placement if some data nodes own no slots (`standbys`),
  * or if the mesh is returning to single-primary mode (`gathering`).
  */
+
 import { splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET } from '../../config/ports.ts'
 import { compareNames } from '../../log/member-messages.ts'
 import { formatList } from '../../log/operator-log.ts'
 import { placementText } from '../../log/placement-messages.ts'
+import { majorityOf } from '../../placement/majority.ts'
 import type { LocalMeshView, MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { meshHealthOf } from './health.ts'
@@ -178,7 +180,7 @@ export function quorumLossOnLeaving(
   const others = staying.filter((node) => node !== target)
   const stalled = others.filter(isStalled)
   const copies = Math.min(replicationFactor, others.length)
-  if (stalled.length === 0 || 2 * (others.length - stalled.length) > copies) return undefined
+  if (stalled.length === 0 || others.length - stalled.length >= majorityOf(copies)) return undefined
   const names = formatList(stalled.map(({ name }) => name))
   return `without ${target.name} there is no quorum, because the disk of ${names} is stalled: fix the disk or add a node first`
 }
