@@ -19,6 +19,7 @@ class Harness {
   readonly events: AgreementEvent[] = []
   readonly sent: { to: string; message: Message }[] = []
   readonly silent = new Set<string>()
+  readonly withoutStream = new Set<string>()
   readonly agreement: Agreement
   nowMs = 0
   timers: { readonly atMs: number; readonly run: () => void }[] = []
@@ -42,6 +43,7 @@ class Harness {
         this.onEvent(event)
       },
       isReachable: (peer: string) => !this.silent.has(peer),
+      hasStream: (peer: string) => !this.withoutStream.has(peer),
       pickPeer: () => this.peers.map((peer) => ({ id: peer, address: addressOf(peer) }))[0],
       hasAbandoned: () => false,
     }
@@ -442,4 +444,22 @@ test('a long-stable mesh sends one small message every five ticks', () => {
   harness.peers = ['b1']
   for (let tick = 0; tick < 10; tick++) harness.agreement.onTick(true)
   assert.equal(harness.sent.length, 2)
+})
+
+test('a leader that has seen the state is reported only if it has no stream and fails to act', () => {
+  for (const [status, hasStream, expected] of [
+    ['joining', false, ['a1']],
+    ['joining', true, []],
+    ['up', false, []],
+  ] as const) {
+    const harness = new Harness('b1')
+    if (!hasStream) harness.withoutStream.add('a1')
+    const members = [up('a1', 1), up('b1', 2), status === 'up' ? up('c1', 3) : member('c1', status)]
+    harness.hear(stateOf(members, { clock: { a1: 2 }, seen: ['a1', 'c1'] }))
+    const reportedIds = () => harness.agreement.state.reachability.map(({ subjectId }) => subjectId)
+    harness.tick(4)
+    assert.deepEqual(reportedIds(), [])
+    harness.tick(8)
+    assert.deepEqual(reportedIds(), expected)
+  }
 })
