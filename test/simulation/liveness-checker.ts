@@ -13,7 +13,7 @@ import type { DataNode } from './data-node.ts'
 import { formatOperation } from './history.ts'
 import type { LivenessFaults } from './liveness-faults.ts'
 import { LivenessOracle } from './liveness-oracle.ts'
-import { LivenessProbes, type ProbeResult } from './liveness-probes.ts'
+import { isDiskFull, LivenessProbes, type ProbeResult } from './liveness-probes.ts'
 
 const STEP_MS = 500
 /** Longer than it takes to declare a node dead and remove it. */
@@ -195,7 +195,8 @@ export class LivenessChecker {
 
   #checkHealth(node: DataNode, results: readonly ProbeResult[]): void {
     const health = healthOf(node)
-    const failures = results.filter(({ isServed }) => !isServed)
+    // Every node returns the same -OOM, so it must not affect readiness. Rule 1 still counts it as a failure.
+    const failures = results.filter(({ failure, isServed }) => !isServed && !isDiskFull(failure))
     const claimsAll = health.isServing && health.unservedSlots === 0
     const details = `${node.name} ${JSON.stringify(health)}`
     if (failures.length > 0) {

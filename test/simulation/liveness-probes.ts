@@ -77,7 +77,8 @@ export class LivenessProbes {
     return probes.map(({ client, number, slot }) => {
       client.isStopped = true
       const operations = client.history.slice(firstIndex).filter((each) => each.client === client.name)
-      const failure = operations.find(({ outcome }) => outcome !== 'done')
+      const failures = operations.filter(({ outcome }) => outcome !== 'done')
+      const failure = failures.find((each) => !isDiskFull(each)) ?? failures[0]
       return { number, slot, isServed: operations.length > 0 && failure === undefined, failure }
     })
   }
@@ -108,6 +109,10 @@ export class LivenessProbes {
     const key = this.#keys[slot]!
     return isWrite ? ['SET', key, `v${++this.#values}`] : ['GET', key]
   }
+}
+
+export function isDiskFull(operation: Operation | undefined): boolean {
+  return operation?.reply?.type === 'error' && /^OOM .* disk/.test(String(operation.reply.value))
 }
 
 function keysBySlot(): string[] {
