@@ -199,7 +199,9 @@ export class MeshDisk implements OutputGate {
     if (roster === null) {
       // The node stopped before its first roster was saved, so it has acknowledged none of these keys.
       if (node.space.keyCount.some((count) => count > 0)) node.space.reset()
-      history.reset()
+      // Its history proves that to peers that already count it as an owner, unless it describes a previous mesh.
+      const hadPeers = this.disk.manifest.current!.hasTombstones
+      if (hadPeers || history.current?.checkpoint !== null) history.reset()
       return
     }
     if (roster.isDamaged) history.onDataDropped()

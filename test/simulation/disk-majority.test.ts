@@ -271,6 +271,20 @@ test('a truncated log is reported, and counts again once its node has caught up'
   assert.equal(scenario.lines.filter((line) => line.includes('the log has lost records')).length, 1)
 })
 
+test('new owners that lost power before they stored the membership count as intact', () => {
+  const scenario = createScenario({ placement: 'spread' })
+  const { mesh } = scenario
+  const added = [mesh.addNode(), mesh.addNode()]
+  runUntil(mesh, 'the disks are loaded', () => added.every((number) => !scenario.diskOf(number).isLoading), 1)
+  for (const number of added) scenario.diskOf(number).manifest.save = () => {}
+  runUntil(mesh, 'they are owners', () => mesh.up.every((node) => node.mesh.placement.members.length === 5))
+  scenario.runFor(500)
+  for (const number of scenario.numbers) mesh.abandon(number)
+  scenario.start([1, 2, ...added])
+  assertResumes(scenario)
+  assert.equal(scenario.at(1).call('GET a'), '"old"')
+})
+
 /** Drains the nodes at once. Their disks hang from the start, or from the moment that they announce it. */
 function drainWithHungDisks({ mesh }: DiskFixture, numbers: number[], moment: 'before' | 'after'): void {
   for (const number of numbers) {

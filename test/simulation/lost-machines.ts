@@ -299,7 +299,7 @@ class LostMachines {
     yield* this.#settle()
   }
 
-  /** The disk of a node that lost power before it had stored any membership is as good as empty. */
+  /** The disk of a node that lost power before it had stored any membership may be as good as empty. */
   #hasJoined(number: number): boolean {
     return Boolean(new ManifestCopies(this.#mesh.disks[number]!.directory(() => {})).current?.roll)
   }
