@@ -181,9 +181,20 @@ export class LivenessChecker {
       if (node === undefined || JSON.stringify(healthOf(node)) !== healthBefore[at]) continue
       if (this.#faults.hasSlowNodes && this.#slotsOf(number).length < SLOT_COUNT) continue
       const own = results.filter((result) => result.number === number)
-      this.#checkHealth(node, own)
+      const conclusive = own.filter((result) => !this.#hasWaitedForSlowDisk(result))
+      const hasOtherFailure = conclusive.some(({ isServed }) => !isServed)
+      if (hasOtherFailure || conclusive.length === own.length) this.#checkHealth(node, own)
     }
     return true
+  }
+
+  /** If the quorum needs a slow disk, a write that waits for two syncs times out, whichever node it was sent to. */
+  #hasWaitedForSlowDisk({ failure, number, slot }: ProbeResult): boolean {
+    const isUnacknowledged = String(failure?.reply?.value).startsWith('TIMEOUT the write was run')
+    if (!isUnacknowledged || this.#oracle.mustServe(number, slot)) return false
+    return this.#mesh.up.some(
+      ({ mesh: { disk, roles } }) => roles.owns(slot) && disk?.disk.condition === 'slow' && !disk.isWithdrawn,
+    )
   }
 
   /** Returns one slot of each class whose owners and state are the same on every node. */
