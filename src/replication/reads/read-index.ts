@@ -64,6 +64,8 @@ interface PendingRead {
   readonly wantsAll: boolean
   readonly sinceMs: number
   readonly barriers: Barrier[]
+  /** The slot's `#lostVersionOf` when the first of the commands ran. */
+  lostVersion: number
   /** Number of owners that replied without voting for this node. */
   refusals: number
 }
@@ -277,8 +279,12 @@ export class ReadIndex {
     while (effects.next()) {
       lookAhead.hashKey(bytes, effects.keyStart, effects.keyEnd)
       const { slot } = lookAhead
-      this.#uncommitted.set(slot, Math.max(this.#uncommitted.get(slot) ?? 0, effects.version))
+      this.#uncommitted.set(slot, Math.max(this.#lostVersionOf(slot), effects.version))
     }
+  }
+
+  #lostVersionOf(slot: number): number {
+    return this.#uncommitted.get(slot) ?? 0
   }
 
   #ensureCurrentTerm(
@@ -296,7 +302,7 @@ export class ReadIndex {
     keyState.load(database, key, start, end)
     const { presence, ref, term, version } = keyState
     if (presence === 'nothing' && !(isWrite && this.mayHaveOrphans)) return
-    const isCurrent = term === space.terms[slot] && version > (this.#uncommitted.get(slot) ?? 0)
+    const isCurrent = term === space.terms[slot] && version > this.#lostVersionOf(slot)
     if (presence !== 'entry') {
       if (isCurrent && !tombstones!.isUnreplicatedExpiry(database, key, start, end)) return
       effects.renewRemoval(database, key, start, end)
@@ -338,7 +344,8 @@ export class ReadIndex {
     const read = next.get(group)?.get(slot)
     if (read?.term === term) return void read.barriers.push(barrier)
     const sinceMs = this.#deps.clock.pausableMs()
-    this.#enqueue({ slot, term, group, wantsAll, sinceMs, barriers: [barrier], refusals: 0 })
+    const lostVersion = this.#lostVersionOf(slot)
+    this.#enqueue({ slot, term, group, wantsAll, sinceMs, barriers: [barrier], lostVersion, refusals: 0 })
   }
 
   #enqueue(read: PendingRead): void {
@@ -350,8 +357,9 @@ export class ReadIndex {
     if (other !== undefined && other.term > read.term) return this.#refuse(read)
     bySlot.set(read.slot, read)
     if (other === undefined) return
-    if (other.term === read.term) for (const barrier of other.barriers) read.barriers.push(barrier)
-    else this.#refuse(other)
+    if (other.term < read.term) return this.#refuse(other)
+    for (const barrier of other.barriers) read.barriers.push(barrier)
+    read.lostVersion = Math.min(read.lostVersion, other.lostVersion)
   }
 
   #query(group: Group, wantsAll: boolean, bySlot: ReadonlyMap<number, PendingRead>): void {
@@ -359,8 +367,10 @@ export class ReadIndex {
     const reads: PendingRead[] = []
     for (const read of bySlot.values()) {
       read.refusals = 0
+      // A round waits only for batches that can still commit, but the command may have seen one that was lost since.
+      const mayBeDirty = this.#lostVersionOf(read.slot) > read.lostVersion
       // This node votes too, and may have promised the slot to another owner since.
-      if (claims.termOf(read.slot) === read.term) reads.push(read)
+      if (claims.termOf(read.slot) === read.term && !mayBeDirty) reads.push(read)
       else this.#refuse(read)
     }
     if (reads.length === 0) return

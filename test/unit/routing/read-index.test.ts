@@ -221,6 +221,26 @@ test('a write whose batch was lost is sent again before a read returns it', () =
   assert.equal([second, third].filter((owner) => valueAt(owner) === 'v2').length >= 1, true)
 })
 
+test('a read that is waiting for its round does not return a write whose batch is lost meanwhile', () => {
+  const { client, harness, primary, second, third } = scenario(`SET ${KEY} v1`)
+  const [earlier, writer] = [primary.client(), primary.client()]
+  earlier.session.readLevel = 'quorum'
+  writer.session.writeLevel = 'one'
+  silence(primary, second, third)
+  earlier.send(`GET ${KEY}`)
+  advance(harness, 50)
+  writer.request(`SET ${KEY} v2`)
+  client.send(`GET ${KEY}`)
+  advance(harness, 50)
+  // Hints would deliver the write too, but the read does not wait for them.
+  mock.method(primary.replication.hints, 'remember', () => {})
+  for (const owner of [second, third]) primary.batches.onPeerGone(owner.id)
+  primary.dropsFramesTo.clear()
+  advance(harness, 1500)
+  assert.equal(client.read(), '$2\r\nv2\r\n')
+  assert.ok([second, third].some((owner) => valueAt(owner) === 'v2'))
+})
+
 test('an entry from an earlier term is rewritten in the current term before a read returns it', () => {
   const all = scenario(`SET ${KEY} v`)
   const { client, primary, second, third } = all
