@@ -81,6 +81,8 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf
   readonly fences: Pick<Fencing, 'issue' | 'whenFenced'>
   readonly tracer: ForwardTracer | null
   readonly inDoubt: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
+  /** The clock for client deadlines. It pauses while a node is busy (pausable-clock.ts). */
+  pausableMs(): number
   /** Whether a write forwarded now may be retried on the next primary. */
   mayRepeat(): boolean
   /**
@@ -128,7 +130,13 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf
 
 const PLUS = 43
 
-const TRIES_MAX = 9
+/**
+ * A request is retried TRIES_MIN times, which normally takes longer than RETRY_PERIOD_MS. A busy node delays the change
+ * of primary that the request is waiting for, so that time does not count, and retries continue up to TRIES_MAX.
+ */
+const TRIES_MIN = 9
+const TRIES_MAX = 64
+const RETRY_PERIOD_MS = 3000
 const RETRY_DELAY_MS = 40
 /**
  * The first refusal of a permit is routine after a failover. Further ones mean that the primary or the network is slow, so the
@@ -639,12 +647,15 @@ export class Forwards {
    * primary changes. The bytes are copied.
    */
   retry(item: ForwardItem, triedId: string, request: Buffer): void {
-    if (item.tries.count >= TRIES_MAX) return this.#fail(item, UNREACHABLE)
+    const nowMs = this.#ports.pausableMs()
+    const { count, sinceMs = nowMs } = item.tries
+    const countMax = nowMs - sinceMs < RETRY_PERIOD_MS ? TRIES_MAX : TRIES_MIN
+    if (count >= countMax) return this.#fail(item, UNREACHABLE)
     this.counters.rerouted++
     // The first delay is skipped if another node appears to be the primary, so the backoff only starts after the
     // second.
-    const delayMs = RETRY_DELAY_MS * 2 ** Math.min(Math.max(0, item.tries.count - 1), 4)
-    this.#sendLater(item, { ...item.tries, count: item.tries.count + 1 }, triedId, request, delayMs)
+    const delayMs = RETRY_DELAY_MS * 2 ** Math.min(Math.max(0, count - 1), 4)
+    this.#sendLater(item, { ...item.tries, count: count + 1, sinceMs }, triedId, request, delayMs)
   }
 
   #sendLater(item: ForwardItem, tries: Tries, triedId: string, request: Buffer, delayMs: number): void {

@@ -11,6 +11,8 @@ import type { Traceparent } from '../../tracing/traceparent.ts'
 /** A request's retry history. */
 export interface Tries {
   readonly count: number
+  /** When the first retry was scheduled, on the pausable clock. */
+  readonly sinceMs?: number
   /** The primary, if any, that stopped responding while it may have been running the request. */
   readonly unresponsiveId: string | undefined
   /** The primary that crashed before this write was replicated to any other node (in-doubt-frames.ts). */

@@ -183,6 +183,7 @@ export class ForwardProtocol {
       ...deps,
       inDoubt,
       fences,
+      pausableMs: deps.clock.pausableMs,
       // In sharded mode, every node would have to broadcast which frames it has accepted from every other node.
       mayRepeat: () => roles.isSinglePrimary && !pool.context.identity.isEdge,
       votesFor: (peerId, slot) =>

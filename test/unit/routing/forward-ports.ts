@@ -11,6 +11,7 @@ export const COORDINATOR_PORTS = {
     whenFenced: (_peerId, _expiresMs, _slots, callback) => callback(),
   },
   tracer: null,
+  pausableMs: () => 0,
   inDoubt: { isDeciding: () => false, decide: () => assert.fail('no write is repeatable') },
   mayRepeat: () => false,
   votesFor: () => false,

@@ -25,6 +25,7 @@ function harness(ports: Partial<ForwardPorts> = {}) {
   const primary = { id: 'p' }
   const rooms: number[] = []
   const due: { delayMs: number; run: () => void }[] = []
+  let waitedMs = 0
   const forwards: Forwards = new Forwards({
     ...COORDINATOR_PORTS,
     request: (peerId, previous, body, bytes, callback) => {
@@ -41,6 +42,7 @@ function harness(ports: Partial<ForwardPorts> = {}) {
       wallMs: () => 0,
       after: (delayMs, run) => void due.push({ delayMs, run }),
     },
+    pausableMs: () => waitedMs,
     wake: () => {},
     withScript: () => undefined,
     onCapacity: () => void rooms.push(forwards.count),
@@ -57,6 +59,7 @@ function harness(ports: Partial<ForwardPorts> = {}) {
     let longestMs = 0
     for (let next = due.shift(); next !== undefined; next = due.shift()) {
       longestMs = Math.max(longestMs, next.delayMs)
+      waitedMs += next.delayMs
       next.run()
     }
     return longestMs
@@ -99,6 +102,22 @@ test('a batch of requests too large for one frame is sent in several, in order',
   forwards.flush()
   assert.equal(requests.length, 3)
   assert.ok(requests.every(({ bytes }) => bytes < 300))
+})
+
+test('retries continue while a busy node pauses the clock, up to a limit', () => {
+  const attemptsWith = (ports: Partial<ForwardPorts>): number => {
+    const { requests, forwards, replies, send, wait } = harness(ports)
+    send('SET a 1')
+    while (replies.length === 0 && requests.length < 100) {
+      forwards.flush()
+      requests.at(-1)!.callback({ kind: 'failed', mayHaveRun: false, isOverloaded: false })
+      wait()
+    }
+    assert.match(replies.join(), /^-CLUSTERDOWN/)
+    return requests.length
+  }
+  assert.equal(attemptsWith({}), 10)
+  assert.equal(attemptsWith({ pausableMs: () => 0 }), 65)
 })
 
 test('a request to an overloaded node is retried twice, and then the client gets -TRYAGAIN', () => {
