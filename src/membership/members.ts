@@ -63,6 +63,7 @@ export interface MembersCallbacks {
   migratingCount(): number
   /** The number of slots that this node has handed over, but not yet deleted. */
   droppingCount(): number
+  owesReplies(): boolean
   /** True while a conflict with another mesh keeps this node from serving. */
   hasMeshConflict(): boolean
   /** Stops waiting for a node's data. Returns false if no slot was waiting for it. */
@@ -196,6 +197,7 @@ export class MeshMembers {
       ownedCount: () => deps.ownedCount(),
       pendingCount: () => deps.migratingCount(),
       droppingCount: () => deps.droppingCount(),
+      owesReplies: () => deps.owesReplies(),
     }
   }
 

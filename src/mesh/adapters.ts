@@ -333,7 +333,9 @@ async function resign(
   const isElectedPrimary = (_role: number, slot: number): boolean =>
     replication.claims.holderOf(slot) === mesh.settings.id
   const isNeeded = (): boolean =>
-    batches.waitingCount + forwards.count > 0 || roles.roles.some(isElectedPrimary)
+    batches.waitingCount + forwards.count > 0 ||
+    mesh.routing.requests.backlog.isBeingFetched ||
+    roles.roles.some(isElectedPrimary)
   if (members.isReady && roles.hasPeers && hasSuccessor()) {
     timers.guard(() => members.resign())()
     for (

@@ -577,6 +577,7 @@ export class MeshNode {
       ownedCount: () => this.replication.recovery.completeSlots.ownedCount,
       migratingCount: () => this.replication.migrating.pendingCount,
       droppingCount: () => this.replication.migrating.droppingCount,
+      owesReplies: () => this.routing.requests.backlog.isBeingFetched,
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
       markDataLost: (id) => this.replication.markDataLost(id),
       onForget: (id) => {

@@ -32,6 +32,8 @@ export interface DecommissionPorts extends Pick<Clock, 'monotonicMs'> {
   pendingCount(): number
   /** Number of slots that have been handed over, but not yet deleted here. */
   droppingCount(): number
+  /** Whether other nodes are still fetching replies to the requests that they forwarded here. */
+  owesReplies(): boolean
 }
 
 /** Final work that needs the other nodes. Must call `exit` when done. */
@@ -113,7 +115,8 @@ export class Decommission {
   onTick(nowMs: number): void {
     if (this.state !== 'handing-over') return
     const { droppingCount, exit, isDiskDispensable, isOwner, ownedCount, pendingCount, quit } = this.#ports
-    const isHandedOver = !this.isWaitingForDisk && !isOwner() && pendingCount() === 0
+    const isHandedOver =
+      !this.isWaitingForDisk && !isOwner() && pendingCount() === 0 && !this.#ports.owesReplies()
     // A node that is reset keeps running, so it also frees its memory first.
     const isDone =
       this.#deadlineMs === undefined

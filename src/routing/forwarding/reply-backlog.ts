@@ -57,6 +57,11 @@ type Backlogs = Map<number, Backlog>
 /** Limits for one batch of deferred requests. */
 const RUN_COUNT_MAX = 256
 const RUN_BYTES_MAX = 1024 * 1024
+/**
+ * How long a stopping node waits for the next fetch, which may be queued behind transfers from other nodes
+ * (reply-budget.ts). The limit keeps a client that does not read from holding up a drain.
+ */
+const FETCH_WAIT_MS = 10_000
 
 const heads = new ByteWriter()
 const raws = new ByteWriter()
@@ -93,6 +98,14 @@ export class ReplyBacklog {
   /** Returns the flow control for one frame from this peer. */
   flowOf(coordinator: Coordinator, frame: number, reusable = new FrameFlowControl(this)): FrameFlowControl {
     return reusable.begin(coordinator, frame)
+  }
+
+  /** Whether a coordinator is still fetching deferred replies. Its clients would get -TIMEOUT if this node exited now. */
+  get isBeingFetched(): boolean {
+    const oldestMs = this.clock.monotonicMs() - FETCH_WAIT_MS
+    for (const backlogs of this.#byPeer.values())
+      for (const { usedMs } of backlogs.values()) if (usedMs > oldestMs) return true
+    return false
   }
 
   isBehind(peerId: string): boolean {
