@@ -6,6 +6,7 @@ import test from 'node:test'
 import { connect } from './client-fixture.ts'
 import { runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
+import { DiskFixture } from './disk-fixture.ts'
 
 const UNITS = 60
 const KEYS = Array.from({ length: UNITS }, (_, at) => `{a}${at}`)
@@ -67,6 +68,28 @@ test('requests resume if the coordinator of a flush freezes', () => {
   mesh.world.runFor(600)
   assert.deepEqual(client.replies, ['+OK'])
 })
+
+for (const hasUnsyncedWrite of [false, true])
+  test(`a flush splits no transaction if its coordinator's disk hangs ${hasUnsyncedWrite ? 'before' : 'during'} it`, () => {
+    const fixture = new DiskFixture()
+    const coordinator = fixture.replicas[0]!
+    const disk = fixture.mesh.disks[coordinator]!
+    fixture.call(...unitOf(KEYS[0]!, false))
+    fixture.runFor(1000)
+    disk.impair('hung')
+    if (hasUnsyncedWrite) fixture.call('SET b 1')
+    const flusher = fixture.at(coordinator)
+    flusher.send('FLUSHALL')
+    fixture.runFor(1000)
+    fixture.call(...unitOf(KEYS[1]!, false))
+    fixture.runFor(8000)
+    disk.recover()
+    fixture.runFor(100)
+    fixture.restart()
+    const count = hasUnsyncedWrite ? ':2' : ':1'
+    assert.deepEqual(fixture.call(['EXISTS', ...KEYS], 'INCRBY {a} 0'), [count, count])
+    assert.match(flusher.replies[0]!, hasUnsyncedWrite ? /^-TRYAGAIN nothing was flushed/ : /^-TIMEOUT/)
+  })
 
 test('back-to-back flushes do not starve other requests', () => {
   const { at, mesh } = setUp('together')

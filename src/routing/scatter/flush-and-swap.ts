@@ -57,6 +57,7 @@ const FLUSH_ATTEMPTS_MAX = 3
 const DECIDING_SLOT = 0
 const UNKNOWN_OUTCOME_ERROR =
   'TIMEOUT the request was run but not acknowledged by enough owners in time: its outcome is unknown'
+const BAD_DISK_ERROR = 'TRYAGAIN nothing was flushed, because the disk of this node is slow: check the disk'
 
 /** Sends a request to one peer. `callback` gets the version from its reply, or 0. */
 type Send = (peerId: string, callback: (version: number) => void) => void
@@ -133,7 +134,6 @@ export class FlushAndSwap {
     const isWithdrawn = this.#deps.node.disk?.isWithdrawn === true
     if (isWithdrawn && session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
     if (this.#deps.isEdge || isWithdrawn) return this.#delegateFlush(session, args)
-    const { space } = this.#deps
     const logical = session.database
     const peers = this.#begin(session)
     if (peers === undefined) return false
@@ -145,12 +145,16 @@ export class FlushAndSwap {
       () => {},
       () => {
         if (busyError !== undefined) return this.#abortFlush(session, peers, busyError)
-        // The edge node that forwarded this flush may have abandoned it during the drain.
-        if (writePermitOf(session)?.isValidAt(this.#deps.clock.monotonicMs()) === false)
-          return this.#abortFlush(session, peers, FENCED)
-        // Read the database map only now, because a peer with a newer database order has sent it ahead of its reply.
-        const database = spec.name === 'flushall' ? ALL_DATABASES : space.databaseMap[logical]!
-        this.#flushAllNodes(session, database, peers)
+        this.#awaitDisk(peers, (isSynced) => {
+          const { clock, space } = this.#deps
+          if (!isSynced) return this.#abortFlush(session, peers, BAD_DISK_ERROR)
+          // The edge node that forwarded this flush may have abandoned it during the drain.
+          if (writePermitOf(session)?.isValidAt(clock.monotonicMs()) === false)
+            return this.#abortFlush(session, peers, FENCED)
+          // Read the database map only now, because a peer with a newer database order has sent it ahead of its reply.
+          const database = spec.name === 'flushall' ? ALL_DATABASES : space.databaseMap[logical]!
+          this.#flushAllNodes(session, database, peers)
+        })
       },
     )
     return false
@@ -226,13 +230,35 @@ export class FlushAndSwap {
     this.#reply(session, error)
   }
 
+  /**
+   * Flush requests wait for this node's unsynced changes. If its disk hangs, only this node would clear its copy, and a
+   * later recovery would spread that flush underneath the writes that the others have run since.
+   */
+  #awaitDisk(peers: readonly string[], done: (isSynced: boolean) => void): void {
+    const { clock, node } = this.#deps
+    const { disk } = node
+    if (disk === null || peers.length === 0) return done(true)
+    let isPending = true
+    const finish = (isSynced: boolean): void => {
+      if (!isPending) return
+      isPending = false
+      done(isSynced)
+    }
+    disk.whenSynced(() => finish(!disk.isWithdrawn))
+    if (isPending) clock.after(DEADLINE_MS, () => finish(false))
+  }
+
   #flushAllNodes(session: Session, database: number, peers: readonly string[]): void {
-    const flushVersions = new Map([[this.#deps.selfId, this.#flushLocal(database, 0)]])
-    this.#holds.hold(this.#deps.selfId)
+    const { batches, selfId } = this.#deps
+    const flushVersions = new Map([[selfId, 0]])
+    batches.flush()
+    this.#holds.hold(selfId)
     requestAll(
-      peers,
-      (peerId, callback) => this.#sendFlush(peerId, database, 0, callback),
-      (peerId, version) => flushVersions.set(peerId, version),
+      // This node comes last, so that the requests do not wait for the sync of its own flush.
+      [...peers, selfId],
+      (id, callback) =>
+        id === selfId ? callback(this.#flushLocal(database, 0)) : this.#sendFlush(id, database, 0, callback),
+      (id, version) => flushVersions.set(id, version),
       () => this.#broadcastFlushVersion(session, database, flushVersions),
     )
   }
