@@ -8,7 +8,7 @@
  * THE RULES. A neighbor is a node to which a direct link is up.
  * 1. A node that cannot reach a peer queries its neighbors (route-search.ts). A neighbor pings the peer over its own
  *    link, direct or relayed, and then offers the route of that link. There is no routing table that could be stale.
- * 2. The origin fixes the whole route. It has at most three relays and names no node twice, so it cannot loop.
+ * 2. The origin fixes the whole route. It has at most seven relays and names no node twice, so it cannot loop.
  * 3. Each hop is a new connection between neighbors (tunnel.ts), with the usual handshake, whose proof covers the route.
  *    A relay splices two such connections (splice.ts). Frames inside the existing links would need their own flow
  *    control, and would delay the traffic of the quorum.

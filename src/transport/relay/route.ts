@@ -7,8 +7,11 @@ export type Route = readonly string[]
 
 export const NO_ROUTE: Route = []
 
-/** Enough for every connected graph of five nodes. */
-const RELAYS_MAX = 3
+/**
+ * Enough for every connected graph of nine nodes. A node must serve if it is within three relays of a quorum, and the
+ * primary may be as far from that quorum on the other side.
+ */
+const RELAYS_MAX = 7
 
 /** Accepts up to two endpoints and their relays. No node may appear twice, which rules out loops. */
 export const isRoute: FieldCheck<Route> = (value) =>

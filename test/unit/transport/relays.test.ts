@@ -57,12 +57,13 @@ function helloOf(id: string, route = '', isEdge = false): unknown[] {
   ]
 }
 
-test('a link passes through at most three relays, and moves to a shorter route when one appears', () => {
-  const { harness, node, open, via } = network('ab bc cd de ef')
-  assert.deepEqual([via('a', 'e'), via('e', 'a'), via('a', 'f')], ['bcd', 'dcb', undefined])
-  open.add('ce')
+test('a link passes through at most seven relays, and moves to a shorter route when one appears', () => {
+  const { harness, node, open, via } = network('ab bc cd de ef fg gh hi ij')
+  harness.run(5000)
+  assert.deepEqual([via('a', 'i'), via('i', 'a'), via('a', 'j')], ['bcdefgh', 'hgfedcb', undefined])
+  open.add('ci')
   harness.run(10_000)
-  assert.deepEqual([via('a', 'e'), via('a', 'f')], ['bc', 'bce'])
+  assert.deepEqual([via('a', 'i'), via('a', 'j')], ['bc', 'bci'])
   assert.ok(!node('a').events.some((event) => event.startsWith('down')))
 })
 
@@ -259,7 +260,7 @@ test('a relay refuses routes that loop, are too long, are forged or leave the me
   const { harness, node } = network('ab bc ac')
   rawPeer(harness, 'b', 'y')
   rawPeer(harness, 'b', 'z', '', true)
-  for (const route of ['ybcb', 'ybcade', 'abc', 'ybq', 'ybz', 'yb', 'yac', 'byc'])
+  for (const route of ['ybcb', 'ybcadefghi', 'abc', 'ybq', 'ybz', 'yb', 'yac', 'byc'])
     assert.ok(!rawPeer(harness, 'b', 'y', route).isUp, route)
   assert.ok(!rawPeer(harness, 'b', 'q', 'qbc').isUp, 'the origin has no link')
   assert.ok(!rawPeer(harness, 'b', 'z', 'azbc', true).isUp, 'an edge node poses as a relay')
