@@ -91,6 +91,17 @@ for (const hasUnsyncedWrite of [false, true])
     assert.match(flusher.replies[0]!, hasUnsyncedWrite ? /^-TRYAGAIN nothing was flushed/ : /^-TIMEOUT/)
   })
 
+test('a coordinator that has just been isolated flushes nothing', () => {
+  const { at, mesh } = setUp('together')
+  const client = at(0)
+  client.call('SET a 1')
+  mesh.isolate(mesh.addresses[0]!, true)
+  assert.match(client.call('FLUSHALL'), /^-NOREPLICAS/)
+  mesh.isolate(mesh.addresses[0]!, false)
+  runUntilStable(mesh)
+  assert.equal(client.call('GET a'), '"1"')
+})
+
 test('back-to-back flushes do not starve other requests', () => {
   const { at, mesh } = setUp('together')
   const primary = mesh.up.findIndex(({ mesh }) => mesh.roles.primaryId(0) === mesh.settings.id)

@@ -139,12 +139,18 @@ export class FlushAndSwap {
     if (peers === undefined) return false
     this.#holds.hold(this.#deps.selfId)
     let busyError: string | undefined
+    const drained = new Set<string>()
     requestAll(
       [this.#deps.selfId, ...peers],
       (id, callback) => this.#sendDrain(id, true, callback, (error) => (busyError = error)),
-      () => {},
+      (id) => drained.add(id),
       () => {
         if (busyError !== undefined) return this.#abortFlush(session, peers, busyError)
+        // A minority that cleared its copies would later spread the flush underneath the majority's writes.
+        if (
+          !hasEnoughOwners(this.#deps.roles.table, drained, session.writeLevel === 'one' ? 'one' : 'quorum')
+        )
+          return this.#abortFlush(session, peers, TOO_FEW_OWNERS)
         this.#awaitDisk(peers, (isSynced) => {
           const { clock, space } = this.#deps
           if (!isSynced) return this.#abortFlush(session, peers, BAD_DISK_ERROR)
@@ -337,17 +343,17 @@ export class FlushAndSwap {
     barrier.seal()
   }
 
-  /** `onBusy` is called if the node is busy with a long-running script. */
+  /** `callback` gets 1 if the node has drained, or else 0. `onBusy` is called if it is running a long script. */
   #sendDrain(
     id: string,
     holds: boolean,
     callback: (version: number) => void,
     onBusy?: (error: string) => void,
   ): void {
-    if (id === this.#deps.selfId) return this.#drainLocal(() => callback(0))
+    if (id === this.#deps.selfId) return this.#drainLocal(() => callback(1))
     this.#deps.peers.request(id, verbs.drain, [holds ? 1 : 0], NOTHING, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'failed' && outcome.detail.startsWith('BUSY ')) onBusy?.(outcome.detail)
-      callback(0)
+      callback(outcome.kind === 'reply' ? 1 : 0)
     })
   }
 

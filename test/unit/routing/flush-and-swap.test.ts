@@ -71,11 +71,23 @@ test('a flush is refused without effect while too few owners are reachable', () 
   assert.equal(harness.nodes[0]!.keyCount, 5)
 })
 
-test('the outcome of a flush is unknown if too few nodes acknowledge it in time', () => {
+test('a flush is refused without effect if too few nodes reply to its drain', () => {
   const harness = filled()
   harness.nodes[0]!.dropsFramesTo.add('node-1')
   harness.nodes[0]!.dropsFramesTo.add('node-2')
-  assert.match(harness.nodes[0]!.client().request('FLUSHALL'), /^-TIMEOUT /)
+  assert.match(harness.nodes[0]!.client().request('FLUSHALL'), /^-NOREPLICAS /)
+  assert.equal(harness.nodes[0]!.keyCount, 5)
+})
+
+test('the outcome of a flush is unknown if too few nodes acknowledge it in time', () => {
+  const coordinator = filled().nodes[0]!
+  const { space } = coordinator.node
+  const clear = space.clear.bind(space)
+  space.clear = (database) => {
+    coordinator.dropsFramesTo.add('node-1').add('node-2')
+    clear(database)
+  }
+  assert.match(coordinator.client().request('FLUSHALL'), /^-TIMEOUT /)
 })
 
 test('a flush succeeds with a majority when one node does not reply', () => {
