@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { verbs } from '../../src/transport/verbs.ts'
 import { createClientFixture } from './client-fixture.ts'
-import { repeat, runUntil, runUntilStable, send } from './data-helpers.ts'
+import { repeat, runUntil, runUntilStable, send, withoutRelays } from './data-helpers.ts'
 import { failOver, moveReasons, primaryOf } from './failover-helpers.ts'
 import { PermanentFaults } from './permanent-faults.ts'
 
@@ -92,6 +92,17 @@ test('the role returns after one failure, but not after the second', () => {
     assert.equal(primaryOf(mesh) === primary, returns)
   }
   assert.deepEqual(moveReasons(mesh), ['unstable'])
+})
+
+test('a successor that has no link to an unstable primary keeps the role too', () => {
+  const { faults, mesh, primary, writeFor } = createFixture()
+  const { roles } = withoutRelays(mesh).nodes[primary]!.mesh
+  const successor = mesh.up.findIndex((node) => node.mesh.settings.id === roles.ownersOf(0)[1])
+  faults.reject(primary, successor)
+  faults.throttle(primary, 2500, 300)
+  writeFor(15_000)
+  assert.deepEqual(moveReasons(mesh), ['unstable'])
+  assert.equal(send(mesh, successor, 'SET key value'), 'OK')
 })
 
 test('a responsive primary is replaced if its writes never commit, or its recovery never ends', () => {

@@ -9,6 +9,7 @@
  *   switch that it cannot finish.
  * - unstable: the replica has replaced the same process for the second time in ten minutes. It then keeps the role. After
  *   a single failure the role returns, because the clients of the former primary are usually still connected to it.
+ *   A replica that has no link to that process notices its return only by the higher term that the other owners report.
  *
  * Against flapping:
  * - The role never moves back merely because the former primary has recovered.
@@ -27,6 +28,7 @@
 import { takingOver } from '../../log/failover-messages.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
+import type { Claims } from '../../replication/ownership/claims.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { CommitTimes } from './commit-times.ts'
 import { type Failover, SIGNIFICANT_MS } from './failover.ts'
@@ -35,6 +37,7 @@ export interface AutomaticFailoverDeps
   extends Pick<MeshServices, 'members' | 'node' | 'pool' | 'recovery' | 'roles' | 'selfId'> {
   readonly eventLog: MeshEventLog
   readonly failover: Failover
+  readonly replication: { readonly claims: Pick<Claims, 'learnedCount'> }
 }
 
 type Problem = 'slow' | 'stalled'
@@ -58,9 +61,11 @@ export class AutomaticFailover {
   #nextCheckMs = Number.NEGATIVE_INFINITY
   /** The primary may have a problem, so measurements continue in idle mode. */
   #isWatching = false
-  /** The failed primary that this node is about to replace, and the last process that it did replace. */
+  /** The failed primary for which this node stands in, and the last process that it has replaced. */
   #failedId: string | undefined
   #replaced = { process: '', atMs: 0 }
+  /** `Claims.learnedCount` when this node last replaced `#failedId`. It rises if another owner is elected since. */
+  #learnedCountAtReplacement: number | undefined
 
   constructor(deps: AutomaticFailoverDeps) {
     this.#deps = deps
@@ -76,24 +81,29 @@ export class AutomaticFailover {
     if (primaryId !== this.#primaryId) {
       const hasFailed = this.#primaryId !== undefined && !roles.mayBePrimary(this.#primaryId)
       this.#failedId = hasFailed && primaryId === selfId ? this.#primaryId : undefined
+      this.#learnedCountAtReplacement = undefined
       this.#primaryId = primaryId
       this.#problemSinceMs = undefined
       this.#isWatching = false
     }
-    if (this.#failedId !== undefined && roles.roles[0] === SERVING) this.#onReplaced(this.#failedId, nowMs)
+    if (this.#failedId !== undefined && roles.roles[0] === SERVING)
+      this.#countReplacement(this.#failedId, nowMs)
     if (primaryId === undefined || primaryId === selfId || nowMs < this.#nextCheckMs) return
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS
     this.#check(primaryId, nowMs)
   }
 
-  #onReplaced(id: string, nowMs: number): void {
-    const { failover, members } = this.#deps
+  #countReplacement(id: string, nowMs: number): void {
+    const { failover, members, replication, selfId } = this.#deps
+    const { learnedCount } = replication.claims
+    if (learnedCount === this.#learnedCountAtReplacement) return
+    this.#learnedCountAtReplacement = learnedCount
     const process = `${id} ${members.agreed.get(id)?.birth}`
     const isRepeated = process === this.#replaced.process && nowMs - this.#replaced.atMs < UNSTABLE_WINDOW_MS
-    this.#failedId = undefined
     this.#replaced = { process, atMs: nowMs }
     // The role does not move, so there is no cooldown: this node may itself be a poor choice.
-    if (isRepeated) failover.takeOver({ reason: 'unstable', streak: 0, isForced: true }, () => {})
+    if (isRepeated && members.agreed.has(id) && members.preferredId !== selfId)
+      failover.takeOver({ reason: 'unstable', streak: 0, isForced: true }, () => {})
   }
 
   #check(primaryId: string, nowMs: number): void {
