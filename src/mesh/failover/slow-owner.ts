@@ -1,6 +1,6 @@
 /**
- * Keeps a slow or unstable node from being a primary in sharded mode, which has no preferred primary
- * (automatic-failover.ts).
+ * Keeps a slow or unstable node from being a primary. Rule 1 applies only in sharded mode, because single-primary mode
+ * moves the preferred primary instead (automatic-failover.ts).
  *
  * Problem: such a node replies just often enough to stay a member. Each time it returns, it takes its slots back, and
  * stalls again. If its round trips exceed the deadlines of an election, it blocks the other owners without ever serving.

@@ -44,7 +44,7 @@ export class MeshEviction implements RemoteEvictor {
   readonly #full = new Map<string, boolean>()
   /** All linked peers are notified, because any of them may become an owner later. */
   readonly #linked = new Set<string>()
-  /** Peers for which a repeat of the notice is scheduled. */
+  /** Peers with a scheduled retry. */
   readonly #retrying = new Set<string>()
   #hasBeenFull = false
   #isFull = false
