@@ -112,7 +112,12 @@ export class MeshReadiness {
     if (node.scripting.long?.isOverdue) return problems.overdueScript(name)
     if (!members.isUp) return problems.notJoined(name)
     if (this.isServing) return problems.badDisks(this.#deps, [selfId]) ?? problems.catchingUp(name)
-    return problems.slotProblem(this.#deps, this.#slots.unavailableSlot, this.#isServedElsewhere)
+    return problems.slotProblem(
+      this.#deps,
+      this.reports,
+      this.#slots.unavailableSlot,
+      this.#isServedElsewhere,
+    )
   }
 
   /** True if each slot has a primary and enough reachable owners to commit a write. */
@@ -221,12 +226,12 @@ export class MeshReadiness {
     const { members, node, replication } = this.#deps
     const slots = this.#slots
     slots.update()
-    const { availableCount, primarySlots } = slots
+    const { availableCount, blockedSlots, primarySlots } = slots
     if (availableCount < SLOT_COUNT) node.idleMode.end()
     const hasData = members.isReady && replication.hasRecovered && node.users.isKnown
     const isFirstReady = !this.#hasBeenReady && hasData && slots.isServing && slots.isSettled
     this.#hasBeenReady ||= isFirstReady
-    this.reports.publish({ availableCount, primarySlots, isReady: this.isReady })
+    this.reports.publish({ availableCount, blockedSlots, primarySlots, isReady: this.isReady })
     if (isFirstReady) this.#onReady?.()
   }
 

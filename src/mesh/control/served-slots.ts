@@ -7,7 +7,8 @@
  *
  * THE RULES.
  *   1. A primary serves a slot if it has recovered the slot and can commit on a quorum. It reports these slots on each
- *      of its links (service-reports.ts).
+ *      of its links (service-reports.ts). A replica does not count if it reports that it is BLOCKED: it withholds its
+ *      acknowledgments until more owners reply to its recovery (replication/ownership/claims.ts).
  *   2. A slot is available through this node if the primary to which it would route a request serves the slot.
  *   3. This node does not serve if no slot is available. If only some are, it does not serve if its clients would do
  *      better elsewhere: a peer reports more, or most members are unreachable. Otherwise every node returns the same
@@ -20,13 +21,14 @@
  * When the link returns, A sends its report on it, and C serves again without having received a request.
  */
 import type { MeshServices } from '../../membership/services.ts'
-import { majorityMargin } from '../../placement/majority.ts'
+import { hasMajority, majorityMargin } from '../../placement/majority.ts'
 import { RECOVERING } from '../../replication/ownership/slot-roles.ts'
 import type { DiskStatus } from '../../session/disk.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { MeshRouting } from '../routing.ts'
 import type { ServiceReports } from './service-reports.ts'
+import { addSlots, BITMAP_BYTES, hasSlot } from './slot-bitmap.ts'
 
 export interface ServedSlotsDeps
   extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'> {
@@ -48,6 +50,8 @@ export class ServedSlots {
   unavailableSlot = 0
   /** A bitmap of the slots of rule 1. It is replaced rather than modified. */
   primarySlots = EMPTY_BODY
+  /** Likewise for the slots in which this node is a blocked replica. */
+  blockedSlots = EMPTY_BODY
   /** True if this node has failed to serve some of its primary slots for the whole grace period. */
   isStalled = false
   /** False while `availableCount` may still be rising. */
@@ -65,6 +69,8 @@ export class ServedSlots {
   readonly #inputs = new ChangeDetector()
   #servesOwnSlots = false
   #failedCount = 0
+  /** The number of failed recovery attempts at the last scan for blocked slots. */
+  #retryCount = 0
 
   constructor(deps: ServedSlotsDeps, reports: ServiceReports) {
     this.#deps = deps
@@ -78,8 +84,11 @@ export class ServedSlots {
 
   /** Like `quorumMargin`, but counts only the owners that can store writes. */
   commitMargin(owners: readonly string[]): number {
-    const { peerStatuses } = this.#deps
-    return majorityMargin(owners, (id) => peerStatuses.mayHold(id) && this.#storesWrites(id))
+    return majorityMargin(owners, (id) => this.#isWritable(id))
+  }
+
+  #isWritable(id: string): boolean {
+    return this.#deps.peerStatuses.mayHold(id) && this.#storesWrites(id)
   }
 
   #storesWrites(id: string): boolean {
@@ -88,6 +97,7 @@ export class ServedSlots {
 
   update(): void {
     const { clock, recovery, roles, routing } = this.#deps
+    this.#scanBlockedSlots()
     const changeCount = roles.counters.updates + this.#reports.changeCount
     const isSteady = !routing.router.isClosed && !roles.hasQuorumLoss && roles.recoveringSlot === -1
     if (isSteady && this.availableCount === SLOT_COUNT && changeCount === this.#changeCount) return
@@ -111,6 +121,24 @@ export class ServedSlots {
     // When the owners return, wait until they serve.
     this.#outage.expire()
     this.#partialOutage.expire()
+  }
+
+  /** One blocked slot counts for its whole range, because acknowledgments are cumulative. */
+  #scanBlockedSlots(): void {
+    const { recovery, roles } = this.#deps
+    if (recovery.counters.retries === this.#retryCount && this.blockedSlots.length === 0) return
+    this.#retryCount = recovery.counters.retries
+    let bitmap: Buffer | undefined
+    roles.lists.forEachRange((start, end, list) => {
+      // While all owners are present, the next attempt will succeed.
+      if (roles.lists.all[list]!.every((id) => this.#isWritable(id))) return
+      let slot = start
+      while (slot < end && !recovery.isBlocked(slot)) slot++
+      if (slot === end) return
+      bitmap ??= Buffer.alloc(BITMAP_BYTES)
+      addSlots(bitmap, start, end)
+    })
+    this.blockedSlots = bitmap ?? EMPTY_BODY
   }
 
   #scanIfChanged(nowMs: number): void {
@@ -146,20 +174,21 @@ export class ServedSlots {
   /** Rule 1. Returns true if this node serves all slots of which it is the primary. */
   #scanPrimarySlots(recoversOnDemand: boolean): boolean {
     const { roles, routing, selfId } = this.#deps
-    const mayBeBlocked = !recoversOnDemand && roles.recoveringSlot !== -1
-    const margins = roles.lists.all.map((owners) => this.commitMargin(owners))
+    const mayBeRecovering = !recoversOnDemand && roles.recoveringSlot !== -1
     let bitmap: Buffer | undefined
     let servesAll = true
     roles.lists.forEachRange((start, end, list) => {
       if (roles.primaryId(start) !== selfId) return
-      const isBlocked = mayBeBlocked && roles.roles.subarray(start, end).includes(RECOVERING)
-      const hasQuorum = margins[list]! >= 0 && !roles.isQuorumLost(start)
-      if (isBlocked || !hasQuorum || routing.router.refusal !== undefined) {
+      const isRecovering = mayBeRecovering && roles.roles.subarray(start, end).includes(RECOVERING)
+      const canAcknowledge = (id: string): boolean =>
+        this.#isWritable(id) && (id === selfId || !this.#reports.isBlocked(id, start))
+      const hasQuorum = hasMajority(roles.lists.all[list]!, canAcknowledge) && !roles.isQuorumLost(start)
+      if (isRecovering || !hasQuorum || routing.router.refusal !== undefined) {
         servesAll = false
         return
       }
-      bitmap ??= Buffer.alloc(Math.ceil(SLOT_COUNT / 8))
-      for (let slot = start; slot < end; slot++) bitmap[slot >> 3]! |= 1 << (slot & 7)
+      bitmap ??= Buffer.alloc(BITMAP_BYTES)
+      addSlots(bitmap, start, end)
     })
     this.primarySlots = bitmap ?? EMPTY_BODY
     return servesAll
@@ -181,7 +210,7 @@ export class ServedSlots {
       const id = roles.primaryId(start)
       const bitmap = id === selfId ? this.primarySlots : this.#reports.of(id ?? '')?.primarySlots
       const haveDisks = id !== undefined && this.#storesWrites(id) && diskMargins[list]! >= 0
-      if (!isClosed && haveDisks && hasBit(bitmap, start)) {
+      if (!isClosed && haveDisks && hasSlot(bitmap, start)) {
         this.availableCount += end - start
         return
       }
@@ -196,10 +225,6 @@ export class ServedSlots {
 /** A disk that is merely slow or full counts while its node uses it: writes are late, or get -OOM on every node. */
 export function storesWrites({ condition, isWithdrawn }: DiskStatus): boolean {
   return condition !== 'stalled' && !isWithdrawn
-}
-
-function hasBit(bitmap: Buffer | undefined, slot: number): boolean {
-  return ((bitmap?.[slot >> 3] ?? 0) & (1 << (slot & 7))) !== 0
 }
 
 /** Compares a sequence of values with the previous one, without allocating. */

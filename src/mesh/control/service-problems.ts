@@ -8,6 +8,7 @@ import { majorityOf } from '../../placement/majority.ts'
 import type { ServiceProblem } from '../../session/mesh-interface.ts'
 import { diskProblem } from '../management/disk-problems.ts'
 import { storesWrites } from './served-slots.ts'
+import type { ServiceReports } from './service-reports.ts'
 
 interface ProblemDeps extends Pick<MeshServices, 'peerStatuses' | 'pool' | 'roles' | 'selfId' | 'settings'> {
   readonly eventLog: Pick<MeshEventLog, 'names'>
@@ -69,7 +70,12 @@ export function badDisks(
 }
 
 /** Explains why requests for a slot fail on this node. `isServedElsewhere` means that they succeed on a peer. */
-export function slotProblem(deps: ProblemDeps, slot: number, isServedElsewhere: boolean): ServiceProblem {
+export function slotProblem(
+  deps: ProblemDeps,
+  reports: ServiceReports,
+  slot: number,
+  isServedElsewhere: boolean,
+): ServiceProblem {
   const { eventLog, peerStatuses, pool, roles, selfId, settings } = deps
   const namesOf = (ids: readonly string[]): string =>
     formatList(ids.map((id) => eventLog.names.of(id)).sort())
@@ -93,7 +99,14 @@ export function slotProblem(deps: ProblemDeps, slot: number, isServedElsewhere: 
       deps,
       owners.filter((id) => !storesWrites(peerStatuses.diskOf(id))),
     ) ?? noPrimary(deps, slot)
-  return unlinked.length > 0 ? { ...problem, text: `${problem.text} ${noLink}.` } : problem
+  const sentences = [problem.text]
+  if (unlinked.length > 0) sentences.push(`${noLink}.`)
+  const blocked = owners.filter((id) => reports.isBlocked(id, slot))
+  if (blocked.length > 0)
+    sentences.push(
+      `${namesOf(blocked)} cannot acknowledge writes without first catching up from more owners.`,
+    )
+  return { ...problem, text: sentences.join(' ') }
 }
 
 function noPrimary({ eventLog, roles, settings }: ProblemDeps, slot: number): ServiceProblem {

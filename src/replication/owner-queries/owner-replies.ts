@@ -212,6 +212,7 @@ export class OwnerReplies {
     if (isOurs && roles.primaryId(slot) === selfId) preempted.push(slot)
     // Coarse but safe: while any effect waits for a pulled entry, all slots count as waiting.
     if (this.#deps.replica.pulls.size > 0) return 0
+    this.#deps.past.noteVote(slot, term)
     return GRANTED
   }
 

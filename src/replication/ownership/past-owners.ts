@@ -111,6 +111,8 @@ export class PastOwners {
    * restarted, so that the current owners may have lost writes they acknowledged.
    */
   readonly #before = new Array<readonly string[]>(SLOT_COUNT).fill(NO_OWNERS)
+  /** By slot: the latest term for which this process has voted under the current owners, or 0. */
+  readonly #votedTerms = new Uint32Array(SLOT_COUNT)
   /** Members whose reply will not be needed after the next change of owners. */
   readonly #dataLost = new Set<string>()
   /** Process generation of each member. */
@@ -160,6 +162,16 @@ export class PastOwners {
     return this.#before[slot]!
   }
 
+  /** Called when this node grants a claim, which it does only if the claimant has the same owners. */
+  noteVote(slot: number, term: number): void {
+    this.#votedTerms[slot] = term
+  }
+
+  /** The term of this node's latest vote since the owners changed, or 0. Also 0 if `beforeChange` is empty. */
+  votedTermOf(slot: number): number {
+    return this.#before[slot]!.length === 0 ? 0 : this.#votedTerms[slot]!
+  }
+
   /** Called when this node has recovered the slot. */
   forgetSlot(slot: number): void {
     this.#open[slot] = 0
@@ -176,6 +188,7 @@ export class PastOwners {
 
   onOwners(before: OwnersTable, now: OwnersTable): void {
     this.#wasOpen.set(this.#open)
+    this.#votedTerms.fill(0)
     // This node was not a member, so the mesh may have had owners it never saw.
     if (before.copies === 0) this.#before.fill(NO_OWNERS)
     for (const id of this.#dataLost)

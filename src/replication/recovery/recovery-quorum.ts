@@ -11,6 +11,8 @@
  * - a quorum of current owners, complete or not, if no node has restarted since the change and a majority of the
  *   previous owners have complete copies
  * - for a replica, a quorum of current owners with intact disks, if the others have withdrawn because of their disks
+ * - for a new replica that voted for a primary that has since served, a quorum of itself and complete copies, again if
+ *   the others have withdrawn
  *
  * Recovery also waits a bounded time for the old primary and former owners while they are reachable, so that their
  * uncommitted writes get committed instead of being left with an unknown outcome.
@@ -52,6 +54,7 @@ interface Decision {
   readonly flagsKey: number
   readonly isComplete: boolean
   readonly mayWait: boolean
+  readonly hasVoterQuorum: boolean
   readonly canProceed: boolean
 }
 
@@ -117,6 +120,7 @@ export class RecoveryQuorum {
     const isComplete = this.#deps.isComplete(slot)
     const mayWait =
       attempts[slot]! < (query.hasTimedOut ? limits.formerTimeoutsMax : limits.formerAttemptsMax)
+    const hasVoterQuorum = !isComplete && this.#hasVoterQuorum(slot, query, queryIndexes[slot]!)
     const last = this.#decision
     const isCached =
       last !== null &&
@@ -125,12 +129,13 @@ export class RecoveryQuorum {
       flagsKey === last.flagsKey &&
       isComplete === last.isComplete &&
       mayWait === last.mayWait &&
+      hasVoterQuorum === last.hasVoterQuorum &&
       this.#areUniform(slot, last.slot)
     if (isCached) return last.canProceed
     const canProceed = this.#decide(slot, query, isComplete, mayWait)
     const replyCount = query.replies.length
     this.#decision = Number.isSafeInteger(flagsKey)
-      ? { slot, query, replyCount, flagsKey, isComplete, mayWait, canProceed }
+      ? { slot, query, replyCount, flagsKey, isComplete, mayWait, hasVoterQuorum, canProceed }
       : null
     return canProceed
   }
@@ -185,8 +190,33 @@ export class RecoveryQuorum {
     if (owners < acksForQuorum) return false
     return (
       this.#hasCompletePastMajority(slot, isComplete, query, index) ||
-      this.#hasIntactQuorum(slot, query, index)
+      this.#hasIntactQuorum(slot, query, index) ||
+      this.#hasVoterQuorum(slot, query, index)
     )
+  }
+
+  /**
+   * An incomplete copy normally does not count, because its node may have lost writes and promises. But before a primary
+   * serves, it stores all earlier writes on a quorum of the current owners, and its term supersedes earlier promises. If
+   * this process voted in that election, it has lost nothing that still matters, and the former owners are not needed.
+   *
+   * Example: D replaces B among the owners A, B and C, while C's disk hangs. A recovers the slot with B's copy and D's
+   * vote. Then B stops. Without this rule, D would acknowledge none of A's writes until C replies.
+   */
+  #hasVoterQuorum(slot: number, query: DigestQuery, index: number): boolean {
+    const { past, pending, roles } = this.#deps
+    const term = past.votedTermOf(slot)
+    if (term === 0 || pending.isClaim[slot] === 1) return false
+    const { acksForQuorum, peerIds } = this.#groupOf(slot)
+    for (const id of peerIds) if (!query.hasRepliedAsOwner(index, id) && !roles.isWithdrawn(id)) return false
+    let recoveredCount = 0
+    let hasServed = false
+    for (const reply of query.replies) {
+      if (!reply.isCompleteOwner(index) || (reply.flags[index]! & AWAITS_PAST_OWNERS) !== 0) continue
+      recoveredCount++
+      hasServed ||= reply.servedTerms[index] === term
+    }
+    return hasServed && recoveredCount >= acksForQuorum
   }
 
   /**

@@ -130,6 +130,13 @@ export class SlotRecovery implements DigestQueryEvents {
     return this.completeSlots.isComplete(slot)
   }
 
+  /** Whether this replica cannot acknowledge writes to the slot, because too few owners reported their promises. */
+  isBlocked(slot: number): boolean {
+    const { attempts, isClaim } = this.#pending
+    const hasFailed = this.#pending.has(slot) && isClaim[slot] === 0 && attempts[slot]! > 0
+    return hasFailed && !this.#deps.claims.isInformed(slot)
+  }
+
   /**
    * Whether this replica is fetching the slot and no queried owner has reported that a primary has served in a term
    * later than `term`.

@@ -179,13 +179,13 @@ export const controlVerbs = {
     bodyBytesMax,
     reply: empty,
   },
-  /** What the sender serves (control/service-reports.ts). Body: a bitmap of the slots that it serves as primary. */
+  /** What the sender serves (control/service-reports.ts). Body: bitmaps of its primary and its blocked slots. */
   serviceReport: {
     number: 83,
     name: 'service-report',
     isRoutine: true,
     fields: tuple<[availableCount: number, isReady: boolean]>(isU32, isFlag),
-    bodyBytesMax: 2 ** 11,
+    bodyBytesMax: 2 ** 12,
     reply: undefined,
   },
   /** The sender has named the receiver as the master in a SENTINEL reply (control/sentinel-clients.ts). */

@@ -23,11 +23,13 @@ class Harness {
   readonly pending = new PendingSlots()
   readonly past = new PastOwners()
   readonly query = new DigestQuery({} as ExchangeDeps, NO_EVENTS, 8)
+  readonly withdrawn = new Set<string>()
   readonly whole = new Set<number>()
   readonly recoveryQuorum: RecoveryQuorum
 
   constructor(slots: readonly number[], isClaim: boolean) {
-    const belief = { mayBePrimary: () => true, mayHold: () => true, lastSeenMs: () => 0 }
+    const isWithdrawn = (id: string) => this.withdrawn.has(id)
+    const belief = { mayBePrimary: () => true, mayHold: () => true, isWithdrawn, lastSeenMs: () => 0 }
     const roles = new SlotRoles('a', belief, NO_EVENTS, () => 1000)
     const owners = Uint16Array.from({ length: 3 * SLOT_COUNT }, (_, at) => at % 3)
     roles.update({ members: ['a', 'b', 'c', 'd', 'e'], copies: 3, owners }, 0)
@@ -138,4 +140,30 @@ test('the result for a recovered slot is not reused for other slots', () => {
   harness.past.forgetSlot(1)
   harness.past.forgetSlot(2)
   assert.deepEqual(harness.mayGoOn([2]), [false])
+})
+
+test('beside a withdrawn owner, a new replica counts only if the primary that it voted for has served', () => {
+  const slots = [1, 2, 3, 4, 5]
+  const decide = (change: (harness: Harness) => void, isClaim = false): boolean[] => {
+    const harness = new Harness(slots, isClaim)
+    harness.setPastOwners(0, SLOT_COUNT - 1, [1, 2, 3])
+    harness.whole.clear()
+    harness.withdrawn.add('c')
+    harness.pending.attempts.fill(ATTEMPTS_MAX)
+    for (const slot of [1, 2, 3, 5]) harness.past.noteVote(slot, 7)
+    harness.reply('b', [...new Array(4).fill(OWNED | COMPLETE), OWNED])
+    harness.query.replies[0]!.servedTerms.set([7, 6, 7, 7, 7])
+    change(harness)
+    return harness.mayGoOn(slots)
+  }
+  const keep = (): void => {}
+  const restartPeer = ({ past }: Harness): void => {
+    past.onGeneration('b', 1)
+    past.onGeneration('b', 2)
+  }
+  assert.deepEqual(decide(keep), [true, false, true, false, false])
+  assert.ok(!decide(keep, true).includes(true), 'a candidate')
+  assert.ok(!decide(restartPeer).includes(true), 'a restart since the vote')
+  assert.ok(!decide((harness) => harness.setPastOwners(0)).includes(true), 'new owners since the vote')
+  assert.ok(!decide(({ withdrawn }) => withdrawn.clear()).includes(true), 'c may still reply')
 })
