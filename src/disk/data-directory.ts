@@ -5,6 +5,9 @@
  * Running out of space is expected and reported by return value. Any other write or sync error throws a `DiskFailure`,
  * which stops the node. A failed sync is never retried: the kernel may have dropped the dirty pages and report success
  * the next time.
+ *
+ * Client connections can use up all file descriptors. `names`, `open` and `create` then throw `OutOfDescriptors`, which
+ * a serving node must catch.
  */
 
 export interface DiskFile {
@@ -26,8 +29,11 @@ export interface DataDirectory {
   /** Used in log and error messages. */
   readonly path: string
   names(): string[]
-  /** Returns undefined if the file does not exist. */
-  open(name: string): DiskFile | undefined
+  /**
+   * Returns undefined if the file does not exist. `isUrgent` means that writes may be waiting, so the file may briefly
+   * use a descriptor that is kept in reserve.
+   */
+  open(name: string, isUrgent?: boolean): DiskFile | undefined
   /** Creates an empty file, replacing any existing one. Returns undefined if the disk is full. */
   create(name: string): DiskFile | undefined
   remove(name: string): void
@@ -41,3 +47,16 @@ export interface DataDirectory {
 
 /** A fatal disk error. The message states the cause and the remedy. */
 export class DiskFailure extends Error {}
+
+/** The operation had no effect and can be retried. It is fatal only at startup. */
+export class OutOfDescriptors extends DiskFailure {}
+
+/** Returns the result of `run`, or null if it ran out of file descriptors. */
+export function unlessOutOfDescriptors<Result>(run: () => Result): Result | null {
+  try {
+    return run()
+  } catch (error) {
+    if (error instanceof OutOfDescriptors) return null
+    throw error
+  }
+}

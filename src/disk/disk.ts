@@ -18,7 +18,7 @@ import type { NodeState } from '../session/node-state.ts'
 import type { Session, SessionConnection } from '../session/session.ts'
 import { ByteReader } from '../store/byte-writer.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
-import { type DataDirectory, DiskFailure } from './data-directory.ts'
+import { type DataDirectory, DiskFailure, unlessOutOfDescriptors } from './data-directory.ts'
 import {
   canRecoverFromPeers,
   DAMAGED_PREFIX,
@@ -102,6 +102,7 @@ export class Disk implements NodeDisk {
   /** Total size of the logs minus the bytes written by this process. */
   #logBaseBytes = 0
   #hasReserve = false
+  #damagedFiles: readonly string[] = []
   /** Number of `requestSnapshot` calls, and how many of them preceded the start of the last completed snapshot. */
   readonly #snapshotRequests = { made: 0, served: 0 }
   #isSnapshotPostponed = false
@@ -376,7 +377,7 @@ export class Disk implements NodeDisk {
     this.#snapshotRequests.made++
   }
 
-  save(done?: (isSaved: boolean) => void): boolean {
+  save(done?: (failure?: string) => void): boolean {
     if (this.#snapshot !== undefined) return false
     const { log: logger, pause, space } = this.#node.state
     const { limits, log, manifest } = this
@@ -385,7 +386,8 @@ export class Disk implements NodeDisk {
     const { made } = this.#snapshotRequests
     saves.sinceMs = this.#ports.wallMs()
     const deps = { ...this.#ports, space, pause, sections: this.sections, limits, log, manifest }
-    const snapshot: Snapshot = new Snapshot(deps, (isSaved) => {
+    const snapshot: Snapshot = new Snapshot(deps, (failure) => {
+      const isSaved = failure === undefined
       this.#snapshot = undefined
       saves.lastSeconds = Math.round(this.#ports.wallMs() - saves.sinceMs) / 1000
       saves.failuresInARow = isSaved ? 0 : saves.failuresInARow + 1
@@ -400,11 +402,9 @@ export class Disk implements NodeDisk {
         })
       } else {
         saves.retryMs = this.#ports.monotonicMs() + limits.retryMs
-        logger.warning('not enough disk space for a snapshot: free up space, or remove keys', {
-          path: deps.directory.path,
-        })
+        logger.warning(failure, { path: deps.directory.path })
       }
-      done?.(isSaved)
+      done?.(failure)
     })
     this.#snapshot = snapshot
     return true
@@ -500,19 +500,29 @@ export class Disk implements NodeDisk {
   }
 
   #makeReserve(): void {
-    const file = this.#ports.directory.create(RESERVE_FILE)
+    const file = unlessOutOfDescriptors(() => this.directory.create(RESERVE_FILE))
     this.#hasReserve =
       file?.write(Buffer.alloc(this.limits.reserveBytes), this.limits.reserveBytes, 0) === true
     file?.close()
   }
 
   #dropReserve(): boolean {
-    const file = this.#hasReserve ? this.#ports.directory.open(RESERVE_FILE) : undefined
+    const file = this.#hasReserve
+      ? unlessOutOfDescriptors(() => this.directory.open(RESERVE_FILE, true))
+      : undefined
+    if (file === null) return false
     this.#hasReserve = false
     this.#setFull(true)
     file?.truncate(0)
     file?.close()
     return file !== undefined
+  }
+
+  /** Returns the previous list while the directory cannot be read for lack of file descriptors. */
+  #listDamagedFiles(): readonly string[] {
+    const names = unlessOutOfDescriptors(() => this.directory.names())
+    if (names !== null) this.#damagedFiles = names.filter((name) => name.startsWith(DAMAGED_PREFIX))
+    return this.#damagedFiles
   }
 
   get stats(): DiskStats {
@@ -543,7 +553,7 @@ export class Disk implements NodeDisk {
       lastSaveSeconds: saves.lastSeconds,
       failuresInARow: saves.failuresInARow,
       changesSinceSave: space.changes - saves.changes,
-      damagedFiles: () => this.#ports.directory.names().filter((name) => name.startsWith(DAMAGED_PREFIX)),
+      damagedFiles: () => this.#listDamagedFiles(),
     }
   }
 }

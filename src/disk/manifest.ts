@@ -8,7 +8,7 @@
  * either is tolerated, and the manifest can be updated on a full disk.
  */
 import { hashBytes } from '../store/xxhash.ts'
-import { type DataDirectory, DiskFailure, type DiskFile } from './data-directory.ts'
+import { type DataDirectory, DiskFailure, unlessOutOfDescriptors } from './data-directory.ts'
 import type { Roster } from './roster.ts'
 
 /** Format version of all files in the directory, including the encoding of change records and full entries. */
@@ -111,7 +111,7 @@ export class ManifestCopies {
   readonly #names: readonly string[]
   #isSaving = false
   #waiting: (() => void)[] = []
-  /** A write that failed for lack of space, to be resumed by `retry`. */
+  /** A write that failed for lack of space or file descriptors, to be resumed by `retry`. */
   #pendingRetry: (() => void) | undefined
 
   constructor(directory: DataDirectory) {
@@ -157,8 +157,9 @@ export class ManifestCopies {
   }
 
   #saveOne(name: string, bytes: Buffer, done: () => void): void {
-    const existing = this.#directory.open(name)
-    const file: DiskFile | undefined = existing ?? this.#directory.create(name)
+    const existing = unlessOutOfDescriptors(() => this.#directory.open(name, true))
+    const file =
+      existing === undefined ? unlessOutOfDescriptors(() => this.#directory.create(name)) : existing
     if (file?.write(bytes, bytes.length, 0)) {
       file.sync(() => {
         file.close()

@@ -12,7 +12,7 @@ import { writeLiveEntry, writeRemovalOf } from '../replication/writes/entry-tran
 import { empty } from '../scheduling/reused-lists.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import type { DataDirectory } from './data-directory.ts'
+import { type DataDirectory, unlessOutOfDescriptors } from './data-directory.ts'
 import { logName, type ManifestCopies, snapshotName } from './manifest.ts'
 import { writeSection } from './operations.ts'
 import { beginRecord, RecordWriter } from './records.ts'
@@ -35,13 +35,17 @@ export interface SnapshotLimits {
 
 const KEYS_PER_BATCH = 16
 
+const NO_SPACE = 'not enough disk space for a snapshot: free up space, or remove keys'
+const NO_DESCRIPTORS =
+  'not enough file descriptors for a snapshot: raise the limit on open files (ulimit -n), or lower maxclients'
+
 export class Snapshot {
   keyCount = 0
   /** The log's `counters.bytes` when the scan started. */
   logBytesBefore = 0
   readonly #deps: SnapshotDeps
-  /** Called with false if the disk was full. */
-  readonly #done: (isSaved: boolean) => void
+  /** Called with the cause and the remedy if the snapshot has failed. */
+  readonly #done: (failure?: string) => void
   readonly #record = new ByteWriter()
   readonly #refs: number[] = []
   #writer: RecordWriter | undefined
@@ -55,7 +59,7 @@ export class Snapshot {
   /** False once an append has failed for lack of space. */
   #hasDiskSpace = true
 
-  constructor(deps: SnapshotDeps, done: (isSaved: boolean) => void) {
+  constructor(deps: SnapshotDeps, done: (failure?: string) => void) {
     this.#deps = deps
     this.#done = done
     this.#defer(() => this.#addLog())
@@ -76,24 +80,28 @@ export class Snapshot {
     // Reuse the log of an earlier attempt.
     this.#generation = logs.length > 1 ? logs.at(-1)! : logs[0]! + 1
     const name = logName(this.#generation)
-    if (logs.length === 1) directory.create(name)?.close()
+    const hasLog = unlessOutOfDescriptors(() => {
+      if (logs.length === 1) directory.create(name)?.close()
+      return directory.names().includes(name)
+    })
     const begin = (): void => {
-      const file = directory.open(name)!
+      const file = unlessOutOfDescriptors(() => directory.open(name)!)
+      if (file === null) return this.#done(NO_DESCRIPTORS)
       const isInUse = log.fileName === name
       const writer = isInUse ? undefined : new RecordWriter(file, name, salt)
       this.#firstRecord = log.rotate(writer)
       if (isInUse || this.#firstRecord === 0) file.close()
       this.#begin()
     }
-    if (!directory.names().includes(name)) this.#done(false)
+    if (!hasLog) this.#done(hasLog === null ? NO_DESCRIPTORS : NO_SPACE)
     else directory.sync(() => manifest.save({ logs: [logs[0]!, this.#generation] }, () => this.#defer(begin)))
   }
 
   #begin(): void {
     const { directory, log, manifest, sections } = this.#deps
     const name = snapshotName(this.#generation)
-    const file = this.#firstRecord === 0 ? undefined : directory.create(name)
-    if (file === undefined) return this.#done(false)
+    const file = this.#firstRecord === 0 ? undefined : unlessOutOfDescriptors(() => directory.create(name))
+    if (!file) return this.#done(file === null ? NO_DESCRIPTORS : NO_SPACE)
     this.#writer = new RecordWriter(file, name, manifest.current!.salt)
     this.logBytesBefore = log.counters.bytes
     log.isSnapshotScanning = true
@@ -150,7 +158,7 @@ export class Snapshot {
   #abort(): void {
     this.#writer!.file.close()
     this.#deps.directory.remove(snapshotName(this.#generation))
-    this.#done(false)
+    this.#done(NO_SPACE)
   }
 
   /** The snapshot may reflect any change up to `lastRecord`, so it is committed only after those records are synced. */
@@ -174,7 +182,7 @@ export class Snapshot {
       manifest.save({ snapshot, logs: [generation] }, () => {
         if (previous !== null) directory.remove(snapshotName(previous.generation))
         directory.remove(logName(logs[0]!))
-        this.#done(true)
+        this.#done()
       })
     }
     file.sync(() => {

@@ -10,13 +10,20 @@
 import { createHash, randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { connect, createServer, type Server } from 'node:net'
-import { tmpdir } from 'node:os'
+import { devNull, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Guard } from '../assertion.ts'
-import { type DataDirectory, DiskFailure, type DiskFile } from '../disk/data-directory.ts'
+import {
+  type DataDirectory,
+  DiskFailure,
+  type DiskFile,
+  OutOfDescriptors,
+  unlessOutOfDescriptors,
+} from '../disk/data-directory.ts'
 import { BlockingCalls } from './blocking-calls.ts'
 
 const NO_SPACE_CODES = ['ENOSPC', 'EDQUOT', 'EFBIG']
+const NO_DESCRIPTOR_CODES = ['EMFILE', 'ENFILE']
 /** Owner-only access, because the files contain all data and the password hashes. */
 const [DIRECTORY_MODE, FILE_MODE] = [0o700, 0o600]
 const LOCK = 'lock.'
@@ -39,6 +46,31 @@ function failure(operation: string, path: string, error: unknown): DiskFailure {
   )
 }
 
+function openFailure(path: string, error: unknown): DiskFailure {
+  if (!NO_DESCRIPTOR_CODES.includes(codeOf(error))) return failure('open', path, error)
+  return new OutOfDescriptors(
+    `cannot open ${path} (${codeOf(error)}): raise the limit on open files (ulimit -n)`,
+  )
+}
+
+/** A descriptor that is held only so that it can be given up when the process has no others left. */
+class SpareDescriptor {
+  #descriptor: number | undefined
+
+  acquire(): void {
+    try {
+      this.#descriptor ??= fs.openSync(devNull, 'r')
+    } catch {
+      // The next urgent `open` tries again.
+    }
+  }
+
+  release(): void {
+    if (this.#descriptor !== undefined) fs.closeSync(this.#descriptor)
+    this.#descriptor = undefined
+  }
+}
+
 function syncInline(calls: BlockingCalls, descriptor: number, onEnd: (error: Error | null) => void): void {
   try {
     calls.run(() => fs.fdatasyncSync(descriptor))
@@ -49,6 +81,8 @@ function syncInline(calls: BlockingCalls, descriptor: number, onEnd: (error: Err
 }
 
 class RealFile implements DiskFile {
+  /** Whether this file has taken the place of the spare descriptor. */
+  usesSpare = false
   readonly #directory: RealDirectory
   readonly #path: string
   #descriptor: number
@@ -137,7 +171,11 @@ class RealFile implements DiskFile {
       else fs.close(descriptor, () => this.#directory.files.delete(this))
     }
     this.#descriptor = -1
-    shrink(nlink === 0 ? size - FREE_STEP_BYTES : 0)
+    if (!this.usesSpare) return shrink(nlink === 0 ? size - FREE_STEP_BYTES : 0)
+    // Close synchronously, or a new connection could take the descriptor first.
+    this.#directory.calls.run(() => fs.closeSync(descriptor))
+    this.#directory.files.delete(this)
+    this.#directory.acquireSpare()
   }
 }
 
@@ -147,6 +185,9 @@ export class RealDirectory implements DataDirectory {
   readonly calls = new BlockingCalls()
   readonly onSynced: (path: string, error: Error | null, done: () => void) => void
   readonly #flags: string
+  readonly #spare = new SpareDescriptor()
+  /** The directory itself stays open, so that `sync` needs no new descriptor. */
+  #descriptor: number | undefined
   #lock: { readonly server: Server; readonly path: string } | undefined
   #isClosed = false
 
@@ -173,24 +214,42 @@ export class RealDirectory implements DataDirectory {
         fs.closeSync(descriptor)
       }
       fs.accessSync(this.path, fs.constants.W_OK)
+      if (process.platform !== 'win32') this.#descriptor ??= fs.openSync(this.path, 'r')
     } catch (error) {
       throw failure('write to', this.path, error)
     }
   }
 
   names(): string[] {
-    return this.calls.run(() => fs.readdirSync(this.path))
+    try {
+      return this.calls.run(() => fs.readdirSync(this.path))
+    } catch (error) {
+      throw NO_DESCRIPTOR_CODES.includes(codeOf(error)) ? openFailure(this.path, error) : error
+    }
   }
 
-  open(name: string): DiskFile | undefined {
-    return this.#open(name, this.#flags, ['ENOENT'])
+  open(name: string, isUrgent = false): DiskFile | undefined {
+    const open = (): RealFile | undefined => this.#open(name, this.#flags, ['ENOENT'])
+    if (!isUrgent) return open()
+    // Startup saves the manifest, so a serving node already has the spare.
+    this.acquireSpare()
+    let file = unlessOutOfDescriptors(open)
+    if (file !== null) return file
+    this.#spare.release()
+    file = open()
+    if (file !== undefined) file.usesSpare = true
+    return file
+  }
+
+  acquireSpare(): void {
+    if (!this.#isClosed) this.#spare.acquire()
   }
 
   create(name: string): DiskFile | undefined {
     return this.#open(name, 'w+', NO_SPACE_CODES)
   }
 
-  #open(name: string, flags: string, expected: readonly string[]): DiskFile | undefined {
+  #open(name: string, flags: string, expected: readonly string[]): RealFile | undefined {
     // Once the lock is released, the files may belong to another process.
     if (this.#isClosed) return undefined
     const path = join(this.path, name)
@@ -204,13 +263,13 @@ export class RealDirectory implements DataDirectory {
       return file
     } catch (error) {
       if (expected.includes(codeOf(error))) return undefined
-      throw failure('open', path, error)
+      throw openFailure(path, error)
     }
   }
 
   /** Unlinks the file immediately, but holds it open so that its blocks are freed in the background. */
   remove(name: string): void {
-    const file = this.open(name)
+    const file = unlessOutOfDescriptors(() => this.open(name))
     this.calls.run(() => fs.rmSync(join(this.path, name), { force: true }))
     file?.close()
   }
@@ -222,11 +281,9 @@ export class RealDirectory implements DataDirectory {
   /** Windows neither supports nor needs a directory fsync. */
   sync(done: () => void): void {
     if (process.platform === 'win32') return void setImmediate(this.onSynced, this.path, null, done)
-    const descriptor = this.calls.run(() => fs.openSync(this.path, 'r'))
-    fs.fsync(descriptor, (error) => {
-      fs.closeSync(descriptor)
-      this.onSynced(this.path, error, done)
-    })
+    if (this.#isClosed) return
+    this.#descriptor ??= this.calls.run(() => fs.openSync(this.path, 'r'))
+    fs.fsync(this.#descriptor, (error) => this.onSynced(this.path, error, done))
   }
 
   freeBytes(): number {
@@ -282,6 +339,9 @@ export class RealDirectory implements DataDirectory {
   close(): void {
     this.#isClosed = true
     for (const file of this.files) file.close()
+    this.#spare.release()
+    if (this.#descriptor !== undefined) fs.closeSync(this.#descriptor)
+    this.#descriptor = undefined
     this.#lock?.server.close()
     if (this.#lock !== undefined && process.platform !== 'win32') fs.rmSync(this.#lock.path, { force: true })
   }

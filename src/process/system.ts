@@ -126,11 +126,22 @@ function readCpuTime(): CpuTime {
   return { cpuUserSeconds: user / 1e6, cpuSystemSeconds: system / 1e6 }
 }
 
+let lastMemoryUsage = { rss: 0, heapUsed: 0, heapTotal: 0, external: 0 }
+
+function readMemoryUsage(): typeof lastMemoryUsage {
+  try {
+    lastMemoryUsage = process.memoryUsage()
+  } catch {
+    // On Linux this opens a file in /proc, which fails while connections have used up all file descriptors.
+  }
+  return lastMemoryUsage
+}
+
 function readProcess(): ProcessStats {
   // V8 only subtracts freed external memory from its stats when a buffer is allocated, which an idle process never
   // does.
   void new ArrayBuffer(1)
-  const memory = process.memoryUsage()
+  const memory = readMemoryUsage()
   return {
     pid: process.pid,
     residentBytes: memory.rss,

@@ -80,5 +80,5 @@ export interface NodeDisk {
   whenCommitted(run: () => void): void
   whenSynced(run: () => void): void
   /** Starts a snapshot. Returns false without calling `done` if one is already in progress. */
-  save(done?: (isSaved: boolean) => void): boolean
+  save(done?: (failure?: string) => void): boolean
 }

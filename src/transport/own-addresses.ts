@@ -23,9 +23,13 @@ export function isOwnAddress(address: string): boolean {
   const plain = normalizeAddress(address)
   const nowMs = performance.now()
   if (nowMs - readMs >= (addresses.has(plain) ? HIT_TTL_MS : MISS_TTL_MS)) {
-    const interfaces = Object.values(networkInterfaces()).flatMap((entry) => entry ?? [])
-    addresses = new Set(interfaces.map((entry) => entry.address))
-    readMs = nowMs
+    try {
+      const interfaces = Object.values(networkInterfaces()).flatMap((entry) => entry ?? [])
+      addresses = new Set(interfaces.map((entry) => entry.address))
+      readMs = nowMs
+    } catch {
+      // Listing the interfaces needs a file descriptor, and the connection being checked may have taken the last one.
+    }
   }
   return addresses.has(plain)
 }

@@ -20,7 +20,6 @@ import {
 const NO_DISK =
   'ERR persistence is disabled on this node: start it with --dir PATH --appendonly yes, or use hypercache export'
 const IS_SAVING = 'ERR Background save already in progress'
-const NO_DISK_SPACE = '-ERR not enough disk space for a snapshot: free up space, or remove keys\r\n'
 
 function withDisk(serve: (call: Call, disk: NodeDisk) => void): (call: Call) => void {
   return (call) => (call.node.disk === null ? call.reply.error(NO_DISK) : serve(call, call.node.disk))
@@ -28,7 +27,7 @@ function withDisk(serve: (call: Call, disk: NodeDisk) => void): (call: Call) => 
 
 /** Blocks only the calling client. */
 function save({ reply, session }: Call, disk: NodeDisk): void {
-  if (!disk.save((isSaved) => placeholder.fill(Buffer.from(isSaved ? '+OK\r\n' : NO_DISK_SPACE))))
+  if (!disk.save((failure) => placeholder.fill(Buffer.from(failure ? `-ERR ${failure}\r\n` : '+OK\r\n'))))
     return reply.error(IS_SAVING)
   const placeholder = new ReplyPlaceholder(session)
   placeholder.hold()

@@ -9,6 +9,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { loadConfig } from '../../../src/config/index.ts'
 import { startMesh } from '../../../src/index.ts'
 import { planLocalMesh } from '../../../src/process/local-mesh.ts'
@@ -67,6 +68,44 @@ for (const mode of ['always', 'everysec'])
     const second = await start(context, dir)
     assert.deepEqual(await call(second, 'MGET a gone', 'LASTSAVE'), ['["202", (nil)]', savedAt])
   })
+
+const needsPrlimit = { skip: spawnSync('prlimit', ['--version']).status !== 0 }
+
+test(
+  'a node without free file descriptors fails a snapshot and keeps serving',
+  needsPrlimit,
+  async (context) => {
+    const dir = folderOf(context)
+    const server = await start(context, dir)
+    const client = await server.connect()
+    context.after(() => client.destroy())
+    const limitFiles = (count: number): void =>
+      assert.equal(spawnSync('prlimit', [`--pid=${server.pid}`, `--nofile=${count}:`]).status, 0)
+    assert.equal(show(await client.call('INCR', 'a')), ':1')
+    limitFiles(3)
+    assert.match(show(await client.call('SAVE'), 200), /^-ERR not enough file descriptors .* \(ulimit -n\)/)
+    assert.equal(show(await client.call('INCR', 'a')), ':2')
+    assert.match(String((await client.call('INFO')).value), /rdb_last_bgsave_status:err/)
+    limitFiles(1024)
+    assert.equal(show(await client.call('SAVE')), '+OK')
+    await server.kill()
+    assert.deepEqual(await call(await start(context, dir), 'GET a'), ['"2"'])
+  },
+)
+
+test('saving the manifest, syncing and removing need no free file descriptor', needsPrlimit, (context) => {
+  const program = [
+    '--import',
+    'tsx',
+    fileURLToPath(new URL('no-descriptors.ts', import.meta.url)),
+    folderOf(context),
+  ]
+  const { stderr, stdout } = spawnSync('prlimit', ['--nofile=256', process.execPath, ...program], {
+    encoding: 'utf8',
+    timeout: 60_000,
+  })
+  assert.equal(stdout, 'done', stderr)
+})
 
 test('persistence commands reply as in Redis', { skip: !hasRealRedis() }, async (context) => {
   const theirs = await startRealRedis(['--dir', folderOf(context), '--appendonly', 'yes'])
