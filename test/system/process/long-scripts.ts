@@ -19,7 +19,10 @@ export function untilBusyReplies(count: number): string {
     while busy() < ${count} do for i = 1, 1e5 do end end `
 }
 
-/** Repeats the request until it gets -BUSY. */
+/**
+ * Repeats the request until it gets -BUSY. In a mesh, first wait with PING at the node that runs the script. A request
+ * with a key may run just before the script, and if its reply needs a quorum, it waits for the script to end.
+ */
 export async function untilBusy(client: RespSocket, ...request: Argument[]): Promise<string> {
   for (;;) {
     const { type, value } = await client.call(...(request.length === 0 ? ['PING'] : request))

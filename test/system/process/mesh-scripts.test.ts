@@ -80,6 +80,7 @@ test('a long script can be killed from any node, and no owner exposes its partia
     const [a, primary, c] = clients
     const [x, y] = [`${tags[1]}x`, `${tags[1]}y`]
     a.command('EVAL', ENDLESS, '1', x)
+    await untilBusy(primary)
     await untilBusy(c, 'GET', x)
     assert.equal(await text(c, 'SET', tags[0], 'other slots work'), 'OK')
     assert.equal((await fetch(`http://127.0.0.1:${mesh.at(1).port + HTTP_OFFSET}/healthz`)).status, 200)
