@@ -19,6 +19,11 @@ const OUTPUT_CHARS_MAX = 3000
 const POLL_INTERVAL_MS = 20
 export const BROKER_FLAGS: readonly string[] = ['--virtual-nodes', '0']
 export const SPREAD_FLAGS: readonly string[] = ['--placement', 'spread']
+/**
+ * For tests that are not about failover and assume that no primary moves. A shared machine can stall one process for
+ * longer than the default timeout, and its peers would be right to replace it.
+ */
+export const STABLE_FLAGS: readonly string[] = ['--failover-timeout', '2000']
 /** A mesh with no more nodes than its replication factor defaults to single-primary mode. */
 export const PLACEMENT_FLAGS = { together: [], spread: SPREAD_FLAGS } as const
 export type Placement = keyof typeof PLACEMENT_FLAGS

@@ -4,11 +4,11 @@
  * The client connects to one of:
  * - an edge node that forwards to a single node that owns every slot;
  * - an edge node that forwards to two nodes, each the primary of half the slots and a replica of the rest;
- * - a replica in a mesh with default settings.
+ * - a replica in a mesh with the default placement.
  */
 import assert from 'node:assert/strict'
 import { primariesOf } from '../system/process/primaries.ts'
-import { BROKER_FLAGS, MeshProcesses, SPREAD_FLAGS, until } from './mesh-processes.ts'
+import { BROKER_FLAGS, MeshProcesses, SPREAD_FLAGS, STABLE_FLAGS, until } from './mesh-processes.ts'
 import type { Reply } from './reply.ts'
 import type { RespSocket } from './resp-socket.ts'
 
@@ -39,7 +39,7 @@ export function startShardedSubject(flags: readonly string[] = []): Promise<Subj
   return startSubjectWith([...SPREAD_FLAGS, '--replication-factor', '2', ...flags], 1)
 }
 
-/** Starts a mesh with default settings, with clients connecting to a replica. */
+/** Starts a mesh with the default placement, with clients connecting to a replica. */
 export function startDefaultSubject(flags: readonly string[] = []): Promise<Subject> {
   return startSubjectWith(flags, 0, 1)
 }
@@ -50,7 +50,7 @@ async function startSubjectWith(
   primaryCount = NODES - brokerCount,
 ): Promise<Subject> {
   const brokers = new Array<readonly string[]>(brokerCount).fill(BROKER_FLAGS)
-  const mesh = await MeshProcesses.start(NODES, flags, brokers)
+  const mesh = await MeshProcesses.start(NODES, [...STABLE_FLAGS, ...flags], brokers)
   const [primary] = await primariesOf(mesh.at(0), ['far:0'])
   if (primary === mesh.at(0).name) mesh.members.reverse()
   for (const key of WARM_UP) await until(mesh.at(0), ['SET', key, 'x'], ({ type }) => type !== 'error')

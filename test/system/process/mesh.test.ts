@@ -17,6 +17,7 @@ import {
   knownNodes,
   type MeshProcesses,
   SPREAD_FLAGS,
+  STABLE_FLAGS,
   until,
   withMesh,
 } from '../../support/mesh-processes.ts'
@@ -156,7 +157,7 @@ function hangsUp(port: number, bytes: Buffer): Promise<void> {
 test('three nodes with one seed form a mesh, and each serves all keys', {
   timeout: 60_000,
 }, async (context) => {
-  await withMesh(3, SPREAD_FLAGS, async (mesh) => {
+  await withMesh(3, [...SPREAD_FLAGS, ...STABLE_FLAGS], async (mesh) => {
     await context.test('SET, GET, INCR and DEL at any node', () => anyNodeAnswers(mesh, 'n'))
     await context.test('consistency levels can be set per connection', () => levelsCanBeChosen(mesh))
     if (hasRealRedis()) {

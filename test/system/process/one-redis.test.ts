@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test, { after, before } from 'node:test'
-import { type MeshMember, MeshProcesses } from '../../support/mesh-processes.ts'
+import { type MeshMember, MeshProcesses, STABLE_FLAGS } from '../../support/mesh-processes.ts'
 import { encodeRequest } from '../../support/reply.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
 import { sized } from '../../support/thorough.ts'
@@ -20,7 +20,7 @@ let entries: MeshMember[]
 
 before(async () => {
   const flags = ['--spread-after', '86400', '--busy-reply-threshold', '10']
-  mesh = await MeshProcesses.start(3, flags)
+  mesh = await MeshProcesses.start(3, [...STABLE_FLAGS, ...flags])
   await mesh.add()
   await mesh.formed(4)
   const [primary] = await primariesOf(mesh.at(0), ['k'])
