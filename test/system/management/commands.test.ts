@@ -39,9 +39,11 @@ test('status, members, explain and repair inspect and repair a mesh', async () =
     ['SET', '--kä', 'v'].map((word) => Buffer.from(word).toString('latin1')),
   )
   const { term, version } = (await agreed(a, '--kä')).owners[0]!.copy!
-  await overviewWhen(a, ({ state }) => state === 'ok')
-  const status = await hypercache(a, 'status')
-  assert.equal(status.code, 0, status.out)
+  // Each pause of this process degrades the mesh until its slots are recovered.
+  const status = await until(
+    () => hypercache(a, 'status'),
+    ({ code }) => code === 0,
+  )
   assert.match(status.out, /is ok\. 3 nodes.*\n1 key,[\s\S]*^node-3 +serving +5\d{3} +16384 +1 /m)
   assert.match(
     (await hypercache(a, 'members')).out,
