@@ -132,11 +132,11 @@ export class DiskFailover {
     const isReady = (id: string): boolean => peerStatuses.mayBePrimary(id)
     if ([...members.agreed.keys()].filter(isReady).length < members.replicationFactor) return false
     // Without a quorum, the new owners could not recover the slots, and this node's copy would no longer be complete.
-    return this.isStalledAndUnneeded
+    return this.isDiskDispensable
   }
 
   /** Whether this disk is stalled, while the other owners of each of its slots are a ready quorum. */
-  get isStalledAndUnneeded(): boolean {
+  get isDiskDispensable(): boolean {
     const { peerStatuses, roles, selfId } = this.#deps
     if (this.#stalledSinceMs === NEVER) return false
     const isReady = (id: string): boolean => peerStatuses.mayBePrimary(id)

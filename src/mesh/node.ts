@@ -573,7 +573,7 @@ export class MeshNode {
       epoch: () => this.replication.placementSwitch.epoch,
       hasRecovered: () => this.replication.hasRecovered,
       recordDeparture: (done) => (this.disk === undefined ? done() : this.disk.recordDeparture(done)),
-      isDiskDispensable: () => this.disk?.failover.isStalledAndUnneeded === true,
+      isDiskDispensable: () => this.disk?.failover.isDiskDispensable === true,
       ownedCount: () => this.replication.recovery.completeSlots.ownedCount,
       migratingCount: () => this.replication.migrating.pendingCount,
       droppingCount: () => this.replication.migrating.droppingCount,
