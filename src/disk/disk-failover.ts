@@ -13,6 +13,7 @@
  *   3. Its log has no gaps: it logs everything that it applies, and acknowledges only what is durable. To recovery it
  *      is an ordinary lagging replica. Safety therefore never depends on these rules or their timing.
  *   4. A slow or full disk is better than none. The node is a replica again as soon as a quorum or a recovery needs it.
+ *      Frames then wait for a slow disk again. While that breaks its links, the node reports that it does not serve.
  *   5. Once the disk is healthy, a probation begins. Halfway through, the node becomes a replica and catches up, which
  *      tests the disk under load at no cost to clients. At the end it may be primary again. Each relapse doubles the
  *      probation.
@@ -63,6 +64,8 @@ const [PROBATION_MS_MIN, PROBATION_MS_MAX] = [6000, 300_000]
 const RELAPSE_MS = 600_000
 /** Recovery queries that keep arriving for this long, without a gap as long, show that a peer needs this copy. */
 const NEEDED_AFTER_MS = 2000
+/** Links that keep timing out do so more often than this, including the time to reconnect through a relay. */
+const LINK_LOSS_MS = 5000
 const NEVER = Number.POSITIVE_INFINITY
 
 export class DiskFailover {
@@ -73,6 +76,7 @@ export class DiskFailover {
   #graceEndMs = NEVER
   #stalledSinceMs = NEVER
   #lastFaultMs = 0
+  #linkLostMs = -NEVER
   #probationMs = PROBATION_MS_MIN
   /** When this node returned with a healthy disk, unless it has been restricted again since. */
   #returnedMs: number | undefined
@@ -90,6 +94,19 @@ export class DiskFailover {
     const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs - this.#queries.lastMs > NEEDED_AFTER_MS) this.#queries.firstMs = nowMs
     this.#queries.lastMs = nowMs
+  }
+
+  /** Called when a link closes while its frames are waiting for the disk. */
+  onGatedLinkClosed(): void {
+    // An unrestricted node has no peer with a better disk, so its clients would gain nothing by leaving.
+    if (this.#participation === REPLICA_ONLY && this.monitor.condition === 'slow')
+      this.#linkLostMs = this.#deps.clock.monotonicMs()
+  }
+
+  /** Whether the disk makes links time out, which fails the requests that this node forwards on them (rule 4). */
+  get isBreakingLinks(): boolean {
+    if (this.#participation === WITHDRAWN || this.monitor.condition !== 'slow') return false
+    return this.#deps.clock.monotonicMs() - this.#linkLostMs < LINK_LOSS_MS
   }
 
   refresh(): void {
@@ -177,10 +194,17 @@ export class DiskFailover {
   #isCopyNeeded(nowMs: number): boolean {
     const { firstMs, lastMs } = this.#queries
     const isQueried = nowMs - lastMs <= NEEDED_AFTER_MS && lastMs - firstMs >= NEEDED_AFTER_MS
-    const { members, migrating, selfId } = this.#deps
-    // An excluded node keeps its data, because it will own the same slots again.
-    const keepsData = members.isUp && members.isExcluded(selfId)
-    return isQueried || (migrating.pendingCount > 0 && !keepsData)
+    return isQueried || (this.#deps.migrating.pendingCount > 0 && !this.#canPostponeHandoff)
+  }
+
+  /** New owners fetch their data themselves, so a handoff is urgent only to free up disk space or to leave the mesh. */
+  get #canPostponeHandoff(): boolean {
+    const { members, selfId } = this.#deps
+    if (!members.isUp) return false
+    // An excluded node will own the same slots again.
+    if (members.isExcluded(selfId)) return true
+    // Under load, the queries of a handoff wait for two slow syncs and time out, so the node might never withdraw again.
+    return this.monitor.condition === 'slow' && members.decommission.state === 'staying'
   }
 
   #restrict(target: Participation, nowMs: number): void {

@@ -131,6 +131,10 @@ export class MeshDisk implements OutputGate {
     if (verb === verbs.digests) this.failover.onQueried()
   }
 
+  onGatedLinkClosed(): void {
+    this.failover.onGatedLinkClosed()
+  }
+
   /**
    * Returns the LSN that a frame must wait for. Without a router, nothing else delays replies to forwarded requests
    * until they are durable, so all frames wait. During a long script (`pause`) no log record can be closed, so no frame

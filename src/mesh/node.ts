@@ -213,7 +213,7 @@ export class MeshNode {
     const control = { ...deps, clockReports, coldStart, eventLog, udpProbes, ...this.#controlCallbacks() }
     this.disk = ports.disk && new MeshDisk({ ...control, directives: this.directives, history }, ports.disk)
     const otherMeshes = (this.otherMeshes = new OtherMeshes({ ...control, disk: this.disk }))
-    const readiness = (this.readiness = new MeshReadiness({ ...control, otherMeshes }))
+    const readiness = (this.readiness = new MeshReadiness({ ...control, disk: this.disk, otherMeshes }))
     this.sentinelClients = new SentinelClients({ ...deps, readiness })
     this.management = new Management(node.state, { ...control, otherMeshes, readiness, relayedLinks }, ports)
     this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })

@@ -411,4 +411,6 @@ export interface OutputGate {
   readonly isWithdrawn: boolean
   /** Called for each incoming request. */
   onRequest(verb: VerbSpec): void
+  /** Called when a link closes while it has frames that are held back. */
+  onGatedLinkClosed(): void
 }

@@ -656,6 +656,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.fencing.onClosed()
     this.context.edgeInput.remove(this)
     this.context.counters.linksClosed++
+    if (this.context.gated.has(this)) this.context.gate?.onGatedLinkClosed()
     this.#exchange.onClosed(reason)
     this.#log.closed(reason)
     this.owner.onClosed(this, reason)

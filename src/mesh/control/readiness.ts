@@ -32,6 +32,7 @@ export interface ReadinessDeps
   readonly edge: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
   readonly eventLog: MeshEventLog
   readonly coldStart: Pick<ColdStartRecovery, 'awaited' | 'hasReplied' | 'refusal'>
+  readonly disk: { readonly failover: { readonly isBreakingLinks: boolean } } | undefined
   readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
   readonly replication: { readonly hasRecovered: boolean }
   readonly routing: Pick<MeshRouting, 'release' | 'router'>
@@ -67,6 +68,7 @@ export class MeshReadiness {
   }
 
   get isServing(): boolean {
+    if (this.#deps.disk?.failover.isBreakingLinks) return false
     // Unlike with other long scripts, the peers take over from a node whose script is overdue.
     return this.#slots.isServing && !this.#deps.node.scripting.long?.isOverdue
   }
@@ -111,7 +113,7 @@ export class MeshReadiness {
     if (refusal !== undefined) return problems.refusing(name, refusal)
     if (node.scripting.long?.isOverdue) return problems.overdueScript(name)
     if (!members.isUp) return problems.notJoined(name)
-    if (this.isServing) return problems.badDisks(this.#deps, [selfId]) ?? problems.catchingUp(name)
+    if (this.#slots.isServing) return problems.badDisks(this.#deps, [selfId]) ?? problems.catchingUp(name)
     return problems.slotProblem(
       this.#deps,
       this.reports,

@@ -252,6 +252,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: [
       'test/simulation/atomic-flushes.test.ts',
       'test/simulation/bad-disks.test.ts',
+      'test/simulation/slow-disk-returns.test.ts',
       'test/simulation/hung-disk-replacement.test.ts',
       'test/simulation/hung-disk-restarts.test.ts',
       'test/simulation/bootstrap.test.ts',
