@@ -12,6 +12,7 @@ import { createProgram } from '../../../src/process/command-table.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { filesBelow } from '../../support/repository.ts'
+import { disableSlowNodeDemotion } from '../embedding/fixed-ranks.ts'
 import { preferCurrentBuild } from '../process/current-build.ts'
 import { Launched } from '../process/launched.ts'
 import {
@@ -29,6 +30,7 @@ import {
   until,
 } from './operator.ts'
 
+disableSlowNodeDemotion()
 preferCurrentBuild()
 
 test('status, members, explain and repair inspect and repair a mesh', async () => {

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { type EmbeddedNode, startMesh, startNode } from '../../../src/index.ts'
+import { disableSlowNodeDemotion } from '../embedding/fixed-ranks.ts'
 import {
   agreed,
   type Checked,
@@ -18,6 +19,8 @@ import {
   settled,
   until,
 } from './operator.ts'
+
+disableSlowNodeDemotion()
 
 async function pagesOf(node: EmbeddedNode, query: string): Promise<string[][]> {
   const pages: string[][] = []
