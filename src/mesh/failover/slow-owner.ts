@@ -10,7 +10,7 @@
  *    outages less than 20 s apart. An outage is a pause of the process, or the loss of its links to that majority. A long
  *    command is no outage, because it would follow the role.
  * 2. The node announces this through gossip, so that all nodes rank it alike: after the other owners of each slot. It
- *    remains a replica, and is the primary if no other owner can be. If all nodes are slow, nothing changes.
+ *    remains a replica, and is the primary if no other owner can be. Slow nodes keep their relative order.
  * 3. It regains its rank after 20 s without a symptom. If it is slow again within five minutes, it waits twice as long,
  *    up to 80 s, which outlasts the gaps of a job that runs every minute.
  * 4. In either mode, an owner is also slow if for 5 s it has a slow link, but no links to a majority. Its relayed
