@@ -199,6 +199,8 @@ export class RecoveryQuorum {
    * An incomplete copy normally does not count, because its node may have lost writes and promises. But before a primary
    * serves, it stores all earlier writes on a quorum of the current owners, and its term supersedes earlier promises. If
    * this process voted in that election, it has lost nothing that still matters, and the former owners are not needed.
+   * Equal terms alone do not prove that, because a lagging claimant can reuse a term. The rule therefore also requires
+   * that no node has restarted since the change, and counts only copies that no longer await past owners.
    *
    * Example: D replaces B among the owners A, B and C, while C's disk hangs. A recovers the slot with B's copy and D's
    * vote. Then B stops. Without this rule, D would acknowledge none of A's writes until C replies.
