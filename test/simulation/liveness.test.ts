@@ -96,6 +96,23 @@ test('a node of a sharded mesh is no primary while its round trips take 600 ms',
   assert.equal(send(mesh, 0, `GET ${key}`), 'new')
 })
 
+test('a node of a sharded mesh is no primary if only two of its four links are slow', () => {
+  assertAvailable({ size: 5, placement: 'spread' }, 30_000, (faults, runFor) => {
+    // Links survive such a round trip only if their timeouts have had time to grow.
+    for (const oneWayMs of [200, 500, 900]) {
+      faults.network.delay(faults.markSlow(4), oneWayMs, [1, 3])
+      runFor(2000)
+    }
+  })
+})
+
+test('a node of a sharded mesh gives up the slots that it cannot copy over its one slow link', () => {
+  assertAvailable({ size: 4, placement: 'spread' }, 45_000, (faults) => {
+    faults.mesh.addNode()
+    faults.network.delay(faults.markSlow(4), 900, [1])
+  })
+})
+
 test('a node of a sharded mesh waits twice as long for its rank after each relapse, up to a limit', () => {
   const mesh = threeNodes(SPREAD)
   const faults = new PermanentFaults(mesh)

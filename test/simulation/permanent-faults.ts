@@ -69,13 +69,14 @@ export class PermanentFaults {
   }
 
   /** Gives all links between this node and its peers a one-way latency. */
-  delay(number: number, oneWayMs: number): void {
-    this.note(`delay ${nameOf(number)} by ${oneWayMs.toFixed(0)} ms each way`)
+  delay(number: number, oneWayMs: number, peers?: readonly number[]): void {
+    const links = peers === undefined ? '' : ` <-> ${peers.map(nameOf).join()}`
+    this.note(`delay ${nameOf(number)}${links} by ${oneWayMs.toFixed(0)} ms each way`)
     const profile = {
       latencyMsMin: oneWayMs * (1 - JITTER_SHARE),
       latencyMsMax: oneWayMs * (1 + JITTER_SHARE),
     }
-    for (const other of this.#othersOf(number)) this.#setProfile(number, other, profile)
+    for (const other of peers ?? this.#othersOf(number)) this.#setProfile(number, other, profile)
   }
 
   /** Stops and continues the process in a cycle, as a CPU quota does. */

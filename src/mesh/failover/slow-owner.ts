@@ -1,6 +1,6 @@
 /**
- * Keeps a slow or unstable node from being a primary. Rule 1 applies only in sharded mode, because single-primary mode
- * moves the preferred primary instead (automatic-failover.ts).
+ * Keeps a slow or unstable node from being a primary. Rules 1 and 5 apply only in sharded mode, because single-primary
+ * mode moves the preferred primary instead (automatic-failover.ts).
  *
  * Problem: such a node replies just often enough to stay a member. Each time it returns, it takes its slots back, and
  * stalls again. If its round trips exceed the deadlines of an election, it blocks the other owners without ever serving.
@@ -15,6 +15,9 @@
  *    up to 80 s, which outlasts the gaps of a job that runs every minute.
  * 4. In either mode, an owner is also slow if for 5 s it has a slow link, but no links to a majority. Its relayed
  *    handshakes time out, so the majority has replaced it, while its neighbors would keep sending it their requests.
+ * 5. Fast links to a majority are not enough, because each slot has its own quorum. A node is also slow if for 10 s it
+ *    has more slow links than a quorum can spare, or any while it is still copying slots. Links to nodes that are slow
+ *    themselves do not count, and the longer wait lets those announce it first.
  *
  * Example: a CPU quota stops A for 2.5 s at a time. After the first two stops, B hands A's slots back. After the third,
  * A announces that it is slow, and B keeps them until the quota has been raised.
@@ -25,7 +28,7 @@ import type { MeshServices } from '../../membership/services.ts'
 import { majorityOf } from '../../placement/majority.ts'
 
 export interface SlowOwnerDeps
-  extends Pick<MeshServices, 'members' | 'node' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'> {
+  extends Pick<MeshServices, 'members' | 'node' | 'peerStatuses' | 'pool' | 'recovery' | 'roles' | 'selfId'> {
   readonly busy: MeshBusy
   readonly eventLog: MeshEventLog
 }
@@ -33,6 +36,7 @@ export interface SlowOwnerDeps
 /** A forwarded request can take four round trips, and times out after a few seconds. */
 const ROUND_TRIP_MS_MAX = 500
 const SLOW_AFTER_MS = 5000
+const SLOW_LINKS_AFTER_MS = 2 * SLOW_AFTER_MS
 const PAUSE_MS_MIN = 700
 const OUTAGES_MAX = 3
 const OUTAGE_GAP_MS_MAX = 20_000
@@ -44,6 +48,7 @@ type Contact = 'fast' | 'slow' | 'lost'
 export class SlowOwner {
   readonly #deps: SlowOwnerDeps
   #lastFastMs = 0
+  #lastFastQuorumsMs = 0
   #lastSymptomMs = Number.NEGATIVE_INFINITY
   #lastTickMs = 0
   #cutOffMs = 0
@@ -66,13 +71,18 @@ export class SlowOwner {
     const hasPaused = isRanked && lateMs >= PAUSE_MS_MIN && !busy.wasReportedBusy(lateMs)
     if (hasPaused || (contact === 'lost' && !this.#wasLost)) this.#onOutage(nowMs)
     this.#wasLost = contact === 'lost'
+    const hasSlowQuorum = isRanked && contact === 'fast' && this.#hasSlowQuorum
     // An idle node rarely pings, so one slow round trip would count for too long.
-    if (contact !== 'slow' || node.idleMode.isOn || lateMs >= PAUSE_MS_MIN) this.#lastFastMs = nowMs
-    if (contact === 'slow') this.#lastSymptomMs = nowMs
+    const areSamplesStale = node.idleMode.isOn || lateMs >= PAUSE_MS_MIN
+    if (contact !== 'slow' || areSamplesStale) this.#lastFastMs = nowMs
+    if (!hasSlowQuorum || areSamplesStale) this.#lastFastQuorumsMs = nowMs
+    if (contact === 'slow' || hasSlowQuorum) this.#lastSymptomMs = nowMs
     if (nowMs - this.#lastOutageMs >= OUTAGE_GAP_MS_MAX) this.#outages = 0
     const isSlow = peerStatuses.isLocalSlow
       ? nowMs - this.#lastSymptomMs < this.#recoveryMs
-      : this.#outages >= OUTAGES_MAX || nowMs - this.#lastFastMs >= SLOW_AFTER_MS
+      : this.#outages >= OUTAGES_MAX ||
+        nowMs - this.#lastFastMs >= SLOW_AFTER_MS ||
+        nowMs - this.#lastFastQuorumsMs >= SLOW_LINKS_AFTER_MS
     this.#trackCutOff(nowMs)
     this.#setSlow((isSlow && !roles.isSinglePrimary) || nowMs < this.#cutOffUntilMs, nowMs)
   }
@@ -90,6 +100,20 @@ export class SlowOwner {
     const { pool, roles, selfId } = this.#deps
     if (!roles.table.members.includes(selfId) || this.#contact !== 'lost') return false
     return pool.neighbors().some(({ roundTrip }) => roundTrip.latestMs > ROUND_TRIP_MS_MAX)
+  }
+
+  /** Rule 5. */
+  get #hasSlowQuorum(): boolean {
+    const { peerStatuses, pool, recovery, roles } = this.#deps
+    const { copies, members } = roles.table
+    let slowCount = 0
+    for (const id of members) {
+      const roundTripMs = pool.upLink(id)?.roundTrip.latestMs ?? 0
+      if (roundTripMs > ROUND_TRIP_MS_MAX && !peerStatuses.isSlow(id)) slowCount++
+    }
+    // Both ends see a single slow link alike, so demoting them would gain nothing.
+    const spareCount = Math.max(1, copies - majorityOf(copies))
+    return slowCount > (recovery.missingCount > 0 ? 0 : spareCount)
   }
 
   #setSlow(isSlow: boolean, nowMs: number): void {
