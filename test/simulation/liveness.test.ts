@@ -16,6 +16,7 @@ import {
   threeNodes,
   withoutRelays,
 } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
 import { formatFailure } from './data-report.ts'
 import { CONNECTED_GRAPHS, type FaultScript, runScript } from './liveness.ts'
 import { PermanentFaults } from './permanent-faults.ts'
@@ -96,21 +97,44 @@ test('a node of a sharded mesh is no primary while its round trips take 600 ms',
   assert.equal(send(mesh, 0, `GET ${key}`), 'new')
 })
 
-test('a node of a sharded mesh is no primary if only two of its four links are slow', () => {
-  assertAvailable({ size: 5, placement: 'spread' }, 30_000, (faults, runFor) => {
-    // Links survive such a round trip only if their timeouts have had time to grow.
-    for (const oneWayMs of [200, 500, 900]) {
-      faults.network.delay(faults.markSlow(4), oneWayMs, [1, 3])
-      runFor(2000)
-    }
+/** Keeps a five-node mesh busy until node 4 is demoted, and checks that its peers serve its slots and keep their rank. */
+function assertOnlyLastNodeIsDemoted(mesh: DataMesh): void {
+  const slowNames = (): string[] =>
+    mesh.up.filter((node) => node.mesh.peerStatuses.isLocalSlow).map(({ name }) => name)
+  const key = keyAt(mesh, 4)
+  runUntil(mesh, 'another owner takes over', () => {
+    send(mesh, 4, `SET ${key} old`)
+    return !isPrimary(mesh, 4, key)
   })
+  mesh.world.runFor(10_000)
+  assert.deepEqual(slowNames(), ['n4'])
+  assert.equal(send(mesh, 0, `SET ${key} new`), 'OK')
+}
+
+function shardedMesh(size: number): DataMesh {
+  const mesh = new DataMesh({
+    seed: 1,
+    size,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+    // With the default timeout, a link that suddenly becomes slow would be closed and relayed.
+    directivesOf: () => ({ ...SPREAD, 'failover-timeout': '2000' }),
+  })
+  runUntilStable(mesh)
+  return mesh
+}
+
+test('a node of a sharded mesh is no primary while two of its four links are slow', () => {
+  const mesh = shardedMesh(5)
+  new PermanentFaults(mesh).delay(4, 300, [1, 3])
+  assertOnlyLastNodeIsDemoted(mesh)
 })
 
-test('a node of a sharded mesh gives up the slots that it cannot copy over its one slow link', () => {
-  assertAvailable({ size: 4, placement: 'spread' }, 45_000, (faults) => {
-    faults.mesh.addNode()
-    faults.network.delay(faults.markSlow(4), 900, [1])
-  })
+test('a node of a sharded mesh is no primary while it cannot copy its slots over one slow link', () => {
+  const mesh = shardedMesh(5)
+  new PermanentFaults(mesh).delay(4, 850, [1])
+  mesh.nodes[4]!.mesh.replication.recovery.forgetAll()
+  assertOnlyLastNodeIsDemoted(mesh)
 })
 
 test('a node of a sharded mesh waits twice as long for its rank after each relapse, up to a limit', () => {
