@@ -1,14 +1,16 @@
 /*
  * Gives each mesh node its own network namespace and address. A bridge in a separate namespace connects them, and the
- * test has its own link to that bridge. iptables drops packets and cuts links.
+ * test has its own link to that bridge. iptables drops packets and cuts links, and delay-packets.py adds latency.
  *
  * Because the kernel drops the packets, results do not depend on our own fault injection. Packet loss and cuts never
  * affect the test's link. Deleting the namespaces cleans up everything. Requires root, iproute2 and iptables.
  */
-import { execFileSync } from 'node:child_process'
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { networkInterfaces } from 'node:os'
+import path from 'node:path'
 import type { TestContext } from 'node:test'
 import type { NodeLocation } from '../../support/mesh-processes.ts'
+import { ROOT } from '../../support/repository.ts'
 
 /** Addresses reserved for network tests (RFC 2544). This machine has them only while such a test runs. */
 export const TEST_NETWORKS = '198.18.'
@@ -17,6 +19,17 @@ const PREFIX_BITS = 24
 /** The private network behind each NAT router. All use the same addresses, like the sandboxes of a serverless platform. */
 const [GATEWAY, PRIVATE_HOST] = ['10.99.0.1', '10.99.0.2']
 const PREROUTING = ['iptables', '-t', 'nat', '-A', 'PREROUTING']
+const DELAY_SCRIPT = path.join(ROOT, 'test/system/namespaces/delay-packets.py')
+/** With jumbo frames and a long queue, the script keeps up with bulk transfers and drops nothing. */
+const DELAY_DEVICE_OPTIONS = ['mtu', '9000', 'txqueuelen', '10000']
+
+interface DelayedHost {
+  /** Undefined for the test's own namespace. */
+  readonly namespace?: string
+  readonly device: string
+  readonly address: string
+  readonly positionMs: number
+}
 
 function run(command: string, ...args: readonly string[]): string {
   return execFileSync(command, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
@@ -49,6 +62,7 @@ export class Namespaces {
   readonly #prefix: string
   readonly #subnet: string
   readonly #private: string[] = []
+  #delayProcess: ChildProcess | undefined
 
   /** Throws, after cleaning up, if namespaces cannot be created on this machine. */
   constructor(count: number) {
@@ -69,6 +83,38 @@ export class Namespaces {
     return {
       host: this.#address(index),
       launch: (command, argv) => ['ip', [...inside, command, ...argv]],
+    }
+  }
+
+  /**
+   * Places the machines on a line, so that the round trip between two of them is the difference of their positions:
+   * `[0, 1, 2, 80]` is three zones and another continent. Every IP packet is delayed, so TCP handshakes and windows have
+   * their real cost. The test reaches every machine without delay, unless it has a position too. Call this once, before
+   * starting any node. Requires python3 and /dev/net/tun.
+   */
+  async delayPackets(positionsMs: readonly number[], testPositionMs?: number): Promise<void> {
+    const hosts = positionsMs.map((positionMs, index): DelayedHost => {
+      const namespace = this.#name(index)
+      return { namespace, device: `${namespace}d`, address: this.#address(index), positionMs }
+    })
+    if (testPositionMs !== undefined)
+      hosts.push({ device: `${this.#prefix}od`, address: this.observer, positionMs: testPositionMs })
+    const argv = hosts.map(({ address, device, positionMs }) => `${device},${address},${positionMs}`)
+    const child = spawn('python3', [DELAY_SCRIPT, ...argv])
+    this.#delayProcess = child
+    await new Promise((resolve, reject) => {
+      let errors = ''
+      child.stderr.on('data', (chunk) => (errors += chunk))
+      child.stdout.once('data', resolve)
+      child.once('error', reject)
+      child.once('close', () => reject(new Error(`cannot delay packets: ${errors}`)))
+    })
+    for (const { address, device, namespace, positionMs } of hosts) {
+      const where = namespace === undefined ? [] : ['-n', namespace]
+      if (namespace !== undefined) run('ip', 'link', 'set', device, 'netns', namespace)
+      run('ip', ...where, 'link', 'set', device, ...DELAY_DEVICE_OPTIONS, 'up')
+      for (const other of hosts.filter((host) => host.positionMs !== positionMs))
+        run('ip', ...where, 'route', 'add', other.address, 'dev', device, 'src', address)
     }
   }
 
@@ -155,6 +201,7 @@ export class Namespaces {
   }
 
   remove(): void {
+    this.#delayProcess?.kill('SIGKILL')
     attempt('ip', 'link', 'del', `${this.#prefix}o`)
     for (let index = 0; index < this.#count; index++) attempt('ip', 'netns', 'del', this.#name(index))
     for (const name of [...this.#private, this.#switch]) attempt('ip', 'netns', 'del', name)
@@ -223,6 +270,24 @@ export function namespacesFor(context: TestContext, count: number): Namespaces |
   } catch (error) {
     const reason = (error as Error).message.trim().split('\n').at(-1)
     context.skip(`SKIPPED: no network namespaces here (root, iproute2 and iptables are needed): ${reason}`)
+    return undefined
+  }
+}
+
+/** Like `namespacesFor`, with one machine at each position. See `Namespaces.delayPackets`. */
+export async function distantNamespacesFor(
+  context: TestContext,
+  positionsMs: readonly number[],
+  testPositionMs?: number,
+): Promise<Namespaces | undefined> {
+  const network = namespacesFor(context, positionsMs.length)
+  try {
+    await network?.delayPackets(positionsMs, testPositionMs)
+    return network
+  } catch (error) {
+    network?.remove()
+    const reason = (error as Error).message.trim().split('\n').at(-1)
+    context.skip(`SKIPPED: packets cannot be delayed here (python3 and /dev/net/tun are needed): ${reason}`)
     return undefined
   }
 }
