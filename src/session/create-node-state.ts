@@ -32,6 +32,7 @@ import type { NodePorts, NodeState } from './node-state.ts'
 import { defaultRequestLimits } from './request-limits.ts'
 import type { Scripting } from './scripting.ts'
 import { SingleNodeMesh } from './single-node-mesh.ts'
+import { SyncTokens } from './sync-tokens.ts'
 import { Tracking } from './tracking.ts'
 import { Waiters } from './waiters.ts'
 import { Watches } from './watches.ts'
@@ -85,6 +86,7 @@ export function createNodeState(
     waiters: new Waiters(space, ports),
     watches: new Watches(space),
     tracking: new Tracking(space, clients, channels),
+    syncTokens: new SyncTokens(ports),
     monitors: new Monitors((line) => state.relay?.show(line)),
     ...createStats(commands, ports, space, clients),
     startedMs: ports.wallMs(),

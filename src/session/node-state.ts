@@ -35,6 +35,7 @@ import type { RequestLimits } from './request-limits.ts'
 import type { ReplicaCounter, RequestGuard, RequestRouter } from './request-router.ts'
 import type { Scripting } from './scripting.ts'
 import type { Session } from './session.ts'
+import type { SyncTokens } from './sync-tokens.ts'
 import type { Tracking } from './tracking.ts'
 import type { Waiters } from './waiters.ts'
 import type { Watches } from './watches.ts'
@@ -142,6 +143,7 @@ export interface NodeState {
   readonly waiters: Waiters
   readonly watches: Watches
   readonly tracking: Tracking
+  readonly syncTokens: SyncTokens
   readonly monitors: Monitors
   readonly slowLog: SlowLog
   readonly latency: LatencyMonitor

@@ -8,6 +8,7 @@ import type { Span } from '../tracing/spans.ts'
 import type { Traceparent } from '../tracing/traceparent.ts'
 import { TRUSTED, type User } from '../users/user.ts'
 import type { Level } from './consistency-level.ts'
+import { ANY_PROOF } from './sync-tokens.ts'
 import type { Transaction } from './transaction.ts'
 
 /** The operations that commands can perform on a session's connection. */
@@ -139,6 +140,8 @@ export class Session {
   readLevel: Level = 'one'
   /** Lower bound for the read level chosen by the configuration or policy. Set by the REST API. */
   readLevelMin: Level = 'one'
+  /** A reply cache hit needs a freshness proof that was requested after this monotonic time (sync-tokens.ts). */
+  proofAfterMs = ANY_PROOF
   /** The client speaks HTTP: it cannot follow -MOVED, and its token may not allow all commands. */
   isHttp = false
   /** The client has set its levels itself (MESH CONSISTENCY): the policy does not change them. */
