@@ -142,7 +142,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       deps.replication.past.onLinkUp(peerId, link.peer.generation)
       deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
       deps.onMembers(false)
-      deps.routing.lease.onReconnected(peerId, isRelayed)
+      deps.routing.lease.onReconnected(peerId, deps.peerStatuses.isSlow(peerId), isRelayed)
       if (!deps.peerStatuses.isWithdrawn(peerId)) deps.replication.hints.onPeerUp(peerId)
       deps.eviction.onLinkUp(peerId)
       deps.routing.scatterGather.databases.onLinkUp(peerId)
@@ -155,7 +155,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       // The peer may have seen the old link close, and dropped the state that it had received on it.
       deps.datagrams.onLinkUp(link)
       deps.eviction.onLinkUp(peerId)
-      deps.routing.lease.onReconnected(peerId, isRelayed)
+      deps.routing.lease.onReconnected(peerId, deps.peerStatuses.isSlow(peerId), isRelayed)
     },
     onLinkDown: (peerId, isLost, reason) => {
       deps.readiness.reports.onLinkDown(peerId)

@@ -161,6 +161,31 @@ test('a flapping replica causes no elections while the other replica is relayed'
   })
 })
 
+test('the return of a slow replica causes no election at a primary whose lease has lapsed', () => {
+  const mesh = threeNodes(SPREAD)
+  const { peerStatuses, pool, replication, routing } = mesh.nodes[0]!.mesh
+  const slowId = mesh.nodes[2]!.mesh.settings.id
+  const faults = new PermanentFaults(mesh)
+  faults.throttle(2, 2500, 200)
+  runUntil(mesh, 'the replica reports that it is slow', () => peerStatuses.isSlow(slowId))
+  faults.heal()
+  mesh.world.runFor(3000)
+  const recoveredCount = replication.recovery.counters.recovered
+  // A primary that is throttled itself renews its lease too late.
+  pool.renewGrace = () => {}
+  pool.discardGrace()
+  runUntil(mesh, 'the lease lapses', () => routing.lease.hasLapsed)
+  const oldLink = pool.upLink(slowId)
+  mesh.wires.resetConnections(mesh.addresses[0]!, mesh.addresses[2]!, true)
+  while ([undefined, oldLink].includes(pool.upLink(slowId))) {
+    pool.discardGrace()
+    mesh.world.step()
+  }
+  mesh.world.runFor(1000)
+  assert.equal(replication.recovery.counters.recovered, recoveredCount)
+  assert.equal(send(mesh, 0, `SET ${keyAt(mesh, 0)} new`), 'OK')
+})
+
 test('a primary that learns of a higher term does not wait for a busy newcomer to yield', () => {
   const mesh = threeNodes()
   mesh.crash(2, false)

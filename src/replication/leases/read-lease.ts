@@ -16,9 +16,10 @@
  *      first read after an idle period therefore costs one round trip.
  *   4. A replica's lease (granted-leases.ts) must end within the primary's.
  *   5. An owner that reconnects may have voted for another primary in the meantime, so its grace periods prove
- *      nothing. Unless the lease holds without that owner, the slots are recovered again. Relayed owners grant no
- *      grace, so a flapping replica would then cause endless elections. If the other owners are a quorum with the
- *      relayed ones, the lease is therefore only suspended until a quorum has confirmed this primary.
+ *      nothing. Unless the lease holds without that owner, the slots are recovered again. A flapping replica would
+ *      then cause endless elections wherever the lease keeps lapsing. If the other owners are a quorum, the lease is
+ *      therefore only suspended until a quorum has confirmed this primary, in two cases: one of them is relayed, and so
+ *      grants no grace, or the returning owner has announced that it is slow, and so will flap again.
  *
  * EXAMPLE. A is an idle primary, and is cut off from B and C.
  *   client -> B   SET k new. B and C declare A failed and elect B, which acknowledges the write.
@@ -140,7 +141,7 @@ export class ReadLease {
   }
 
   /** Rule 5. Call before any frame of the new link is handled. */
-  onReconnected(peerId: string, isRelayed: (id: string) => boolean): void {
+  onReconnected(peerId: string, isPeerSlow: boolean, isRelayed: (id: string) => boolean): void {
     const { clock, roles } = this.#deps
     const nowMs = clock.monotonicMs()
     this.#update()
@@ -148,7 +149,8 @@ export class ReadLease {
     for (const [group, { acksForQuorum, peerIds }] of roles.groups.entries()) {
       if (!peerIds.includes(peerId) || nowMs < this.#untilMsByGroup[group]!) continue
       const others = peerIds.filter((id) => id !== peerId && roles.mayBePrimary(id))
-      if (others.length >= acksForQuorum && others.some(isRelayed)) this.#suspendUntilConfirmed(group)
+      const isRecurring = isPeerSlow || others.some(isRelayed)
+      if (others.length >= acksForQuorum && isRecurring) this.#suspendUntilConfirmed(group)
       else lapsed.add(group)
     }
     if (lapsed.size > 0) roles.recoverGroups(lapsed)
