@@ -64,7 +64,7 @@ const [PROBATION_MS_MIN, PROBATION_MS_MAX] = [6000, 300_000]
 const RELAPSE_MS = 600_000
 /** Recovery queries that keep arriving for this long, without a gap as long, show that a peer needs this copy. */
 const NEEDED_AFTER_MS = 2000
-/** Links that keep timing out do so more often than this, including the time to reconnect through a relay. */
+/** How long the loss of a link counts as recent. It covers a reconnection through a relay and the next timeout. */
 const LINK_LOSS_MS = 5000
 const NEVER = Number.POSITIVE_INFINITY
 

@@ -58,6 +58,10 @@ export interface ReplicationDeps
   onReady(peerId: string): void
 }
 
+/**
+ * The deadline of a query to another owner. It is three times the round trip at which a node counts as slow
+ * (failover/slow-owner.ts). It does not grow beyond that, because elections would then wait for the slowest owner.
+ */
 const DEADLINE_MS = 1500
 
 const WATCHED_DIRECTIVES = [

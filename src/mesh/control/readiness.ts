@@ -166,8 +166,7 @@ export class MeshReadiness {
   get localView(): LocalMeshView {
     const { edge, eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
-    const margins = roles.lists.all.map((owners) => this.#slots.commitMargin(owners))
-    const spareOwners = margins.reduce((min, margin) => Math.min(min, margin))
+    const { spareOwners } = this.#slots
     const lost = agreement.formerMembers.filter(({ hasLeft }) => !hasLeft)
     return {
       isOn: true,

@@ -21,14 +21,14 @@
  * When the link returns, A sends its report on it, and C serves again without having received a request.
  */
 import type { MeshServices } from '../../membership/services.ts'
-import { hasMajority, majorityMargin } from '../../placement/majority.ts'
+import { majorityMargin } from '../../placement/majority.ts'
 import { RECOVERING } from '../../replication/ownership/slot-roles.ts'
 import type { DiskStatus } from '../../session/disk.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { addSlots, BITMAP_BYTES, hasSlot } from '../../store/index/slot-bitmap.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { MeshRouting } from '../routing.ts'
 import type { ServiceReports } from './service-reports.ts'
-import { addSlots, BITMAP_BYTES, hasSlot } from './slot-bitmap.ts'
 
 export interface ServedSlotsDeps
   extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'> {
@@ -82,9 +82,22 @@ export class ServedSlots {
     return majorityMargin(owners, (id) => this.#deps.peerStatuses.mayHold(id))
   }
 
-  /** Like `quorumMargin`, but counts only the owners that can store writes. */
-  commitMargin(owners: readonly string[]): number {
-    return majorityMargin(owners, (id) => this.#isWritable(id))
+  /** How many more owners can fail before the writes to some slot stop committing. */
+  get spareOwners(): number {
+    const { lists } = this.#deps.roles
+    let spareCount = Number.POSITIVE_INFINITY
+    lists.forEachRange((start) => {
+      spareCount = Math.min(spareCount, this.#commitMargin(start))
+    })
+    return spareCount
+  }
+
+  /** Like `quorumMargin`, but counts only the owners that can acknowledge writes to the slot. */
+  #commitMargin(slot: number): number {
+    const { roles } = this.#deps
+    const isBlocked = (id: string): boolean =>
+      id !== roles.primaryId(slot) && this.#reports.isBlocked(id, slot)
+    return majorityMargin(roles.ownersOf(slot), (id) => this.#isWritable(id) && !isBlocked(id))
   }
 
   #isWritable(id: string): boolean {
@@ -177,12 +190,10 @@ export class ServedSlots {
     const mayBeRecovering = !recoversOnDemand && roles.recoveringSlot !== -1
     let bitmap: Buffer | undefined
     let servesAll = true
-    roles.lists.forEachRange((start, end, list) => {
+    roles.lists.forEachRange((start, end) => {
       if (roles.primaryId(start) !== selfId) return
       const isRecovering = mayBeRecovering && roles.roles.subarray(start, end).includes(RECOVERING)
-      const canAcknowledge = (id: string): boolean =>
-        this.#isWritable(id) && (id === selfId || !this.#reports.isBlocked(id, start))
-      const hasQuorum = hasMajority(roles.lists.all[list]!, canAcknowledge) && !roles.isQuorumLost(start)
+      const hasQuorum = this.#commitMargin(start) >= 0 && !roles.isQuorumLost(start)
       if (isRecovering || !hasQuorum || routing.router.refusal !== undefined) {
         servesAll = false
         return

@@ -7,9 +7,9 @@
  */
 import type { MeshServices } from '../../membership/services.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { BITMAP_BYTES, hasSlot } from '../../store/index/slot-bitmap.ts'
 import type { Link } from '../../transport/link.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { BITMAP_BYTES, hasSlot } from './slot-bitmap.ts'
 
 export interface ServiceReport {
   /** A bitmap of the slots that the node serves as their primary. */

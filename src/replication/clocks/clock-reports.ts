@@ -20,6 +20,7 @@ import { formatDuration, type OperatorLog } from '../../log/operator-log.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { PHYSICAL_MS_MAX } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { addSlots, BITMAP_BYTES, hasSlot } from '../../store/index/slot-bitmap.ts'
 import type { ExpiryClock } from '../../store/keyspace.ts'
 import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
@@ -246,17 +247,13 @@ export class ClockReports implements ExpiryClock {
 }
 
 function decodeSlots(input: ByteReader): Uint8Array {
-  const bits = new Uint8Array(SLOT_COUNT / 8)
+  const bits = new Uint8Array(BITMAP_BYTES)
   // Ranges ascend, so a malformed body costs no more than one pass over the slots.
-  let slot = 0
+  let end = 0
   while (!input.isAtEnd && !input.isBroken) {
-    slot = Math.max(slot, input.u16())
-    for (const end = Math.min(input.u16(), SLOT_COUNT); slot < end; slot++)
-      bits[slot >> 3]! |= 1 << (slot & 7)
+    const start = Math.max(end, input.u16())
+    end = Math.max(start, Math.min(input.u16(), SLOT_COUNT))
+    addSlots(bits, start, end)
   }
   return bits
-}
-
-function hasSlot(bits: Uint8Array, slot: number): boolean {
-  return (bits[slot >> 3]! & (1 << (slot & 7))) !== 0
 }
