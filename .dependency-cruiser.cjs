@@ -31,7 +31,7 @@ const LAYERS = [
   ['src/routing/pubsub/', 'src/routing/blocking/'],
   ['src/routing/internal-commands/'],
   ['src/routing/scatter/'],
-  ['src/routing/cross-slot/', 'src/routing/transactions/'],
+  ['src/routing/cross-slot/', 'src/routing/transactions/', 'src/routing/reply-cache/'],
   ['src/routing/scatter-gather.ts', 'src/routing/scripts.ts', 'src/routing/placement-guard.ts'],
   ['src/routing/router.ts'],
   ['src/membership/'],

@@ -51,6 +51,8 @@ export class PendingReplies {
   #ends: number[]
   readonly #chunks: Map<number, readonly Buffer[]>
   #first: number
+  /** No placeholder before this one is open. */
+  #openFrom: number
   /** Notified once everything before placeholder `#awaited` has been sent. */
   #listener: ReplyListener | null
   #awaited: number
@@ -71,6 +73,7 @@ export class PendingReplies {
     this.#ends = []
     this.#chunks = new Map()
     this.#first = 0
+    this.#openFrom = 0
     this.#listener = null
     this.#awaited = -1
     this.#base = 0
@@ -87,6 +90,15 @@ export class PendingReplies {
     if (this.output.length > 0 || this.count === 0) return true
     const index = this.#first & (this.#positions.length - 1)
     return this.#positions[index] !== this.#released || this.#replies[index] !== null
+  }
+
+  /** The earliest placeholder that is not filled yet, or -1. */
+  get firstOpen(): number {
+    if (this.openCount === 0) return -1
+    const mask = this.#positions.length - 1
+    this.#openFrom = Math.max(this.#openFrom, this.#first)
+    while (this.#replies[this.#openFrom & mask] !== null) this.#openFrom++
+    return this.#openFrom
   }
 
   /** Writer offset of the last placeholder. The writer must not be truncated below it. */

@@ -239,6 +239,7 @@ export class Dispatch {
     space.keepsExpired = node.pausedUntilMs !== 0 && (spec.flags & READONLY) !== 0
     this.#executor.serve(session, spec, args, true)
     space.keepsExpired = false
+    if (session.isFill) node.tracking.caches?.onFill(session, spec, args, length)
     this.#finish(session, length, session.replyMode === 'on')
     if (spec.fullName === 'client|unpause') this.endPause()
   }
@@ -351,6 +352,7 @@ export class Dispatch {
     const { monitors, statistics } = this.#node
     if (router.hasTakenOver(session, length)) {
       statistics.calls[spec.number]!++
+      if (session.replyMode !== 'on') session.hasMutedForwards = true
       if (session.tracker !== null) trackForwarded(this.#executor.call, session, spec, args, transaction)
       if (monitors.isWatched) this.#feedMonitors(session, spec, args, transaction)
     } else if (writer.length > length && writer.bytes[length] === ERROR_PREFIX) {

@@ -91,7 +91,19 @@ export function makePool(deps: PoolDeps, ports: PoolPorts): Pool {
 }
 
 export function linkEvents(deps: LinkDeps): PoolEvents {
-  return deps.edge === undefined ? dataNodeEvents(deps) : edgeNodeEvents(deps.edge, deps)
+  const events = deps.edge === undefined ? dataNodeEvents(deps) : edgeNodeEvents(deps.edge, deps)
+  const { replyCache } = deps.routing
+  return {
+    ...events,
+    onLinkUp: (peerId, link) => {
+      replyCache.onLinkUp(peerId)
+      events.onLinkUp(peerId, link)
+    },
+    onLinkReplaced: (peerId, link) => {
+      replyCache.onLinkUp(peerId)
+      events.onLinkReplaced?.(peerId, link)
+    },
+  }
 }
 
 function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {

@@ -239,6 +239,7 @@ export class MeshNode {
     scripting.peers = this.scripts
     state.replicas = this.replicaWaits
     state.tracking.peers = this.changedKeys
+    state.tracking.caches = this.routing.cacheSubscribers
     state.clients.idBase = Number.parseInt(state.runId.slice(0, 12), 16)
     state.slowLog.offsetUs = state.clients.idBase % 1000
     state.directivePeers = this.directives
@@ -344,6 +345,7 @@ export class MeshNode {
     this.pool.context.expectFlush()
     this.clockReports.reportStep()
     this.disk?.disk.log.flush()
+    this.routing.replyCache.flush()
     this.forwards.flush()
     this.eviction.flush()
     this.replication.writes.flush()
@@ -507,6 +509,7 @@ export class MeshNode {
       this.forwards.order.onPrimariesChanged()
       this.replicaWaits.onPrimariesChanged()
       this.changedKeys.onPrimariesChanged()
+      this.routing.replyCache.onPrimariesChanged()
     }
     if (isNewPlacement) {
       this.batches.onGroups(this.roles.groups, this.roles.groupOf)
@@ -656,10 +659,15 @@ export class MeshNode {
       onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
       waitingSlots: () => this.routing.awaitedSlots,
       mayBeReplaced: () => !this.routing.lease.outlastsReplicaLease(),
+      onDatabasesChanged: () => {
+        this.routing.replyCache.onDatabasesChanged()
+        this.routing.cacheSubscribers.onGap()
+      },
       onEpoch: () => members.onAgreed(),
       onRecovered: (slots) => {
         const { placementSwitch } = this.replication
         this.meshTime.start()
+        this.routing.replyCache.onRecovered()
         this.disk?.onRecovered()
         this.routing.requests.fencing.onRecovered(slots)
         this.replication.orphans.onRecovered()

@@ -56,6 +56,8 @@ export interface ReplicationDeps
   isAnyUnreachable(): boolean
   /** The peer reported that it has caught up. */
   onReady(peerId: string): void
+  /** A flush or swap is changing this node's databases. */
+  onDatabasesChanged(): void
 }
 
 /**
@@ -278,7 +280,10 @@ export class MeshReplication {
    */
   #onUnreplicated(slot: number | undefined): void {
     this.atomic.copies.forget(slot)
-    if (slot === undefined) this.held.end()
+    if (slot === undefined) {
+      this.held.end()
+      this.#deps.onDatabasesChanged()
+    }
     if (slot === undefined || this.#deps.roles.roles[slot] === SERVING) this.leases.revokeAll()
   }
 

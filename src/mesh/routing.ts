@@ -15,6 +15,8 @@ import { NO_OWNERS, Parking, timeoutErrorFor } from '../routing/forwarding/parki
 import type { RouterSettings } from '../routing/forwarding/router-settings.ts'
 import type { RoutingDeps } from '../routing/forwarding/routing-deps.ts'
 import { InternalCommands } from '../routing/internal-commands/internal-commands.ts'
+import { CacheSubscribers } from '../routing/reply-cache/cache-subscribers.ts'
+import { ReplyCache } from '../routing/reply-cache/reply-cache.ts'
 import { type FullOwners, Router, type RouterDeps } from '../routing/router.ts'
 import { ScatterGather } from '../routing/scatter-gather.ts'
 import { useConfiguredLevels } from '../session/consistency.ts'
@@ -61,6 +63,25 @@ function watchConfig({ clients, config }: NodeState, settings: RouterSettings): 
   config.onChange('consistency-policy', applyPolicy)
 }
 
+/** Replies to a parked request that has timed out. */
+function failParked(
+  { node, roles }: MeshRoutingDeps,
+  session: Session,
+  slot: number,
+  refusal?: string,
+): void {
+  if (refusal !== undefined) roles.onWaitTimeout()
+  const error = refusal ?? timeoutErrorFor(slot)
+  if (!session.isProxied) node.statistics.countError(error.slice(0, error.indexOf(' ')))
+  // A request that expires immediately is still in dispatch, which applies CLIENT REPLY itself.
+  if (session.replyMode === 'on' || session.routedCommand !== -1) session.writer.error(error)
+  else if (session.replyMode === 'skip') session.replyMode = 'on'
+  if (session.transaction === null) return
+  // The request was EXEC. Discard the transaction, or its queued commands would run with the client's next one.
+  session.transaction = null
+  node.watches.unwatch(session)
+}
+
 export class MeshRouting {
   readonly requests: ForwardProtocol
   readonly lease: ReadLease
@@ -68,6 +89,8 @@ export class MeshRouting {
   readonly internal: InternalCommands
   readonly scatterGather: ScatterGather
   readonly waits: BlockingRequests
+  readonly replyCache: ReplyCache
+  readonly cacheSubscribers: CacheSubscribers
   readonly router: Router
   readonly #roles: SlotRoles
   #resumeCount = 0
@@ -81,18 +104,7 @@ export class MeshRouting {
     const run = (session: Session, args: Args): void => this.requests.resume(session, args)
     this.parking = new Parking(
       run,
-      (session, slot, refusal) => {
-        if (refusal !== undefined) roles.onWaitTimeout()
-        const error = refusal ?? timeoutErrorFor(slot)
-        if (!session.isProxied) node.statistics.countError(error.slice(0, error.indexOf(' ')))
-        // A request that expires immediately is still in dispatch, which applies CLIENT REPLY itself.
-        if (session.replyMode === 'on' || session.routedCommand !== -1) session.writer.error(error)
-        else if (session.replyMode === 'skip') session.replyMode = 'on'
-        if (session.transaction === null) return
-        // The request was EXEC. Discard the transaction, or its queued commands would run with the client's next one.
-        session.transaction = null
-        node.watches.unwatch(session)
-      },
+      (session, slot, refusal) => failParked(baseDeps, session, slot, refusal),
       clock.pausableMs,
       () => [...roles.roles.keys()].filter((slot) => roles.roles[slot] === RECOVERING),
       () => baseDeps.soon(() => this.parking.releasePostponed(node.pause)),
@@ -114,6 +126,7 @@ export class MeshRouting {
       parking: this.parking,
       settings,
       run,
+      onDatabasesChanged: () => this.replyCache.onDatabasesChanged(),
       reachablePeers: () => members.reachableIds,
       formerRelayTo: (peerId: string) => pool.formerRelayTo(peerId),
     }
@@ -124,8 +137,10 @@ export class MeshRouting {
       intervalMs: (peerId) => members.membership.heartbeats?.periodOf(peerId) ?? 0,
     })
     this.lease = new ReadLease({ ...deps, onProcessResumed: () => this.#holdClients(baseDeps) })
-    const { lease, scatterGather, waits } = this
-    this.router = new Router({ ...deps, linkContext: pool.context, lease, scatterGather, waits })
+    this.replyCache = new ReplyCache({ ...this.scatterGather.subRequestDeps, pool })
+    this.cacheSubscribers = new CacheSubscribers(deps)
+    const { lease, replyCache, scatterGather, waits } = this
+    this.router = new Router({ ...deps, linkContext: pool.context, lease, replyCache, scatterGather, waits })
     this.#applyMemoryLimits(node.config.memoryBytes)
     node.config.onChange('maxmemory', () => this.#applyMemoryLimits(node.config.memoryBytes))
   }
@@ -135,6 +150,7 @@ export class MeshRouting {
       onTurnStart: () => this.router.onTurnStart(),
       onTurnEnd: (session) => this.router.onTurnEnd(session),
       onCapacity: () => this.router.onCapacity(),
+      onReplies: (peerId) => this.replyCache.onReplies(peerId),
       divide: (item, request) => this.scatterGather.divide(item, request),
       tryHandle: (session, args) => this.internal.tryHandle(session, args),
       refusalOf: (args, error) => this.internal.refusalOf(args, error),
@@ -149,6 +165,7 @@ export class MeshRouting {
   #holdClients({ clock, soon }: MeshRoutingDeps): void {
     const resumeId = ++this.#resumeCount
     this.router.isThawing = true
+    this.replyCache.onThaw()
     clock.after(RESUME_DELAY_MS, () =>
       soon(() => {
         if (resumeId !== this.#resumeCount) return
@@ -185,6 +202,8 @@ export class MeshRouting {
     if (this.parking.count > 0)
       this.release([...this.parking.slots].filter((slot) => this.#roles.isServed(slot)))
     this.parking.onTick()
+    this.replyCache.onTick()
+    this.cacheSubscribers.onTick(nowMs)
     this.waits.remote.onTick(nowMs)
     this.requests.backlog.onTick(nowMs)
     this.requests.refused.onTick()

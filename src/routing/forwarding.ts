@@ -33,6 +33,7 @@ import {
   HAS_VOTE,
   headAt,
   headOf,
+  IS_FILL,
   IS_REPEATABLE,
   isDeferred,
   isRepeatable,
@@ -46,6 +47,7 @@ import {
   type ForwardTracer,
   Frame,
   isFailover,
+  NO_TRIES,
   newItem,
   type Tries,
 } from './forwarding/forward-frame.ts'
@@ -464,7 +466,8 @@ export class Forwards {
     const isFirstRetry = item.tries.order !== undefined && this.order.isFirstRetryTo(peerId)
     const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), isFirstRetry)
     const vote = this.#ports.votesFor(peerId, item.slot) ? HAS_VOTE : 0
-    writeHead(head | vote | (this.#mayRepeat(item) ? IS_REPEATABLE : 0), item.clientFlags, frame.heads)
+    const fill = item.isFill && item.tries === NO_TRIES ? IS_FILL : 0
+    writeHead(head | vote | fill | (this.#mayRepeat(item) ? IS_REPEATABLE : 0), item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder
     frame.items.push(item)
     this.#ports.tracer?.onAttempt(peerId, item)

@@ -44,6 +44,11 @@ export class PlacementGuard implements RequestGuard {
     this.#watched = keys
   }
 
+  /** A reply cache preserves the order of writes to different keys only if they have one primary. */
+  onFill(): void {
+    this.#onFound(['cached', 'reads', '(max-staleness)'])
+  }
+
   onCommand(session: Session, spec: CommandSpec, args: Args, isInner: boolean): void {
     if (!isInner) this.#begin(session, spec)
     const isInScript = session.caller !== null

@@ -5,6 +5,7 @@
  *   this node is the primary, slot recovering    -> park until the slot is recovered
  *   another node is the primary                  -> forward (or -MOVED, if redirects are enabled)
  *   a read on a replica that holds a lease       -> run locally (lease-reads.ts)
+ *   a read whose reply is cached                 -> reply immediately (reply-cache/)
  *   no primary, or the primary has no quorum     -> refuse without side effects
  *
  * Dispatch also reports each request that wrote, or whose reply depends on a quorum (read-index.ts). The router holds
@@ -53,6 +54,7 @@ import {
 import { populateItem, TurnBarriers } from './forwarding/turn-barriers.ts'
 import { wrapRequest } from './forwarding/user-wrapper.ts'
 import { checkShardChannels, isPublishCommand } from './pubsub/shard-channels.ts'
+import type { ReplyCache } from './reply-cache/reply-cache.ts'
 import type { ScatterGather } from './scatter-gather.ts'
 import { ScriptRouting } from './scripts.ts'
 
@@ -69,6 +71,7 @@ export interface RouterDeps extends LeaseReadsDeps {
   readonly claims: Claims
   readonly linkContext: { onWork(): void }
   readonly eviction: FullOwners
+  readonly replyCache: ReplyCache
   readonly scatterGather: ScatterGather
   readonly waits: BlockingRequests
 }
@@ -90,6 +93,7 @@ export class Router implements RequestRouter {
   readonly leaseReads: LeaseReads
   readonly #deps: RouterDeps
   readonly #keys: RequestKeys
+  readonly #cache: ReplyCache
   readonly #barriers: TurnBarriers
   readonly #scripts: ScriptRouting
   /** The client whose request is being resumed, now that its earlier ones have their replies. */
@@ -98,6 +102,7 @@ export class Router implements RequestRouter {
 
   constructor(deps: RouterDeps) {
     this.#deps = deps
+    this.#cache = deps.replyCache
     this.#keys = new RequestKeys(deps.call)
     this.#barriers = new TurnBarriers(deps)
     this.#scripts = new ScriptRouting(deps)
@@ -135,6 +140,7 @@ export class Router implements RequestRouter {
   route(session: Session, spec: CommandSpec, args: Args): boolean {
     if (session.hasFailedOver && !isSimpleCommand(spec)) return this.#refuse(session, NOT_RETRIED)
     if (session.isProxied && this.#isFencedByTerm(session, spec, args)) return this.#refuse(session, FENCED)
+    if (this.#cache.isOn && this.#tryHit(session, spec, args)) return false
     if ((this.isClosed || this.isThawing) && this.#needsPeers(spec)) {
       if (this.refusal !== undefined) return this.#refuseAndDiscard(session, this.refusal)
       if (!session.isProxied) return this.#park(session, args, NO_OWNERS)
@@ -158,6 +164,17 @@ export class Router implements RequestRouter {
       this.#admitKeys(session, spec, args) &&
       (spec.script === undefined || !parking.tryPostpone(session, args))
     )
+  }
+
+  /** Precedes the checks for links and primaries, because hits continue while the primary is unreachable. */
+  #tryHit(session: Session, spec: CommandSpec, args: Args): boolean {
+    if (this.refusal !== undefined || this.#deps.parking.wouldOvertake(session)) return false
+    if (this.settings.policy !== null) this.#applyPolicy(this.settings.policy, session, spec, args)
+    return this.#cache.admits(session, spec, args) && this.#cache.tryHit(session, spec, args)
+  }
+
+  #isCacheMiss(session: Session, spec: CommandSpec, args: Args): boolean {
+    return this.#cache.isOn && this.#cache.admits(session, spec, args)
   }
 
   /**
@@ -240,6 +257,7 @@ export class Router implements RequestRouter {
     const { call, lease, leases } = this.#deps
     this.#deps.linkContext.onWork()
     lease.check()
+    if (this.#cache.isOn) this.#cache.onTurnStart()
     if (leases.count > 0) leases.checkClockStep(lease.lastCheckMs, call.nowMs)
     this.#barriers.readSlot = -1
     this.#effectBytesAtTurnStart = call.effects.recordedBytes
@@ -274,6 +292,7 @@ export class Router implements RequestRouter {
   forget(session: Session): void {
     this.onTurnEnd(session)
     this.#deps.parking.forget(session)
+    this.#cache.hedges.forget(session.connection)
     this.#deps.scatterGather.databases.forget(session)
     this.#deps.waits.remote.forget(session)
   }
@@ -367,7 +386,7 @@ export class Router implements RequestRouter {
     if (spec.actsAsClient) return !this.#parkBehindEarlier(session, args)
     if ((spec.flags & PUBSUB) !== 0) return this.#admitChannels(session, spec, args)
     if (this.#servesAll(session)) return true
-    const { call, roles, scatterGather, space } = this.#deps
+    const { call, roles, space } = this.#deps
     const mayReadHere = acceptsStaleReads(session)
     if (
       spec.crossNode === 'by-slot' &&
@@ -389,10 +408,8 @@ export class Router implements RequestRouter {
       return this.#admitSlot(session, spec, args, first, isRelated)
     if (!this.isSinglePrimary) {
       if (needsOneSlot(spec, keys)) return this.#refuse(session, crossSlot(keys.crossSlotExamples(args)))
-      if (mayUseOtherSlots || !this.#hasOnePrimary(keys.slots)) {
-        if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
-        return scatterGather.onManyNodes(session, spec, args, keys)
-      }
+      if (mayUseOtherSlots || !this.#hasOnePrimary(keys.slots))
+        return this.#admitManyNodes(session, spec, args)
     }
     for (let i = 0; i < keys.count; i++) {
       const slot = keys.slots[i]!
@@ -403,6 +420,17 @@ export class Router implements RequestRouter {
     }
     // SORT BY and GET can reference keys in any slot.
     return !mayUseOtherSlots || roles.recoveringSlot === -1 || this.#park(session, args, roles.recoveringSlot)
+  }
+
+  /** `#keys` must already be loaded. */
+  #admitManyNodes(session: Session, spec: CommandSpec, args: Args): boolean {
+    const { roles, scatterGather } = this.#deps
+    const { slots } = this.#keys
+    if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
+    if (!this.#isCacheMiss(session, spec, args) || slots.some((slot) => roles.roles[slot] === NO_PRIMARY))
+      return scatterGather.onManyNodes(session, spec, args, this.#keys)
+    this.#cache.forwardSplit(session, spec, args, slots)
+    return false
   }
 
   /**
@@ -511,7 +539,9 @@ export class Router implements RequestRouter {
       const address = this.settings.clientAddressOf(peerId, session)
       if (address !== undefined) return this.#refuse(session, `MOVED ${slot} ${address}`)
     }
-    if (!session.isReadonly && this.leaseReads.tryAdmit(session, spec, args)) return true
+    // Writes wait for a replica that holds a lease, but never for a cache.
+    const isFill = this.#isCacheMiss(session, spec, args)
+    if (!isFill && !session.isReadonly && this.leaseReads.tryAdmit(session, spec, args)) return true
     if (!forwards.hasCapacity(args.requestEnd - args.requestStart)) {
       return parking.park(session, args, NO_CAPACITY) ? false : this.#refuse(session, OVERLOADED)
     }
@@ -535,6 +565,7 @@ export class Router implements RequestRouter {
       item.placeholder = session.connection.reserveReply()
       item.receiver = session.connection
     }
+    if (isFill) this.#cache.onForward(session, spec, args, item)
     if (spec.script === undefined || session.user.isUnrestricted) forwards.forward(peerId, args, item)
     else
       forwards.forwardRaw(

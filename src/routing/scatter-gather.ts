@@ -64,6 +64,10 @@ export class ScatterGather {
     this.databases = new FlushAndSwap(deps)
   }
 
+  get subRequestDeps(): SubRequestDeps {
+    return this.#deps
+  }
+
   /** Requests forwarded by a coordinator come here too: this node's part of the result waits until its slots are recovered. */
   onAllNodes(session: Session, spec: CommandSpec, args: Args): boolean {
     if ((spec.flags & WRITE) === 0) return this.#allNodes.route(session, spec, args)

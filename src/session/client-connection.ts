@@ -92,6 +92,9 @@ export class ClientConnection implements SessionConnection {
   destroy(reason: string): void {
     this.connection.destroy(reason as Reason)
   }
+  get firstOpenReply(): number {
+    return this.connection.pending.firstOpen
+  }
   get isReplying(): boolean {
     return this.connection.isReplying
   }

@@ -118,6 +118,7 @@ function watchUserChanges(state: NodeState): void {
   let wasKnown = true
   users.onChanged = () => {
     revalidateSessions(state, wasKnown)
+    state.tracking.caches?.onUsersChanged()
     wasKnown = users.isKnown
   }
   users.restart(state.startedMs, true)

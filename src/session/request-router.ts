@@ -18,6 +18,8 @@ export interface RequestGuard {
   onCommand(session: Session, spec: RoutedCommand, args: Args, isInner: boolean): void
   /** Reports keys that were watched through another node for the next EXEC. */
   onWatched(keys: readonly Buffer[]): void
+  /** Reports a read whose reply another node will cache. */
+  onFill(): void
 }
 
 /** WAIT: how many replicas have the writes so far (mesh-wide/replica-waits.ts). */

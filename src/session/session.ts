@@ -29,6 +29,8 @@ export interface SessionConnection {
    * replies wait behind it.
    */
   reserveReply(length?: number): number
+  /** The earliest placeholder that is not filled yet, or -1. Only connections of clients have this. */
+  readonly firstOpenReply?: number
   /** Returns the distance from a placeholder to the reply written at offset `length`. */
   distanceFrom(placeholder: number, length: number): number
   /** Fills a placeholder. `reply` is empty if the placeholder only held back later replies. */
@@ -122,6 +124,10 @@ export class Session {
   isProxied = false
   /** Forwarded by a proxy-only (edge) node whose credential restricts it to one ACL user's permissions. */
   isFromEdgeKey = false
+  /** The current request is a forwarded read whose reply the coordinator wants to cache. */
+  isFill = false
+  /** A request whose reply is discarded (CLIENT REPLY) was forwarded, and may still be in flight. */
+  hasMutedForwards = false
   /** For a forwarded request, the client's number on its coordinator. Otherwise 0. */
   clientNumber = 0
   /** The command number while the request is being routed, otherwise -1. */

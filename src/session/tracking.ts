@@ -15,11 +15,13 @@
  * As in Redis, keys are tracked by name across all databases.
  */
 
+import type { Args } from '../../resp/index.ts'
 import { QueueMap } from '../scheduling/queue-map.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { mayReadKey } from '../users/user.ts'
 import type { Channels } from './channels.ts'
 import type { Clients } from './clients.ts'
+import type { RoutedCommand } from './request-router.ts'
 import { type Session, Tracker } from './session.ts'
 
 /** The interface from tracking to the other nodes. */
@@ -36,6 +38,15 @@ export interface TrackingPeers {
   findClient(publicId: number, done: (peerId: string | undefined) => void): void
   /** Sends the messages for a client of another node. */
   redirect(session: Session, messages: readonly Invalidation[]): void
+}
+
+/** The reply caches of other nodes, which need the same events as tracking clients (routing/reply-cache/). */
+export interface ReplyCaches {
+  /** Called after a read that the coordinator wants to cache has written its reply, starting at `replyStart`. */
+  onFill(session: Session, spec: RoutedCommand, args: Args, replyStart: number): void
+  onChanged(key: Buffer, start: number, end: number): void
+  onGap(): void
+  onUsersChanged(): void
 }
 
 /** Key names, or null for all keys. */
@@ -57,6 +68,7 @@ export class Tracking {
   /** The client whose command is running. */
   writer: Session | null = null
   peers: TrackingPeers | null = null
+  caches: ReplyCaches | null = null
   readerCount = 0
   readonly sessions = new Set<Session>()
   /**
@@ -69,6 +81,7 @@ export class Tracking {
   #prefixLengths: number[] = []
   #bytes = 0
   #hasSubscribers = false
+  #isCached = false
   /**
    * Invalidations queued until the end of the current batch of requests. Broadcasts also record each key's writer, for
    * NOLOOP.
@@ -117,6 +130,12 @@ export class Tracking {
     this.#onSessionsChanged(false)
   }
 
+  /** Sets whether other nodes may have cached this node's replies. */
+  setCached(isCached: boolean): void {
+    this.#isCached = isCached
+    this.#onSessionsChanged(false)
+  }
+
   onRead({ id }: Session, name: string): void {
     const known = this.keys.get(name)
     if (known === id || (typeof known === 'object' && known.has(id))) return
@@ -151,9 +170,11 @@ export class Tracking {
    */
   onEntryChanged(ref: number, isByClient: boolean): void {
     const { entries } = this.#space
-    const [key, start] = [entries.keyBuffer(ref), entries.keyStart(ref)]
+    const key = entries.keyBuffer(ref)
+    const start = entries.keyStart(ref)
     const end = start + entries.keyLength(ref)
     const writer = isByClient ? this.writer : null
+    if (this.#isCached) this.caches!.onChanged(key, start, end)
     if (this.#hasSubscribers) this.peers!.onChanged(key, start, end, writer)
     if (this.sessions.size > 0) this.onChanged(key.toString('latin1', start, end), writer, false)
   }
@@ -176,6 +197,7 @@ export class Tracking {
   onGap(): void {
     this.invalidateAll()
     this.peers?.onGap()
+    this.caches?.onGap()
   }
 
   invalidateAll(): void {
@@ -285,7 +307,7 @@ export class Tracking {
   }
 
   #onSessionsChanged(havePrefixesChanged: boolean): void {
-    const isOn = this.sessions.size > 0 || this.#hasSubscribers
+    const isOn = this.sessions.size > 0 || this.#hasSubscribers || this.#isCached
     this.#space.watcherCount += Number(isOn) - Number(this.isOn)
     this.isOn = isOn
     if (havePrefixesChanged)

@@ -22,7 +22,7 @@ import {
   writeFixed,
   writeLengths,
 } from './frame.ts'
-import type { FlushableLink, LinkContext } from './link-context.ts'
+import type { FlushableLink, LinkContext, PreambleLink } from './link-context.ts'
 import { type Callback, EMPTY_BODY, type FailReason, type LinkLimits } from './link-ports.ts'
 import { detailLengthMax } from './link-verbs.ts'
 import { type PendingRequest, PendingRequests } from './pending-requests.ts'
@@ -57,7 +57,7 @@ export class Exchange {
   replyLatencyMs: number
   /** Whether new frames may be queued. */
   isAccepting: boolean
-  readonly #link: FlushableLink
+  readonly #link: FlushableLink & PreambleLink
   /**
    * True if this node has only the restricted credential of a proxy (edge) node. Sending a verb that it does not permit
    * would make the peer close the link.
@@ -71,7 +71,7 @@ export class Exchange {
   /** The serial number of the last fencing token sent on this link. */
   #sentTokenSerial = 0
 
-  constructor(context: LinkContext, link: FlushableLink) {
+  constructor(context: LinkContext, link: FlushableLink & PreambleLink) {
     this.context = context
     this.output = new Output(context)
     this.pending = new PendingRequests()
@@ -168,6 +168,7 @@ export class Exchange {
     findValues = this.compression?.inFrames.get(verb),
     waitsForDisk = verb.waitsForDisk,
   ): void {
+    this.context.preamble?.beforeFrame(this.#link)
     const { counters, epoch, gate, headers, acceptedCount } = this.context
     if (acceptedCount !== this.#sentAcceptedCount) this.#sendAcceptedFrames()
     if (epoch.number !== this.#sentEpoch) this.sendEpoch()

@@ -26,10 +26,12 @@ import {
   type NodeIdentity,
   newLinkCounters,
   type OutputGate,
+  type PeerIdentity,
   PeerReply,
 } from './link-ports.ts'
 import { Correlations, type PendingRequest } from './pending-requests.ts'
 import type { Verbs } from './verb-handlers.ts'
+import type { FieldsOf, VerbSpec } from './verb-spec.ts'
 import type { MeshPorts } from './wires.ts'
 
 export interface LinkContextOptions {
@@ -56,6 +58,20 @@ export interface LinkContextOptions {
 
 export interface FlushableLink {
   flush(): void
+}
+
+export interface PreambleLink {
+  readonly serial: number
+  readonly peer: PeerIdentity
+  readonly isUp: boolean
+  /** Queues a one-way frame, exempt from all limits. */
+  forceSend<Spec extends VerbSpec>(verb: Spec, fields: FieldsOf<Spec>, body: Buffer, length: number): void
+}
+
+/** Sends state that a peer must receive before any later frame, on whichever link that frame takes. */
+export interface FramePreamble {
+  /** Also called for the frames that it sends itself. */
+  beforeFrame(link: PreambleLink): void
 }
 
 interface Failure {
@@ -125,6 +141,8 @@ export class LinkContext {
   fencingGeneration = NO_GENERATION
   /** When this number has changed, each link sends a new token before its next frame. */
   fencingTokenSerial = 0
+  /** Sends the invalidations of reply caches. Null while no peer caches this node's replies. */
+  preamble: FramePreamble | null = null
   /** Holds frames back until the WAL is synced. Null if persistence is disabled. */
   gate: OutputGate | null = null
   /** Links with frames waiting for a WAL sync. */

@@ -190,6 +190,11 @@ export class Link implements ReceivingLink, WireEvents {
     return wire
   }
 
+  /** True while the socket accepts no more output. */
+  get isOutputBlocked(): boolean {
+    return this.#exchange.output.isBlocked
+  }
+
   get holdsOutput(): boolean {
     return this.#wire?.holdsOutput === true
   }
@@ -243,6 +248,10 @@ export class Link implements ReceivingLink, WireEvents {
     end = body.length,
   ): boolean {
     return this.#exchange.send(verb, fields, body, start, end)
+  }
+
+  forceSend<Spec extends VerbSpec>(verb: Spec, fields: FieldsOf<Spec>, body: Buffer, length: number): void {
+    this.#exchange.put(verb, 0, fields, body, 0, length)
   }
 
   sendEpoch(): void {

@@ -194,6 +194,7 @@ export abstract class ProtocolNode {
       waitingSlots: () => this.waitingSlots(),
       mayBeReplaced: () => this.mayBeReplaced(),
       onRecovered: (slots) => this.onRecovered(slots),
+      onDatabasesChanged() {},
       onAllComplete: () => this.announceReady(),
     })
   }

@@ -78,6 +78,38 @@ const LIMITS: readonly LimitDefinition[] = [
     ],
   },
   {
+    name: 'reply-cache-bytes',
+    beyond: 'cached replies that were not used recently are evicted',
+    read: ({ routing }) => {
+      const { bytes, counters, limits } = routing.replyCache.table
+      return [bytes, limits.bytesMax, counters.evictions]
+    },
+  },
+  {
+    name: 'cache-subscriptions',
+    beyond: 'the caching node that has been inactive longest must empty its reply cache',
+    read: ({ routing }) => {
+      const { count, counters, limits } = routing.cacheSubscribers
+      return [count, limits.countMax, counters.evicted]
+    },
+  },
+  {
+    name: 'cache-tracking-bytes',
+    beyond: 'the oldest keys are invalidated in the reply caches of other nodes',
+    read: ({ routing }) => {
+      const { bytes, counters, limits } = routing.cacheSubscribers.keys
+      return [bytes, limits.bytesMax, counters.evicted]
+    },
+  },
+  {
+    name: 'cache-invalidations-bytes',
+    beyond: 'a caching node with more than its share, or more than 1 MB, must empty its reply cache',
+    read: ({ routing }) => {
+      const { counters, limits, queuedBytes } = routing.cacheSubscribers
+      return [queuedBytes, limits.queuesBytes, counters.overflows]
+    },
+  },
+  {
     name: 'snapshots',
     beyond: 'another export waits for up to 30 s, and then fails',
     read: ({ node: { snapshots } }) => [

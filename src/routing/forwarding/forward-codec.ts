@@ -32,6 +32,8 @@ export const IS_REPEATABLE = 16
  * confirmation (read-index.ts).
  */
 export const HAS_VOTE = 256
+/** Header flag: the coordinator wants to cache the reply (reply-cache/fill-trailer.ts). */
+export const IS_FILL = 512
 const DEFERRED = 0xffffffff
 
 const PROTOCOL_3 = 1
@@ -61,6 +63,10 @@ export function clientFlagsOf(session: Readonly<ClientFlags>): number {
     (levelIndex(session.writeLevel) << WRITE_LEVEL_SHIFT) |
     (levelIndex(session.readLevel) << READ_LEVEL_SHIFT)
   )
+}
+
+export function withQuorumRead(clientFlags: number): number {
+  return (clientFlags & ~(3 << READ_LEVEL_SHIFT)) | (levelIndex('quorum') << READ_LEVEL_SHIFT)
 }
 
 /** Returns the level's index in LEVELS. */

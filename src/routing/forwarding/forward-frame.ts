@@ -60,6 +60,8 @@ export interface ForwardItem {
   isOneSlot: boolean
   /** The request is unlikely to crash a process (see slot-rule.ts) and publishes no message. */
   isPlain: boolean
+  /** The receiver wants to cache the reply. Only the first attempt is a fill, because a retry may go to another node. */
+  isFill: boolean
   database: number
   clientFlags: number
   tries: Tries
@@ -89,6 +91,7 @@ export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
     isOneKey: false,
     isOneSlot: false,
     isPlain: false,
+    isFill: false,
     database: 0,
     clientFlags: 0,
     tries: NO_TRIES,
@@ -109,7 +112,7 @@ export function clearItem(item: ForwardItem): void {
   item.origin = null
   item.tries = NO_TRIES
   item.trace = undefined
-  item.isPlain = item.isOneKey = item.isOneSlot = item.isDone = false
+  item.isPlain = item.isFill = item.isOneKey = item.isOneSlot = item.isDone = false
   item.placeholder = item.request = item.order = 0
 }
 

@@ -83,6 +83,8 @@ export interface ProtocolDeps extends MeshContext {
 /** Calls to the components that are built on `Forwards`. None is made before the first request. */
 export interface RequestListeners extends Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> {
   onCapacity(): void
+  /** Called before the replies in a frame from this peer are delivered. */
+  onReplies(peerId: string): void
   divide(item: ForwardItem, request: Buffer): boolean
   /** Returns false if the request is not an internal command. */
   tryHandle(session: Session, args: Args): boolean
@@ -360,6 +362,7 @@ export class ForwardProtocol {
     this.#calls.release(call)
     if (outcome.kind === 'failed') return relayTo(callback)(outcome)
     const { bytes, end, fields } = outcome
+    this.#listeners.onReplies(peerId)
     const { 0: lastBatch, 1: stableBatch } = fields
     if (lastBatch !== 0) this.#deps.held.onBatchProgress(peerId, stableBatch, lastBatch)
     const lastAccepted = lastAcceptedOf(bytes, outcome.start, end)

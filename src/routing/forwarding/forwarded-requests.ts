@@ -34,6 +34,7 @@ import {
   HAS_VOTE,
   hasFailedOver,
   headAt,
+  IS_FILL,
   isFirstRetry,
   isHttp,
   isNoTouch,
@@ -421,6 +422,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (session.user !== this.#user) session.user = this.#user
     session.isSignalling = false
     session.hasFailedOver = hasFailedOver(head)
+    session.isFill = (head & IS_FILL) !== 0
     session.writer.protocol = protocolOf(clientFlags)
     session.isNoTouch = isNoTouch(clientFlags)
     session.isHttp = isHttp(clientFlags)

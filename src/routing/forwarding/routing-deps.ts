@@ -42,4 +42,6 @@ export interface RoutingDeps extends MeshContext {
   formerRelayTo(peerId: string): string | undefined
   /** Called after SWAPDB has changed the mapping from logical to physical databases. */
   onDatabasesSwapped(): void
+  /** Called before a client gets the reply to a flush or swap that another node ran on its behalf. */
+  onDatabasesChanged(): void
 }

@@ -22,6 +22,7 @@ export interface SplitOptions {
   /** Number of arguments from one key to the next. */
   readonly step: number
   readonly isWrite: boolean
+  readonly isFill?: boolean
   readonly database: number
   readonly clientFlags: number
   /** Retry history of the whole request, if it was forwarded before. */
@@ -180,8 +181,8 @@ export class SplitRequest implements SubRequestReceiver {
     const { primary, slot } = this.#subs[index]!
     const { roles, sender } = this.#deps
     if (primary === NO_MEMBER) return this.fillReply(index, UNREACHABLE)
-    const { database, isWrite, clientFlags } = this.#options
-    const part = { raw, slot, isWrite, database, clientFlags }
+    const { database, isFill = false, isWrite, clientFlags } = this.#options
+    const part = { raw, slot, isFill, isWrite, database, clientFlags }
     if (!sender.send(roles.table.members[primary]!, part, this, index, tries)) this.isWaiting = true
   }
 }

@@ -20,6 +20,7 @@ export interface SubRequest {
   readonly slot: number
   readonly isWrite: boolean
   readonly isPlain?: boolean
+  readonly isFill?: boolean
   /** All its keys are in `slot`. */
   readonly isOneSlot?: boolean
   readonly database: number
@@ -81,6 +82,7 @@ export class SubRequestSender {
     item.slot = request.slot
     item.isWrite = request.isWrite
     item.isPlain = request.isPlain === true
+    item.isFill = request.isFill === true
     item.isOneSlot = request.isOneSlot === true
     item.database = request.database
     item.clientFlags = request.clientFlags

@@ -48,6 +48,7 @@ export interface MeshPubsubDeps
       onSent: (isAccepted: boolean) => void,
     ): void
   }
+  readonly routing: { readonly replyCache: { onDataFrom(peerId: string): void } }
   readonly edge: { readonly relayId: string | undefined } | undefined
 }
 
@@ -87,9 +88,9 @@ export class MeshPubsub {
     })
     deps.handlers.bind('publish', (from, { body, bytes, end, fields, start }) => {
       const count = fields[0]
-      if (from.peer.edgeUser === undefined) return this.relay.onMessages(count, bytes, start, end)
+      if (from.peer.edgeUser === undefined) return this.#onMessages(from.peer.id, count, bytes, start, end)
       const allowed = this.#filterAllowed(from.peer.id, body, true)
-      this.relay.onMessages(count, allowed, 0, allowed.length)
+      this.#onMessages(from.peer.id, count, allowed, 0, allowed.length)
     })
     deps.handlers.bind('edge-publish', (from, arrival) => {
       const { fields } = arrival
@@ -97,11 +98,17 @@ export class MeshPubsub {
       const body = this.#filterAllowed(from.peer.id, arrival.body, true)
       if (from.peer.isEdge)
         this.#relayToEdges(countsOf(count, new ByteReader(body, 0, body.length)), body, from.peer.id)
-      else this.relay.onMessages(count, body, 0, body.length)
+      else this.#onMessages(from.peer.id, count, body, 0, body.length)
     })
     deps.handlers.bind('delivered', (from, { correlation }) => {
       this.#whenDelivered(() => from.reply(correlation, []))
     })
+  }
+
+  #onMessages(peerId: string, count: number, bytes: Buffer, start: number, end: number): void {
+    const mayHaveDelivered = this.relay.onMessages(count, bytes, start, end)
+    // A subscriber may react to a message by reading a cached key.
+    if (mayHaveDelivered) this.#deps.routing.replyCache.onDataFrom(peerId)
   }
 
   /** Called when the peers have changed. Without peers, publishing needs no relay and is as cheap as on a standalone node. */

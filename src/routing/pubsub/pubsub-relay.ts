@@ -97,25 +97,28 @@ export class PubsubRelay implements MessageRelay {
   }
 
   /** Delivers another node's frame. If the frame is malformed, the messages before the error are delivered. */
-  onMessages(count: number, bytes: Buffer, start: number, end: number): void {
+  onMessages(count: number, bytes: Buffer, start: number, end: number): boolean {
     const { channels, monitors } = this.#node
     const input = new ByteReader(bytes, start, end)
     const { shardCount } = countsOf(count, input)
     this.counters.received += count - shardCount
     this.counters.shardReceived += shardCount
-    if (!channels.hasListeners && channels.shardChannelCount === 0 && monitors.count === 0) return
+    if (!channels.hasListeners && channels.shardChannelCount === 0 && monitors.count === 0) return false
+    let hasMessage = false
     while (!input.isAtEnd) {
       const tag = input.u32()
-      if (input.isBroken) return
+      if (input.isBroken) break
       if (tag < SHARD) input.position -= 4
       const channel = readChannel(input)
       input.sized()
-      if (input.isBroken) return
+      if (input.isBroken) break
+      hasMessage ||= tag !== LINE
       if (tag === SHARD) channels.publishToShard(channel, bytes, input.start, input.stop)
       else if (tag === EVENT) channels.publishRemoteEvent(channel, bytes, input.start, input.stop)
       else if (tag === LINE) monitors.show(bytes.toString('latin1', input.start, input.stop), true)
       else channels.publish(channel, bytes, input.start, input.stop)
     }
+    return hasMessage
   }
 
   /** A frame was given to the link of one node, or dropped. */

@@ -403,7 +403,12 @@ export class FlushAndSwap {
 
   #forward(session: Session, raw: Buffer, decider: string, placeholder: ReplyPlaceholder): void {
     const item = populateItem(newItem(), session, DECIDING_SLOT, true)
-    item.receiver = { fillReply: (_placeholder, reply) => placeholder.fill(reply) }
+    item.receiver = {
+      fillReply: (_placeholder, reply) => {
+        this.#deps.onDatabasesChanged()
+        placeholder.fill(reply)
+      },
+    }
     item.origin = null
     this.#deps.forwards.forwardRaw(decider, raw, item)
     // End the frame here. The request blocks on the other node, so the next frame would overtake anything behind it in

@@ -135,6 +135,30 @@ export const routingVerbs = {
     bodyBytesMax,
     reply: { fields: tuple<[isConnected: boolean]>(isFlag), bodyBytesMax: 0 },
   },
+  /**
+   * Invalidates keys in the receiver's reply cache (reply-cache/cache-subscribers.ts). Fields: subscription ID (0 = it
+   * has ended), batch number. Body: { u32 length | key }*, or empty to report only the number of the latest batch.
+   */
+  invalidations: {
+    number: 67,
+    name: 'invalidations',
+    isRoutine: true,
+    fields: tuple<[subscriptionId: number, sequence: number]>(isU32, isCount),
+    bodyBytesMax: 2 ** 20,
+    reply: undefined,
+  },
+  /**
+   * The receiver replies once a quorum has confirmed that it is the primary of the keys in the sender's reply cache.
+   * Body: the keys of recent hits, as { u8 database | u32 length | key }*. Reply: whether eviction needs those keys.
+   */
+  freshnessProof: {
+    number: 68,
+    name: 'freshness-proof',
+    isForEdgeKeys: true,
+    fields: [],
+    bodyBytesMax: 2 ** 17,
+    reply: { fields: tuple<[wantsTouches: boolean]>(isFlag), bodyBytesMax: 0 },
+  },
   /** Trace contexts for the `forward` or `effects` frame that follows (frame-contexts.ts). Each has the kind of that frame. */
   forwardContexts: {
     ...contexts,

@@ -1,0 +1,330 @@
+/**
+ * The primary's side of the reply cache (docs/internals/reply-cache.md): tracks the keys of fills, sends invalidations,
+ * and grants freshness proofs. Nothing here ever waits for a subscriber.
+ *
+ * Invalidations are sent in numbered batches. Before any other frame to a subscriber, a link sends the queued batch, or
+ * else the number of the latest batch if that took another link. Whatever the subscriber learns from a frame, it has
+ * therefore either applied all earlier invalidations or noticed a gap, on which it empties its cache. To invalidate all
+ * keys, the primary simply skips a number.
+ */
+import type { Args } from '../../../resp/index.ts'
+import type { Call } from '../../commands/call.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
+import { commandTableOf } from '../../commands/command-table.ts'
+import { shareOf } from '../../config/index.ts'
+import type { MeshContext } from '../../replication/ownership/context.ts'
+import { KeyNames } from '../../replication/peer-port.ts'
+import type { Session } from '../../session/session.ts'
+import type { ReplyCaches } from '../../session/tracking.ts'
+import { ByteWriter } from '../../store/byte-writer.ts'
+import type { Eviction } from '../../store/eviction/eviction.ts'
+import { firstFieldExpiry } from '../../store/hashes/field-expiry.ts'
+import type { FramePreamble, PreambleLink } from '../../transport/link-context.ts'
+import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import { verbs } from '../../transport/verbs.ts'
+import { CacheableReads, REPLY_BYTES_MAX } from './cacheable-reads.ts'
+import { endTrailer, NO_EXPIRY, writeLifetime } from './fill-trailer.ts'
+import { ProofRounds, type ProofRoundsDeps } from './proof-rounds.ts'
+import { NO_SUBSCRIPTION } from './subscription.ts'
+import { TrackedKeys } from './tracked-keys.ts'
+
+export interface CacheSubscribersDeps extends MeshContext, ProofRoundsDeps {
+  readonly call: Call
+  readonly pool: Pool
+  readonly evictionSettings: Eviction['settings']
+}
+
+/** How long invalidations wait for another frame to accompany. It limits the extra frames to 50 a second per node. */
+const SEND_DELAY_MS = 20
+const TRACKED_BYTES_MAX = 128 * 2 ** 20
+const QUEUES_BYTES_MAX = 32 * 2 ** 20
+/** Memory of a queued name besides its characters. It exceeds the overhead in a frame. */
+const NAME_BYTES = 32
+const ERROR_MARK = 45
+
+export interface Subscriber {
+  readonly peerId: string
+  id: number
+  /** The number of the last batch that was sent or skipped. */
+  sequence: number
+  names: string[]
+  queuedBytes: number
+  /** The serial number of a link that has been sent the current `id` and `sequence`, or 0. */
+  currentLink: number
+  /** Whether there has been a fill since all keys were last invalidated. */
+  mayHaveKeys: boolean
+  usedMs: number
+  hasEnded: boolean
+}
+
+export class CacheSubscribers implements ReplyCaches, FramePreamble {
+  readonly limits = {
+    countMax: 4096,
+    /** For the invalidations of one subscriber, and of all together. */
+    queueBytes: verbs.invalidations.bodyBytesMax as number,
+    queuesBytes: QUEUES_BYTES_MAX,
+    /** A subscription outlives its link, so that a node that was frozen does not start with an empty cache. */
+    keptMs: 300_000,
+  }
+  readonly counters = { overflows: 0, evicted: 0 }
+  readonly keys: TrackedKeys<Subscriber>
+  readonly proofs: ProofRounds
+  queuedBytes = 0
+  readonly #deps: CacheSubscribersDeps
+  readonly #cacheable: CacheableReads
+  /** Ordered by last use. */
+  readonly #byPeer = new Map<string, Subscriber>()
+  /** The subscribers that the pending timer will send to. */
+  readonly #due = new Set<Subscriber>()
+  readonly #body = new ByteWriter()
+  #isTimerSet = false
+
+  constructor(deps: CacheSubscribersDeps) {
+    const { call, handlers, node, space } = deps
+    this.#deps = deps
+    this.#cacheable = new CacheableReads(commandTableOf(call).byNumber)
+    this.keys = new TrackedKeys(space.secret, (subscriber, name) => this.#queue(subscriber, name))
+    this.proofs = new ProofRounds(deps)
+    handlers.bind('freshness-proof', (from, frame) => this.#onProofRequest(from, frame))
+    const applyMemoryLimits = (): void => {
+      this.keys.limits.bytesMax = shareOf(node.config.memoryBytes, 1 / 16, TRACKED_BYTES_MAX)
+      this.limits.queuesBytes = shareOf(node.config.memoryBytes, 1 / 32, QUEUES_BYTES_MAX)
+    }
+    applyMemoryLimits()
+    node.config.onChange('maxmemory', applyMemoryLimits)
+  }
+
+  get count(): number {
+    return this.#byPeer.size
+  }
+
+  isTracking(peerId: string, key: Buffer): boolean {
+    const subscriber = this.#byPeer.get(peerId)
+    return subscriber !== undefined && this.keys.has(subscriber, key, 0, key.length)
+  }
+
+  // Fills and proofs
+
+  /** The read has passed the ACL check, so a subscriber only ever receives the names of keys that it may read. */
+  onFill(session: Session, spec: CommandSpec, args: Args, replyStart: number): void {
+    const { node, space } = this.#deps
+    const { connection, writer } = session
+    if (!this.#cacheable.includes(spec, args) || writer.bytes[replyStart] === ERROR_MARK) return
+    if (writer.length - replyStart > REPLY_BYTES_MAX) return
+    const subscriber = this.#subscribe(connection.remoteAddress)
+    const keyCount = this.#cacheable.keyCountOf(spec, args)
+    for (let at = 1; at <= keyCount; at++) {
+      subscriber.mayHaveKeys = true
+      this.keys.add(subscriber, args.bytes, args.starts[at]!, args.ends[at]!)
+      this.proofs.slots.add(space.lookAhead.slotOf(args.bytes, args.starts[at]!, args.ends[at]!))
+      writeLifetime(this.lifetimeOf(session, args, at), writer)
+    }
+    endTrailer(keyCount, writer)
+    node.guard?.onFill()
+  }
+
+  /**
+   * Returns the time until the key or one of its fields expires. An invalidation follows only when expired data is
+   * removed, which may be much later.
+   */
+  lifetimeOf(session: Session, args: Args, at: number): number {
+    const { space } = this.#deps
+    const ref = this.#peek(session.database, args.bytes, args.starts[at]!, args.ends[at]!)
+    if (ref === 0) return NO_EXPIRY
+    const expiryMs = Math.min(
+      space.entries.expiryOf(ref) || Number.POSITIVE_INFINITY,
+      firstFieldExpiry(space, ref) || Number.POSITIVE_INFINITY,
+    )
+    if (expiryMs === Number.POSITIVE_INFINITY) return NO_EXPIRY
+    // The clock's current millisecond may be almost over.
+    return Math.min(Math.max(0, Math.floor(expiryMs - space.nowMs) - 1), NO_EXPIRY - 1)
+  }
+
+  /** Also finds an expired entry, and leaves it in place. */
+  #peek(database: number, key: Buffer, start: number, end: number): number {
+    const { space } = this.#deps
+    space.ignoresExpiry = true
+    const ref = space.peek(space.databaseMap[database]!, key, start, end)
+    space.ignoresExpiry = false
+    return ref
+  }
+
+  #onProofRequest(from: PeerChannel, { bytes, correlation, end, start }: FrameOf<'freshness-proof'>): void {
+    const subscriber = this.#subscribe(from.peer.id)
+    this.touch(subscriber, new KeyNames(bytes, start, end))
+    this.proofs.request((isConfirmed) => {
+      if (!isConfirmed || subscriber.hasEnded)
+        return from.fail(correlation, 'no quorum confirmed this primary')
+      const { maxmemoryBytes, policy } = this.#deps.evictionSettings
+      const wantsTouches = maxmemoryBytes > 0 && (policy.endsWith('lru') || policy.endsWith('lfu'))
+      // Repeat the subscription's ID, in case the end of its predecessor arrived later, on another link.
+      subscriber.currentLink = 0
+      from.reply(correlation, [wantsTouches])
+    })
+  }
+
+  /** Records hits as accesses. Otherwise the hottest keys would look idle, and be evicted first. */
+  touch(subscriber: Subscriber, names: KeyNames): void {
+    const { space } = this.#deps
+    space.touchesAccess = true
+    while (names.next()) {
+      const { bytes, database, end, start } = names
+      const ref = this.keys.has(subscriber, bytes, start, end) ? this.#peek(database, bytes, start, end) : 0
+      if (ref !== 0) space.touch(ref)
+    }
+  }
+
+  // Invalidations
+
+  onChanged(key: Buffer, start: number, end: number): void {
+    this.keys.onChanged(key, start, end)
+  }
+
+  onGap(): void {
+    this.#invalidateEverywhere()
+  }
+
+  /** A user may have lost the right to read a cached key, or to learn that it has changed. */
+  onUsersChanged(): void {
+    this.#invalidateEverywhere()
+  }
+
+  onOverflow(subscriber: Subscriber): void {
+    this.counters.overflows++
+    this.#invalidateAll(subscriber)
+  }
+
+  #invalidateEverywhere(): void {
+    this.keys.clear()
+    this.proofs.slots.clear()
+    for (const subscriber of this.#byPeer.values())
+      if (subscriber.mayHaveKeys) this.#invalidateAll(subscriber)
+    // A delayed gap would also discard the fills that are sent in the meantime.
+    this.#sendDue()
+  }
+
+  #invalidateAll(subscriber: Subscriber): void {
+    this.#dropQueue(subscriber)
+    subscriber.sequence++
+    subscriber.mayHaveKeys = false
+    this.#scheduleSend(subscriber)
+  }
+
+  #queue(subscriber: Subscriber, name: string): void {
+    if (!subscriber.mayHaveKeys) return
+    const { queueBytes, queuesBytes } = this.limits
+    const bytes = NAME_BYTES + name.length
+    // Beyond the total, only queues above their fair share overflow, so frozen nodes cannot empty the other caches.
+    const bytesMax = this.queuedBytes < queuesBytes / 2 ? queueBytes : queuesBytes / 2 / this.count
+    if (subscriber.queuedBytes + bytes > Math.min(queueBytes, bytesMax)) return this.onOverflow(subscriber)
+    subscriber.names.push(name)
+    subscriber.queuedBytes += bytes
+    this.queuedBytes += bytes
+    this.#scheduleSend(subscriber)
+  }
+
+  #dropQueue(subscriber: Subscriber): void {
+    this.queuedBytes -= subscriber.queuedBytes
+    subscriber.queuedBytes = 0
+    subscriber.names = []
+  }
+
+  #scheduleSend(subscriber: Subscriber): void {
+    subscriber.currentLink = 0
+    this.#due.add(subscriber)
+    if (this.#isTimerSet) return
+    this.#isTimerSet = true
+    this.#deps.clock.after(SEND_DELAY_MS, () => {
+      this.#isTimerSet = false
+      this.#sendDue()
+    })
+  }
+
+  #sendDue(): void {
+    const due = [...this.#due]
+    this.#due.clear()
+    for (const subscriber of due) {
+      const link = this.#deps.pool.upLink(subscriber.peerId)
+      if (link === undefined || subscriber.hasEnded) continue
+      // If the peer is not reading, the names stay in their queue, which has a limit.
+      if (link.isOutputBlocked) this.#scheduleSend(subscriber)
+      else this.#send(subscriber, link)
+    }
+  }
+
+  beforeFrame(link: PreambleLink): void {
+    const subscriber = this.#byPeer.get(link.peer.id)
+    if (subscriber !== undefined && link.isUp) this.#send(subscriber, link)
+  }
+
+  #send(subscriber: Subscriber, link: PreambleLink): void {
+    if (subscriber.currentLink === link.serial) return
+    subscriber.currentLink = link.serial
+    const body = this.#body
+    body.clear()
+    if (subscriber.names.length > 0) {
+      for (const name of subscriber.names) body.sizedText(name)
+      subscriber.sequence++
+      this.#dropQueue(subscriber)
+    }
+    link.forceSend(verbs.invalidations, [subscriber.id, subscriber.sequence], body.bytes, body.length)
+  }
+
+  // Subscriptions
+
+  onTick(nowMs: number): void {
+    if (this.count === 0) return
+    for (const subscriber of this.#byPeer.values()) {
+      if (nowMs - subscriber.usedMs < this.limits.keptMs) return
+      this.#end(subscriber)
+    }
+  }
+
+  #subscribe(peerId: string): Subscriber {
+    const subscriber = this.#byPeer.get(peerId) ?? this.#begin(peerId)
+    subscriber.usedMs = this.#deps.clock.monotonicMs()
+    this.#byPeer.delete(peerId)
+    this.#byPeer.set(peerId, subscriber)
+    return subscriber
+  }
+
+  #begin(peerId: string): Subscriber {
+    if (this.count >= this.limits.countMax) {
+      this.counters.evicted++
+      this.#end(this.#byPeer.values().next().value!)
+    }
+    this.#setHooks(true)
+    return {
+      peerId,
+      id: this.#deps.node.ports.secret32() >>> 0 || 1,
+      sequence: 0,
+      names: [],
+      queuedBytes: 0,
+      currentLink: 0,
+      mayHaveKeys: false,
+      usedMs: 0,
+      hasEnded: false,
+    }
+  }
+
+  /** A peer without a link finds out through the proof that it needs after reconnecting. */
+  #end(subscriber: Subscriber): void {
+    this.#byPeer.delete(subscriber.peerId)
+    this.#dropQueue(subscriber)
+    subscriber.hasEnded = true
+    subscriber.id = NO_SUBSCRIPTION
+    subscriber.sequence = subscriber.currentLink = 0
+    const link = this.#deps.pool.upLink(subscriber.peerId)
+    if (link !== undefined) this.#send(subscriber, link)
+    if (this.count > 0) return
+    this.#invalidateEverywhere()
+    this.#setHooks(false)
+  }
+
+  /** Without subscribers, neither writes nor frames pass through this class. */
+  #setHooks(isOn: boolean): void {
+    this.#deps.node.tracking.setCached(isOn)
+    this.#deps.pool.context.preamble = isOn ? this : null
+  }
+}

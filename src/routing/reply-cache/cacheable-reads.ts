@@ -1,0 +1,60 @@
+/** Defines the reads whose replies can be cached: those that change only when their key is written or expires. */
+import type { Args } from '../../../resp/index.ts'
+import { READONLY } from '../../commands/command.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
+import { tipsOf } from '../../commands/documentation/command-tips.ts'
+
+/** Also the limit for the sum of the elements of an MGET. */
+export const REPLY_BYTES_MAX = 2 ** 20
+const REQUEST_BYTES_MAX = 65_536
+const MGET_KEYS_MAX = 1024
+const ASTERISK = 42
+
+/** These depend on the clock or exist for their side effect, although Redis gives them no tip that says so. */
+const UNCACHEABLE = new Set(['httl', 'hpttl', 'touch'])
+
+const NEVER = 0
+const ALWAYS = 1
+/** The command takes any number of keys, as EXISTS does. */
+const WITH_ONE_KEY = 2
+/** MGET, which has one entry for each key. */
+const PER_KEY = 3
+
+export class CacheableReads {
+  /** Indexed by command number. */
+  readonly #kinds: Uint8Array
+
+  constructor(specs: readonly CommandSpec[]) {
+    this.#kinds = Uint8Array.from(specs, kindOf)
+  }
+
+  includes(spec: CommandSpec, args: Args): boolean {
+    const kind = this.#kinds[spec.number]
+    if (kind === NEVER || args.requestEnd - args.requestStart > REQUEST_BYTES_MAX) return false
+    // Entries compare the raw bytes after the key. In an inline request, those do not delimit the arguments.
+    if (kind === ALWAYS) return args.count === 2 || args.bytes[args.requestStart] === ASTERISK
+    return args.count - 1 <= (kind === PER_KEY ? MGET_KEYS_MAX : 1)
+  }
+
+  isPerKey(spec: CommandSpec): boolean {
+    return this.#kinds[spec.number] === PER_KEY
+  }
+
+  /** The keys of a cacheable read are its first arguments. */
+  keyCountOf(spec: CommandSpec, args: Args): number {
+    return this.isPerKey(spec) ? args.count - 1 : 1
+  }
+}
+
+/** Whether the command is cacheable, at least if it has only one key. */
+export function isCacheable({ findKeys, flags, fullName, keys }: CommandSpec): boolean {
+  if ((flags & READONLY) === 0 || findKeys !== undefined) return false
+  if (keys.first !== 1 || (keys.last !== 1 && keys.last !== -1)) return false
+  return !UNCACHEABLE.has(fullName) && !tipsOf(fullName).includes('nondeterministic_output')
+}
+
+function kindOf(spec: CommandSpec): number {
+  if (!isCacheable(spec)) return NEVER
+  if (spec.name === 'mget') return PER_KEY
+  return spec.keys.last === 1 ? ALWAYS : WITH_ONE_KEY
+}

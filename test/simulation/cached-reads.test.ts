@@ -1,0 +1,186 @@
+/*
+ * Tests the features of the reply cache on a healthy simulated mesh: what is cached, where, and what invalidates it.
+ * The `local-reads` simulation and its rule tests cover faults.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { encodeRequest } from '../support/reply.ts'
+import { connect, createClientFixture, type Directives } from './client-fixture.ts'
+import { runUntil, SPREAD } from './data-helpers.ts'
+import type { DataNode } from './data-node.ts'
+import { EdgeNodes } from './edge-nodes.ts'
+
+/** Long enough for an invalidation or a proof to arrive. */
+const SETTLE_MS = 60
+
+function createScenario(directives: Directives = {}, size = 3) {
+  const fixture = createClientFixture(() => ({ 'max-staleness': '5000', ...directives }), size)
+  const { mesh } = fixture
+  const edges = new EdgeNodes(mesh, 1)
+  runUntil(mesh, 'the edge node', () => edges.areStable)
+  const readerAt = (node: DataNode) => {
+    const client = connect(mesh, node)
+    const cache = node.mesh.routing.replyCache
+    const read = (request: string) => {
+      const { hits } = cache.stats()
+      return { reply: client.call(request), isHit: cache.stats().hits > hits }
+    }
+    /** Fills the cache, and checks that the next read hits. */
+    const warm = (request: string): string => {
+      const { reply } = read(request)
+      mesh.world.runFor(SETTLE_MS)
+      assert.deepEqual(read(request), { reply, isHit: true }, request)
+      return reply
+    }
+    return { ...client, cache, read, warm }
+  }
+  const primaryNode = mesh.nodes[fixture.primary]!
+  return {
+    ...fixture,
+    primaryNode,
+    edgeAddress: edges.nodes[0]!.address,
+    readerAt,
+    edge: readerAt(edges.nodes[0]!),
+    writer: fixture.at(fixture.primary),
+  }
+}
+
+const CHANGES: readonly (readonly [read: string, ...writes: string[]])[] = [
+  ['GET s', 'SET s 1', 'SET s 2', 'INCR s', 'APPEND s x', 'RENAME s t', 'COPY t s', 'MOVE s 1'],
+  ['GET f', 'SET f 1', 'SWAPDB 0 2', 'SWAPDB 0 2', 'FLUSHDB', 'MSET f 2', 'FLUSHALL'],
+  ['GET e', "EVAL redis.call('set','e',1) 0", 'PEXPIRE e 1'],
+  ['MGET a b a', 'SET a 1', 'SET b 2', 'DEL a b'],
+  ['EXISTS x', 'XGROUP CREATE x g $ MKSTREAM'],
+  ['XRANGE x - +', 'XADD x 1-1 f v', 'XTRIM x MAXLEN 0'],
+  ['HMGET h f g', 'HSET h f 1 g 2', 'HPEXPIRE h 1 FIELDS 1 f'],
+  ['LRANGE l 0 -1', 'RPUSH l 1 2', 'BLPOP l 0'],
+  ['SMEMBERS set', 'SADD set 1', 'SPOP set'],
+  ['ZSCORE z m', 'ZADD z 1 m', 'ZINCRBY z 1 m'],
+  ['PFCOUNT p', 'PFADD p 1'],
+  ['JSON.GET j', 'JSON.SET j $ [1]', 'JSON.ARRAPPEND j $ 2'],
+]
+
+test('edge nodes, standbys and replicas cache all data types, and every kind of change invalidates', () => {
+  const { edge, mesh, primaryNode, readerAt, writer } = createScenario({}, 4)
+  const readers = [edge, ...mesh.up.filter((node) => node !== primaryNode).map(readerAt)]
+  for (const [read, ...writes] of CHANGES) {
+    for (const write of writes) {
+      const before = writer.call(read)
+      for (const reader of readers) assert.equal(reader.warm(read), before)
+      writer.call(write)
+      mesh.world.runFor(SETTLE_MS)
+      const replies = readers.map((reader) => reader.call(read))
+      const after = writer.call(read)
+      assert.notEqual(after, before, write)
+      for (const reply of replies) assert.equal(reply, after, write)
+    }
+  }
+  assert.ok(primaryNode.mesh.placementController.status.requests.includes('cached reads (max-staleness)'))
+})
+
+test('in sharded mode, an MGET across primaries is cached, and clients read their own writes and flushes', () => {
+  const { edge, mesh, readerAt, writer } = createScenario(SPREAD)
+  const keys = Array.from({ length: 12 }, (_, at) => `key:${at}`)
+  const mget = `MGET ${keys.join(' ')}`
+  for (const write of [...keys.map((key) => `SET ${key} ${key} EX 100`), 'FLUSHALL']) {
+    edge.warm(mget)
+    edge.call(write)
+    assert.equal(edge.call(mget), writer.call(mget), write)
+  }
+  edge.warm(mget)
+  assert.equal(new Set(edge.cache.describe().map(({ primaryId }) => primaryId)).size, 3)
+  const member = readerAt(mesh.nodes[0]!)
+  for (const key of keys) member.call(`GET ${key}`)
+  mesh.world.runFor(SETTLE_MS)
+  assert.ok(keys.some((key) => member.read(`GET ${key}`).isHit))
+})
+
+test('a hit never overtakes a muted write, and inline requests cannot be confused', () => {
+  const { edge, mesh, writer } = createScenario({}, 1)
+  edge.warm('GET k')
+  const pipeline = ['CLIENT REPLY SKIP', 'SET k new', 'GET k']
+  edge.write(Buffer.concat(pipeline.map((request) => encodeRequest(request.split(' ')))))
+  assert.equal(edge.take(), writer.call('GET k'))
+  writer.call('HSET h ab 1 c 2 a 3 bc 4')
+  for (const request of ['HMGET h "ab" "c"', 'HMGET h "a" "bc"']) {
+    edge.write(Buffer.from(`${request}\r\n`))
+    assert.equal(edge.take(), writer.call(request.replaceAll('"', '')))
+    mesh.world.runFor(SETTLE_MS)
+  }
+})
+
+test('replies up to the limit are cached, and errors and time-dependent replies never are', () => {
+  const { edge, writer } = createScenario({}, 1)
+  writer.call('SETRANGE large 40000 x')
+  writer.call('SETRANGE huge 1100000 x')
+  edge.warm('GET large')
+  edge.warm('MGET large')
+  for (const request of [
+    'GET huge',
+    `MGET${' large'.repeat(27)}`,
+    'LLEN large',
+    'TTL large',
+    'SRANDMEMBER s',
+    'EXISTS a b',
+  ])
+    for (let round = 0; round < 2; round++)
+      assert.deepEqual(edge.read(request), { reply: writer.call(request), isHit: false }, request)
+})
+
+test('a key that the primary evicts is invalidated', () => {
+  const { edge, mesh, primaryNode, writer } = createScenario({}, 1)
+  writer.call('SET k v')
+  edge.warm('GET k')
+  const { space } = primaryNode.node
+  space.evict(space.peek(0, Buffer.from('k'), 0, 1))
+  mesh.world.runFor(SETTLE_MS)
+  assert.equal(edge.call('GET k'), writer.call('GET absent'))
+})
+
+test('CONFIG SET resizes the cache and turns it off and on, and an unused subscription costs nothing', () => {
+  const { edge, mesh, primaryNode, writer } = createScenario({}, 1)
+  const { cacheSubscribers } = primaryNode.mesh.routing
+  writer.call('SETRANGE large 100000 x')
+  edge.warm('GET large')
+  edge.call('CONFIG SET reply-cache-size 64kb')
+  assert.ok(edge.cache.stats().bytes <= 65_536)
+  edge.warm('GET k')
+  edge.call('CONFIG SET max-staleness 0')
+  assert.equal(edge.read('GET k').isHit, false)
+  assert.equal(edge.cache.stats().bytes, 0)
+  edge.call('CONFIG SET max-staleness 3600000')
+  edge.warm('GET k')
+
+  mesh.world.runFor(70_000)
+  assert.equal(edge.cache.stats().isActive, false)
+  assert.equal(primaryNode.node.state.idleMode.isOn, true)
+  cacheSubscribers.limits.keptMs = 5000
+  runUntil(mesh, 'the end of the subscription', () => cacheSubscribers.count === 0)
+  assert.equal(primaryNode.node.space.watcherCount, 0)
+  assert.equal(primaryNode.mesh.pool.context.preamble, null)
+  edge.call('SET k new')
+  assert.equal(edge.warm('GET k'), writer.call('GET k'))
+})
+
+test('a subscriber that is displaced by another still reads its own writes', () => {
+  const { edge, mesh, primaryNode, readerAt, replica, writer } = createScenario()
+  const { cacheSubscribers } = primaryNode.mesh.routing
+  cacheSubscribers.limits.countMax = 1
+  edge.warm('GET k')
+  readerAt(mesh.nodes[replica]!).warm('GET k')
+  assert.equal(cacheSubscribers.count, 1)
+  edge.call('SET k new')
+  assert.equal(edge.call('GET k'), writer.call('GET k'))
+})
+
+test('an isolated replica gets hits up to the bound, and errors afterwards', () => {
+  const { edgeAddress, mesh, readerAt, replica } = createScenario()
+  const reader = readerAt(mesh.nodes[replica]!)
+  const reply = reader.warm('GET k')
+  const { address } = mesh.nodes[replica]!
+  for (const other of [...mesh.addresses, edgeAddress]) if (other !== address) mesh.world.cut(address, other)
+  mesh.world.runFor(3500)
+  assert.deepEqual(reader.read('GET k'), { reply, isHit: true })
+  mesh.world.runFor(1500)
+  assert.match(reader.call('GET k'), /CLUSTERDOWN/)
+})
