@@ -17,11 +17,12 @@ async function main(args: readonly string[]): Promise<void> {
   // The cache holds executable code, so keep it with the installation and out of the shared temporary directory. NODE_COMPILE_CACHE
   // overrides the location, and Node.js ignores a location that is not writable.
   if (typeof BUILD_COMMONJS !== 'undefined') enableCompileCache?.(join(__dirname, '../compile-cache'))
-  if (args[0] === 'start') {
+  const isEdge = args[0] === 'edge' && !args.includes('--help') && !args.includes('-h')
+  if (args[0] === 'start' || isEdge) {
     const { runNode } = await import('./server.ts')
     // By default the cache is written at exit, which a killed node never reaches.
     flushCompileCache?.()
-    await runNode(args.slice(1))
+    await runNode(args.slice(1), isEdge)
   } else {
     const { runCommand } = await import('./process/command-line.ts')
     await runCommand(args)

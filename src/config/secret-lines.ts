@@ -41,6 +41,6 @@ export function secretProblem(text: string, isEdgeNode: boolean): string | undef
     return 'an edge key is malformed: copy the whole line that hypercache secret --edge prints'
   if (users.size > 1) return 'its lines must be all secrets, or all edge keys of one user'
   if (!isEdgeNode && [...users][0] !== undefined)
-    return 'an edge key is valid only on an edge node: set virtual-nodes 0, or give this node the secret'
+    return 'an edge key is valid only on an edge node: use hypercache edge or virtual-nodes 0, or give this node the secret'
   return undefined
 }

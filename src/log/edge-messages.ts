@@ -9,6 +9,12 @@ export const IS_EDGE =
 export const NO_SEEDS =
   'an edge node cannot bootstrap a mesh: specify data nodes with --seeds or CLUSTER MEET'
 
+export function replyCacheMode(maxStalenessMs: number): string {
+  if (maxStalenessMs === 0)
+    return 'the reply cache is off: every read is forwarded. To answer repeated reads locally, set --max-staleness MS'
+  return `the reply cache is on: repeated reads are answered locally, and are at most ${maxStalenessMs} ms stale`
+}
+
 export function resumedAfterPause(ms: number, linkedCount: number): string {
   return `${formatDuration(ms)} after its pause this node is serving again, connected to ${pluralize(linkedCount, 'data node')}`
 }

@@ -110,6 +110,8 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
   const { clock, observers, peerStatuses, routing, scripts } = deps
   return {
     onLinkUp: (peerId, link) => {
+      // The timeouts for the remaining links depend on the round-trip time.
+      link.ping()
       deps.readiness.reports.onLinkUp(peerId)
       peerStatuses.onLinkUp(peerId, clock.monotonicMs())
       scripts.onLinkUp(peerId)

@@ -374,7 +374,7 @@ export class MeshNode {
     this.#earliestTickMs = Number.POSITIVE_INFINITY
     this.busy.onTick(nowMs)
     this.#slowOwner.onTick(nowMs)
-    this.edge?.refresh()
+    this.edge?.onTick(nowMs)
     this.edgeLinks.onTick(nowMs)
     this.routing.onTick(nowMs)
     this.clockReports.onTick(nowMs)

@@ -6,15 +6,16 @@ import { readFileSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { containerLimit } from '../config/container-memory.ts'
 import { helpText, type Loaded, loadConfig, redactArgs } from '../config/index.ts'
+import type { Sources } from '../config/load.ts'
 import { VERSION } from '../config/version.ts'
 
-/**
- * Returns the loaded configuration, or undefined after printing help, the version or usage errors. `ownFlags` lists
- * the command's flags that are not directives.
- */
-export function readArguments(argv: readonly string[], ownFlags: readonly string[] = []): Loaded | undefined {
+/** Returns the loaded configuration, or undefined after printing help, the version or usage errors. */
+export function readArguments(
+  argv: readonly string[],
+  command: Pick<Sources, 'isEdge' | 'ownFlags'>,
+): Loaded | undefined {
   const containerBytes = containerLimit(readFile, totalmem())
-  const loaded = loadConfig({ argv, environment: process.env, readFile, ownFlags, containerBytes })
+  const loaded = loadConfig({ argv, environment: process.env, readFile, containerBytes, ...command })
   if (loaded.action === 'help') printLine(helpText())
   else if (loaded.action === 'version') printVersion()
   else if (loaded.errors.length > 0) reportErrors(loaded.errors)

@@ -1,5 +1,5 @@
 /**
- * Dispatches all `hypercache` subcommands except `start`, such as starting a local mesh, querying a running mesh,
+ * Dispatches all `hypercache` subcommands except `start` and `edge`, such as starting a local mesh, querying a running mesh,
  * printing help, and generating a secret or an edge key (the credential of a proxy node that stores no data).
  */
 
@@ -106,7 +106,7 @@ function withConfigFile(args: CommandArguments): CommandArguments {
 
 /** `hypercache mesh`: runs several nodes on this machine, one process each. */
 async function startMesh(argv: readonly string[]): Promise<void> {
-  const loaded = readArguments(argv, OWN_FLAGS)
+  const loaded = readArguments(argv, { ownFlags: OWN_FLAGS })
   if (loaded === undefined) return
   const { nodes, environment, errors } = planLocalMesh(argv, loaded, process.stdout.isTTY === true)
   if (errors.length > 0) return reportErrors(errors)

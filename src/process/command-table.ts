@@ -33,6 +33,12 @@ Ctrl-C or SIGTERM drains all nodes and exits with 0; a second Ctrl-C kills them.
 A node that crashes or is killed is restarted with backoff. A node that exits on
 request (SHUTDOWN, SIGTERM) is not restarted.`
 
+const EDGE_NOTES = `
+An edge node stores no data and accepts every command. It needs outbound TCP to
+one seed, which may be a load balancer in front of the data nodes' bus ports.
+
+It accepts the same directives as a data node: see hypercache start --help.`
+
 const EXIT_CODES = `
 Exit codes: 0 success, 1 problem in the mesh, 2 invalid arguments, 3 no access to the node.`
 
@@ -62,6 +68,7 @@ export function createProgram({ err, out }: Pick<Terminal, 'out' | 'err'>, run: 
   // main.ts runs `start` without loading this module. It is declared here for help and suggestions.
   const start = program.command('start [FILE]').description('Start one node')
   start.configureHelp({ formatHelp: helpText }).action(() => start.help({ error: true }))
+  addEdgeCommand(program)
   program.commandsGroup('Inspect a mesh:')
   addInspectionCommands(add)
   program.commandsGroup('Change a mesh:')
@@ -105,6 +112,19 @@ function addMeshCommand(add: AddCommand): void {
     .addHelpText('after', MESH_NOTES)
     .allowUnknownOption()
     .allowExcessArguments()
+}
+
+/** As with `start`, main.ts runs this command itself. */
+function addEdgeCommand(program: CliCommand): void {
+  const edge = program.command('edge [FILE]').description('Start an edge node: a proxy that can cache reads')
+  edge
+    .option('--seeds <LIST>', 'HOST:PORT of a bus port or its load balancer (required)')
+    .option('--mesh-secret-file <FILE>', 'File with an edge key or the mesh secret')
+    .option('--max-staleness <MS>', 'Cache replies, at most this stale (default: 0, no cache)')
+    .option('--reply-cache-size <BYTES>', 'Memory limit of the cache')
+    .option('--port <PORT>', 'Client port (default: 6379)')
+    .addHelpText('after', EDGE_NOTES)
+    .action(() => edge.help({ error: true }))
 }
 
 function addInspectionCommands(add: AddCommand): void {

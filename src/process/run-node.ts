@@ -20,11 +20,11 @@ const EXIT_INTERNAL_ERROR = 70
 /** EX_IOERR. A disk failure during the initial load exits with 1 instead, like other startup failures. */
 const EXIT_DISK = 74
 
-/** `hypercache start`: resolves when the ports are open. */
-export async function runNode(argv: readonly string[]): Promise<void> {
+/** `hypercache start` and `hypercache edge`. Resolves when the ports are open. */
+export async function runNode(argv: readonly string[], isEdge = false): Promise<void> {
   hideSecrets()
   await xxhashReady
-  const loaded = readArguments(argv)
+  const loaded = readArguments(argv, { isEdge })
   if (loaded === undefined) return
   const { config, configFile, notices } = loaded
   const format = config.text('log-format')

@@ -148,6 +148,11 @@ export class Link implements ReceivingLink, WireEvents {
     return this.via.length > 0
   }
 
+  /** True if this edge node reached the peer at another address than the advertised one, such as a load balancer's. */
+  get isThroughSeed(): boolean {
+    return this.context.identity.isEdge && !this.isRelayed && this.remote !== this.peer.address
+  }
+
   /** True if the link will probably time out soon. */
   get isSuspect(): boolean {
     return this.detector?.isSuspect(this.lastReceivedAtMs) === true

@@ -136,11 +136,17 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     if (!current?.isUp) {
       if (this.isMember || current !== undefined) this.#searchIfNeeded(nowMs)
     } else if (this.#retiring.size === 0 && !this.isEdge) {
-      if (current.isRelayed ? this.#damping.mayReturn(nowMs) : current.isOutdated) this.#renewDirectly(nowMs)
+      if (this.wantsRenewal(nowMs)) this.#renewDirectly(nowMs)
       if (current.isRelayed) this.#renewRoute(current, nowMs)
       else if (current.isSuspect) this.#searchIfNeeded(nowMs)
       else if (this.#pendingRelayed?.isStandby) this.#pendingRelayed.close('dropped')
     }
+  }
+
+  wantsRenewal(nowMs: number): boolean {
+    const { current } = this
+    if (!current?.isUp || this.#retiring.size > 0) return false
+    return current.isRelayed ? this.#damping.mayReturn(nowMs) : current.isOutdated
   }
 
   wantsRoute(relaysCount: number): boolean {

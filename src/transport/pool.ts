@@ -261,6 +261,40 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     return this.#isLeaving ? undefined : peer?.linkForQueuing()
   }
 
+  /**
+   * Dials an address that may lead to any node, such as that of a load balancer. The link comes up only if that node has
+   * none yet or, with `isRenewal`, has one that should be replaced.
+   */
+  dialAny(address: Address, isRenewal: boolean): Link | undefined {
+    if (this.#isLeaving) return undefined
+    const owner: LinkOwner<Link> = {
+      refusalOf: (link, peer) => (this.#hasUseFor(link, peer.id) ? this.refusalOf(link, peer) : 'identity'),
+      onReady: (link) => this.onReady(link),
+      onGoodbye() {},
+      onGoodbyeReply() {},
+      onClosed: (link) => this.onLinkClosed(link),
+    }
+    this.counters.dials++
+    const link = new Link(this.context, owner, 'to', address)
+    link.isRenewal = isRenewal
+    this.#links.add(link)
+    link.start(this.#wires.dial(address, link))
+    return link
+  }
+
+  #hasUseFor(link: Link, id: string): boolean {
+    if (!link.isRenewal) return !this.isRedundant(link, id)
+    const isRenewing = [...this.#links].some(
+      (other) => other !== link && !other.isUp && other.claimedId === id,
+    )
+    return this.wantsRenewal(id) && !isRenewing
+  }
+
+  /** Whether a new direct link should replace the one in use, because that is relayed or has an outdated key. */
+  wantsRenewal(id: string): boolean {
+    return this.#peers.get(id)?.wantsRenewal(this.ports.monotonicMs()) === true
+  }
+
   /** Dials only to find out whether the node at this address has the same ID as this one. The link never comes up. */
   probe(address: Address): Link {
     const owner = {
@@ -430,7 +464,10 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     const link = new Link(this.context, peer, 'to', peer.address, hops.at(-1))
     link.via = hops.slice(0, -1)
     this.#links.add(link)
-    link.start(this.relays.dial(hops, link))
+    const onRerouted = (via: Route): void => {
+      link.via = via
+    }
+    link.start(this.relays.dial(hops, link, onRerouted))
     return link
   }
 

@@ -38,6 +38,8 @@ export interface RunOptions {
   readonly isPersistent?: boolean | undefined
   /** Number of edge nodes. They get their own clients and faults. */
   readonly edgeCount?: number
+  /** The edge nodes reach the mesh through a load balancer. */
+  readonly hasBalancer?: boolean
   /** Replaces random faults with a simulated operator who restarts the nodes of this deployment. */
   readonly deployment?: Deployment
   /** See simulated-world.ts. */
@@ -153,6 +155,7 @@ class DataRun {
     }
     this.mesh = new DataMesh({ ...meshOptions, areDatagramsBlocked, deployment, onLine, directivesOf })
     this.#edges = new EdgeNodes(this.mesh, options.edgeCount ?? 0)
+    if (options.hasBalancer) this.#edges.useBalancer()
   }
 
   run(): RunReport {
@@ -188,7 +191,7 @@ class DataRun {
     this.#requestAt(this.mesh.up.slice(0, 1), 'writer', this.#workload.firstRequests)
     this.#workload.watch?.(
       this.mesh,
-      this.#edges.nodes.map(({ address }) => address),
+      [...this.#edges.nodes, this.#edges.balancer].flatMap((host) => host?.address ?? []),
     )
     this.#addClients()
     const injector = this.#createInjector()

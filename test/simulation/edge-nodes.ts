@@ -5,12 +5,14 @@
 import { edgeKeyLine } from '../../src/transport/secret.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { DataNode } from './data-node.ts'
+import { BALANCER_POLICIES, LoadBalancer } from './load-balancer.ts'
 
 /** Probability that a call to `maybeInjectFault` injects one. */
 const FAULT_PROBABILITY = 0.2
 
 export class EdgeNodes {
   readonly nodes: DataNode[] = []
+  balancer: LoadBalancer | undefined
   readonly #mesh: DataMesh
   readonly #faults: unknown[][] = []
   readonly #user: string | undefined
@@ -20,6 +22,16 @@ export class EdgeNodes {
     this.#user = user
     this.#mesh = mesh
     for (let number = 0; number < count; number++) this.start(number)
+  }
+
+  get #seeds(): readonly string[] {
+    return this.balancer === undefined ? this.#mesh.addresses : [this.balancer.address]
+  }
+
+  /** Restarts the nodes with a load balancer as their only way to the current data nodes. */
+  useBalancer(): void {
+    this.balancer = new LoadBalancer(this.#mesh, 'round-robin')
+    for (const number of this.nodes.keys()) this.balancer.confine(this.start(number).address)
   }
 
   get faults(): unknown[] {
@@ -39,7 +51,7 @@ export class EdgeNodes {
    * Starts a process with a new ID. Any previous process with this number dies without closing or resetting its
    * connections.
    */
-  start(number: number, seeds: readonly string[] = this.#mesh.addresses, user = this.#user): DataNode {
+  start(number: number, seeds = this.#seeds, user = this.#user): DataNode {
     const { options, wires, world } = this.#mesh
     const previous = this.nodes[number]
     if (previous !== undefined) {
@@ -82,6 +94,8 @@ export class EdgeNodes {
     const { addresses, wires, world } = this.#mesh
     const { rng } = world
     if (this.nodes.length === 0 || !rng.chance(FAULT_PROBABILITY)) return
+    if (this.balancer !== undefined)
+      this.balancer.policy = BALANCER_POLICIES[rng.below(BALANCER_POLICIES.length)]!
     const number = rng.below(this.nodes.length)
     const { address } = this.nodes[number]!
     const endMs = world.nowMs + rng.between(100, 12_000)
@@ -90,7 +104,7 @@ export class EdgeNodes {
       world.at(endMs, () => world.resume(address))
     }
     const cut = (): void => {
-      const other = addresses[rng.below(addresses.length)]!
+      const other = this.balancer?.address ?? addresses[rng.below(addresses.length)]!
       world.cut(address, other)
       world.at(endMs, () => world.mend(address, other))
     }

@@ -3,7 +3,7 @@
  *
  *   npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
- *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
+ *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--edges 4 [--balancer]] [--brief] [--json] [--workers 2] [--slots 1024]
  *                       [--placement auto|together|spread] [--appendonly yes|no]    by default both are drawn from the seed
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
@@ -177,6 +177,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       placement: { type: 'string' },
       appendonly: { type: 'string' },
       operator: { type: 'boolean', default: false },
+      balancer: { type: 'boolean', default: false },
       edges: { type: 'string', default: '0' },
       strategy: { type: 'string' },
       scenario: { type: 'string' },
@@ -211,6 +212,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       ...(values.log ? { onLine: (node, line) => print(`${node} ${line.trimEnd()}`) } : {}),
       without: values.without,
       ...configuration,
+      hasBalancer: values.balancer,
       edgeCount: Number(values.edges),
       ...(size === undefined ? {} : { size: Number(size) }),
       ...(kinds === undefined ? {} : { kinds }),
@@ -296,7 +298,7 @@ else if (command === 'measure') {
   print(
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
-      '                      [--scenario swizzle-clog] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
+      '                      [--scenario swizzle-clog] [--edges 4 [--balancer]] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
       '                      [--placement auto|together|spread] [--appendonly yes|no]\n' +
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
       'npm run sim -- power|lost-machine [--without RULE] [the options of data]\n' +

@@ -43,6 +43,8 @@ export class RelayedLinks {
     for (const id of this.#detours.keys()) if (peerStatuses.get(id) === undefined) this.#detours.delete(id)
     for (const { id } of peerStatuses.all()) {
       const link = pool.upLink(id)
+      // Behind a load balancer, a relay is no sign of a fault.
+      if (link?.isRelayed && pool.upLink(link.via[0]!)?.isThroughSeed) continue
       if (link?.isRelayed) this.#onRelayed(id, nowMs)
       else if (link !== undefined) this.#onDirect(id, nowMs)
     }

@@ -1,7 +1,7 @@
 /**
  * Tracks the mesh from an edge node (`virtual-nodes 0`). An edge node stores no data, is not a member and does not
  * gossip, so it never counts toward a decision. It dials every data node, and each sends its member list
- * (edge-links.ts).
+ * (edge-links.ts). A single reachable address is enough (seed-dialer.ts).
  *
  *   seeds -> a member list -> links to all members -> requests are forwarded to the primaries
  *
@@ -19,6 +19,7 @@ import { backoffMs } from '../../transport/backoff.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
+import { SeedDialer } from './seed-dialer.ts'
 
 export interface EdgeCallbacks extends OperatorLog {
   /** Receives the latest SWAPDB mapping of database numbers that any data node has sent. */
@@ -42,12 +43,15 @@ const LINK_ROUND_TRIPS = 4
 const PING_TIMEOUT_MS = 500
 /** After a freeze this long, the data nodes have closed the links, so wait only long enough to read buffered input. */
 const [LONG_FREEZE_MS, READ_GRACE_MS] = [5000, 10]
+/** A link is stalled once the reply to its ping is this much later than the round-trip time suggests. */
+const STALLED_MS = 100
 
 export class EdgeNode implements MemberLiveness {
   seeds: readonly Address[] = []
   /** Requests are parked while this is true. */
   isLinking = false
   readonly #deps: EdgeDeps
+  readonly #seedDialer: SeedDialer
   /** The latest member list from each linked data node, oldest link first. */
   readonly #lists = new Map<string, MemberList & { orderVersion: number; order: Uint8Array }>()
   /** Data nodes whose links have not replied to a ping since a freeze. */
@@ -65,6 +69,7 @@ export class EdgeNode implements MemberLiveness {
 
   constructor(deps: EdgeDeps) {
     this.#deps = deps
+    this.#seedDialer = new SeedDialer(deps.pool)
     this.#lastRunMs = deps.clock.monotonicMs()
     this.#lastRunWallMs = deps.clock.wallMs()
     deps.handlers.bind('members', (from, { body, correlation, fields }) => {
@@ -120,9 +125,10 @@ export class EdgeNode implements MemberLiveness {
   }
 
   start(seeds: readonly Address[]): void {
-    const { log } = this.#deps.node
+    const { config, log } = this.#deps.node
     this.seeds = seeds
     log.notice(messages.IS_EDGE, { seeds: seeds.join(', ') })
+    log.notice(messages.replyCacheMode(config.number('max-staleness')))
     if (seeds.length === 0) log.warning(messages.NO_SEEDS)
   }
 
@@ -144,6 +150,11 @@ export class EdgeNode implements MemberLiveness {
     if (this.#detectResume()) this.refresh()
   }
 
+  onTick(nowMs: number): void {
+    this.refresh()
+    this.#closeFailedLinks(nowMs)
+  }
+
   /** Called at each tick, and when lists or links have changed. */
   refresh(): void {
     const nowMs = this.#deps.clock.monotonicMs()
@@ -158,6 +169,8 @@ export class EdgeNode implements MemberLiveness {
     const hasChanged = this.#checkLinks(nowMs)
     if (this.#currentList !== former) this.#applyList(this.#currentList!, former)
     else if (hasChanged) this.#deps.onMembers(false)
+    if (best !== undefined && this.#discoveryAttempts > 0) this.#seedDialer.onMeshFound()
+    this.#seedDialer.poll(this.seeds, [...(this.#currentList?.members.values() ?? [])], best === undefined)
     if (best === undefined) return this.#discover(nowMs)
     this.#discoveryAttempts = 0
     if (this.#resumedMs === undefined || this.isLinking) return
@@ -204,7 +217,26 @@ export class EdgeNode implements MemberLiveness {
     return hasChanged
   }
 
-  /** Runs when no linked node is in a mesh. Dials the seeds and the addresses of the last known members. */
+  /**
+   * An edge node has no failure detector, which needs UDP. Instead of waiting for the timeout of a stalled link, it
+   * closes the link as soon as the responsive data nodes report that peer as failed.
+   */
+  #closeFailedLinks(nowMs: number): void {
+    // After a freeze of this node, every link looks stalled until its input has been read.
+    if (this.#unverified.size > 0) return
+    const stalled: Link[] = []
+    const responsiveLists: MemberList[] = []
+    for (const [id, list] of this.#lists) {
+      const link = this.#deps.pool.upLink(id)
+      if (link !== undefined && isStalled(link, nowMs)) stalled.push(link)
+      else responsiveLists.push(list)
+    }
+    if (stalled.length === 0) return
+    const members = bestOf(responsiveLists)?.members
+    for (const link of stalled) if (members?.get(link.peer.id)?.mayHold === false) link.close('silent')
+  }
+
+  /** Runs when no linked node is in a mesh. Dials the addresses of the last known members. */
   #discover(nowMs: number): void {
     const { pool } = this.#deps
     if (!this.isLinking && !this.#isCutOff) {
@@ -215,7 +247,6 @@ export class EdgeNode implements MemberLiveness {
     if (nowMs < this.#nextDiscoveryMs) return
     this.#nextDiscoveryMs =
       nowMs + backoffMs(this.#discoveryAttempts++, pool.limits.backoff, pool.ports.random())
-    for (const address of this.seeds) pool.linkToAddress(address)
     for (const { address } of this.#currentList?.members.values() ?? []) pool.linkToAddress(address)
   }
 
@@ -252,4 +283,9 @@ export class EdgeNode implements MemberLiveness {
     })
     this.#deps.clock.after(waitMs, () => this.#deps.soon(() => hasReply || link.close('dropped')))
   }
+}
+
+function isStalled({ lastReceivedAtMs, pings, roundTrip }: Link, nowMs: number): boolean {
+  const silentMs = nowMs - Math.max(pings.sentMs, lastReceivedAtMs)
+  return pings.isInFlight && silentMs > roundTrip.timeoutMs + STALLED_MS
 }

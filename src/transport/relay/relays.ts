@@ -18,6 +18,8 @@
  * 6. A link with fewer relays replaces one with more, without losing a frame. Both endpoints keep dialing the direct
  *    path (peer.ts), unless it has been flapping (flap-damping.ts).
  * 7. Neither the end of a relayed link nor a refused dial after it shows that the peer's process has exited.
+ * 8. An edge node dials the first hop at the address where it has reached that neighbor. If that is a load balancer
+ *    (mesh/edge/seed-dialer.ts), any neighbor that gets the connection takes the place of the first relay.
  *
  * EXAMPLE. A firewall starts to drop the packets between A and C.
  *   A        closes its silent link to C.
@@ -40,7 +42,7 @@ import {
 } from '../link-ports.ts'
 import { verbs } from '../verbs.ts'
 import type { Address, Wire, WireEvents, WireLayer, Wires } from '../wires.ts'
-import { isRoute, NO_ROUTE, type Route } from './route.ts'
+import { enteringAt, isRoute, NO_ROUTE, type Route } from './route.ts'
 import { Splice, type SpliceOwner } from './splice.ts'
 import { Tunnel } from './tunnel.ts'
 
@@ -62,6 +64,11 @@ const DRAIN_MS = 50
 /** The share of the splices and of the waiting queries that non-members, such as edge nodes, may use together. */
 const NON_MEMBER_SHARE = 0.5
 
+/** The least time that a tunnel through a load balancer gets to reach a node. */
+const BALANCER_TIMEOUT_MS = 500
+/** One each for TCP, TLS and the challenge. */
+const CHALLENGE_ROUND_TRIPS = 3
+
 const UNENCRYPTED: WireLayer = {
   dial: (open, events) => open(events),
   accept: (wire, accept) => accept(wire),
@@ -77,8 +84,8 @@ export class Relays {
   readonly #splices = new Set<Splice>()
   /** Splices that are about to be closed, and when. */
   readonly #draining = new Map<Splice, number>()
-  /** The handshakes of outgoing tunnels. */
-  readonly #dialing = new Set<Link>()
+  /** The handshakes of outgoing tunnels, and when each is abandoned if no node has answered. */
+  readonly #dialing = new Map<Link, number>()
   /** The queries that wait for a ping on each link. */
   readonly #verifying = new Map<Link, ((isAlive: boolean) => void)[]>()
   readonly #spliceOwner: SpliceOwner = {
@@ -110,13 +117,17 @@ export class Relays {
     return this.#neighbor(id)?.isEdge === false
   }
 
-  /** Opens a connection to the last of `hops` through the others. Requires `canDial` for the first. */
-  dial(hops: Route, events: WireEvents): Wire {
-    return this.#encryption.dial((raw) => this.#dialNextHop([this.#selfId, ...hops], raw), events)
+  /**
+   * Opens a connection to the last of `hops` through the others. Requires `canDial` for the first. `onRerouted` receives
+   * the actual relays if a load balancer has chosen another first one.
+   */
+  dial(hops: Route, events: WireEvents, onRerouted?: (via: Route) => void): Wire {
+    return this.#encryption.dial((raw) => this.#dialNextHop([this.#selfId, ...hops], raw, onRerouted), events)
   }
 
   /** Decides on a tunnel that an authenticated peer requests. */
-  refusalOf(route: Route, peer: PeerIdentity): Refusal | undefined {
+  refusalOf(requested: Route, peer: PeerIdentity): Refusal | undefined {
+    const route = this.#actualRoute(requested, peer)
     const at = route.indexOf(this.#selfId)
     const isFromNeighbor = route[at - 1] === peer.id && this.#neighbor(peer.id)?.isEdge === peer.isEdge
     // An edge node never relays, so it cannot speak for another origin.
@@ -127,7 +138,7 @@ export class Relays {
 
   /** Takes over the connection of an incoming tunnel that `refusalOf` has just accepted. */
   accept(handshake: Link): void {
-    const route = handshake.tunnelRoute
+    const route = this.#actualRoute(handshake.tunnelRoute, handshake.peer)
     const takeOver = (events: WireEvents): Wire => handshake.handOver(events)
     if (route.at(-1) !== this.#selfId) {
       const dial = (events: WireEvents): Wire => this.#dialNextHop(route, events)
@@ -170,7 +181,10 @@ export class Relays {
   }
 
   onTick(nowMs: number): void {
-    for (const handshake of this.#dialing) handshake.onTick(nowMs)
+    for (const [handshake, abandonAtMs] of this.#dialing) {
+      if (nowMs >= abandonAtMs && handshake.claimedId === undefined) handshake.close('deadline')
+      else handshake.onTick(nowMs)
+    }
     for (const [splice, closeAtMs] of this.#draining) if (nowMs >= closeAtMs) splice.close()
     if (nowMs < this.#nextSweepMs) return
     this.#nextSweepMs = nowMs + SWEEP_INTERVAL_MS
@@ -223,26 +237,40 @@ export class Relays {
     return false
   }
 
+  #actualRoute(requested: Route, peer: PeerIdentity): Route {
+    return peer.isEdge && requested[0] === peer.id ? enteringAt(requested, this.#selfId) : requested
+  }
+
+  /** A balancer may choose a frozen node, which does not justify waiting for the usual deadline of a handshake. */
+  #abandonAtMs(neighbor: Link): number {
+    if (!neighbor.isThroughSeed || neighbor.roundTrip.sampleCount === 0) return Number.POSITIVE_INFINITY
+    const timeoutMs = BALANCER_TIMEOUT_MS + CHALLENGE_ROUND_TRIPS * neighbor.roundTrip.timeoutMs
+    return this.#host.context.ports.monotonicMs() + timeoutMs
+  }
+
   #neighbor(id: string): PeerIdentity | undefined {
     const link = this.#host.upLink(id)
     return link === undefined || link.isRelayed ? undefined : link.peer
   }
 
-  #dialNextHop(route: Route, events: WireEvents): Wire {
-    const { address, id } = this.#neighbor(route[route.indexOf(this.#selfId) + 1]!)!
+  #dialNextHop(route: Route, events: WireEvents, onRerouted?: (via: Route) => void): Wire {
+    const neighbor = this.#host.upLink(route[route.indexOf(this.#selfId) + 1]!)!
+    const { isThroughSeed, peer } = neighbor
+    const address = isThroughSeed ? neighbor.remote : peer.address
     const owner: LinkOwner<Link> = {
       refusalOf: () => undefined,
       onReady: (link) => {
         this.#dialing.delete(link)
+        if (link.peer.id !== peer.id) onRerouted?.(enteringAt(route, link.peer.id).slice(1, -1))
         tunnel.onAccepted()
       },
       onGoodbye() {},
       onGoodbyeReply() {},
       onClosed: (link) => void this.#dialing.delete(link),
     }
-    const handshake = new Link(this.#host.context, owner, 'to', address, id)
+    const handshake = new Link(this.#host.context, owner, 'to', address, isThroughSeed ? '' : peer.id)
     handshake.tunnelRoute = route
-    this.#dialing.add(handshake)
+    this.#dialing.set(handshake, this.#abandonAtMs(neighbor))
     const tunnel = new Tunnel((raw) => this.#wires.dial(address, raw), handshake)
     tunnel.events = events
     return tunnel

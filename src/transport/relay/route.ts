@@ -20,6 +20,12 @@ export const isRoute: FieldCheck<Route> = (value) =>
   value.every((id) => isId(id)) &&
   new Set(value).size === value.length
 
+/** The route of a connection that a load balancer has passed to the node `id`, whichever first relay was intended. */
+export function enteringAt(route: Route, id: string): Route {
+  const at = route.indexOf(id)
+  return [route[0]!, id, ...route.slice(Math.max(at, 1) + 1)]
+}
+
 const isIdOrEmpty: FieldCheck<string> = (value) => value === '' || isId(value)
 
 export const routeVerbs = {

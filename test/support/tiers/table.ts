@@ -289,6 +289,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/interrupted-failovers.test.ts',
       'test/simulation/disk-majority.test.ts',
       'test/simulation/liveness.test.ts',
+      'test/simulation/one-address.test.ts',
     ],
   },
   // Partitions and outages that last minutes.
