@@ -1,4 +1,4 @@
-# A cache of three nodes. Write the four files in ./secrets, then: docker compose up --wait
+# A cache of three nodes. Write the five files in ./secrets, then: docker compose up --wait
 # More: docs/operations/deployment.md
 
 x-node: &node
@@ -32,6 +32,14 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
 
+x-edge: &edge
+  <<: *node
+  profiles: [edge]
+  environment:
+    HYPERCACHE_MESH_SECRET_FILE: /run/secrets/edge-key
+    HYPERCACHE_REQUIREPASS_FILE: /run/secrets/edge-password
+  secrets: [edge-key, edge-password]
+
 secrets:
   mesh-secret: { file: ./secrets/mesh-secret }
   # For operators and Redis clients. Over HTTP it allows everything, so give out the tokens there.
@@ -42,6 +50,12 @@ secrets:
   http-read-token: { file: ./secrets/http-read-token }
   # For Prometheus.
   http-metrics-token: { file: ./secrets/http-metrics-token }
+  # For edge nodes: docker compose exec -T cache-1 hypercache secret --edge default > secrets/edge-key
+  edge-key: { file: ./secrets/edge-key }
+  # For the clients of edge nodes.
+  edge-password: { file: ./secrets/edge-password }
+
+networks: { remote: {} }
 
 volumes: { data-1: {}, data-2: {}, data-3: {} }
 
@@ -67,3 +81,25 @@ services:
     volumes:
       - data-3:/data
       #tls - ./secrets/tls:/run/tls:ro
+
+  # Edge nodes. Write their two secrets, then: docker compose --profile edge up --wait
+
+  # For an application that accepts only one Redis URL: sidecar:6379 survives the loss of any data node.
+  sidecar:
+    <<: *edge
+    command: [edge, --id, sidecar, --seeds, "cache-1:16379,cache-2:16379,cache-3:16379"]
+    ports: ["127.0.0.1:6382:6379"]
+  # A cache for a distant application. Its network stands for another region, which reaches only the balancer.
+  remote-cache:
+    <<: *edge
+    command: [edge, --id, remote-cache, --seeds, "balancer:16379", --max-staleness, "5000"]
+    ports: ["127.0.0.1:6383:6379"]
+    networks: [remote]
+  balancer:
+    image: haproxy:3.0-alpine
+    profiles: [edge]
+    volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
+    networks: [default, remote]
+    restart: unless-stopped
+    read_only: true
+    cap_drop: [ALL]

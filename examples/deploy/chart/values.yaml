@@ -55,6 +55,31 @@ jobResources:
   requests: { cpu: 100m, memory: 256Mi }
   limits: { memory: 1Gi }
 
+# Edge nodes behind the service SERVICE-edge. They store no data, and can cache reads (docs/operations/edge-nodes.md).
+# With tls, the certificate must cover that name too. For an edge node in the pod of an application, see ../sidecar.yaml.
+edge:
+  replicas: 0
+  # Install no data nodes, for a release in another region. Never set it on a release that has data nodes: it deletes them.
+  only: false
+  # HOST:PORT of the busService of another release. Empty: the data nodes of this one.
+  seeds: ""
+  # Required: a secret with the keys edge-key, requirepass, http-token and http-metrics-token.
+  existingSecret: ""
+  # Directives. "max-staleness: 5000" enables the reply cache. Those that must match the mesh, such as mesh-name, are taken from config.
+  config: {}
+  # Use the memory limit of the data nodes, because the limits on the size of requests follow it.
+  resources:
+    requests: { cpu: 250m, memory: 256Mi }
+    limits: { memory: 1Gi }
+
+# A TCP load balancer in front of the bus ports, for edge nodes outside this cluster.
+busService:
+  enabled: false
+  # Required: the networks of the edge nodes, such as 10.8.0.0/16. Add that of the balancer if it replaces source addresses.
+  sourceRanges: []
+  # Most providers have an annotation that keeps the address private.
+  annotations: {}
+
 # It needs a network plugin that enforces policies. Pods of this namespace with the label SERVICE-client=true are admitted,
 # and edge nodes with SERVICE-edge=true.
 networkPolicy:

@@ -6,14 +6,16 @@ import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import tls from 'node:tls'
+import { parse } from 'yaml'
 import { type Client, connect, ReplyError } from '../../../resp/index.ts'
 import type { Overview } from '../../../src/mesh/management/reports.ts'
 import { Authority } from '../../support/certificates.ts'
 import { eventually } from '../../support/eventually.ts'
+import { readText } from '../../support/repository.ts'
 import { type Cluster, DEADLINE_MS } from './cluster.ts'
 import { type Container, get } from './container.ts'
 import { SECRET_FILES } from './deployments.ts'
-import { NAME } from './helm.ts'
+import { NAME, rendered } from './helm.ts'
 
 const WRITE_EVERY_MS = 50
 const SERVICE = `${NAME}.prod.svc`
@@ -145,12 +147,24 @@ function addCertificate({ secrets }: Cluster): void {
   secrets.prometheus = { 'tls.crt': TLS_CLIENT.cert, 'tls.key': TLS_CLIENT.key }
 }
 
+async function runEdgeNodes(cluster: Cluster): Promise<void> {
+  const existingSecret = `${NAME}-edge`
+  const edgeKey = await cluster.pods.get(0)!.exec(['hypercache', 'secret', '--edge', 'default'])
+  cluster.secrets[existingSecret] = { ...SECRET_FILES, 'edge-key': edgeKey }
+  const release = await rendered({ edge: { replicas: 1, existingSecret, config: { 'max-staleness': 5000 } } })
+  assert.match(await cluster.runEdge(release['Deployment-edge'].spec.template.spec), /the reply cache is on/)
+  const sidecar = readText('examples/deploy/sidecar.yaml').replace(/hypercache(?=-peers|-edge)/g, NAME)
+  const pod = parse(sidecar).spec.template.spec
+  assert.match(await cluster.runEdge({ ...pod, containers: pod.initContainers }), /the reply cache is off/)
+}
+
 export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<void>>> = {
   async 'the chart with its defaults keeps all writes: scaled, updated, and with all pods deleted or killed'(
     cluster,
   ) {
     const application = new Application(cluster)
     await cluster.apply({})
+    await runEdgeNodes(cluster)
     await application.upgrade({ replicas: 5 })
     await application.upgrade({ replicas: 3 })
     await application.changeOldKeys()

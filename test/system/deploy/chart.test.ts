@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test from 'node:test'
+import { Deployment } from 'kubernetes-models/apps/v1/Deployment'
 import { StatefulSet } from 'kubernetes-models/apps/v1/StatefulSet'
 import { CronJob } from 'kubernetes-models/batch/v1/CronJob'
 import { Job } from 'kubernetes-models/batch/v1/Job'
@@ -19,7 +20,7 @@ import { VERSION } from '../../../src/config/version.ts'
 import { readText } from '../../support/repository.ts'
 import { helm, NAME, NEEDS_HELM, rendered } from './helm.ts'
 
-const MODELS = { CronJob, Job, NetworkPolicy, PodDisruptionBudget, Secret, Service, StatefulSet }
+const MODELS = { CronJob, Deployment, Job, NetworkPolicy, PodDisruptionBudget, Secret, Service, StatefulSet }
 /** Every string starting with `my-` must appear in a rendered object. */
 const EVERYTHING = {
   image: { repository: 'my-image', tag: 'my-tag' },
@@ -35,6 +36,13 @@ const EVERYTHING = {
     clientCertificateSecret: 'my-scraper',
     labels: { release: 'my-prometheus' },
   },
+  edge: {
+    replicas: 2,
+    seeds: 'my-balancer:16379',
+    existingSecret: 'my-edge',
+    config: { 'max-staleness': 5000 },
+  },
+  busService: { enabled: true, sourceRanges: ['10.8.0.0/16'], annotations: { scheme: 'my-scheme' } },
   podAnnotations: { note: 'my-note' },
   nodeSelector: { pool: 'my-pool' },
   tolerations: [{ key: 'my-taint', operator: 'Exists' }],
@@ -107,7 +115,8 @@ test(
       [...release.NetworkPolicy.spec.ingress]
         .filter(
           ({ from }) =>
-            !from?.length || [...from].some(({ podSelector }) => selects(podSelector.matchLabels, labels)),
+            !from?.length ||
+            [...from].some(({ podSelector }) => podSelector && selects(podSelector.matchLabels, labels)),
         )
         .flatMap(({ ports }) => [...ports].map(({ port, protocol = '' }) => port + protocol))
         .join()
@@ -121,6 +130,41 @@ test(
     assert.equal(portsOf({ ...node, 'app.kubernetes.io/instance': 'other' }), '')
   },
 )
+
+test(
+  'a release of only edge nodes has no data nodes, and gets none of their secrets',
+  NEEDS_HELM,
+  async () => {
+    const release = await rendered({ ...EVERYTHING, edge: { ...EVERYTHING.edge, only: true } })
+    assert.deepEqual(Object.keys(release).sort(), [
+      'Deployment-edge',
+      'NetworkPolicy-edge',
+      'Service-edge',
+      'ServiceMonitor',
+    ])
+    assert.doesNotMatch(JSON.stringify(release), /my-secret/)
+    const { metadata, spec } = release['Deployment-edge'].spec.template
+    const service = release['Service-edge'].spec
+    for (const selector of [service.selector, release['NetworkPolicy-edge'].spec.podSelector.matchLabels])
+      assert.ok(selects(selector, metadata.labels))
+    assert.equal(release.ServiceMonitor.spec.endpoints[0].port, service.ports[1].name)
+    const environment = Object.fromEntries(
+      [...spec.containers[0].env].map(({ name, value }) => [name, value]),
+    )
+    const { config, errors, notices } = loadConfig({
+      argv: [],
+      environment,
+      readFile: (path) => path,
+      isEdge: true,
+    })
+    assert.deepEqual([...errors, ...notices], [])
+    assert.deepEqual([config.number('max-staleness'), config.text('mesh-name')], [5000, 'my-mesh'])
+  },
+)
+
+test('the sidecar example matches the Kubernetes schema', () => {
+  new Deployment(parse(readText('examples/deploy/sidecar.yaml'))).validate()
+})
 
 test('Prometheus and the jobs get only the secrets that they need', NEEDS_HELM, async () => {
   const [{ authorization, tlsConfig }] = (await rendered(EVERYTHING)).ServiceMonitor.spec.endpoints
@@ -223,6 +267,11 @@ test('bad values are refused, and the error names them', NEEDS_HELM, async () =>
       /a certificate of its own/,
     ],
     [{ resources: { limits: { memory: '512m' } } }, /memory/],
+    [{ edge: { replicas: 1 } }, /set edge.existingSecret/],
+    [{ edge: { only: true } }, /set edge.replicas/],
+    [{ edge: { only: true, replicas: 1 } }, /set edge.seeds/],
+    [{ edge: { ...EVERYTHING.edge, config: { seeds: 'a:1' } } }, /edge.config.seeds .* use edge.seeds/],
+    [{ busService: { enabled: true } }, /set busService.sourceRanges/],
     [{ backup: { keep: 0 } }, /keep/],
     [{ backup: { schedule: 'daily' } }, /schedule/],
     [{ backup: { restoreFile: 'a; rm b' } }, /restoreFile/],

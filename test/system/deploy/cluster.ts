@@ -106,6 +106,16 @@ export class Cluster {
       await eventually(`pod ${ordinal} is ready`, async () => (await pod.probe()).every(Boolean), DEADLINE_MS)
   }
 
+  /** Starts the first container of a pod that holds an edge node, and stops it once it is ready. Returns its log. */
+  async runEdge(spec: IPodSpec): Promise<string> {
+    const pod = this.#run(spec, { 'metadata.name': 'edge' })
+    const isReady = async () => /ready to accept/.test(pod.output) && (await pod.probe()).every(Boolean)
+    await eventually(() => `the edge node is ready: ${pod.output}`, isReady, DEADLINE_MS)
+    assert.equal(await pod.stop(), 0)
+    this.#free.push(pod.place)
+    return pod.output
+  }
+
   runCronJob(name: string): Promise<string> {
     return this.#runJob(this.release[`CronJob-${name}`].spec.jobTemplate.spec.template.spec)
   }
@@ -118,15 +128,24 @@ export class Cluster {
   #updateDns(): void {
     const { serviceName } = this.release.StatefulSet.spec
     const lines = [...this.pods].map(
-      ([at, { place }]) => `${place.host} ${NAME}-${at}.${serviceName} ${NAME}\n`,
+      ([at, { place }]) => `${place.host} ${NAME}-${at}.${serviceName} ${serviceName} ${NAME}\n`,
     )
     // Overwrite in place, so readers never see an empty file.
     writeFileSync(this.#hostsFile, lines.join('').padEnd(1024), { flag: 'r+' })
   }
 
   #run(pod: IPodSpec, metadata: Readonly<Record<string, string>>): Container {
-    const { args, command, env, livenessProbe, ports, readinessProbe, resources, volumeMounts } =
-      pod.containers[0]!
+    const {
+      args,
+      command,
+      env,
+      livenessProbe,
+      ports,
+      readinessProbe,
+      resources,
+      startupProbe,
+      volumeMounts,
+    } = pod.containers[0]!
     const place = this.#free.shift()!
     const fields: Record<string, string> = { ...metadata, 'status.podIP': place.host }
     const variables: Record<string, string> = {}
@@ -144,7 +163,7 @@ export class Cluster {
           this.#directoryOf(pod.volumes!.find((one) => one.name === name)!),
         ]),
       ),
-      probes: [livenessProbe, readinessProbe]
+      probes: [livenessProbe, readinessProbe, startupProbe]
         .flatMap((probe) => probe?.httpGet ?? [])
         .map(({ path, port, scheme }) => ({
           path: path!,

@@ -93,6 +93,30 @@ export const compose: Deployment = (index, _address, hasOptions) => {
   }
 }
 
+/** An edge node of the compose file. */
+export function composeEdge(name: string, edgeKey: string): NodeSpec {
+  const { command, environment, secrets } = parse(read('compose.yaml', true), { merge: true }).services[name]
+  const files = { 'edge-key': edgeKey, 'edge-password': SECRETS.CACHE_PASSWORD }
+  assert.deepEqual(secrets, Object.keys(files))
+  return withSecrets({ ...dockerRun(environment, command), files }, '/run/secrets', secrets)
+}
+
+/** The machine of fly-edge.toml, and the sidecar in its comment. */
+export function flyEdges(edgeKey: string): Record<'remote' | 'sidecar', NodeSpec> {
+  const text = read('fly-edge.toml')
+  const setting = (name: string) => JSON.parse(after('fly-edge.toml', name))
+  const secrets = { HYPERCACHE_MESH_SECRET: edgeKey.trim(), HYPERCACHE_REQUIREPASS: SECRETS.CACHE_PASSWORD }
+  const variables = Object.fromEntries(text.match(/^HYPERCACHE_\w+/gm)!.map((name) => [name, setting(name)]))
+  return {
+    remote: {
+      ...dockerRun({ ...variables, ...secrets, FLY_REGION: 'syd' }),
+      command: setting('exec'),
+      probes: [{ port: setting('port'), path: setting('path') }],
+    },
+    sidecar: dockerRun(secrets, /^# +hypercache (edge .*)/m.exec(text)![1]!.split(' ')),
+  }
+}
+
 /** Uses the configuration file shown in the docs. */
 export const systemd: Deployment = (index, _address, hasOptions) => {
   const setting = (name: string): string => after('hypercache.service', name)

@@ -17,9 +17,12 @@ import { buildImage, Container, volumeIn } from './container.ts'
 import {
   backupCommand,
   compose,
+  composeEdge,
   type Deployment,
   dockerRun,
   fly,
+  flyEdges,
+  type NodeSpec,
   render,
   SECRET_FILES,
   SECRETS,
@@ -59,6 +62,11 @@ class Platform {
       execFileSync(...this.#network.place(machine).launch('ip', args))
       this.#network.partition([machine], this.#machines.slice(0, i))
     }
+  }
+
+  /** Adds a DNS name for a machine, from the next start on. */
+  alias(index: number, name: string): void {
+    this.#hosts[index] += `${this.#addresses[index]} ${name}\n`
   }
 
   volume(files?: Readonly<Record<string, string>>): string {
@@ -134,6 +142,17 @@ async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number):
   assert.equal(await call(nodes[1]!, 'MGET', ...KEYS), KEYS.join())
 }
 
+const edgeKeyOf = (node: Container): Promise<string> =>
+  node.exec(['hypercache', 'secret', '--edge', 'default'])
+
+/** Runs an edge node on the last machine, while one data node is down. */
+async function edgeServes(platform: Platform, spec: NodeSpec, cache: 'on' | 'off'): Promise<void> {
+  const edge = await ready(platform.start(() => spec, MACHINES - 1))
+  assert.match(edge.output, new RegExp(`the reply cache is ${cache}`))
+  if (!spec.command.includes('127.0.0.1')) assert.equal(await call(edge, 'MGET', ...KEYS), KEYS.join())
+  assert.equal(await edge.stop(), 0)
+}
+
 /** Starts three nodes with the TLS and persistence settings enabled. */
 const three = (platform: Platform, deployment: Deployment) =>
   [0, 1, 2].map((i) => platform.start(deployment, i, true))
@@ -171,6 +190,11 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
     assert.deepEqual(await early.probe(), [false])
     await servesAndStops([platform.start(compose, 0, true), platform.start(compose, 1, true), early], 128)
     assert.match(await early.exec(backupCommand('compose.yaml')), BACKED_UP)
+    const edgeKey = await edgeKeyOf(early)
+    await edgeServes(platform, composeEdge('sidecar', edgeKey), 'off')
+    // test/system/namespaces/one-address.test.ts runs the real balancer.
+    platform.alias(2, 'balancer')
+    await edgeServes(platform, composeEdge('remote-cache', edgeKey), 'on')
   },
 
   async 'three machines with the systemd unit form a mesh'(platform) {
@@ -197,6 +221,9 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
     const nodes = three(platform, fly)
     await servesAndStops(nodes, 350)
     assert.match(await nodes[2]!.exec(backupCommand('fly.toml')), BACKED_UP)
+    const { remote, sidecar } = flyEdges(await edgeKeyOf(nodes[2]!))
+    await edgeServes(platform, remote, 'on')
+    await edgeServes(platform, sidecar, 'off')
   },
 }
 

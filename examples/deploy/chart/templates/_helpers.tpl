@@ -26,6 +26,11 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: node
 {{- end }}
 
+{{- define "hypercache.edgeLabels" -}}
+{{ include "hypercache.labels" . }}
+app.kubernetes.io/component: edge
+{{- end }}
+
 {{/* It ends with the labels, so that an object can add more. */}}
 {{- define "hypercache.metadata" -}}
 namespace: {{ .Release.Namespace | quote }}
@@ -69,6 +74,24 @@ env:
   {{- else if .Values.tls.authClients }}
   {{- fail "tls.authClients needs a certificate: set tls.existingSecret" }}
   {{- end }}
+{{- end }}
+
+{{/* Directives as variables. Takes config, its path in the values, and cures: advice for the directives that the chart sets. */}}
+{{- define "hypercache.directives" -}}
+{{- range $directive, $value := .config }}
+{{- range $pattern, $cure := $.cures }}
+{{- if regexMatch (printf "^(%s)$" $pattern) $directive }}
+{{- fail (printf "%s.%s is set by the chart: %s" $.path $directive $cure) }}
+{{- end }}
+{{- end }}
+- name: HYPERCACHE_{{ $directive | upper | replace "-" "_" }}
+  {{- /* Helm reads yes as true, and would write a large number with an exponent. */}}
+  {{- if kindIs "bool" $value }}
+  value: {{ ternary "yes" "no" $value | quote }}
+  {{- else }}
+  value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+  {{- end }}
+{{- end }}
 {{- end }}
 
 {{/*

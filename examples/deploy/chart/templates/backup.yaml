@@ -14,6 +14,7 @@ echo "Restoring ${file:?there is no backup of this release: set backup.restoreFi
 exec hypercache import $file --host $name
 {{- end }}
 
+{{- if not (.Values.edge).only }}
 {{- with .Values.backup.existingClaim }}
 apiVersion: batch/v1
 kind: CronJob
@@ -42,4 +43,5 @@ spec:
       backoffLimit: 2
       template:
         {{- include "hypercache.job" (dict "root" $ "script" "restore" "claim" .) | nindent 8 }}
+{{- end }}
 {{- end }}

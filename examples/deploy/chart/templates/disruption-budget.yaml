@@ -1,3 +1,4 @@
+{{- if not (.Values.edge).only }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -9,3 +10,4 @@ spec:
   selector:
     matchLabels:
       {{- include "hypercache.nodeLabels" . | nindent 6 }}
+{{- end }}

@@ -8,7 +8,8 @@ for number in $(echo "$members" | sed -En "s/^$name-([0-9]+) .*/\1/p" | sort -rn
   # Kubernetes would restart a node that stops.
   [ $number -lt $replicas ] || hypercache drain $name-$number --keep-running --host $host
 done
-{{- end -}}
+{{- end }}
+{{- if not (.Values.edge).only }}
 # Kubernetes stops all surplus pods at once, and a node with a disk expects to come back. So they leave the mesh first, one at a
 # time. If that is not safe, the job fails, and with it the upgrade.
 apiVersion: batch/v1
@@ -23,3 +24,4 @@ spec:
   backoffLimit: 3
   template:
     {{- include "hypercache.job" (dict "root" . "script" "scale-down") | nindent 4 }}
+{{- end }}

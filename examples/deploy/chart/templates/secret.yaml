@@ -1,4 +1,4 @@
-{{- if not .Values.existingSecret }}
+{{- if not (or .Values.existingSecret (.Values.edge).only) }}
 {{- /* An upgrade cannot add a key to an immutable secret, so the token that 0.1.0 did not have gets its own. */}}
 {{- $keysByName := dict
   (include "hypercache.secretName" .) (list "mesh-secret" "requirepass" "http-token" "http-read-token")

@@ -1,5 +1,12 @@
 {{- if .Values.serviceMonitor.enabled }}
 {{- $name := include "hypercache.name" . }}
+{{- $secretsBySuffix := dict }}
+{{- if not (.Values.edge).only }}
+{{- $_ := set $secretsBySuffix "" (include "hypercache.metricsSecretName" .) }}
+{{- end }}
+{{- if (.Values.edge).replicas }}
+{{- $_ := set $secretsBySuffix "-edge" .Values.edge.existingSecret }}
+{{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -13,20 +20,21 @@ spec:
     matchLabels:
       {{- include "hypercache.labels" . | nindent 6 }}
   endpoints:
-    - port: http
+    {{- range $suffix, $secret := $secretsBySuffix }}
+    - port: http{{ $suffix }}
       path: /metrics
-      interval: {{ .Values.serviceMonitor.interval }}
+      interval: {{ $.Values.serviceMonitor.interval }}
       authorization:
-        credentials: { name: {{ include "hypercache.metricsSecretName" . | quote }}, key: http-metrics-token }
+        credentials: { name: {{ quote $secret }}, key: http-metrics-token }
       relabelings:
         # The alert rules need one job for each mesh, whose name begins with "hypercache".
-        - { action: replace, targetLabel: job, replacement: hypercache/{{ .Release.Namespace }}/{{ $name }} }
+        - { action: replace, targetLabel: job, replacement: hypercache/{{ $.Release.Namespace }}/{{ $name }} }
         # The address of a pod changes with each update.
         - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
-      {{- with .Values.tls.existingSecret }}
+      {{- with $.Values.tls.existingSecret }}
       scheme: https
       tlsConfig:
-        serverName: {{ $name }}.{{ $.Release.Namespace }}.svc
+        serverName: {{ $name }}{{ $suffix }}.{{ $.Release.Namespace }}.svc
         ca: { secret: { name: {{ quote . }}, key: ca.crt } }
         {{- if $.Values.tls.authClients }}
         {{- $client := $.Values.serviceMonitor.clientCertificateSecret }}
@@ -37,4 +45,5 @@ spec:
         keySecret: { name: {{ quote $client }}, key: tls.key }
         {{- end }}
       {{- end }}
+    {{- end }}
 {{- end }}

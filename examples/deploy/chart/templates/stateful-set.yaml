@@ -1,3 +1,4 @@
+{{- if not (.Values.edge).only }}
 {{- $name := include "hypercache.name" . }}
 {{- $scheme := empty .Values.tls.existingSecret | ternary "HTTP" "HTTPS" }}
 {{- $cures := dict
@@ -87,20 +88,7 @@ spec:
             - { name: HYPERCACHE_APPENDONLY, value: "yes" }
             - { name: HYPERCACHE_DIR, value: /data }
             {{- end }}
-            {{- range $directive, $value := .Values.config }}
-            {{- range $pattern, $cure := $cures }}
-            {{- if regexMatch (printf "^(%s)$" $pattern) $directive }}
-            {{- fail (printf "config.%s is set by the chart: %s" $directive $cure) }}
-            {{- end }}
-            {{- end }}
-            - name: HYPERCACHE_{{ $directive | upper | replace "-" "_" }}
-              {{- /* Helm reads yes as true, and would write a large number with an exponent. */}}
-              {{- if kindIs "bool" $value }}
-              value: {{ ternary "yes" "no" $value | quote }}
-              {{- else }}
-              value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
-              {{- end }}
-            {{- end }}
+            {{- include "hypercache.directives" (dict "path" "config" "config" .Values.config "cures" $cures) | trim | nindent 12 }}
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: http, containerPort: 8379 }
@@ -126,3 +114,4 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+{{- end }}
