@@ -4,7 +4,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { meshKeyOf } from '../../src/transport/mesh-keys.ts'
-import { sized } from '../support/thorough.ts'
 import { checkHistory } from './check-history.ts'
 import { DataClient } from './data-client.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
@@ -210,8 +209,8 @@ for (const policy of ['round-robin', 'sticky'] as const) {
   })
 }
 
-test('many edge nodes connect at once, although the data nodes see a single source address', () => {
+test('100 edge nodes connect at once, although the data nodes see a single source address', () => {
   const fixture = new Fixture('round-robin')
-  for (let count = 0; count < sized(20, 100); count++) fixture.addEdge()
+  for (let count = 0; count < 100; count++) fixture.addEdge()
   assert.ok(fixture.mesh.world.runUntil(() => fixture.edges.areStable, 10_000, 250))
 })

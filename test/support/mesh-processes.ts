@@ -18,6 +18,8 @@ const PROBES = 200
 const OUTPUT_CHARS_MAX = 3000
 const POLL_INTERVAL_MS = 20
 export const BROKER_FLAGS: readonly string[] = ['--virtual-nodes', '0']
+/** The bound is long, so that a lost invalidation shows as a wrong reply. */
+export const CACHING_EDGE_FLAGS: readonly string[] = [...BROKER_FLAGS, '--max-staleness', '60000']
 export const SPREAD_FLAGS: readonly string[] = ['--placement', 'spread']
 /**
  * For tests that are not about failover and assume that no primary moves. A shared machine can stall one process for
@@ -295,6 +297,13 @@ type Stats = ReadonlyMap<string, string>
 export function parseStats({ value }: Reply): Stats {
   const flat = typeof value === 'string' ? [] : value.map((item) => String(item.value))
   return new Map(flat.flatMap((name, i) => (i % 2 === 0 ? [[name, flat[i + 1]!] as const] : [])))
+}
+
+export async function cacheHitsOf(node: Pick<ChildServer, 'connect'>): Promise<number> {
+  const client = await node.connect()
+  const stats = parseStats(await client.call('MESH', 'INFO'))
+  client.destroy()
+  return Number(stats.get('mesh_reply_cache_hits'))
 }
 
 /** `owners` and `primaries` index into `views`: the nodes that own slots, and those that must be the primary of some. */

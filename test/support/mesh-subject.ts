@@ -4,11 +4,20 @@
  * The client connects to one of:
  * - an edge node that forwards to a single node that owns every slot;
  * - an edge node that forwards to two nodes, each the primary of half the slots and a replica of the rest;
- * - a replica in a mesh with the default placement.
+ * - a replica in a mesh with the default placement;
+ * - an edge node with a reply cache, in front of such a mesh.
  */
 import assert from 'node:assert/strict'
 import { primariesOf } from '../system/process/primaries.ts'
-import { BROKER_FLAGS, MeshProcesses, SPREAD_FLAGS, STABLE_FLAGS, until } from './mesh-processes.ts'
+import {
+  BROKER_FLAGS,
+  CACHING_EDGE_FLAGS,
+  type MeshMember,
+  MeshProcesses,
+  SPREAD_FLAGS,
+  STABLE_FLAGS,
+  until,
+} from './mesh-processes.ts'
 import type { Reply } from './reply.ts'
 import type { RespSocket } from './resp-socket.ts'
 
@@ -44,6 +53,17 @@ export function startDefaultSubject(flags: readonly string[] = []): Promise<Subj
   return startSubjectWith(flags, 0, 1)
 }
 
+/** Starts a mesh with the default placement, with clients connecting to an edge node that has a reply cache. */
+export async function startCachingSubject(flags: readonly string[]): Promise<Subject> {
+  const mesh = await MeshProcesses.start(NODES + 1, [...STABLE_FLAGS, ...flags], [CACHING_EDGE_FLAGS])
+  return subjectOf(mesh, 1, async (member) => {
+    // Reads on a control connection are barriers, so they must bypass the cache.
+    const control = await member.connect()
+    await control.call('MESH', 'CONSISTENCY', 'READ', 'quorum')
+    return control
+  })
+}
+
 async function startSubjectWith(
   flags: readonly string[],
   brokerCount: number,
@@ -51,6 +71,14 @@ async function startSubjectWith(
 ): Promise<Subject> {
   const brokers = new Array<readonly string[]>(brokerCount).fill(BROKER_FLAGS)
   const mesh = await MeshProcesses.start(NODES, [...STABLE_FLAGS, ...flags], brokers)
+  return subjectOf(mesh, primaryCount)
+}
+
+async function subjectOf(
+  mesh: MeshProcesses,
+  primaryCount: number,
+  connectControl = (member: MeshMember) => member.connect(),
+): Promise<Subject> {
   const [primary] = await primariesOf(mesh.at(0), ['far:0'])
   if (primary === mesh.at(0).name) mesh.members.reverse()
   for (const key of WARM_UP) await until(mesh.at(0), ['SET', key, 'x'], ({ type }) => type !== 'error')
@@ -60,14 +88,14 @@ async function startSubjectWith(
   return {
     name: 'a mesh of three',
     get hasExited() {
-      return mesh.running.length < NODES
+      return mesh.running.length < mesh.members.length
     },
     get output() {
       return mesh.members.map(({ server }) => server.output).join('\n')
     },
     remoteKeys,
     connect: () => mesh.at(0).connect(),
-    connectAll: () => Promise.all(mesh.members.map((member) => member.connect())),
+    connectAll: () => Promise.all(mesh.members.map(connectControl)),
     kill: () => mesh.kill(),
   }
 }

@@ -52,6 +52,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['leases', 'leases', 20, 400],
   ['tracking', 'tracking', 10, 200],
   ['edges', 'data --edges 4', 4, 60],
+  ['balancer', 'data --edges 2 --balancer --slots 32', 2, 60],
   ['power', 'power', 8, 200],
   ['liveness', 'liveness --slots 32', 8, 200],
   ['graphs', 'graphs --slots 32', 4, 244],
@@ -271,6 +272,12 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: ['test/system/process/memory-attacks.test.ts', 'test/system/transfer/largest-values.test.ts'],
   },
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/bad-disks-matrix.test.ts'] },
+  // CI runs the same cases through a replica.
+  {
+    tier: 'long',
+    mode: 'file',
+    paths: ['test/system/conformance/caching-edge.test.ts', 'test/system/frameworks/caching-edge.test.ts'],
+  },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
   // Fixed-seed runs of simulations that CI already covers with new seeds.
@@ -312,6 +319,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: [
       'test/system/client/node-failures.test.ts',
       'test/system/frameworks/changes.test.ts',
+      'test/system/namespaces/one-address.test.ts',
       'test/system/process/failovers-long.test.ts',
       'test/system/process/bad-disk-long.test.ts',
       'test/system/process/fresh-meshes.test.ts',

@@ -59,6 +59,8 @@ export interface ConformanceOptions {
   readonly expectedDifference?: { readonly error: RegExp; onMatch(command: string): void }
   /** Alternates cases between RESP2 and RESP3 and skips byte-by-byte delivery. */
   readonly isBrief?: boolean
+  /** Sends each nonblocking read of the main connection twice, and compares both replies. */
+  readonly repeatsReads?: boolean
 }
 
 /** HYPERCACHE_SUBJECT=mesh uses a mesh instead of one node, with requests to a node that owns nothing. */
@@ -73,8 +75,10 @@ export function conformance(family: string, cases: readonly Case[], options: Con
   }
   let ours: Subject
   let theirs: Subject
+  let repeated: ReadonlySet<string> = new Set()
   before(async () => {
     theirs = await startOracle(FLAGS)
+    if (options.repeatsReads) repeated = await nonblockingReadsOf(theirs)
     ours = await startOurs([...FLAGS, ...(options.ourFlags ?? [])])
   })
   after(async () => {
@@ -82,7 +86,10 @@ export function conformance(family: string, cases: readonly Case[], options: Con
   })
   for (const [index, one] of cases.entries()) {
     test(`${family}: ${one.name}`, { timeout: 120_000 }, async () => {
-      const actions = one.run.map(actionOf)
+      const actions = one.run.map(actionOf).flatMap((action) => {
+        const isRepeated = action.client === MAIN && repeated.has(String(action.argv[0]).toLowerCase())
+        return isRepeated ? [action, action] : [action]
+      })
       const protocols = ([2, 3] as const).filter((protocol) => !isBrief || protocol % 2 === index % 2)
       for (const protocol of one.protocol === undefined ? protocols : [one.protocol]) {
         for (const delivery of deliveriesOf(index, actions, isBrief)) {
@@ -112,6 +119,17 @@ export function conformance(family: string, cases: readonly Case[], options: Con
 export function conformanceWith(oracle: ServerKind, family: string, cases: readonly Case[]): void {
   conformance(family, cases, { oracle })
   conformance(`${family}, through a replica`, cases, { oracle, startOurs: startDefaultSubject })
+}
+
+/** The names come from the reference server, so they also cover the reads that we must not cache. */
+async function nonblockingReadsOf(oracle: Subject): Promise<Set<string>> {
+  const [control] = await controlsOf(oracle)
+  const namesIn = async (category: string): Promise<string[]> => {
+    const { value } = await control!.call('ACL', 'CAT', category)
+    return (value as readonly Reply[]).map((name) => String(name.value).toLowerCase())
+  }
+  const blocking = await namesIn('blocking')
+  return new Set((await namesIn('read')).filter((name) => !blocking.includes(name)))
 }
 
 function deliveriesOf(index: number, actions: readonly Action[], isBrief: boolean): Delivery[] {

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
+import { startNode } from '../../../src/index.ts'
 import { pause } from '../../perf/soak/workload.ts'
 import {
   BROKER_FLAGS,
@@ -13,12 +14,13 @@ import {
   until,
 } from '../../support/mesh-processes.ts'
 import { show } from '../../support/reply.ts'
-import type { RespSocket } from '../../support/resp-socket.ts'
+import { RespSocket } from '../../support/resp-socket.ts'
 import { preferCurrentBuild } from '../process/current-build.ts'
 import { type Namespaces, namespacesFor } from './namespaces.ts'
 
 const [DATA, EDGES] = [3, 4]
-const FLAGS = ['--protected-mode', 'no', '--mesh-secret', 'of the edge nodes']
+const SECRET = 'of the edge nodes'
+const FLAGS = ['--protected-mode', 'no', '--mesh-secret', SECRET]
 const EDGE_FLAGS = [...BROKER_FLAGS, '--cluster-announce-bus-port', '16379']
 
 async function call(client: RespSocket, line: string): Promise<string> {
@@ -39,7 +41,7 @@ async function untilStat(mesh: MeshProcesses, name: string, value: number): Prom
 
 test('edge nodes behind NAT, without UDP', { timeout: 300_000 }, async (context) => {
   preferCurrentBuild()
-  const network = namespacesFor(context, DATA + EDGES)
+  const network = namespacesFor(context, DATA + EDGES + 1)
   if (network === undefined) return
   let started: MeshProcesses | undefined
   try {
@@ -81,6 +83,9 @@ test('edge nodes behind NAT, without UDP', { timeout: 300_000 }, async (context)
       await untilStat(mesh, 'mesh_edge_nodes', 0)
       await untilStat(mesh, 'mesh_members_removed', 0)
     })
+    await context.test('an embedded edge node needs only one forwarded port', (own) =>
+      embed(own, mesh, network),
+    )
   } finally {
     await started?.kill()
     network.remove()
@@ -136,4 +141,25 @@ async function freeze(context: TestContext, mesh: MeshProcesses, network: Namesp
     await call(client, 'MESH CONSISTENCY READ quorum')
     assert.equal(await call(client, 'GET k'), '"later"')
   }
+}
+
+/** The port leads to a replica, which must relay the link to the primary. */
+async function embed(context: TestContext, mesh: MeshProcesses, network: Namespaces): Promise<void> {
+  const [, replica] = await mesh.primaryAndReplicas()
+  const gateway = DATA + EDGES
+  network.mapPorts(gateway, [[16379, mesh.members.indexOf(replica), replica.busPort]])
+  for (let at = 0; at < DATA; at++) network.hideFromTest(at)
+  const lines: string[] = []
+  const edge = await startNode({
+    virtualNodes: 0,
+    seeds: [`${network.place(gateway).host}:16379`],
+    meshSecret: SECRET,
+    maxStaleness: 5000,
+    log: (line) => lines.push(line),
+  })
+  context.after(() => edge.kill())
+  assert.match(lines.slice(0, 3).join(), /this is an edge node.*the reply cache is on.*5000 ms/s)
+  const client = await RespSocket.connect(edge.port, edge.host)
+  assert.equal(await call(client, 'INCR embedded'), ':1')
+  assert.equal(await call(client, 'GET embedded'), '"1"')
 }

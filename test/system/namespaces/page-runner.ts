@@ -49,7 +49,7 @@ const NODE_READY = /ready to accept connections/
 /** Long-running commands, and the output that signals that the next command can start. */
 const LONG_RUNNING: readonly (readonly [command: RegExp, ready: RegExp])[] = [
   [/^npm start\b|^npx .*\.tgz$|main\.js mesh\b/, /the mesh is ready: \d+ nodes/],
-  [/\bmain\.js start\b/, NODE_READY],
+  [/\bmain\.js (?:start|edge)\b/, NODE_READY],
   [/^redis-cli .*\bp?subscribe\b/i, /subscribe/],
 ]
 const RETRYABLE = /\b(?:mesh|cluster|info|dbsize|get|set|readyz|status|explain|doctor)\b/i

@@ -234,3 +234,14 @@ test('REWRITE does not write a secret that came from the environment or a flag',
   assert.equal(config.rewrite(''), '')
   assert.equal(config.rewrite('requirepass old\n'), 'requirepass old\n')
 })
+
+test('hypercache edge implies virtual-nodes 0, requires seeds, and refuses the settings of a data node', () => {
+  const loadEdge = (...argv: string[]) =>
+    loadConfig({ argv, environment: { HYPERCACHE_VIRTUAL_NODES: '8' }, readFile: () => '', isEdge: true })
+  const { config, errors } = loadEdge('--seeds=a:1')
+  assert.deepEqual([config.number('virtual-nodes'), errors], [0, []])
+  assert.match(loadEdge().errors.join(), /needs --seeds HOST:PORT/)
+  assert.match(loadEdge('--seeds=a:1', '--virtual-nodes=8').errors.join(), /use hypercache start/)
+  assert.match(loadEdge('--seeds=a:1', '--mesh=no').errors.join(), /Use mesh yes/)
+  assert.match(loadEdge('--seeds=a:1', '--appendonly').errors.join(), /Use appendonly no/)
+})

@@ -267,6 +267,9 @@ test('a relay refuses routes that loop, are too long, are forged or leave the me
   assert.ok(!rawPeer(harness, 'b', 'a', 'abc', true).isUp, 'an edge node poses as a member')
   assert.equal(node('b').pool.relays.splicesCount, 0)
   assert.ok(rawPeer(harness, 'b', 'z', 'zbc', true).isUp)
+  assert.ok(rawPeer(harness, 'b', 'z', 'zac', true).isUp, 'a load balancer has chosen another first relay')
+  for (const route of ['z', 'za', 'zab', 'zaq'])
+    assert.ok(!rawPeer(harness, 'b', 'z', route, true).isUp, route)
   assert.deepEqual(node('b').faultsSeen, [])
 })
 

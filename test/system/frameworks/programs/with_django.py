@@ -18,7 +18,7 @@ passed("add, incr, touch and delete")
 values = {f"key{number}": number for number in range(100)}
 for timeout in [300, None]:
     cache.set_many(values, timeout)
-    assert other.get_many(values) == values
+    assert other.get_many(values) == cache.get_many(values) == values
     cache.delete_many(values)
     assert other.get_many(values) == {}
 passed("set_many, get_many and delete_many")
