@@ -135,6 +135,7 @@ export class MeshReplication {
     this.importing = new ImportingSlots(this.exchange, {
       ...clock,
       capacity,
+      distanceMs: (peerId) => pool.distanceMs(peerId),
       waitingSlots: baseDeps.waitingSlots,
     })
     this.migrating = new MigratingSlots(deps)

@@ -79,7 +79,7 @@ export interface ForwardLimits {
   frameBytes: number
 }
 
-export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf'> {
+export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf' | 'distanceMs'> {
   readonly fences: Pick<Fencing, 'issue' | 'whenFenced'>
   readonly tracer: ForwardTracer | null
   readonly inDoubt: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
@@ -220,7 +220,7 @@ export class Forwards {
 
   constructor(ports: ForwardPorts) {
     this.#ports = ports
-    this.flow = new FlowControl((client) => ports.connectionOf(client), ports.clock.monotonicMs)
+    this.flow = new FlowControl({ ...ports, monotonicMs: ports.clock.monotonicMs })
     this.order = new ClientOrder({ ...ports, oldestInFlight: () => this.#oldestInFlight() })
     this.fetcher = new ReplyFetcher({
       ...ports,
@@ -475,7 +475,7 @@ export class Forwards {
     this.bytes += end - start
     this.#pendingCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!++
     if (item.isWrite) this.#writeCounts[item.isOneKey ? item.slot : SLOT_COUNT]!++
-    this.flow.add(clientOf(item.clientFlags), end - start)
+    this.flow.add(peerId, clientOf(item.clientFlags), end - start)
   }
 
   #mayRepeat({ end, isPlain, isWrite, start, tries }: ForwardItem): boolean {

@@ -13,6 +13,7 @@ import { copyBytes, type SlabPool, slabBytes, takeLarge, viewOf } from '../../re
 import { dropFirst } from '../scheduling/reused-lists.ts'
 import { Breaker } from './circuit-breaker.ts'
 import { type Compression, compressFrame, VALUE_BYTES_MIN } from './compression.ts'
+import { Distance } from './distance.ts'
 import {
   fixedBytesOf,
   hasCapacityFor,
@@ -55,6 +56,7 @@ export class Exchange {
   compression: Compression | undefined
   /** Moving average of reply latency, including pings. */
   replyLatencyMs: number
+  readonly distance = new Distance()
   /** Whether new frames may be queued. */
   isAccepting: boolean
   readonly #link: FlushableLink & PreambleLink
@@ -314,6 +316,7 @@ export class Exchange {
       return undefined
     }
     this.replyLatencyMs += (nowMs - request.sentAtMs - this.replyLatencyMs) * LATENCY_EWMA_WEIGHT
+    this.distance.onReply(nowMs - request.sentAtMs)
     if (request.verb.number > linkVerbNumberMax) this.breaker.onReply(nowMs)
     return request
   }

@@ -228,6 +228,10 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.replyLatencyMs
   }
 
+  get distanceMs(): number {
+    return this.#exchange.distance.ms
+  }
+
   get roundTrip(): RoundTrip {
     return this.pings.roundTrip
   }
@@ -624,6 +628,8 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   #isPingDue(nowMs: number): boolean {
+    // An edge node may never be sent another request from which to measure its distance.
+    if (this.peer.isEdge && !this.#exchange.distance.isKnown) return true
     const { isIdle, limits } = this.context
     const quietMs = this.#timeout.quietMs(nowMs)
     if (isIdle) return quietMs >= limits.idleNodePingMs

@@ -172,6 +172,11 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     return this.upLink(id)
   }
 
+  /** The round trip to a distant peer (distance.ts). 0 if the peer is nearby or has no link. */
+  distanceMs(id: string): number {
+    return this.upLink(id)?.distanceMs ?? 0
+  }
+
   /** Like `to`, but never dials. */
   upLink(id: string): Link | undefined {
     const link = this.#peers.get(id)?.current

@@ -26,6 +26,8 @@ const DISK_SALT = -14
 
 /** Every Nth seed uses tiny flow-control limits, so that even requests and replies of a few bytes count as large. */
 const TIGHT_FLOW_EVERY = 4
+/** Some of those seeds also treat all peers as distant, so that faults hit clients with several fetches in flight. */
+const DISTANT_FLOW_EVERY = 20
 
 export interface DataMeshOptions {
   readonly seed: number
@@ -171,6 +173,7 @@ export class DataMesh {
       tracer: this.options.tracer,
       lease: directives['split-brain-strategy'] === 'lease-majority' ? this.#lease : undefined,
       isFlowTight: this.options.seed % TIGHT_FLOW_EVERY === 0,
+      arePeersDistant: this.options.seed % DISTANT_FLOW_EVERY === 0,
       seeds: deployment
         ? undefined
         : (seedsOf?.(number) ??

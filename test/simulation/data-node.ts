@@ -49,6 +49,8 @@ export interface DataNodeOptions {
   readonly lease?: LeasePort | undefined
   /** Use tiny limits, so that even requests and replies of a few bytes trigger flow control. */
   readonly isFlowTight?: boolean
+  /** Applies the flow control of long links, whatever the latency. */
+  readonly arePeersDistant?: boolean
   /** Used with `appendonly yes`. */
   readonly disk?: SimulatedDisk
   /** Called when a disk failure stops the node or prevents startup. By default the failure is recorded in `faults`. */
@@ -149,6 +151,7 @@ export class DataNode {
       },
     })
     if (options.isFlowTight === true) this.restoreChunkSize = tightenFlow(this.mesh)
+    if (options.arePeersDistant === true) this.mesh.pool.distanceMs = () => 80
     this.node.state.mesh = new MeshStatus(this.mesh)
     world.attach(this.address, {
       onDatagram: (from, bytes) => {

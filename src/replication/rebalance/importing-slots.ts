@@ -13,20 +13,24 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { slowestBytesPerMs } from '../../transport/frame.ts'
 import { type ExchangeDeps, urgentSlotsMax } from '../owner-queries/key-pull.ts'
 import type { ImportCapacity } from './import-capacity.ts'
+import { ImportWindow } from './import-window.ts'
 import { SlotExchange } from './slot-exchange.ts'
 import { SlotStream } from './slot-stream.ts'
 
 export interface ImportPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
   /** Slots that requests wait for. */
   waitingSlots(): Iterable<number>
+  /** The round trip to a distant peer, or 0 for a nearby one. */
+  distanceMs(peerId: string): number
   readonly capacity: ImportCapacity
 }
 
 export interface ImportLimits {
-  /** Maximum concurrent streams. Each has one frame in flight. */
+  /** Maximum concurrent streams. Each has one frame in flight. Distant sources may get more (import-window.ts). */
   streamsMax: number
   /** Additional streams for "hot" slots, which are those that client requests are waiting for. */
   hotStreamsMax: number
@@ -69,6 +73,7 @@ interface SourceQueue {
   /** Number of active streams. */
   streams: number
   readonly pace: Pacing
+  readonly window: ImportWindow
 }
 
 /** When a stream sent its last request, and its pause before the next one. */
@@ -76,6 +81,9 @@ interface StreamTiming {
   sentMs: number
   pauseMs: number
 }
+
+/** Limits the total size of the slots being compared with a distant source, since all their keys may differ. */
+const DISTANT_COMPARED_BYTES = 4 * 2 ** 20
 
 export class ImportingSlots {
   limits: ImportLimits = {
@@ -125,9 +133,19 @@ export class ImportingSlots {
     this.#ports.capacity.expect(meanSlotBytes)
   }
 
-  get #comparisonsMax(): number {
+  /** The factor by which the most distant source raises the number of slots that can be imported at a time. */
+  get windowScale(): number {
+    let scale = 1
+    for (const { window } of this.#sources.values()) scale = Math.max(scale, window.scale)
+    return scale
+  }
+
+  #comparisonsMax({ window }: SourceQueue): number {
     const { comparisonsMax } = this.limits
-    return this.isUrgent ? urgentSlotsMax(this.#deps, comparisonsMax) : comparisonsMax
+    if (this.isUrgent) return urgentSlotsMax(this.#deps, comparisonsMax)
+    if (window.scale === 1) return comparisonsMax
+    const slotsInBudget = Math.floor((DISTANT_COMPARED_BYTES * SLOT_COUNT) / this.#deps.space.usedBytes())
+    return Math.max(comparisonsMax, Math.min(comparisonsMax * window.scale, slotsInBudget))
   }
 
   get inFlightCount(): number {
@@ -219,7 +237,8 @@ export class ImportingSlots {
   #sourceOf(peerId: string): SourceQueue {
     let source = this.#sources.get(peerId)
     if (source === undefined) {
-      source = { peerId, streamed: new Map(), compared: new Map(), streams: 0, pace: new Pacing() }
+      const window = new ImportWindow(() => this.#ports.distanceMs(peerId))
+      source = { peerId, streamed: new Map(), compared: new Map(), streams: 0, pace: new Pacing(), window }
       this.#sources.set(peerId, source)
     }
     return source
@@ -233,22 +252,37 @@ export class ImportingSlots {
       const slotImport = isFull ? undefined : streamed.get(slot)
       if (slotImport !== undefined && batch.length < this.limits.slotsPerStream) batch.push(slotImport)
       const pulled = compared.get(slot)
-      if (pulled !== undefined && this.#comparisons < this.#comparisonsMax) this.#compare(compared, pulled)
+      if (pulled !== undefined && this.#comparisons < this.#comparisonsMax(source))
+        this.#compare(compared, pulled)
     }
     if (batch.length > 0) this.#stream(source, batch, true)
   }
 
   /** Balances streams across the source owners, since each also has clients to serve. */
   #beginStreams(): void {
-    while (this.#streams < this.limits.streamsMax) {
+    for (;;) {
       let leastBusy: SourceQueue | undefined
       for (const source of this.#sources.values()) {
-        if (source.streamed.size > 0 && source.streams < (leastBusy?.streams ?? Number.POSITIVE_INFINITY))
+        if (
+          source.streamed.size > 0 &&
+          this.#mayAddStream(source) &&
+          source.streams < (leastBusy?.streams ?? Number.POSITIVE_INFINITY)
+        )
           leastBusy = source
       }
       if (leastBusy === undefined) return
       this.#stream(leastBusy, this.#nextOf(leastBusy.streamed), false)
     }
+  }
+
+  /** The extra streams of distant sources do not count toward the limit for nearby ones. */
+  #mayAddStream({ window }: SourceQueue): boolean {
+    const { streamsMax } = this.limits
+    if (window.extraStreams > 0) return this.#streams < streamsMax + window.extraStreams
+    let baseCount = 0
+    for (const source of this.#sources.values())
+      baseCount += Math.max(0, source.streams - source.window.extraStreams)
+    return baseCount < streamsMax
   }
 
   /** Picks the next batch, preferring slots for which this node is primary. */
@@ -279,9 +313,15 @@ export class ImportingSlots {
       onFrame: (bytes, isServing) => {
         this.throttle.onMoved(bytes)
         const tookMs = this.#ports.monotonicMs() - timing.sentMs
-        if (!isHot) timing.pauseMs = source.pace.onReply(tookMs, bytes, isServing && this.limits.isYielding)
+        if (isHot) return
+        const shouldYield = isServing && this.limits.isYielding
+        source.window.onReply(tookMs, this.limits.streamsMax, shouldYield)
+        timing.pauseMs = source.pace.onReply(tookMs, bytes, shouldYield, source.window.distanceMs())
       },
-      onSlot: (slot, isDone) => this.#onDone(bySlot.get(slot)!, isDone),
+      onSlot: (slot, isDone) => {
+        if (!isDone) source.window.onFailure()
+        this.#onDone(bySlot.get(slot)!, isDone)
+      },
       onEnd: () => {
         this.#count(source, isHot, -1)
         this.pump()
@@ -315,11 +355,12 @@ export class ImportingSlots {
     return false
   }
 
-  #beginComparisons({ compared }: SourceQueue): void {
+  #beginComparisons(source: SourceQueue): void {
+    const { compared } = source
     // A new Map iterator has to skip all deleted entries, so start comparisons in bulk.
-    if (this.isUrgent && 4 * this.#comparisons > 3 * this.#comparisonsMax) return
+    if (this.isUrgent && 4 * this.#comparisons > 3 * this.#comparisonsMax(source)) return
     for (const slotImport of compared.values()) {
-      if (this.#comparisons >= this.#comparisonsMax) return
+      if (this.#comparisons >= this.#comparisonsMax(source)) return
       this.#compare(compared, slotImport)
     }
   }
@@ -354,6 +395,8 @@ function resume(paused: Set<SlotStream>, stream: SlotStream): void {
 
 /** A reply should take at most this much longer than the fastest recent reply. */
 const TARGET_DELAY_MS = 2
+/** This fraction of a long round trip is added to the target, so that network jitter is not mistaken for client load. */
+const JITTER_SHARE = 1 / 8
 /** Bytes beyond this come from a large value. Their transfer time does not indicate client load, so it is subtracted. */
 const TIMED_BYTES_MAX = 2 ** 20
 /** The longest pause, however long replies take. */
@@ -385,13 +428,14 @@ export class Pacing {
   #meanMs = 0
 
   /** Returns the pause before the next request. `isServing`: the node that replied has clients to serve. */
-  onReply(totalMs: number, bytes: number, isServing: boolean): number {
+  onReply(totalMs: number, bytes: number, isServing: boolean, distanceMs = 0): number {
     const tookMs = Math.max(0, totalMs - Math.max(0, bytes - TIMED_BYTES_MAX) / slowestBytesPerMs)
     if (this.#shortestMs === Number.POSITIVE_INFINITY) this.#shortestMs = this.#meanMs = tookMs
     this.#shortestMs +=
       Math.min(0, tookMs - this.#shortestMs) + Math.max(0, tookMs - this.#shortestMs) * SHORTEST_DRIFT
     this.#meanMs += (tookMs - this.#meanMs) * WEIGHT
-    const offTarget = Math.max(-1, 1 - (this.#meanMs - this.#shortestMs) / TARGET_DELAY_MS)
+    const targetMs = TARGET_DELAY_MS + distanceMs * JITTER_SHARE
+    const offTarget = Math.max(-1, 1 - (this.#meanMs - this.#shortestMs) / targetMs)
     this.share = isServing ? Math.min(1, Math.max(SHARE_MIN, this.share * (1 + GAIN * offTarget))) : 1
     return Math.min(PAUSE_MS_MAX, this.#meanMs * (1 / this.share - 1))
   }

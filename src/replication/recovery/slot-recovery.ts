@@ -485,7 +485,9 @@ export class SlotRecovery implements DigestQueryEvents {
       const { replica, waitingSlots } = this.#deps
       const waiting = new Set([...waitingSlots(), ...replica.withheldSlots])
       const hot = [...waiting].filter((slot) => phases[slot] === DUE)
-      const limit = waiting.size > 0 || this.#deps.isServing() ? queriedWhileServingMax : queriedMax
+      // Queries supply the imports with slots, so they must keep up with the larger window of a distant source.
+      const scale = this.completeSlots.missing > 0 ? this.#deps.importing.windowScale : 1
+      const limit = scale * (waiting.size > 0 || this.#deps.isServing() ? queriedWhileServingMax : queriedMax)
       const nowMs = this.#deps.clock.monotonicMs()
       const hasCapacity = counts[QUERIED]! < limit || nowMs - this.#queriedAtMs >= queriedMs
       const isAnyDue = hasCapacity && !this.#shouldDeferToClaim(nowMs)

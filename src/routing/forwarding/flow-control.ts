@@ -3,11 +3,12 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { SessionConnection } from '../../session/session.ts'
+import { SendWindow } from './send-window.ts'
 
 interface FlowLimits {
   /** Limit on in-flight bytes across all clients. */
   totalBytes: number
-  /** Limit on in-flight bytes per client. */
+  /** Limit on in-flight bytes per client. This and `startBytes` are scaled up for distant nodes. */
   clientBytes: number
   /** Initial window, also used after an idle period, when the cost of requests is unknown (RFC 5681, 4.1). */
   startBytes: number
@@ -15,17 +16,22 @@ interface FlowLimits {
   longBytes: number
 }
 
+interface FlowPorts {
+  connectionOf(client: number): SessionConnection | undefined
+  monotonicMs(): number
+  /** The round trip to a distant peer, or 0 for a nearby one. */
+  distanceMs(peerId: string): number
+}
+
 interface Sender {
   bytes: number
+  window: SendWindow
   /** The paused connection, or null if the client is not paused. */
   held: SessionConnection | null
 }
 
 /** Fraction of the free capacity that one client may use. */
 const SHARE = 1 / 8
-const SAMPLE_INTERVAL_MS = 25
-const GROWTH = 1.5
-const IDLE_RESET_MS = 1000
 /** Minimum in-flight allowance per client, however slow the replies are. */
 const BYTES_MIN = 131_072
 
@@ -33,9 +39,8 @@ const BYTES_MIN = 131_072
  * Pauses a client that sends large forwarded requests faster than they complete, without affecting other clients. Each
  * client may use only a fraction of the free capacity, so some always remains for the others.
  *
- * Requests from other clients queue behind those in flight, so in-flight bytes are also limited to what completed in
- * the last sample interval (25 ms). A large value is usually cheap to write, but expensive when it evicts hundreds of
- * small ones.
+ * Requests from other clients queue behind those in flight, so in-flight bytes are also limited by the measured
+ * throughput (send-window.ts).
  */
 export class FlowControl {
   limits: FlowLimits = {
@@ -46,80 +51,65 @@ export class FlowControl {
   }
   /** Total size of the large requests in flight. */
   bytes = 0
-  readonly #connectionOf: (client: number) => SessionConnection | undefined
-  readonly #monotonicMs: () => number
+  readonly #ports: FlowPorts
   readonly #senders = new Map<number, Sender>()
-  /**
-   * Request bytes completed per sample interval, measured while requests were continuously in flight. 0 if not yet
-   * known.
-   */
-  #bytesPerInterval = 0
-  #repliedBytes = 0
-  #sinceMs = 0
+  /** Separate windows, so that a long link does not loosen the limits for clients that use only short ones. */
+  readonly #nearby = new SendWindow(() => this.limits.startBytes)
+  readonly #distant = new SendWindow(() => this.limits.startBytes)
 
-  constructor(connectionOf: (client: number) => SessionConnection | undefined, monotonicMs: () => number) {
-    this.#connectionOf = connectionOf
-    this.#monotonicMs = monotonicMs
+  constructor(ports: FlowPorts) {
+    this.#ports = ports
   }
 
   get hasCapacity(): boolean {
     return this.bytes < this.limits.totalBytes
   }
 
-  add(client: number, bytes: number): void {
+  add(peerId: string, client: number, bytes: number): void {
     if (bytes < this.limits.longBytes) return
-    if (this.bytes === 0) this.#begin(this.#monotonicMs())
+    const sender = this.#senderFor(client, this.#ports.distanceMs(peerId))
     this.bytes += bytes
-    let sender = this.#senders.get(client)
-    if (sender === undefined) this.#senders.set(client, (sender = { bytes: 0, held: null }))
     sender.bytes += bytes
-    if (sender.held !== null || sender.bytes <= this.#allowance()) return
-    sender.held = this.#connectionOf(client) ?? null
+    if (sender.held !== null || sender.bytes <= this.#allowance(sender)) return
+    sender.window.onLimitReached()
+    sender.held = this.#ports.connectionOf(client) ?? null
     sender.held?.hold()
   }
 
   remove(client: number, bytes: number): void {
     if (bytes < this.limits.longBytes) return
-    this.bytes -= bytes
-    this.#measure(bytes)
     const sender = this.#senders.get(client)
     if (sender === undefined || sender.bytes < bytes)
       assertionFailed('Only bytes in flight are removed.', { client, bytes, inFlight: sender?.bytes })
+    this.bytes -= bytes
     sender.bytes -= bytes
-    if (sender.held !== null && sender.bytes <= this.#allowance() / 2) {
+    if (sender.bytes === 0) {
+      this.#senders.delete(client)
+      sender.window.removeSender()
+    }
+    if (sender.held !== null) sender.window.onLimitReached()
+    sender.window.onReply(bytes, this.#ports.monotonicMs())
+    if (sender.held !== null && sender.bytes <= this.#allowance(sender) * sender.window.resumeRatio) {
       sender.held.release()
       sender.held = null
     }
-    if (sender.bytes === 0) this.#senders.delete(client)
   }
 
-  #allowance(): number {
-    const { clientBytes, startBytes, totalBytes } = this.limits
-    const throughputShare = Math.max(BYTES_MIN, (this.#bytesPerInterval || startBytes) / this.#senders.size)
-    return Math.min(clientBytes, throughputShare, Math.max(0, totalBytes - this.bytes) * SHARE)
+  /** After a request to a distant node, a client uses the distant window until it has nothing in flight. */
+  #senderFor(client: number, distanceMs: number): Sender {
+    const window = distanceMs > 0 ? this.#distant : this.#nearby
+    let sender = this.#senders.get(client)
+    if (sender === undefined) this.#senders.set(client, (sender = { bytes: 0, window, held: null }))
+    else if (distanceMs <= sender.window.distanceMs) return sender
+    else sender.window.removeSender()
+    sender.window = window
+    window.addSender(distanceMs, this.#ports.monotonicMs())
+    return sender
   }
 
-  #begin(nowMs: number): void {
-    if (nowMs - this.#sinceMs > IDLE_RESET_MS) this.#bytesPerInterval = 0
-    this.#measureFrom(nowMs)
-  }
-
-  #measure(bytes: number): void {
-    this.#repliedBytes += bytes
-    const nowMs = this.#monotonicMs()
-    const elapsedMs = nowMs - this.#sinceMs
-    if (elapsedMs >= SAMPLE_INTERVAL_MS) {
-      this.#bytesPerInterval = (this.#repliedBytes * SAMPLE_INTERVAL_MS) / elapsedMs
-      this.#measureFrom(nowMs)
-    } else if (this.bytes === 0) {
-      // Everything completed within one interval. That is too short to measure throughput, so grow the window by a
-      // fixed factor.
-      this.#bytesPerInterval = (this.#bytesPerInterval || this.limits.startBytes) * GROWTH
-    }
-  }
-
-  #measureFrom(nowMs: number): void {
-    this.#sinceMs = nowMs
-    this.#repliedBytes = 0
+  #allowance({ window }: Sender): number {
+    const { clientBytes, totalBytes } = this.limits
+    const throughputShare = Math.max(BYTES_MIN, window.bytesPerSender)
+    return Math.min(clientBytes * window.scale, throughputShare, Math.max(0, totalBytes - this.bytes) * SHARE)
   }
 }

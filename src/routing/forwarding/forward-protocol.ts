@@ -59,7 +59,7 @@ import {
 import { FrameOrder } from './frame-order.ts'
 import { InDoubtFrames } from './in-doubt-frames.ts'
 import { ReplyBacklog } from './reply-backlog.ts'
-import type { ForwardOutcome } from './reply-fetcher.ts'
+import { type ForwardOutcome, fetchDepthFor } from './reply-fetcher.ts'
 import { MALFORMED_FRAME, NO_LEASE, ServedFrame } from './served-frame.ts'
 import { parseRequest, tryParseRequest } from './sub-request-sender.ts'
 import { unwrapRequest } from './user-wrapper.ts'
@@ -169,6 +169,8 @@ export class ForwardProtocol {
     }
     this.backlog = new ReplyBacklog({
       clock,
+      soon: (run) => deps.soon(run),
+      distanceMs: (peerId) => pool.distanceMs(peerId),
       queuedBytesTo: ({ generation, id }) => {
         const link = pool.linkHealth(id)
         return link?.peer.generation === generation ? link.queuedBytes : undefined
@@ -205,9 +207,12 @@ export class ForwardProtocol {
           permit.generation,
           permit.deadlineMs,
         ] as const
-        pool.request(peerId, verbs.fetch, fields, EMPTY_BODY, DEADLINE_MS, relayTo(callback))
+        // A fetch may have to wait for the earlier fetches of its client.
+        const deadlineMs = DEADLINE_MS * fetchDepthFor(pool.distanceMs(peerId))
+        pool.request(peerId, verbs.fetch, fields, EMPTY_BODY, deadlineMs, relayTo(callback))
         deps.wake()
       },
+      distanceMs: (peerId) => pool.distanceMs(peerId),
       connectionOf: (client) => this.sessionOf(client)?.connection,
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),

@@ -14,6 +14,9 @@
  * budget, so replies being fetched have a second budget of the same size: once started, a transfer runs to completion
  * regardless of the client.
  *
+ * Every fetch costs a distant coordinator a round trip. It therefore sends several at a time, which are served in order,
+ * and each runs batches of requests until it is full. Other clients run between the batches.
+ *
  * Nothing is kept for a process without a link. A frame can wait here until after its coordinator has restarted. The
  * new process numbers its clients and frames from 1 again, and would mistake the old reply for a reply to one of its
  * own requests.
@@ -27,6 +30,7 @@ import type { PeerIdentity } from '../../transport/link-ports.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
 import { clientFlagsAt, clientOf, headAt, isRead, writeHead, writeRequests } from './forward-codec.ts'
 import type { ReplyFlowControl } from './forwarded-requests.ts'
+import { FETCH_DEPTH_MAX, fetchDepthFor } from './reply-fetcher.ts'
 import { NO_PERMIT, type WritePermit } from './write-permit.ts'
 
 /** Identifies one generation (process lifetime) of a peer. */
@@ -34,6 +38,10 @@ type Coordinator = Pick<PeerIdentity, 'id' | 'generation'>
 
 export interface BacklogPorts {
   readonly clock: Clock
+  /** Calls `run` after the current event loop iteration. */
+  soon(run: () => void): void
+  /** The round trip to a distant peer, or 0 for a nearby one. */
+  distanceMs(peerId: string): number
   /** Returns the size of the send queue, or undefined if there is no link to this process. */
   queuedBytesTo(coordinator: Coordinator): number | undefined
   /** Runs a remote client's requests as a separate frame. `done` may be called synchronously. */
@@ -52,11 +60,22 @@ export interface FetchPermit {
   readonly abandonedFrame: number
 }
 
+interface PendingFetch {
+  readonly bytes: number
+  readonly lengthMax: number
+  readonly distanceMs: number
+  /** When its first batch started. */
+  startedMs: number | undefined
+  readonly callback: (body: Buffer, length: number) => void
+}
+
 type Backlogs = Map<number, Backlog>
 
 /** Limits for one batch of deferred requests. */
 const RUN_COUNT_MAX = 256
 const RUN_BYTES_MAX = 1024 * 1024
+/** Each batch waits for its quorum, so a fetch that runs many uses batches as large as one turn of a local client. */
+const DISTANT_RUN_COUNT_MAX = 1024
 /**
  * How long a stopping node waits for the next fetch, which may be queued behind transfers from other nodes
  * (reply-budget.ts). The limit keeps a client that does not read from holding up a drain.
@@ -116,6 +135,12 @@ export class ReplyBacklog {
     return (this.#ports.queuedBytesTo(coordinator) ?? 0) > this.limits.queuedBytes
   }
 
+  /** Deferring costs a distant client a round trip, so it may exceed `replyBytes` while the frame and the link have space. */
+  mayExceedShare(coordinator: Coordinator, frameBytes: number): boolean {
+    const hasSpace = frameBytes < this.limits.replyFrameBytes && this.mayKeep(0) && !this.isFull(coordinator)
+    return hasSpace && this.#ports.distanceMs(coordinator.id) > 0
+  }
+
   /** Without a link, deferred replies cannot be fetched. */
   isReachable(coordinator: Coordinator): boolean {
     return this.#ports.queuedBytesTo(coordinator) !== undefined
@@ -171,17 +196,54 @@ export class ReplyBacklog {
       return callback(body.bytes, 0)
     }
     backlog.usedMs = this.clock.monotonicMs()
-    const respond = (): void => {
-      body.clear()
-      this.#writeChunks(backlog, bytes, lengthMax)
-      if (body.length === 0 && backlog.nextBytes > 0) body.u32(backlog.nextBytes)
-      this.#removeIfEmpty(peerId, client, backlog)
-      callback(body.bytes, body.length)
+    if (backlog.fetches.length >= FETCH_DEPTH_MAX) return callback(body.bytes, 0)
+    const distanceMs = this.#ports.distanceMs(peerId)
+    backlog.fetches.push({ bytes, lengthMax, distanceMs, startedMs: undefined, callback })
+    this.#serveFetches(peerId, client, backlog, false)
+  }
+
+  /** Responds to the client's fetches in order, until one of them has to wait for a batch. */
+  #serveFetches(peerId: string, client: number, backlog: Backlog, hasJustRun: boolean): void {
+    while (backlog.fetches.length > 0 && !backlog.isRunning && !backlog.isYielding) {
+      const fetch = backlog.fetches[0]!
+      if (!this.#needsBatch(backlog, fetch)) this.#respond(peerId, client, backlog)
+      else if (hasJustRun) this.#yield(peerId, client, backlog)
+      else {
+        fetch.startedMs ??= this.clock.monotonicMs()
+        // Only a reply that is sent first, and therefore immediately, may exceed `heldBytes`.
+        const lengthMax = backlog.replies.length === 0 ? fetch.lengthMax : 0
+        this.#run(peerId, client, backlog, fetch.bytes - backlog.unsentBytes, lengthMax, () =>
+          this.#serveFetches(peerId, client, backlog, true),
+        )
+      }
     }
-    const { nextBytes } = backlog
-    const lacksCapacity = nextBytes > lengthMax || (nextBytes > 0 && !this.mayBegin)
-    if (backlog.replies.length > 0 || backlog.isRunning || lacksCapacity) respond()
-    else this.#run(peerId, client, backlog, bytes, lengthMax, respond)
+  }
+
+  #needsBatch(backlog: Backlog, { bytes, distanceMs, lengthMax, startedMs }: PendingFetch): boolean {
+    const { nextBytes, replies, requests } = backlog
+    if (requests.length === 0 || nextBytes > lengthMax || (nextBytes > 0 && !this.mayBegin)) return false
+    if (replies.length === 0) return startedMs === undefined
+    // Replies that are ready wait for further ones no longer than another fetch would take.
+    const elapsedMs = startedMs === undefined ? 0 : this.clock.monotonicMs() - startedMs
+    if (elapsedMs >= distanceMs) return false
+    return requests[0]!.replyBytes === 0 && backlog.unsentBytes < bytes && this.mayKeep(bytes)
+  }
+
+  #respond(peerId: string, client: number, backlog: Backlog): void {
+    const fetch = backlog.fetches.shift()!
+    body.clear()
+    this.#writeChunks(backlog, fetch)
+    if (body.length === 0 && backlog.nextBytes > 0) body.u32(backlog.nextBytes)
+    this.#removeIfEmpty(peerId, client, backlog)
+    fetch.callback(body.bytes, body.length)
+  }
+
+  #yield(peerId: string, client: number, backlog: Backlog): void {
+    backlog.isYielding = true
+    this.#ports.soon(() => {
+      backlog.isYielding = false
+      this.#serveFetches(peerId, client, backlog, false)
+    })
   }
 
   /**
@@ -202,6 +264,7 @@ export class ReplyBacklog {
   forget(peerId: string): void {
     for (const backlog of this.#byPeer.get(peerId)?.values() ?? []) {
       backlog.isLinkDown = true
+      backlog.fetches.length = 0
       this.count -= backlog.requests.splice(0).length
       this.#dropReplies(backlog)
     }
@@ -234,7 +297,10 @@ export class ReplyBacklog {
     done: () => void,
   ): void {
     if (backlog.isRunning) assertionFailed('The deferred requests of a client run in order.', { client })
-    const batch = takeBatch(backlog.requests)
+    const batch = takeBatch(
+      backlog.requests,
+      this.#ports.distanceMs(peerId) > 0 ? DISTANT_RUN_COUNT_MAX : RUN_COUNT_MAX,
+    )
     this.count -= batch.length
     if (this.count < 0) assertionFailed('Each deferred request is counted.', { count: this.count })
     backlog.isRunning = true
@@ -257,6 +323,7 @@ export class ReplyBacklog {
     backlog.isClientClosed = true
     this.#dropReplies(backlog)
     if (backlog.isRunning) return
+    for (const { callback } of backlog.fetches.splice(0)) callback(body.bytes, 0)
     const writes = backlog.requests.filter(({ head }) => !isRead(head))
     this.counters.cancelled += backlog.requests.length - writes.length
     this.count -= backlog.requests.length - writes.length
@@ -269,15 +336,16 @@ export class ReplyBacklog {
     for (const reply of backlog.replies.splice(0)) this.#release(reply)
   }
 
-  #writeChunks(backlog: Backlog, bytes: number, lengthMax: number): void {
+  #writeChunks(backlog: Backlog, { bytes, distanceMs, lengthMax }: PendingFetch): void {
     const { replies } = backlog
+    const windowBytes = bytes * fetchDepthFor(distanceMs)
     let remaining = bytes
     let takenCount = 0
     while (takenCount < replies.length && remaining > 0) {
       const reply = replies[takenCount]!
       const { end, frame, length, index, source, start } = reply
       if (!isStarted(reply)) {
-        if (length > (takenCount === 0 ? lengthMax : Math.min(bytes, lengthMax))) break
+        if (length > (takenCount === 0 ? lengthMax : Math.min(windowBytes, lengthMax))) break
         this.#startedBytes += length
       }
       const chunkEnd = Math.min(end, start + remaining)
@@ -315,10 +383,10 @@ function permitFor(batch: readonly DeferredRequest[], { abandonedFrame, permit }
 }
 
 /** Dequeues the next batch of requests. */
-function takeBatch(requests: DeferredRequest[]): readonly DeferredRequest[] {
+function takeBatch(requests: DeferredRequest[], countMax: number): readonly DeferredRequest[] {
   let bytes = 0
   let count = 0
-  while (count < requests.length && count < RUN_COUNT_MAX && bytes < RUN_BYTES_MAX) {
+  while (count < requests.length && count < countMax && bytes < RUN_BYTES_MAX) {
     bytes += requests[count]!.raw.length
     count++
   }
@@ -395,6 +463,10 @@ interface DeferredReply {
 class Backlog {
   requests: DeferredRequest[] = []
   replies: DeferredReply[] = []
+  /** Oldest first. Only the first is being served. */
+  readonly fetches: PendingFetch[] = []
+  /** The next batch waits for the next event loop iteration. */
+  isYielding = false
   isRunning = false
   /** Frame number of the first request in the running batch. */
   runningFrame: number | undefined
@@ -406,6 +478,10 @@ class Backlog {
   usedMs = 0
   /** The permit of the latest fetch. */
   fetchPermit: FetchPermit = { permit: NO_PERMIT, abandonedFrame: 0 }
+
+  get unsentBytes(): number {
+    return this.replies.reduce((sum, { end, start }) => sum + end - start, 0)
+  }
 
   /** Length of the next reply, or 0 if unknown. */
   get nextBytes(): number {
@@ -423,6 +499,7 @@ interface DeferredReplies {
   mayKeep(bytes: number): boolean
   isBehind(peerId: string): boolean
   isFull(coordinator: Coordinator): boolean
+  mayExceedShare(coordinator: Coordinator, frameBytes: number): boolean
   isReachable(coordinator: Coordinator): boolean
   of(peerId: string, client: number): Backlog | undefined
   keepRequest(peerId: string, request: DeferredRequest): void
@@ -514,7 +591,8 @@ export class FrameFlowControl implements ReplyFlowControl {
         this.#from = first === 0 ? 0 : ends[first - 1]!
       }
       const end = at === 0 ? 0 : ends[at - 1]!
-      if (end - this.#from <= this.replyBytes) return false
+      if (end - this.#from <= this.replyBytes || this.#backlog.mayExceedShare(this.#coordinator, end))
+        return false
     }
     this.#keep(at, frameHeads, args, 0)
     return true

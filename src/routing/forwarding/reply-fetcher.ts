@@ -9,6 +9,9 @@
  * A reply larger than one chunk needs a memory reservation (reply-budget.ts). The primary returns its length, and it is
  * requested again when the budget allows, oldest request first.
  *
+ * From a distant primary, a client's share is requested in several smaller fetches, and each response is replaced by a
+ * new fetch. This sliding window keeps the link busy without putting more bytes ahead of other clients' replies.
+ *
  * If a client disconnects, its reads are canceled. Replies that the primary no longer has are reported to `onLost`.
  */
 import { takeLarge } from '../../../resp/index.ts'
@@ -46,6 +49,8 @@ export interface FetcherPorts {
   ): void
   /** Returns undefined if the client has disconnected. */
   connectionOf(client: number): SessionConnection | undefined
+  /** The round trip to a distant peer, or 0 for a nearby one. */
+  distanceMs(peerId: string): number
   readonly clock: Clock
   frameOf(number: number): Frame | undefined
   /** If `isBorrowed`, the bytes are valid only during the call. */
@@ -59,6 +64,7 @@ export interface FetcherLimits {
   totalBytes: number
   chunkBytesMin: number
   chunkBytesMax: number
+  /** Limit on clients with fetches in flight. A client counts once for each peer. */
   pendingMax: number
   /** Fetching pauses for a client whose unsent output exceeds this size. */
   unsentBytes: number
@@ -83,6 +89,25 @@ interface Fetch {
   reservedBytes: number
   /** Number of consecutive fetches that did not reach the peer. */
   undeliveredCount: number
+  /** Oldest first, which is the order in which the peer responds. */
+  readonly inFlight: ChunkRequest[]
+  /** Whether it is in one of the queues of fetches to send. */
+  isScheduled: boolean
+  isClientPaused: boolean
+}
+
+interface ChunkRequest {
+  readonly lengthMax: number
+  readonly isClientClosed: boolean
+  /** Another response was lost, so the chunks in this one cannot be used. */
+  isAbandoned: boolean
+}
+
+export const FETCH_DEPTH_MAX = 4
+
+/** Returns how many fetches one client may have in flight to a peer at this distance. */
+export function fetchDepthFor(distanceMs: number): number {
+  return distanceMs > 0 ? FETCH_DEPTH_MAX : 1
 }
 
 /** Client number of internal requests, which need no client backpressure. */
@@ -127,10 +152,7 @@ export class ReplyFetcher {
   /** Registers an item whose reply the peer has deferred. */
   add(peerId: string, client: number, frame: Frame, item: ForwardItem): void {
     let fetches = this.#byClient.get(client)
-    if (fetches === undefined) {
-      this.#byClient.set(client, (fetches = []))
-      this.#ports.connectionOf(client)?.hold()
-    }
+    if (fetches === undefined) this.#byClient.set(client, (fetches = []))
     let fetch = fetches.find((candidate) => candidate.peerId === peerId)
     if (fetch === undefined) {
       fetch = {
@@ -142,9 +164,16 @@ export class ReplyFetcher {
         nextBytes: 0,
         reservedBytes: 0,
         undeliveredCount: 0,
+        inFlight: [],
+        isScheduled: false,
+        isClientPaused: false,
       }
       fetches.push(fetch)
-      this.#queued.push(fetch)
+    }
+    if (!fetch.isClientPaused) {
+      fetch.isClientPaused = true
+      this.#ports.connectionOf(client)?.hold()
+      this.#enqueue(fetch)
     }
     fetch.items.set(item, frame)
     this.count++
@@ -167,40 +196,65 @@ export class ReplyFetcher {
 
   /** If `isLong`, the next reply's length is known and there is capacity for it. */
   #request(fetch: Fetch, isLong: boolean): void {
-    const { client, peerId } = fetch
+    fetch.isScheduled = false
+    if (isComplete(fetch)) return this.#close(fetch)
+    const { client, inFlight, peerId } = fetch
     const { heldBytes, pendingMax, chunkBytesMax, chunkBytesMin, totalBytes } = this.limits
     const connection = client === NO_CLIENT ? undefined : this.#ports.connectionOf(client)
     const isClientClosed = client !== NO_CLIENT && connection === undefined
+    // Cancellations and reservations wait for the responses in flight, each of which schedules this fetch again.
+    if (inFlight.length > 0 && (isClientClosed || fetch.nextBytes > 0)) return
     // Always finish a partial reply, because it occupies memory on both nodes until it is complete.
     const canReceive = connection === undefined || this.#canReceive(fetch, connection)
-    if (!canReceive && fetch.partial === null) return this.#backOff(fetch)
+    if (!canReceive && (fetch.partial === null || inFlight.length > 0)) return this.#backOff(fetch)
     if (fetch.nextBytes > 0 && !isLong && !isClientClosed) return this.#awaitCapacity(fetch)
-    this.#pendingCount++
+    if (inFlight.length === 0) this.#pendingCount++
     const share = totalBytes / Math.min(pendingMax, this.#pendingCount + this.#queued.length)
-    const bytes = Math.floor(Math.max(chunkBytesMin, Math.min(chunkBytesMax, share)))
+    const windowBytes = Math.floor(Math.max(chunkBytesMin, Math.min(chunkBytesMax, share)))
     const hasCapacity = this.#awaitingCapacity.length === 0 && this.budget.isBelow(heldBytes)
-    const lengthMax = canReceive ? Math.max(fetch.nextBytes, hasCapacity ? bytes : chunkBytesMin) : 0
+    const lengthMax = canReceive ? (hasCapacity ? windowBytes : chunkBytesMin) : 0
     if (isLong) this.#reserve(fetch, fetch.nextBytes)
-    this.#ports.fetchReplies(peerId, client, isClientClosed ? 0 : bytes, lengthMax, (outcome) => {
-      if (--this.#pendingCount < 0) assertionFailed('Each fetch gets one result.', { peerId })
-      const shouldContinue = this.#onOutcome(fetch, outcome, isClientClosed, lengthMax)
+    if (isClientClosed) return this.#send(fetch, 0, lengthMax)
+    const depth = fetchDepthFor(this.#ports.distanceMs(peerId))
+    const bytes = Math.ceil(windowBytes / depth)
+    // A reservation covers one reply, so only the first request may start a reply of that length.
+    if (inFlight.length === 0) this.#send(fetch, bytes, canReceive ? Math.max(fetch.nextBytes, lengthMax) : 0)
+    if (canReceive)
+      for (let count = inFlight.length; count < depth; count++) this.#send(fetch, bytes, lengthMax)
+    else if (depth > 1) this.#backOff(fetch)
+  }
+
+  #send(fetch: Fetch, bytes: number, lengthMax: number): void {
+    const { client, inFlight, peerId } = fetch
+    const request: ChunkRequest = { lengthMax, isClientClosed: bytes === 0, isAbandoned: false }
+    inFlight.push(request)
+    this.#ports.fetchReplies(peerId, client, bytes, lengthMax, (outcome) => {
+      const at = inFlight.indexOf(request)
+      if (at < 0) assertionFailed('Each fetch gets one result.', { peerId })
+      // After a gap, the chunks of two different replies could be joined.
+      const isInOrder = at === 0 || inFlight[at - 1]!.isAbandoned
+      inFlight.splice(at, 1)
+      if (inFlight.length === 0) this.#pendingCount--
+      const shouldContinue = this.#onOutcome(fetch, request, outcome, isInOrder)
       this.#reserve(fetch, fetch.partial?.length ?? 0)
-      // Part of a reply may arrive before the reply frame does. No item is registered for it yet, but the rest must be
-      // fetched.
-      if (fetch.items.size === 0 && fetch.partial === null) this.#close(fetch)
-      else if (shouldContinue) this.#queued.push(fetch)
+      if (isComplete(fetch)) this.#close(fetch)
+      else if (shouldContinue) this.#enqueue(fetch)
       else this.#backOff(fetch)
       this.sendFetches()
     })
   }
 
   /** Returns false if the next fetch should back off. */
-  #onOutcome(fetch: Fetch, outcome: ForwardOutcome, isClientClosed: boolean, lengthMax: number): boolean {
+  #onOutcome(fetch: Fetch, request: ChunkRequest, outcome: ForwardOutcome, isInOrder: boolean): boolean {
+    const { isAbandoned, isClientClosed, lengthMax } = request
+    if (isAbandoned) return true
+    // Only the last request in flight counts as an attempt.
+    if (wasNotDelivered(outcome) && fetch.inFlight.length > 0) return false
     if (!isClientClosed && wasNotDelivered(outcome) && ++fetch.undeliveredCount <= UNDELIVERED_MAX)
       return false
     fetch.undeliveredCount = 0
     fetch.nextBytes = 0
-    if (outcome.kind !== 'reply' || outcome.end === outcome.start)
+    if (outcome.kind !== 'reply' || !isInOrder || outcome.end === outcome.start)
       this.#failFetch(fetch, isClientClosed ? undefined : MAYBE_RUN)
     else if (outcome.end - outcome.start !== LENGTH_BYTES)
       this.#onChunks(fetch, outcome.bytes, outcome.start, outcome.end)
@@ -220,6 +274,7 @@ export class ReplyFetcher {
   }
 
   #awaitCapacity(fetch: Fetch): void {
+    fetch.isScheduled = true
     const waiting = this.#awaitingCapacity
     const order = firstOrderOf(fetch)
     waiting.splice(waiting.findLastIndex((other) => firstOrderOf(other) < order) + 1, 0, fetch)
@@ -235,7 +290,15 @@ export class ReplyFetcher {
     return this.#byClient.get(fetch.client)!.every((other) => firstOrderOf(other) >= order)
   }
 
+  #enqueue(fetch: Fetch): void {
+    if (fetch.isScheduled) return
+    fetch.isScheduled = true
+    this.#queued.push(fetch)
+  }
+
   #backOff(fetch: Fetch): void {
+    if (fetch.isScheduled) return
+    fetch.isScheduled = true
     this.#delayed.push(fetch)
     this.#schedulePoll()
   }
@@ -280,6 +343,8 @@ export class ReplyFetcher {
   }
 
   #failFetch(fetch: Fetch, outcome: ForwardOutcome | undefined): void {
+    // Without anything to lose, this is the empty response to a surplus fetch.
+    if (!isComplete(fetch)) for (const request of fetch.inFlight) request.isAbandoned = true
     fetch.partial = null
     fetch.partialBytes = 0
     for (const [item, frame] of [...fetch.items]) {
@@ -294,13 +359,23 @@ export class ReplyFetcher {
     if (fetch.items.delete(item)) this.count--
   }
 
+  /** The client resumes immediately. The state outlives surplus fetches, which may bring replies to a later frame. */
   #close(fetch: Fetch): void {
     const { client } = fetch
-    const others = this.#byClient.get(client)!.filter((candidate) => candidate !== fetch)
-    if (others.length > 0) return void this.#byClient.set(client, others)
-    this.#byClient.delete(client)
+    if (fetch.inFlight.length === 0) {
+      const others = this.#byClient.get(client)?.filter((candidate) => candidate !== fetch) ?? []
+      if (others.length > 0) this.#byClient.set(client, others)
+      else this.#byClient.delete(client)
+    }
+    if (!fetch.isClientPaused) return
+    fetch.isClientPaused = false
     this.#ports.connectionOf(client)?.release()
   }
+}
+
+/** Part of a reply may arrive before the reply frame does. No item is registered for it yet, but the rest must be fetched. */
+function isComplete({ items, partial }: Fetch): boolean {
+  return items.size === 0 && partial === null
 }
 
 function wasNotDelivered(outcome: ForwardOutcome): boolean {

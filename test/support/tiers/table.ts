@@ -215,6 +215,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/unit/replication/slot-recovery.test.ts',
       'test/unit/replication/takeover.test.ts',
       'test/simulation/atomic-writes.test.ts',
+      'test/simulation/long-links.test.ts',
       'test/simulation/owner-changes.test.ts',
       'test/simulation/switches.test.ts',
       'test/unit/store/defragmentation.test.ts',

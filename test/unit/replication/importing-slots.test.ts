@@ -20,6 +20,7 @@ class Harness {
   readonly ended = new Map<string, boolean[]>()
   readonly importing: ImportingSlots
   nowMs = 0
+  usedBytes = 0
   waiting: number[] = []
   readonly later: { delayMs: number; run: () => void }[] = []
 
@@ -30,7 +31,10 @@ class Harness {
       this.requests.push(args[5] as Callback)
     }
     const parts = {
-      space: { index: { countOf: (slot: number) => this.keys.get(slot) ?? 0 } },
+      space: {
+        usedBytes: () => this.usedBytes,
+        index: { countOf: (slot: number) => this.keys.get(slot) ?? 0 },
+      },
       peers: { request },
       wallMs: () => 0,
       deadlineMs: () => 1000,
@@ -43,6 +47,7 @@ class Harness {
     this.importing = new ImportingSlots(parts as unknown as ExchangeDeps, {
       monotonicMs: () => this.nowMs,
       capacity: { missingBytes: 0, admit: () => true, expect() {}, onTick() {} } as unknown as ImportCapacity,
+      distanceMs: (peerId) => (peerId === 'distant' ? 80 : 0),
       waitingSlots: () => this.waiting,
       after: (delayMs, run) => void this.later.push({ delayMs, run }),
     })
@@ -179,4 +184,53 @@ test('a throttled stream resumes immediately when a request waits for one of its
   assert.equal(harness.requests.length, requestCount + 1)
   for (let frame = 0; frame < 8; frame++) replyAfter(harness, 40, true)
   assert.deepEqual([harness.requests.length, harness.later.length], [requestCount + 9, 1])
+})
+
+function importFromDistantSource(): Harness {
+  const harness = new Harness()
+  harness.importing.limits.slotsPerStream = 1
+  for (let slot = 0; slot < 1000; slot++) harness.want(slot, `${slot}`, yes, undefined, true, 'distant')
+  harness.importing.pump()
+  return harness
+}
+
+/** Replies to all requests once for each duration, and returns the number of streams after each round. */
+function streamCounts(harness: Harness, durationsMs: readonly number[], isServing = false): number[] {
+  const body = Buffer.alloc(1)
+  return durationsMs.map((tookMs) => {
+    harness.nowMs += tookMs
+    for (const callback of harness.requests.splice(0))
+      callback({ kind: 'reply', fields: [1, 0, isServing], body, bytes: body, start: 0, end: 1 } as never)
+    return harness.importing.inFlightCount
+  })
+}
+
+test('streams from a distant source double with each round trip up to a limit, and fall back when replies queue', () => {
+  assert.deepEqual(streamCounts(importFromDistantSource(), [80, 80, 80, 80, 200]), [8, 16, 32, 32, 4])
+  assert.deepEqual(streamCounts(importFromDistantSource(), [80, 80, 80], true), [8, 16, 16])
+})
+
+test('a nearby source does not inherit the window of a distant one', () => {
+  const harness = importFromDistantSource()
+  streamCounts(harness, [80, 80, 80])
+  for (let slot = 1000; slot < 1100; slot++) harness.want(slot, `${slot}`, yes)
+  streamCounts(harness, [80])
+  assert.equal(harness.peers.filter((peerId) => peerId === 'other').length, 4)
+})
+
+test('more slots are compared with a distant source at a time, unless they are large', () => {
+  for (const [peerId, usedBytes, expected] of [
+    ['other', 2 ** 20, 32],
+    ['distant', 2 ** 20, 256],
+    ['distant', 2 ** 32, 32],
+  ] as const) {
+    const harness = new Harness()
+    harness.usedBytes = usedBytes
+    for (let slot = 0; slot < 1000; slot++) {
+      harness.keys.set(slot, 1)
+      harness.want(slot, `${slot}`, yes, undefined, false, peerId)
+    }
+    harness.importing.pump()
+    assert.equal(harness.importing.inFlightCount, expected)
+  }
 })

@@ -11,9 +11,10 @@ const LONG = 'x'.repeat(1000)
 const [BIG, SMALL] = [keyOf(1, 'big', 2), keyOf(1, 'small', 2)]
 
 /** Two nodes. Clients of the first request keys on the second, which sends replies in small chunks. */
-function setup(): { mesh: MeshHarness; near: HarnessNode; far: HarnessNode } {
+function setup(distanceMs = 0): { mesh: MeshHarness; near: HarnessNode; far: HarnessNode } {
   const mesh = new MeshHarness(2)
   const [near, far] = mesh.nodes as [HarnessNode, HarnessNode]
+  for (const { pool } of mesh.nodes) pool.distanceMs = () => distanceMs
   far.backlog.limits = {
     replyBytes: 1500,
     replyFrameBytes: 2500,
@@ -35,38 +36,47 @@ function setup(): { mesh: MeshHarness; near: HarnessNode; far: HarnessNode } {
   return { mesh, near, far }
 }
 
+/** Distance changes how replies are fetched, but none of the guarantees. */
+function testAtBothDistances(name: string, run: (fixture: ReturnType<typeof setup>) => void): void {
+  test(name, () => run(setup(0)))
+  test(`${name} (distant primary)`, () => run(setup(80)))
+}
+
 function requireNothingLeft(near: HarnessNode, far: HarnessNode): void {
   assert.deepEqual([far.backlog.count, far.backlog.heldBytes], [0, 0])
   assert.deepEqual([near.forwards.count, near.forwards.bytes, near.forwards.fetcher.count], [0, 0, 0])
 }
 
-test('many large replies arrive intact and in order, interleaved with small ones', () => {
-  const { far, near } = setup()
-  const client = near.client()
-  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
-  const rounds = Array.from({ length: 20 }, (_, i) => i + 1)
-  const replies = client.request(...rounds.flatMap(() => [`GET ${BIG}`, `INCR ${SMALL}`, `GET ${SMALL}`]))
-  const expected = rounds.map((i) => `$1000\r\n${LONG}\r\n:${i}\r\n$${String(i).length}\r\n${i}\r\n`)
-  assert.equal(replies, expected.join(''))
-  assert.ok(far.backlog.counters.deferred > 0)
-  requireNothingLeft(near, far)
-})
+testAtBothDistances(
+  'many large replies arrive intact and in order, interleaved with small ones',
+  ({ far, near }) => {
+    const client = near.client()
+    client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+    const rounds = Array.from({ length: 20 }, (_, i) => i + 1)
+    const replies = client.request(...rounds.flatMap(() => [`GET ${BIG}`, `INCR ${SMALL}`, `GET ${SMALL}`]))
+    const expected = rounds.map((i) => `$1000\r\n${LONG}\r\n:${i}\r\n$${String(i).length}\r\n${i}\r\n`)
+    assert.equal(replies, expected.join(''))
+    assert.ok(far.backlog.counters.deferred > 0)
+    requireNothingLeft(near, far)
+  },
+)
 
-test("a client does not wait for other clients' large replies in the same frame", () => {
-  const { far, near } = setup()
-  const [greedy, modest] = [near.client(), near.client()]
-  greedy.request(`SET ${BIG} ${LONG}`)
-  greedy.unsentBytes = 5000
-  greedy.send(...new Array<string>(50).fill(`GET ${BIG}`))
-  assert.equal(modest.request(`SET ${SMALL} 1`), '+OK\r\n')
-  assert.equal(greedy.hasReply, false)
-  greedy.unsentBytes = 0
-  assert.equal(greedy.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(50)}+PONG\r\n`)
-  requireNothingLeft(near, far)
-})
+testAtBothDistances(
+  "a client does not wait for other clients' large replies in the same frame",
+  ({ far, near }) => {
+    const [greedy, modest] = [near.client(), near.client()]
+    greedy.request(`SET ${BIG} ${LONG}`)
+    greedy.unsentBytes = 5000
+    greedy.send(...new Array<string>(50).fill(`GET ${BIG}`))
+    assert.equal(modest.request(`SET ${SMALL} 1`), '+OK\r\n')
+    assert.equal(greedy.hasReply, false)
+    greedy.unsentBytes = 0
+    assert.equal(greedy.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(50)}+PONG\r\n`)
+    requireNothingLeft(near, far)
+  },
+)
 
-test('a large reply is fetched in several chunks', () => {
-  const { far, near } = setup()
+testAtBothDistances('a large reply is fetched in several chunks', ({ far, near }) => {
   const client = near.client()
   const value = 'abcdefg'.repeat(2000)
   client.request(`SET ${BIG} ${value}`)
@@ -112,19 +122,21 @@ test('deferred requests are kept for five minutes: then writes without a permit 
   requireNothingLeft(near, far)
 })
 
-test('when a node with deferred replies fails, reads are retried and the outcome of writes is unknown', () => {
-  const { far, near } = setup()
-  const client = near.client()
-  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
-  client.unsentBytes = 5000
-  client.send(...new Array<string>(5).fill(`GET ${BIG}`), `INCR ${SMALL}`)
-  near.client().request('PING')
-  far.backlog.forget(near.id)
-  client.unsentBytes = 0
-  const open = '-TIMEOUT no reply from the primary of the slot: the write may or may not have been run\r\n'
-  assert.equal(client.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(5)}${open}+PONG\r\n`)
-  requireNothingLeft(near, far)
-})
+testAtBothDistances(
+  'when a node with deferred replies fails, reads are retried and the outcome of writes is unknown',
+  ({ far, near }) => {
+    const client = near.client()
+    client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+    client.unsentBytes = 5000
+    client.send(...new Array<string>(5).fill(`GET ${BIG}`), `INCR ${SMALL}`)
+    near.client().request('PING')
+    far.backlog.forget(near.id)
+    client.unsentBytes = 0
+    const open = '-TIMEOUT no reply from the primary of the slot: the write may or may not have been run\r\n'
+    assert.equal(client.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(5)}${open}+PONG\r\n`)
+    requireNothingLeft(near, far)
+  },
+)
 
 test('backpressure applies to a client that forwards heavily, and to other clients once capacity runs out', () => {
   const { far, mesh, near } = setup()
@@ -141,23 +153,25 @@ test('backpressure applies to a client that forwards heavily, and to other clien
   requireNothingLeft(near, far)
 })
 
-test('when the reply backlog is full, reads are rerun when their replies are fetched', () => {
-  const { far, mesh, near } = setup()
-  far.backlog.limits = { ...far.backlog.limits, replyBytes: 500, replyFrameBytes: 500, heldBytes: 5000 }
-  near.client().request(`SET ${BIG} ${LONG}`)
-  const clients = Array.from({ length: 30 }, () => near.client())
-  for (const client of clients) {
-    client.unsentBytes = 5000
-    client.send(`GET ${BIG}`)
-  }
-  near.client().request('PING')
-  assert.ok(far.backlog.heldBytes <= 6100, `${far.backlog.heldBytes}`)
-  assert.ok(far.backlog.counters.takenBack > 20)
-  for (const client of clients) client.unsentBytes = 0
-  mesh.settle()
-  for (const client of clients) assert.equal(client.read(), `$1000\r\n${LONG}\r\n`)
-  requireNothingLeft(near, far)
-})
+testAtBothDistances(
+  'when the reply backlog is full, reads are rerun when their replies are fetched',
+  ({ far, mesh, near }) => {
+    far.backlog.limits = { ...far.backlog.limits, replyBytes: 500, replyFrameBytes: 500, heldBytes: 5000 }
+    near.client().request(`SET ${BIG} ${LONG}`)
+    const clients = Array.from({ length: 30 }, () => near.client())
+    for (const client of clients) {
+      client.unsentBytes = 5000
+      client.send(`GET ${BIG}`)
+    }
+    near.client().request('PING')
+    assert.ok(far.backlog.heldBytes <= 6100, `${far.backlog.heldBytes}`)
+    assert.ok(far.backlog.counters.takenBack > 20)
+    for (const client of clients) client.unsentBytes = 0
+    mesh.settle()
+    for (const client of clients) assert.equal(client.read(), `$1000\r\n${LONG}\r\n`)
+    requireNothingLeft(near, far)
+  },
+)
 
 const HUGE = 'y'.repeat(10_000)
 
@@ -176,75 +190,102 @@ function stalledClients(near: HarnessNode): HarnessClient[] {
   return clients
 }
 
-test('a primary builds only a few of the large replies that many clients fetch concurrently', () => {
-  const { far, mesh, near } = setup()
-  far.backlog.limits.heldBytes = 25_000
-  const clients = stalledClients(near)
-  let bytesMax = 0
+testAtBothDistances(
+  'a primary builds only a few of the large replies that many clients fetch concurrently',
+  ({ far, mesh, near }) => {
+    far.backlog.limits.heldBytes = 25_000
+    const clients = stalledClients(near)
+    let bytesMax = 0
+    const hold = far.backlog.hold.bind(far.backlog)
+    far.backlog.hold = (...args) => {
+      hold(...args)
+      bytesMax = Math.max(bytesMax, far.backlog.heldBytes)
+    }
+    mesh.settle(() => clients.every(({ hasReply }) => hasReply))
+    assert.ok(bytesMax <= 60_000, `${bytesMax}`)
+    for (const client of clients) assert.ok(client.read() === `$10000\r\n${HUGE}\r\n`)
+    requireNothingLeft(near, far)
+    assert.deepEqual([far.backlog.runningBytes, near.forwards.fetcher.budget.reservedBytes], [0, 0])
+  },
+)
+
+testAtBothDistances(
+  'replies awaiting votes from other owners also count toward the limit',
+  ({ far, mesh, near }) => {
+    far.backlog.limits.heldBytes = 25_000
+    near.client().request(`SET ${BIG} ${HUGE}`)
+    far.dropsFramesTo.add(near.id)
+    // Otherwise the coordinator would vote with its request.
+    near.claims.isInformed = () => false
+    for (let i = 0; i < 30; i++) {
+      const client = near.client()
+      client.session.readLevel = 'quorum'
+      client.send(`GET ${BIG}`)
+      mesh.settle(() => true)
+    }
+    assert.equal(far.backlog.counters.takenBack >= 27, true, `${far.backlog.counters.takenBack}`)
+  },
+)
+
+testAtBothDistances(
+  'large replies wait for buffer space at the coordinator, and small ones do not',
+  ({ far, mesh, near }) => {
+    near.forwards.fetcher.limits.heldBytes = 25_000
+    const clients = stalledClients(near)
+    const served = (): HarnessClient[] => clients.filter(({ hasReply }) => hasReply)
+    const untilMs = mesh.nowMs + 100
+    mesh.settle(() => mesh.nowMs > untilMs)
+    assert.deepEqual([served().length, clients[2]!.hasReply], [3, true])
+    const short = `$1\r\n0\r\n`.repeat(500)
+    assert.equal(near.client().request(...new Array<string>(500).fill(`GET ${SMALL}`)), short)
+    assert.equal(served().length, 3)
+    mesh.settle(() => {
+      for (const client of clients) client.unsentBytes = 0
+      return served().length === 30
+    })
+    assert.equal(served().length, 30)
+    requireNothingLeft(near, far)
+  },
+)
+
+testAtBothDistances(
+  'a client that reads nothing for ten seconds while others need its buffer space is closed, but a slow one is not',
+  ({ mesh, near }) => {
+    near.forwards.fetcher.limits.heldBytes = 15_000
+    const [stuck, slow, next] = stalledClients(near) as [HarnessClient, HarnessClient, HarnessClient]
+    const startMs = mesh.nowMs
+    mesh.settle(() => {
+      if (slow.hasReply) slow.unsentBytes = 10_000 - Math.floor((mesh.nowMs - startMs) / 1000)
+      return next.hasReply
+    })
+    assert.ok(mesh.nowMs - startMs >= 10_000)
+    assert.deepEqual([next.hasReply, stuck.isConnected, slow.isConnected], [true, false, true])
+  },
+)
+
+testAtBothDistances(
+  'a large reply to a write reaches its client even if its frame is released before the write commits',
+  ({ far, near }) => {
+    const client = near.client()
+    client.request(`SET ${BIG} ${HUGE}`)
+    assert.equal(client.request(`GETDEL ${BIG}`).slice(0, 10), '$10000\r\nyy')
+    requireNothingLeft(near, far)
+  },
+)
+
+test('a distant client that disconnects with fetches in flight leaves nothing behind, and its writes run', () => {
+  const { far, mesh, near } = setup(80)
+  const client = near.client()
+  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+  client.send(...Array.from({ length: 30 }, () => [`GET ${BIG}`, `INCR ${SMALL}`]).flat())
+  const { counters } = near.forwards.fetcher
   const hold = far.backlog.hold.bind(far.backlog)
   far.backlog.hold = (...args) => {
+    if (counters.fetched > 4 && client.isConnected) client.disconnect()
     hold(...args)
-    bytesMax = Math.max(bytesMax, far.backlog.heldBytes)
   }
-  mesh.settle(() => clients.every(({ hasReply }) => hasReply))
-  assert.ok(bytesMax <= 60_000, `${bytesMax}`)
-  for (const client of clients) assert.ok(client.read() === `$10000\r\n${HUGE}\r\n`)
-  requireNothingLeft(near, far)
-  assert.deepEqual([far.backlog.runningBytes, near.forwards.fetcher.budget.reservedBytes], [0, 0])
-})
-
-test('replies awaiting votes from other owners also count toward the limit', () => {
-  const { far, mesh, near } = setup()
-  far.backlog.limits.heldBytes = 25_000
-  near.client().request(`SET ${BIG} ${HUGE}`)
-  far.dropsFramesTo.add(near.id)
-  // Otherwise the coordinator would vote with its request.
-  near.claims.isInformed = () => false
-  for (let i = 0; i < 30; i++) {
-    const client = near.client()
-    client.session.readLevel = 'quorum'
-    client.send(`GET ${BIG}`)
-    mesh.settle(() => true)
-  }
-  assert.equal(far.backlog.counters.takenBack >= 27, true, `${far.backlog.counters.takenBack}`)
-})
-
-test('large replies wait for buffer space at the coordinator, and small ones do not', () => {
-  const { far, mesh, near } = setup()
-  near.forwards.fetcher.limits.heldBytes = 25_000
-  const clients = stalledClients(near)
-  const served = (): HarnessClient[] => clients.filter(({ hasReply }) => hasReply)
-  const untilMs = mesh.nowMs + 100
-  mesh.settle(() => mesh.nowMs > untilMs)
-  assert.deepEqual([served().length, clients[2]!.hasReply], [3, true])
-  const short = `$1\r\n0\r\n`.repeat(500)
-  assert.equal(near.client().request(...new Array<string>(500).fill(`GET ${SMALL}`)), short)
-  assert.equal(served().length, 3)
-  mesh.settle(() => {
-    for (const client of clients) client.unsentBytes = 0
-    return served().length === 30
-  })
-  assert.equal(served().length, 30)
-  requireNothingLeft(near, far)
-})
-
-test('a client that reads nothing for ten seconds while others need its buffer space is closed, but a slow one is not', () => {
-  const { mesh, near } = setup()
-  near.forwards.fetcher.limits.heldBytes = 15_000
-  const [stuck, slow, next] = stalledClients(near) as [HarnessClient, HarnessClient, HarnessClient]
-  const startMs = mesh.nowMs
-  mesh.settle(() => {
-    if (slow.hasReply) slow.unsentBytes = 10_000 - Math.floor((mesh.nowMs - startMs) / 1000)
-    return next.hasReply
-  })
-  assert.ok(mesh.nowMs - startMs >= 10_000)
-  assert.deepEqual([next.hasReply, stuck.isConnected, slow.isConnected], [true, false, true])
-})
-
-test('a large reply to a write reaches its client even if its frame is released before the write commits', () => {
-  const { far, near } = setup()
-  const client = near.client()
-  client.request(`SET ${BIG} ${HUGE}`)
-  assert.equal(client.request(`GETDEL ${BIG}`).slice(0, 10), '$10000\r\nyy')
+  mesh.settle()
+  assert.equal(near.client().request(`GET ${SMALL}`), '$2\r\n30\r\n')
+  assert.ok(far.backlog.counters.cancelled > 10)
   requireNothingLeft(near, far)
 })

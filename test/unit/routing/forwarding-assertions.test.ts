@@ -46,8 +46,8 @@ test('a second reply, outcome or parked request fails an assertion', () => {
     () => {},
   )
   const session = createInternalSession()
-  const flow = new FlowControl(() => undefined, nowMs)
-  flow.add(1, 8192)
+  const flow = new FlowControl({ connectionOf: () => undefined, monotonicMs: nowMs, distanceMs: () => 0 })
+  flow.add('peer', 1, 8192)
   for (const call of [
     () => place.fill(OK),
     () => early.complete(number, OK, OK.length),

@@ -35,6 +35,7 @@ function harness(ports: Partial<ForwardPorts> = {}) {
       requests.push({ peerId, previous, bytes, values, callback })
     },
     fetchReplies: () => {},
+    distanceMs: () => 0,
     connectionOf: () => undefined,
     primaryId: () => primary.id,
     clock: {

@@ -44,6 +44,7 @@ function lossyPair(lossShare: number, seed: number) {
       })
     },
     fetchReplies: () => {},
+    distanceMs: () => 0,
     connectionOf: () => undefined,
     primaryId: () => 'b',
     clock: {

@@ -12,7 +12,14 @@ const FAILED: ForwardOutcome = { kind: 'failed', mayHaveRun: true, isOverloaded:
 type Piece = readonly [place: number, length: number, offset: number, text: string]
 
 /** One frame with two requests; the test acts as the primary. */
-function setup() {
+function setup(distanceMs = 0) {
+  const connection = {
+    holds: 0,
+    hold: () => connection.holds++,
+    release: () => connection.holds--,
+    queuedBytes: 0,
+    unsentBytes: 0,
+  }
   const frame = new Frame()
   frame.items.push({ order: 1 } as ForwardItem, { order: 2 } as ForwardItem)
   const requests: ((outcome: ForwardOutcome) => void)[] = []
@@ -20,7 +27,8 @@ function setup() {
   const lostWith: (ForwardOutcome | undefined)[] = []
   const fetcher = new ReplyFetcher({
     fetchReplies: (_peerId, _client, _bytes, _lengthMax, callback) => void requests.push(callback),
-    connectionOf: () => ({ hold() {}, release() {}, queuedBytes: 0, unsentBytes: 0 }) as never,
+    connectionOf: () => connection as never,
+    distanceMs: () => distanceMs,
     clock: { monotonicMs: () => 0, wallMs: () => 0, after: (_delayMs, run) => run() },
     frameOf: () => frame,
     onReply: (_frame, item, reply) => {
@@ -43,7 +51,7 @@ function setup() {
     fetcher.add('p', CLIENT, frame, frame.items[place]!)
     fetcher.sendFetches()
   }
-  return { add, answer, requests, fetcher, lostWith, replies }
+  return { add, answer, connection, requests, fetcher, lostWith, replies }
 }
 
 test('a partly received reply is fetched to its end, even if its frame has no reply yet', () => {
@@ -97,4 +105,38 @@ test('a malformed chunk ends the fetch, and the outcome of its request is unknow
     send(one)
     assert.deepEqual([one.replies, one.lostWith, one.requests.length], [['1: lost'], [FAILED], 0])
   }
+})
+
+test('four fetches to a distant primary stay in flight, and the client does not wait for surplus ones', () => {
+  const { add, answer, connection, requests, replies } = setup(80)
+  add(0)
+  assert.equal(requests.length, 4)
+  answer([0, 6, 0, 'abc'])
+  assert.deepEqual([requests.length, connection.holds], [4, 1])
+  answer([0, 6, 3, 'def'])
+  assert.deepEqual([replies, requests.length, connection.holds], [['1: abcdef'], 3, 0])
+})
+
+test('a surplus fetch may start the reply to a later frame', () => {
+  const { add, answer, connection, requests, replies } = setup(80)
+  add(0)
+  answer([0, 3, 0, 'abc'])
+  answer()
+  answer([1, 6, 0, 'def'])
+  add(1)
+  answer([1, 6, 3, 'ghi'])
+  while (requests.length > 0) answer()
+  assert.deepEqual([replies, connection.holds], [['1: abc', '2: defghi'], 0])
+})
+
+test('the chunks before and after a lost response are never joined', () => {
+  const { add, answer, fetcher, requests, replies } = setup(80)
+  add(0)
+  add(1)
+  answer([0, 6, 0, 'abc'])
+  // This response has the end of the first reply and the start of the second.
+  const lost = requests.shift()!
+  answer([1, 6, 3, 'xyz'])
+  lost(FAILED)
+  assert.deepEqual([replies, fetcher.budget.reservedBytes], [['1: lost', '2: lost'], 0])
 })
