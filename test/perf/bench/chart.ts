@@ -29,9 +29,9 @@ const [LEFT, TOP, BOTTOM] = [60, 76, 202]
 const BAR_WIDTH = 28
 const LETTER_WIDTH = 6.4
 
-const text = (x: number, y: number, content: string, style = ''): string =>
+export const text = (x: number, y: number, content: string, style = ''): string =>
   `<text x="${Math.round(x)}" y="${Math.round(y)}" ${style}>${content}</text>`
-const box = (x: number, y: number, width: number, height: number, color: string): string =>
+export const box = (x: number, y: number, width: number, height: number, color: string): string =>
   `<rect x="${Math.round(x)}" y="${y}" width="${width}" height="${height}" fill="${color}"/>`
 
 export function chartOf(all: readonly Series[]): string {
@@ -55,27 +55,33 @@ export function chartOf(all: readonly Series[]): string {
     })
     return [...bars, text(middle, BOTTOM + 17, label, 'text-anchor="middle"')]
   })
-  return [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${HEIGHT}" viewBox="0 0 ${WIDTH} ${HEIGHT}" font-family="sans-serif" font-size="12" fill="#222">`,
-    '<title>Throughput compared with Redis and Valkey</title>',
-    box(0, 0, WIDTH, HEIGHT, '#fff'),
+  return svgDocument('Throughput compared with Redis and Valkey', HEIGHT, [
     text(
       MARGIN,
       22,
       `Throughput relative to Redis (three copies each, Node.js ${process.versions.node.split('.')[0]})`,
       'font-weight="bold"',
     ),
-    ...legend(),
+    ...legend(BARS.map(([label, color]) => [label, color])),
     box(LEFT, yOf(1), WIDTH - MARGIN - LEFT, 1, '#555'),
     text(MARGIN, yOf(1) + 4, 'Redis'),
     ...groups,
+  ])
+}
+
+export function svgDocument(title: string, height: number, shapes: readonly string[]): string {
+  return [
+    `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif" font-size="12" fill="#222">`,
+    `<title>${title}</title>`,
+    box(0, 0, WIDTH, height, '#fff'),
+    ...shapes,
     '</svg>\n',
   ].join('\n')
 }
 
-function legend(): string[] {
+export function legend(entries: readonly (readonly [label: string, color: string])[]): string[] {
   let x = MARGIN
-  return BARS.flatMap(([label, color]) => {
+  return entries.flatMap(([label, color]) => {
     const entry = [box(x, 36, 10, 10, color), text(x + 15, 45, label)]
     x += 32 + label.length * LETTER_WIDTH
     return entry

@@ -4,7 +4,8 @@
  *   npm run bench [-- --quick] [--only set,get,memory] [--json file]
  *
  * --mesh measures three nodes (mesh.ts), --peers compares them with Redis and Valkey (peers.ts), and --against compares
- * this checkout with another (against.ts). --only also accepts the names in SUITES.
+ * this checkout with another (against.ts). --latency measures across delayed links (latency/run.ts).
+ * --only also accepts the names in SUITES.
  *
  * A result is meaningful only relative to redis-server measured in the same minute. Both servers stay up, but only one
  * is under load at a time. The order alternates every round, and the round with the median ratio is reported. Exits
@@ -20,6 +21,7 @@ import { compareNodes } from './contest.ts'
 import { measureDisk, measureSnapshot } from './disk.ts'
 import { measureEmbedded } from './embedded.ts'
 import { measureFamilies } from './families.ts'
+import { measureLatency } from './latency/run.ts'
 import {
   bytesPerKey,
   idleResidentBytes,
@@ -153,6 +155,17 @@ const version = process.version
 console.log(
   `${cpus().length} cores, ${Math.round(totalmem() / 1e9)} GB, Node ${version}, ${rounds} rounds, medians\n`,
 )
+if (args.includes('--latency')) {
+  await measureLatency({
+    only,
+    other,
+    isQuick,
+    seconds: Number(flagValue('--seconds')) || undefined,
+    valkey: flagValue('--valkey') ?? 'valkey-server',
+    shouldWrite: args.includes('--write'),
+  })
+  process.exit(0)
+}
 if (isPeers) {
   await measurePeers({
     ...{ rounds, isQuick, only, other, json },

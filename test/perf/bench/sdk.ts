@@ -18,7 +18,7 @@ import { type Side, startNode, startShardedMesh } from './sides.ts'
 
 const KEYS = Array.from({ length: 1000 }, (_, i) => `key:${i}`)
 const VALUE = 'x'.repeat(100)
-const DIRECT_TARGET = 0.85
+export const DIRECT_TARGET = 0.85
 const WARM_UP_REQUESTS = 10_000
 const LATENCY = { requests: 500, pairsPerRound: 7 }
 const THROUGHPUT = { requests: 20_000, pairsPerRound: 1, callers: 200 }

@@ -1,9 +1,10 @@
 """Delays IP packets between TUN devices, for kernels without netem. See `delayPackets` in namespaces.ts.
 
-    delay-packets.py DEVICE,ADDRESS,POSITION_MS ...
+    delay-packets.py BASE_MS DEVICE,ADDRESS,POSITION_MS ...
 
 Creates the devices, prints `ready`, and runs until its standard input closes. A packet is delivered to the device with its
-destination address, after half the difference between the two positions. This is Python because Node.js has no ioctl.
+destination address, after half a round trip, which is BASE_MS plus the difference between the two positions.
+This is Python because Node.js has no ioctl.
 """
 import collections
 import fcntl
@@ -42,7 +43,7 @@ def read_ipv4_packets(tun):
         return
 
 
-def forward_packets(hosts):
+def forward_packets(hosts, base_ms):
     by_tun = {host.tun: host for host in hosts}
     by_address = {host.address: host for host in hosts}
     queue = []
@@ -57,18 +58,18 @@ def forward_packets(hosts):
                 target = by_address.get(packet[16:20])
                 if target is None:
                     continue
-                delay_ms = abs(by_tun[tun].position_ms - target.position_ms) / 2
+                delay_ms = (base_ms + abs(by_tun[tun].position_ms - target.position_ms)) / 2
                 heapq.heappush(queue, (time.monotonic() + delay_ms / 1000, next(sequence), target.tun, packet))
         while queue and queue[0][0] <= time.monotonic():
             _, _, tun, packet = heapq.heappop(queue)
             os.write(tun, packet)
 
 
-all_hosts = [create_host(argument) for argument in sys.argv[1:]]
+all_hosts = [create_host(argument) for argument in sys.argv[2:]]
 try:
     # A real network does not slow down when its hosts are busy.
     os.nice(-10)
 except PermissionError:
     pass
 print('ready', flush=True)
-forward_packets(all_hosts)
+forward_packets(all_hosts, float(sys.argv[1]))

@@ -90,9 +90,9 @@ export class Namespaces {
    * Places the machines on a line, so that the round trip between two of them is the difference of their positions:
    * `[0, 1, 2, 80]` is three zones and another continent. Every IP packet is delayed, so TCP handshakes and windows have
    * their real cost. The test reaches every machine without delay, unless it has a position too. Call this once, before
-   * starting any node. Requires python3 and /dev/net/tun.
+   * starting any node. `baseMs` is added to every round trip. Requires python3 and /dev/net/tun.
    */
-  async delayPackets(positionsMs: readonly number[], testPositionMs?: number): Promise<void> {
+  async delayPackets(positionsMs: readonly number[], testPositionMs?: number, baseMs = 0): Promise<void> {
     const hosts = positionsMs.map((positionMs, index): DelayedHost => {
       const namespace = this.#name(index)
       return { namespace, device: `${namespace}d`, address: this.#address(index), positionMs }
@@ -100,7 +100,7 @@ export class Namespaces {
     if (testPositionMs !== undefined)
       hosts.push({ device: `${this.#prefix}od`, address: this.observer, positionMs: testPositionMs })
     const argv = hosts.map(({ address, device, positionMs }) => `${device},${address},${positionMs}`)
-    const child = spawn('python3', [DELAY_SCRIPT, ...argv])
+    const child = spawn('python3', [DELAY_SCRIPT, String(baseMs), ...argv])
     this.#delayProcess = child
     await new Promise((resolve, reject) => {
       let errors = ''
@@ -113,7 +113,9 @@ export class Namespaces {
       const where = namespace === undefined ? [] : ['-n', namespace]
       if (namespace !== undefined) run('ip', 'link', 'set', device, 'netns', namespace)
       run('ip', ...where, 'link', 'set', device, ...DELAY_DEVICE_OPTIONS, 'up')
-      for (const other of hosts.filter((host) => host.positionMs !== positionMs))
+      for (const other of hosts.filter(
+        (host) => host.address !== address && (baseMs > 0 || host.positionMs !== positionMs),
+      ))
         run('ip', ...where, 'route', 'add', other.address, 'dev', device, 'src', address)
     }
   }

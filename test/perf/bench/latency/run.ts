@@ -1,0 +1,82 @@
+/**
+ * The benchmark with network latency. docs/benchmarks.md describes its parts and options.
+ *
+ *   npm run bench -- --latency [--only PARTS] [--valkey PATH] [--against DIRECTORY] [--seconds 5] [--quick] [--write]
+ */
+import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { ROOT, readText } from '../../../support/repository.ts'
+import { measureCacheOff } from './cache-off.ts'
+import { latencyChartOf } from './chart.ts'
+import { measureDirectRouting } from './direct-routing.ts'
+import { measurePipelines } from './pipelines.ts'
+import { withRegions } from './regions.ts'
+import { measureTargets } from './targets.ts'
+import { formatZipf, measureZipf } from './zipf.ts'
+
+const PARTS = ['targets', 'pipelines', 'zipf-80', 'zipf-1', 'direct', 'cache-off'] as const
+type Part = (typeof PARTS)[number]
+
+const PAGE = 'docs/benchmarks.md'
+const CHART = 'images/latency.svg'
+
+interface LatencyOptions {
+  readonly only: readonly string[]
+  readonly valkey: string
+  /** A built checkout without the reply cache. */
+  readonly other: string | undefined
+  /** The duration of each Zipf scenario. */
+  readonly seconds: number | undefined
+  readonly isQuick: boolean
+  readonly shouldWrite: boolean
+}
+
+export async function measureLatency(options: LatencyOptions): Promise<void> {
+  const { isQuick, only, other, shouldWrite, valkey } = options
+  const unknown = only.find((name) => !PARTS.includes(name as Part))
+  if (unknown !== undefined) throw new Error(`--only has no ${unknown}; there are ${PARTS.join(', ')}`)
+  const isWanted = (...parts: Part[]): boolean =>
+    only.length === 0 || parts.some((part) => only.includes(part))
+  if (isWanted('targets', 'pipelines', 'zipf-80', 'zipf-1') && spawnSync(valkey, ['--version']).status !== 0)
+    throw new Error(`cannot run ${valkey}: put valkey-server on the PATH, or pass --valkey PATH`)
+  process.env.HYPERCACHE_NODE = 'dist'
+  // The exit handlers remove the namespaces.
+  process.once('SIGINT', () => process.exit(130))
+  const scale = isQuick ? 0.1 : 1
+  const seconds = options.seconds ?? 5 * scale
+  const publish = (part: Part, markdown: string): void => {
+    console.log(`${part} (after ${Math.round(process.uptime())} s)\n\n${markdown}\n`)
+    if (shouldWrite) writeSection(part, markdown)
+  }
+  if (isWanted('targets', 'pipelines', 'zipf-80')) {
+    await withRegions(80, valkey, async (regions) => {
+      if (isWanted('targets')) publish('targets', await measureTargets(regions, scale))
+      if (isWanted('zipf-80')) {
+        const results = await measureZipf(regions, seconds)
+        if (shouldWrite) writeFileSync(path.join(ROOT, 'docs', CHART), latencyChartOf(results))
+        publish('zipf-80', `![Read latency 80 ms from the primary](${CHART})\n\n${formatZipf(results)}`)
+      }
+      if (isWanted('pipelines')) publish('pipelines', await measurePipelines(regions))
+    })
+  }
+  if (isWanted('zipf-1'))
+    await withRegions(1, valkey, async (regions) =>
+      publish('zipf-1', formatZipf(await measureZipf(regions, seconds))),
+    )
+  if (isWanted('direct')) publish('direct', await measureDirectRouting(scale))
+  if (!isWanted('cache-off')) return
+  if (other === undefined)
+    console.log('cache-off is left out: pass --against with a built checkout that has no reply cache.')
+  else publish('cache-off', await measureCacheOff(other, scale))
+}
+
+function writeSection(part: Part, markdown: string): void {
+  const section = new RegExp(`(?<=<!-- latency-${part} -->\\n).*?(?=\\n<!-- /latency-${part} -->)`, 's')
+  const page = readText(PAGE)
+  if (!section.test(page)) throw new Error(`${PAGE} lacks the markers of latency-${part}`)
+  writeFileSync(
+    path.join(ROOT, PAGE),
+    page.replace(section, () => markdown),
+  )
+}
