@@ -2,8 +2,9 @@
  * Serves the Upstash REST API on one HTTP connection. Commands run on an in-process RESP connection with the same
  * lifetime.
  *
- * Read-your-writes is provided by reading at QUORUM. The sync token cannot provide it, because @upstash/redis up to
- * 1.38 sends the token one request late, so reads never wait for it (`syncTokenOf`).
+ * By default, read-your-writes is provided by reading at QUORUM, which also works for @upstash/redis up to 1.38.3, whose
+ * sync token is one request late. QUORUM would bypass a reply cache, so a node that has one reads at the configured
+ * level and relies on the token (session/sync-tokens.ts).
  */
 import { Buffer } from 'node:buffer'
 import { type Endpoints, replyEnd } from '../../../resp/index.ts'
@@ -11,6 +12,7 @@ import { isSelectable } from '../../commands/connection/connection.ts'
 import { SHORT_REPLY_BYTES_MAX } from '../../commands/reply-limit.ts'
 import { useConfiguredLevels } from '../../session/consistency.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
+import { ANY_PROOF, isSyncToken, NO_SYNC_TOKEN } from '../../session/sync-tokens.ts'
 import { parseTraceparent } from '../../tracing/traceparent.ts'
 import type { InProcessConnection, ReplyListener } from '../in-process-client.ts'
 import { messagePackTypeOf } from '../protocol/negotiation.ts'
@@ -32,7 +34,7 @@ import { ReplyCollector } from './reply-collector.ts'
 export const REST_METHODS: readonly string[] = ['GET', 'HEAD', 'POST', 'PUT']
 const SYNC_TOKEN = 'upstash-sync-token'
 /** Sent with every response, because the Upstash SDK discards its token when a response has none. */
-export const REST_HEADERS = { [SYNC_TOKEN]: '0' }
+export const REST_HEADERS = { [SYNC_TOKEN]: NO_SYNC_TOKEN }
 export const REPLIES_BYTES_MAX = SHORT_REPLY_BYTES_MAX
 
 const TOO_LARGE = `ERR max response size exceeded (${REPLIES_BYTES_MAX} bytes): commands of this request may have run`
@@ -73,9 +75,13 @@ export class RestSession implements ReplyListener, ReplyHolder {
     this.#held = held
   }
 
+  get #hasReplyCache(): boolean {
+    return this.#context.node.state.config.number('max-staleness') > 0
+  }
+
   route(head: HttpHead, requester: Requester): HttpResponse | Handler {
     if (STREAM_PATH.test(head.path)) return this.#routeStream(head, requester)
-    const request = requestOf(head, requester)
+    const request = requestOf(head, requester, this.#hasReplyCache ? 'one' : 'quorum')
     if (typeof request === 'string') return failure(request)
     const { config, users } = this.#context.node.state
     if (request.database !== 0) {
@@ -134,7 +140,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
   #abort(error: string): void {
     const running = this.#running
     this.close()
-    running?.respond(failure(error))
+    running?.respond(failure(error, running.syncToken))
   }
 
   /** The body is ignored: the SDK sends `[]`. */
@@ -147,7 +153,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
     return (_body, respond) =>
       respond({
         status: 200,
-        headers: REST_HEADERS,
+        headers: headersWith(syncTokenOf(head)),
         events: (stream) => openStream(client, this.#endpoints, requester.user, args, stream),
       })
   }
@@ -157,7 +163,10 @@ export class RestSession implements ReplyListener, ReplyHolder {
     const error = request.endpoint.read(batch, request.requester, body, request.head)
     if (error !== undefined) return respond(failure(error))
     const { bytes, count, refusals } = batch
-    const syncToken = syncTokenOf(request.head, batch.mayWrite, this.#context.node.state.ports.wallMs())
+    const { config, syncTokens } = this.#context.node.state
+    const givenToken = syncTokenOf(request.head)
+    const proofAfterMs = this.#hasReplyCache ? syncTokens.observe(givenToken) : ANY_PROOF
+    const syncToken = batch.mayWrite ? syncTokens.issue(proofAfterMs) : givenToken
     const running = { request, count, refusals, syncToken, collector: new ReplyCollector(count), respond }
     if (count === 0) return respond(buildResponse(running, bytes))
     this.#running = running
@@ -165,9 +174,10 @@ export class RestSession implements ReplyListener, ReplyHolder {
     const { session } = this.#connection
     session.user = request.requester.user
     session.database = request.database
+    session.proofAfterMs = proofAfterMs
     if (session.readLevelMin !== request.level) {
       session.readLevelMin = request.level
-      useConfiguredLevels(session, this.#context.node.state.config)
+      useConfiguredLevels(session, config)
     }
     const traceparent = request.head.headers.get('traceparent')
     session.traceparent = traceparent === undefined ? null : parseTraceparent(traceparent)
@@ -176,12 +186,13 @@ export class RestSession implements ReplyListener, ReplyHolder {
 }
 
 /** Returns an error reply if the headers are wrong. */
-function requestOf(head: HttpHead, requester: Requester): RestRequest | string {
+function requestOf(head: HttpHead, requester: Requester, defaultLevel: Level): RestRequest | string {
   const { headers } = head
   const endpoint = ENDPOINTS.get(head.path) ?? COMMAND_IN_PATH
   const isBase64 = headers.get('upstash-encoding')?.toLowerCase() === 'base64'
   const format = headers.get('upstash-response-format')?.toLowerCase() ?? 'json'
-  const level = LEVELS[LEVELS.indexOf((headers.get('read-consistency')?.toLowerCase() ?? 'quorum') as Level)]
+  const level =
+    LEVELS[LEVELS.indexOf((headers.get('read-consistency')?.toLowerCase() ?? defaultLevel) as Level)]
   if (level === undefined) return 'ERR Read-Consistency must be one, quorum or all'
   if ((headers.get(ARGUMENT_ENCODING) ?? 'base64').toLowerCase() !== 'base64')
     return 'ERR Argument-Encoding must be base64'
@@ -195,14 +206,14 @@ function requestOf(head: HttpHead, requester: Requester): RestRequest | string {
   return { head, requester, endpoint, format, level, database }
 }
 
-/**
- * Applications pass the token between clients and use it to detect writes, so it increases with each write, and a read
- * echoes it. Reads need not wait for it: at QUORUM they see every acknowledged write.
- */
-function syncTokenOf({ headers }: HttpHead, mayWrite: boolean, nowMs: number): string {
-  const given = headers.get(SYNC_TOKEN) ?? ''
-  const known = /^\d{1,15}$/.test(given) ? Number(given) : 0
-  return String(mayWrite ? Math.max(known + 1, Math.floor(nowMs)) : known)
+/** The client's token. Responses to reads echo it, because the SDK replaces its token with that of each response. */
+function syncTokenOf({ headers }: HttpHead): string {
+  const token = headers.get(SYNC_TOKEN) ?? ''
+  return isSyncToken(token) ? token : NO_SYNC_TOKEN
+}
+
+function headersWith(syncToken: string): typeof REST_HEADERS {
+  return syncToken === NO_SYNC_TOKEN ? REST_HEADERS : { [SYNC_TOKEN]: syncToken }
 }
 
 function buildResponse(
@@ -214,7 +225,7 @@ function buildResponse(
   const hasFailed = endpoint.skipAndCheckFailure(replies, count)
   const status = hasFailed ? 400 : 200
   const hasSeveralReplies = count > 1
-  const headers = syncToken === '0' ? REST_HEADERS : { [SYNC_TOKEN]: syncToken }
+  const headers = headersWith(syncToken)
   if (format === 'resp2')
     return {
       status,
@@ -229,7 +240,9 @@ function buildResponse(
     return { status, body, headers: { ...headers, 'content-type': type, vary: 'accept' }, hasSeveralReplies }
   }
   const body = isList ? replies.convertAll() : replies.convertNext()
-  return body === undefined ? failure(JSON_TOO_LARGE) : { status, body, headers, hasSeveralReplies }
+  return body === undefined
+    ? failure(JSON_TOO_LARGE, syncToken)
+    : { status, body, headers, hasSeveralReplies }
 }
 
 function withRefusals(replies: Buffer, refusals: readonly Refusal[]): Buffer {
@@ -245,8 +258,8 @@ function withRefusals(replies: Buffer, refusals: readonly Refusal[]): Buffer {
   return Buffer.concat(parts)
 }
 
-function failure(error: string): HttpResponse {
-  return { status: 400, json: { error }, headers: REST_HEADERS }
+function failure(error: string, syncToken = NO_SYNC_TOKEN): HttpResponse {
+  return { status: 400, json: { error }, headers: headersWith(syncToken) }
 }
 
 interface ReplyHolder {

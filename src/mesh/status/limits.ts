@@ -269,6 +269,14 @@ const LIMITS: readonly LimitDefinition[] = [
     read: ({ edgeLinks, pool }) => [edgeLinks.count, pool.limits.edgesCountMax, pool.counters.edgesRefused],
   },
   {
+    name: 'sync-tokens',
+    beyond: 'the oldest token is forgotten, and its REST client misses the reply cache for one round trip',
+    read: ({ node }) => {
+      const { evictedCount, limits, seenCount } = node.state.syncTokens
+      return [seenCount, limits.seenCount, evictedCount]
+    },
+  },
+  {
     name: 'edge-input-bytes',
     beyond: 'the connection with the largest incomplete message is closed',
     read: ({ pool: { context } }) => [
