@@ -60,6 +60,7 @@ import type { Zlib } from '../transport/compression.ts'
 import type { DatagramCallbacks } from '../transport/datagrams.ts'
 import { MeshDatagrams } from '../transport/datagrams.ts'
 import { TICK_MS } from '../transport/failure-detector.ts'
+import type { Link } from '../transport/link.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
@@ -79,10 +80,12 @@ import { Failover } from './failover/failover.ts'
 import { SlowOwner } from './failover/slow-owner.ts'
 import type { PoolCallbacks } from './links.ts'
 import { linkEvents, makePool } from './links.ts'
+import type { CacheReport } from './management/cache-reports.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
 import { MeshReplication } from './replication.ts'
 import { MeshRouting } from './routing.ts'
+import { cacheReportOf } from './status/cache-status.ts'
 
 export interface MeshNodePorts extends MembersPorts {
   readonly wires: Wires
@@ -639,6 +642,8 @@ export class MeshNode {
   #controlCallbacks() {
     return {
       hasQuorum: (): boolean => this.readiness.hasQuorum,
+      cacheReport: (): CacheReport => cacheReportOf(this),
+      linksToEdges: (): Iterable<Link> => this.edgeLinks.all(),
       syncMs: (): number => this.disk?.failover.monitor.syncMs ?? 0,
       returnedAfterForget: (): readonly string[] => this.forgotten.returned,
       onDissolving: (meshId: string): void =>

@@ -69,6 +69,26 @@ export const metrics = {
     label: 'result',
     help: 'Client requests forwarded to the primary of their key.',
   },
+  primary_round_trip_seconds: {
+    scale: 0.001,
+    help: 'Round-trip time to the primary, or to the farthest primary in sharded mode. 0 if there is no link to one.',
+  },
+  reply_cache_reads_total: { label: 'result', help: 'Cacheable reads that hit or missed the reply cache.' },
+  reply_cache_removals_total: {
+    label: 'reason',
+    help: 'Invalidations applied to the reply cache, and evictions at `reply-cache-size`.',
+  },
+  reply_cache_entries: { help: 'Entries in the reply cache.' },
+  reply_cache_bytes: { help: 'Memory used by the reply cache.' },
+  reply_cache_max_staleness_seconds: {
+    scale: 0.001,
+    help: 'The `max-staleness` setting; 0 if the reply cache is off.',
+  },
+  reply_cache_proof_age_seconds: {
+    scale: 0.001,
+    help: 'Age of the oldest freshness proof in use, which bounds the staleness of hits. 0 while the reply cache is idle, and `max-staleness` while a proof is missing.',
+  },
+  reply_cache_subscriptions: { help: 'Reply caches to which this primary sends invalidations.' },
   lease_reads_total: { help: 'Reads that this node has served as a replica, under a lease.' },
   leases: {
     label: 'role',

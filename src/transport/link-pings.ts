@@ -6,6 +6,8 @@ import { CLOCK_RATE_MIN } from '../scheduling/clock.ts'
 import { TIMEOUT_MS_MAX } from './failure-detector.ts'
 import { RoundTrip } from './round-trip.ts'
 
+const SAMPLE_INTERVAL_MS = 1000
+
 export class LinkPings {
   readonly roundTrip = new RoundTrip()
   isInFlight = false
@@ -15,6 +17,11 @@ export class LinkPings {
   /** The end of the grace period that the peer has granted, on the monotonic clock of this node. */
   graceUntilMs = Number.NEGATIVE_INFINITY
   #isTimed = false
+
+  /** Whether to ping only for the round-trip time, on a link that may never be quiet enough for a keepalive. */
+  isSampleDue(nowMs: number, isIdle: boolean): boolean {
+    return !(isIdle && this.roundTrip.isSettled) && nowMs - this.sentMs >= SAMPLE_INTERVAL_MS
+  }
 
   onSent(nowMs: number): void {
     this.isInFlight = true

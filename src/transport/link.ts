@@ -632,6 +632,7 @@ export class Link implements ReceivingLink, WireEvents {
     if (this.peer.isEdge && !this.#exchange.distance.isKnown) return true
     const { isIdle, limits } = this.context
     const quietMs = this.#timeout.quietMs(nowMs)
+    if (this.context.identity.isEdge && this.pings.isSampleDue(nowMs, isIdle)) return true
     if (isIdle) return quietMs >= limits.idleNodePingMs
     return this.detector?.isPingDue(quietMs, nowMs - this.pings.sentMs) ?? quietMs >= limits.pingIdleMs
   }

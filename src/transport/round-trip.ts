@@ -20,6 +20,15 @@ export class RoundTrip {
   readonly #recentMs: number[] = []
   #medianMs = 0
 
+  get medianMs(): number {
+    return this.#medianMs
+  }
+
+  /** Whether there are enough samples for the median to ignore the slow ones of a process that has just started. */
+  get isSettled(): boolean {
+    return this.sampleCount >= RECENT_COUNT
+  }
+
   /**
    * What a timeout adds for each round trip that it covers. TCP's formula is capped at a multiple of the recent median,
    * because a single garbage collection would otherwise delay failovers for several seconds.

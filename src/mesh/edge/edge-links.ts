@@ -47,6 +47,10 @@ export class EdgeLinks {
     return this.#links.has(id)
   }
 
+  all(): Iterable<Link> {
+    return this.#links.values()
+  }
+
   onLinkUp(link: Link): void {
     this.#links.set(link.peer.id, link)
     this.#staleLinks.add(link)

@@ -20,6 +20,7 @@ import { KeyState } from '../../store/key-state.ts'
 import { certificateProblems } from '../../transport/certificate-problems.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshReadiness } from '../control/readiness.ts'
+import type { EdgeReportsDeps } from '../edge/edge-reports.ts'
 import type { MeshReplication } from '../replication.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
 import { KeySizeWalk, LISTED_MAX } from './key-sizes.ts'
@@ -28,7 +29,8 @@ import { logMismatch, runIdOf, runReportOf } from './scrub-reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
 
 export interface ManagedMesh
-  extends Pick<MeshServices, 'clock' | 'handlers' | 'members' | 'membership' | 'pool' | 'roles'> {
+  extends EdgeReportsDeps,
+    Pick<MeshServices, 'clock' | 'handlers' | 'members' | 'membership' | 'pool' | 'roles'> {
   readonly clockReports: { readonly skewMs: number }
   readonly readiness: MeshReadiness
   readonly eventLog: MeshEventLog
@@ -249,6 +251,7 @@ export class Agent implements AgentMethods {
       hints: mesh.hints().reduce((sum, { count }) => sum + count, 0),
       disk: this.#diskStats(),
       repair: this.#repairStats(),
+      ...(this.#mesh?.cacheReport() ?? { roundTripMs: null, replyCache: null }),
     }
   }
 

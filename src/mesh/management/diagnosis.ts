@@ -9,6 +9,7 @@ import { factorMismatch, returnedAfterForget } from '../../log/member-texts.ts'
 import { formatDuration, formatList, pluralize } from '../../log/operator-log.ts'
 import { placementMismatch, placementText } from '../../log/placement-messages.ts'
 import type { OutputOf } from './agent-requests.ts'
+import { cacheProblems, cacheSummary } from './cache-diagnosis.ts'
 import { namesOf } from './health.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
 import { membersOf } from './overview.ts'
@@ -78,6 +79,11 @@ const CHECKS: readonly Check[] = [
       `No secret is short or used twice, and no node is open to unauthenticated access.${nodes[0]!.facts.keyIds.map((id) => ` All use the key ${id}.`).join('')}`,
   },
   { check: 'certificates', problems: certificates, okText: firstExpiry },
+  {
+    check: 'edge',
+    problems: (_diagnostics, overview) => cacheProblems(overview),
+    okText: (_nodes, overview) => cacheSummary(overview),
+  },
 ]
 
 export function diagnose(diagnostics: Diagnostics, overview: Overview): Finding[] {

@@ -7,6 +7,7 @@ import { Buffer } from 'node:buffer'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { verbs } from '../../transport/verbs.ts'
+import { EdgeReports } from '../edge/edge-reports.ts'
 import { Agent, type ManagedMesh } from './agent.ts'
 import {
   AGENT_REQUESTS,
@@ -15,6 +16,7 @@ import {
   type OutputOf,
   type RequestName,
 } from './agent-requests.ts'
+import type { EdgeOverview } from './cache-reports.ts'
 import { readJson, type Schema } from './schema.ts'
 
 /**
@@ -36,6 +38,7 @@ export class Management {
   readonly clock: Clock
   readonly #mesh: ManagedMesh | undefined
   readonly #agent: AgentMethods
+  readonly #edgeReports: EdgeReports | undefined
   readonly #overdue = new Set<string>()
 
   /** `mesh` is undefined on a standalone node. The timers of `clock` must keep running during a long script. */
@@ -44,6 +47,7 @@ export class Management {
     this.clock = clock
     this.#mesh = mesh
     this.#agent = new Agent(node, mesh, clock)
+    this.#edgeReports = mesh && new EdgeReports(mesh, clock)
     mesh?.handlers.bind('manage', (from, { body, correlation, fields }) => {
       const [name] = fields
       if (!isRequestName(name)) return from.fail(correlation, 'unknown management request')
@@ -105,6 +109,11 @@ export class Management {
         if (replies.set(id, reply).size === nodes.length) done(replies)
       })
     }
+  }
+
+  collectEdgeNodes(done: (edgeNodes: readonly EdgeOverview[]) => void): void {
+    if (this.#edgeReports === undefined) done([])
+    else this.#edgeReports.collect(done)
   }
 
   /** Gossip's agreed state also propagates this, but does not reach a node that is currently outside the mesh. */

@@ -59,13 +59,24 @@ export class OverviewFeed {
       ? []
       : [...node.mesh.nodes().map(({ id }) => id), ...node.mesh.localView().peerIds]
     const targets = [...new Set([node.mesh.selfId, ...others])].map((id) => ({ id }))
-    this.#management.requestAll(targets, 'report', {}, (reports) => {
+    let reports: Replies<'report'> | undefined
+    let edgeNodes: Overview['edgeNodes'] | undefined
+    const finishIfComplete = (): void => {
+      if (reports === undefined || edgeNodes === undefined) return
       clock.after(COOLDOWN_MS, () => {
         this.#isBusy = false
         this.#gather()
       })
-      const overview = overviewOf(node, reports)
+      const overview = overviewOf(node, reports, edgeNodes)
       for (const done of waiting) done(overview, reports)
+    }
+    this.#management.collectEdgeNodes((collected) => {
+      edgeNodes = collected
+      finishIfComplete()
+    })
+    this.#management.requestAll(targets, 'report', {}, (collected) => {
+      reports = collected
+      finishIfComplete()
     })
   }
 }

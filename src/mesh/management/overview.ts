@@ -64,7 +64,11 @@ function memberOf({
   }
 }
 
-export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<'report'>): Overview {
+export function overviewOf(
+  { config, mesh, ports }: NodeState,
+  reports: Replies<'report'>,
+  edgeNodes: Overview['edgeNodes'] = [],
+): Overview {
   const nodes = membersOf(mesh).map((member) => {
     const report = reports.get(member.id)
     return { ...member, state: stateOf(member, report), figures: outputOf(report)?.figures ?? null }
@@ -94,6 +98,7 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
     keys: nodes.reduce((sum, { figures }) => sum + (figures?.keysServed ?? 0), 0),
     opsPerSecond: nodes.reduce((sum, { figures }) => sum + (figures?.opsPerSecond ?? 0), 0),
     nodes: [...nodes, ...localView.lost.map(lostNode)],
+    edgeNodes,
     events: mesh
       .events(Number.POSITIVE_INFINITY)
       .flatMap(({ atMs, isVerbose, text }) => (isVerbose ? [] : { atMs, text }))

@@ -6,6 +6,7 @@
 import { PHASES } from '../../placement/epoch.ts'
 import { DISK_CONDITIONS } from '../../session/disk.ts'
 import { PLACEMENT_MODES, PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
+import { CACHE_FIELDS, EDGE_NODES } from './cache-reports.ts'
 import {
   count,
   flag,
@@ -60,6 +61,7 @@ export const NODE_STATS = object({
     failed: count('Comparisons since the start of the node.'),
     keysRepaired: count('Since the start of the node.'),
   }),
+  ...CACHE_FIELDS,
 })
 
 export const NODE_NAME = { id: text(), name: text() }
@@ -111,6 +113,7 @@ const FINDING_FIELDS = {
     'settings',
     'secrets',
     'certificates',
+    'edge',
   ]),
   level: oneOf(['ok', 'warning', 'problem']),
   text: text(),
@@ -182,6 +185,7 @@ export const OVERVIEW = object({
   keys: count('Totals over the nodes that have reported; each key counts once.'),
   opsPerSecond: count(),
   nodes: listOf(NODE_OVERVIEW, 'By name.'),
+  edgeNodes: EDGE_NODES,
   events: listOf(object({ atMs: number(), text: text() }), 'As seen by the queried node, newest first.'),
 })
 

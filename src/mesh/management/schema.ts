@@ -107,3 +107,13 @@ export function readJson<Value>(schema: Schema<Value>, json: string): Value | un
   }
   return mismatchOf(schema, value, '') === undefined ? (value as Value) : undefined
 }
+
+/** Copies a valid object without the fields that its schema does not declare, also in nested objects. */
+export function knownFieldsOf<Value>(schema: Schema<Value>, value: Value): Value {
+  const { properties } = schema.anyOf?.[0] ?? schema
+  if (properties === undefined || value === null) return value
+  const known = Object.entries(value as object).filter(([name]) => Object.hasOwn(properties, name))
+  return Object.fromEntries(
+    known.map(([name, field]) => [name, knownFieldsOf(properties[name]!, field)]),
+  ) as Value
+}

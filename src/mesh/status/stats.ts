@@ -12,6 +12,7 @@ import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { MeshInterface, Stat, StatMetric } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { MeshNode } from '../node.ts'
+import { replyCacheStats } from './cache-status.ts'
 
 export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] {
   const { edge, edgeLinks, members, peerStatuses, readiness, roles, settings } = mesh
@@ -40,6 +41,7 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ...failoverStats(mesh),
     ...rebalanceStats(mesh),
     ...requestStats(mesh),
+    ...replyCacheStats(mesh),
     ...repairStats(mesh),
     ...scrubStats(mesh),
     ...status

@@ -7,6 +7,8 @@ import { joinAddress } from '../../../gossip/index.ts'
 import { humanBytes } from '../../commands/server/memory-stats.ts'
 import { formatDuration, formatList, pluralize } from '../../log/operator-log.ts'
 import { placementText } from '../../log/placement-messages.ts'
+import { cacheNodesOf } from '../../mesh/management/cache-diagnosis.ts'
+import type { ReplyCacheReport } from '../../mesh/management/cache-reports.ts'
 import type {
   Finding,
   KeyOwners,
@@ -22,11 +24,13 @@ import type {
 type Columns<Row> = Readonly<Record<string, (row: Row) => string | number | null | undefined>>
 
 const EVENTS_SHOWN = 5
+const CACHES_SHOWN = 50
 const TOP_SHOWN = 10
 const NAME_LENGTH_MAX = 60
 
 export function statusText({
   atMs,
+  edgeNodes,
   events,
   keys,
   name,
@@ -61,6 +65,7 @@ export function statusText({
         : [`${pluralize(keys, 'key')}, ${pluralize(opsPerSecond, 'operation')} per second.`]),
     ],
     table,
+    cacheLines({ edgeNodes, nodes }),
     nodes.flatMap(pendingWorkLines),
     events
       .slice(0, EVENTS_SHOWN)
@@ -68,7 +73,29 @@ export function statusText({
   )
 }
 
-function memoryText({ maxBytes, usedBytes }: NodeStats): string {
+function cacheLines(overview: Pick<Overview, 'edgeNodes' | 'nodes'>): string[] {
+  const nodes = cacheNodesOf(overview)
+  if (nodes.length === 0) return []
+  const table = tableOf(nodes.slice(0, CACHES_SHOWN), {
+    NODE: ({ name }) => name,
+    KIND: ({ isEdge }) => (isEdge ? 'edge' : 'data'),
+    'RTT MS': ({ roundTripMs }) => roundTripMs?.toFixed(1),
+    CACHE: ({ isResponding, replyCache }) => (isResponding ? (replyCache?.state ?? 'off') : 'no report'),
+    HITS: ({ replyCache }) => replyCache && hitRatioText(replyCache),
+    ENTRIES: ({ replyCache }) => replyCache?.entries,
+    MEMORY: ({ replyCache }) => replyCache && memoryText(replyCache),
+    'PROOF AGE MS': ({ isResponding, replyCache }) => (isResponding ? replyCache?.proofAgeMs : null),
+    'MAX MS': ({ replyCache }) => replyCache?.maxStalenessMs,
+  })
+  if (nodes.length <= CACHES_SHOWN) return table
+  return [...table, `And ${pluralize(nodes.length - CACHES_SHOWN, 'more node')}: --json lists all.`]
+}
+
+function hitRatioText({ hits, misses }: ReplyCacheReport): string | null {
+  return hits + misses === 0 ? null : `${((100 * hits) / (hits + misses)).toFixed(1)}%`
+}
+
+function memoryText({ maxBytes, usedBytes }: NodeStats | ReplyCacheReport): string {
   return humanBytes(usedBytes) + (maxBytes === 0 ? '' : ` (${Math.round((100 * usedBytes) / maxBytes)}%)`)
 }
 

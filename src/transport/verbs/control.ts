@@ -179,6 +179,24 @@ export const controlVerbs = {
     bodyBytesMax,
     reply: empty,
   },
+  /** Requests an edge node's stats (mesh/edge/edge-reports.ts). The reply is JSON, and is not trusted. */
+  edgeReport: {
+    ...notice,
+    number: 97,
+    name: 'edge-report',
+    isRoutine: true,
+    fields: [],
+    reply: { fields: [], bodyBytesMax: 1024 },
+  },
+  /** Requests the stats of all edge nodes that are connected to a data node. The reply is JSON. */
+  edgeList: {
+    ...notice,
+    number: 98,
+    name: 'edge-list',
+    isRoutine: true,
+    fields: [],
+    reply: { fields: [], bodyBytesMax: 2 ** 20 },
+  },
   /** What the sender serves (control/service-reports.ts). Body: bitmaps of its primary and its blocked slots. */
   serviceReport: {
     number: 83,

@@ -298,6 +298,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/disk-majority.test.ts',
       'test/simulation/liveness.test.ts',
       'test/simulation/one-address.test.ts',
+      'test/simulation/edge-reports.test.ts',
     ],
   },
   // Partitions and outages that last minutes.

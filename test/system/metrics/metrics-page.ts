@@ -21,6 +21,7 @@ The alerts and metrics on this page use these terms:
 - The **scrub** is a background scan that compares the values of all copies to detect corruption.
 - A **lease** lets a replica serve reads locally for a short time.
 - An **edge node** is a proxy that stores no data. All other nodes are **data nodes**.
+- A [**reply cache**](edge-nodes.md#reply-cache) serves repeated reads on a node that is far from the primary.
 
 ## Health checks
 
@@ -38,7 +39,8 @@ hypercache_dist_ready 1
 
 ## Prometheus
 
-Scrape \`GET /metrics\` on every node. Each node reports only its own metrics, so aggregate them in your queries.
+Scrape \`GET /metrics\` on every node, including edge nodes. Each node reports only its own metrics, so
+aggregate them in your queries.
 
 If the node has a token or password, Prometheus must send the \`http-metrics-token\`, as shown below. Otherwise the
 endpoint accepts only local connections.
@@ -54,7 +56,8 @@ scrape_configs:
 ## Grafana dashboard
 
 In Grafana, choose **Dashboards > New > Import** and upload [dashboard.json](../../examples/monitoring/dashboard.json). It
-shows requests, nodes and replication for one Prometheus job. Its queries are tested, but it has not been tried in Grafana.
+shows requests, nodes, replication and reply caches for one Prometheus job.
+Its queries are tested, but it has not been tried in Grafana.
 
 ## Alerts
 

@@ -2,6 +2,7 @@
  * Renders the totals, nodes and events of an Overview (src/mesh/management/reports.ts). In that JSON, `troubles` lists
  * the current problems, and `figures` holds a node's stats.
  */
+import { showCaches } from './caches.js'
 import { byId, fill, setText, showList } from './dom.js'
 import { confirmDrain } from './drain.js'
 import { showFailover } from './failover.js'
@@ -34,6 +35,7 @@ export function showOverview(overview) {
   assignColors(overview.nodes)
   showShares(overview.nodes)
   showFailover(overview)
+  showCaches(overview)
   const hadFocus = byId('nodes').contains(document.activeElement)
   showList(byId('nodes'), 'node', overview.nodes, showNode)
   if (hadFocus && document.activeElement === document.body) byId('nodes-title').focus({ preventScroll: true })

@@ -1,0 +1,45 @@
+/**
+ * Renders the edge nodes of an Overview, and its members that have a reply cache (src/mesh/management/cache-reports.ts).
+ */
+import { byId, fill, setText, showList } from './dom.js'
+import { bytes, counted, milliseconds, NONE, number, percent } from './format.js'
+
+const ROWS_SHOWN = 100
+const TONES = { fresh: 'good', expired: 'bad', bypassed: 'warn', 'no report': 'warn' }
+
+export function showCaches({ edgeNodes, nodes }) {
+  const members = nodes
+    .filter(({ figures, virtualNodes }) => virtualNodes > 0 && figures?.replyCache)
+    .map(({ figures, id, name }) => ({ ...figures, id, name, kind: 'data node', isResponding: true }))
+  const rows = [...members, ...edgeNodes.map((node) => ({ ...node, kind: 'edge node' }))]
+  byId('caches-card').hidden = rows.length === 0
+  showList(byId('caches'), 'cache', rows.slice(0, ROWS_SHOWN), showCache)
+  const omittedCount = rows.length - ROWS_SHOWN
+  setText(byId('caches-omitted'), omittedCount > 0 ? `And ${counted(omittedCount, 'more node')}.` : '')
+}
+
+function showCache(row, { isResponding, kind, name, replyCache, roundTripMs }) {
+  const state = isResponding ? (replyCache?.state ?? 'off') : 'no report'
+  const proofAgeMs = isResponding ? replyCache?.proofAgeMs : null
+  fill(row, {
+    ...textsOf(replyCache),
+    name,
+    kind,
+    state,
+    roundTrip: roundTripMs === null ? NONE : milliseconds(roundTripMs),
+    proofAge: typeof proofAgeMs === 'number' ? milliseconds(proofAgeMs) : NONE,
+  })
+  row.dataset.tone = TONES[state] ?? ''
+}
+
+function textsOf(cache) {
+  if (cache === null) return { hitRatio: NONE, memory: NONE }
+  const reads = cache.hits + cache.misses
+  return {
+    hitRatio: reads === 0 ? NONE : percent(cache.hits, reads),
+    reads: `of ${counted(reads, 'read')}`,
+    memory: bytes(cache.usedBytes),
+    limit: `${percent(cache.usedBytes, cache.maxBytes)} of ${bytes(cache.maxBytes)}`,
+    bound: `limit ${number(cache.maxStalenessMs)} ms`,
+  }
+}

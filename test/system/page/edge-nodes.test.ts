@@ -1,0 +1,34 @@
+// Tests the web UI's table of edge nodes and reply caches in Chromium. UPDATE_DOCS=1 regenerates the screenshot.
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { startMesh } from '../../../src/index.ts'
+import { browserFor, openPage } from '../../support/browser.ts'
+import { ROOT } from '../../support/repository.ts'
+import { get, send } from '../management/operator.ts'
+import { assertAccessible, DESKTOP, PHONE, shows } from './checks.ts'
+
+test('the overview lists edge nodes while they are connected', { timeout: 120_000 }, async (context) => {
+  const browser = await browserFor(context)
+  if (browser === undefined) return
+  await using mesh = await startMesh({ nodes: 1 })
+  const [home] = mesh.nodes
+  const caching = await mesh.add({ id: 'storefront', virtualNodes: 0, maxStaleness: 60_000 })
+  const plain = await mesh.add({ id: 'worker', virtualNodes: 0 })
+  const reads = Array.from({ length: 500 }, (_, i) => ['GET', `product:${i}`])
+  for (let round = 0; round < 20; round++) await send(caching, ...reads)
+  // This also validates the edge nodes' reports against the OpenAPI document.
+  assert.equal((await get(home, '/cluster/overview')).edgeNodes.length, 2)
+
+  const page = await openPage(browser, home.httpUrl, { viewport: DESKTOP })
+  await shows(page, '#caches tr', /storefront.*fresh.* ms\s+\d\d %of 10,000 reads.*KB.*limit 60,000 ms/s)
+  await shows(page, '#caches tr', /worker.*off/s)
+  await assertAccessible(page)
+  const card = page.locator('#caches-card')
+  if (process.env.UPDATE_DOCS)
+    await card.screenshot({ path: `${ROOT}docs/images/page-edge-nodes.png`, caret: 'initial' })
+  await page.setViewportSize(PHONE)
+  await assertAccessible(page)
+
+  await Promise.all([caching.close(), plain.close()])
+  await card.waitFor({ state: 'hidden' })
+})
