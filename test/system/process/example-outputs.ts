@@ -65,6 +65,13 @@ export const OUTPUTS: Readonly<Record<string, readonly RegExp[]>> = {
     /^([1-9]\d*) orders were written, \1 are present$/,
   ],
   'embedded-mesh.ts': [/^node-1 is killed$/, /^node-2 says: order 1 is paid$/],
+  'edge-cache.ts': [
+    /^GET without a reply cache: \d{2,}\.\d\d ms$/,
+    /^GET with a reply cache: \d+\.\d\d ms$/,
+    /^hits: [12]\d of 25 reads$/,
+    /^after its own write of 11, the client reads 11$/,
+    /^after a write in the other region, it read the old value for \d+ ms$/,
+  ],
   'own-codec.ts': [
     /^7001 bytes are stored as \d\d$/,
     /^cities read: 1000$/,
