@@ -173,6 +173,16 @@ test('a subscriber that is displaced by another still reads its own writes', () 
   assert.equal(edge.call('GET k'), writer.call('GET k'))
 })
 
+test('too many queued invalidations empty the cache', () => {
+  const { edge, primaryNode, writer } = createScenario({}, 1)
+  const { cacheSubscribers } = primaryNode.mesh.routing
+  cacheSubscribers.limits.queuesBytes = 100
+  edge.warm('MGET a b c d')
+  edge.call('MSET a 1 b 2 c 3 d 4')
+  assert.deepEqual([cacheSubscribers.counters.overflows, cacheSubscribers.queuedBytes], [1, 0])
+  assert.equal(edge.warm('MGET d'), writer.call('MGET d'))
+})
+
 test('an isolated replica gets hits up to the bound, and errors afterwards', () => {
   const { edgeAddress, mesh, readerAt, replica } = createScenario()
   const reader = readerAt(mesh.nodes[replica]!)

@@ -96,7 +96,10 @@ export class PubsubRelay implements MessageRelay {
     if (this.#messages.count > 0) this.#send(this.#messages)
   }
 
-  /** Delivers another node's frame. If the frame is malformed, the messages before the error are delivered. */
+  /**
+   * Delivers another node's frame, and returns whether a subscriber may have received a message. If the frame is
+   * malformed, the messages before the error are delivered.
+   */
   onMessages(count: number, bytes: Buffer, start: number, end: number): boolean {
     const { channels, monitors } = this.#node
     const input = new ByteReader(bytes, start, end)

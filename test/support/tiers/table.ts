@@ -228,6 +228,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     slotCount: FEW_SLOTS,
     paths: [
       'test/simulation/bank.test.ts',
+      'test/simulation/cached-reads.test.ts',
       'test/simulation/config-precedence.test.ts',
       'test/simulation/directives.test.ts',
       'test/simulation/edge-nodes.test.ts',

@@ -44,6 +44,19 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
   'function-libraries-bytes': ['unit/scripting/limits', 'loading is refused above script-cache-limit'],
   'long-script-held-bytes': ['unit/scripting/limits', 'a pause reports when it is full'],
   'refused-scripts': ['unit/scripting/limits', 'the list of refused scripts drops the oldest'],
+  'reply-cache-bytes': [
+    'unit/routing/reply-cache',
+    'entries and placeholders stay within the limit, and a scan does not evict a hot entry',
+  ],
+  'cache-subscriptions': [
+    'simulation/cached-reads',
+    'a subscriber that is displaced by another still reads its own writes',
+  ],
+  'cache-tracking-bytes': [
+    'unit/routing/reply-cache',
+    'a full tracking table invalidates the keys that it drops',
+  ],
+  'cache-invalidations-bytes': ['simulation/cached-reads', 'too many queued invalidations empty the cache'],
   snapshots: [
     'unit/node/snapshots',
     'a fifth snapshot is refused, and snapshots that nobody reads are dropped',
