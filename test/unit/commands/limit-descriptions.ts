@@ -31,6 +31,7 @@ export const LIMIT_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'relayed-links': 'links between other nodes that pass through this node',
   strangers: 'connections from nodes that are not members',
   'edge-nodes': 'connected edge nodes (proxies that store no data)',
+  'sync-tokens': 'REST sync tokens from other nodes that a caching node remembers',
   'edge-input-bytes': 'partially received messages from edge nodes',
   'unconfirmed-bytes-per-peer': 'writes that one replica has not acknowledged yet',
   hints: 'hints for all unreachable nodes',

@@ -170,6 +170,10 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
     'simulation/edge-nodes',
     'edge nodes beyond the limit are refused, and data nodes still join',
   ],
+  'sync-tokens': [
+    'unit/session/sync-tokens',
+    'forged tokens evict the oldest one, which then requires a newer proof',
+  ],
   'edge-input-bytes': ['simulation/edge-keys', 'incomplete frames from all edge nodes share one limit'],
   'gossip-rumours': ['unit/gossip/swim-limits', 'the broadcast queue is bounded and counts dropped entries'],
 }
