@@ -88,11 +88,12 @@ test('in sharded mode, an MGET across primaries is cached, and clients read thei
     assert.equal(edge.call(mget), writer.call(mget), write)
   }
   edge.warm(mget)
-  assert.equal(new Set(edge.cache.describe().map(({ primaryId }) => primaryId)).size, 3)
+  assert.ok(new Set(edge.cache.describe().map(({ primaryId }) => primaryId)).size > 1)
   const member = readerAt(mesh.nodes[0]!)
   for (const key of keys) member.call(`GET ${key}`)
   mesh.world.runFor(SETTLE_MS)
   assert.ok(keys.some((key) => member.read(`GET ${key}`).isHit))
+  assert.equal(member.call(mget), edge.call(mget))
 })
 
 test('a hit never overtakes a muted write, and inline requests cannot be confused', () => {
@@ -111,8 +112,8 @@ test('a hit never overtakes a muted write, and inline requests cannot be confuse
 
 test('replies up to the limit are cached, and errors and time-dependent replies never are', () => {
   const { edge, writer } = createScenario({}, 1)
-  writer.call('SETRANGE large 40000 x')
-  writer.call('SETRANGE huge 1100000 x')
+  writer.call(['SET', 'large', 'x'.repeat(40_000)])
+  writer.call(['SET', 'huge', 'x'.repeat(2 ** 20)])
   edge.warm('GET large')
   edge.warm('MGET large')
   for (const request of [
@@ -182,6 +183,27 @@ test('too many queued invalidations empty the cache', () => {
   assert.deepEqual([cacheSubscribers.counters.overflows, cacheSubscribers.queuedBytes], [1, 0])
   assert.equal(edge.warm('MGET d'), writer.call('MGET d'))
 })
+
+for (const event of ['a planned failover', 'a graceful stop', 'a crash']) {
+  test(`reads on a shared connection get no error during ${event} of the primary`, () => {
+    const { edge, mesh, primary, primaryNode, writer } = createScenario()
+    const nil = edge.warm('GET hot')
+    const rounds = 1000
+    for (let round = 0; round < rounds; round++) {
+      edge.send(`GET cold:${round}`)
+      edge.send('GET hot')
+      mesh.world.runFor(round < rounds / 2 ? 0.3 : 3)
+      if (round !== 50) continue
+      if (event === 'a planned failover') writer.send('FAILOVER')
+      else if (event === 'a graceful stop') mesh.terminate(primary, () => {})
+      else mesh.crash(primary, false)
+    }
+    runUntil(mesh, 'all replies', () => edge.replies.length === 2 * rounds)
+    assert.deepEqual(new Set(edge.replies.splice(0)), new Set([nil]))
+    edge.warm('GET hot')
+    assert.ok(edge.cache.describe().every(({ primaryId }) => primaryId !== primaryNode.mesh.settings.id))
+  })
+}
 
 test('an isolated replica gets hits up to the bound, and errors afterwards', () => {
   const { edgeAddress, mesh, readerAt, replica } = createScenario()

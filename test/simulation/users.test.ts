@@ -263,8 +263,10 @@ test('data nodes check every request of a link with an edge key against its user
     edge.mesh.pubsub.relay.publish(edge.node.executor.call.session, Args.from('PUBLISH', channel, 'm'))
   assert.doesNotMatch(listener.take(), /"d"/)
   const received: string[] = []
-  edge.mesh.pubsub.relay.onMessages = (_count, frame, start, end) =>
-    void received.push(frame.toString('latin1', start, end))
+  edge.mesh.pubsub.relay.onMessages = (_count, frame, start, end) => {
+    received.push(frame.toString('latin1', start, end))
+    return false
+  }
   for (const channel of ['d', 'c']) admin.call(`PUBLISH ${channel} for-${channel}`)
   mesh.world.runFor(50)
   assert.deepEqual(received.join().match(/for-./g), ['for-c'])
