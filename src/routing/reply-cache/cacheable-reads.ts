@@ -47,7 +47,7 @@ export class CacheableReads {
 }
 
 /** Whether the command is cacheable, at least if it has only one key. */
-export function isCacheable({ findKeys, flags, fullName, keys }: CommandSpec): boolean {
+function isCacheable({ findKeys, flags, fullName, keys }: CommandSpec): boolean {
   if ((flags & READONLY) === 0 || findKeys !== undefined) return false
   if (keys.first !== 1 || (keys.last !== 1 && keys.last !== -1)) return false
   return !UNCACHEABLE.has(fullName) && !tipsOf(fullName).includes('nondeterministic_output')
