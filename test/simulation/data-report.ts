@@ -51,6 +51,7 @@ export interface Summary {
   readonly failedShare: number
   readonly undecided: number
   readonly leaseReads: number
+  readonly cacheHits: number
   readonly millisecondsEach: number
 }
 
@@ -67,6 +68,7 @@ export function summaryOf(runs: readonly RunReport[], elapsedMs: number): Summar
     failedShare: sum(({ failed }) => failed) / operations,
     undecided: sum(({ undecided }) => undecided.length),
     leaseReads: sum(({ leaseReads }) => leaseReads),
+    cacheHits: sum(({ cacheHits }) => cacheHits ?? 0),
     millisecondsEach: elapsedMs / runs.length,
   }
 }
@@ -86,6 +88,7 @@ export function mergedSummary(parts: readonly Summary[]): Summary {
     failedShare: sum((part) => part.failedShare * part.operations) / operations,
     undecided: sum(({ undecided }) => undecided),
     leaseReads: sum(({ leaseReads }) => leaseReads),
+    cacheHits: sum(({ cacheHits }) => cacheHits ?? 0),
     millisecondsEach: sum((part) => part.millisecondsEach * part.runs) / runs,
   }
 }

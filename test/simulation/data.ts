@@ -83,6 +83,8 @@ export interface RunReport {
   readonly removals: number
   /** Reads served under a replica lease, summed over the nodes still running at the end. */
   readonly leaseReads: number
+  /** Reads served from a reply cache, in runs that enable it. */
+  readonly cacheHits?: number
   readonly undecided: readonly string[]
   readonly trace: number
   /** One message per violated guarantee. */
@@ -268,6 +270,7 @@ class DataRun {
     // Fetched one at a time in 16-byte chunks, the audit replies for seven nodes would exceed the client timeout.
     for (const node of nodes) node.restoreChunkSize?.()
     this.#requestAt(nodes, 'reader', this.#workload.lastRequests)
+    this.#workload.onConverged?.(this.mesh)
     this.#waitFor('a whole pass of the scrub at each node', SCRUB_TIMEOUT_MS, this.#scrubPassesFromNow())
   }
 

@@ -16,9 +16,11 @@ export class EdgeNodes {
   readonly #mesh: DataMesh
   readonly #faults: unknown[][] = []
   readonly #user: string | undefined
+  readonly #directives: Readonly<Record<string, string>>
 
   /** If `user` is given, the nodes use that ACL user's edge key. This requires a mesh-secret. */
-  constructor(mesh: DataMesh, count: number, user?: string) {
+  constructor(mesh: DataMesh, count: number, user?: string, directives: Readonly<Record<string, string>> = {}) {
+    this.#directives = directives
     this.#user = user
     this.#mesh = mesh
     for (let number = 0; number < count; number++) this.start(number)
@@ -73,6 +75,7 @@ export class EdgeNodes {
         'virtual-nodes': '0',
         appendonly: 'no',
         advertise: '192.168.0.2',
+        ...this.#directives,
       },
       seeds,
       onLine: options.onLine && ((line) => options.onLine!(name, line)),

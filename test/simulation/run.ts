@@ -8,7 +8,7 @@
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
  *   npm run sim -- power|lost-machine [--without RULE] [the options of data]
- *   npm run sim -- liveness|graphs --slots 32 [the options of data]
+ *   npm run sim -- liveness|graphs|local-reads --slots 32 [the options of data]
  *   npm run sim -- rules --slots 32
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
@@ -26,6 +26,7 @@ import { hotAndDeletedKeys, runForgetting } from './forgetting.ts'
 import { HOT_KEY_WORKLOADS } from './hot-key-workloads.ts'
 import { runLeases } from './leases.ts'
 import { runGraph, runLiveness } from './liveness.ts'
+import { runLocalReads } from './local-reads/workload.ts'
 import { runLostMachines } from './lost-machines.ts'
 import { type FaultStats, measureLoss, measurePause, measureSize, type SizeStats } from './membership.ts'
 import { runPower } from './power.ts'
@@ -288,6 +289,7 @@ else if (command === 'liveness') runDataMany(args, (options) => runLiveness(opti
 else if (command === 'graphs') runDataMany(args, runGraph)
 else if (command === 'rules') runRuleSeeds(print)
 else if (command === 'leases') runDataMany(args, runLeases)
+else if (command === 'local-reads') runDataMany(args, runLocalReads)
 else if (command === 'tracking') runDataMany(args, runTracking)
 else if (command === 'progress') runProgressMany(args)
 else if (command === 'measure') {
@@ -302,7 +304,7 @@ else if (command === 'measure') {
       '                      [--placement auto|together|spread] [--appendonly yes|no]\n' +
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
       'npm run sim -- power|lost-machine [--without RULE] [the options of data]\n' +
-      'npm run sim -- liveness|graphs --slots 32 [the options of data]\n' +
+      'npm run sim -- liveness|graphs|local-reads --slots 32 [the options of data]\n' +
       'npm run sim -- rules --slots 32\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )

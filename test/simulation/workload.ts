@@ -29,6 +29,8 @@ export interface Workload {
   /** Called when fault injection begins. */
   watch?(mesh: DataMesh, edgeAddresses: readonly string[]): void
   onFaultsHealed?(mesh: DataMesh): void
+  /** Called once the mesh is stable and all copies are equal. It may run the simulation. */
+  onConverged?(mesh: DataMesh): void
   check(history: readonly Operation[]): { violations: readonly string[]; undecided: readonly string[] }
 }
 

@@ -57,6 +57,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['liveness', 'liveness --slots 32', 8, 200],
   ['graphs', 'graphs --slots 32', 4, 244],
   ['lost-machine', 'lost-machine', 8, 200],
+  ['local-reads', 'local-reads --slots 32', 16, 300],
 ]
 
 /** These KPIs target speeds and slopes at full size, so a quick run cannot evaluate them. */

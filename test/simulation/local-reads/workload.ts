@@ -1,0 +1,158 @@
+/*
+ * `npm run sim -- local-reads`: data simulator runs with reply caches at edge nodes, standbys and replicas. The seed
+ * selects the staleness bound, the distances, the table sizes and the mix of faults.
+ */
+import { SimulatedRandom } from '../../support/simulated-random.ts'
+import { type RunOptions, type RunReport, runData } from '../data.ts'
+import type { DataMesh } from '../data-mesh.ts'
+import type { DataNode } from '../data-node.ts'
+import { disableRule } from '../disk-rules.ts'
+import { EdgeNodes } from '../edge-nodes.ts'
+import { type FaultKind, MEMBERSHIP_FAULTS, type Pacing } from '../random-faults.ts'
+import type { Workload } from '../workload.ts'
+import { Application, type Traffic } from './application.ts'
+import { CacheFaults } from './cache-faults.ts'
+import { checkLocalReads } from './checker.ts'
+import { setRoundTrip } from './distance.ts'
+import { QuiescentChecks } from './quiescence.ts'
+import { Recorder } from './recorder.ts'
+import { Requests } from './requests.ts'
+import { TokenClient } from './token-client.ts'
+
+const SETUP_SALT = -40
+const CHAOS_MS = 10_000
+const PACING: Pacing = { gapMsMax: 2200, durationMsMin: 20, durationMsMax: 4000, pauseMsMax: 3000 }
+const KINDS: readonly FaultKind[] = [...MEMBERSHIP_FAULTS, 'failover', 'busy', 'frames', 'switch']
+/** The clock rate error that a freshness proof tolerates. */
+const CLOCK_RATE_SPREAD = 0.02
+const BOUNDS_MS = [300, 500, 1000, 3000, 60_000]
+const ROUND_TRIPS_MS = [2, 20, 80, 80]
+const WRITE_SHARES = [0.02, 0.05, 0.12]
+const EDGE_COUNT = 2
+const WARM_UP_MS = 500
+/** Clients continue while the mesh heals, since that is when deposed primaries and old frames return. */
+const HEALING_TRAFFIC_MS = 1500
+const LINK_TIMEOUT_MS = 60_000
+
+export function runLocalReads(options: RunOptions): RunReport {
+  const rng = new SimulatedRandom(options.seed, SETUP_SALT)
+  const kinds = KINDS.filter(() => rng.chance(0.5))
+  const workload = new CachedReads(rng, options)
+  const defaults = { pace: PACING, kinds: kinds.length === 0 ? KINDS : kinds }
+  // The workload starts its own edge nodes, and disables the rule on all nodes.
+  const nodes = { edgeCount: 0, without: undefined, onNode: workload.prepare }
+  const timing = { chaosMs: CHAOS_MS, clockRateSpread: CLOCK_RATE_SPREAD }
+  return workload.complete(runData({ ...defaults, ...options, ...nodes, ...timing }, workload))
+}
+
+function drawSetup(rng: SimulatedRandom) {
+  const pick = (values: readonly number[]): number => values[rng.below(values.length)]!
+  return {
+    boundMs: pick(BOUNDS_MS),
+    writeShare: pick(WRITE_SHARES),
+    edgeRoundTripsMs: Array.from({ length: EDGE_COUNT }, () => pick(ROUND_TRIPS_MS)),
+    doDataNodesCache: rng.chance(0.8),
+    isLastNodeDistant: rng.chance(0.3),
+    hasTinyTables: rng.chance(0.25),
+  }
+}
+
+class CachedReads implements Workload {
+  readonly directives: Workload['directives']
+  readonly clients = []
+  readonly firstRequests = []
+  readonly lastRequests = []
+  readonly #options: RunOptions
+  readonly #setup: ReturnType<typeof drawSetup>
+  readonly #violations: string[] = []
+  readonly #allNodes: DataNode[] = []
+  #running: { traffic: Traffic; edges: EdgeNodes; faults: CacheFaults } | undefined
+
+  constructor(rng: SimulatedRandom, options: RunOptions) {
+    this.#options = options
+    this.#setup = drawSetup(rng)
+    this.directives = this.#setup.doDataNodesCache ? { 'max-staleness': String(this.#setup.boundMs) } : {}
+  }
+
+  readonly prepare = (node: DataNode): void => {
+    this.#allNodes.push(node)
+    if (this.#setup.hasTinyTables) shrinkTables(node)
+    if (this.#options.without !== undefined) disableRule(this.#options.without)(node)
+  }
+
+  watch(mesh: DataMesh): void {
+    const { boundMs, doDataNodesCache, edgeRoundTripsMs, isLastNodeDistant, writeShare } = this.#setup
+    const { addresses, world } = mesh
+    const edges = new EdgeNodes(mesh, 0, undefined, { 'max-staleness': String(boundMs) })
+    const startEdge = (number: number): void => {
+      const node = edges.start(number)
+      this.prepare(node)
+      setRoundTrip(mesh, node.address, edgeRoundTripsMs[number % EDGE_COUNT]!)
+    }
+    if (isLastNodeDistant) setRoundTrip(mesh, addresses.at(-1)!, 80)
+    for (let number = 0; number < (this.#options.edgeCount || EDGE_COUNT); number++) startEdge(number)
+    this.#awaitLinks(mesh, edges)
+    const recorder = new Recorder(mesh, boundMs)
+    const requests = new Requests(world.rng, recorder.wallMs)
+    const traffic = { mesh, recorder, requests, writeShare, isStopped: false, lastWrittenKey: undefined }
+    // In a mesh with more nodes than copies, the youngest nodes are standbys.
+    const atDataNodes = doDataNodesCache ? [addresses[world.rng.below(2)]!, addresses.at(-1)!] : []
+    for (const address of [...edges.nodes.map((node) => node.address), ...atDataNodes])
+      new Application(traffic, address)
+    new TokenClient(traffic, () => [...edges.nodes, ...edges.nodes, ...mesh.up])
+    world.runFor(WARM_UP_MS)
+    this.#running = { traffic, edges, faults: new CacheFaults(mesh, edges, startEdge) }
+  }
+
+  onFaultsHealed({ world }: DataMesh): void {
+    const { faults, traffic } = this.#running!
+    faults.end()
+    world.runFor(HEALING_TRAFFIC_MS)
+    traffic.isStopped = true
+  }
+
+  onConverged(mesh: DataMesh): void {
+    const { edges, traffic } = this.#running!
+    this.#awaitLinks(mesh, edges)
+    const checks = new QuiescentChecks(traffic, [...edges.nodes, ...mesh.up])
+    checks.checkEquality()
+    if (!this.#setup.hasTinyTables) checks.checkHitRatio()
+    this.#violations.push(...checks.violations)
+  }
+
+  check(): ReturnType<Workload['check']> {
+    const { edges, traffic } = this.#running!
+    const { deliveries, history } = traffic.recorder
+    const errors = edges.faults.map((error) => `an edge node threw ${(error as Error).stack}`)
+    const violations = checkLocalReads(history, deliveries, this.#setup.boundMs)
+    return { violations: [...errors, ...violations, ...this.#violations], undecided: [] }
+  }
+
+  /** Adds this workload's operations and faults to the report. */
+  complete(report: RunReport): RunReport {
+    const history = this.#running?.traffic.recorder.history ?? []
+    const count = (wanted: string): number => history.filter(({ outcome }) => outcome === wanted).length
+    const faults = [`0 ${JSON.stringify(this.#setup)}`, ...report.faults, ...(this.#running?.faults.log ?? [])]
+    return {
+      ...report,
+      history,
+      operations: history.length,
+      done: count('done'),
+      failed: count('failed'),
+      open: count('open'),
+      cacheHits: this.#allNodes.reduce((sum, node) => sum + hitsOf(node), 0),
+      faults: faults.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10)),
+    }
+  }
+
+  #awaitLinks({ world }: DataMesh, edges: EdgeNodes): void {
+    if (!world.runUntil(() => edges.areStable, LINK_TIMEOUT_MS, 100))
+      this.#violations.push('the edge nodes do not connect to a healthy mesh')
+  }
+}
+
+function hitsOf(_node: DataNode): number {
+  return 0
+}
+
+function shrinkTables(_node: DataNode): void {}
