@@ -271,6 +271,7 @@ class DataRun {
     for (const node of nodes) node.restoreChunkSize?.()
     this.#requestAt(nodes, 'reader', this.#workload.lastRequests)
     this.#workload.onConverged?.(this.mesh)
+    if (this.#workload.directives['scrub-interval'] === '0') return
     this.#waitFor('a whole pass of the scrub at each node', SCRUB_TIMEOUT_MS, this.#scrubPassesFromNow())
   }
 

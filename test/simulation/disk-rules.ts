@@ -7,6 +7,7 @@ import { LinkContext } from '../../src/transport/link-context.ts'
 import { CLOCK_RULES } from './clock-rules.ts'
 import type { DataNode } from './data-node.ts'
 import { FENCING_RULES } from './fencing-rules.ts'
+import { REPLY_CACHE_RULES } from './local-reads/rules.ts'
 import { MAJORITY_RULES } from './majority-rules.ts'
 
 const logOf = ({ mesh }: DataNode) => mesh.disk!.disk.log
@@ -93,6 +94,7 @@ export function disableRule(rule: string): (node: DataNode) => void {
     ...CLOCK_RULES,
     ...FENCING_RULES,
     ...MAJORITY_RULES,
+    ...REPLY_CACHE_RULES,
   }
   if (!Object.hasOwn(rules, rule))
     throw new Error(`--without: the rules are ${Object.keys(rules).join(', ')}`)

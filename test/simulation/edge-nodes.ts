@@ -19,7 +19,12 @@ export class EdgeNodes {
   readonly #directives: Readonly<Record<string, string>>
 
   /** If `user` is given, the nodes use that ACL user's edge key. This requires a mesh-secret. */
-  constructor(mesh: DataMesh, count: number, user?: string, directives: Readonly<Record<string, string>> = {}) {
+  constructor(
+    mesh: DataMesh,
+    count: number,
+    user?: string,
+    directives: Readonly<Record<string, string>> = {},
+  ) {
     this.#directives = directives
     this.#user = user
     this.#mesh = mesh

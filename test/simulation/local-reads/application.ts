@@ -21,7 +21,7 @@ export interface Traffic {
   lastWrittenKey: string | undefined
 }
 
-const THINK_MS_MAX = 90
+const THINK_MS_MAX = 100
 const REACTION_MS = 0.01
 const POOL_SIZE = 4
 const SHARED_PENDING_MAX = 12
@@ -88,7 +88,7 @@ export class Application {
     }
     world.at(world.nowMs + rng.between(1, THINK_MS_MAX), () => this.#act())
     this.#listen()
-    const role = rng.chance(0.1) ? 'quorum' : 'shared'
+    const role = rng.chance(0.05) ? 'quorum' : 'shared'
     const connection = rng.chance(0.5) ? this.#fromPool() : this.#connection(role, TIMEOUT_MS)
     if (connection?.state !== 'open' || connection.pendingCount > SHARED_PENDING_MAX) return
     connection.request(this.#pipeline(), ({ isWrite, key }) => {

@@ -137,7 +137,12 @@ class Checker {
   /** A message is sent before its write commits, so it counts only if the write was acknowledged. */
   #replayReplies(deliveries: readonly Delivery[]): void {
     const announcers = new Map([...this.#writes.values()].map((write) => [write.request.announcement, write]))
-    const events = this.#done.map((cause) => ({ atMs: cause.returnedMs, node: cause.node, cause, isReply: true }))
+    const events = this.#done.map((cause) => ({
+      atMs: cause.returnedMs,
+      node: cause.node,
+      cause,
+      isReply: true,
+    }))
     for (const { announcement, atMs, node } of deliveries) {
       const cause = announcers.get(announcement)
       if (cause !== undefined) events.push({ atMs, node, cause, isReply: false })

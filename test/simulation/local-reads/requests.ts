@@ -42,8 +42,15 @@ const COUNTERS = TAGS.map((tag) => `${tag}counter`)
 const [ACCOUNT, DEBT] = ['{b}account', '{b}debt']
 const [MIRRORED, MIRROR] = ['{c}mirrored', '{c}mirror']
 const [EXPIRING_KEY, EXPIRING_FIELD] = ['{a}expiring', '{b}expiring-field']
-export const VERSIONED_KEYS = [...COUNTERS, '{a}hash', '{b}list', '{c}scores', '{a}text', ACCOUNT, MIRRORED]
-const KEYS = [...VERSIONED_KEYS, ...COUNTERS, EXPIRING_KEY, EXPIRING_FIELD]
+const NEW_KEY = '{c}new'
+/** A run uses one key of each row. With more keys, most reads would be misses. */
+const KEY_CHOICES = [
+  ['{a}counter'],
+  ['{b}counter', '{c}counter'],
+  ['{a}hash', '{b}list', '{c}scores', '{a}text', NEW_KEY, NEW_KEY],
+  [ACCOUNT, MIRRORED],
+  [EXPIRING_KEY, EXPIRING_FIELD],
+]
 
 /** It does not declare the counter, so only the primary can know what it changes. */
 const ANNOUNCE = "local v = redis.call('INCR', ARGV[1]) redis.call(ARGV[2], ARGV[3], ARGV[4]) return v"
@@ -83,12 +90,14 @@ export function readsOf(key: string): Request[] {
 export class Requests {
   readonly #rng: SimulatedRandom
   readonly #wallMs: () => number
+  readonly #keys: readonly string[]
   readonly #reads = new Map<string, Request[]>()
   #announcementCount = 0
 
   constructor(rng: SimulatedRandom, wallMs: () => number) {
     this.#rng = rng
     this.#wallMs = wallMs
+    this.#keys = KEY_CHOICES.map((keys) => keys[rng.below(keys.length)]!)
   }
 
   /** All reads of the keys that have been read so far. */
@@ -118,6 +127,7 @@ export class Requests {
   }
 
   #randomKey(): string {
-    return KEYS[this.#rng.below(KEYS.length + 1)] ?? `{c}new${Math.floor(this.#wallMs() / NEW_KEY_MS) % 1000}`
+    const key = this.#keys[this.#rng.below(this.#keys.length)]!
+    return key === NEW_KEY ? `${key}${Math.floor(this.#wallMs() / NEW_KEY_MS) % 1000}` : key
   }
 }

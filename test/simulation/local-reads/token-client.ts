@@ -7,8 +7,8 @@ import type { Request } from './requests.ts'
 import { RestClient } from './rest-client.ts'
 
 const TIMEOUT_MS = 1500
-const THINK_MS_MAX = 100
-const WRITE_SHARE = 0.25
+const THINK_MS_MAX = 150
+const WRITE_SHARE = 0.2
 
 export class TokenClient {
   readonly #traffic: Traffic

@@ -8,6 +8,7 @@ import type { DataMesh } from '../data-mesh.ts'
 import type { DataNode } from '../data-node.ts'
 import { disableRule } from '../disk-rules.ts'
 import { EdgeNodes } from '../edge-nodes.ts'
+import { BALANCER_POLICIES, LoadBalancer } from '../load-balancer.ts'
 import { type FaultKind, MEMBERSHIP_FAULTS, type Pacing } from '../random-faults.ts'
 import type { Workload } from '../workload.ts'
 import { Application, type Traffic } from './application.ts'
@@ -20,18 +21,18 @@ import { Requests } from './requests.ts'
 import { TokenClient } from './token-client.ts'
 
 const SETUP_SALT = -40
-const CHAOS_MS = 10_000
-const PACING: Pacing = { gapMsMax: 2200, durationMsMin: 20, durationMsMax: 4000, pauseMsMax: 3000 }
+const CHAOS_MS = 7000
+const PACING: Pacing = { gapMsMax: 2000, durationMsMin: 20, durationMsMax: 3000, pauseMsMax: 2500 }
 const KINDS: readonly FaultKind[] = [...MEMBERSHIP_FAULTS, 'failover', 'busy', 'frames', 'switch']
 /** The clock rate error that a freshness proof tolerates. */
 const CLOCK_RATE_SPREAD = 0.02
 const BOUNDS_MS = [300, 500, 1000, 3000, 60_000]
 const ROUND_TRIPS_MS = [2, 20, 80, 80]
-const WRITE_SHARES = [0.02, 0.05, 0.12]
+const WRITE_SHARES = [0.02, 0.04, 0.08]
 const EDGE_COUNT = 2
-const WARM_UP_MS = 500
+const WARM_UP_MS = 300
 /** Clients continue while the mesh heals, since that is when deposed primaries and old frames return. */
-const HEALING_TRAFFIC_MS = 1500
+const HEALING_TRAFFIC_MS = 1200
 const LINK_TIMEOUT_MS = 60_000
 
 export function runLocalReads(options: RunOptions): RunReport {
@@ -53,7 +54,8 @@ function drawSetup(rng: SimulatedRandom) {
     edgeRoundTripsMs: Array.from({ length: EDGE_COUNT }, () => pick(ROUND_TRIPS_MS)),
     doDataNodesCache: rng.chance(0.8),
     isLastNodeDistant: rng.chance(0.3),
-    hasTinyTables: rng.chance(0.25),
+    hasTinyTables: rng.chance(0.2),
+    balancerPolicy: rng.chance(0.25) ? BALANCER_POLICIES[rng.below(BALANCER_POLICIES.length)] : undefined,
   }
 }
 
@@ -71,7 +73,9 @@ class CachedReads implements Workload {
   constructor(rng: SimulatedRandom, options: RunOptions) {
     this.#options = options
     this.#setup = drawSetup(rng)
-    this.directives = this.#setup.doDataNodesCache ? { 'max-staleness': String(this.#setup.boundMs) } : {}
+    const { boundMs, doDataNodesCache } = this.#setup
+    // Other simulations cover the scrub, and waiting for it would make a run much longer.
+    this.directives = { 'max-staleness': String(doDataNodesCache ? boundMs : 0), 'scrub-interval': '0' }
   }
 
   readonly prepare = (node: DataNode): void => {
@@ -84,10 +88,14 @@ class CachedReads implements Workload {
     const { boundMs, doDataNodesCache, edgeRoundTripsMs, isLastNodeDistant, writeShare } = this.#setup
     const { addresses, world } = mesh
     const edges = new EdgeNodes(mesh, 0, undefined, { 'max-staleness': String(boundMs) })
+    const balancer = this.#setup.balancerPolicy && new LoadBalancer(mesh, this.#setup.balancerPolicy)
     const startEdge = (number: number): void => {
-      const node = edges.start(number)
+      const isConfined = balancer !== undefined && number === 1
+      const seeds = isConfined ? [balancer.address] : addresses
+      const node = edges.start(number, seeds)
+      if (isConfined) balancer.confine(node.address)
       this.prepare(node)
-      setRoundTrip(mesh, node.address, edgeRoundTripsMs[number % EDGE_COUNT]!)
+      setRoundTrip(mesh, node.address, edgeRoundTripsMs[number % EDGE_COUNT]!, seeds)
     }
     if (isLastNodeDistant) setRoundTrip(mesh, addresses.at(-1)!, 80)
     for (let number = 0; number < (this.#options.edgeCount || EDGE_COUNT); number++) startEdge(number)
@@ -96,7 +104,9 @@ class CachedReads implements Workload {
     const requests = new Requests(world.rng, recorder.wallMs)
     const traffic = { mesh, recorder, requests, writeShare, isStopped: false, lastWrittenKey: undefined }
     // In a mesh with more nodes than copies, the youngest nodes are standbys.
-    const atDataNodes = doDataNodesCache ? [addresses[world.rng.below(2)]!, addresses.at(-1)!] : []
+    const atDataNodes = doDataNodesCache
+      ? [addresses.at(world.rng.chance(0.5) ? -1 : world.rng.below(3))!]
+      : []
     for (const address of [...edges.nodes.map((node) => node.address), ...atDataNodes])
       new Application(traffic, address)
     new TokenClient(traffic, () => [...edges.nodes, ...edges.nodes, ...mesh.up])
@@ -115,6 +125,8 @@ class CachedReads implements Workload {
     const { edges, traffic } = this.#running!
     this.#awaitLinks(mesh, edges)
     const checks = new QuiescentChecks(traffic, [...edges.nodes, ...mesh.up])
+    // Tiny tables keep evicting subscriptions, so they are never at rest.
+    if (!this.#setup.hasTinyTables) checks.checkTracking()
     checks.checkEquality()
     if (!this.#setup.hasTinyTables) checks.checkHitRatio()
     this.#violations.push(...checks.violations)
@@ -132,7 +144,11 @@ class CachedReads implements Workload {
   complete(report: RunReport): RunReport {
     const history = this.#running?.traffic.recorder.history ?? []
     const count = (wanted: string): number => history.filter(({ outcome }) => outcome === wanted).length
-    const faults = [`0 ${JSON.stringify(this.#setup)}`, ...report.faults, ...(this.#running?.faults.log ?? [])]
+    const faults = [
+      `0 ${JSON.stringify(this.#setup)}`,
+      ...report.faults,
+      ...(this.#running?.faults.log ?? []),
+    ]
     return {
       ...report,
       history,
@@ -140,7 +156,7 @@ class CachedReads implements Workload {
       done: count('done'),
       failed: count('failed'),
       open: count('open'),
-      cacheHits: this.#allNodes.reduce((sum, node) => sum + hitsOf(node), 0),
+      cacheHits: this.#allNodes.reduce((sum, { mesh }) => sum + mesh.routing.replyCache.stats().hits, 0),
       faults: faults.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10)),
     }
   }
@@ -151,8 +167,10 @@ class CachedReads implements Workload {
   }
 }
 
-function hitsOf(_node: DataNode): number {
-  return 0
+/** Leaves space for about two thirds of the workload's keys, one queued invalidation and two sync tokens. */
+function shrinkTables({ mesh: { routing }, node }: DataNode): void {
+  routing.replyCache.table.limits.bytesMax = 2500
+  routing.cacheSubscribers.keys.limits.bytesMax = 1000
+  Object.assign(routing.cacheSubscribers.limits, { queueBytes: 50, keptMs: 1500, countMax: 3 })
+  node.state.syncTokens.limits.seenCount = 2
 }
-
-function shrinkTables(_node: DataNode): void {}

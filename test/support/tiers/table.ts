@@ -281,6 +281,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     mode: 'file',
     paths: ['test/system/conformance/caching-edge.test.ts', 'test/system/frameworks/caching-edge.test.ts'],
   },
+  { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/reply-cache-limits-long.test.ts'] },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
   // Fixed-seed runs of simulations that CI already covers with new seeds.
@@ -301,6 +302,8 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/liveness.test.ts',
       'test/simulation/one-address.test.ts',
       'test/simulation/edge-reports.test.ts',
+      'test/simulation/reply-cache-limits.test.ts',
+      'test/simulation/reply-cache-rules.test.ts',
     ],
   },
   // Partitions and outages that last minutes.
