@@ -92,6 +92,10 @@ export class MeshCatalogs {
     for (const sync of this.#syncs.values()) sync.repair()
   }
 
+  sendChanges(catalog: Catalog, peerId: string): void {
+    this.#syncs.get(catalog)!.sendChanges(peerId)
+  }
+
   /**
    * Sends local changes to all peers. `done` waits for all linked data nodes rather than just a majority, because the
    * client's next request may run on any of them. If there are none, it is called synchronously.

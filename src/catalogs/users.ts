@@ -43,7 +43,12 @@ export class MeshUsers implements UserPeers {
       isValid: (entry) => users.isValid(entry),
       filterForPeer: (peerId, entry) =>
         pool.isTrusted(peerId) ? entry : users.redactedFor(pool.edgeUserOf(peerId), entry),
-      onMerged: () => users.refresh(),
+      onMerged: () => {
+        users.refresh()
+        // A caching node checks permissions itself, and may not reach the node that made the change. It must get the
+        // change before its next freshness proof.
+        for (const peerId of node.tracking.caches?.peerIds() ?? []) catalogs.sendChanges(users.catalog, peerId)
+      },
       onReceived: (peerId) => {
         if (!users.isKnown) this.#receivedFrom.add(peerId)
         this.checkSynced()

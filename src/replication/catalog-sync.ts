@@ -91,6 +91,12 @@ export class CatalogSync {
     }
   }
 
+  /** Sends the changes that the peer may lack, without waiting for the next repair. */
+  sendChanges(peerId: string): void {
+    const progress = this.#progress.get(peerId)
+    if (progress !== undefined) this.#catchUp(peerId, progress, false)
+  }
+
   /** `callback` receives the peer's digest, or undefined if the peer did not accept the entries. */
   send(
     peerId: string,

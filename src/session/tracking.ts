@@ -47,6 +47,8 @@ export interface ReplyCaches {
   onChanged(key: Buffer, start: number, end: number): void
   onGap(): void
   onUsersChanged(): void
+  /** The nodes that may have cached this node's replies. */
+  peerIds(): Iterable<string>
 }
 
 /** Key names, or null for all keys. */

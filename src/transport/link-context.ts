@@ -64,6 +64,7 @@ export interface PreambleLink {
   readonly serial: number
   readonly peer: PeerIdentity
   readonly isUp: boolean
+  readonly isOutputBlocked: boolean
   /** Queues a one-way frame, exempt from all limits. */
   forceSend<Spec extends VerbSpec>(verb: Spec, fields: FieldsOf<Spec>, body: Buffer, length: number): void
 }

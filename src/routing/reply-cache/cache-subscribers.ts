@@ -50,6 +50,8 @@ export interface Subscriber {
   sequence: number
   names: string[]
   queuedBytes: number
+  /** The size of the batches that went to a blocked link, and may still be in its output buffer. */
+  blockedBytes: number
   /** The serial number of a link that has been sent the current `id` and `sequence`, or 0. */
   currentLink: number
   /** Whether there has been a fill since all keys were last invalidated. */
@@ -97,6 +99,10 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
 
   get count(): number {
     return this.#byPeer.size
+  }
+
+  peerIds(): Iterable<string> {
+    return this.#byPeer.keys()
   }
 
   isTracking(peerId: string, key: Buffer): boolean {
@@ -259,7 +265,9 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   }
 
   #send(subscriber: Subscriber, link: PreambleLink): void {
+    if (!link.isOutputBlocked) subscriber.blockedBytes = 0
     if (subscriber.currentLink === link.serial) return
+    if (link.isOutputBlocked && subscriber.names.length > 0) this.#chargeBlocked(subscriber)
     subscriber.currentLink = link.serial
     const body = this.#body
     body.clear()
@@ -269,6 +277,13 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
       this.#dropQueue(subscriber)
     }
     link.forceSend(verbs.invalidations, [subscriber.id, subscriber.sequence], body.bytes, body.length)
+  }
+
+  /** Batches are exempt from a link's limits, so a peer that causes frames but never reads them needs one here. */
+  #chargeBlocked(subscriber: Subscriber): void {
+    const { queueBytes, queuesBytes } = this.limits
+    subscriber.blockedBytes += subscriber.queuedBytes
+    if (subscriber.blockedBytes > Math.min(queueBytes, queuesBytes / this.count)) this.onOverflow(subscriber)
   }
 
   // Subscriptions
@@ -301,6 +316,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
       sequence: 0,
       names: [],
       queuedBytes: 0,
+      blockedBytes: 0,
       currentLink: 0,
       mayHaveKeys: false,
       usedMs: 0,
