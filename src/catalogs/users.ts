@@ -47,7 +47,8 @@ export class MeshUsers implements UserPeers {
         users.refresh()
         // A caching node checks permissions itself, and may not reach the node that made the change. It must get the
         // change before its next freshness proof.
-        for (const peerId of node.tracking.caches?.peerIds() ?? []) catalogs.sendChanges(users.catalog, peerId)
+        for (const peerId of node.tracking.caches?.peerIds() ?? [])
+          catalogs.sendChanges(users.catalog, peerId)
       },
       onReceived: (peerId) => {
         if (!users.isKnown) this.#receivedFrom.add(peerId)

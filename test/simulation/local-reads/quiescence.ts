@@ -80,7 +80,9 @@ export class QuiescentChecks {
     }
     const { length } = operations.filter(({ invokedMs, returnedMs }) => returnedMs - invokedMs < LOCAL_MS_MAX)
     if (length < LOCAL_SHARE_MIN * SHARED_READS)
-      this.violations.push(`only ${length} of ${SHARED_READS} reads on a shared connection were local`)
+      this.violations.push(
+        `{a}counter: only ${length} of ${SHARED_READS} reads on a shared connection were local`,
+      )
   }
 
   #compare(reads: readonly Request[]): void {

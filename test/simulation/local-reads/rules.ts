@@ -49,7 +49,7 @@ export const REPLY_CACHE_RULES = {
   'repairs-invalidate'({ node }) {
     const { tracking } = node.state
     const onEntryChanged = tracking.onEntryChanged.bind(tracking)
-    tracking.onEntryChanged = (ref, isByClient) => isByClient && onEntryChanged(ref, isByClient)
+    tracking.onEntryChanged = (ref, isByClient) => tracking.writer !== null && onEntryChanged(ref, isByClient)
   },
   'new-primaries-clear'(node) {
     const cache = cacheOf(node)

@@ -33,7 +33,7 @@ const EDGE_COUNT = 2
 const WARM_UP_MS = 300
 /** Clients continue while the mesh heals, since that is when deposed primaries and old frames return. */
 const HEALING_TRAFFIC_MS = 1200
-const LINK_TIMEOUT_MS = 60_000
+const SETTLE_TIMEOUT_MS = 60_000
 
 export function runLocalReads(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
@@ -124,11 +124,17 @@ class CachedReads implements Workload {
   onConverged(mesh: DataMesh): void {
     const { edges, traffic } = this.#running!
     this.#awaitLinks(mesh, edges)
-    const checks = new QuiescentChecks(traffic, [...edges.nodes, ...mesh.up])
+    const { boundMs, hasTinyTables, isLastNodeDistant } = this.#setup
+    const nodes = [...edges.nodes, ...mesh.up]
+    // Under tight flow control, the writes of closed connections can wait in a backlog for seconds.
+    if (!mesh.world.runUntil(() => nodes.every((node) => node.mesh.forwards.count === 0), SETTLE_TIMEOUT_MS))
+      this.#violations.push('forwarded requests are still open although all clients have left')
+    const checks = new QuiescentChecks(traffic, nodes)
     // Tiny tables keep evicting subscriptions, so they are never at rest.
-    if (!this.#setup.hasTinyTables) checks.checkTracking()
+    if (!hasTinyTables) checks.checkTracking()
     checks.checkEquality()
-    if (!this.#setup.hasTinyTables) checks.checkHitRatio()
+    // A primary that is far from its replicas cannot renew a short proof in time.
+    if (!hasTinyTables && (boundMs >= 1000 || !isLastNodeDistant)) checks.checkHitRatio()
     this.#violations.push(...checks.violations)
   }
 
@@ -162,7 +168,7 @@ class CachedReads implements Workload {
   }
 
   #awaitLinks({ world }: DataMesh, edges: EdgeNodes): void {
-    if (!world.runUntil(() => edges.areStable, LINK_TIMEOUT_MS, 100))
+    if (!world.runUntil(() => edges.areStable, SETTLE_TIMEOUT_MS, 100))
       this.#violations.push('the edge nodes do not connect to a healthy mesh')
   }
 }
