@@ -117,11 +117,17 @@ for (const fault of ['is killed', 'freezes']) {
     fixture.start(1500)
   })
 
-  test(`clients notice nothing when a replica ${fault}`, () => {
+  test(`clients notice nothing when a replica ${fault} and returns`, () => {
     const fixture = new Fixture('round-robin').start()
     fixture.assertNoErrors(() => {
       fixture.fail(REPLICA, fault)
       for (let count = 0; count < 30; count++) fixture.assertWritesWithin(300)
+      // The health check lags behind, so the link needs a relay.
+      fixture.balancer.excluded.add(REPLICA)
+      if (fault === 'freezes') fixture.mesh.world.resume(fixture.mesh.addresses[REPLICA]!)
+      else fixture.mesh.start(REPLICA)
+      for (let count = 0; count < 30; count++) fixture.assertWritesWithin(300)
+      assert.ok(fixture.edges.areStable)
     })
   })
 

@@ -29,7 +29,9 @@ export interface ReadinessDeps
   extends ServedSlotsDeps,
     ServiceReportsDeps,
     Pick<MeshServices, 'membership' | 'node' | 'past' | 'settings'> {
-  readonly edge: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
+  readonly edge:
+    | { mustWait(solePrimaryId: string | undefined): boolean; readonly silentSeeds: readonly string[] }
+    | undefined
   readonly eventLog: MeshEventLog
   readonly coldStart: Pick<ColdStartRecovery, 'awaited' | 'hasReplied' | 'refusal'>
   readonly disk: { readonly failover: { readonly isBreakingLinks: boolean } } | undefined
@@ -213,7 +215,8 @@ export class MeshReadiness {
     // Once the node rejoins, it parks requests as at startup.
     if (detachment !== undefined) this.#knowsOwners = false
     router.refusal = (detachment && DETACHED[detachment]) ?? otherMeshes.refusal ?? coldStart.refusal
-    router.isClosed = !this.#knowsOwners || edge?.isLinking === true || router.refusal !== undefined
+    const isLinking = edge?.mustWait(roles.isSinglePrimary ? roles.primaryId(0) : undefined) === true
+    router.isClosed = !this.#knowsOwners || isLinking || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
     this.#update()
   }

@@ -48,8 +48,6 @@ const STALLED_MS = 100
 
 export class EdgeNode implements MemberLiveness {
   seeds: readonly Address[] = []
-  /** Requests are parked while this is true. */
-  isLinking = false
   readonly #deps: EdgeDeps
   readonly #seedDialer: SeedDialer
   /** The latest member list from each linked data node, oldest link first. */
@@ -58,6 +56,10 @@ export class EdgeNode implements MemberLiveness {
   readonly #unverified = new Set<string>()
   /** Members without a working link, and when requests stop waiting for it. */
   #awaited = new Map<string, number>()
+  /** The awaited members that may be primaries, until their time is up. */
+  #linking: readonly string[] = []
+  /** True from the start, a freeze or the loss of all links until linking ends. One member list alone may be outdated. */
+  #needsAllLinks = true
   #unreachable: ReadonlySet<string> = new Set()
   #currentList: MemberList | undefined
   #isCutOff = false
@@ -80,6 +82,19 @@ export class EdgeNode implements MemberLiveness {
       this.#lists.set(from.peer.id, { ...list, orderVersion, order })
       this.refresh()
     })
+  }
+
+  get isLinking(): boolean {
+    return this.#linking.length > 0
+  }
+
+  /**
+   * Whether requests must be parked until a link is up. `solePrimaryId` is set in single-primary mode, where a replica
+   * that restarts must not delay the requests of a distant node for a whole handshake.
+   */
+  mustWait(solePrimaryId: string | undefined): boolean {
+    if (this.#needsAllLinks || solePrimaryId === undefined) return this.isLinking
+    return this.#linking.includes(solePrimaryId)
   }
 
   get linkedCount(): number {
@@ -192,12 +207,12 @@ export class EdgeNode implements MemberLiveness {
     for (const id of this.#awaited.keys()) this.#deps.pool.to(id)
   }
 
-  /** Returns true if `isLinking` or the set of unreachable members changed. */
+  /** Returns true if the set of linking or unreachable members changed. */
   #checkLinks(nowMs: number): boolean {
     const awaited = new Map<string, number>()
     const unreachable = new Set<string>()
     const waitMs = LINK_WAIT_MS + LINK_ROUND_TRIPS * this.#deps.pool.context.slowestRoundTripMs
-    let isLinking = false
+    const linking: string[] = []
     for (const { id, mayBePrimary, mayHold } of this.#currentList?.members.values() ?? []) {
       if (this.#lists.has(id) && !this.#unverified.has(id)) continue
       // Dial even members listed as dead: the list may come from the minority side of a partition.
@@ -205,15 +220,18 @@ export class EdgeNode implements MemberLiveness {
       if (!mayHold) continue
       const untilMs = this.#awaited.get(id) ?? nowMs + waitMs
       awaited.set(id, untilMs)
-      if (nowMs < untilMs) isLinking ||= mayBePrimary
-      else unreachable.add(id)
+      if (nowMs >= untilMs) unreachable.add(id)
+      else if (mayBePrimary) linking.push(id)
     }
     for (const id of unreachable) this.#deps.peerStatuses.onLinkDown(id, true)
     const hasChanged =
-      isLinking !== this.isLinking || String([...unreachable]) !== String([...this.#unreachable])
+      String(linking) !== String(this.#linking) || String([...unreachable]) !== String([...this.#unreachable])
     this.#awaited = awaited
     this.#unreachable = unreachable
-    this.isLinking = isLinking
+    this.#linking = linking
+    if (this.#currentList === undefined || this.#lists.size === this.#unverified.size)
+      this.#needsAllLinks = true
+    else if (linking.length === 0) this.#needsAllLinks = false
     return hasChanged
   }
 

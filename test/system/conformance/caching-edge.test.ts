@@ -15,7 +15,17 @@ import { cases as valkey9 } from './scripts/valkey-9.ts'
 import { SINGLE_PRIMARY_CASES } from './single-primary-cases.ts'
 
 /** Cases that differ at a caching edge node. docs/operations/edge-nodes.md lists each reason. */
-const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = []
+const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
+  [
+    /of introspection know|DEBUG (has the parts|DIGEST)|INFO (counts|keyspace)/,
+    'DEBUG and INFO describe the edge node, which has no keys',
+  ],
+  [
+    /inside a transaction when memory is full/,
+    'an edge node queues commands without knowing whether the primary is full',
+  ],
+  [/misses and new keys are classes/, 'a hit does not reach the primary, so it causes no keymiss event'],
+]
 
 const SUITES: readonly (readonly [oracle: ServerKind, cases: readonly Case[], hitsMin: number])[] = [
   ['redis-7', SINGLE_PRIMARY_CASES, 1000],

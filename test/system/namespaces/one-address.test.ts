@@ -1,7 +1,6 @@
 /*
  * Runs a caching edge node 80 ms from its mesh, with real packets. A firewall drops everything between the edge node and
- * the data nodes, so its only way to them is HAProxy, with the configuration from examples/deploy. Prints the timings
- * quoted in docs/operations/edge-nodes.md.
+ * the data nodes, so its only way to them is HAProxy, with the configuration from examples/deploy.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
@@ -131,6 +130,7 @@ async function failEachNode(
     await running
   }
   const auditor = await mesh.at(0).connect()
+  context.after(() => auditor.destroy())
   await auditor.call('MESH', 'CONSISTENCY', 'READ', 'quorum')
   for (const client of clients) {
     const { value } = await auditor.call('SMEMBERS', client.key)
