@@ -31,8 +31,8 @@ const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'hypercache check': 'fix',
   'hypercache import and export': 'skip switch valkey',
   'redis-cli': 'no-auth-warning raw scan pattern rdb tls cacert cert key',
-  docker: 'memory name network wait',
-  'helm, systemctl and fly': 'set now ha strategy',
+  docker: 'memory name network profile wait',
+  'helm, kubectl, systemctl and fly': 'set reset-then-reuse-values from-file now ha region strategy',
   'node and npm': 'import global test',
   'our benchmarks': 'only minutes',
 }
