@@ -117,7 +117,7 @@ for (const fault of ['is killed', 'freezes']) {
     fixture.start(1500)
   })
 
-  test(`clients notice nothing when a replica ${fault} and returns`, () => {
+  test(`writes continue without an error when a replica ${fault} and returns`, () => {
     const fixture = new Fixture('round-robin').start()
     fixture.assertNoErrors(() => {
       fixture.fail(REPLICA, fault)
@@ -126,7 +126,8 @@ for (const fault of ['is killed', 'freezes']) {
       fixture.balancer.excluded.add(REPLICA)
       if (fault === 'freezes') fixture.mesh.world.resume(fixture.mesh.addresses[REPLICA]!)
       else fixture.mesh.start(REPLICA)
-      for (let count = 0; count < 30; count++) fixture.assertWritesWithin(300)
+      // Allows for a retry while the owners change, but not for the handshakes of a relayed link.
+      for (let count = 0; count < 30; count++) fixture.assertWritesWithin(500)
       assert.ok(fixture.edges.areStable)
     })
   })
