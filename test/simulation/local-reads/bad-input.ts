@@ -13,6 +13,8 @@ import { RestClient } from './rest-client.ts'
 
 const KEYS_PER_MGET = 1000
 const REST_CLIENTS = 200
+/** Data nodes close a silent link within this time. */
+const LINK_CLOSED_MS = 5000
 
 /** Runs the scenario while other clients use these nodes, and asserts that all their requests succeed. */
 export function withBystanders(
@@ -105,10 +107,11 @@ export function freezeEdgeNodes(fixture: CacheFixture, durationMs: number): void
   fixture.awaitLinks()
   const clients = edges.nodes.map((node) => fixture.connect(node))
   for (const client of clients) client.warm()
+  const sinceMs = world.nowMs
+  edges.freeze()
+  withBystanders(fixture, [primary], () => world.runFor(LINK_CLOSED_MS))
+  world.run(sinceMs + durationMs)
   withBystanders(fixture, [primary], () => {
-    const sinceMs = world.nowMs
-    edges.freeze()
-    world.runFor(durationMs)
     assert.deepEqual([subscribers.count, subscribers.keys.bytes, subscribers.queuedBytes], [0, 0, 0])
     fixture.set('new')
     for (const client of clients) client.send('GET k')

@@ -134,7 +134,10 @@ class CachedReads implements Workload {
     if (!hasTinyTables) checks.checkTracking()
     checks.checkEquality()
     // A primary that is far from its replicas cannot renew a short proof in time.
-    if (!hasTinyTables && (boundMs >= 1000 || !isLastNodeDistant)) checks.checkHitRatio()
+    const isBoundTooShort = isLastNodeDistant && boundMs < 1000
+    // Tight flow control pauses a connection as soon as a few replies are waiting for their quorum.
+    const isFlowTight = mesh.up[0]!.restoreChunkSize !== undefined
+    if (!hasTinyTables && !isBoundTooShort && !isFlowTight) checks.checkHitRatio()
     this.#violations.push(...checks.violations)
   }
 
