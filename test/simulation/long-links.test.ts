@@ -12,12 +12,18 @@ import { EdgeNodes } from './edge-nodes.ts'
 import { primaryOf } from './failover-helpers.ts'
 
 const ROUND_TRIP_MS = 80
+/** About what TCP achieves on such a link with the default buffer sizes of Linux. */
+const BYTES_PER_MS = (2.5 * 2 ** 20) / ROUND_TRIP_MS
 const MEGABYTE = 'x'.repeat(2 ** 20)
 
 type Client = ReturnType<typeof connect>
 
 function moveAway(mesh: DataMesh, address: string): void {
-  const profile = { latencyMsMin: ROUND_TRIP_MS / 2, latencyMsMax: ROUND_TRIP_MS / 2 }
+  const profile = {
+    latencyMsMin: ROUND_TRIP_MS / 2,
+    latencyMsMax: ROUND_TRIP_MS / 2,
+    bytesPerMs: BYTES_PER_MS,
+  }
   for (const other of mesh.addresses) {
     mesh.world.setLink(address, other, profile)
     mesh.world.setLink(other, address, profile)
@@ -90,8 +96,8 @@ test('pipelines at a distant edge node', async (context) => {
   })
   await context.test('20 GETs of 1 MiB keep the link busy', (own) => {
     client.call(['SET', 'huge', MEGABYTE])
-    // Simulated TCP carries at least 2 MiB per round trip.
-    assertAtMost(own, runPipeline(mesh, client, 20, () => ['GET', 'huge']).roundTrips, 11)
+    // Transmitting the bytes takes eight round trips, the frame one, and the first fetch another.
+    assertAtMost(own, runPipeline(mesh, client, 20, () => ['GET', 'huge']).roundTrips, 10)
   })
   await context.test('another client waits for one window of a bulk transfer at most', (own) => {
     const other = connect(mesh, edge)

@@ -11,6 +11,8 @@ export interface LinkProfile {
   /** Range of the one-way latency, sampled per packet. */
   readonly latencyMsMin: number
   readonly latencyMsMax: number
+  /** The bandwidth of each stream. Unlimited by default. */
+  readonly bytesPerMs?: number
   /** Probabilities per datagram, from 0 to 1. On streams, loss only causes delays. */
   readonly lossRate: number
   readonly duplicateRate: number

@@ -156,6 +156,8 @@ class Endpoint implements Wire {
   #isFull = false
   #isPaused = false
   #inFlightBytes = 0
+  /** When the last byte written so far will have left this host. */
+  #transmittedMs = 0
   readonly #sendQueue: Segment[] = []
   #tries = 0
   readonly #held: (() => void)[] = []
@@ -170,8 +172,13 @@ class Endpoint implements Wire {
   write(bytes: Buffer): boolean {
     if (this.isEnded || this.#isClosing || this.other === undefined) return true
     this.#inFlightBytes += bytes.length
-    this.send(this.other.proc.host, new DataSegment(this.other, this, Buffer.from(bytes)))
-    this.#isFull = this.#inFlightBytes > WINDOW_BYTES
+    const { host } = this.other.proc
+    const { network, nowMs } = this.wires.sim
+    const { bytesPerMs = 0, latencyMsMax } = network.profileOf(this.proc.host, host)
+    if (bytesPerMs > 0) this.#transmittedMs = Math.max(nowMs, this.#transmittedMs) + bytes.length / bytesPerMs
+    this.send(host, new DataSegment(this.other, this, Buffer.from(bytes)))
+    // As in Linux, the send buffer grows to twice the bandwidth-delay product.
+    this.#isFull = this.#inFlightBytes > Math.max(WINDOW_BYTES, 4 * latencyMsMax * bytesPerMs)
     return !this.#isFull
   }
 
@@ -206,7 +213,7 @@ class Endpoint implements Wire {
     const { sim } = this.wires
     const { network } = sim
     const profile = network.profileOf(this.proc.host, to)
-    segment.firstMs = sim.nowMs + network.latencyMs(profile)
+    segment.firstMs = Math.max(sim.nowMs, this.#transmittedMs) + network.latencyMs(profile)
     if (!this.isPrivate) segment.lossesCount = network.lossesCount(profile)
     this.#sendQueue.push(segment)
     if (this.#sendQueue.length === 1) this.#transmitNext(to)

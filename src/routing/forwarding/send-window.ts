@@ -65,7 +65,8 @@ export class SendWindow {
     this.distanceMs = isFirst ? distanceMs : Math.max(this.distanceMs, distanceMs)
     if (!isFirst) return
     if (nowMs - this.#sinceMs > this.#tuning.idleResetMs) this.#bytesPerInterval = 0
-    this.#measureFrom(nowMs)
+    // No reply can arrive during the first round trip. Counting it would understate the throughput of every burst.
+    this.#measureFrom(nowMs + this.distanceMs)
   }
 
   removeSender(): void {
@@ -82,7 +83,7 @@ export class SendWindow {
     const intervalMs = SAMPLE_INTERVAL_MS + SAMPLE_ROUND_TRIPS * this.distanceMs
     const isIntervalOver = elapsedMs >= intervalMs
     if (!isIntervalOver && this.#senderCount > 0) return
-    const sampleBytes = (this.#repliedBytes * intervalMs) / elapsedMs
+    const sampleBytes = (this.#repliedBytes * intervalMs) / Math.max(1, elapsedMs)
     if (this.distanceMs > 0) this.#onDistantSample(sampleBytes, isIntervalOver)
     // If everything completed within one interval, that is too short to measure throughput, so grow by a fixed factor.
     else this.#bytesPerInterval = isIntervalOver ? sampleBytes : this.#bytes * NEARBY_GROWTH
