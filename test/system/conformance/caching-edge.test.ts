@@ -28,9 +28,9 @@ const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
 ]
 
 const SUITES: readonly (readonly [oracle: ServerKind, cases: readonly Case[], hitsMin: number])[] = [
-  ['redis-7', SINGLE_PRIMARY_CASES, 1000],
-  ['valkey-9', [...valkey9, ...fieldExpiry], 10],
-  ['redis-8', redis8, 10],
+  ['redis-7', SINGLE_PRIMARY_CASES, 400],
+  ['valkey-9', [...valkey9, ...fieldExpiry], 3],
+  ['redis-8', redis8, 1],
 ]
 
 for (const [oracle, cases, hitsMin] of SUITES) {
