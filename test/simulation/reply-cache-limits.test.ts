@@ -13,7 +13,7 @@ import {
   reconnectAtOnce,
   withBystanders,
 } from './local-reads/bad-input.ts'
-import { CacheFixture, NEW, OLD, ROUND_TRIP_MS } from './local-reads/fixture.ts'
+import { CacheFixture, NEW, OLD, ROUND_TRIP_MS, stepUntil } from './local-reads/fixture.ts'
 
 const MB = 2 ** 20
 const BOUND_MS = 1000
@@ -119,4 +119,29 @@ test('edge nodes that are frozen for longer than their subscriptions last show n
 
 test('edge nodes that reconnect at once keep their unchanged entries', () => {
   reconnectAtOnce(new CacheFixture(), 8)
+})
+
+test('a fill is not stored if its subscription ends before the edge node has heard of it', () => {
+  const fixture = new CacheFixture()
+  const { atEdge, edge, mesh, primary, world } = fixture
+  const { cacheSubscribers } = primary.mesh.routing
+  const endSubscription = () => cacheSubscribers.onTick(Number.POSITIVE_INFINITY)
+  const awaitFill = (key: string) =>
+    stepUntil(mesh, () => cacheSubscribers.isTracking(edge.mesh.settings.id, Buffer.from(key)))
+  // With a valid proof, the next miss requests none, whose reply would announce the new subscription.
+  atEdge.warm()
+  endSubscription()
+  world.runFor(ROUND_TRIP_MS)
+  const replicas = mesh.up.filter((node) => node !== primary)
+  for (const { address } of replicas) world.pause(address)
+  atEdge.send('GET k')
+  world.runFor(5)
+  atEdge.send('GET other')
+  awaitFill('k')
+  endSubscription()
+  awaitFill('other')
+  for (const { address } of replicas) world.resume(address)
+  assert.deepEqual([atEdge.take(), atEdge.take()], [OLD, '(nil)'])
+  fixture.set('new', atEdge)
+  assert.equal(atEdge.call('GET k'), NEW)
 })

@@ -331,8 +331,10 @@ export class ReplyCache {
     if (peer.isEdge) return
     const [id, sequence] = fields
     const subscription = this.#subscriptionTo(peer.id)
-    if (id !== subscription.id) {
-      if (subscription.id !== NO_SUBSCRIPTION) this.onInvalidationsLost(subscription)
+    // The end of a subscription may be the first news of it, while its fills are still waiting for a quorum.
+    const hasEnded = id === NO_SUBSCRIPTION
+    if (hasEnded || id !== subscription.id) {
+      if (hasEnded || subscription.id !== NO_SUBSCRIPTION) this.onInvalidationsLost(subscription)
       subscription.id = id
       subscription.sequence = 0
     }
