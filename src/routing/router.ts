@@ -429,6 +429,7 @@ export class Router implements RequestRouter {
     if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
     if (!this.#isCacheMiss(session, spec, args) || slots.some((slot) => roles.roles[slot] === NO_PRIMARY))
       return scatterGather.onManyNodes(session, spec, args, this.#keys)
+    if (scatterGather.canReadLocally(session, spec, this.#keys)) return true
     this.#cache.forwardSplit(session, spec, args, slots)
     return false
   }

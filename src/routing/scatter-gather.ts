@@ -75,15 +75,19 @@ export class ScatterGather {
     return this.databases.flush(session, spec, args)
   }
 
-  onManyNodes(session: Session, spec: CommandSpec, args: Args, keys: RequestKeys): boolean {
+  /** Whether this node's copies may serve a READONLY client's request, although the keys have several primaries. */
+  canReadLocally(session: Session, spec: CommandSpec, keys: RequestKeys): boolean {
     const { roles, selfId } = this.#deps
-    const isRead = isReadOnlyRequest(spec, keys)
+    if (!acceptsStaleReads(session) || !isReadOnlyRequest(spec, keys)) return false
+    return !readsRelatedKeys(spec, keys, roles) && keys.slots.every((slot) => roles.rankOf(slot, selfId) >= 0)
+  }
+
+  onManyNodes(session: Session, spec: CommandSpec, args: Args, keys: RequestKeys): boolean {
+    const { roles } = this.#deps
     const isSplit = spec.crossNode === 'by-slot'
     // An incomplete key-value pair: the command itself replies with the error.
     if (isSplit && (args.count - 1) % spec.keys.step !== 0) return true
-    const canReadLocally =
-      acceptsStaleReads(session) && isRead && !readsRelatedKeys(spec, keys, this.#deps.roles)
-    if (canReadLocally && keys.slots.every((slot) => roles.rankOf(slot, selfId) >= 0)) return true
+    if (this.canReadLocally(session, spec, keys)) return true
     const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
     if (unserved !== undefined)
       return !tryAwaitPrimary(this.#deps, session, args, unserved, NOT_SERVED) && refuse(session, NOT_SERVED)

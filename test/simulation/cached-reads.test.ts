@@ -96,6 +96,18 @@ test('in sharded mode, an MGET across primaries is cached, and clients read thei
   assert.equal(member.call(mget), edge.call(mget))
 })
 
+test('in sharded mode, a READONLY client still reads an MGET from the local copy', () => {
+  const { mesh, readerAt, writer } = createScenario(SPREAD)
+  const node = mesh.nodes[0]!
+  const reader = readerAt(node)
+  const mget = 'MGET a b c d'
+  const expected = writer.call(mget)
+  const { forwarded } = node.mesh.forwards.counters
+  reader.call('READONLY')
+  assert.equal(reader.call(mget), expected)
+  assert.equal(node.mesh.forwards.counters.forwarded, forwarded)
+})
+
 test('a hit never overtakes a muted write, and inline requests cannot be confused', () => {
   const { edge, mesh, writer } = createScenario({}, 1)
   edge.warm('GET k')
