@@ -36,7 +36,7 @@ export function stepUntil({ world }: DataMesh, condition: () => boolean): void {
   while (!condition()) if (!world.step() || world.nowMs > endMs) assert.fail(`timed out: ${condition}`)
 }
 
-export class ScriptedClient {
+class ScriptedClient {
   /** Replies and messages that have not been taken yet. */
   readonly replies: string[] = []
   readonly #mesh: DataMesh

@@ -13,7 +13,7 @@ import { type Request, TAGS, TTL_MS_MAX, tagOf } from './requests.ts'
 const SLOTS = TAGS.map((tag) => slotOf(Buffer.from(tag), 0, tag.length))
 const NEVER = Number.NEGATIVE_INFINITY
 
-export type Origin = Pick<CheckedOperation, 'client' | 'node' | 'session'> & { readonly isQuorum?: boolean }
+type Origin = Pick<CheckedOperation, 'client' | 'node' | 'session'> & { readonly isQuorum?: boolean }
 
 export class Recorder {
   readonly history: CheckedOperation[] = []
