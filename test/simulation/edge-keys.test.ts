@@ -4,6 +4,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
+import { collectDiagnostics, diagnose } from '../../src/mesh/management/diagnosis.ts'
+import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
+import { statusText } from '../../src/process/operator/views.ts'
 import { LOCAL_PERMIT } from '../../src/routing/forwarding/write-permit.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { connect, createClientFixture, type Directives } from './client-fixture.ts'
@@ -55,6 +58,20 @@ test("revoking a user closes its edge key's links, and a new link is refused wit
     untilLinked()
     for (const edge of edges.nodes) assert.match(connect(mesh, edge).call('SET shop:a 1'), /OK/)
   }
+})
+
+test('status and doctor at a node with an edge key report nothing about nodes that it cannot examine', () => {
+  const { mesh, startEdge } = shopScenario()
+  const { management } = startEdge().mesh
+  let output = ''
+  collectDiagnostics(management, (diagnostics) =>
+    new OverviewFeed(management).next((overview) => {
+      output = statusText(overview) + JSON.stringify(diagnose(diagnostics, overview))
+    }),
+  )
+  runUntil(mesh, 'the diagnosis', () => output !== '')
+  assert.doesNotMatch(output, /versions differ|There is one node|\b0 keys/)
+  assert.match(output, /query a data node/)
 })
 
 test('a node that restarts with an old file accepts no edge key until it has received the users', () => {

@@ -86,8 +86,12 @@ const CHECKS: readonly Check[] = [
   },
 ]
 
+/** The checks that need no reports from other nodes. */
+const LOCAL_CHECKS = CHECKS.filter(({ check }) => ['keys', 'certificates', 'edge'].includes(check))
+
 export function diagnose(diagnostics: Diagnostics, overview: Overview): Finding[] {
-  return CHECKS.flatMap(({ check, okText, problems }): Finding[] => {
+  const checks = diagnostics.hasEdgeKey ? LOCAL_CHECKS : CHECKS
+  return checks.flatMap(({ check, okText, problems }): Finding[] => {
     const healthProblems = overview.troubles.filter((item) => item.check === check)
     const all = [
       ...healthProblems.map(({ advice, level, text }) => [level, text, advice] as const),
@@ -367,6 +371,8 @@ interface ExaminedNode extends Member {
 }
 
 interface Diagnostics {
+  /** The data nodes refuse the management requests of such a node. */
+  readonly hasEdgeKey: boolean
   readonly examined: readonly ExaminedNode[]
   readonly silent: readonly Member[]
   readonly unsupported: readonly Member[]
@@ -388,6 +394,7 @@ export function collectDiagnostics(management: Management, done: (diagnostics: D
   const collect = (): void =>
     management.requestAll(members, 'facts', { withinMs: clock.monotonicMs() - startedMs }, (replies) => {
       const diagnostics = {
+        hasEdgeKey: node.users.edgeUser !== undefined,
         examined: [] as ExaminedNode[],
         silent: [] as Member[],
         unsupported: [] as Member[],

@@ -17,6 +17,8 @@ import { outputOf, type Replies, type Reply } from './management.ts'
 import type { Member, NodeOverview, Overview } from './reports.ts'
 
 const EVENTS_SHOWN = 20
+const EDGE_KEY_NOTE =
+  'A node with an edge key cannot examine other nodes: query a data node for their health.'
 const STATE_OF_STATUS: Readonly<Record<string, NodeOverview['state']>> = {
   joining: 'joining',
   'weakly-up': 'joining',
@@ -65,7 +67,7 @@ function memberOf({
 }
 
 export function overviewOf(
-  { config, mesh, ports }: NodeState,
+  { config, mesh, ports, users }: NodeState,
   reports: Replies<'report'>,
   edgeNodes: Overview['edgeNodes'] = [],
 ): Overview {
@@ -87,12 +89,15 @@ export function overviewOf(
   const placement = mesh.placement()
   const showsPlacement =
     meshHealth.state !== 'down' && (placement.standbys.length > 0 || placement.phase === 'gathering')
+  const sentences = [meshHealth.summary]
+  if (showsPlacement) sentences.push(placementText(placement).text)
+  if (users.edgeUser !== undefined) sentences.push(EDGE_KEY_NOTE)
   return {
     name: config.text('mesh-name'),
     meshId: localView.meshId,
     atMs: ports.wallMs(),
     ...meshHealth,
-    summary: showsPlacement ? `${meshHealth.summary} ${placementText(placement).text}` : meshHealth.summary,
+    summary: sentences.join(' '),
     placement,
     replicationFactor: localView.replicationFactor,
     keys: nodes.reduce((sum, { figures }) => sum + (figures?.keysServed ?? 0), 0),

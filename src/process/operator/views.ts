@@ -55,14 +55,16 @@ export function statusText({
     'OPS/S': ({ figures: stats }) => stats?.opsPerSecond,
     'P99 MS': ({ figures: stats }) => stats?.latency?.p99Ms.toFixed(2),
   })
+  // Keys are counted by their primaries. Without those, or without their reports, the keys would look lost.
+  const areKeysCounted =
+    state !== 'down' && nodes.some((node) => node.virtualNodes > 0 && node.figures !== null)
   return paragraphs(
     [
       `Mesh ${name} is ${state}. ${summary}`,
       ...[...problems, placementText(placement)].flatMap(({ advice }) => advice || []),
-      // Keys without a primary are not counted, and would look lost.
-      ...(state === 'down'
-        ? []
-        : [`${pluralize(keys, 'key')}, ${pluralize(opsPerSecond, 'operation')} per second.`]),
+      ...(areKeysCounted
+        ? [`${pluralize(keys, 'key')}, ${pluralize(opsPerSecond, 'operation')} per second.`]
+        : []),
     ],
     table,
     cacheLines({ edgeNodes, nodes }),
