@@ -79,7 +79,8 @@ export interface ForwardLimits {
   frameBytes: number
 }
 
-export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf' | 'distanceMs'> {
+export interface ForwardPorts
+  extends Pick<FetcherPorts, 'clock' | 'connectionOf' | 'distanceMs' | 'linkSerial'> {
   readonly fences: Pick<Fencing, 'issue' | 'whenFenced'>
   readonly tracer: ForwardTracer | null
   readonly inDoubt: Pick<InDoubtFrames, 'decide' | 'isDeciding'>

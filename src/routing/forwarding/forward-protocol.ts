@@ -213,6 +213,7 @@ export class ForwardProtocol {
         deps.wake()
       },
       distanceMs: (peerId) => pool.distanceMs(peerId),
+      linkSerial: (peerId) => pool.upLink(peerId)?.serial,
       connectionOf: (client) => this.sessionOf(client)?.connection,
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),

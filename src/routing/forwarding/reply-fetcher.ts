@@ -51,6 +51,8 @@ export interface FetcherPorts {
   connectionOf(client: number): SessionConnection | undefined
   /** The round trip to a distant peer, or 0 for a nearby one. */
   distanceMs(peerId: string): number
+  /** Identifies the link that a fetch would take now. */
+  linkSerial(peerId: string): number | undefined
   readonly clock: Clock
   frameOf(number: number): Frame | undefined
   /** If `isBorrowed`, the bytes are valid only during the call. */
@@ -91,6 +93,8 @@ interface Fetch {
   undeliveredCount: number
   /** Oldest first, which is the order in which the peer responds. */
   readonly inFlight: ChunkRequest[]
+  /** The link that the requests in flight took. */
+  linkSerial: number | undefined
   /** Whether it is in one of the queues of fetches to send. */
   isScheduled: boolean
   isClientPaused: boolean
@@ -165,6 +169,7 @@ export class ReplyFetcher {
         reservedBytes: 0,
         undeliveredCount: 0,
         inFlight: [],
+        linkSerial: undefined,
         isScheduled: false,
         isClientPaused: false,
       }
@@ -204,6 +209,10 @@ export class ReplyFetcher {
     const isClientClosed = client !== NO_CLIENT && connection === undefined
     // Cancellations and reservations wait for the responses in flight, each of which schedules this fetch again.
     if (inFlight.length > 0 && (isClientClosed || fetch.nextBytes > 0)) return
+    // So does a change of links, because a response on the new one could overtake them.
+    const linkSerial = this.#ports.linkSerial(peerId)
+    if (inFlight.length > 0 && linkSerial !== fetch.linkSerial) return
+    fetch.linkSerial = linkSerial
     // Always finish a partial reply, because it occupies memory on both nodes until it is complete.
     const canReceive = connection === undefined || this.#canReceive(fetch, connection)
     if (!canReceive && (fetch.partial === null || inFlight.length > 0)) return this.#backOff(fetch)

@@ -36,6 +36,7 @@ function harness(ports: Partial<ForwardPorts> = {}) {
     },
     fetchReplies: () => {},
     distanceMs: () => 0,
+    linkSerial: () => 1,
     connectionOf: () => undefined,
     primaryId: () => primary.id,
     clock: {

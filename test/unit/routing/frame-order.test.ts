@@ -45,6 +45,7 @@ function lossyPair(lossShare: number, seed: number) {
     },
     fetchReplies: () => {},
     distanceMs: () => 0,
+    linkSerial: () => 1,
     connectionOf: () => undefined,
     primaryId: () => 'b',
     clock: {

@@ -20,6 +20,7 @@ function setup(distanceMs = 0) {
     queuedBytes: 0,
     unsentBytes: 0,
   }
+  const link = { serial: 1 }
   const frame = new Frame()
   frame.items.push({ order: 1 } as ForwardItem, { order: 2 } as ForwardItem)
   const requests: ((outcome: ForwardOutcome) => void)[] = []
@@ -29,6 +30,7 @@ function setup(distanceMs = 0) {
     fetchReplies: (_peerId, _client, _bytes, _lengthMax, callback) => void requests.push(callback),
     connectionOf: () => connection as never,
     distanceMs: () => distanceMs,
+    linkSerial: () => link.serial,
     clock: { monotonicMs: () => 0, wallMs: () => 0, after: (_delayMs, run) => run() },
     frameOf: () => frame,
     onReply: (_frame, item, reply) => {
@@ -51,7 +53,7 @@ function setup(distanceMs = 0) {
     fetcher.add('p', CLIENT, frame, frame.items[place]!)
     fetcher.sendFetches()
   }
-  return { add, answer, connection, requests, fetcher, lostWith, replies }
+  return { add, answer, connection, requests, fetcher, link, lostWith, replies }
 }
 
 test('a partly received reply is fetched to its end, even if its frame has no reply yet', () => {
@@ -139,4 +141,17 @@ test('the chunks before and after a lost response are never joined', () => {
   answer([1, 6, 3, 'xyz'])
   lost(FAILED)
   assert.deepEqual([replies, fetcher.budget.reservedBytes], [['1: lost', '2: lost'], 0])
+})
+
+test('no fetch takes a new link while responses are due on the old one, which it could overtake', () => {
+  const { add, answer, link, requests, replies } = setup(80)
+  add(0)
+  link.serial++
+  const inFlightCounts = [...'abcd'].map((text, offset) => {
+    answer([0, 5, offset, text])
+    return requests.length
+  })
+  assert.deepEqual(inFlightCounts, [3, 2, 1, 4])
+  answer([0, 5, 4, 'e'])
+  assert.deepEqual(replies, ['1: abcde'])
 })
