@@ -20,7 +20,7 @@ import {
 import { percentDecoded, readQuery } from './json-bytes.ts'
 import { badRequest, type Problem, problem } from './problem.ts'
 import type { HttpRequestProcessor } from './protocol/http-connection.ts'
-import { REST_HEADERS, REST_METHODS, type RestSession } from './rest/rest-session.ts'
+import { echoedHeaders, REST_METHODS, type RestSession } from './rest/rest-session.ts'
 import {
   errorResponse,
   type HttpContext,
@@ -106,11 +106,11 @@ export class HttpRouter implements HttpRequestProcessor {
   }
 
   #routeRest(head: HttpHead): Routed | Pending<Routed> {
-    if (!REST_METHODS.includes(head.method)) return withRestHeaders(wrongMethod(REST_METHODS))
+    if (!REST_METHODS.includes(head.method)) return withRestHeaders(head, wrongMethod(REST_METHODS))
     return this.#authenticate(head, {
       checkPermission: (requester) => checkAccess(requester, 'read'),
       route: (requester) => this.#rest.route(head, requester),
-      errorResponse: (refusal) => withRestHeaders(errorResponse(refusal)),
+      errorResponse: (refusal) => withRestHeaders(head, errorResponse(refusal)),
     })
   }
 
@@ -187,6 +187,6 @@ function wrongMethod(allowed: readonly string[]): HttpResponse {
   return { ...errorResponse(WRONG_METHOD), headers: { allow: allowed.join(', ') } }
 }
 
-function withRestHeaders(response: HttpResponse): HttpResponse {
-  return { ...response, headers: { ...response.headers, ...REST_HEADERS } }
+function withRestHeaders(head: HttpHead, response: HttpResponse): HttpResponse {
+  return { ...response, headers: { ...response.headers, ...echoedHeaders(head) } }
 }

@@ -34,7 +34,7 @@ import { ReplyCollector } from './reply-collector.ts'
 export const REST_METHODS: readonly string[] = ['GET', 'HEAD', 'POST', 'PUT']
 const SYNC_TOKEN = 'upstash-sync-token'
 /** Sent with every response, because the Upstash SDK discards its token when a response has none. */
-export const REST_HEADERS = { [SYNC_TOKEN]: NO_SYNC_TOKEN }
+const REST_HEADERS = { [SYNC_TOKEN]: NO_SYNC_TOKEN }
 export const REPLIES_BYTES_MAX = SHORT_REPLY_BYTES_MAX
 
 const TOO_LARGE = `ERR max response size exceeded (${REPLIES_BYTES_MAX} bytes): commands of this request may have run`
@@ -82,19 +82,19 @@ export class RestSession implements ReplyListener, ReplyHolder {
   route(head: HttpHead, requester: Requester): HttpResponse | Handler {
     if (STREAM_PATH.test(head.path)) return this.#routeStream(head, requester)
     const request = requestOf(head, requester, this.#hasReplyCache ? 'one' : 'quorum')
-    if (typeof request === 'string') return failure(request)
+    if (typeof request === 'string') return rejection(request, head)
     const { config, users } = this.#context.node.state
     if (request.database !== 0) {
-      if (!isSelectable(request.database, config)) return failure('ERR DB index is out of range')
+      if (!isSelectable(request.database, config)) return rejection('ERR DB index is out of range', head)
       if (!users.may(requester.user, 'select'))
-        return failure("NOPERM this user has no permissions to run the 'select' command")
+        return rejection("NOPERM this user has no permissions to run the 'select' command", head)
     }
     // If MULTI were denied, the commands would run non-atomically.
     if (
       head.path === '/multi-exec' &&
       !(users.may(requester.user, 'multi') && users.may(requester.user, 'exec'))
     )
-      return failure("NOPERM this user has no permissions to run the 'multi' and 'exec' commands")
+      return rejection("NOPERM this user has no permissions to run the 'multi' and 'exec' commands", head)
     return (body, respond) => {
       try {
         this.#run(request, body, respond)
@@ -146,14 +146,14 @@ export class RestSession implements ReplyListener, ReplyHolder {
   /** The body is ignored: the SDK sends `[]`. */
   #routeStream(head: HttpHead, requester: Requester): HttpResponse | Handler {
     const args = pathArgs(head.path)
-    if (args === undefined) return failure(BAD_ESCAPE)
+    if (args === undefined) return rejection(BAD_ESCAPE, head)
     const error = checkStreamRequest(args, requester)
-    if (error !== undefined) return failure(error)
+    if (error !== undefined) return rejection(error, head)
     const { client } = this.#context
     return (_body, respond) =>
       respond({
         status: 200,
-        headers: headersWith(syncTokenOf(head)),
+        headers: echoedHeaders(head),
         events: (stream) => openStream(client, this.#endpoints, requester.user, args, stream),
       })
   }
@@ -161,7 +161,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
   #run(request: RestRequest, body: Buffer, respond: Respond): void {
     const batch = this.#batch
     const error = request.endpoint.read(batch, request.requester, body, request.head)
-    if (error !== undefined) return respond(failure(error))
+    if (error !== undefined) return respond(rejection(error, request.head))
     const { bytes, count, refusals } = batch
     const { config, syncTokens } = this.#context.node.state
     const givenToken = syncTokenOf(request.head)
@@ -212,6 +212,11 @@ function syncTokenOf({ headers }: HttpHead): string {
   return isSyncToken(token) ? token : NO_SYNC_TOKEN
 }
 
+/** The response headers for a request that wrote nothing. */
+export function echoedHeaders(head: HttpHead): typeof REST_HEADERS {
+  return headersWith(syncTokenOf(head))
+}
+
 function headersWith(syncToken: string): typeof REST_HEADERS {
   return syncToken === NO_SYNC_TOKEN ? REST_HEADERS : { [SYNC_TOKEN]: syncToken }
 }
@@ -258,7 +263,11 @@ function withRefusals(replies: Buffer, refusals: readonly Refusal[]): Buffer {
   return Buffer.concat(parts)
 }
 
-function failure(error: string, syncToken = NO_SYNC_TOKEN): HttpResponse {
+function rejection(error: string, head: HttpHead): HttpResponse {
+  return failure(error, syncTokenOf(head))
+}
+
+function failure(error: string, syncToken: string): HttpResponse {
   return { status: 400, json: { error }, headers: headersWith(syncToken) }
 }
 

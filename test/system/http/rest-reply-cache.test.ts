@@ -107,6 +107,24 @@ test('REST with a reply cache', { timeout: 120_000 }, async (context) => {
     assert.equal(client.readYourWritesSyncToken, token)
   })
 
+  await context.test('a request that is rejected before it runs keeps its token', async () => {
+    const client = new Redis(optionsFor(edge))
+    await client.set('other', 1)
+    const token = client.readYourWritesSyncToken!
+    const headers = { authorization: 'Bearer local', 'upstash-sync-token': token }
+    const requests: [path: string, init: RequestInit][] = [
+      ['/pipeline', { method: 'POST', body: '[' }],
+      ['/get/k', { headers: { ...headers, database: '99' } }],
+      ['/get/k', { method: 'DELETE' }],
+      ['/subscribe/%zz', {}],
+    ]
+    for (const [path, init] of requests) {
+      const response = await fetch(edge.httpUrl + path, { headers, ...init })
+      const body = await response.text()
+      assert.deepEqual([response.ok, response.headers.get('upstash-sync-token')], [false, token], body)
+    }
+  })
+
   await context.test('Read-Consistency: quorum bypasses the cache', async () => {
     const get = (headers: Record<string, string>) => async () =>
       (
