@@ -103,7 +103,7 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
     const id = (this.#lastId = (this.#lastId + 1) >>> 0)
     if (this.count === 0) {
       space.snapshots = this
-      // Turns off the fast paths for plain strings, which call no hooks.
+      // Turns off the fast path for replicated strings, which calls no hooks.
       space.watcherCount++
     }
     this.#open.set(id, { snapshot, readerId, offset: 0, lastReadMs: this.#monotonicMs() })

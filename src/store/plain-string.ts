@@ -11,8 +11,10 @@ import { HEADER_BYTES, KEY_INLINE_MAX, META_DATABASE_SHIFT, TYPE_STRING } from '
 import type { Hlc } from './hybrid-logical-clock.ts'
 import type { HashIndex } from './index/hash-index.ts'
 import type { LookAhead } from './index/look-ahead.ts'
+import type { KeyspaceObserver } from './keyspace-observer.ts'
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 import type { SlotDigest } from './slot-digest.ts'
+import type { SnapshotHooks } from './snapshot-hooks.ts'
 import type { Tombstones } from './tombstones.ts'
 
 /** The fields of a keyspace that are read and changed here; see `Keyspace` for their meaning. */
@@ -28,6 +30,8 @@ export interface PlainStrings {
   readonly keyCount: Float64Array
   readonly terms: Uint32Array
   readonly tombstones: Tombstones | null
+  readonly observer: KeyspaceObserver | null
+  readonly snapshots: SnapshotHooks | null
   /** Null unless an LFU eviction policy is set. The argument is -1 for a new entry. */
   readonly nextLfuState: ((access: number) => number) | null
   readonly accessClock: number
@@ -161,7 +165,7 @@ export function overwritePlain(
   valueEnd: number,
   expiring: Expiring,
 ): number {
-  if (space.forcedVersion !== 0 || space.watcherCount !== 0 || space.nextLfuState !== null) return 0
+  if (space.forcedVersion !== 0 || space.snapshots !== null || space.nextLfuState !== null) return 0
   const ref = findPlain(space, database, key, start, end)
   if (ref === 0) return 0
   const doubles = space.arena.f64[ref >>> SEGMENT_SHIFT]!
@@ -176,6 +180,7 @@ export function overwritePlain(
   space.hlc.stamp(space)
   space.newTerm = space.terms[space.lookAhead.slot]!
   restamp(space, ref)
+  if (space.watcherCount !== 0) space.observer!.onChanged(database, ref)
   return ref
 }
 

@@ -6,7 +6,7 @@ import test from 'node:test'
 import { TYPE_SET } from '../../../src/store/entry.ts'
 import { hashSecret, slotOf } from '../../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../../src/store/keyspace.ts'
-import { applyPlain } from '../../../src/store/plain-string.ts'
+import { applyPlain, NO_EXPIRY, overwritePlain } from '../../../src/store/plain-string.ts'
 import { Tombstones } from '../../../src/store/tombstones.ts'
 import { Prng } from '../../support/prng.ts'
 
@@ -83,4 +83,17 @@ test('the fast path does nothing if the key or its slot needs the normal path', 
     assert.deepEqual([space.changes, space.keyCount[3], ...space.digest.sums], before)
   }
   assert.equal(bear(freshSpace(), 'n'.repeat(70_000), value), false)
+})
+
+test('an overwrite keeps its fast path while keys are observed, and reports the change', () => {
+  const space = freshSpace()
+  bear(space, 'name', Buffer.from('v'))
+  const ref = peek(space, 'name')
+  const changes: number[][] = []
+  space.observer = { onCreated: null, onChanged: (...change) => void changes.push(change), onRemoved() {} }
+  for (const watcherCount of [0, 1]) {
+    space.watcherCount = watcherCount
+    assert.equal(overwritePlain(space, 3, Buffer.from('name'), 0, 4, Buffer.from('w'), 0, 1, NO_EXPIRY), ref)
+  }
+  assert.deepEqual(changes, [[3, ref]])
 })
