@@ -394,6 +394,11 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     return count
   }
 
+  /** The links to this peer that are up, including a retiring one. */
+  linksTo(id: string): Link[] {
+    return [...this.#links].filter((link) => link.isUp && link.peer.id === id)
+  }
+
   /** All links that are up, for CLUSTER LINKS. */
   describe(): LinkDescription[] {
     const descriptions: LinkDescription[] = []

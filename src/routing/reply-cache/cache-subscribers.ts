@@ -331,8 +331,8 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     subscriber.hasEnded = true
     subscriber.id = NO_SUBSCRIPTION
     subscriber.sequence = subscriber.currentLink = 0
-    const link = this.#deps.pool.upLink(subscriber.peerId)
-    if (link !== undefined) this.#send(subscriber, link)
+    // A retiring link still carries replies, which could overtake the news on its successor.
+    for (const link of this.#deps.pool.linksTo(subscriber.peerId)) this.#send(subscriber, link)
     if (this.count > 0) return
     this.#invalidateEverywhere()
     this.#setHooks(false)

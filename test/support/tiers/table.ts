@@ -302,6 +302,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/liveness.test.ts',
       'test/simulation/one-address.test.ts',
       'test/simulation/edge-reports.test.ts',
+      'test/simulation/reply-cache-handovers.test.ts',
       'test/simulation/reply-cache-limits.test.ts',
       'test/simulation/reply-cache-rules.test.ts',
     ],
