@@ -624,13 +624,14 @@ export class MeshNode {
   #roleEvents(): RoleEvents {
     return {
       onRecovering: (slots) => {
-        this.node.state.tracking.onGap()
+        this.node.state.tracking.onPrimaryInDoubt()
         this.replication.leases.revokeAll()
         this.replication.recovery.onRecovering(slots)
         this.routing.waits.onSlots(slots)
       },
       onLost: (slots) => {
-        this.node.state.tracking.onGap()
+        this.node.state.tracking.onPrimaryInDoubt()
+        this.routing.cacheSubscribers.onRoleChanged(slots)
         this.replication.leases.revokeAll()
         this.replication.recovery.onLost(slots)
         this.routing.release(slots)
@@ -673,6 +674,7 @@ export class MeshNode {
         const { placementSwitch } = this.replication
         this.meshTime.start()
         this.routing.replyCache.onRecovered()
+        this.routing.cacheSubscribers.onRoleChanged(slots)
         this.disk?.onRecovered()
         this.routing.requests.fencing.onRecovered(slots)
         this.replication.orphans.onRecovered()

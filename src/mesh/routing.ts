@@ -127,6 +127,7 @@ export class MeshRouting {
       settings,
       run,
       onDatabasesChanged: () => this.replyCache.onDatabasesChanged(),
+      onWaitResult: (peerId: string) => this.replyCache.onDataFrom(peerId),
       reachablePeers: () => members.reachableIds,
       formerRelayTo: (peerId: string) => pool.formerRelayTo(peerId),
     }
@@ -137,7 +138,11 @@ export class MeshRouting {
       intervalMs: (peerId) => members.membership.heartbeats?.periodOf(peerId) ?? 0,
     })
     this.lease = new ReadLease({ ...deps, onProcessResumed: () => this.#holdClients(baseDeps) })
-    this.replyCache = new ReplyCache({ ...this.scatterGather.subRequestDeps, pool })
+    this.replyCache = new ReplyCache({
+      ...this.scatterGather.subRequestDeps,
+      pool,
+      appliedCount: () => deps.replica.counters.applied,
+    })
     this.cacheSubscribers = new CacheSubscribers(deps)
     const { lease, replyCache, scatterGather, waits } = this
     this.router = new Router({ ...deps, linkContext: pool.context, lease, replyCache, scatterGather, waits })
@@ -150,7 +155,7 @@ export class MeshRouting {
       onTurnStart: () => this.router.onTurnStart(),
       onTurnEnd: (session) => this.router.onTurnEnd(session),
       onCapacity: () => this.router.onCapacity(),
-      onReplies: (peerId) => this.replyCache.onReplies(peerId),
+      onReplies: (peerId, bytes, start, end) => this.replyCache.onReplies(peerId, bytes, start, end),
       divide: (item, request) => this.scatterGather.divide(item, request),
       tryHandle: (session, args) => this.internal.tryHandle(session, args),
       refusalOf: (args, error) => this.internal.refusalOf(args, error),

@@ -235,7 +235,12 @@ export interface LocalMeshView {
   readonly awaited: readonly (NamedNode & { readonly isEmpty?: boolean })[]
   /** Until this node is a member: the unresponsive seeds, and how many more nodes are needed to bootstrap a mesh. */
   readonly discovery:
-    | { readonly seeds: readonly string[]; readonly count: number; readonly needsAllSeeds?: boolean }
+    | {
+        readonly seeds: readonly string[]
+        readonly count: number
+        readonly needsAllSeeds?: boolean
+        readonly isEdge?: boolean
+      }
     | undefined
   /** The nodes that can be queried while this node is not a member. */
   readonly peerIds: readonly string[]

@@ -195,11 +195,16 @@ export class Tracking {
     }
   }
 
-  /** Called when an unknown set of keys has changed, due to a flush or a change of primary. */
+  /** Called when an unknown set of keys has changed, as in a flush. */
   onGap(): void {
+    this.onPrimaryInDoubt()
+    this.caches?.onGap()
+  }
+
+  /** Called when a primary has changed or lost its quorum. Reply caches are exempt, because their proofs expire. */
+  onPrimaryInDoubt(): void {
     this.invalidateAll()
     this.peers?.onGap()
-    this.caches?.onGap()
   }
 
   invalidateAll(): void {

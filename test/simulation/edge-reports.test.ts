@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { cacheProblems, cacheSummary } from '../../src/mesh/management/cache-diagnosis.ts'
+import { discoveryText } from '../../src/mesh/management/health.ts'
 import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
 import type { Overview } from '../../src/mesh/management/reports.ts'
 import { statusText } from '../../src/process/operator/views.ts'
@@ -85,10 +86,22 @@ test('doctor explains why a reply cache is ineffective', () => {
   for (let i = 0; i < 1500; i++) client.send(`GET key:${i}`)
   runUntil(mesh, 'all replies', () => client.replies.length === 1500)
   assert.match(warnings(), /edge0 has often evicted.*Raise reply-cache-size/)
+  config.set('reply-cache-size', '100mb')
+  assert.equal(warnings(), '')
 
   for (const address of mesh.addresses) world.cut(far.address, address)
   world.runFor(5000)
   assert.match([...cacheProblems(overviewAt(far, 1100))].join(), /edge0 has no valid freshness proof/)
+})
+
+test('an edge node that reaches no seed points to the bus port, and not to bootstrapping', () => {
+  const { mesh } = createClientFixture(() => ({}))
+  for (const address of mesh.addresses) mesh.world.pause(address)
+  const [edge] = new EdgeNodes(mesh, 1).nodes
+  mesh.world.runFor(3000)
+  const { advice } = discoveryText(edge!.mesh.readiness.localView.discovery!, '')
+  assert.match(advice, /bus port .* not the client port/)
+  assert.doesNotMatch(advice, /new mesh/)
 })
 
 test('doctor reports in one warning that read-consistency bypasses the reply caches', () => {

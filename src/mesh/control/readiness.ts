@@ -180,7 +180,7 @@ export class MeshReadiness {
         members.isUp || membership.detachment !== undefined
           ? undefined
           : edge
-            ? { count: 0, seeds: edge.silentSeeds }
+            ? { count: 0, seeds: edge.silentSeeds, isEdge: true }
             : membership.awaited,
       peerIds: members.isUp ? [] : members.reachableIds,
       replicationFactor: members.replicationFactor,

@@ -41,10 +41,10 @@ const CAUSES: readonly Cause[] = [
     advice: () => 'If this persists, check the connection to the primary, and that the primary has a quorum.',
   },
   {
-    applies: ({ evictions, hits, misses }) =>
-      evictions >= EVICTIONS_MIN && evictions > EVICTING_SHARE_MAX * (hits + misses),
+    applies: ({ sinceResize: { evictions, reads } }) =>
+      evictions >= EVICTIONS_MIN && evictions > EVICTING_SHARE_MAX * reads,
     text: (names) =>
-      `Since startup, the reply cache of ${names} has often evicted entries for lack of memory.`,
+      `At its current size, the reply cache of ${names} has often evicted entries for lack of memory.`,
     advice: () => 'Raise reply-cache-size, unless most keys are read only once.',
   },
 ]

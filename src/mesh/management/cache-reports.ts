@@ -14,6 +14,10 @@ const REPLY_CACHE = object({
   misses: count(),
   invalidations: count(),
   evictions: count(),
+  sinceResize: object({
+    reads: count('Hits and misses since reply-cache-size last changed.'),
+    evictions: count(),
+  }),
   entries: count(),
   usedBytes: count(),
   maxBytes: count('reply-cache-size'),

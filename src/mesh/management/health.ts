@@ -164,7 +164,7 @@ export function waitingFor(nodes: LocalMeshView['awaited'], prefix: string): Tex
 }
 
 export function discoveryText(
-  { count, needsAllSeeds, seeds }: NonNullable<LocalMeshView['discovery']>,
+  { count, isEdge, needsAllSeeds, seeds }: NonNullable<LocalMeshView['discovery']>,
   prefix: string,
 ): Text {
   if (count > 0)
@@ -178,12 +178,13 @@ export function discoveryText(
       advice:
         'Run hypercache status on a seed: the mesh may be waiting for lost nodes. A new mesh is bootstrapped only by nodes that are among their own seeds.',
     }
+  const portHint = '--seeds takes the bus port (by default the client port plus 10000), not the client port.'
   const rule = needsAllSeeds
     ? 'With appendonly yes, a new mesh needs all seeds, because a missing one may hold the data. To start an empty mesh without them, remove them from seeds, or set bootstrap-expect.'
     : 'A new mesh needs a majority of the seeds.'
   return {
     text: `${prefix}: this node has found no mesh, and is waiting for the seeds ${formatList(seeds)}.`,
-    advice: `Start the nodes at these addresses, or open their bus ports. ${rule}`,
+    advice: `Start the nodes at these addresses, or open their bus ports. ${isEdge ? portHint : rule}`,
   }
 }
 

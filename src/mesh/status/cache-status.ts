@@ -49,7 +49,8 @@ export function replyCacheStats(mesh: CacheStatusDeps): Stat[] {
 function replyCacheOf(mesh: CacheStatusDeps): ReplyCacheReport {
   const { replyCache } = mesh.routing
   const { maxStalenessMs, table } = replyCache
-  const { bytes, entries, evictions, hits, invalidations, isActive, misses, proofAgeMs } = replyCache.stats()
+  const { bytes, entries, evictions, hits, invalidations, isActive, misses, proofAgeMs, sinceResize } =
+    replyCache.stats()
   return {
     state: stateOf(mesh, isActive, proofAgeMs),
     maxStalenessMs,
@@ -58,6 +59,7 @@ function replyCacheOf(mesh: CacheStatusDeps): ReplyCacheReport {
     misses,
     invalidations,
     evictions,
+    sinceResize,
     entries,
     usedBytes: bytes,
     maxBytes: table.limits.bytesMax,

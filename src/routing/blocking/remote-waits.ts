@@ -303,8 +303,10 @@ export class RemoteWaits {
       wait.formerPrimaryId = peerId
       wait.retryingSinceMs = 0
     }
-    if (!hasNoResult(reply)) this.#reply(wait, reply, isAckHeld)
-    else if (wait.doubt !== 'none') this.#onRefused(wait)
+    if (!hasNoResult(reply)) {
+      this.#deps.onWaitResult(peerId)
+      this.#reply(wait, reply, isAckHeld)
+    } else if (wait.doubt !== 'none') this.#onRefused(wait)
     else if (wait.cancelReply !== null) this.#reply(wait, wait.cancelReply)
     else this.#retryLater(wait)
   }

@@ -84,7 +84,7 @@ export interface ProtocolDeps extends MeshContext {
 export interface RequestListeners extends Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> {
   onCapacity(): void
   /** Called before the replies in a frame from this peer are delivered. */
-  onReplies(peerId: string): void
+  onReplies(peerId: string, bytes: Buffer, start: number, end: number): void
   divide(item: ForwardItem, request: Buffer): boolean
   /** Returns false if the request is not an internal command. */
   tryHandle(session: Session, args: Args): boolean
@@ -368,7 +368,7 @@ export class ForwardProtocol {
     this.#calls.release(call)
     if (outcome.kind === 'failed') return relayTo(callback)(outcome)
     const { bytes, end, fields } = outcome
-    this.#listeners.onReplies(peerId)
+    this.#listeners.onReplies(peerId, bytes, outcome.start, end)
     const { 0: lastBatch, 1: stableBatch } = fields
     if (lastBatch !== 0) this.#deps.held.onBatchProgress(peerId, stableBatch, lastBatch)
     const lastAccepted = lastAcceptedOf(bytes, outcome.start, end)

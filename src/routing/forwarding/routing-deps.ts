@@ -44,4 +44,6 @@ export interface RoutingDeps extends MeshContext {
   onDatabasesSwapped(): void
   /** Called before a client gets the reply to a flush or swap that another node ran on its behalf. */
   onDatabasesChanged(): void
+  /** Called before a client gets the result of a request that was blocked at this peer. */
+  onWaitResult(peerId: string): void
 }

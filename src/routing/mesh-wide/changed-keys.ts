@@ -36,6 +36,7 @@ export interface ChangedKeysDeps
     MeshServices,
     'clock' | 'handlers' | 'leases' | 'node' | 'pool' | 'requests' | 'roles' | 'selfId' | 'wake'
   > {
+  readonly routing: { readonly replyCache: { onData(): void } }
   readonly observers: { readonly linkedIds: readonly string[] }
 }
 
@@ -84,6 +85,7 @@ export class ChangedKeys implements TrackingPeers {
     this.#waits = new BriefWaits(clock.after)
     handlers.bind('changed-keys', (from, frame) => this.#onRequest(from, frame))
     handlers.bind('invalidate', (from, { body, correlation, fields }) => {
+      deps.routing.replyCache.onData()
       const [publicId] = fields
       const messages = decodeInvalidations(new ByteReader(body, 0, body.length))
       from.reply(correlation, [this.#tracking.sendRedirected(publicId, messages)])
@@ -166,13 +168,13 @@ export class ChangedKeys implements TrackingPeers {
   }
 
   onPrimariesChanged(): void {
-    this.#tracking.onGap()
+    this.#tracking.onPrimaryInDoubt()
     if (this.#tracking.sessions.size > 0) this.#subscribeToAll()
   }
 
   onTick(nowMs: number): void {
     const { lapses } = this.#deps.roles.counters
-    if (lapses !== this.#quorumLossCount) this.#tracking.onGap()
+    if (lapses !== this.#quorumLossCount) this.#tracking.onPrimaryInDoubt()
     this.#quorumLossCount = lapses
     if (this.#tracking.sessions.size > 0) this.#subscribeToAll()
     for (const [peerId, feed] of this.#feeds) {
@@ -263,6 +265,7 @@ export class ChangedKeys implements TrackingPeers {
 
   #onOutcome(outcome: OutcomeOf<'changed-keys'>, isFailureGap: boolean): void {
     const isReply = outcome.kind === 'reply'
+    if (isReply && outcome.body.length > 0) this.#deps.routing.replyCache.onData()
     if (isReply ? outcome.fields[0] : isFailureGap) this.#tracking.invalidateAll()
     else if (isReply) this.#onNames(new ByteReader(outcome.body, 0, outcome.body.length))
     this.#tracking.flush()

@@ -191,6 +191,15 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     this.#invalidateEverywhere()
   }
 
+  /**
+   * These slots were lost or have been recovered, so another primary may have written to them. While this node merely
+   * lacks a quorum or is recovering, it shows no such write and grants no proof, and the caches keep their entries.
+   */
+  onRoleChanged(slots: readonly number[]): void {
+    const tracked = this.proofs.slots
+    if (tracked.size > 0 && slots.some((slot) => tracked.has(slot))) this.onGap()
+  }
+
   /** A user may have lost the right to read a cached key, or to learn that it has changed. */
   onUsersChanged(): void {
     this.#invalidateEverywhere()

@@ -38,6 +38,8 @@ export class ProofRounds {
   confirm(slots: readonly number[], done: Callback): void {
     const { readIndex, roles } = this.#deps
     if (slots.some((slot) => roles.roles[slot] !== SERVING)) return done(false)
+    // Such a proof would cover no entry, but caches also take it as a sign that this node serves.
+    if (slots.length === 0) return done(!roles.hasQuorumLoss && roles.recoveringSlot === -1)
     const replicated = slots.filter((slot) => roles.peersOf(slot).length > 0)
     readIndex.confirm(replicated, done)
   }
@@ -48,7 +50,7 @@ export class ProofRounds {
     this.#isBusy = callbacks.length > 0
     if (!this.#isBusy) return
     // In single-primary mode, one election covers all slots.
-    const slots = roles.isSinglePrimary && this.slots.size > 0 ? [0] : [...this.slots]
+    const slots = roles.isSinglePrimary ? [0] : [...this.slots]
     this.confirm(slots, (isConfirmed) => {
       for (const done of callbacks) done(isConfirmed)
       clock.after(Math.floor(slots.length / SLOTS_PER_PAUSE_MS), () => this.#beginRound())

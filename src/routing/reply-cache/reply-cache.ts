@@ -15,6 +15,7 @@ import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
+import { ANY_PROOF } from '../../session/sync-tokens.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
 import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
@@ -28,12 +29,22 @@ import { CacheableReads, REPLY_BYTES_MAX } from './cacheable-reads.ts'
 import { Fill } from './fill.ts'
 import { Hedges } from './hedges.ts'
 import { elapsedMs, type Instant, instantOf, isWithin } from './instant.ts'
+import { hasOnlyRefusals } from './refused-frames.ts'
 import { type Entry, ReplyTable } from './reply-table.ts'
 import { NO_SUBSCRIPTION, Subscription } from './subscription.ts'
 import { databaseOf, describeEntry, type EntryDescription, variantOf } from './variant.ts'
 
 export interface ReplyCacheDeps extends SubRequestDeps {
   readonly pool: Pool
+  /** The number of replicated writes that this node has applied. */
+  appliedCount(): number
+}
+
+/** A slot with entries has been assigned to another primary, which may never get a quorum. */
+interface Move {
+  readonly slot: number
+  readonly atMs: number
+  readonly appliedCount: number
 }
 
 export interface ReplyCacheStats {
@@ -41,6 +52,8 @@ export interface ReplyCacheStats {
   readonly misses: number
   readonly invalidations: number
   readonly evictions: number
+  /** Since `reply-cache-size` last changed. */
+  readonly sinceResize: { readonly reads: number; readonly evictions: number }
   readonly entries: number
   readonly bytes: number
   /** Whether there were recent reads, so that proofs are being renewed. */
@@ -60,8 +73,8 @@ export class ReplyCache {
   readonly #subscriptions = new Map<string, Subscription>()
   /** For each slot with entries, the primary that they came from. */
   readonly #origins = new Map<number, string>()
-  /** The number of frames that this node had received when one of those slots got another primary. */
-  #movedAtFrame: number | undefined = undefined
+  #move: Move | undefined = undefined
+  #atResize = { reads: 0, evictions: 0 }
   /** The start of the current turn, which is after its requests arrived. */
   readonly #now: Instant
   readonly #found: Entry[] = []
@@ -88,12 +101,19 @@ export class ReplyCache {
     const { config } = this.#deps.node
     this.maxStalenessMs = config.number('max-staleness')
     this.isOn = this.maxStalenessMs > 0
-    this.table.limits.bytesMax = config.number('reply-cache-size')
+    const bytesMax = config.number('reply-cache-size')
+    if (bytesMax !== this.table.limits.bytesMax)
+      this.#atResize = { reads: this.#readCount, evictions: this.table.counters.evictions }
+    this.table.limits.bytesMax = bytesMax
     // The cache may be turned on in the middle of a turn.
     this.onTurnStart()
     if (this.isOn && this.table.bytes <= this.table.limits.bytesMax) return
     this.#clear()
     this.table.release()
+  }
+
+  get #readCount(): number {
+    return this.#counters.hits + this.#counters.misses
   }
 
   stats(): ReplyCacheStats {
@@ -104,10 +124,15 @@ export class ReplyCache {
     const agesMs = (active.length > 0 ? active : withEntries).map(({ proof }) =>
       proof === null ? Number.POSITIVE_INFINITY : elapsedMs(proof, now),
     )
-    const oldestMs = Math.max(...agesMs)
+    // A successor that does not serve yet has only placeholders, so no hit depends on its proof.
+    const oldestMs = Math.max(...(this.#move === undefined ? agesMs : agesMs.filter(Number.isFinite)))
     return {
       ...this.#counters,
       ...counters,
+      sinceResize: {
+        reads: this.#readCount - this.#atResize.reads,
+        evictions: counters.evictions - this.#atResize.evictions,
+      },
       entries: filledCount,
       bytes,
       isActive: active.length > 0,
@@ -126,11 +151,11 @@ export class ReplyCache {
   // Reads
 
   onTurnStart(): void {
-    const { clock, pool } = this.#deps
+    const { clock } = this.#deps
     this.#now.monotonicMs = clock.monotonicMs()
     this.#now.wallMs = clock.wallMs()
-    if (this.#movedAtFrame !== undefined && this.#movedAtFrame !== pool.context.counters.framesIn)
-      this.#clear()
+    // Clients can read a replica's own copy, with READONLY or under a lease.
+    if (this.#move !== undefined && this.#move.appliedCount !== this.#deps.appliedCount()) this.#clear()
   }
 
   /** Whether the request goes through the cache. The session's consistency levels must have been determined. */
@@ -281,6 +306,9 @@ export class ReplyCache {
       existing.wasHit = true
       return existing
     }
+    // A request that is going to be refused must not displace an entry of the former primary.
+    if (this.#move !== undefined && existing !== undefined && this.#isServable(existing, ANY_PROOF))
+      return existing
     if (!this.#origins.has(slot)) this.#origins.set(slot, primaryId)
     subscription.mayHaveEntries = true
     const entry = this.table.reserve(subscription, variant, args, keyAt, lastAt)
@@ -311,15 +339,26 @@ export class ReplyCache {
     this.hedges.resolve()
   }
 
-  /** Covers the hedges whose earlier requests ended without a reply frame. */
   onTick(): void {
+    // This covers the hedges whose earlier requests ended without a reply frame.
     this.#areHedgesDue = !this.hedges.isEmpty
+    if (this.#move !== undefined) this.#probeSuccessor(this.#move)
+  }
+
+  /** Otherwise, a node that has only hits would use up its whole bound after each failover. */
+  #probeSuccessor({ atMs, slot }: Move): void {
+    const { pool, roles } = this.#deps
+    const primaryId = roles.primaryId(slot)
+    if (primaryId === undefined || !pool.isUp(primaryId)) return
+    const successor = this.#subscriptionTo(primaryId)
+    if (successor.proof !== null && successor.proof.monotonicMs > atMs) this.#clear()
+    else successor.demandProof(atMs)
   }
 
   /** Called before the replies of a forwarded frame are delivered. */
-  onReplies(peerId: string): void {
+  onReplies(peerId: string, bytes: Buffer, start: number, end: number): void {
     if (!this.isOn) return
-    this.onDataFrom(peerId)
+    if (this.#move === undefined || !hasOnlyRefusals(bytes, start, end)) this.onDataFrom(peerId)
     if (this.hedges.isEmpty) return
     this.#areHedgesDue = true
     this.#deps.wake()
@@ -362,20 +401,26 @@ export class ReplyCache {
 
   /** A message or reply from another node than the primary may reveal a write whose invalidation is still in transit. */
   onDataFrom(peerId: string): void {
+    this.onData()
     if (!this.isOn || !this.#deps.roles.isSinglePrimary) return
     for (const subscription of this.#subscriptions.values())
       if (subscription.primaryId !== peerId) subscription.suspend()
   }
 
+  /** Something has arrived that may show a client a write of a new primary. */
+  onData(): void {
+    if (this.#move !== undefined) this.#clear()
+  }
+
   /**
-   * Another primary does not track the cached keys. Nothing that it does is visible here before a frame arrives, so the
-   * entries are kept until then. An isolated replica, which considers itself the primary, thus still gets hits.
+   * Another primary does not track the cached keys. Without a quorum it cannot change them either, so the entries are
+   * kept until there is a sign that it serves.
    */
   onPrimariesChanged(): void {
-    const { pool, roles } = this.#deps
+    const { clock, roles } = this.#deps
     for (const [slot, originId] of this.#origins) {
       if ((roles.primaryId(slot) ?? originId) === originId) continue
-      this.#movedAtFrame ??= pool.context.counters.framesIn
+      this.#move ??= { slot, atMs: clock.monotonicMs(), appliedCount: this.#deps.appliedCount() }
       return
     }
   }
@@ -400,7 +445,7 @@ export class ReplyCache {
     if (this.#origins.size === 0) return
     this.table.clear()
     this.#origins.clear()
-    this.#movedAtFrame = undefined
+    this.#move = undefined
     for (const subscription of this.#subscriptions.values()) subscription.mayHaveEntries = false
   }
 }

@@ -304,6 +304,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/edge-reports.test.ts',
       'test/simulation/reply-cache-handovers.test.ts',
       'test/simulation/reply-cache-limits.test.ts',
+      'test/simulation/reply-cache-outages.test.ts',
       'test/simulation/reply-cache-rules.test.ts',
     ],
   },

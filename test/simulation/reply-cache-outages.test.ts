@@ -1,0 +1,83 @@
+/*
+ * Hits continue for `max-staleness` while no primary serves, and end as soon as a new primary shows a write.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { cacheReportOf } from '../../src/mesh/status/cache-status.ts'
+import { SPREAD } from './data-helpers.ts'
+import type { DataNode } from './data-node.ts'
+import { CacheFixture, NEW, OLD } from './local-reads/fixture.ts'
+
+const BOUND_MS = 9000
+const stateOf = ({ mesh }: DataNode) => cacheReportOf(mesh).replyCache!.state
+
+for (const [survivorRole, fault, placement] of [
+  ['primary', 'frozen', {}],
+  ['primary', 'killed', {}],
+  ['replica', 'frozen', {}],
+  ['replica', 'killed', {}],
+  ['replica', 'killed', SPREAD],
+] as const) {
+  const mode = placement === SPREAD ? 'sharded' : 'single-primary'
+  test(`hits last for the bound if all data nodes but a ${survivorRole} are ${fault} (${mode})`, () => {
+    const directives = { ...placement, 'max-staleness': String(BOUND_MS) }
+    const fixture = new CacheFixture({ boundMs: BOUND_MS, directives })
+    const { edge, mesh, world } = fixture
+    const survivor = fixture[survivorRole]
+    const caching = survivorRole === 'primary' || placement === SPREAD ? [edge] : [edge, survivor]
+    const readers = caching.map((node) => fixture.connect(node))
+    for (const reader of readers) reader.warm()
+    for (const node of mesh.up.filter((node) => node !== survivor)) {
+      if (fault === 'frozen') world.pause(node.address)
+      else mesh.crash(mesh.nodes.indexOf(node), false)
+    }
+    for (let elapsedMs = 0; elapsedMs < 7000; elapsedMs += 500) {
+      for (const node of caching)
+        for (const failing of ['GET cold', 'SET other 1', 'BRPOP jobs 0'])
+          fixture.connect(node).send(failing, 'GET k')
+      world.runFor(500)
+      for (const [at, reader] of readers.entries()) {
+        assert.equal(reader.probe('GET k'), 'hit', `reader ${at} after ${elapsedMs} ms`)
+        assert.equal(reader.call('GET k'), OLD)
+        assert.equal(stateOf(caching[at]!), 'fresh')
+      }
+    }
+    world.runFor(2000)
+    for (const reader of readers) assert.match(reader.call('GET k'), /^-CLUSTERDOWN/)
+    for (const node of caching) assert.equal(stateOf(node), 'expired')
+    fixture.assertNoFaults()
+  })
+}
+
+test('a primary without a quorum grants no proof, even if it tracks no key', () => {
+  const { atEdge, edge, mesh, primary, world } = new CacheFixture()
+  for (const node of mesh.up) if (node !== primary) world.pause(node.address)
+  world.runFor(2000)
+  assert.match(atEdge.call('GET k'), /^-CLUSTERDOWN/)
+  assert.equal(stateOf(edge), 'expired')
+})
+
+test('a node that has only hits notices a new primary long before its proof ends', () => {
+  const fixture = new CacheFixture()
+  const { atEdge, mesh, primary, replica, world } = fixture
+  atEdge.warm()
+  mesh.crash(mesh.nodes.indexOf(primary), false)
+  world.runFor(2000)
+  fixture.set('new', fixture.connect(replica))
+  assert.equal(fixture.readLater(), NEW)
+})
+
+test('an element that is popped at a new primary empties the cache', () => {
+  const fixture = new CacheFixture()
+  const { atEdge, edge, mesh, primary, replica, world } = fixture
+  atEdge.warm()
+  // The element must arrive before any proof from the new primary.
+  edge.mesh.routing.replyCache.onTick = () => {}
+  mesh.crash(mesh.nodes.indexOf(primary), false)
+  world.runFor(2000)
+  atEdge.send('BRPOP jobs 0')
+  world.runFor(500)
+  fixture.connect(replica).call('SET k new', 'LPUSH jobs k')
+  atEdge.take()
+  assert.equal(atEdge.call('GET k'), NEW)
+})
