@@ -8,7 +8,7 @@
  * After a failed dial, nothing is queued until the peer is reached again, so callers fail fast.
  *
  * While the direct path fails, a relayed link is dialed beside it (relay/relays.ts). Renewal later replaces that link
- * with a direct or a shorter one.
+ * with a direct, a shorter or a much faster one.
  */
 import { backoffMs } from './backoff.ts'
 import type { Link } from './link.ts'
@@ -47,6 +47,10 @@ const RENEW_MS = 1000
 const DIAL_OVERDUE_MS = 300
 /** For this long after a link has timed out, a relay is preferred: a faulty path may still complete handshakes. */
 const PREFER_RELAY_MS = 1000
+/** A route with a longer round trip is replaced by one that takes less than half of this. */
+const SLOW_ROUTE_MS = 500
+/** The interval between the searches for a faster route. If the peer itself is slow, there is none. */
+const SLOW_ROUTE_SEARCH_MS = 5000
 
 export class Peer implements LinkOwner<Link>, RouteTarget {
   /** Empty until a peer that is known only by its address has identified itself. */
@@ -156,6 +160,14 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     return this.#host.ports.monotonicMs() >= this.#needsRouteAtMs
   }
 
+  isFaster(hops: Route, elapsedMs: number): boolean {
+    const { current } = this
+    if (!current?.isUp || this.#pendingRelayed !== undefined || this.#retiring.size > 0) return false
+    const isAlternative =
+      hops.length - 1 === current.via.length && current.via.some((id, at) => id !== hops[at])
+    return isAlternative && isSlow(current) && elapsedMs < SLOW_ROUTE_MS / 2
+  }
+
   onRoute(hops: Route): void {
     // The peer may just have come back. A direct dial then wins the race, because it needs fewer round trips.
     const prefersRelay = this.#host.ports.monotonicMs() < this.#prefersRelayUntilMs
@@ -177,12 +189,18 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     this.#pendingRelayed = link
   }
 
-  /** Moves a relayed link to a new key, or to a shorter route, which other nodes may need to stay within the limit. */
+  /**
+   * Moves a relayed link to a new key, away from a slow relay, or to a shorter route, which other nodes may need to stay
+   * within the limit.
+   */
   #renewRoute(current: Link, nowMs: number): void {
     if (this.#pendingRelayed !== undefined || nowMs < this.#mayRerouteAtMs) return
     this.#mayRerouteAtMs = nowMs + RENEW_MS
     if (current.isOutdated) this.#dialThrough([...current.via, this.id])
-    else this.#searchIfNeeded(nowMs)
+    else if (isSlow(current)) {
+      this.#mayRerouteAtMs = nowMs + SLOW_ROUTE_SEARCH_MS
+      this.routes.poll(nowMs)
+    } else this.#searchIfNeeded(nowMs)
   }
 
   #renewDirectly(nowMs: number): void {
@@ -382,6 +400,10 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     const waitMs = backoffMs(failuresCount, limits.backoff, ports.random())
     this.#mayDialAtMs = Math.max(this.#mayDialAtMs, ports.monotonicMs() + waitMs)
   }
+}
+
+function isSlow(link: Link): boolean {
+  return link.roundTrip.medianMs > SLOW_ROUTE_MS
 }
 
 /** True if the peer has dialed `link` on another path because it has lost `current`, which this node has yet to notice. */

@@ -42,6 +42,34 @@ for (const [name, size, inject] of FAULTS) {
   })
 }
 
+const SLOWDOWNS: Readonly<Record<string, (faults: PermanentFaults, relay: number) => void>> = {
+  throttled: (faults, relay) => faults.throttle(relay, 1200, 80),
+  distant: (faults, relay) => faults.delay(relay, 200),
+}
+
+for (const [name, slowDown] of Object.entries(SLOWDOWNS)) {
+  test(`a link leaves a ${name} relay for a fast one`, () => {
+    // With this timeout, the links of the relay stay up.
+    const fixture = new RelayFixture(4, { directivesOf: () => ({ 'failover-timeout': '2000' }) })
+    const { faults, mesh } = fixture
+    fixture.startClients()
+    faults.cut(0, 1)
+    fixture.awaitRelay(0, 1)
+    mesh.world.runFor(1000)
+    const slowRelay = fixture.via(0, 1)![0]!
+    const fastRelay = slowRelay === 2 ? 3 : 2
+    const { limits } = mesh.nodes[fastRelay]!.mesh.pool.relays
+    limits.splicesCountMax = 0
+    slowDown(faults, slowRelay)
+    mesh.world.runFor(10_000)
+    fixture.awaitRelay(0, 1)
+    limits.splicesCountMax = 8
+    mesh.world.runFor(20_000)
+    assert.deepEqual([fixture.via(0, 1), fixture.via(1, 0)], [[fastRelay], [fastRelay]])
+    fixture.assertServes(() => mesh.world.runFor(2000), [0, 1])
+  })
+}
+
 test('tunnels are prepared while a link times out, and are dropped if it recovers', () => {
   const fixture = new RelayFixture(3, { directivesOf: () => ({ 'failover-timeout': '1000' }) })
   const { faults, mesh } = fixture

@@ -22,6 +22,8 @@ export interface RouteTarget {
   readonly address: Address
   /** Whether a route with this many relays would be used now. */
   wantsRoute(relaysCount: number): boolean
+  /** Whether this route, whose offer took `elapsedMs`, should replace a slow route of the same length. */
+  isFaster(hops: Route, elapsedMs: number): boolean
   /** `hops` lists the relays, followed by the target. */
   onRoute(hops: Route): void
 }
@@ -79,18 +81,23 @@ export class RouteSearch {
     const neighborId = neighbor.peer.id
     if (this.#queried.has(neighborId)) return
     this.#queried.add(neighborId)
+    const { ports } = this.#host
+    const sentMs = ports.monotonicMs()
     neighbor.request(verbs.reach, [id, address], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
       this.#queried.delete(neighborId)
-      if (outcome.kind === 'reply') this.#onOffer([neighborId, ...outcome.fields[0]])
+      if (outcome.kind === 'reply')
+        this.#onOffer([neighborId, ...outcome.fields[0]], ports.monotonicMs() - sentMs)
       if (!this.isWaiting) this.#useBestOffer()
     })
   }
 
-  #onOffer(hops: Route): void {
+  #onOffer(hops: Route, elapsedMs: number): void {
     const { id } = this.#target
     const isValid =
       hops.length > 1 && isRoute([this.#host.selfId, ...hops]) && (id === '' || hops.at(-1) === id)
-    if (!isValid || !this.#target.wantsRoute(hops.length - 1)) return
+    if (!isValid) return
+    if (this.#target.isFaster(hops, elapsedMs)) return this.#target.onRoute(hops)
+    if (!this.#target.wantsRoute(hops.length - 1)) return
     const failuresCount = this.#failuresOf(hops)
     if (this.#bestOffer === undefined || failuresCount < this.#failuresOf(this.#bestOffer))
       this.#bestOffer = hops
