@@ -30,9 +30,9 @@ export interface ReplicaCounter {
   countInSync(lagMs: number): number
   /**
    * Blocks the client until `wanted` replicas have the writes or the timeout expires (0 waits forever). `needsFsync`
-   * selects WAITAOF, where the primary counts too.
+   * selects WAITAOF, where the primary counts too. With `noDiskError`, a primary without a disk ends the wait.
    */
-  wait(session: Session, wanted: number, timeoutMs: number, needsFsync?: boolean): void
+  wait(session: Session, wanted: number, timeoutMs: number, needsFsync?: boolean, noDiskError?: string): void
   /** Implements CLIENT UNBLOCK. Returns false if the session is not waiting. */
   unblock(session: Session, withError: boolean): boolean
 }

@@ -48,6 +48,8 @@ function lastSave({ node, reply }: Call): void {
   reply.integer(Math.floor((node.disk?.stats.savedMs ?? node.startedMs) / 1000))
 }
 
+const NO_DISK_ERROR = 'ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.'
+
 /** In a mesh, "local" means the primaries, whichever node the client is connected to. */
 function waitForSync(call: Call): void {
   const { node, reply, session } = call
@@ -58,17 +60,18 @@ function waitForSync(call: Call): void {
   else if (!(replicaCount >= 0)) reply.error('ERR value is out of range, must be positive')
   else if (Number.isNaN(timeoutMs)) reply.error('ERR timeout is not an integer or out of range')
   else if (timeoutMs < 0) reply.error('ERR timeout is negative')
-  else if (local === 1 && disk === null && node.config.number('virtual-nodes') > 0)
-    reply.error('ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.')
+  else if (local === 1 && disk === null && node.config.number('virtual-nodes') > 0) reply.error(NO_DISK_ERROR)
   else if (!call.mayBlock || session.isProxied || (disk === null && replicas === null)) {
     let isSynced = false
     if (disk?.isWithdrawn === false) disk.whenSynced(() => (isSynced = true))
     reply.array(2)
     reply.integer(Number(isSynced))
     reply.integer(isSynced && node.config.text('appendfsync') === 'always' ? (replicas?.countNow() ?? 0) : 0)
-  } else if (replicas !== null)
-    replicas.wait(session, replicaCount > 0 ? replicaCount + 1 : local, timeoutMs, true)
-  else {
+  } else if (replicas !== null) {
+    const wanted = replicaCount > 0 ? replicaCount + 1 : local
+    // An edge node learns only from the primary whether the mesh is persistent.
+    replicas.wait(session, wanted, timeoutMs, true, local === 1 ? NO_DISK_ERROR : undefined)
+  } else {
     const placeholder = new ReplyPlaceholder(session)
     placeholder.hold()
     disk!.whenSynced(() => placeholder.fill(Buffer.from('*2\r\n:1\r\n:0\r\n')))

@@ -50,6 +50,7 @@ interface Wait {
   readonly placeholder: ReplyPlaceholder
   readonly wanted: number
   readonly needsFsync: boolean
+  readonly noDiskError: string | undefined
   readonly untilMs: number
   /** Time of the next retry, or Infinity while a request is in flight. */
   dueMs: number
@@ -81,7 +82,7 @@ export class ReplicaWaits implements ReplicaCounter {
     handlers.bind('count-replicas', (from, { correlation, fields }) => {
       const [fingerprint, requiredCount, isAof] = fields
       const sendCount = (count: number): void => {
-        from.reply(correlation, [count])
+        from.reply(correlation, [count, deps.node.disk !== null])
         deps.wake()
       }
       if (fingerprint === this.#fingerprint) this.#count(requiredCount, isAof, sendCount)
@@ -130,11 +131,11 @@ export class ReplicaWaits implements ReplicaCounter {
     return this.#inSyncCache.count
   }
 
-  wait(session: Session, wanted: number, timeoutMs: number, needsFsync = false): void {
+  wait(session: Session, wanted: number, timeoutMs: number, needsFsync = false, noDiskError?: string): void {
     const { clock, node, soon } = this.#deps
     const placeholder = new ReplyPlaceholder(session)
     const untilMs = timeoutMs > 0 ? clock.monotonicMs() + timeoutMs : NEVER
-    const wait = { session, placeholder, wanted, needsFsync, untilMs, dueMs: NEVER, count: 0 }
+    const wait = { session, placeholder, wanted, needsFsync, noDiskError, untilMs, dueMs: NEVER, count: 0 }
     placeholder.hold()
     this.#waits.set(session, wait)
     this.#scheduleTick()
@@ -169,7 +170,12 @@ export class ReplicaWaits implements ReplicaCounter {
           [this.#fingerprint, next, wait.needsFsync],
           EMPTY_BODY,
           PRIMARY_DEADLINE_MS,
-          (outcome) => onCount(outcome.kind === 'reply' ? outcome.fields[0] : 0),
+          (outcome) => {
+            if (outcome.kind !== 'reply') return onCount(0)
+            const [count, hasDisk] = outcome.fields
+            if (hasDisk || wait.noDiskError === undefined) onCount(count)
+            else if (this.#waits.get(wait.session) === wait) this.#end(wait, errorReply(wait.noDiskError))
+          },
         )
       }
     }

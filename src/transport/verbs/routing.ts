@@ -110,7 +110,7 @@ export const routingVerbs = {
     isForEdgeKeys: true,
     fields: tuple<[fingerprint: number, requiredCount: number, isAof: boolean]>(isFingerprint, isU32, isFlag),
     bodyBytesMax: 0,
-    reply: { fields: tuple<[count: number]>(isU32), bodyBytesMax: 0 },
+    reply: { fields: tuple<[count: number, hasDisk: boolean]>(isU32, isFlag), bodyBytesMax: 0 },
   },
   /**
    * Polls for changed keys (mesh-wide/changed-keys.ts). Fields: subscription number, whether this starts the subscription,

@@ -28,8 +28,8 @@ const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
 ]
 
 const SUITES: readonly (readonly [oracle: ServerKind, cases: readonly Case[], hitsMin: number])[] = [
-  ['redis-7', SINGLE_PRIMARY_CASES, 400],
-  ['valkey-9', [...valkey9, ...fieldExpiry], 3],
+  ['redis-7', SINGLE_PRIMARY_CASES, 4000],
+  ['valkey-9', [...valkey9, ...fieldExpiry], 30],
   ['redis-8', redis8, 1],
 ]
 
