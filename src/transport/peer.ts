@@ -47,8 +47,8 @@ const RENEW_MS = 1000
 const DIAL_OVERDUE_MS = 300
 /** For this long after a link has timed out, a relay is preferred: a faulty path may still complete handshakes. */
 const PREFER_RELAY_MS = 1000
-/** A route with a longer round trip is replaced by one that takes less than half of this. */
-const SLOW_ROUTE_MS = 500
+/** A route with a longer round trip is replaced by one that is at least twice as fast. */
+const SLOW_ROUTE_MS = 300
 /** The interval between the searches for a faster route. If the peer itself is slow, there is none. */
 const SLOW_ROUTE_SEARCH_MS = 5000
 
@@ -165,7 +165,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     if (!current?.isUp || this.#pendingRelayed !== undefined || this.#retiring.size > 0) return false
     const isAlternative =
       hops.length - 1 === current.via.length && current.via.some((id, at) => id !== hops[at])
-    return isAlternative && isSlow(current) && elapsedMs < SLOW_ROUTE_MS / 2
+    return isAlternative && isSlow(current) && elapsedMs < current.roundTrip.smoothedMs / 2
   }
 
   onRoute(hops: Route): void {
@@ -402,8 +402,9 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   }
 }
 
+/** The median would miss a throttled relay, which passes most pings in the moments when it runs. */
 function isSlow(link: Link): boolean {
-  return link.roundTrip.medianMs > SLOW_ROUTE_MS
+  return link.roundTrip.smoothedMs > SLOW_ROUTE_MS
 }
 
 /** True if the peer has dialed `link` on another path because it has lost `current`, which this node has yet to notice. */
