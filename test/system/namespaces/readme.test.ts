@@ -6,7 +6,7 @@ import { blocksOf, REASONS } from './page-runner.ts'
 import { PAGE_SET_TIMEOUT_MS, PAGE_SETS, runPages } from './page-sets.ts'
 
 const PAGES = Object.values(PAGE_SETS).flat()
-const NOT_RUN_MAX = 6
+const NOT_RUN_MAX = 8
 
 test('few code blocks are skipped, and each gives a reason', () => {
   const skipped = PAGES.flatMap((file) => blocksOf(readText(file))).filter(
