@@ -29,7 +29,7 @@ import type { OutcomeOf } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf, clientOf, headOf } from '../forwarding/forward-codec.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
-import { errorReply, OUTCOME_UNKNOWN, UNREACHABLE } from '../forwarding/refusals.ts'
+import { errorReply, isOutageReply, OUTCOME_UNKNOWN, UNREACHABLE } from '../forwarding/refusals.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isNotPrimary } from '../forwarding/signals.ts'
@@ -304,7 +304,7 @@ export class RemoteWaits {
       wait.retryingSinceMs = 0
     }
     if (!hasNoResult(reply)) {
-      this.#deps.onWaitResult(peerId)
+      if (!isOutageReply(reply)) this.#deps.onWaitResult(peerId)
       this.#reply(wait, reply, isAckHeld)
     } else if (wait.doubt !== 'none') this.#onRefused(wait)
     else if (wait.cancelReply !== null) this.#reply(wait, wait.cancelReply)

@@ -1,11 +1,7 @@
 /** Recognizes the replies of a node that cannot serve. They reveal no write, so they need not stop hits. */
 import { countOf, lastAcceptedOf, replyEndsOf } from '../forwarding/forward-codec.ts'
-import { DOWN, NOT_SERVED, TOO_FEW_OWNERS, TOO_MANY_WAITING } from '../forwarding/refusals.ts'
+import { isOutageReply } from '../forwarding/refusals.ts'
 import { isSignal } from '../forwarding/signals.ts'
-
-const REFUSALS = [DOWN, NOT_SERVED, TOO_FEW_OWNERS, TOO_MANY_WAITING].map((text) =>
-  Buffer.from(`-${text}\r\n`),
-)
 
 /** Takes the body of a reply to `forward`. Early, deferred and malformed replies do not count as refusals. */
 export function hasOnlyRefusals(bytes: Buffer, start: number, end: number): boolean {
@@ -14,7 +10,7 @@ export function hasOnlyRefusals(bytes: Buffer, start: number, end: number): bool
   if (ends === undefined) return false
   for (let at = 1; at < ends.length; at++) {
     const reply = bytes.subarray(ends[at - 1], ends[at])
-    if (!isSignal(reply, 0) && !REFUSALS.some((refusal) => refusal.equals(reply))) return false
+    if (!isSignal(reply, 0) && !isOutageReply(reply)) return false
   }
   return true
 }
