@@ -14,6 +14,7 @@ import { ForwardProtocol, type ProtocolDeps } from '../routing/forwarding/forwar
 import { NO_OWNERS, Parking, timeoutErrorFor } from '../routing/forwarding/parking.ts'
 import type { RouterSettings } from '../routing/forwarding/router-settings.ts'
 import type { RoutingDeps } from '../routing/forwarding/routing-deps.ts'
+import { refuseOrSignal } from '../routing/forwarding/signals.ts'
 import { InternalCommands } from '../routing/internal-commands/internal-commands.ts'
 import { CacheSubscribers } from '../routing/reply-cache/cache-subscribers.ts'
 import { ReplyCache } from '../routing/reply-cache/reply-cache.ts'
@@ -74,7 +75,7 @@ function failParked(
   const error = refusal ?? timeoutErrorFor(slot)
   if (!session.isProxied) node.statistics.countError(error.slice(0, error.indexOf(' ')))
   // A request that expires immediately is still in dispatch, which applies CLIENT REPLY itself.
-  if (session.replyMode === 'on' || session.routedCommand !== -1) session.writer.error(error)
+  if (session.replyMode === 'on' || session.routedCommand !== -1) refuseOrSignal(session, error)
   else if (session.replyMode === 'skip') session.replyMode = 'on'
   if (session.transaction === null) return
   // The request was EXEC. Discard the transaction, or its queued commands would run with the client's next one.

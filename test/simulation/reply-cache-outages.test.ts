@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { cacheReportOf } from '../../src/mesh/status/cache-status.ts'
+import { DOWN } from '../../src/routing/forwarding/refusals.ts'
 import { SPREAD } from './data-helpers.ts'
 import type { DataNode } from './data-node.ts'
 import { CacheFixture, NEW, OLD } from './local-reads/fixture.ts'
@@ -79,5 +80,16 @@ test('an element that is popped at a new primary empties the cache', () => {
   world.runFor(500)
   fixture.connect(replica).call('SET k new', 'LPUSH jobs k')
   atEdge.take()
+  assert.equal(atEdge.call('GET k'), NEW)
+})
+
+test('a script that writes at a new primary empties the cache, even if it returns the text of a refusal', () => {
+  const { atEdge, edge, mesh, primary, world } = new CacheFixture()
+  const script = `redis.call('SET',KEYS[1],'new')return{err='${DOWN.replaceAll(' ', '\\32')}'}`
+  atEdge.warm()
+  edge.mesh.routing.replyCache.onTick = () => {}
+  mesh.crash(mesh.nodes.indexOf(primary), false)
+  world.runFor(2000)
+  assert.match(atEdge.call(`EVAL ${script} 1 k`), /^-CLUSTERDOWN The cluster is down/)
   assert.equal(atEdge.call('GET k'), NEW)
 })

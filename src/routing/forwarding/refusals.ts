@@ -77,9 +77,15 @@ export const NOT_PRIMARY = 'NOTPRIMARY this node is not the primary of the slot'
 export const FENCED = 'NOTPRIMARY the permit of this write is no longer valid'
 export const FENCED_REPLY = errorReply(FENCED)
 
-const OUTAGE_REPLIES = [DOWN, NOT_SERVED, TOO_FEW_OWNERS, TOO_MANY_WAITING].map(errorReply)
+/** The errors of a node that cannot serve, and has therefore neither read nor written a key. */
+const OUTAGE_ERRORS: readonly string[] = [DOWN, NOT_SERVED, TOO_FEW_OWNERS, TOO_MANY_WAITING]
+const OUTAGE_REPLIES = OUTAGE_ERRORS.map(errorReply)
 
-/** Whether this is the reply of a node that cannot serve, and has therefore neither read nor written a key. */
+export function isOutageError(error: string): boolean {
+  return OUTAGE_ERRORS.includes(error)
+}
+
+/** Only for replies that cannot come from a script, which may return any text. */
 export function isOutageReply(reply: Buffer): boolean {
   return OUTAGE_REPLIES.some((refusal) => refusal.equals(reply))
 }

@@ -1,10 +1,11 @@
 /**
- * Encodes signals: errors that make a coordinator resend a request. These are -NOTPRIMARY, -NOSCRIPT, and the -TRYAGAIN
- * for a read whose primary was not confirmed by a quorum. A script could write and then return any of these strings, so
- * within a frame a signal's leading dash is replaced with a byte that cannot start a RESP reply.
+ * Encodes signals: errors that tell a coordinator that a request had no effect. It resends the request after
+ * -NOTPRIMARY, -NOSCRIPT, and the -TRYAGAIN for a read whose primary was not confirmed by a quorum. After the errors of
+ * an outage, it keeps its reply cache. A script could write and then return any of these strings, so within a frame a
+ * signal's leading dash is replaced with a byte that cannot start a RESP reply.
  */
 import type { Session } from '../../session/session.ts'
-import { FENCED, NOT_PRIMARY } from './refusals.ts'
+import { FENCED, isOutageError, NOT_PRIMARY } from './refusals.ts'
 
 const SIGNAL = 0
 const MINUS = 45
@@ -15,9 +16,9 @@ export function isSignalError(error: string): boolean {
   return error === NOT_PRIMARY || error === FENCED
 }
 
-/** Writes an error reply, flagged as a signal if it is -NOTPRIMARY. Returns false, the router's result for "do not run". */
+/** Writes an error reply, flagged as a signal if it is one. Returns false, the router's result for "do not run". */
 export function refuseOrSignal(session: Session, error: string): false {
-  session.isSignalling = isSignalError(error)
+  session.isSignalling = isSignalError(error) || isOutageError(error)
   session.writer.error(error)
   return false
 }

@@ -13,23 +13,29 @@ const ASTERISK = 42
 /** These depend on the clock or exist for their side effect, although Redis gives them no tip that says so. */
 const UNCACHEABLE = new Set(['httl', 'hpttl', 'touch'])
 
-const NEVER = 0
-const ALWAYS = 1
+const UNCLASSIFIED = 0
+const NEVER = 1
+const ALWAYS = 2
 /** The command takes any number of keys, as EXISTS does. */
-const WITH_ONE_KEY = 2
+const WITH_ONE_KEY = 3
 /** MGET, which has one entry for each key. */
-const PER_KEY = 3
+const PER_KEY = 4
 
 export class CacheableReads {
-  /** Indexed by command number. */
+  /** Indexed by command number. Filled on demand, because most nodes never cache. */
   readonly #kinds: Uint8Array
 
   constructor(specs: readonly CommandSpec[]) {
-    this.#kinds = Uint8Array.from(specs, kindOf)
+    this.#kinds = new Uint8Array(specs.length)
+  }
+
+  #kindOf(spec: CommandSpec): number {
+    if (this.#kinds[spec.number] === UNCLASSIFIED) this.#kinds[spec.number] = classify(spec)
+    return this.#kinds[spec.number]!
   }
 
   includes(spec: CommandSpec, args: Args): boolean {
-    const kind = this.#kinds[spec.number]
+    const kind = this.#kindOf(spec)
     if (kind === NEVER || args.requestEnd - args.requestStart > REQUEST_BYTES_MAX) return false
     // Entries compare the raw bytes after the key. In an inline request, those do not delimit the arguments.
     if (kind === ALWAYS) return args.count === 2 || args.bytes[args.requestStart] === ASTERISK
@@ -37,7 +43,7 @@ export class CacheableReads {
   }
 
   isPerKey(spec: CommandSpec): boolean {
-    return this.#kinds[spec.number] === PER_KEY
+    return this.#kindOf(spec) === PER_KEY
   }
 
   /** The keys of a cacheable read are its first arguments. */
@@ -53,7 +59,7 @@ function isCacheable({ findKeys, flags, fullName, keys }: CommandSpec): boolean 
   return !UNCACHEABLE.has(fullName) && !tipsOf(fullName).includes('nondeterministic_output')
 }
 
-function kindOf(spec: CommandSpec): number {
+function classify(spec: CommandSpec): number {
   if (!isCacheable(spec)) return NEVER
   if (spec.name === 'mget') return PER_KEY
   return spec.keys.last === 1 ? ALWAYS : WITH_ONE_KEY

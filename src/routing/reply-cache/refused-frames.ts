@@ -1,6 +1,5 @@
 /** Recognizes the replies of a node that cannot serve. They reveal no write, so they need not stop hits. */
 import { countOf, lastAcceptedOf, replyEndsOf } from '../forwarding/forward-codec.ts'
-import { isOutageReply } from '../forwarding/refusals.ts'
 import { isSignal } from '../forwarding/signals.ts'
 
 /** Takes the body of a reply to `forward`. Early, deferred and malformed replies do not count as refusals. */
@@ -9,8 +8,7 @@ export function hasOnlyRefusals(bytes: Buffer, start: number, end: number): bool
   const ends = replyEndsOf(bytes, start, end, countOf(bytes, start))
   if (ends === undefined) return false
   for (let at = 1; at < ends.length; at++) {
-    const reply = bytes.subarray(ends[at - 1], ends[at])
-    if (!isSignal(reply, 0) && !isOutageReply(reply)) return false
+    if (!isSignal(bytes.subarray(ends[at - 1], ends[at]), 0)) return false
   }
   return true
 }

@@ -9,7 +9,7 @@ import { CURSORS_PER_SLOT, slotOfCursor } from '../../commands/keys/scan-keys.ts
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { NO_PRIMARY, RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
-import { refuse, type Session } from '../../session/session.ts'
+import type { Session } from '../../session/session.ts'
 import { randomIndex } from '../../store/collections/random-choice.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
@@ -70,7 +70,7 @@ export class AllNodes {
     const { roles, settings } = this.#deps
     const slot = roles.recoveringSlot
     if (slot >= 0) return this.#park(session, args, slot)
-    return !roles.hasQuorumLoss || settings.allowsStaleReads || refuse(session, DOWN)
+    return !roles.hasQuorumLoss || settings.allowsStaleReads || refuseOrSignal(session, DOWN)
   }
 
   #routeScan(session: Session, args: Args, cursor: number): boolean {
@@ -80,11 +80,11 @@ export class AllNodes {
     if (role === RECOVERING) return this.#park(session, args, slot)
     if (role !== SERVING) return refuseOrSignal(session, NOT_PRIMARY)
     const isQuorumLost = roles.hasQuorumLoss && roles.isQuorumLost(slot)
-    return !isQuorumLost || settings.allowsStaleReads || refuse(session, DOWN)
+    return !isQuorumLost || settings.allowsStaleReads || refuseOrSignal(session, DOWN)
   }
 
   #park(session: Session, args: Args, slot: number): false {
-    return this.#deps.parking.park(session, args, slot) ? false : refuse(session, TOO_MANY_WAITING)
+    return this.#deps.parking.park(session, args, slot) ? false : refuseOrSignal(session, TOO_MANY_WAITING)
   }
 
   #sendRequest(session: Session, spec: CommandSpec, args: Args): void {
@@ -110,7 +110,7 @@ export class AllNodes {
 
   #scan(session: Session, args: Args, cursor: number): void {
     if (this.#deps.roles.roles[slotOfCursor(cursor)] === NO_PRIMARY) {
-      refuse(session, NOT_SERVED)
+      refuseOrSignal(session, NOT_SERVED)
       return
     }
     const placeholder = new ReplyPlaceholder(session)
