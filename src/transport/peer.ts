@@ -303,7 +303,10 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     }
     if (link === this.#pending) this.#pending = undefined
     if (isLost && this.current?.isRenewal) this.current.close('dropped')
-    if (link === this.current) this.#onCurrentClosed(link, reason)
+    if (link !== this.current) return
+    this.#onCurrentClosed(link, reason)
+    // An edge node may be using a link that lost to this one. This node cannot dial it, so it must be made to redial.
+    if (this.isEdge) for (const retiring of [...this.#retiring.keys()]) retiring.close('dropped')
   }
 
   #onCurrentClosed(link: Link, reason: CloseReason): void {

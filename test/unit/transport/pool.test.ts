@@ -7,6 +7,7 @@ import test from 'node:test'
 import { backoffMs } from '../../../src/transport/backoff.ts'
 import { Verbs } from '../../../src/transport/verb-handlers.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
+import { RawPeer } from './raw-peer.ts'
 import { TransportHarness } from './transport-harness.ts'
 
 const body = Buffer.from('hello')
@@ -277,4 +278,18 @@ test('the id of the node at an address is known while a link to it is up', () =>
   world.kill('b')
   world.run(10)
   assert.equal(a.pool.idAt('b:7000'), undefined)
+})
+
+test('an edge node is made to redial if its only link has lost against one that then closes', () => {
+  const world = new TransportHarness()
+  const { pool } = world.node('a')
+  const [later, delayed] = [2, 1].map((linkSerial) => {
+    const edge = new RawPeer(world, 'a', { isEdge: true, linkSerial })
+    world.run(20)
+    return edge
+  })
+  assert.ok(later!.isUp && delayed!.isUp && !delayed!.isClosed)
+  pool.upLink('stranger')!.close('silent')
+  world.run(20)
+  assert.ok(delayed!.isClosed)
 })

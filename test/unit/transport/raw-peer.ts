@@ -17,8 +17,10 @@ export class RawPeer {
   readonly #codec = new HeaderCodec()
   readonly #reader = new FrameReader(frameBytesMax)
   readonly #wire: Wire
+  readonly #identity: { isEdge: boolean; linkSerial: number }
 
-  constructor(harness: TransportHarness, to: string) {
+  constructor(harness: TransportHarness, to: string, identity = { isEdge: false, linkSerial: 1 }) {
+    this.#identity = identity
     this.#wire = harness.network.wiresOf('x:1').dial(`${to}:7000`, {
       onOpen: () => this.send(verbs.hello.number, 0, this.helloFields()),
       onBytes: (chunk) => void this.#reader.onBytes(chunk, this),
@@ -36,10 +38,10 @@ export class RawPeer {
       'stranger',
       1,
       'x:1',
-      1,
+      this.#identity.linkSerial,
       '',
       '',
-      false,
+      this.#identity.isEdge,
       false,
       false,
       '',
