@@ -57,17 +57,21 @@ class Fixture {
   /** Starts an edge node with a client that writes continuously. */
   start(limitMs = 3000, firewall?: 'drop' | 'reject'): this {
     this.addEdge(firewall)
-    new DataClient(this.mesh.world, this.mesh.wires, this.history, {
-      name: 'client',
+    this.addClient(['INCR', 'c0'], this.history)
+    this.assertWritesWithin(limitMs)
+    return this
+  }
+
+  addClient(request: string[], history: Operation[]): void {
+    new DataClient(this.mesh.world, this.mesh.wires, history, {
+      name: request[0]!,
       addresses: [this.edges.nodes[0]!.address],
       readLevel: 'quorum',
       thinkMsMin: 0,
       thinkMsMax: 10,
       pipeline: 1,
-      next: () => ['INCR', 'c0'],
+      next: () => request,
     })
-    this.assertWritesWithin(limitMs)
-    return this
   }
 
   assertWritesWithin(limitMs: number): void {
@@ -220,4 +224,20 @@ test('100 edge nodes connect at once, although the data nodes see a single sourc
   const fixture = new Fixture('round-robin')
   for (let count = 0; count < 100; count++) fixture.addEdge()
   assert.ok(fixture.mesh.world.runUntil(() => fixture.edges.areStable, 10_000, 250))
+})
+
+test('a retried read does not wait for a dial to the address of a killed primary', () => {
+  const fixture = new Fixture('round-robin').start()
+  const { addresses, world } = fixture.mesh
+  const reads: Operation[] = []
+  fixture.addClient(['GET', 'c0'], reads)
+  world.runFor(1000)
+  fixture.fail(PRIMARY, 'is killed')
+  // On a busy machine, the edge node redials before the replicas have reported the failure.
+  for (const address of addresses.slice(1)) world.pause(address)
+  world.runFor(250)
+  for (const address of addresses.slice(1)) world.resume(address)
+  const interrupted = reads.at(-1)!
+  world.runFor(1000)
+  assert.equal(interrupted.outcome, 'done')
 })

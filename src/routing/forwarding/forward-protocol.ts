@@ -357,8 +357,13 @@ export class ForwardProtocol {
     const call = this.#calls.take()
     call.peerId = peerId
     call.callback = callback
+    const { pool } = this.#deps
+    // An edge node may be unable to reach a peer's advertised address, and has no failure detector that would end the
+    // dial. A request that is queued on it would miss the next primary, so it is retried instead.
+    if (pool.context.identity.isEdge && !pool.isUp(peerId))
+      return pool.context.fail(call.onOutcome, 'refused', 'the link is not up')
     const fields = [this.#deps.fingerprint(), previous, permit.generation, permit.deadlineMs] as const
-    this.#deps.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, call.onOutcome, 0, length)
+    pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, call.onOutcome, 0, length)
   }
 
   #onOutcome(call: FrameCall, outcome: OutcomeOf<'forward'>): void {
