@@ -513,6 +513,7 @@ export class MeshNode {
       this.replicaWaits.onPrimariesChanged()
       this.changedKeys.onPrimariesChanged()
       this.routing.replyCache.onPrimariesChanged()
+      this.routing.cacheSubscribers.onPrimariesChanged()
     }
     if (isNewPlacement) {
       this.batches.onGroups(this.roles.groups, this.roles.groupOf)
@@ -631,7 +632,6 @@ export class MeshNode {
       },
       onLost: (slots) => {
         this.node.state.tracking.onPrimaryInDoubt()
-        this.routing.cacheSubscribers.onRoleChanged(slots)
         this.replication.leases.revokeAll()
         this.replication.recovery.onLost(slots)
         this.routing.release(slots)
@@ -674,7 +674,7 @@ export class MeshNode {
         const { placementSwitch } = this.replication
         this.meshTime.start()
         this.routing.replyCache.onRecovered()
-        this.routing.cacheSubscribers.onRoleChanged(slots)
+        this.routing.cacheSubscribers.onRecovered(slots)
         this.disk?.onRecovered()
         this.routing.requests.fencing.onRecovered(slots)
         this.replication.orphans.onRecovered()

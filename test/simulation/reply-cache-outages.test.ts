@@ -93,3 +93,29 @@ test('a script that writes at a new primary empties the cache, even if it return
   assert.match(atEdge.call(`EVAL ${script} 1 k`), /^-CLUSTERDOWN The cluster is down/)
   assert.equal(atEdge.call('GET k'), NEW)
 })
+
+for (const [mode, placement] of [
+  ['single-primary', {}],
+  ['sharded', SPREAD],
+] as const) {
+  test(`hits continue after a primary without a quorum has left the mesh (${mode})`, () => {
+    const fixture = new CacheFixture({ boundMs: 60_000, directives: placement })
+    const { atEdge, mesh, primary, world } = fixture
+    atEdge.warm()
+    for (const node of mesh.up) if (node !== primary) mesh.crash(mesh.nodes.indexOf(node), false)
+    for (let seconds = 0; seconds < 50; seconds++) {
+      world.runFor(1000)
+      assert.equal(atEdge.probe('GET k'), 'hit', `after ${seconds} s`)
+    }
+    world.runFor(10_000)
+    assert.match(atEdge.call('GET k'), /^-CLUSTERDOWN/)
+  })
+}
+
+test('a cached read is served behind a miss that is refused in an outage', () => {
+  const { atEdge, mesh, primary, world } = new CacheFixture({ boundMs: 60_000 })
+  atEdge.warm()
+  for (const node of mesh.up) if (node !== primary) mesh.crash(mesh.nodes.indexOf(node), false)
+  world.runFor(5000)
+  assert.equal(atEdge.call('GET cold', 'GET k'), OLD)
+})

@@ -13,6 +13,7 @@ import type { CommandSpec } from '../../commands/command-spec.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import { shareOf } from '../../config/index.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
+import { ELSEWHERE } from '../../replication/ownership/slot-roles.ts'
 import { KeyNames } from '../../replication/peer-port.ts'
 import type { Session } from '../../session/session.ts'
 import type { ReplyCaches } from '../../session/tracking.ts'
@@ -192,10 +193,16 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   }
 
   /**
-   * These slots were lost or have been recovered, so another primary may have written to them. While this node merely
-   * lacks a quorum or is recovering, it shows no such write and grants no proof, and the caches keep their entries.
+   * Another primary does not report its writes. While this node merely lacks a quorum, is recovering or knows of no
+   * primary, it shows no such write and grants no proof, and the caches keep their entries.
    */
-  onRoleChanged(slots: readonly number[]): void {
+  onPrimariesChanged(): void {
+    const { roles } = this.#deps.roles
+    for (const slot of this.proofs.slots) if (roles[slot] === ELSEWHERE) return this.onGap()
+  }
+
+  /** The recovery may have fetched writes of another primary. */
+  onRecovered(slots: readonly number[]): void {
     const tracked = this.proofs.slots
     if (tracked.size > 0 && slots.some((slot) => tracked.has(slot))) this.onGap()
   }

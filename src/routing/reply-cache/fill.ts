@@ -9,6 +9,7 @@ import type { Entry, ReplyTable } from './reply-table.ts'
 import { NO_SUBSCRIPTION } from './subscription.ts'
 
 const LINE_FEED = 10
+const ERROR_MARK = 45
 
 export class Fill implements ReplyReceiver {
   readonly connection: SessionConnection
@@ -18,6 +19,8 @@ export class Fill implements ReplyReceiver {
   readonly isPerKey: boolean
   /** Whether the client has its reply. A hedge sets this before the primary's reply arrives. */
   hasReplied = false
+  /** Lets a hedge reply from the cache if the forwarded read has failed. */
+  beforeError: ((connection: SessionConnection) => void) | undefined = undefined
   readonly #table: ReplyTable
   readonly #requested: Instant
 
@@ -40,6 +43,7 @@ export class Fill implements ReplyReceiver {
   }
 
   fillSpan(placeholder: number, bytes: Buffer, start: number, end: number): void {
+    if (bytes[start] === ERROR_MARK && !this.hasReplied) this.beforeError?.(this.connection)
     if (this.hasReplied) return
     this.hasReplied = true
     const trailerStart = trailerStartOf(bytes, start, end)

@@ -52,12 +52,16 @@ export class Hedges {
 
   /** Serves the hedges that no longer have an open request before them. */
   resolve(): void {
-    for (const [connection, queue] of this.#byConnection) {
-      let count = 0
-      while (count < queue.length && this.#tryEnd(queue[count]!)) count++
-      if (count === queue.length) this.#byConnection.delete(connection)
-      else if (count > 0) queue.splice(0, count)
-    }
+    for (const connection of this.#byConnection.keys()) this.resolveFor(connection)
+  }
+
+  resolveFor(connection: SessionConnection): void {
+    const queue = this.#byConnection.get(connection)
+    if (queue === undefined) return
+    let count = 0
+    while (count < queue.length && this.#tryEnd(queue[count]!)) count++
+    if (count === queue.length) this.#byConnection.delete(connection)
+    else if (count > 0) queue.splice(0, count)
   }
 
   #tryEnd(hedge: Hedge): boolean {

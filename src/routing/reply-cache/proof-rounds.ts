@@ -39,7 +39,8 @@ export class ProofRounds {
     const { readIndex, roles } = this.#deps
     if (slots.some((slot) => roles.roles[slot] !== SERVING)) return done(false)
     // Such a proof would cover no entry, but caches also take it as a sign that this node serves.
-    if (slots.length === 0) return done(!roles.hasQuorumLoss && roles.recoveringSlot === -1)
+    if (slots.length === 0)
+      return done(!roles.hasQuorumLoss && roles.recoveringSlot === -1 && roles.roles.includes(SERVING))
     const replicated = slots.filter((slot) => roles.peersOf(slot).length > 0)
     readIndex.confirm(replicated, done)
   }

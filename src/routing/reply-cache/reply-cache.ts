@@ -14,7 +14,7 @@ import { commandTableOf } from '../../commands/command-table.ts'
 import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
-import type { Session } from '../../session/session.ts'
+import type { Session, SessionConnection } from '../../session/session.ts'
 import { ANY_PROOF } from '../../session/sync-tokens.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
 import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
@@ -44,7 +44,6 @@ export interface ReplyCacheDeps extends SubRequestDeps {
 interface Move {
   readonly slot: number
   readonly atMs: number
-  readonly appliedCount: number
 }
 
 export interface ReplyCacheStats {
@@ -74,6 +73,8 @@ export class ReplyCache {
   /** For each slot with entries, the primary that they came from. */
   readonly #origins = new Map<number, string>()
   #move: Move | undefined = undefined
+  /** Set after a move or a new link, until something shows that a primary serves (`onData`). */
+  #doubt: { readonly appliedCount: number } | undefined = undefined
   #atResize = { reads: 0, evictions: 0 }
   /** The start of the current turn, which is after its requests arrived. */
   readonly #now: Instant
@@ -155,7 +156,7 @@ export class ReplyCache {
     this.#now.monotonicMs = clock.monotonicMs()
     this.#now.wallMs = clock.wallMs()
     // Clients can read a replica's own copy, with READONLY or under a lease.
-    if (this.#move !== undefined && this.#move.appliedCount !== this.#deps.appliedCount()) this.#clear()
+    if (this.#doubt !== undefined && this.#doubt.appliedCount !== this.#deps.appliedCount()) this.onData()
   }
 
   /** Whether the request goes through the cache. The session's consistency levels must have been determined. */
@@ -268,9 +269,10 @@ export class ReplyCache {
     const options = { ...caller, name: spec.name, step: 1, isWrite: false, isFill: true }
     new SplitRequest(deps, options, args, (error, request) => {
       if (fill.hasReplied) return
+      if (error !== undefined) return fill.fillReply(placeholder, error)
       fill.hasReplied = true
-      if (error === undefined) fill.storeSplit(request)
-      const reply = error ?? checkReplySize(request.replies, deps.settings.replyBytesMax) ?? request.joined()
+      fill.storeSplit(request)
+      const reply = checkReplySize(request.replies, deps.settings.replyBytesMax) ?? request.joined()
       if (Buffer.isBuffer(reply)) session.connection.fillReply(placeholder, reply)
       else session.connection.fillChunks(placeholder, reply)
     })
@@ -290,10 +292,16 @@ export class ReplyCache {
     }
     const fill = new Fill(this.table, connection, entries, isPerKey, { ...this.#now })
     const isCached = entries.every(({ isFilled }) => isFilled) && isWithinReplyLimit(entries)
-    if (isCached && connection.firstOpenReply !== placeholder && !this.#hasMutedRequests(session))
+    if (isCached && connection.firstOpenReply !== placeholder && !this.#hasMutedRequests(session)) {
+      fill.beforeError = this.#resolveHedgesOf
       this.hedges.add({ fill, placeholder, proofAfterMs })
-    else this.#counters.misses++
+    } else this.#counters.misses++
     return fill
+  }
+
+  readonly #resolveHedgesOf = (connection: SessionConnection): void => {
+    this.onTurnStart()
+    this.hedges.resolveFor(connection)
   }
 
   #findOrReserve(variant: number, args: Args, keyAt: number, lastAt: number): Entry {
@@ -358,7 +366,7 @@ export class ReplyCache {
   /** Called before the replies of a forwarded frame are delivered. */
   onReplies(peerId: string, bytes: Buffer, start: number, end: number): void {
     if (!this.isOn) return
-    if (this.#move === undefined || !hasOnlyRefusals(bytes, start, end)) this.onDataFrom(peerId)
+    if (this.#doubt === undefined || !hasOnlyRefusals(bytes, start, end)) this.onDataFrom(peerId)
     if (this.hedges.isEmpty) return
     this.#areHedgesDue = true
     this.#deps.wake()
@@ -394,7 +402,11 @@ export class ReplyCache {
 
   /** The peer may have restarted or dropped the subscription, and would then acknowledge writes without invalidations. */
   onLinkUp(peerId: string): void {
-    this.#subscriptions.get(peerId)?.suspend()
+    const subscription = this.#subscriptions.get(peerId)
+    if (subscription !== undefined) {
+      subscription.onLinkUp()
+      this.#beginDoubt()
+    }
     for (const [id, { mayHaveEntries }] of this.#subscriptions)
       if (!mayHaveEntries && !this.#deps.pool.isUp(id)) this.#subscriptions.delete(id)
   }
@@ -407,8 +419,15 @@ export class ReplyCache {
       if (subscription.primaryId !== peerId) subscription.suspend()
   }
 
-  /** Something has arrived that may show a client a write of a new primary. */
+  #beginDoubt(): void {
+    this.#doubt ??= { appliedCount: this.#deps.appliedCount() }
+  }
+
+  /** Something has arrived that may show a client a write of a primary that does not track the cached keys. */
   onData(): void {
+    if (this.#doubt === undefined) return
+    this.#doubt = undefined
+    for (const subscription of this.#subscriptions.values()) subscription.discardProofOfFormerLink()
     if (this.#move !== undefined) this.#clear()
   }
 
@@ -420,7 +439,8 @@ export class ReplyCache {
     const { clock, roles } = this.#deps
     for (const [slot, originId] of this.#origins) {
       if ((roles.primaryId(slot) ?? originId) === originId) continue
-      this.#move ??= { slot, atMs: clock.monotonicMs(), appliedCount: this.#deps.appliedCount() }
+      this.#move ??= { slot, atMs: clock.monotonicMs() }
+      this.#beginDoubt()
       return
     }
   }

@@ -51,8 +51,9 @@ export class Subscription {
   /** A flag instead of a time, so that a hit does not read the clock. */
   #wasRead = false
   #lastReadMs = 0
-  /** Proofs that were requested before a suspension do not count. */
+  /** Proofs that were requested before a suspension or a new link do not count. */
   #suspensions = 0
+  #isProofOfFormerLink = false
   #inFlightCount = 0
   /** When the latest request was sent, if it is still in flight and will count. */
   #awaitedMs = Number.NEGATIVE_INFINITY
@@ -75,6 +76,21 @@ export class Subscription {
   /** Prevents hits until a proof arrives that is requested from now on. The entries are kept. */
   suspend(): void {
     this.proof = null
+    this.#ignorePendingProofs()
+  }
+
+  /** Keeps the proof, but only until `discardProofOfFormerLink`. */
+  onLinkUp(): void {
+    this.#isProofOfFormerLink = true
+    this.#ignorePendingProofs()
+    if (this.isActive) this.demandProof(this.#deps.clock.monotonicMs())
+  }
+
+  discardProofOfFormerLink(): void {
+    if (this.#isProofOfFormerLink) this.proof = null
+  }
+
+  #ignorePendingProofs(): void {
     this.#suspensions++
     this.#awaitedMs = Number.NEGATIVE_INFINITY
   }
@@ -160,6 +176,7 @@ export class Subscription {
   #onProof(requested: Instant, wantsTouches: boolean): void {
     const start = this.#deps.cache.proofStart(requested)
     if (this.proof === null || start.monotonicMs >= this.proof.monotonicMs) this.proof = start
+    this.#isProofOfFormerLink = false
     if (!wantsTouches || start.monotonicMs < this.#touchPeriodEndMs) return
     this.touchPeriod++
     this.#touchPeriodEndMs = start.monotonicMs + TOUCH_PERIOD_MS
