@@ -80,7 +80,6 @@ export class DataNode {
   readonly #slabs = new SlabPool()
   readonly #args = new Args()
   readonly #scan = new RequestScan()
-  #lastConnectionId = 0
   /** How long the background thread has been sending busy notices since the event loop last ran. */
   #busyNoticeMs = 0
   /** The content of the busy notices. */
@@ -258,7 +257,7 @@ export class DataNode {
       clock: { nowMs },
     }
     const sink = sinkOf(wire, this.hasLocalClients ? '127.0.0.1:1' : remote)
-    const connection = new Connection(++this.#lastConnectionId, context, sink, nowMs(), (created) =>
+    const connection = new Connection(this.node.state.clients.nextId, context, sink, nowMs(), (created) =>
       node.acceptClient(created),
     )
     this.connections.add(connection)
