@@ -65,6 +65,7 @@ export class SlotRoles {
     primariesGained: 0,
     primariesLost: 0,
     lapses: 0,
+    quorumsRegained: 0,
     recoveries: 0,
   }
   /**
@@ -206,6 +207,7 @@ export class SlotRoles {
       hasQuorumLoss ||= isQuorumLost
     }
     this.hasQuorumLoss = hasQuorumLoss
+    this.counters.quorumsRegained += recovered.size
     this.isInTransition = nowMs - this.#topologyChangedMs < TRANSITION_MS
     // The unreachable owners may have followed another primary in the meantime.
     if (recovered.size > 0) this.recoverGroups(recovered)

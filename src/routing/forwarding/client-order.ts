@@ -144,7 +144,7 @@ export class ClientOrder {
 }
 
 interface Refusal {
-  readonly primariesGained: number
+  readonly gainCount: number
   /**
    * This node is the primary, and has rejected a write's deadline or fencing token. Any later request of the client
    * could overtake it.
@@ -176,7 +176,7 @@ export class RefusedClients {
     this.#refusals.delete(key)
     if (this.count >= this.limits.countMax) return
     this.#refusals.set(key, {
-      primariesGained: earlier?.primariesGained ?? this.#roles.counters.primariesGained,
+      gainCount: earlier?.gainCount ?? this.#gainCount,
       isFenced: isFenced || earlier?.isFenced === true,
       untilMs: this.#nowMs() + this.limits.keptMs,
     })
@@ -184,7 +184,7 @@ export class RefusedClients {
 
   /**
    * Whether this request could overtake a refused one. In sharded mode, that requires a fenced write, or that this node
-   * has since become the primary of more slots.
+   * has since become the primary of more slots or regained a quorum.
    */
   checkOvertaking(peerId: string, client: number, isFirstRetry: boolean): boolean {
     const key = `${client} ${peerId}`
@@ -192,7 +192,13 @@ export class RefusedClients {
     if (refusal === undefined) return false
     if (isFirstRetry) return !this.#refusals.delete(key)
     if (refusal.isFenced) return true
-    return this.#roles.isSinglePrimary || refusal.primariesGained !== this.#roles.counters.primariesGained
+    return this.#roles.isSinglePrimary || refusal.gainCount !== this.#gainCount
+  }
+
+  /** Rises whenever this node may begin to accept requests that it has refused. */
+  get #gainCount(): number {
+    const { primariesGained, quorumsRegained } = this.#roles.counters
+    return primariesGained + quorumsRegained
   }
 
   onTick(): void {

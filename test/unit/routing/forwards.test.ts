@@ -203,8 +203,16 @@ test('a refused request waits for earlier ones, but skips its retry delay once t
   assert.deepEqual([requests[2]!.peerId, requests[2]!.values], ['q', '12'])
 })
 
+test('a request does not overtake one that was refused before the primary regained its quorum', () => {
+  const roles = { isSinglePrimary: false, counters: { primariesGained: 0, quorumsRegained: 0 } }
+  const refused = new RefusedClients(roles as SlotRoles, () => 0)
+  refused.add('p', 1)
+  roles.counters.quorumsRegained++
+  assert.equal(refused.checkOvertaking('p', 1, false), true)
+})
+
 test('after refusing a request, a node refuses later ones from the same client until one is retried', () => {
-  const roles = { isSinglePrimary: false, counters: { primariesGained: 0 } }
+  const roles = { isSinglePrimary: false, counters: { primariesGained: 0, quorumsRegained: 0 } }
   let nowMs = 0
   const refused = new RefusedClients(roles as SlotRoles, () => nowMs)
   refused.limits.countMax = 2
