@@ -230,6 +230,14 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     return this.#ends.length
   }
 
+  /** The clients of the current request and of those behind it. */
+  remainingClients(): Set<number> {
+    const clients = new Set<number>()
+    for (let at = this.requestIndex; at < this.#count; at++)
+      clients.add(clientOf(clientFlagsAt(this.#heads, at)))
+    return clients
+  }
+
   /** The coordinator's id, if the current request confirms this node as primary and so counts toward a ReadIndex quorum. */
   get voterId(): string | undefined {
     return (headAt(this.#heads, this.#ends.length) & HAS_VOTE) === 0 ? undefined : this.remoteAddress

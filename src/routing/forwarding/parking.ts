@@ -4,7 +4,8 @@
  * preserves order.
  *
  * Requests resume in the order in which they arrived, and a resumed session that parks again keeps its position. Each
- * forwarded frame is a session of its own, and would otherwise fall behind later frames of the same client.
+ * forwarded frame is a session of its own, and would otherwise fall behind later frames of the same client. For the
+ * same reason, a forwarded request waits for any parked frame of its client, even if its own slot is served.
  *
  * A request that times out is passed to `onExpired`. From then on, requests fail fast if they need something that was
  * unavailable at that point and still is; otherwise each request in a pipeline would wait out its own timeout. Closing
@@ -20,6 +21,7 @@ import { assertionFailed } from '../../assertion.ts'
 import type { Pause } from '../../scheduling/pause.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import type { Session } from '../../session/session.ts'
+import { ParkedFrames } from './parked-frames.ts'
 import { DOWN, NO_MESH, OVERLOADED } from './refusals.ts'
 
 /** Pseudo-slot: waiting for forwarding capacity. */
@@ -40,6 +42,8 @@ interface Parked {
   readonly refusal: string | undefined
   readonly bytes: number
   readonly untilMs: number
+  /** The request waits for an earlier frame, whose slot and deadline apply. */
+  readonly isBehindFrame: boolean
 }
 
 export interface ParkingLimits {
@@ -64,6 +68,7 @@ export class Parking {
   readonly #bySession = new Map<Session, Parked>()
   /** The sessions that are parked or being resumed, in order of arrival. */
   readonly #queue = new Set<Session>()
+  readonly #frames = new ParkedFrames()
   /** How often a session was postponed at its existing position, which a running scan may have passed. */
   #postponedInPlaceCount = 0
   #bytes = 0
@@ -115,7 +120,8 @@ export class Parking {
    */
   park(session: Session, args: Args, slot: number, refusal?: string): boolean {
     if (this.has(session)) assertionFailed('A session has at most one parked request.', { slot })
-    if (this.#failFastSlots.has(slot)) {
+    const isBehindFrame = this.slotOfEarlierFrame(session) === slot
+    if (this.#failFastSlots.has(slot) && !isBehindFrame) {
       this.#onExpired(session, slot, refusal)
       return true
     }
@@ -127,13 +133,30 @@ export class Parking {
       return false
     }
     const untilMs = this.#nowMs() + (slot === NO_OWNERS ? startMs : waitMs)
-    this.#bySession.set(session, { session, args: keepArgs(args), slot, refusal, bytes, untilMs })
+    this.#bySession.set(session, {
+      session,
+      args: keepArgs(args),
+      slot,
+      refusal,
+      bytes,
+      untilMs,
+      isBehindFrame,
+    })
     if (slot === POSTPONED && this.#queue.has(session)) this.#postponedInPlaceCount++
     this.#queue.add(session)
+    this.#frames.add(session)
     this.#bytes += bytes
     session.isBlocked = true
     session.connection.block()
     return true
+  }
+
+  /** If the current request would overtake a parked frame, returns the slot on which it must be parked too. */
+  slotOfEarlierFrame(session: Session): number | undefined {
+    if (!session.isProxied || this.count === 0) return undefined
+    const predecessor = this.#frames.predecessorOf(session)
+    const slot = predecessor && this.#bySession.get(predecessor)?.slot
+    return slot !== undefined && slot >= 0 ? slot : undefined
   }
 
   /** Postpones a request that runs a script. Returns false if it should run now. */
@@ -221,11 +244,13 @@ export class Parking {
 
   forget(session: Session): void {
     this.#removeRequest(session)
-    this.#queue.delete(session)
+    this.#dequeueUnlessParked(session)
   }
 
   #dequeueUnlessParked(session: Session): void {
-    if (!this.has(session)) this.#queue.delete(session)
+    if (this.has(session)) return
+    this.#queue.delete(session)
+    this.#frames.delete(session)
   }
 
   #removeRequest(session: Session): void {
@@ -266,12 +291,16 @@ export class Parking {
 
   onTick(): void {
     const nowMs = this.#nowMs()
-    for (const { refusal, session, slot, untilMs } of this.#bySession.values()) {
-      if (nowMs < untilMs || slot === EARLIER || slot === POSTPONED) continue
+    for (const { isBehindFrame, refusal, session, slot, untilMs } of this.#bySession.values()) {
+      if (nowMs < untilMs || isBehindFrame || slot === EARLIER || slot === POSTPONED) continue
       // A caller that supplies its own error also decides when to stop parking requests (see `tryAwaitPrimary`).
       if (refusal === undefined) this.#markFailFast(slot)
       this.expire(session)
     }
+    if (this.count === 0) return
+    // A frame that has timed out was not released with its slot.
+    for (const { isBehindFrame, session } of this.#parkedInOrder())
+      if (isBehindFrame && this.slotOfEarlierFrame(session) === undefined) this.releaseOne(session)
   }
 
   #markFailFast(slot: number): void {
