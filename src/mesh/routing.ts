@@ -12,6 +12,7 @@ import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
 import type { RequestListeners } from '../routing/forwarding/forward-protocol.ts'
 import { ForwardProtocol, type ProtocolDeps } from '../routing/forwarding/forward-protocol.ts'
 import { NO_OWNERS, Parking, timeoutErrorFor } from '../routing/forwarding/parking.ts'
+import { TOO_MANY_WAITING } from '../routing/forwarding/refusals.ts'
 import type { RouterSettings } from '../routing/forwarding/router-settings.ts'
 import type { RoutingDeps } from '../routing/forwarding/routing-deps.ts'
 import { refuseOrSignal } from '../routing/forwarding/signals.ts'
@@ -158,9 +159,19 @@ export class MeshRouting {
       onCapacity: () => this.router.onCapacity(),
       onReplies: (peerId, bytes, start, end) => this.replyCache.onReplies(peerId, bytes, start, end),
       divide: (item, request) => this.scatterGather.divide(item, request),
-      tryHandle: (session, args) => this.internal.tryHandle(session, args),
+      tryHandle: (session, args) =>
+        this.#waitsForEarlierFrame(session, args) || this.internal.tryHandle(session, args),
       refusalOf: (args, error) => this.internal.refusalOf(args, error),
     }
+  }
+
+  /** Precedes the router, which does not see internal commands such as a forwarded transaction. */
+  #waitsForEarlierFrame(session: Session, args: Args): boolean {
+    const slot = this.parking.slotOfEarlierFrame(session)
+    if (slot === undefined) return false
+    if (!this.parking.park(session, args, slot))
+      refuseOrSignal(session, this.internal.refusalOf(args, TOO_MANY_WAITING))
+    return true
   }
 
   /**

@@ -148,8 +148,6 @@ export class Router implements RequestRouter {
     const { parking } = this.#deps
     if (parking.wouldOvertake(session) && (needsOwners(spec) || isPublishCommand(spec)))
       return this.#postpone(session, args)
-    const awaitedSlot = parking.slotOfEarlierFrame(session)
-    if (awaitedSlot !== undefined) return this.#park(session, args, awaitedSlot)
     if (this.settings.policy !== null) this.#applyPolicy(this.settings.policy, session, spec, args)
     const { first, last } = spec.keys
     if (first !== 0 && first === last && spec.findKeys === undefined) {

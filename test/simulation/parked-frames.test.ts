@@ -21,13 +21,18 @@ for (const ending of ['ends', 'times out']) {
     atEdge.send(`GET ${delayed}`, `SET ${served} first`)
     world.runFor(10)
     atEdge.send(`SET ${served} second`)
+    world.runFor(10)
+    atEdge.send('MULTI', `APPEND ${served} !`, 'EXEC')
     world.runFor(200)
     assert.equal(fixture.connect(edge).call(`SET ${served} other`), '+OK')
     assert.ok(primary.mesh.routing.parking.count > 0, 'other clients do not wait')
     if (ending === 'ends') roles[slotOfKey(delayed)] = SERVING
     assert.match(atEdge.take(), ending === 'ends' ? /nil/ : /^-CLUSTERDOWN/)
-    assert.deepEqual([atEdge.take(), atEdge.take()], ['+OK', '+OK'])
-    assert.equal(atEdge.call(`GET ${served}`), '"second"')
+    assert.deepEqual(
+      Array.from({ length: 5 }, () => atEdge.take()),
+      ['+OK', '+OK', '+OK', '+QUEUED', '[:7]'],
+    )
+    assert.equal(atEdge.call(`GET ${served}`), '"second!"')
     fixture.assertNoFaults()
   })
 }
