@@ -1,9 +1,9 @@
 /*
- * Starts the installed redis-server without persistence. For replies specific to Redis Cluster, it can also start a
- * single-node cluster that owns all slots.
+ * Starts the reference servers without persistence: Redis 7.4, and Valkey 9 or Redis 8 for newer commands. For replies
+ * specific to Redis Cluster, it can also start a single-node cluster that owns all slots.
  *
- * If redis-server is not installed, tests that need it are skipped with a message, or fail if HYPERCACHE_REQUIRE_REDIS
- * is set (as it is in CI).
+ * If a server is missing or has another version, tests that need it are skipped with a message. They fail instead if
+ * its environment variable is set or, for Redis 7.4, if HYPERCACHE_REQUIRE_REDIS is set (as it is in CI).
  */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -13,24 +13,59 @@ import { ChildServer } from './child-server.ts'
 
 const CLUSTER_DEADLINE_MS = 20_000
 
-let isFound: boolean | undefined
+export type ServerKind = 'redis-7' | 'valkey-9' | 'redis-8'
 
-/** Whether redis-server is installed. Prints a message if not; throws if it is required. */
-export function hasRealRedis(): boolean {
-  if (isFound !== undefined) return isFound
-  isFound = spawnSync('redis-server', ['--version']).status === 0
-  if (isFound) return true
-  if (process.env.HYPERCACHE_REQUIRE_REDIS) {
-    throw new Error('redis-server not found, and HYPERCACHE_REQUIRE_REDIS is set')
-  }
-  console.error('SKIPPED: redis-server not found, conformance not run')
+interface Oracle {
+  /** The environment variable with the path of the executable. Set by .ci/run. */
+  readonly variable: string
+  /** The name of both the executable and its conda-forge package. */
+  readonly program: string
+  /** Replies differ between minor versions, so no other version will do. */
+  readonly version: string
+}
+
+const ORACLES: Readonly<Record<ServerKind, Oracle>> = {
+  'redis-7': { variable: 'HYPERCACHE_REDIS_7', program: 'redis-server', version: '7.4' },
+  'valkey-9': { variable: 'HYPERCACHE_VALKEY_9', program: 'valkey-server', version: '9.1' },
+  'redis-8': { variable: 'HYPERCACHE_REDIS_8', program: 'redis-server', version: '8.8' },
+}
+
+const availability = new Map<ServerKind, boolean>()
+
+/** The executable named by the environment, or else the one on the PATH. */
+export function programOf(kind: ServerKind): string {
+  return process.env[ORACLES[kind].variable] || ORACLES[kind].program
+}
+
+function checkVersion(kind: ServerKind): boolean {
+  const { variable, program, version } = ORACLES[kind]
+  const output = spawnSync(programOf(kind), ['--version'], { encoding: 'utf8' }).stdout ?? ''
+  const found = / v=(\S+)/.exec(output)?.[1]
+  if (found?.startsWith(`${version}.`)) return true
+  const message =
+    `these tests need ${program} ${version}, but ${programOf(kind)} ${found ? `is version ${found}` : 'was not found'}. ` +
+    `Run "micromamba create --channel conda-forge --prefix DIR ${program}=${version}" and set ${variable}=DIR/bin/${program}.`
+  const isRequired = kind === 'redis-7' && process.env.HYPERCACHE_REQUIRE_REDIS
+  if (isRequired || process.env[variable]) throw new Error(message)
+  console.error(`SKIPPED: ${message}`)
   return false
+}
+
+/** Whether the server is installed in the right version. Prints a message if not; throws if it is required. */
+export function hasServer(kind: ServerKind): boolean {
+  const isAvailable = availability.get(kind) ?? checkVersion(kind)
+  availability.set(kind, isAvailable)
+  return isAvailable
+}
+
+export function hasRealRedis(): boolean {
+  return hasServer('redis-7')
 }
 
 /** `program` may be any server that takes the flags of redis-server. */
 export function startRealRedis(
   flags: readonly string[] = [],
-  program = 'redis-server',
+  program = programOf('redis-7'),
 ): Promise<ChildServer> {
   return ChildServer.start(program, program, (port) => [
     '--port',
@@ -47,19 +82,8 @@ export function startRealRedis(
   ])
 }
 
-export type ServerKind = 'redis-7' | 'valkey-9' | 'redis-8'
-
-/** Environment variables with the paths of the newer servers' executables. Set by .ci/run. */
-const VARIABLES = { 'valkey-9': 'HYPERCACHE_VALKEY_9', 'redis-8': 'HYPERCACHE_REDIS_8' }
-
-export function hasServer(kind: ServerKind): boolean {
-  if (kind === 'redis-7') return hasRealRedis()
-  if (!process.env[VARIABLES[kind]]) console.error(`SKIPPED: ${VARIABLES[kind]} names no program of ${kind}`)
-  return Boolean(process.env[VARIABLES[kind]])
-}
-
 export function startServer(kind: ServerKind, flags: readonly string[] = []): Promise<ChildServer> {
-  return startRealRedis(flags, kind === 'redis-7' ? undefined : process.env[VARIABLES[kind]])
+  return startRealRedis(flags, programOf(kind))
 }
 
 /** Starts a single-node Redis Cluster, with a temporary directory for its config file, and waits until its state is ok. */

@@ -12,7 +12,7 @@ import { Spool } from '../../../src/process/transfer/spool.ts'
 import { ChildServer } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { MeshProcesses, STABLE_FLAGS } from '../../support/mesh-processes.ts'
-import { hasServer, type ServerKind } from '../../support/real-redis.ts'
+import { hasServer, programOf, type ServerKind } from '../../support/real-redis.ts'
 import { Launched } from '../process/launched.ts'
 import { moveQueue } from './moved-queue.ts'
 import {
@@ -197,7 +197,7 @@ test('a source that has restarted empty does not empty the mesh', OPTIONS, async
   const command = await follow(t, source)
   await source.server.kill()
   const flags = (port: number): string[] => ['--port', String(port), '--save', '']
-  const empty = await ChildServer.start('redis', 'redis-server', flags, process.env, source.port)
+  const empty = await ChildServer.start('redis', programOf('redis-7'), flags, process.env, source.port)
   t.after(() => empty.kill())
   assert.match(await outputOf(command, 1), /has restarted, and may have lost data that the mesh has/)
   assert.equal(await ours.call('DBSIZE'), 3000)
