@@ -25,10 +25,12 @@ import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { PendingReply, ScriptPeers } from '../session/scripting.ts'
 import type { FrameOf, PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
+import { BusyPrimary, type BusyPrimaryDeps } from './busy-primary.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 
 export interface MeshScriptsDeps
   extends MeshContext,
+    BusyPrimaryDeps,
     Pick<
       MeshServices,
       'atomic' | 'batches' | 'hints' | 'members' | 'membership' | 'pool' | 'recovery' | 'requests'
@@ -47,12 +49,14 @@ const REPAIR_INTERVAL_MS = 1000
 export class MeshScripts implements ScriptPeers {
   readonly rollback: ScriptRollback
   readonly #deps: MeshScriptsDeps
+  readonly #busyPrimary: BusyPrimary
   readonly #linked = new Set<string>()
   #repairedMs = 0
 
   constructor(deps: MeshScriptsDeps) {
     const { handlers } = deps
     this.#deps = deps
+    this.#busyPrimary = new BusyPrimary(deps)
     const { cache, libraries, refused } = deps.node.scripting
     deps.catalogs.add(libraries.catalog, {
       verb: verbs.libraries,
@@ -103,7 +107,12 @@ export class MeshScripts implements ScriptPeers {
     wake()
   }
 
+  announceBusy(): void {
+    this.#busyPrimary.announce()
+  }
+
   onLinkUp(peerId: string, isEdge = false): void {
+    this.#busyPrimary.peerIds.add(peerId)
     if (!isEdge) this.#linked.add(peerId)
     this.#deps.catalogs.onLinkUp(peerId, isEdge)
     const { node, pool } = this.#deps
@@ -112,11 +121,13 @@ export class MeshScripts implements ScriptPeers {
   }
 
   onLinkDown(peerId: string): void {
+    this.#busyPrimary.peerIds.delete(peerId)
     this.#linked.delete(peerId)
     this.#deps.catalogs.onLinkDown(peerId)
   }
 
   onTick(nowMs: number): void {
+    this.#busyPrimary.poll()
     if (nowMs - this.#repairedMs < REPAIR_INTERVAL_MS) return
     this.#repairedMs = nowMs
     this.#deps.catalogs.repair()

@@ -75,7 +75,7 @@ export class MeshUsers implements UserPeers {
     users.refresh()
     clock.after(0, () => {
       this.share(entries)
-      dispatch.releaseLogins()
+      dispatch.retryHeld()
     })
   }
 

@@ -12,7 +12,7 @@ import type { NodeDisk } from '../session/disk.ts'
 import type { NodeState } from '../session/node-state.ts'
 import { dumpAllowanceBytes } from '../session/request-limits.ts'
 import type { RequestRouter } from '../session/request-router.ts'
-import type { RunningScript } from '../session/scripting.ts'
+import type { RemoteScript, RunningScript } from '../session/scripting.ts'
 import type { Session, SessionTracer } from '../session/session.ts'
 import type { Transaction } from '../session/transaction.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
@@ -190,10 +190,10 @@ export class Dispatch {
   }
 
   /**
-   * Redispatches held requests because a pending login may have completed. During a long script, that happens when the
-   * script ends.
+   * Redispatches held requests because a login or a query to a busy primary may have completed. During a long
+   * script, that happens when the script ends.
    */
-  readonly releaseLogins = (): void => {
+  readonly retryHeld = (): void => {
     if (this.#node.scripting.long === null) this.#releaseHeld(false)
   }
 
@@ -401,18 +401,17 @@ export class Dispatch {
     const { disk, scripting } = this.#node
     if (disk?.isLoading === true) return this.#admitWhileLoading(disk, session, spec)
     if (scripting.long !== null) return this.#admitDuringScript(scripting.long, session, spec, args)
+    if (scripting.remote !== null && reportsBusyPrimary(session, spec))
+      return this.#holdOrRejectAsBusy(scripting.remote, session, spec, args)
     scripting.isMemoryFull = this.ensureCapacity() !== undefined
-    const isGrowth =
-      (flags & DENYOOM) !== 0 || (session.transaction !== null && !ENDS_MULTI.has(spec.fullName))
-    if (isGrowth && this.#lacksCapacity(scripting.isMemoryFull, spec, args)) {
-      return this.#reject(session, spec, outOfSpaceError(this.#node))
-    }
+    if (needsMemory(session, spec) && this.#lacksCapacity(scripting.isMemoryFull, spec, args))
+      return this.#rejectOutOfSpace(session, spec)
     if (
       session.transaction !== null &&
       spec.name === 'exec' &&
       this.#lacksCapacityAtExec(session.transaction)
     )
-      return this.#reject(session, spec, outOfSpaceError(this.#node))
+      return this.#rejectOutOfSpace(session, spec)
     const mayRefuse = (disk !== null || this.#node.replicasMin !== 0) && this.#node.router === null
     if (mayRefuse && this.#rejectIfNotWritable(session, spec, args)) return null
     if (session.subscriptions !== null) {
@@ -442,6 +441,13 @@ export class Dispatch {
     return session.isProxied ? ABOVE_BULK_LIMIT : STRING_TOO_LONG
   }
 
+  #rejectOutOfSpace(session: Session, spec: CommandSpec): null {
+    const error = outOfSpaceError(this.#node)
+    // The client of a forwarded transaction sees only the reply to EXEC, which must therefore name the cause.
+    if (session.isProxied && session.transaction !== null) session.transaction.refusal ??= error
+    return this.#reject(session, spec, error)
+  }
+
   /** True if memory filled up after the transaction queued a DENYOOM command. */
   #lacksCapacityAtExec(transaction: Transaction): boolean {
     if ((transaction.flags & DENYOOM) === 0) return false
@@ -455,7 +461,7 @@ export class Dispatch {
 
   /** Checks authentication and ACLs. Returns false if the request was rejected or held. */
   #authorize(session: Session, spec: CommandSpec, args: Args): boolean {
-    const loginState = checkLoginState(this.#node, session, spec, args, this.releaseLogins)
+    const loginState = checkLoginState(this.#node, session, spec, args, this.retryHeld)
     if (loginState === true) {
       this.#node.clients.hold(session, args, this.#resume)
       keepSkip(session)
@@ -488,6 +494,14 @@ export class Dispatch {
       this.#isReleaseScheduled = false
       this.#releaseHeld(true)
     })
+    return null
+  }
+
+  #holdOrRejectAsBusy(script: RemoteScript, session: Session, spec: CommandSpec, args: Args): null {
+    const error = script.confirmBusy(session)
+    if (error !== undefined) return this.#reject(session, spec, error)
+    this.#node.clients.hold(session, args, this.#resume)
+    keepSkip(session)
     return null
   }
 
@@ -584,6 +598,18 @@ export class Dispatch {
       session.writer.truncate(before)
     }
   }
+}
+
+function needsMemory(session: Session, spec: CommandSpec): boolean {
+  if ((spec.flags & DENYOOM) !== 0) return true
+  // The client of a forwarded transaction has already received QUEUED, so queueing alone must not fail it.
+  return session.transaction !== null && !session.isProxied && !ENDS_MULTI.has(spec.fullName)
+}
+
+/** Other requests either get -BUSY from the primary, or remain available, such as INFO and cached reads. */
+function reportsBusyPrimary(session: Session, spec: CommandSpec): boolean {
+  if (session.isProxied || (spec.flags & ALLOW_BUSY) !== 0) return false
+  return spec.fullName === 'ping' || session.transaction !== null
 }
 
 /** Preserves CLIENT REPLY SKIP for a held request that will be dispatched again. */

@@ -121,6 +121,13 @@ export const meshDirectives = [
     doc: 'Report cluster mode to clients that auto-detect the server type, such as StackExchange.Redis. With `no`, they see a standalone Redis. Replication and cluster clients work with either value (see docs/clients/README.md).',
   },
   {
+    name: 'info-cluster-enabled',
+    type: 'bool',
+    default: 'yes',
+    isMutable: false,
+    doc: 'Report `cluster_enabled:1` in INFO without arguments, as the cluster manager of redis-cli requires. With `no`, every form of INFO reports 0, unless `cluster-enabled` is set.',
+  },
+  {
     name: 'sentinel-master-names',
     type: 'list',
     default: 'mymaster',

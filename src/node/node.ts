@@ -290,7 +290,7 @@ export class Node {
    */
   #onPausedCycle(): void {
     // Lets clients that are waiting for the mesh's ACL users time out.
-    if (this.state.disk?.isLoading) this.dispatch.releaseLogins()
+    if (this.state.disk?.isLoading) this.dispatch.retryHeld()
     const { log, ports, pressure } = this.state
     log.onTick()
     pressure.expectCycle(ports.monotonicUs() / 1000 + this.cycleMs)

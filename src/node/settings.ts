@@ -56,7 +56,7 @@ const SETTINGS: readonly Setting[] = [
   {
     directives: ['tracking-table-max-keys'],
     apply: ({ state }, config) => {
-      state.tracking.keysMax = config.number('tracking-table-max-keys')
+      state.tracking.setKeysMax(config.number('tracking-table-max-keys'))
     },
   },
   { directives: ['import-until'], apply: (node) => node.updateImportMode(node.state.ports.wallMs()) },

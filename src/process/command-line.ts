@@ -145,6 +145,8 @@ async function ping(context: CommandContext): Promise<string> {
   const replies = await client.pipeline([...login, ['PING']])
   await client.close()
   for (const reply of replies) {
+    // A restart by a liveness probe would not help, and would hit all nodes at once.
+    if (reply instanceof ReplyError && reply.message.startsWith('BUSY ')) return printable(reply.message)
     // As with redis-cli, an unnecessary password is not a failure.
     if (reply instanceof ReplyError && !reply.message.includes('without any password configured'))
       throw new Failure(reply.message, EXIT.problem)

@@ -156,6 +156,7 @@ function createScripting(ports: NodePorts, log: Log): Scripting {
     busyAfterMs: 0,
     isMemoryFull: false,
     long: null,
+    remote: null,
     peers: null,
     run() {},
   }

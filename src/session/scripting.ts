@@ -22,6 +22,8 @@ export interface Scripting {
   isMemoryFull: boolean
   /** The script running on the worker thread. */
   long: RunningScript | null
+  /** Set while another node, the primary of all slots, is believed to reply -BUSY. */
+  remote: RemoteScript | null
   /** Null on a node without a mesh. */
   peers: ScriptPeers | null
   /** Runs the script for the running command. */
@@ -41,6 +43,11 @@ export interface RunningScript {
   resume: (writeReply: () => void) => void
   /** Returns false if the script has written, in which case it keeps running. */
   tryKill(): boolean
+}
+
+export interface RemoteScript {
+  /** Returns the error for the session's request, or undefined if it must be held and dispatched again. */
+  confirmBusy(session: Session): string | undefined
 }
 
 /** A reply that has been written at offset `start` but must wait for other nodes. */
@@ -66,6 +73,8 @@ export interface Rollback {
 
 export interface ScriptPeers {
   readonly rollback: Rollback
+  /** Called repeatedly while this node's clients get -BUSY. */
+  announceBusy(): void
   /** Makes all nodes temporarily refuse this script. */
   refuse(script: Script): void
   /** Returns an error if a library change could not reach a majority of the nodes. */

@@ -65,7 +65,7 @@ const MESSAGE_HEAD = '$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n'
 export class Tracking {
   /** Whether a local client or another node is tracking changes. */
   isOn = false
-  keysMax = 0
+  #keysMax = 0
   bytesMax = TABLE_BYTES_MAX
   /** The client whose command is running. */
   writer: Session | null = null
@@ -147,7 +147,17 @@ export class Tracking {
     )
     this.readerCount++
     this.#bytes += READER_BYTES + (known === undefined ? KEY_BYTES + name.length : 0)
-    while (this.#bytes > this.bytesMax || (this.keysMax > 0 && this.keys.size > this.keysMax))
+    this.#evictExcess()
+  }
+
+  /** 0 means no limit. */
+  setKeysMax(keysMax: number): void {
+    this.#keysMax = keysMax
+    this.#evictExcess()
+  }
+
+  #evictExcess(): void {
+    while (this.#bytes > this.bytesMax || (this.#keysMax > 0 && this.keys.size > this.#keysMax))
       this.#invalidate(this.keys.nextToEvict(), null, false)
   }
 
@@ -231,11 +241,12 @@ export class Tracking {
     }
   }
 
-  /** Returns false if this node has no such client. */
+  /** Returns false if this node has no such client, or is only waiting for it to close its socket. */
   sendRedirected(publicId: number, messages: readonly Invalidation[]): boolean {
     const session = this.#clients.withPublicId(publicId)
-    if (session !== undefined) this.#send(session, messages, session.subscriptions !== null)
-    return session !== undefined
+    if (session === undefined || session.isClosing) return false
+    this.#send(session, messages, session.subscriptions !== null)
+    return true
   }
 
   onRedirectBroken(session: Session): void {

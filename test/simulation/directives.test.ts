@@ -339,3 +339,19 @@ test('SENTINEL MASTERS lists the primary under each name, and a new primary is p
   )
   assert.deepEqual(unknownPeer.replies, [])
 })
+
+test('with info-cluster-enabled no, every form of INFO reports cluster_enabled:0', () => {
+  const { at, replica } = createClientFixture(() => ({ 'info-cluster-enabled': 'no' }))
+  for (const request of ['INFO', 'INFO default', 'INFO cluster'])
+    assert.match(at(replica).call(request), /cluster_enabled:0/)
+})
+
+test('if maxmemory is lowered before EXEC at a replica, only a transaction that needs memory fails', () => {
+  const { at, primary, replica } = createClientFixture()
+  const [reader, writer] = [at(replica), at(replica)]
+  for (const request of ['SET x 1', 'MULTI', 'GET x']) reader.call(request)
+  for (const request of ['MULTI', 'SET x 2']) writer.call(request)
+  at(primary).call('CONFIG SET maxmemory 1')
+  assert.match(writer.call('EXEC'), /^-EXECABORT .*OOM/)
+  assert.equal(reader.call('EXEC'), '["1"]')
+})

@@ -9,10 +9,12 @@ import type { ScriptThread } from '../../src/scripting/script.ts'
 import { shaOf } from '../../src/scripting/script-cache.ts'
 import type { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
+import { connect } from './client-fixture.ts'
 import { DataClient, transactionOf } from './data-client.ts'
 import { keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
+import { EdgeNodes } from './edge-nodes.ts'
 
 /** Requests are split at spaces, so the scripts have tabs. */
 const LOOP = 'while\ttrue\tdo\tend'
@@ -401,3 +403,47 @@ test('a transaction over its budget is reported as discarded only if all its cha
   assert.doesNotMatch(execWith('FUNCTION FLUSH'), /EXECABORT/)
   assert.deepEqual(scenario.say(2, `EXISTS ${key}1`, `EXISTS ${key}4`), ['1', '0'])
 })
+
+/** A client of a replica runs a script that has passed busy-reply-threshold. `clients` use a replica and an edge node. */
+function busyPrimary() {
+  const scenario = new Scenario({ placement: 'together' })
+  const { mesh } = scenario
+  const edges = new EdgeNodes(mesh, 1)
+  runUntil(mesh, 'the edge node is linked', () => edges.areStable)
+  const caller = connect(mesh, mesh.nodes[1]!)
+  const clients = [connect(mesh, mesh.nodes[2]!), connect(mesh, edges.nodes[0]!)]
+  assert.equal(caller.call('CONFIG SET busy-reply-threshold 10 busy-timeout 30'), '+OK')
+  caller.send(`EVAL ${LOOP} 0`)
+  mesh.world.runFor(100)
+  for (const client of clients) assert.match(client.call('PING'), /^-BUSY .*SCRIPT KILL/)
+  return { scenario, mesh, caller, clients }
+}
+
+test('PING and queued commands get -BUSY on other nodes exactly until the script ends', () => {
+  const { caller, clients, mesh, scenario } = busyPrimary()
+  caller.send('PING')
+  for (const client of clients) {
+    assert.match(client.call('INFO replication'), /role:master/)
+    for (const request of ['GET k', 'PING', 'MULTI', 'SET k v']) client.send(request)
+    const codes = Array.from({ length: 4 }, () => client.take().split(' ')[0])
+    assert.deepEqual(codes, ['-BUSY', '-BUSY', '+OK', '-BUSY'])
+  }
+  scenario.isEnding = true
+  runUntil(mesh, 'the script has ended', () => !scenario.isScriptRunning, 1)
+  for (const client of clients) client.send('EXEC')
+  for (const client of clients) {
+    assert.match(client.take(), /^-EXECABORT .*previous errors/)
+    assert.equal(client.call('PING'), '+PONG')
+  }
+  assert.deepEqual([caller.take(), caller.take()], ['+ended', '+PONG'])
+})
+
+for (const fault of ['crashes', 'is cut off'])
+  test(`PING succeeds again when a busy primary ${fault}`, () => {
+    const { clients, mesh } = busyPrimary()
+    const startMs = mesh.world.nowMs
+    if (fault === 'crashes') mesh.crash(0, false)
+    else mesh.isolate(mesh.addresses[0]!, true)
+    assert.equal(clients[0]!.call('PING'), '+PONG')
+    assert.ok(mesh.world.nowMs - startMs < 1500)
+  })

@@ -203,3 +203,10 @@ test('the primary stops collecting invalidations when the last client disconnect
 test('no cache keeps a stale value after faults', () => {
   for (const seed of [1, 2]) assert.deepEqual(runTracking({ seed }).violations, [])
 })
+
+test('lowering tracking-table-max-keys invalidates the excess without another read', () => {
+  const { client, writer } = cachedScenario()
+  client.call('GET newer')
+  writer.call('CONFIG SET tracking-table-max-keys 1')
+  assert.match(client.take(), /invalidate.*"k"/)
+})

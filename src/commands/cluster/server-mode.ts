@@ -19,7 +19,8 @@ export function modeOf({ node }: Call): 'cluster' | 'standalone' {
  * and requests the section explicitly.
  */
 export function clusterLines(call: Call): string[] {
-  return [`cluster_enabled:${Number(modeOf(call) === 'cluster' || call.args.count === 1)}`]
+  const isForClusterTools = call.args.count === 1 && call.node.config.is('info-cluster-enabled')
+  return [`cluster_enabled:${Number(modeOf(call) === 'cluster' || isForClusterTools)}`]
 }
 
 /**

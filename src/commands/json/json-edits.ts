@@ -3,7 +3,9 @@
  */
 import { type JsonType, typeOfJson } from '../../store/json/json-text.ts'
 import { type Command, DENYOOM, READONLY, WRITE } from '../command.ts'
-import { type JsonDocument, type Match, unquoted } from './json-document.ts'
+import { reserveReply } from '../reply-limit.ts'
+import { JsonDocument, type Match, unquoted } from './json-document.ts'
+import { expand, numberOf, parseFormat } from './json-format.ts'
 import { JsonError } from './json-path.ts'
 import { type JsonRequest, jsonCommand, type Result } from './json-request.ts'
 
@@ -23,13 +25,6 @@ export function joinWithCommas(open: string, parts: readonly Buffer[], close: st
     ...parts.flatMap((part, i) => (i === 0 ? part : [COMMA, part])),
     Buffer.from(close),
   ])
-}
-
-/** Integers are returned as bigint to preserve precision. */
-export function numberOf(bytes: Buffer): bigint | { readonly double: number } {
-  return typeOfJson(bytes, 0, bytes.length) === 'integer'
-    ? BigInt(String(bytes))
-    : { double: Number(String(bytes)) }
 }
 
 /** Builds a read-only handler. With a legacy path, a missing key returns nil rather than an error. */
@@ -86,25 +81,45 @@ function insert(request: JsonRequest, hasIndex: boolean): Result {
 
 function arrindex(request: JsonRequest): Result {
   const { bytes } = request.json(3)
+  // Unlike in filters, 3 does not equal 3.0.
+  const type = typeOfJson(bytes, 0, bytes.length)
   const [from, to] = [request.integer(4), request.integer(5)]
   return request.each(request.document(), request.path(2), ['array'], (document, array) => {
     const children = document.childrenOf(array)
     const found = children
       .slice(from, to || undefined)
-      .find((child) => document.evaluateComparison(document.bytesOf(child), '==', bytes))
+      .find(
+        (child) =>
+          document.typeOf(child) === type &&
+          document.evaluateComparison(document.bytesOf(child), '==', bytes),
+      )
     return found === undefined ? -1 : children.indexOf(found)
   })
 }
 
 /** An out-of-range index is clamped to the nearest end. */
 function arrpop(request: JsonRequest): Result {
-  const requestedIndex = request.integer(3, -1)
-  return request.each(request.document(), request.path(2), ['array'], (document, array) => {
+  const { call } = request
+  // Alone or before an index, FORMAT is the name of a member.
+  const hasFormat = call.args.count > 3 && call.args.is(2, 'FORMAT') && !/^-?\d/.test(call.args.text(3))
+  const expansion = hasFormat ? parseFormat(call, 3, 'STRINGS') : undefined
+  const pathAt = hasFormat ? 4 : 2
+  const [path, requestedIndex] = [request.path(pathAt), request.integer(pathAt + 1, -1)]
+  if (expansion !== undefined && path.isLegacy)
+    throw new JsonError('ERR legacy paths are supported only with FORMAT STRINGS')
+  let expandedBytes = 0
+  return request.each(request.document(), path, ['array'], (document, array) => {
     const children = document.childrenOf(array)
     const popped = children.at(Math.max(-children.length, Math.min(requestedIndex, children.length - 1)))
     if (popped === undefined) return null
     document.remove(popped)
-    return Buffer.from(document.bytesOf(popped))
+    // The stored text is overwritten before the reply is written.
+    const copy = Buffer.from(document.bytesOf(popped))
+    if (expansion === undefined) return copy
+    expandedBytes += copy.length
+    reserveReply(call, expandedBytes)
+    const value = new JsonDocument(copy, request.work)
+    return expand(value, value.root, expansion)
   })
 }
 
@@ -135,11 +150,29 @@ function strappend(request: JsonRequest): Result {
   )
 }
 
+interface Operation {
+  /** Returns undefined if the result cannot be a 64-bit integer. */
+  exact(value: bigint, operand: bigint): bigint | undefined
+  approximate(value: number, operand: number): number
+}
+
+const SUM: Operation = { exact: (a, b) => a + b, approximate: (a, b) => a + b }
+const PRODUCT: Operation = { exact: (a, b) => a * b, approximate: (a, b) => a * b }
+const POWER: Operation = {
+  exact(base, exponent) {
+    if (exponent < 0n) return undefined
+    if (exponent < 64n) return base ** exponent
+    // Only the powers of -1, 0 and 1 still fit, and they depend only on the exponent's parity.
+    return base * base <= 1n ? base ** (2n + (exponent % 2n)) : undefined
+  },
+  approximate: (base, exponent) => base ** exponent,
+}
+
 /**
  * Integer operands give an integer result if it fits in 64 bits. Results are JSON text in RESP2 and an array of numbers
  * in RESP3.
  */
-function calculate(request: JsonRequest, isProduct: boolean): Result {
+function calculate(request: JsonRequest, operation: Operation): Result {
   const { bytes } = request.json(3)
   if (!NUMBERS.includes(typeOfJson(bytes, 0, bytes.length)))
     throw new JsonError('ERR the value must be a number')
@@ -148,14 +181,8 @@ function calculate(request: JsonRequest, isProduct: boolean): Result {
     const before = document.bytesOf(match)
     const value = numberOf(before)
     const exact =
-      typeof value === 'bigint' && typeof operand === 'bigint'
-        ? isProduct
-          ? value * operand
-          : value + operand
-        : undefined
-    const approximate = isProduct
-      ? Number(String(before)) * Number(String(bytes))
-      : Number(String(before)) + Number(String(bytes))
+      typeof value === 'bigint' && typeof operand === 'bigint' ? operation.exact(value, operand) : undefined
+    const approximate = operation.approximate(Number(String(before)), Number(String(bytes)))
     if (!Number.isFinite(approximate)) throw new JsonError('ERR result is not a number')
     const isExact = exact !== undefined && BigInt.asIntN(64, exact) === exact
     const text = Buffer.from(isExact ? String(exact) : String(approximate).replace(/^-?\d+$/, '$&.0'))
@@ -171,6 +198,15 @@ function calculate(request: JsonRequest, isProduct: boolean): Result {
         texts.map((text) => text ?? NULL),
         ']',
       )
+}
+
+/** Replicates the resulting document, because JavaScript engines round powers differently. */
+function numpowby(request: JsonRequest): Result {
+  const { call } = request
+  const { changes } = call.space
+  const result = calculate(request, POWER)
+  if (call.space.changes !== changes) call.effects.put(call.peek(1))
+  return result
 }
 
 function toggle(request: JsonRequest): Result {
@@ -225,7 +261,7 @@ export const jsonEditCommands: readonly Command[] = [
     -2,
     WRITE,
     arrpop,
-    'key [path [index]]',
+    'key [FORMAT STRINGS|EXPAND1|EXPAND] [path [index]]',
     'Removes an element from arrays and returns it',
   ),
   jsonCommand(
@@ -265,7 +301,7 @@ export const jsonEditCommands: readonly Command[] = [
     'numincrby',
     4,
     WRITE,
-    (request) => calculate(request, false),
+    (request) => calculate(request, SUM),
     'key path value',
     'Increments the numbers at a path',
   ),
@@ -273,10 +309,21 @@ export const jsonEditCommands: readonly Command[] = [
     'nummultby',
     4,
     WRITE,
-    (request) => calculate(request, true),
+    (request) => calculate(request, PRODUCT),
     'key path value',
     'Multiplies the numbers at a path',
   ),
+  {
+    ...jsonCommand(
+      'numpowby',
+      4,
+      WRITE,
+      numpowby,
+      'key path value',
+      'Raises the numbers at a path to a power',
+    ),
+    effect: 'declared',
+  },
   jsonCommand('toggle', -2, WRITE, toggle, PATH, 'Toggles boolean values'),
   jsonCommand('clear', -2, WRITE, clear, PATH, 'Empties arrays and objects, and sets numbers to 0'),
 ]

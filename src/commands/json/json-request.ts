@@ -24,9 +24,11 @@ const PARSED_BYTES_PER_PATH_BYTE = 400
 export type Result =
   | number
   | bigint
+  | boolean
   | string
   | Buffer
   | { readonly double: number }
+  | { readonly members: readonly (readonly [name: Buffer, value: Result])[] }
   | null
   | readonly Result[]
 
@@ -141,10 +143,17 @@ function writeResult(reply: ReplyWriter, result: Result): void {
   if (result === null) reply.nil()
   else if (typeof result === 'number') reply.integer(result)
   else if (typeof result === 'bigint') reply.integerBig(result)
+  else if (typeof result === 'boolean') reply.boolean(result)
   else if (typeof result === 'string') reply.status(result)
   else if (Buffer.isBuffer(result)) reply.bulkBuffer(result)
   else if ('double' in result) reply.doubleText(String(result.double))
-  else {
+  else if ('members' in result) {
+    reply.map(result.members.length)
+    for (const [name, value] of result.members) {
+      reply.bulkBuffer(name)
+      writeResult(reply, value)
+    }
+  } else {
     reply.array(result.length)
     for (const item of result) writeResult(reply, item)
   }

@@ -16,7 +16,9 @@ import { type Command, KEYS_BUT_LAST, READONLY, SECOND_KEY, WRITE } from '../com
 import { writeHelp } from '../help-lines.ts'
 import { abortReply, replyBytesMax } from '../reply-limit.ts'
 import { JsonDocument, type Match, unquoted } from './json-document.ts'
-import { joinWithCommas, jsonEditCommands, NULL, numberOf, PATH, WRITE_DENYOOM } from './json-edits.ts'
+import { joinWithCommas, jsonEditCommands, NULL, PATH, WRITE_DENYOOM } from './json-edits.ts'
+import { type Expansion, expand, numberOf, parseFormat } from './json-format.ts'
+import { applyMergePatch, mergeAll } from './json-merge.ts'
 import { JsonError, type JsonPath } from './json-path.ts'
 import { type JsonRequest, jsonCommand, noSuchPath, type Result } from './json-request.ts'
 
@@ -58,11 +60,7 @@ function withValue(
 function addMember(document: JsonDocument, { steps }: JsonPath, { bytes, depth }: Json): void {
   const { isDeep, selectors } = steps.at(-1)!
   const last = selectors[0]!
-  if (
-    last.kind === 'index' &&
-    document.find(steps.slice(0, -1)).some((child) => document.typeOf(child) === 'array')
-  )
-    throw new JsonError('ERR array index out of range')
+  if (last.kind === 'index') throw new JsonError('ERR array index out of range')
   if (last.kind !== 'name' || isDeep || selectors.length > 1) return
   for (const parent of new Map(
     document.find(steps.slice(0, -1)).map((child) => [child.start, child]),
@@ -121,41 +119,10 @@ function merge(request: JsonRequest): Result {
     if (text !== undefined) request.store(text)
     return text === undefined && !isRemoval ? null : 'OK'
   }
-  for (const match of matches) {
-    if (isRemoval) document.remove(match)
-    else document.replace(match, { ...json, bytes: applyMergePatch(patch, patch.root, document, match) })
-  }
+  if (isRemoval) for (const match of matches) document.remove(match)
+  else mergeAll(document, matches, json, request.work)
   request.store(document.result())
   return 'OK'
-}
-
-/** JSON Merge Patch, RFC 7396: objects are merged by name, null removes a member, and any other value replaces. */
-function applyMergePatch(
-  patch: JsonDocument,
-  change: Match,
-  document?: JsonDocument,
-  target?: Match,
-): Buffer {
-  if (patch.typeOf(change) !== 'object') return patch.bytesOf(change)
-  const before = document && target && document.typeOf(target) === 'object' ? document.childrenOf(target) : []
-  const targets = new Map(before.map((child) => [document!.nameOf(child).toString('latin1'), child]))
-  const members = new Map(
-    [...targets].map(([name, child]) => [name, document!.bytes.subarray(child.nameStart, child.end)]),
-  )
-  for (const child of patch.childrenOf(change)) {
-    const name = patch.nameOf(child).toString('latin1')
-    if (patch.typeOf(child) === 'null') members.delete(name)
-    else
-      members.set(
-        name,
-        Buffer.concat([
-          patch.nameOf(child),
-          COLON,
-          applyMergePatch(patch, child, document, targets.get(name)),
-        ]),
-      )
-  }
-  return joinWithCommas('{', [...members.values()], '}')
 }
 
 function get(request: JsonRequest): Result {
@@ -163,13 +130,19 @@ function get(request: JsonRequest): Result {
   const { args } = call
   const layout: Record<string, Buffer> = { indent: EMPTY, newline: EMPTY, space: EMPTY }
   const paths: JsonPath[] = []
+  let expansion: Expansion | undefined
   for (let i = 2; i < args.count; i++) {
     const option = Object.keys(layout).find((token) => args.is(i, token.toUpperCase()))
     if (option !== undefined && i + 1 < args.count) layout[option] = args.copy(++i)
+    else if (args.is(i, 'FORMAT') && i + 1 < args.count) expansion = parseFormat(call, ++i, 'STRING')
     else if (!args.is(i, 'NOESCAPE')) paths.push(request.path(i))
   }
   const document = request.document()
   if (document === undefined) return null
+  if (paths.length === 0) paths.push(request.path(args.count))
+  if (expansion !== undefined)
+    return paths.map(({ steps }) => document.find(steps).map((match) => expand(document, match, expansion)))
+  const distinctPaths = [...new Map(paths.map((path) => [path.text, path])).values()]
   const isLegacy = paths.every((path) => path.isLegacy)
   const valueAt = (path: JsonPath): Buffer => {
     const text = textAt(document, { ...path, isLegacy })
@@ -178,10 +151,7 @@ function get(request: JsonRequest): Result {
   }
   const named = (path: JsonPath): Buffer =>
     Buffer.concat([Buffer.from(JSON.stringify(path.text), 'latin1'), COLON, valueAt(path)])
-  const text =
-    paths.length > 1
-      ? joinWithCommas('{', paths.map(named), '}')
-      : valueAt(paths[0] ?? request.path(args.count))
+  const text = paths.length > 1 ? joinWithCommas('{', distinctPaths.map(named), '}') : valueAt(paths[0]!)
   if (Object.values(layout).every(({ length }) => length === 0)) return text
   return (
     prettyPrint(text, layout as unknown as JsonLayout, Math.min(replyBytesMax(call), FORMATTED_BYTES_MAX)) ??
@@ -300,7 +270,7 @@ export const jsonCommands: readonly Command[] = [
     -2,
     READONLY,
     get,
-    'key [INDENT indent] [NEWLINE newline] [SPACE space] [path [path ...]]',
+    'key [INDENT indent] [NEWLINE newline] [SPACE space] [FORMAT STRING|EXPAND1|EXPAND] [path [path ...]]',
     'Returns values as JSON',
   ),
   {

@@ -238,6 +238,12 @@ const RESTORE_SPEC = {
   run: restore,
   syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
 } as const
+/** No node follows an external server, so NO ONE asks for what is already true, as on a Redis master. */
+function replicaOf({ args, reply }: Call): void {
+  if (args.is(1, 'NO') && args.is(2, 'ONE')) reply.ok()
+  else reply.error(NO_REPLICATION)
+}
+
 const SERVER_SPEC = { group: 'server', complexity: 'O(1)', syntax: '' } as const
 
 export const dumpCommands: readonly Command[] = [
@@ -302,9 +308,9 @@ export const dumpCommands: readonly Command[] = [
     name: 'replicaof',
     arity: 3,
     flags: ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING,
-    serve: ({ reply }) => reply.error(NO_REPLICATION),
+    serve: replicaOf,
     since: '5.0.0',
-    summary: 'Not supported: use `hypercache import` to replicate from Redis',
+    summary: 'Accepts only `NO ONE`: use `hypercache import` to replicate from Redis',
     syntax: 'host port',
   },
 ]

@@ -144,6 +144,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
       pause.stage = 'busy'
       pause.release()
     }
+    if (pause.stage === 'busy') scripting.peers?.announceBusy()
     if (!this.#calls.hasWritten) return
     if (this.isOverdue || isTimedOut || scripting.peers?.rollback.hasTooManyEffects) this.#tryRollback(ms)
   }

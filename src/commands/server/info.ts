@@ -14,6 +14,7 @@ import { clusterLines, modeOf } from '../cluster/server-mode.ts'
 import { type Command, LOADING, STALE } from '../command.ts'
 import { commandTableOf } from '../command-table.ts'
 import { humanBytes, memoryStats, ratio } from './memory-stats.ts'
+import { moduleLines } from './modules.ts'
 import { persistenceLines } from './persistence.ts'
 
 function info(call: Call): void {
@@ -31,6 +32,7 @@ function info(call: Call): void {
 
 function matchesSection(section: InfoSection, name: string): boolean {
   if (name === 'all' || name === 'everything') return true
+  if (name === 'modules') return section.name === 'module_list'
   return name === 'default' ? section.isDefault : name === section.name
 }
 
@@ -379,8 +381,6 @@ function latencyStats(call: Call): string[] {
   return lines
 }
 
-const NO_LINES: readonly string[] = []
-
 /**
  * The INFO sections and fields, with the names and order of Redis 7.0 because dashboards depend on them. All values are
  * real; unsupported features (forks, Redis replicas) report what Redis reports when they are unused.
@@ -393,7 +393,7 @@ const infoSections: readonly InfoSection[] = [
   { name: 'stats', title: 'Stats', isDefault: true, lines: stats },
   { name: 'replication', title: 'Replication', isDefault: true, lines: replication },
   { name: 'cpu', title: 'CPU', isDefault: true, lines: cpu },
-  { name: 'module_list', title: 'Modules', isDefault: true, lines: () => NO_LINES },
+  { name: 'module_list', title: 'Modules', isDefault: true, lines: moduleLines },
   { name: 'commandstats', title: 'Commandstats', isDefault: false, lines: commandStats },
   { name: 'errorstats', title: 'Errorstats', isDefault: true, lines: errorStats },
   { name: 'latencystats', title: 'Latencystats', isDefault: false, lines: latencyStats },

@@ -14,6 +14,7 @@ import { infoCommand } from './info.ts'
 import { latencyCommand } from './latency.ts'
 import { lolwutCommand } from './lolwut.ts'
 import { memoryCommand } from './memory.ts'
+import { moduleList } from './modules.ts'
 import { persistenceCommands } from './persistence.ts'
 import { shutdownCommand } from './shutdown.ts'
 import { slowlogCommand } from './slowlog.ts'
@@ -60,10 +61,6 @@ function wait(call: Call): void {
   else if (node.replicas === null) reply.integer(0)
   else if (call.mayBlock && !session.isProxied) node.replicas.wait(session, replicaCount, timeoutMs)
   else reply.integer(node.replicas.countNow())
-}
-
-function moduleList(call: Call): void {
-  call.reply.array(0)
 }
 
 function moduleHelp(call: Call): void {
@@ -125,7 +122,7 @@ export const serverCommands: readonly Command[] = [
     group: 'server',
     since: '4.0.0',
     complexity: 'Depends on subcommand',
-    summary: 'Returns information about modules, which are not supported',
+    summary: 'Returns information about built-in modules',
     syntax: '',
     subcommands: [
       {
@@ -136,7 +133,7 @@ export const serverCommands: readonly Command[] = [
         serve: moduleList,
         since: '4.0.0',
         complexity: 'O(1)',
-        summary: 'Returns the modules loaded',
+        summary: 'Lists the built-in JSON support as `ReJSON`',
         syntax: '',
       },
       {

@@ -321,6 +321,17 @@ export const routingVerbs = {
     bodyBytesMax: 0,
     reply: values,
   },
+  /** The sender's script has passed `busy-reply-threshold` (catalogs/busy-primary.ts). */
+  scriptBusy: { ...notice, number: 78, name: 'script-busy', fields: [] },
+  /** Reply: the -BUSY error that the receiver's clients get now, or an empty string. */
+  busyError: {
+    ...notice,
+    number: 79,
+    name: 'busy-error',
+    isForEdgeKeys: true,
+    fields: [],
+    reply: { fields: tuple<[error: string]>(isText(256)), bodyBytesMax: 0 },
+  },
   /** Makes every node refuse a script (refused-scripts.ts). */
   refusedScript: {
     ...notice,

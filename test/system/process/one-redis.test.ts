@@ -3,12 +3,15 @@
  * Covers pipeline ordering and long scripts.
  */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { connect } from 'node:net'
 import test, { after, before } from 'node:test'
+import { HTTP_OFFSET } from '../../../src/config/ports.ts'
 import { type MeshMember, MeshProcesses, STABLE_FLAGS } from '../../support/mesh-processes.ts'
 import { encodeRequest } from '../../support/reply.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
 import { sized } from '../../support/thorough.ts'
-import { ENDLESS, TEST_TIMEOUT, text, untilBusy } from './long-scripts.ts'
+import { ENDLESS, plain, TEST_TIMEOUT, text, untilBusy } from './long-scripts.ts'
 import { primariesOf } from './primaries.ts'
 
 const ROUNDS = sized(1500, 100_000)
@@ -112,13 +115,51 @@ test(
           'EVAL return 0',
         ])
           assert.match(await text(client, ...request.split(' ')), /^BUSY /, request)
+        assert.match(await untilBusy(client), new RegExp(`${kind} KILL`))
+        assert.equal((await fetch(`http://127.0.0.1:${entry.port + HTTP_OFFSET}/healthz`)).status, 200)
         await client.call('MULTI')
-        await client.call('SET', 'k', 'v')
+        assert.match(await untilBusy(client, 'SET', 'k', 'v'), /^BUSY /)
         assert.match(await text(client, 'EXEC'), /^EXECABORT .*BUSY /)
         assert.equal(await text(client, kind, 'KILL'), 'OK')
+        assert.equal(await text(client, 'PING'), 'PONG')
         assert.match(String((await caller.next()).value), /killed by user/)
         assert.equal(await text(client, 'EXISTS', 'k'), '0')
       }
     }
   },
 )
+
+test(
+  'a redirect is broken once its target has sent QUIT, even if the socket stays open',
+  TEST_TIMEOUT,
+  async (t) => {
+    const target = connect({ host: '127.0.0.1', port: entries[0]!.port, allowHalfOpen: true })
+    t.after(() => target.destroy())
+    target.write('CLIENT ID\r\n')
+    const id = String(await once(target, 'data')).slice(1, -2)
+    const [client, writer] = [await entries[0]!.connect(), await entries[1]!.connect()]
+    await client.call('HELLO', '3')
+    assert.equal(await text(client, 'CLIENT', 'TRACKING', 'ON', 'REDIRECT', id), 'OK')
+    await client.call('GET', 'tracked')
+    target.write('QUIT\r\n')
+    await once(target, 'data')
+    await writer.call('SET', 'tracked', '1')
+    await client.waitForPushes(1)
+    assert.deepEqual(client.pushes.map(plain)[0], ['tracking-redir-broken', id])
+    client.destroy()
+  },
+)
+
+test('replicas apply a JSON.ARRPOP that only RESP3 accepts, and JSON.NUMPOWBY', TEST_TIMEOUT, async () => {
+  const client = await entries[0]!.connect()
+  for (const request of [
+    'HELLO 3',
+    'MESH CONSISTENCY WRITE ALL',
+    'JSON.SET doc $ [3,2]',
+    'JSON.NUMPOWBY doc $[0] 2',
+  ])
+    await client.call(...request.split(' '))
+  assert.equal(await text(client, 'JSON.ARRPOP', 'doc', 'FORMAT', 'EXPAND', '$'), '2')
+  await client.call('READONLY')
+  assert.equal(await text(client, 'JSON.GET', 'doc'), '[9]')
+})

@@ -28,7 +28,7 @@ const MORE = [
   'JSON.SET :json :jsonPath :jsonValue',
   'JSON.SET :json $ :jsonValue',
   'JSON.MSET {:json :jsonPath :jsonValue}',
-  '(JSON.MERGE|JSON.ARRAPPEND|JSON.STRAPPEND|JSON.NUMINCRBY) :json :jsonPath :jsonValue',
+  '(JSON.MERGE|JSON.ARRAPPEND|JSON.STRAPPEND|JSON.NUMINCRBY|JSON.NUMPOWBY) :json :jsonPath :jsonValue',
   '(JSON.DEL|JSON.CLEAR|JSON.TOGGLE|JSON.ARRPOP) :json :jsonPath',
 ].map((text) =>
   compile(text, {

@@ -178,6 +178,75 @@ scenario(
   ['JSON.NUMINCRBY d $.b[0,2].a 1.5', [3.5, null]],
 )
 
+scenario(
+  'JSON.ARRINDEX tells integers from other numbers',
+  '[3.0,3]',
+  ['JSON.ARRINDEX d $ 3', [1]],
+  ['JSON.ARRINDEX d $ 3.00', [0]],
+)
+
+scenario('JSON.GET names a repeated path once', '{"a":1}', ['JSON.GET d $.a $.a', '{"$.a":[1]}'])
+
+scenario(
+  'JSON.SET refuses an index into an object',
+  '{}',
+  ['JSON.SET d $[0] 1', /^-ERR array index/],
+  ['JSON.SET d $[0] 1 XX', null],
+)
+
+scenario(
+  'JSON.NUMPOWBY is exact for integers, and refuses results that are not finite',
+  '[3,4,-1,"a"]',
+  ['JSON.NUMPOWBY d $[0,3] 39', '[4052555153018976267,null]'],
+  ['JSON.NUMPOWBY d [1] -1', '0.25'],
+  ['JSON.NUMPOWBY d [2] 9223372036854775807', '-1'],
+  ['JSON.NUMPOWBY d [0] 9223372036854775807', /^-ERR result is not a number/],
+  ['JSON.NUMPOWBY d [2] 0.5', /^-ERR result is not a number/],
+)
+
+scenario(
+  'JSON.MERGE reaches matches inside other matches',
+  '{"a":{"b":{"b":1,"list":[0,{"b":{"x":1}}]}}}',
+  [`JSON.MERGE d $..b '{"f":3}'`, 'OK'],
+  ['JSON.GET d .a.b', '{"b":{"f":3},"list":[0,{"b":{"x":1,"f":3}}],"f":3}'],
+  [`JSON.MERGE d $..b '{"b":null,"list":1}'`, 'OK'],
+  ['JSON.GET d .a.b', '{"list":1,"f":3}'],
+)
+
+scenario(
+  'FORMAT needs RESP3 and a format that the command knows',
+  '{"format":[1,2]}',
+  ['JSON.GET d FORMAT EXPAND $', /not supported on RESP2/],
+  ['JSON.ARRPOP d format 0', '1'],
+  ['HELLO 3', /proto/],
+  ['JSON.GET d FORMAT STRINGS $', /wrong reply format/],
+  ['JSON.ARRPOP d FORMAT EXPAND .format', /legacy paths/],
+  ['JSON.GET d FORMAT STRING format', '[2]'],
+  ['JSON.ARRPOP d FORMAT STRINGS $.format', ['2']],
+)
+
+test('FORMAT EXPAND and EXPAND1 return RESP3 types', () => {
+  const harness = new NodeHarness()
+  const wire = (line: string): string =>
+    harness
+      .run(...line.split(' '))
+      .replaceAll('\r\n', ' ')
+      .trim()
+  wire('HELLO 3')
+  wire('JSON.SET d $ [{"a":"x"},"s",true,null,1,1.5]')
+  assert.equal(wire('JSON.GET d FORMAT EXPAND $ $.none'), '*2 *1 *6 %1 $1 a $1 x $1 s #t _ :1 ,1.5 *0')
+  assert.equal(wire('JSON.GET d FORMAT EXPAND1 $[*]'), '*1 *6 $9 {"a":"x"} $3 "s" #t _ :1 ,1.5')
+  assert.equal(wire('JSON.ARRPOP d FORMAT EXPAND $ 0'), '*1 %1 $1 a $1 x')
+})
+
+scenario(
+  'MODULE LIST and INFO name the JSON module',
+  '1',
+  ['MODULE LIST', /^name,ReJSON,ver,20800,/],
+  ['INFO', /^module:name=ReJSON,ver=20800,/m],
+  ['INFO modules', /^module:name=ReJSON,/m],
+)
+
 test('a document that is too deep or too large is refused, and changes nothing', () => {
   const harness = new NodeHarness()
   const nested = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth)

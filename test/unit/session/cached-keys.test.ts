@@ -23,7 +23,7 @@ function assertKeepsNothing(use: () => void): void {
 test('the table of tracked keys does not grow while keys are read and invalidated', () => {
   const world = new SessionHarness()
   const [{ tracking }, { session }] = [world.node, world.client()]
-  tracking.keysMax = 3
+  tracking.setKeysMax(3)
   for (const key of KEYS) tracking.onRead(session, key)
   assertKeepsNothing(() => {
     tracking.onChanged('b', null, false)

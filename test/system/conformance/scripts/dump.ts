@@ -2,7 +2,7 @@
  * Conformance cases for DUMP, RESTORE and MIGRATE. Payload bytes differ between servers, so RESTORE is given Redis 7.0
  * payloads. test/system/transfer/ tests real transfers.
  */
-import { type Case, ignore, near, typeOnly } from '../script.ts'
+import { type Case, near, typeOnly } from '../script.ts'
 
 const STRING = Buffer.from('0001760a009108ceb219388ace', 'hex')
 const LIST = Buffer.from('1201020c0c00000002008161020101ff0a0094962b23ac17aa85', 'hex')
@@ -23,5 +23,5 @@ export const cases: readonly Case[] = [
   { name: 'RESTORE sets the frequency', config: { 'maxmemory-policy': 'allkeys-lfu', 'lfu-decay-time': '0' }, run: [restore('k', '0', STRING, 'FREQ 100'), 'OBJECT FREQ k'] },
   { name: 'RESTORE wakes a blocked client, and runs in a transaction', run: ['c2> BLPOP k 0', 'MULTI', restore('k', '0', LIST), 'EXEC', 'await c2', 'LRANGE k 0 -1'] },
   { name: 'MIGRATE checks its arguments, and keeps a key that it cannot send', run: ['SET k v', ...['none 0 100', 'k x 100', 'k 0 x', 'k 0 100 BOGUS', 'k 0 100 AUTH', 'k 0 100 AUTH2 a', 'k 0 100 KEYS a', '"" 0 100 KEYS', '"" 0 100 KEYS none', 'k 0 100', '"" 0 100 COPY AUTH KEYS KEYS k'].flatMap((args) => [`MIGRATE 127.0.0.1 1 ${args}`]), 'COMMAND GETKEYS MIGRATE h 1 "" 0 1 AUTH KEYS KEYS a b', 'COMMAND GETKEYS MIGRATE h 1 k 0 1', 'GET k'] },
-  { name: 'REPLCONF prepares a snapshot', run: ['REPLCONF', 'REPLCONF capa', 'REPLCONF capa eof', 'REPLCONF rdb-only 1', ignore('REPLICAOF no one')] },
+  { name: 'REPLCONF prepares a snapshot', run: ['REPLCONF', 'REPLCONF capa', 'REPLCONF capa eof', 'REPLCONF rdb-only 1', 'REPLICAOF no one'] },
 ]
