@@ -3,7 +3,7 @@
  * Blocking itself is handled by `call.block`.
  */
 import { SYNTAX_ERROR } from './arguments.ts'
-import { type Call, WRONG_TYPE_REF } from './call.ts'
+import { type Call, refuse, WRONG_TYPE_REF } from './call.ts'
 
 /** Result of `readTimeoutMs` if the timeout is invalid; the error reply is already written. */
 export const INVALID_TIMEOUT = -1
@@ -18,12 +18,18 @@ export function readTimeoutMs(call: Call, i: number): number {
   let seconds = call.float(i)
   // Redis reads a long double here: a number that overflows only a double is valid, but too large.
   const isHuge = seconds !== seconds && Math.abs(Number(call.args.text(i))) === Number.POSITIVE_INFINITY
-  if (isHuge) seconds = INT64_LIMIT
+  if (isHuge) seconds = Number(call.args.text(i))
   const timeoutMs = Math.ceil(seconds * 1000)
-  if (timeoutMs !== timeoutMs) call.reply.error('ERR timeout is not a float or out of range')
-  else if (timeoutMs < 0 || timeoutMs >= INT64_LIMIT) call.reply.error('ERR timeout is negative')
-  else return timeoutMs
+  if (Number.isNaN(timeoutMs)) call.reply.error('ERR timeout is not a float or out of range')
+  else if (checkTimeout(call, timeoutMs)) return timeoutMs
   return INVALID_TIMEOUT
+}
+
+/** Writes an error reply and returns false unless the timeout gives a deadline that fits in an int64. */
+export function checkTimeout(call: Call, timeoutMs: number): boolean {
+  if (Number.isNaN(timeoutMs)) return refuse(call, 'ERR timeout is not an integer or out of range')
+  if (timeoutMs < 0) return refuse(call, 'ERR timeout is negative')
+  return call.nowMs + timeoutMs < INT64_LIMIT || refuse(call, 'ERR timeout is out of range')
 }
 
 /** The type-specific part of the multi-key pops. The callbacks write the reply and pop from `ref`, the key at argument i. */
@@ -72,7 +78,6 @@ export function multiPop(call: Call, collection: Poppable, isBlocking: boolean):
 /** Returns the argument index of the first key that holds `type`, or 0 after blocking the client or writing a reply. */
 function findOrWait(call: Call, firstKey: number, lastKey: number, type: number, timeoutMs: number): number {
   for (let i = firstKey; i <= lastKey; i++) {
-    if (!call.node.waiters.mayConsume(call.args, i)) continue
     found.ref = call.findTypedForWrite(i, type)
     if (found.ref === WRONG_TYPE_REF) return 0
     if (found.ref !== 0) return i

@@ -136,9 +136,9 @@ export class CommandSpec {
     return (this.flags & MAY_WRITE) !== 0 && this.onlyReads?.(args) !== true
   }
 
-  /** True if this request may block its client. */
+  /** True if this request may block its client on keys. WAIT and WAITAOF block without keys. */
   mayWait(args: Args): boolean {
-    return (this.flags & BLOCKING) !== 0 && this.findTimeoutMs?.(args) !== 0
+    return (this.findTimeoutMs?.(args) ?? this.timeout) !== 0
   }
 
   #validate(): void {
@@ -167,7 +167,8 @@ export class CommandSpec {
       fail('effect self needs one key')
     if ((this.flags & MOVABLE_KEYS) !== 0 && this.findKeys === undefined)
       fail('movable keys without a key finder')
-    if (((this.flags & BLOCKING) !== 0) !== (this.timeout !== 0 || this.findTimeoutMs !== undefined))
+    const blocksOnKeys = hasKeys && (this.flags & BLOCKING) !== 0
+    if (blocksOnKeys !== (this.timeout !== 0 || this.findTimeoutMs !== undefined))
       fail('waits without a timeout')
     if (this.flags & NO_MANDATORY_KEYS && !hasKeys) fail('optional keys without a key finder')
   }

@@ -56,8 +56,6 @@ const ERROR_PREFIX = 45
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
 /** Commands that run immediately inside MULTI instead of being queued. Subcommands such as CLUSTER RESET do not. */
 const RUNS_INSIDE_MULTI = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
-/** Queued commands need memory too. When memory is full, only these commands are accepted inside MULTI. */
-const ENDS_MULTI = new Set(['exec', 'discard', 'quit', 'reset'])
 
 export class Dispatch {
   readonly #node: NodeState
@@ -404,7 +402,7 @@ export class Dispatch {
     if (scripting.remote !== null && reportsBusyPrimary(session, spec))
       return this.#holdOrRejectAsBusy(scripting.remote, session, spec, args)
     scripting.isMemoryFull = this.ensureCapacity() !== undefined
-    if (needsMemory(session, spec) && this.#lacksCapacity(scripting.isMemoryFull, spec, args))
+    if ((flags & DENYOOM) !== 0 && this.#lacksCapacity(scripting.isMemoryFull, spec, args))
       return this.#rejectOutOfSpace(session, spec)
     if (
       session.transaction !== null &&
@@ -598,12 +596,6 @@ export class Dispatch {
       session.writer.truncate(before)
     }
   }
-}
-
-function needsMemory(session: Session, spec: CommandSpec): boolean {
-  if ((spec.flags & DENYOOM) !== 0) return true
-  // The client of a forwarded transaction has already received QUEUED, so queueing alone must not fail it.
-  return session.transaction !== null && !session.isProxied && !ENDS_MULTI.has(spec.fullName)
 }
 
 /** Other requests either get -BUSY from the primary, or remain available, such as INFO and cached reads. */

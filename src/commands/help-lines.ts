@@ -8,7 +8,7 @@ export function writeHelp(reply: ReplyWriter, container: string, lines: readonly
   reply.status(`${container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`)
   for (const line of lines) reply.status(line)
   reply.status('HELP')
-  reply.status('    Prints this help.')
+  reply.status('    Print this help.')
 }
 
 /** The error for an existing sub-command with a wrong number of arguments. */

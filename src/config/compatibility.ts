@@ -26,7 +26,7 @@ function immutable(directive: Directive): Directive {
   return { ...directive, isMutable: false }
 }
 
-/** `alias` is the name from before Redis replaced `slave` and `ziplist`. */
+/** `alias` is an older name that Redis still accepts. */
 function withAlias(alias: string, directive: Directive): Directive {
   return { ...directive, aliases: [alias] }
 }
@@ -126,10 +126,13 @@ export const localCompatDirectives: readonly Directive[] = [
     choice('oom-score-adj', ['no', 'yes', 'relative', 'absolute'], 'Adjust the OOM score of the process.'),
     list('oom-score-adj-values', '0 200 800', 3, 'The values of that adjustment.'),
     text('ignore-warnings', '', 'Start warnings to ignore.'),
-    immutable(text('server_cpulist', '', 'CPUs of the server.')),
-    immutable(text('bio_cpulist', '', 'CPUs of background threads.')),
-    immutable(text('aof_rewrite_cpulist', '', 'CPUs of the rewriting process.')),
-    immutable(text('bgsave_cpulist', '', 'CPUs of the saving process.')),
+    withAlias('server_cpulist', immutable(text('server-cpulist', '', 'CPUs of the server.'))),
+    withAlias('bio_cpulist', immutable(text('bio-cpulist', '', 'CPUs of background threads.'))),
+    withAlias(
+      'aof_rewrite_cpulist',
+      immutable(text('aof-rewrite-cpulist', '', 'CPUs of the rewriting process.')),
+    ),
+    withAlias('bgsave_cpulist', immutable(text('bgsave-cpulist', '', 'CPUs of the saving process.'))),
     choices(
       'shutdown-on-sigterm',
       ['default', 'save', 'nosave', 'now', 'force'],
@@ -153,6 +156,12 @@ export const localCompatDirectives: readonly Directive[] = [
         'local0',
       ),
     ),
+  ]),
+  ...withoutEffect('it controls the crash report of Redis, and a node writes none', [
+    bool('hide-user-data-from-log', 'no', 'Omit keys and arguments from crash reports.'),
+  ]),
+  ...withoutEffect('strings are always compared byte by byte, as in the C locale', [
+    text('locale-collate', '', 'The locale of SORT ALPHA and of comparisons in Lua.'),
   ]),
   ...withoutEffect(NO_ALLOCATOR, [
     immutable(int('io-threads', 1, [1, 128], 'Threads for reading and writing.')),
@@ -216,6 +225,7 @@ export const networkCompatDirectives: readonly Directive[] = [
   ]),
   ...withoutEffect(NO_CLUSTER_FILE, [
     immutable(text('cluster-config-file', 'nodes.conf', 'The Redis Cluster state file.')),
+    text('cluster-announce-human-nodename', '', 'The name of the node in logs.'),
     int('cluster-node-timeout', 15000, [0, INT64_MAX], 'Milliseconds until a node is failing.'),
     immutable(int('cluster-port', 0, [0, 65535], 'The bus port. Here: bus-port.')),
     choice(
@@ -239,6 +249,15 @@ export const networkCompatDirectives: readonly Directive[] = [
     ),
     withAlias('cluster-slave-no-failover', bool('cluster-replica-no-failover', 'no', 'Never fail over.')),
     bytes('cluster-link-sendbuf-limit', 0, [0, UINT64_MAX], 'Unsent bytes of a link.'),
+  ]),
+  ...withoutEffect('the runtime decides how many connections it accepts at a time', [
+    int('max-new-connections-per-cycle', 10, [1, 1000], 'Connections accepted per event loop iteration.'),
+    int(
+      'max-new-tls-connections-per-cycle',
+      1,
+      [1, 1000],
+      'TLS connections accepted per event loop iteration.',
+    ),
   ]),
   ...withoutEffect(NO_NETWORK, [
     text('bind-source-addr', '', 'Source address of outgoing connections.'),

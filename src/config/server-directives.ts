@@ -1,6 +1,6 @@
 /**
  * Directives for networking, access control, client limits, logging and monitoring. Names, ranges and defaults match
- * Redis 7.0 unless a directive's `doc` explains the difference.
+ * Redis 7.4 unless a directive's `doc` explains the difference.
  */
 import { type Directive, INT_MAX, INT64_MAX, UINT32_MAX } from './directive.ts'
 
@@ -296,7 +296,7 @@ export const serverDirectives = [
     isPerNode: true,
     type: 'enum',
     default: 'notice',
-    values: ['debug', 'verbose', 'notice', 'warning'],
+    values: ['debug', 'verbose', 'notice', 'warning', 'nothing'],
     isMutable: true,
     spellings: ['log-level'],
     doc: 'The lowest level of messages to log.',

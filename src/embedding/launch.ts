@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs'
 import { monotonicMs } from '../../gossip/index.ts'
 import { type Loaded, loadConfig } from '../config/index.ts'
-import { Log, type LogLevel } from '../log/log.ts'
+import { Log, type LogThreshold } from '../log/log.ts'
 import type { MeshNode } from '../mesh/node.ts'
 import { isPortTaken, RunningNode } from '../process/running-node.ts'
 import { authenticatorOf } from './authenticator.ts'
@@ -75,7 +75,7 @@ function makeNode({ config }: Loaded, { authenticate, log }: NodeOptions): Runni
     sink: (line) => log && queueMicrotask(() => log(line)),
     nowMs: () => Date.now(),
     node: config.text('id'),
-    level: config.text('loglevel') as LogLevel,
+    level: config.text('loglevel') as LogThreshold,
     format: config.text('log-format') === 'pretty' ? 'pretty' : 'json',
   })
   const running = new RunningNode(config, output, { collectGarbage: (done) => done() })

@@ -6,6 +6,8 @@
  * Redis' names and pino's numbers. Fields whose names suggest a secret are redacted.
  */
 export type LogLevel = 'debug' | 'verbose' | 'notice' | 'warning'
+/** The lowest level that is written. */
+export type LogThreshold = LogLevel | 'nothing'
 export type LogFormat = 'json' | 'pretty'
 export type LogFields = Readonly<Record<string, unknown>>
 
@@ -14,11 +16,17 @@ export interface LogOptions {
   readonly sink: (line: string) => void
   readonly nowMs: () => number
   readonly node?: string
-  readonly level?: LogLevel
+  readonly level?: LogThreshold
   readonly format?: LogFormat
 }
 
-const LEVEL_NUMBERS: Readonly<Record<LogLevel, number>> = { debug: 10, verbose: 20, notice: 30, warning: 40 }
+const LEVEL_NUMBERS: Readonly<Record<LogThreshold, number>> = {
+  debug: 10,
+  verbose: 20,
+  notice: 30,
+  warning: 40,
+  nothing: Number.POSITIVE_INFINITY,
+}
 
 const LINES_PER_SECOND_MAX = 10
 const WINDOW_MS = 1000
@@ -72,7 +80,7 @@ export class Log {
     return new Log(this.output, component, this.output)
   }
 
-  setLevel(level: LogLevel): void {
+  setLevel(level: LogThreshold): void {
     this.output.threshold = LEVEL_NUMBERS[level]
   }
 

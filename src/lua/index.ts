@@ -31,6 +31,7 @@ import {
   connection,
   functionMembers,
   loadingMembers,
+  osMembers,
   raiseError,
   scriptMembers,
 } from './redis/redis-library.ts'
@@ -62,6 +63,7 @@ function globalsWith(redis: Members): Table {
     ...baseLibrary,
     coroutine: coroutineLibrary,
     math: mathLibrary,
+    os: libraryOf(osMembers),
     string: stringLibrary,
     table: tableLibrary,
     bit: bitLibrary,

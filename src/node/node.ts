@@ -12,7 +12,7 @@ import {
   type RequestScan,
   unlimitedOutput,
 } from '../../resp/index.ts'
-import { commandNamesOf } from '../commands/acl/permissions.ts'
+import { commandNamesOf, reauthorizeBlocked } from '../commands/acl/permissions.ts'
 import { Call } from '../commands/call.ts'
 import { BLOCKING } from '../commands/command.ts'
 import type { CommandSpec } from '../commands/command-spec.ts'
@@ -139,6 +139,7 @@ export class Node {
     this.dispatch = new Dispatch(this.state, this.table, this.executor, this.eviction)
     this.replay = new Replay(this.state, this.table)
     this.snapshotSource = this.snapshots = new Snapshots(this.state)
+    this.state.reauthorizeBlocked = (session) => reauthorizeBlocked(this.executor.call, session)
     this.state.runNested = (session, spec, args) =>
       this.executor.executeQueued(session, spec as CommandSpec, args)
     const scripts = new ScriptRunner(this.executor)

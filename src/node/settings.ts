@@ -5,7 +5,7 @@
 import { limitLargePool, type OutputLimits, pooledBytesMax, type ServerLimits } from '../../resp/index.ts'
 import { shareOf } from '../config/container-memory.ts'
 import type { Config, DirectiveName } from '../config/index.ts'
-import type { LogLevel } from '../log/log.ts'
+import type { LogThreshold } from '../log/log.ts'
 import type { NodeState } from '../session/node-state.ts'
 import { dumpAllowanceBytes } from '../session/request-limits.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
@@ -192,7 +192,7 @@ const SETTINGS: readonly Setting[] = [
   },
   {
     directives: ['loglevel'],
-    apply: (node, config) => node.state.log.setLevel(config.text('loglevel') as LogLevel),
+    apply: (node, config) => node.state.log.setLevel(config.text('loglevel') as LogThreshold),
   },
 ]
 

@@ -5,7 +5,7 @@
 
 import { DiskFailure } from '../disk/data-directory.ts'
 import { lostLinesText } from '../log/line-sink.ts'
-import { Log, type LogLevel } from '../log/log.ts'
+import { Log, type LogThreshold } from '../log/log.ts'
 import { xxhashReady } from '../store/xxhash.ts'
 import { hasSecretFile } from '../transport/secret-file.ts'
 import { limitHeapGrowth } from '../tuning/heap.ts'
@@ -33,7 +33,7 @@ export async function runNode(argv: readonly string[], isEdge = false): Promise<
     sink: (line) => output.write(line),
     nowMs: () => Date.now(),
     node: config.text('id'),
-    level: config.text('loglevel') as LogLevel,
+    level: config.text('loglevel') as LogThreshold,
     format: format === 'pretty' || (format === 'auto' && process.stdout.isTTY) ? 'pretty' : 'json',
   })
   limitHeapGrowth()

@@ -24,6 +24,7 @@ import { stricter } from '../session/consistency-level.ts'
 import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
 import { acceptsStaleReads, type Session } from '../session/session.ts'
+import type { WaitCheck } from '../session/waiters.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
 import { writePermitOf } from './forwarding/forwarded-requests.ts'
@@ -299,6 +300,10 @@ export class Router implements RequestRouter {
 
   unblock(session: Session, withError: boolean): boolean {
     return this.#deps.waits.remote.unblock(session, withError)
+  }
+
+  recheckWait(session: Session, check: WaitCheck): void {
+    this.#deps.waits.remote.recheck(session, check)
   }
 
   forgetWritten(): void {

@@ -17,7 +17,7 @@ import { OPCODE } from '../rdb/rdb-types.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { CATALOG_FULL, memoryOf } from './catalog.ts'
 
-/** The RDB version of Redis 7.0, which introduced functions. */
+/** The RDB version of Redis 7.0, which introduced functions. Older servers and Valkey would refuse that of 7.4. */
 const RDB_VERSION = 10
 export const WRONG_FOOTER = 'ERR DUMP payload version or checksum are wrong'
 const UNREADABLE = 'ERR Failed loading library payload'

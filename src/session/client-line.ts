@@ -1,5 +1,5 @@
 /**
- * Formats a session as a CLIENT LIST line with the same fields as Redis 7.0, and determines its client type. Fields
+ * Formats a session as a CLIENT LIST line with the same fields as Redis 7.4, and determines its client type. Fields
  * with no exact equivalent here (reply buffers) show the closest value.
  */
 import type { Args } from '../../resp/index.ts'
@@ -54,11 +54,13 @@ export function clientLine(session: Session, nowMs: number, running?: Args): str
     `sub=${subscriptions === null ? 0 : subscriptions.channel.size}`,
     `psub=${subscriptions === null ? 0 : subscriptions.pattern.size}`,
     `ssub=${subscriptions === null ? 0 : subscriptions.shard.size}`,
-    `multi=${transaction === null ? -1 : transaction.count} qbuf=${queryBytes} qbuf-free=${queryFreeBytes}`,
+    `multi=${transaction === null ? -1 : transaction.count} watch=${session.watches?.keyCount ?? 0}`,
+    `qbuf=${queryBytes} qbuf-free=${queryFreeBytes}`,
     `argv-mem=${argumentBytes} multi-mem=${transactionBytes} rbs=${writer.bytes.length} rbp=${writer.length}`,
     `obl=${writer.length} oll=${waitingBytes === 0 ? 0 : 1} omem=${waitingBytes} tot-mem=${totalBytes}`,
     `events=${waitingBytes === 0 ? 'r' : 'rw'} cmd=${session.lastCommand} user=${session.user.name}`,
     `redir=${session.tracker?.redirectId ?? -1} resp=${session.protocol}`,
+    `lib-name=${session.libName} lib-ver=${session.libVersion}`,
   ].join(' ')
 }
 

@@ -14,12 +14,15 @@ export interface ClientFilter {
   readonly localAddress: string | undefined
   readonly type: ClientType | undefined
   readonly userName: string | undefined
+  /** Matches clients that connected at or before this time. */
+  readonly createdUntilMs: number | undefined
 }
 
 export interface ClientStats {
   connected: number
   blocked: number
   subscribed: number
+  watching: number
   inputBytesMax: number
   outputBytesMax: number
   inputBytes: number
@@ -89,6 +92,7 @@ export class Clients {
       connected: this.#byId.size,
       blocked: 0,
       subscribed: 0,
+      watching: 0,
       inputBytesMax: 0,
       outputBytesMax: 0,
       inputBytes: 0,
@@ -98,6 +102,7 @@ export class Clients {
       const { bufferBytes, queuedBytes } = session.connection
       if (session.isBlocked) stats.blocked++
       if (session.subscriptions !== null) stats.subscribed++
+      if (session.watches?.keyCount) stats.watching++
       stats.inputBytes += bufferBytes
       stats.outputBytes += queuedBytes
       stats.inputBytesMax = Math.max(stats.inputBytesMax, bufferBytes)
@@ -153,6 +158,7 @@ function matches(session: Session, filter: ClientFilter): boolean {
     (filter.address === undefined || session.connection.remoteAddress === filter.address) &&
     (filter.localAddress === undefined || session.connection.localAddress === filter.localAddress) &&
     (filter.type === undefined || typeOfSession(session) === filter.type) &&
+    (filter.createdUntilMs === undefined || session.createdMs <= filter.createdUntilMs) &&
     (filter.userName === undefined || session.user.name === filter.userName)
   )
 }

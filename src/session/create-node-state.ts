@@ -107,6 +107,7 @@ export function createNodeState(
     isDraining: false,
     onError: rethrow,
     runNested() {},
+    reauthorizeBlocked() {},
     notifyKeyspace: (...event) => publishKeyspaceEvent(state, ...event),
   }
   watchUserChanges(state)

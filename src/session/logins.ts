@@ -106,6 +106,7 @@ export function revalidateSessions(node: NodeState, wasKnown: boolean): void {
     // A user may have deleted itself, alone or in a transaction.
     if (mustDisconnect)
       disconnect(node, session, session.lastCommand.startsWith('acl|') || session.connection.isReplying)
+    else if (session.isBlocked) node.reauthorizeBlocked(session)
   }
 }
 

@@ -214,6 +214,8 @@ export interface NodeState {
   onError: OnError
   /** Runs a command nested in the current one (from the EXEC queue). The nested command must not block. */
   runNested: (session: Session, spec: unknown, args: Args) => void
+  /** Checks a blocked request against its user's new rules. */
+  reauthorizeBlocked: (session: Session) => void
   notifyKeyspace(
     eventClass: number,
     event: string,

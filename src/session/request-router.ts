@@ -3,6 +3,7 @@
  */
 import type { Args } from '../../resp/index.ts'
 import type { Session } from './session.ts'
+import type { WaitCheck } from './waiters.ts'
 
 /** The fields of a command definition that the router reads. */
 export interface RoutedCommand {
@@ -95,6 +96,8 @@ export interface RequestRouter {
   onTurnEnd(session: Session): void
   /** Implements CLIENT UNBLOCK. Returns false if the session is not blocked on another node. */
   unblock(session: Session, withError: boolean): boolean
+  /** Ends the session's wait on another node if `check` returns an error. */
+  recheckWait(session: Session, check: WaitCheck): void
   /** The client has disconnected. */
   forget(session: Session): void
 }

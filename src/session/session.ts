@@ -241,6 +241,10 @@ export class WatchList {
   readonly remote: RemoteKey[] = []
   bytes = 0
   isTouched = false
+
+  get keyCount(): number {
+    return this.names.size + this.remote.length
+  }
 }
 
 /** Writes an error reply. Returns false, the router's result for "do not run". */

@@ -4,7 +4,7 @@
  * A blocking command that finds no data parks its session with a copy of its arguments. Changing a key with waiters
  * only marks it as ready. After the command, `serveReady` reruns the parked requests: keys in the order they became
  * ready, and each key's clients in the order they blocked. This repeats until no key is ready, because a served request
- * may push to another key. As in Redis 7.0, a woken request may consume only from the ready key (`mayConsume`).
+ * may push to another key. As in Redis, a woken request runs from the start, so it may consume from any of its keys.
  */
 import type { Args } from '../../resp/index.ts'
 import { hashOf } from '../store/index/hash-slot.ts'
@@ -19,6 +19,9 @@ export type RunAgain<Spec> = (session: Session, spec: Spec, args: Args, database
 
 /** Whether to rerun the request, given the current entry of one of its keys (0 if missing). */
 export type WaitCondition = (ref: number) => boolean
+
+/** Returns an error if a blocked request must not wait any longer. */
+export type WaitCheck = (spec: unknown, args: Args) => string | undefined
 
 export interface WaitOptions {
   /** A rewritten request to park instead of the original. */
@@ -131,6 +134,16 @@ export class Waiters<Spec = unknown> {
     session.connection.block()
   }
 
+  /** Number of keys whose removal would wake a waiter. */
+  countConditionalKeys(): number {
+    let count = 0
+    for (const head of this.#byHash.values()) {
+      for (let key: WaitedKey<Spec> | undefined = head; key !== undefined; key = key.next)
+        if (key.hasConditions && [...key.waiters].some(({ options }) => options.condition !== null)) count++
+    }
+    return count
+  }
+
   isWaiting(session: Session): boolean {
     return this.#bySession.has(session)
   }
@@ -229,6 +242,16 @@ export class Waiters<Spec = unknown> {
     if (waiter === undefined) return false
     this.#cancel(waiter, withError ? UNBLOCKED_ERROR : null)
     return true
+  }
+
+  /** Ends the session's wait if `check` returns an error, and then returns the command that was waiting. */
+  recheck(session: Session, check: WaitCheck): Spec | undefined {
+    const waiter = this.#bySession.get(session)
+    if (waiter === undefined) return undefined
+    const error = check(waiter.spec, waiter.args)
+    if (error === undefined) return undefined
+    this.#cancel(waiter, error)
+    return waiter.spec
   }
 
   /** Removes the waiters that match `predicate` without replying. The caller becomes responsible for their clients. */

@@ -35,7 +35,7 @@ export class Watches {
   /** Returns an error if the additional keys would exceed the session's limits. */
   refusal(session: Session, count: number, bytes: number): string | undefined {
     const list = session.watches
-    const isTooMany = count + (list === null ? 0 : list.names.size + list.remote.length) > WATCHED_KEYS_MAX
+    const isTooMany = count + (list === null ? 0 : list.keyCount) > WATCHED_KEYS_MAX
     const isTooLong = bytes + (list === null ? 0 : list.bytes) > WATCHED_BYTES_MAX
     return isTooMany || isTooLong ? TOO_MANY_KEYS : undefined
   }

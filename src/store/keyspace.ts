@@ -447,7 +447,9 @@ export class Keyspace {
   #onLargeChanged(ref: number): void {
     this.entries.account(ref)
     if ((this.entries.flagsOf(ref) & E.FLAG_FIELD_EXPIRY) === 0) return
-    const firstMs = this.entries.objectOf(ref).firstExpiryMs!
+    const hash = this.entries.objectOf(ref)
+    const firstMs = hash.firstExpiryMs!
+    this.entries.large.countFieldExpiry(hash, firstMs === 0 ? undefined : this.entries.databaseOf(ref))
     this.fieldExpiries ??= new ExpiryBounds()
     if (firstMs !== 0) this.fieldExpiries.noteExpiry(this.newSlot, firstMs)
   }

@@ -12,6 +12,14 @@ export interface AclEvent {
   readonly atMs: number
 }
 
+/** `atMs` is the time of the latest repeat. */
+interface AclLogEntry extends AclEvent {
+  readonly id: number
+  readonly count: number
+  readonly createdMs: number
+}
+
+const NO_DENIALS: Readonly<Record<AclEvent['reason'], number>> = { auth: 0, command: 0, key: 0, channel: 0 }
 const GROUPING_WINDOW_MS = 60_000
 const GROUPING_SCAN_MAX = 10
 /** These strings are controlled by unauthenticated clients. */
@@ -20,14 +28,23 @@ const TEXT_LENGTH_MAX = 1024
 export class AclLog {
   entriesMax = 128
   /** Newest first. */
-  entries: (AclEvent & { readonly count: number })[] = []
+  entries: AclLogEntry[] = []
+  /** Totals for INFO, which ACL LOG RESET does not clear. */
+  denials = { ...NO_DENIALS }
+  #nextId = 0
+
+  resetDenials(): void {
+    this.denials = { ...NO_DENIALS }
+  }
 
   add(input: AclEvent): void {
     const [object, userName, clientInfo] = [input.object, input.userName, input.clientInfo].map(truncate)
     const event = { ...input, object: object!, userName: userName!, clientInfo: clientInfo! }
     const at = this.entries.slice(0, GROUPING_SCAN_MAX).findIndex((entry) => isRepeated(entry, event))
-    const count = at === -1 ? 1 : this.entries.splice(at, 1)[0]!.count + 1
-    this.entries.unshift({ ...event, count })
+    const { count, createdMs, id } =
+      at === -1 ? { count: 0, createdMs: event.atMs, id: this.#nextId++ } : this.entries.splice(at, 1)[0]!
+    this.entries.unshift({ ...event, count: count + 1, createdMs, id })
+    this.denials[event.reason]++
     this.entries.length = Math.min(this.entries.length, this.entriesMax)
   }
 }

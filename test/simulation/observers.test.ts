@@ -341,6 +341,37 @@ withEitherPlacement('CLIENT LIST has the clients of all nodes, each with an id o
   assert.deepEqual(replies, ['PONG', 'txt:', "ERR Unknown client type 'x'", 'last'])
 })
 
+withEitherPlacement('CLIENT KILL MAXAGE closes only the older clients, at all nodes', (scenario) => {
+  const older = scenario.atEach('PING')
+  scenario.pass(2000)
+  const younger = scenario.atEach('PING')
+  assert.equal(younger[0]!.call('CLIENT KILL MAXAGE 2'), `:${older.length}`)
+  scenario.until(() => older.every(({ isClosed }) => isClosed))
+  assert.ok(younger.every(({ isClosed }) => !isClosed))
+})
+
+withEitherPlacement('CLIENT INFO shows the library and the watched keys at any node', (scenario) => {
+  for (const client of scenario.atEach('CLIENT SETINFO LIB-NAME mine')) {
+    client.call('WATCH {t}a {t}b')
+    assert.match(client.text('CLIENT INFO'), / watch=2 .* lib-name=mine lib-ver=/)
+    assert.match(client.text('INFO clients'), /watching_clients:1\b/)
+  }
+})
+
+withEitherPlacement('a blocked client that loses access to its key gets NOPERM at any node', (scenario) => {
+  const operator = scenario.connect(scenario.replica)
+  operator.call('ACL SETUSER u on nopass +@all allkeys')
+  scenario.pass()
+  const clients = scenario.atEach('AUTH u x')
+  for (const client of clients) client.send('BLPOP k 0')
+  scenario.pass()
+  operator.call('ACL SETUSER u resetkeys')
+  scenario.pass()
+  operator.call('RPUSH k a')
+  for (const client of clients) assert.match(show(client.take()), /^-NOPERM No permissions to access a key/)
+  assert.equal(operator.call('LLEN k'), ':1')
+})
+
 withEitherPlacement('CLIENT KILL and CLIENT UNBLOCK find their clients at any node', (scenario) => {
   const operator = scenario.connect(scenario.replica)
   for (const client of scenario.atEach()) {

@@ -21,7 +21,7 @@ import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
-const NO_COMMAND = /no permissions to run the '|can't run this command|no permission to execute/
+const NO_COMMAND = /no permissions to run the '|no permission to execute/
 
 function wordsOf({ arity, fullName }: CommandSpec): string[] {
   const args = fullName.split('|')

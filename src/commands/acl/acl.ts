@@ -14,7 +14,7 @@ import { commandTableOf } from '../command-table.ts'
 import { ACL_CATEGORIES, categoriesOf } from '../documentation/command-info.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { type Merge, runOnPeers } from '../mesh-scope.ts'
-import { checkPermissions, sortError } from './permissions.ts'
+import { checkPermissions, commandDeniedText, sortError } from './permissions.ts'
 
 const HELP: readonly string[] = [
   'CAT [<category>]',
@@ -118,6 +118,11 @@ function save({ node: { config, log, ports, users }, reply }: Call): void {
   }
 }
 
+/** Redis shows the default payload flag too. It is not stored, where it would count against the limit on rules. */
+function withPayloadFlag(user: User): User {
+  return { ...user, payloadFlag: user.payloadFlag || 'sanitize-payload' }
+}
+
 function getUser(call: Call): void {
   const { args, node, reply } = call
   const user = node.users.get(args.text(2))
@@ -127,7 +132,7 @@ function getUser(call: Call): void {
       reply.bulkText(text)
   }
   const [root, ...others] = user.selectors
-  const flags = flagsOf(user)
+  const flags = flagsOf(withPayloadFlag(user))
   reply.map(6)
   reply.bulkText('flags')
   reply.set(flags.length)
@@ -179,9 +184,8 @@ function dryRun(call: Call): void {
   const { at, reason } = checkPermissions(call, user, spec, request) ?? {}
   if (reason === undefined) reply.ok()
   else if (reason === 'BY' || reason === 'GET') reply.bulkText(sortError(reason))
-  else if (reason === 'command')
-    reply.bulkText(`This user has no permissions to run the '${spec.fullName}' command`)
-  else reply.bulkText(`This user has no permissions to access the '${request.text(at!)}' ${reason}`)
+  else if (reason === 'command') reply.bulkText(commandDeniedText(user, spec.fullName))
+  else reply.bulkText(`User ${user.name} has no permissions to access the '${request.text(at!)}' ${reason}`)
 }
 
 function showLog(call: Call): void {
@@ -198,8 +202,8 @@ function showLog(call: Call): void {
   if (Number.isNaN(count)) return reply.error(NOT_AN_INTEGER)
   const entries = log.entries.slice(0, count)
   reply.array(entries.length)
-  for (const { atMs, clientInfo, context, count, object, reason, userName } of entries) {
-    reply.map(7)
+  for (const { atMs, clientInfo, context, count, createdMs, id, object, reason, userName } of entries) {
+    reply.map(10)
     reply.bulkText('count')
     reply.integer(count)
     for (const text of ['reason', reason, 'context', context, 'object', object, 'username', userName])
@@ -208,6 +212,12 @@ function showLog(call: Call): void {
     reply.double(Math.max(0, nowMs - atMs) / 1000)
     reply.bulkText('client-info')
     reply.bulkText(clientInfo)
+    reply.bulkText('entry-id')
+    reply.integer(id)
+    reply.bulkText('timestamp-created')
+    reply.integer(Math.floor(createdMs))
+    reply.bulkText('timestamp-last-updated')
+    reply.integer(Math.floor(atMs))
   }
   runOnPeers(call, start, mergeNewest(count))
 }
@@ -241,7 +251,7 @@ const subcommands: readonly Command[] = [
   { ...FOR_ADMINS, name: 'dryrun', arity: -4, serve: dryRun, since: '7.0.0', complexity: 'O(1)', syntax: 'username command [arg [arg ...]]', summary: 'Returns whether a user may send a request, without running it' },
   { ...FOR_ALL, name: 'genpass', arity: -2, serve: generatePassword, syntax: '[bits]', summary: 'Returns a random password' },
   { ...FOR_ADMINS, name: 'getuser', arity: 3, serve: getUser, complexity: 'O(N) for N rules', syntax: 'username', summary: 'Returns the rules of a user' },
-  { ...FOR_ADMINS, name: 'list', arity: 2, serve: (call) => writeTexts(call, userLines(call.node.users.all())), syntax: '', summary: 'Returns all users as the lines of an ACL file' },
+  { ...FOR_ADMINS, name: 'list', arity: 2, serve: (call) => writeTexts(call, userLines(call.node.users.all().map(withPayloadFlag))), syntax: '', summary: 'Returns all users as the lines of an ACL file' },
   { ...FOR_ADMINS, name: 'load', arity: 2, serve: load, syntax: '', summary: 'Replaces the users of all nodes by those in the ACL file of this node' },
   { ...FOR_ADMINS, name: 'log', arity: -2, serve: showLog, complexity: 'O(N) for N entries', syntax: '[count|RESET]', summary: 'Returns the latest denied requests and failed logins of all nodes' },
   { ...FOR_ADMINS, name: 'save', arity: 2, serve: save, syntax: '', summary: 'Writes all users into the ACL file of this node' },

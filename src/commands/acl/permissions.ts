@@ -1,5 +1,5 @@
 /**
- * ACL permission checks: the command first, then its keys, then its channels. As in Redis 7.0, the error message
+ * ACL permission checks: the command first, then its keys, then its channels. As in Redis, the error message
  * depends on the context (plain request, EXEC or script).
  *
  * The coordinator checks each request once. Only commands inside a script or transaction are checked where they run, so
@@ -11,6 +11,7 @@ import type { Args } from '../../../resp/index.ts'
 import { clientLine } from '../../session/client-line.ts'
 import { UNDECIDED } from '../../session/logins.ts'
 import type { Session } from '../../session/session.ts'
+import type { WaitCheck } from '../../session/waiters.ts'
 import type { AclEvent } from '../../users/acl-log.ts'
 import { type CommandNames, READS, type Selector, WRITES } from '../../users/selector.ts'
 import type { User } from '../../users/user.ts'
@@ -95,26 +96,15 @@ function sortDenial(args: Args): Denial | undefined {
 
 const RULES_CHANGED =
   'NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is no longer allowed for the following reason: no permission to'
-const IN_SCRIPT = "ERR The user executing the script can't"
-const NO_PERMISSION = 'NOPERM this user has no permissions to'
-
-const ERRORS = {
-  request: {
-    command: `${NO_PERMISSION} run the '%' command`,
-    key: `${NO_PERMISSION} access one of the keys used as arguments`,
-    channel: `${NO_PERMISSION} access one of the channels used as arguments`,
-  },
-  exec: {
-    command: `${RULES_CHANGED} execute the command or subcommand`,
-    key: `${RULES_CHANGED} touch the specified keys`,
-    channel: `${RULES_CHANGED} access one of the channels used as arguments`,
-  },
-  script: {
-    command: `${IN_SCRIPT} run this command or subcommand`,
-    key: `${IN_SCRIPT} access at least one of the keys mentioned in the command arguments`,
-    channel: `${IN_SCRIPT} publish to the channel mentioned in the command`,
-  },
+const DENIED_AT_EXEC = {
+  command: `${RULES_CHANGED} execute the command or subcommand`,
+  key: `${RULES_CHANGED} touch the specified keys`,
+  channel: `${RULES_CHANGED} access one of the channels used as arguments`,
 } as const
+
+export function commandDeniedText(user: User, command: string): string {
+  return `User ${user.name} has no permissions to run the '${command}' command`
+}
 
 export function sortError(option: string): string {
   return `ERR ${option} option of SORT denied due to insufficient ACL permissions.`
@@ -126,7 +116,7 @@ export function aclErrorOf(
   session: Session,
   spec: CommandSpec,
   args: Args,
-  origin: keyof typeof ERRORS,
+  origin: 'request' | 'exec' | 'script',
 ): string | undefined {
   const { user } = session
   const denial =
@@ -137,10 +127,28 @@ export function aclErrorOf(
   const object = reason === 'command' ? spec.fullName : args.text(at)
   const sessionContext: AclEvent['context'] = session.transaction === null ? 'toplevel' : 'multi'
   const context = origin === 'script' ? 'lua' : sessionContext
-  const { node, nowMs } = call
+  const { node } = call
+  const nowMs = node.ports.wallMs()
   const clientInfo = clientLine(session, nowMs)
   node.users.log.add({ reason, context, object, userName: user.name, clientInfo, atMs: nowMs })
-  return ERRORS[origin][reason].replace('%', spec.fullName)
+  if (origin === 'exec') return DENIED_AT_EXEC[reason]
+  const text = reason === 'command' ? commandDeniedText(user, object) : `No permissions to access a ${reason}`
+  return origin === 'script' ? `ERR ACL failure in script: ${text}` : `NOPERM ${text}`
+}
+
+/**
+ * Fails the session's blocked request if its user may no longer send it. Redis checks this when the request is woken.
+ * Here that may happen on another node, which does not know the user, so the check runs when the rules change.
+ */
+export function reauthorizeBlocked(call: Call, session: Session): void {
+  const { router, statistics, waiters } = call.node
+  const check: WaitCheck = (spec, args) => aclErrorOf(call, session, spec as CommandSpec, args, 'request')
+  // The reply to a forwarded request is counted when it is delivered.
+  router?.recheckWait(session, check)
+  const rejected = waiters.recheck(session, check) as CommandSpec | undefined
+  if (rejected === undefined) return
+  statistics.rejectedCalls[rejected.number]!++
+  statistics.countError('NOPERM')
 }
 
 /** Adapts the command table to the name and category lookups that ACL rules need. */

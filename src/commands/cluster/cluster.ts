@@ -49,7 +49,7 @@ const HELP: readonly string[] = [
   '    Return the id of the shard the node is part of.',
   'NODES',
   '    Return cluster configuration seen by node. Output format:',
-  '    <id> <ip:port> <flags> <master> <pings> <pongs> <epoch> <link> <slot> ...',
+  '    <id> <ip:port@bus-port[,hostname]> <flags> <master> <pings> <pongs> <epoch> <link> <slot> ...',
   'RESET [HARD|SOFT]',
   '    Hand over all keys and leave the cluster until the next MEET. The node id is',
   '    kept, also with HARD.',
@@ -145,12 +145,12 @@ function meet(call: Call): void {
   }
   const port = call.integer(3)
   if (Number.isNaN(port)) {
-    reply.error(`ERR Invalid TCP base port specified: ${args.text(3)}`)
+    reply.error(`ERR Invalid base port specified: ${args.text(3)}`)
     return
   }
   const busPort = args.count === 5 ? call.integer(4) : port + BUS_PORT_OFFSET
   if (Number.isNaN(busPort)) {
-    reply.error(`ERR Invalid TCP bus port specified: ${args.text(4)}`)
+    reply.error(`ERR Invalid bus port specified: ${args.text(4)}`)
     return
   }
   const host = args.text(2)
@@ -206,7 +206,7 @@ function asking(call: Call): void {
   call.reply.ok()
 }
 
-// Text replies of CLUSTER NODES, REPLICAS and INFO, with the field names and order of Redis 7.0. In Redis, epochs order
+// Text replies of CLUSTER NODES, REPLICAS and INFO, with the field names and order of Redis. In Redis, epochs order
 // slot claims; here they reflect the order in which nodes joined.
 
 function nodesText(mesh: MeshInterface, session: Session): string {
@@ -362,7 +362,7 @@ function writeShards(reply: ReplyWriter, mesh: MeshInterface, session: Session):
   }
 }
 
-/** Health values as named by Redis 7.0. A suspect node is reported as online. */
+/** Health values as named by Redis. A suspect node is reported as online. */
 const HEALTH_NAMES: Readonly<Record<NodeHealth, string>> = {
   online: 'online',
   suspect: 'online',
@@ -550,8 +550,8 @@ const subcommands: readonly Command[] = [
   { ...READ_SPEC, name: 'help', arity: 2, flags: LOADING | STALE, serve: help, since: '5.0.0', syntax: '', summary: 'Lists the subcommands of CLUSTER' },
   { ...READ_SPEC, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns the cluster state and statistics' },
   { ...READ_SPEC, name: 'nodes', arity: 2, serve: nodes, complexity: PER_NODE, syntax: '', summary: 'Returns every node with its address, state and slots, one per line' },
-  { ...READ_SPEC, name: 'slots', arity: 2, serve: slots, complexity: PER_NODE, syntax: '', summary: 'Returns which nodes own which slots, grouped by slot range' },
-  { ...READ_SPEC, name: 'shards', arity: 2, serve: shards, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns which nodes own which slots, grouped by primary' },
+  { ...READ_SPEC, name: 'slots', arity: 2, flags: LOADING | STALE, serve: slots, complexity: PER_NODE, syntax: '', summary: 'Returns which nodes own which slots, grouped by slot range' },
+  { ...READ_SPEC, name: 'shards', arity: 2, flags: LOADING | STALE, serve: shards, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns which nodes own which slots, grouped by primary' },
   { ...READ_SPEC, name: 'links', arity: 2, serve: links, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns the connections to other nodes' },
   { ...READ_SPEC, name: 'myid', arity: 2, serve: myId, syntax: '', summary: 'Returns the id of the node' },
   { ...READ_SPEC, name: 'myshardid', arity: 2, serve: myShardId, since: '7.2.0', syntax: '', summary: 'Returns the id of the shard the node is part of' },

@@ -9,14 +9,13 @@ import type { ClientFilter } from '../../session/clients.ts'
 import { disconnect } from '../../session/logins.ts'
 import type { MovingEndpoint, Session } from '../../session/session.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
+import { checkTimeout } from '../blocking.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { runOnPeers, runsOnAllNodes, sumReplies } from '../mesh-scope.ts'
 import { trackingSubcommands } from './client-tracking.ts'
 
-/** As in Redis, a pause whose deadline overflows int64 milliseconds ends immediately. */
-const DEADLINE_MAX_MS = 2 ** 63
 /**
  * In a mesh-wide pause, each node holds its own clients' requests. Requests already forwarded must still run, or they
  * would time out. After this grace period, a forwarded request is assumed to come from a node that missed the pause,
@@ -61,8 +60,7 @@ function setInfo(call: Call): void {
     return
   }
   if (!isValidClientName(args, 3)) {
-    const option = isLibName ? 'lib-name' : 'lib-ver'
-    reply.error(`ERR ${option} cannot contain spaces, newlines or special characters.`)
+    reply.error(`ERR ${args.text(2)} cannot contain spaces, newlines or special characters.`)
     return
   }
   if (isLibName) session.libName = args.text(3)
@@ -138,17 +136,10 @@ function pause(call: Call): void {
     return
   }
   const timeoutMs = call.integer(2)
-  if (Number.isNaN(timeoutMs)) {
-    reply.error('ERR timeout is not an integer or out of range')
-    return
-  }
-  if (timeoutMs < 0) {
-    reply.error('ERR timeout is negative')
-    return
-  }
+  if (!checkTimeout(call, timeoutMs)) return
   const monotonicMs = node.ports.monotonicUs() / 1000
   const isPaused = node.pausedUntilMs > monotonicMs
-  const untilMs = timeoutMs === 0 || timeoutMs + call.nowMs >= DEADLINE_MAX_MS ? 0 : timeoutMs + monotonicMs
+  const untilMs = timeoutMs === 0 ? 0 : timeoutMs + monotonicMs
   if (untilMs !== 0 || isPaused) {
     node.pausesWritesOnly = isWritesOnly && (!isPaused || node.pausesWritesOnly)
     node.pausedUntilMs = isPaused ? Math.max(node.pausedUntilMs, untilMs) : untilMs
@@ -192,6 +183,10 @@ function help(call: Call): void {
     '      Kill connections authenticated by <username>.',
     '    * SKIPME (YES|NO)',
     '      Skip killing current connection (default: yes).',
+    '    * ID <client-id>',
+    '      Kill connections by client id.',
+    '    * MAXAGE <maxage>',
+    '      Kill connections older than the specified age.',
     'LIST [options ...]',
     '    Return information about client connections. Options:',
     '    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)',
@@ -283,6 +278,7 @@ const MATCH_ALL: ClientFilter = {
   localAddress: undefined,
   type: undefined,
   userName: undefined,
+  createdUntilMs: undefined,
 }
 
 function unknownType(token: string): string {
@@ -295,6 +291,7 @@ interface KillFilter {
   localAddress: string | undefined
   type: ClientType | undefined
   userName: string | undefined
+  createdUntilMs: number | undefined
   skipsSelf: boolean
 }
 
@@ -347,6 +344,11 @@ function readFilter(call: Call, i: number, filter: KillFilter): string | undefin
     const id = call.integer(i + 1)
     if (!(id >= 1)) return BAD_ID
     filter.id = id
+  } else if (args.is(i, 'MAXAGE')) {
+    const seconds = call.integer(i + 1)
+    if (Number.isNaN(seconds)) return 'ERR maxage is not an integer or out of range'
+    if (seconds <= 0) return 'ERR maxage should be greater than 0'
+    filter.createdUntilMs = call.nowMs - 1000 * seconds
   } else if (args.is(i, 'TYPE')) {
     filter.type = clientTypeOf(value)
     if (filter.type === undefined) return unknownType(value)
@@ -455,7 +457,7 @@ const subcommands: readonly Command[] = [
     complexity: PER_CLIENT,
     syntax:
       'ip:port|[ID client-id] [TYPE NORMAL|MASTER|REPLICA|PUBSUB] [USER username] [ADDR ip:port] ' +
-      '[LADDR ip:port] [SKIPME YES|NO]',
+      '[LADDR ip:port] [SKIPME YES|NO] [MAXAGE maxage]',
   },
   {
     name: 'getname',
@@ -542,7 +544,7 @@ const subcommands: readonly Command[] = [
     group: 'connection',
     serve: pause,
     summary: 'Suspends all requests, or only writes',
-    since: '2.9.50',
+    since: '3.0.0',
     complexity: 'O(1)',
     syntax: 'timeout [WRITE|ALL]',
   },

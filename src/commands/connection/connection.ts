@@ -19,7 +19,7 @@ const NO_PASSWORD_SET =
   'ERR AUTH <password> called without any password configured for the default user. ' +
   'Are you sure your configuration is correct?'
 const HELLO_NEEDS_AUTH =
-  'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> ' +
+  'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> ' +
   'option can be used to authenticate the client and select the RESP protocol version at the same time'
 const INT32_MAX = 2147483647
 
@@ -148,7 +148,7 @@ function quit(call: Call): void {
   call.session.connection.closeAfterFlush()
 }
 
-/** Restores the connection's initial state. As in Redis, only NO-EVICT is preserved. */
+/** Restores the connection's initial state. As in Redis, the library name and version are preserved. */
 function reset(call: Call): void {
   const { node, reply, session } = call
   node.monitors.remove(session)
@@ -163,6 +163,7 @@ function reset(call: Call): void {
   session.isReadonly = false
   useConfiguredLevels(session, node.config)
   session.isNoTouch = false
+  session.isNoEvict = false
   session.isNodeScope = node.config.text('command-scope') === 'node'
   session.movingEndpoint = undefined
   session.traceparent = null

@@ -268,7 +268,7 @@ export const commandCommand: Command = {
     {
       ...COMMON,
       name: 'getkeys',
-      arity: -4,
+      arity: -3,
       serve: getKeys,
       since: '2.8.13',
       complexity: 'O(N) for N arguments',
@@ -278,7 +278,7 @@ export const commandCommand: Command = {
     {
       ...COMMON,
       name: 'getkeysandflags',
-      arity: -4,
+      arity: -3,
       serve: getKeysAndFlags,
       since: '7.0.0',
       complexity: 'O(N) for N arguments',

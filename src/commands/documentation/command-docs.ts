@@ -77,10 +77,12 @@ function writeArgument(reply: ReplyWriter, arg: ArgumentDocs, keys: KeySpecAssig
   if (arg.isOptional) flags.push('optional')
   if (arg.isMultiple) flags.push('multiple')
   if (arg.isTokenMultiple) flags.push('multiple_token')
-  const extras = [isKey, arg.token !== undefined, flags.length !== 0, arg.parts.length !== 0]
-  reply.map(2 + extras.filter((isPresent) => isPresent).length)
+  const extras = [isKey, arg.token !== undefined, flags.length !== 0]
+  // Every argument has a name, a type, and either a display text or nested arguments.
+  reply.map(3 + extras.filter((isPresent) => isPresent).length)
   writePair(reply, 'name', arg.name)
   writePair(reply, 'type', arg.type === 'key' && !isKey ? 'string' : arg.type)
+  if (arg.parts.length === 0) writePair(reply, 'display_text', arg.name)
   if (isKey) {
     reply.bulkText('key_spec_index')
     reply.integer(keys.next())
@@ -160,8 +162,11 @@ const INTEGERS = new Set([
   'version',
   'entries-added',
   'entries-read',
+  'maxage',
+  'numfields',
+  'numlocal',
 ])
-const DOUBLES = new Set(['score', 'weight', 'timeout'])
+const DOUBLES = new Set(['score', 'weight', 'timeout', 'longitude', 'latitude', 'radius', 'width', 'height'])
 const TIMES = new Set(['unix-time-seconds', 'unix-time-milliseconds'])
 
 /** Per-command overrides of argument types, keyed by `command argument`. */
@@ -175,7 +180,7 @@ const TYPE_OVERRIDES: ReadonlyMap<string, ArgumentType> = new Map([
   ...typeOverrides('string', 'end', 'xrange xrevrange xpending'),
   ...typeOverrides('integer', 'min-idle-time', 'xpending'),
   ...typeOverrides('string', 'stop', 'zrange'),
-  ...typeOverrides('integer', 'timeout', 'wait client|pause'),
+  ...typeOverrides('integer', 'timeout', 'wait waitaof client|pause'),
 ])
 
 function typeOverrides(type: ArgumentType, word: string, commands: string): [string, ArgumentType][] {
@@ -185,9 +190,10 @@ function typeOverrides(type: ArgumentType, word: string, commands: string): [str
 /**
  * Parses a syntax line such as `key [NX|XX] [EX seconds|PX milliseconds] value [value ...]` into the argument tree for
  * COMMAND DOCS. Argument types are inferred from their names. `command` is the command's full name.
+ * Angle brackets enclose a required choice whose alternatives may consist of several arguments.
  */
 export function parseSyntax(syntax: string, command: string): ArgumentDocs[] {
-  const lexemes = syntax.match(/\.\.\.|[[\]|]|[^\s[\]|]+/g) ?? []
+  const lexemes = syntax.match(/\.\.\.|[[\]<>|]|[^\s[\]<>|]+/g) ?? []
   return new SyntaxReader(lexemes, syntax).sequence(false).map((arg) => applyTypeOverrides(command, arg))
 }
 
@@ -220,8 +226,25 @@ class SyntaxReader {
         return found
       }
       if (lexeme === '[') this.#bracket(found)
+      else if (lexeme === '<') found.push(this.#requiredChoice())
       else found.push(this.#alternatives(isBracketed))
     }
+  }
+
+  /** `<A a <X|Y>|B b>`. */
+  #requiredChoice(): ArgumentDocs {
+    const end = this.#closing(this.#at)
+    const choices: ArgumentDocs[] = []
+    let start = this.#at + 1
+    for (let at = start; at <= end; at++) {
+      if (isOpening(this.#lexemes[at])) at = this.#closing(at)
+      else if (at === end || this.#lexemes[at] === '|') {
+        choices.push(grouped(new SyntaxReader(this.#lexemes.slice(start, at), this.#syntax).sequence(false)))
+        start = at + 1
+      }
+    }
+    this.#at = end + 1
+    return oneOf(choices, undefined)
   }
 
   /**
@@ -262,8 +285,8 @@ class SyntaxReader {
   #closing(from: number): number {
     let depth = 0
     for (let at = from; at < this.#lexemes.length; at++) {
-      if (this.#lexemes[at] === '[') depth++
-      else if (this.#lexemes[at] === ']' && --depth === 0) return at
+      if (isOpening(this.#lexemes[at])) depth++
+      else if (isClosing(this.#lexemes[at]) && --depth === 0) return at
     }
     throw new Error(`brackets of '${this.#syntax}' do not match`)
   }
@@ -279,8 +302,7 @@ class SyntaxReader {
       this.#at++
       choices.push(this.#alternative(isSingleWord))
     }
-    const name = choices.map((arg) => arg.name).join('-or-')
-    return argument(name, 'oneof', hasToken ? words[0] : undefined, choices)
+    return oneOf(choices, hasToken ? words[0] : undefined)
   }
 
   /** The alternative after a `|`: words, optional parts before them, or optional parts alone. */
@@ -322,6 +344,10 @@ function choice(words: readonly string[]): ArgumentDocs {
   )
 }
 
+function oneOf(choices: readonly ArgumentDocs[], token: string | undefined): ArgumentDocs {
+  return argument(choices.map((arg) => arg.name).join('-or-'), 'oneof', token, choices)
+}
+
 function value(word: string, token: string | undefined): ArgumentDocs {
   return argument(word, typeOfWord(word), token, [])
 }
@@ -353,12 +379,20 @@ function optional(arg: ArgumentDocs): ArgumentDocs {
   return { ...arg, isOptional: true }
 }
 
+function isOpening(lexeme: string | undefined): boolean {
+  return lexeme === '[' || lexeme === '<'
+}
+
+function isClosing(lexeme: string | undefined): boolean {
+  return lexeme === ']' || lexeme === '>'
+}
+
 function isToken(lexeme: string): boolean {
   return /^(?:[A-Z][A-Z0-9_-]*|[*$=~])$/.test(lexeme)
 }
 
 function isWord(lexeme: string | undefined): boolean {
-  return lexeme !== undefined && lexeme !== '...' && !/^[[\]|]$/.test(lexeme)
+  return lexeme !== undefined && lexeme !== '...' && !/^[[\]<>|]$/.test(lexeme)
 }
 
 function isValue(lexeme: string | undefined): boolean {

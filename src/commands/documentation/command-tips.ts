@@ -5,7 +5,7 @@ const COMMANDS_BY_TIP: readonly (readonly [tip: string, names: string])[] = [
   [
     'nondeterministic_output',
     'dump migrate client|info client|list cluster|bumpepoch cluster|count-failure-reports cluster|info cluster|links cluster|nodes cluster|replicas cluster|shards ' +
-      'cluster|slaves cluster|slots cluster|slot-stats cluster|getkeysinslot hrandfield hscan info lastsave latency|doctor latency|graph ' +
+      'cluster|myshardid cluster|slaves cluster|slots cluster|slot-stats cluster|getkeysinslot hrandfield hscan info lastsave latency|doctor latency|graph ' +
       'latency|histogram latency|history latency|latest memory|doctor memory|malloc-stats memory|stats ' +
       'object|encoding object|freq object|idletime object|refcount pttl scan spop ' +
       'srandmember sscan time ttl xadd xautoclaim xclaim xinfo|consumers xpending xtrim zrandmember zscan function|stats',
@@ -16,7 +16,8 @@ const COMMANDS_BY_TIP: readonly (readonly [tip: string, names: string])[] = [
   ],
   [
     'request_policy:all_nodes',
-    'config|set latency|doctor latency|graph latency|histogram latency|history latency|latest latency|reset ' +
+    'acl|deluser acl|save acl|setuser client|setinfo client|setname config|resetstat config|rewrite ' +
+      'config|set latency|doctor latency|graph latency|histogram latency|history latency|latest latency|reset ' +
       'script|flush script|load slowlog|get slowlog|len slowlog|reset',
   ],
   [
@@ -24,21 +25,22 @@ const COMMANDS_BY_TIP: readonly (readonly [tip: string, names: string])[] = [
     'cluster|slot-stats dbsize flushall flushdb info keys memory|doctor memory|malloc-stats memory|purge memory|stats ping randomkey wait waitaof ' +
       'function|delete function|flush function|kill function|load function|restore function|stats script|exists script|kill',
   ],
-  ['request_policy:multi_shard', 'del exists mget mset msetex msetnx touch unlink'],
+  ['request_policy:multi_shard', 'del exists mget mset msetex touch unlink'],
   ['request_policy:special', 'scan'],
   [
     'response_policy:all_succeeded',
-    'config|set flushall flushdb latency|reset memory|purge mset msetex ping slowlog|reset ' +
+    'acl|deluser acl|save acl|setuser client|setinfo client|setname config|resetstat config|rewrite ' +
+      'config|set flushall flushdb memory|purge mset msetex ping slowlog|reset ' +
       'function|delete function|flush function|load function|restore script|flush script|load',
   ],
-  ['response_policy:agg_sum', 'dbsize del exists slowlog|len touch unlink'],
+  ['response_policy:agg_sum', 'dbsize del exists latency|reset slowlog|len touch unlink'],
   ['response_policy:one_succeeded', 'function|kill script|kill'],
   ['response_policy:agg_logical_and', 'script|exists'],
-  ['response_policy:agg_min', 'msetnx wait waitaof'],
+  ['response_policy:agg_min', 'wait waitaof'],
   [
     'response_policy:special',
     'info latency|doctor latency|graph latency|histogram latency|history latency|latest memory|doctor ' +
-      'memory|malloc-stats memory|stats function|stats',
+      'memory|malloc-stats memory|stats function|stats randomkey scan',
   ],
   // Redis lists these tips last.
   ['nondeterministic_output', 'randomkey slowlog|get slowlog|len'],
@@ -52,6 +54,10 @@ export interface Deprecation {
 
 const DEPRECATED: Readonly<Record<string, Deprecation>> = {
   substr: { since: '2.0.0', replacedBy: '`GETRANGE`' },
+  setnx: { since: '2.6.12', replacedBy: '`SET` with the `NX` argument' },
+  setex: { since: '2.6.12', replacedBy: '`SET` with the `EX` argument' },
+  psetex: { since: '2.6.12', replacedBy: '`SET` with the `PX` argument' },
+  quit: { since: '7.2.0', replacedBy: 'just closing the connection' },
   hmset: { since: '4.0.0', replacedBy: '`HSET` with multiple field-value pairs' },
   'cluster|slaves': { since: '5.0.0', replacedBy: '`CLUSTER REPLICAS`' },
   'cluster|slots': { since: '7.0.0', replacedBy: '`CLUSTER SHARDS`' },

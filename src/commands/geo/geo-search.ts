@@ -250,7 +250,7 @@ function destinationOf(args: Args): number {
 const UNIT = 'M|KM|FT|MI'
 const ORDER = '[ASC|DESC] [COUNT count [ANY]]'
 const WITH = '[WITHCOORD] [WITHDIST] [WITHHASH]'
-const AREA = `FROMMEMBER member|FROMLONLAT longitude latitude <BYRADIUS radius ${UNIT}|BYBOX width height ${UNIT}>`
+const AREA = `<FROMMEMBER member|FROMLONLAT longitude latitude> <BYRADIUS radius <${UNIT}>|BYBOX width height <${UNIT}>>`
 const COMMON = {
   group: 'geo',
   keys: FIRST_KEY,

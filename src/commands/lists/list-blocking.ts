@@ -21,16 +21,7 @@ import {
 } from '../blocking.ts'
 import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
 import { rejectIfTooLarge } from '../collection-limit.ts'
-import {
-  BLOCKING,
-  type Command,
-  DENYOOM,
-  KEYS_BUT_LAST,
-  MOVABLE_KEYS,
-  NOSCRIPT,
-  TWO_KEYS,
-  WRITE,
-} from '../command.ts'
+import { BLOCKING, type Command, DENYOOM, KEYS_BUT_LAST, MOVABLE_KEYS, TWO_KEYS, WRITE } from '../command.ts'
 import { keysAfterCount } from '../counted-keys.ts'
 import { dropFromEnd, takeFromEnd } from './list-ends.ts'
 
@@ -201,7 +192,7 @@ export const listBlockingCommands: readonly Command[] = [
   {
     name: 'blpop',
     arity: -3,
-    flags: WRITE | NOSCRIPT | BLOCKING,
+    flags: WRITE | BLOCKING,
     timeout: -1,
     keys: KEYS_BUT_LAST,
     group: 'list',
@@ -216,7 +207,7 @@ export const listBlockingCommands: readonly Command[] = [
   {
     name: 'brpop',
     arity: -3,
-    flags: WRITE | NOSCRIPT | BLOCKING,
+    flags: WRITE | BLOCKING,
     timeout: -1,
     keys: KEYS_BUT_LAST,
     group: 'list',
@@ -231,7 +222,7 @@ export const listBlockingCommands: readonly Command[] = [
   {
     name: 'blmove',
     arity: 6,
-    flags: WRITE | DENYOOM | NOSCRIPT | BLOCKING,
+    flags: WRITE | DENYOOM | BLOCKING,
     timeout: -1,
     keys: TWO_KEYS,
     group: 'list',
@@ -246,7 +237,7 @@ export const listBlockingCommands: readonly Command[] = [
   {
     name: 'brpoplpush',
     arity: 4,
-    flags: WRITE | DENYOOM | NOSCRIPT | BLOCKING,
+    flags: WRITE | DENYOOM | BLOCKING,
     timeout: -1,
     keys: TWO_KEYS,
     group: 'list',

@@ -54,11 +54,11 @@ export class ScriptCalls implements ScriptScope {
   }
 
   /**
-   * Handles one call and appends its reply to `replies`. `kind` is 'log' (redis.log), 'check' (redis.acl_check_cmd), or
-   * the RESP version in which to run a command.
+   * Handles one call and appends its reply to `replies`. `HOST_CALLS` describes the kinds.
    */
   run(kind: HostCall, args: Args): void {
     if (kind === 'log') return this.#log(args)
+    if (kind === 'clock') return this.#clock()
     const spec = this.#table.specOf(args)
     if (kind === 'check')
       return this.replies.integer(spec === undefined ? -1 : Number(this.#allows(spec, args)))
@@ -116,6 +116,11 @@ export class ScriptCalls implements ScriptScope {
   #refuse(error: string): void {
     if (!this.#session.isProxied) this.#node.statistics.countError(error.slice(0, error.indexOf(' ')))
     this.replies.error(error)
+  }
+
+  #clock(): void {
+    const { cpuSystemSeconds, cpuUserSeconds } = this.#node.ports.readCpuTime()
+    this.replies.integer(Math.round(1e6 * (cpuSystemSeconds + cpuUserSeconds)))
   }
 
   #log(args: Args): void {

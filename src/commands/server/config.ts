@@ -55,8 +55,10 @@ function subcommandArgs(call: Call): string[] {
 }
 
 function resetStatistics(call: Call): void {
-  const { statistics, connectionStats, expiry, defragmentation } = call.node
+  const { statistics, connectionStats, expiry, defragmentation, scripting, users } = call.node
   statistics.reset()
+  users.log.resetDenials()
+  scripting.cache.evictedCount = 0
   for (const name of Object.keys(connectionStats)) connectionStats[name as keyof typeof connectionStats] = 0
   Object.assign(call.space.stats, createKeyspaceStats())
   Object.assign(defragmentation.stats, createDefragmentationStats())

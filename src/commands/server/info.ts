@@ -48,8 +48,8 @@ const WALK_COUNT = 64
 const SLOTS_MAX = 512
 
 /**
- * The lines `db0:keys=..,expires=..,avg_ttl=..` of INFO, one for each database that has keys. avg_ttl is computed from a sample
- * on each INFO, so that no running average has to be maintained.
+ * The lines `db0:keys=..,expires=..,avg_ttl=..,subexpiry=..` of INFO, one for each database that has keys. avg_ttl is
+ * sampled on each INFO, so that no running average has to be maintained.
  */
 function keyspaceLines(space: Keyspace, nowMs: number, firstSlot: number): string[] {
   const averages = averageTtls(space, nowMs, firstSlot)
@@ -60,7 +60,8 @@ function keyspaceLines(space: Keyspace, nowMs: number, firstSlot: number): strin
     if (keys === 0) continue
     const average = Math.round(averages[physical]!)
     lines.push(
-      `db${database}:keys=${keys},expires=${space.expiries.perDatabase[physical]},avg_ttl=${average}`,
+      `db${database}:keys=${keys},expires=${space.expiries.perDatabase[physical]},avg_ttl=${average},` +
+        `subexpiry=${space.entries.large.withFieldExpiry[physical]}`,
     )
   }
   return lines
@@ -143,9 +144,13 @@ function clients({ node }: Call): string[] {
     `client_recent_max_input_buffer:${usage.inputBytesMax}`,
     `client_recent_max_output_buffer:${usage.outputBytesMax}`,
     `blocked_clients:${usage.blocked}`,
-    `pubsub_clients:${usage.subscribed}`,
     `tracking_clients:${node.tracking.sessions.size}`,
+    `pubsub_clients:${usage.subscribed}`,
+    `watching_clients:${usage.watching}`,
     'clients_in_timeout_table:0',
+    `total_watched_keys:${node.watches.keyCount}`,
+    `total_blocking_keys:${node.waiters.keyCount}`,
+    `total_blocking_keys_on_nokey:${node.waiters.countConditionalKeys()}`,
   ]
 }
 
@@ -168,6 +173,7 @@ function memory({ node }: Call): string[] {
     `allocator_allocated:${held.allocatedBytes}`,
     `allocator_active:${held.activeBytes}`,
     `allocator_resident:${held.residentBytes}`,
+    'allocator_muzzy:0',
     `total_system_memory:${usage.systemBytes}`,
     `total_system_memory_human:${humanBytes(usage.systemBytes)}`,
     ...scriptMemory(node.scripting),
@@ -190,6 +196,7 @@ function memory({ node }: Call): string[] {
     'mem_cluster_links:0',
     'mem_aof_buffer:0',
     'mem_allocator:arena',
+    'mem_overhead_db_hashtable_rehashing:0',
     `mem_heap_used:${usage.heapUsedBytes}`,
     `mem_heap_total:${usage.heapTotalBytes}`,
     `mem_external:${usage.externalBytes}`,
@@ -223,7 +230,17 @@ function scriptMemory({ cache, libraries }: Scripting): string[] {
 }
 
 function stats(call: Call): string[] {
-  return [...traffic(call), ...keyStats(call), ...replyStats(call)]
+  return [...traffic(call), ...keyStats(call), ...replyStats(call), ...aclStats(call)]
+}
+
+function aclStats({ node }: Call): string[] {
+  const { denials } = node.users.log
+  return [
+    `acl_access_denied_auth:${denials.auth}`,
+    `acl_access_denied_cmd:${denials.command}`,
+    `acl_access_denied_key:${denials.key}`,
+    `acl_access_denied_channel:${denials.channel}`,
+  ]
 }
 
 function traffic({ node }: Call): string[] {
@@ -258,6 +275,7 @@ function keyStats({ node, space }: Call): string[] {
     'expire_cycle_cpu_milliseconds:0',
     `evicted_keys:${space.stats.evicted}`,
     `evicted_clients:${node.connectionStats.evictedClients}`,
+    `evicted_scripts:${node.scripting.cache.evictedCount}`,
     'total_eviction_exceeded_time:0',
     'current_eviction_exceeded_time:0',
     `keyspace_hits:${space.stats.hits}`,
@@ -382,7 +400,7 @@ function latencyStats(call: Call): string[] {
 }
 
 /**
- * The INFO sections and fields, with the names and order of Redis 7.0 because dashboards depend on them. All values are
+ * The INFO sections and fields, with the names of Redis 7.4 because dashboards depend on them. All values are
  * real; unsupported features (forks, Redis replicas) report what Redis reports when they are unused.
  */
 const infoSections: readonly InfoSection[] = [

@@ -86,7 +86,10 @@ function fieldsBeforeDatabases(call: Call, memory: MemoryStats): Pair[] {
 function fieldsAfterDatabases(memory: MemoryStats): Pair[] {
   const { held, usedBytes, residentBytes, datasetBytes, keyCount } = memory
   return [
+    ['overhead.db.hashtable.lut', memory.indexBytes],
+    ['overhead.db.hashtable.rehashing', 0],
     ['overhead.total', memory.overheadBytes],
+    ['db.dict.rehashing.count', 0],
     ['keys.count', keyCount],
     ['keys.bytes-per-key', Math.floor(ratio(usedBytes, keyCount))],
     ['dataset.bytes', datasetBytes],
@@ -95,6 +98,7 @@ function fieldsAfterDatabases(memory: MemoryStats): Pair[] {
     ['allocator.allocated', held.allocatedBytes],
     ['allocator.active', held.activeBytes],
     ['allocator.resident', held.residentBytes],
+    ['allocator.muzzy', 0],
     ['allocator-fragmentation.ratio', ratio(held.activeBytes, held.allocatedBytes), true],
     ['allocator-fragmentation.bytes', held.activeBytes - held.allocatedBytes],
     ['allocator-rss.ratio', ratio(held.residentBytes, held.activeBytes), true],
@@ -118,10 +122,9 @@ function writeDatabase(call: Call, database: number, memory: MemoryStats): void 
   const keys = space.keyCount[space.databaseMap[database]!]!
   const bytesPerKey = HEADER_BYTES + ratio(memory.indexBytes, memory.keyCount)
   reply.bulkText(`db.${database}`)
-  reply.map(3)
+  reply.map(2)
   writePair(call, ['overhead.hashtable.main', Math.round(keys * bytesPerKey)])
   writePair(call, ['overhead.hashtable.expires', 0])
-  writePair(call, ['overhead.hashtable.slot-to-keys', 0])
 }
 
 function doctor(call: Call): void {

@@ -5,9 +5,11 @@
 import type { NodeDisk } from '../../session/disk.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
+import { checkTimeout } from '../blocking.ts'
 import type { Call } from '../call.ts'
 import {
   ADMIN,
+  BLOCKING,
   type Command,
   FAST,
   LOADING,
@@ -55,12 +57,11 @@ function waitForSync(call: Call): void {
   const { node, reply, session } = call
   const { disk, replicas } = node
   const [local, replicaCount, timeoutMs] = [call.integer(1), call.integer(2), call.integer(3)]
-  if (Number.isNaN(local)) reply.error(NOT_AN_INTEGER)
-  else if (local < 0 || local > 1) reply.error('ERR value is out of range, value must between 0 and 1')
-  else if (!(replicaCount >= 0)) reply.error('ERR value is out of range, must be positive')
-  else if (Number.isNaN(timeoutMs)) reply.error('ERR timeout is not an integer or out of range')
-  else if (timeoutMs < 0) reply.error('ERR timeout is negative')
-  else if (local === 1 && disk === null && node.config.number('virtual-nodes') > 0) reply.error(NO_DISK_ERROR)
+  if (Number.isNaN(local)) return reply.error(NOT_AN_INTEGER)
+  if (local < 0 || local > 1) return reply.error('ERR value is out of range, value must between 0 and 1')
+  if (!(replicaCount >= 0)) return reply.error('ERR value is out of range, must be positive')
+  if (!checkTimeout(call, timeoutMs)) return
+  if (local === 1 && disk === null && node.config.number('virtual-nodes') > 0) reply.error(NO_DISK_ERROR)
   else if (!call.mayBlock || session.isProxied || (disk === null && replicas === null)) {
     let isSynced = false
     if (disk?.isWithdrawn === false) disk.whenSynced(() => (isSynced = true))
@@ -188,7 +189,7 @@ export const persistenceCommands: readonly Command[] = [
   {
     name: 'waitaof',
     arity: 4,
-    flags: NOSCRIPT,
+    flags: BLOCKING,
     group: 'generic',
     categories: ['connection'],
     serve: waitForSync,

@@ -4,8 +4,9 @@
  */
 
 import { NOT_AN_INTEGER } from '../arguments.ts'
+import { checkTimeout } from '../blocking.ts'
 import type { Call } from '../call.ts'
-import { ADMIN, type Command, FAST, LOADING, NOSCRIPT, STALE } from '../command.ts'
+import { ADMIN, BLOCKING, type Command, FAST, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { commandCommand } from '../documentation/command-command.ts'
 import { writeHelp } from '../help-lines.ts'
 import { configCommand } from './config.ts'
@@ -49,16 +50,15 @@ function role(call: Call): void {
 }
 
 /**
- * As in Redis, WAIT does not block inside a transaction. A standalone node returns 0 immediately, since it can have no
+ * As in Redis, WAIT does not block inside a transaction or script. A standalone node returns 0 immediately, since it can have no
  * replicas.
  */
 function wait(call: Call): void {
   const { node, reply, session } = call
   const [replicaCount, timeoutMs] = [call.integer(1), call.integer(2)]
-  if (Number.isNaN(replicaCount)) reply.error(NOT_AN_INTEGER)
-  else if (Number.isNaN(timeoutMs)) reply.error('ERR timeout is not an integer or out of range')
-  else if (timeoutMs < 0) reply.error('ERR timeout is negative')
-  else if (node.replicas === null) reply.integer(0)
+  if (Number.isNaN(replicaCount)) return reply.error(NOT_AN_INTEGER)
+  if (!checkTimeout(call, timeoutMs)) return
+  if (node.replicas === null) reply.integer(0)
   else if (call.mayBlock && !session.isProxied) node.replicas.wait(session, replicaCount, timeoutMs)
   else reply.integer(node.replicas.countNow())
 }
@@ -105,7 +105,7 @@ export const serverCommands: readonly Command[] = [
   {
     name: 'wait',
     arity: 3,
-    flags: NOSCRIPT,
+    flags: BLOCKING,
     group: 'generic',
     categories: ['connection'],
     serve: wait,

@@ -11,16 +11,7 @@ import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
 import { MUST_BE_POSITIVE, SYNTAX_ERROR } from '../arguments.ts'
 import { blockingPop, multiPop, type Poppable } from '../blocking.ts'
 import { type Call, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
-import {
-  BLOCKING,
-  type Command,
-  FAST,
-  FIRST_KEY,
-  KEYS_BUT_LAST,
-  MOVABLE_KEYS,
-  NOSCRIPT,
-  WRITE,
-} from '../command.ts'
+import { BLOCKING, type Command, FAST, FIRST_KEY, KEYS_BUT_LAST, MOVABLE_KEYS, WRITE } from '../command.ts'
 import { keysAfterCount } from '../counted-keys.ts'
 
 const walk = reusable(new SortedSetWalk())
@@ -136,7 +127,7 @@ export const sortedSetPopCommands: readonly Command[] = [
   {
     name: 'bzpopmin',
     arity: -3,
-    flags: WRITE | NOSCRIPT | BLOCKING | FAST,
+    flags: WRITE | BLOCKING | FAST,
     timeout: -1,
     keys: KEYS_BUT_LAST,
     group: 'sorted-set',
@@ -152,7 +143,7 @@ export const sortedSetPopCommands: readonly Command[] = [
   {
     name: 'bzpopmax',
     arity: -3,
-    flags: WRITE | NOSCRIPT | BLOCKING | FAST,
+    flags: WRITE | BLOCKING | FAST,
     timeout: -1,
     keys: KEYS_BUT_LAST,
     group: 'sorted-set',

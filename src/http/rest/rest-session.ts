@@ -8,6 +8,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { type Endpoints, replyEnd } from '../../../resp/index.ts'
+import { commandDeniedText } from '../../commands/acl/permissions.ts'
 import { isSelectable } from '../../commands/connection/connection.ts'
 import { SHORT_REPLY_BYTES_MAX } from '../../commands/reply-limit.ts'
 import { useConfiguredLevels } from '../../session/consistency.ts'
@@ -87,14 +88,13 @@ export class RestSession implements ReplyListener, ReplyHolder {
     if (request.database !== 0) {
       if (!isSelectable(request.database, config)) return rejection('ERR DB index is out of range', head)
       if (!users.may(requester.user, 'select'))
-        return rejection("NOPERM this user has no permissions to run the 'select' command", head)
+        return rejection(`NOPERM ${commandDeniedText(requester.user, 'select')}`, head)
     }
     // If MULTI were denied, the commands would run non-atomically.
-    if (
-      head.path === '/multi-exec' &&
-      !(users.may(requester.user, 'multi') && users.may(requester.user, 'exec'))
-    )
-      return rejection("NOPERM this user has no permissions to run the 'multi' and 'exec' commands", head)
+    if (head.path === '/multi-exec') {
+      const denied = ['multi', 'exec'].find((command) => !users.may(requester.user, command))
+      if (denied !== undefined) return rejection(`NOPERM ${commandDeniedText(requester.user, denied)}`, head)
+    }
     return (body, respond) => {
       try {
         this.#run(request, body, respond)

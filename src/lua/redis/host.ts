@@ -9,8 +9,9 @@ import type { Args, ReplyWriter } from '../../../resp/index.ts'
  * - `resp2`, `resp3`: run a command and reply in that protocol.
  * - `check`: reply 1 if the user may run the command, 0 if not, and -1 if it does not exist.
  * - `log`: the arguments are a level and a message.
+ * - `clock`: reply with the CPU time of the process in microseconds.
  */
-export const HOST_CALLS = ['resp2', 'resp3', 'check', 'log'] as const
+export const HOST_CALLS = ['resp2', 'resp3', 'check', 'log', 'clock'] as const
 export type HostCall = (typeof HOST_CALLS)[number]
 
 /** Result of `ScriptHost.call`: nothing was run, and `interruption` gives the reason. */

@@ -1,5 +1,5 @@
 /**
- * The `redis` table available to scripts and functions. All calls out of the engine go through `callHost`.
+ * The `redis` and `os` tables available to scripts and functions. All calls out of the engine go through `callHost`.
  */
 import { createHash } from 'node:crypto'
 import { Args, formatDouble } from '../../../resp/index.ts'
@@ -45,7 +45,8 @@ function encodeRequest(values: Value[]): string | undefined {
     if (typeof value === 'string') length += value.length
     else if (typeof value !== 'number') return 'Lua redis lib command arguments must be strings or integers'
     else {
-      const text = Number.isNaN(value) ? '-nan' : formatDouble(value)
+      // Redis formats whole numbers as integers, which have no negative zero.
+      const text = Number.isNaN(value) ? '-nan' : formatDouble(value === 0 ? 0 : value)
       values[i] = text
       length += text.length
     }
@@ -99,7 +100,7 @@ function call(...args: Value[]): Value {
 function log(...args: Value[]): Results {
   if (args.length < 2) raiseError('redis.log() requires two arguments or more.')
   const level = Math.trunc(toNumber(args[0]) ?? raiseError('First argument must be a number (log level).'))
-  if (!(level >= 0 && level <= 3)) raiseError('Invalid debug level.')
+  if (!(level >= 0 && level <= 3)) raiseError('Invalid log level.')
   const parts = args.slice(1).flatMap((value) => toText(value)?.slice(0, LOGGED_LENGTH_MAX) ?? [])
   callHost('log', [level, parts.join(' ').slice(0, LOGGED_LENGTH_MAX)])
   return NONE
@@ -128,7 +129,7 @@ function setresp(...args: Value[]): Results {
 
 /** Only checks its argument. Every write is replicated: repair would copy it to the other owners anyway. */
 function setRepl(...args: Value[]): Results {
-  if (args.length !== 1) raiseError('redis.set_repl() requires two arguments.')
+  if (args.length !== 1) raiseError('redis.set_repl() requires one argument.')
   if (((toNumber(args[0]) ?? 0) & ~3) !== 0)
     raiseError('Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.')
   return NONE
@@ -138,6 +139,11 @@ function aclCheckCommand(...args: Value[]): boolean {
   const reply = callHost('check', args)
   if (reply instanceof Table) raise(reply)
   return reply === -1 ? raiseError('Invalid command passed to redis.acl_check_cmd()') : reply === 1
+}
+
+/** The clock is read through the host, so that a script that is replayed on the worker thread sees the same times. */
+export const osMembers: Members = {
+  clock: () => (callHost('clock', ['clock']) as number) / 1e6,
 }
 
 /** The members available while a library is loading. */

@@ -48,7 +48,7 @@ export class BlockingRequests {
 
   /** Returns false if the timeout is invalid, leaving the command itself to report the error. */
   beginRemote(session: Session, spec: CommandSpec, args: Args, slots: readonly number[]): boolean {
-    const waitMs = readWaitMs(spec, args)
+    const waitMs = readWaitMs(spec, args, this.#deps.call.nowMs)
     if (waitMs === undefined) return false
     if (!this.remote.isFull) this.remote.begin(session, spec, args, slots, waitMs)
     else {

@@ -23,7 +23,7 @@ import { readFloat, readInteger } from '../../commands/arguments.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
-import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
+import { UNBLOCKED_ERROR, type WaitCheck } from '../../session/waiters.ts'
 import { NO_GENERATION } from '../../transport/link-fencing.ts'
 import type { OutcomeOf } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
@@ -33,6 +33,7 @@ import { errorReply, isOutageReply, OUTCOME_UNKNOWN, UNREACHABLE } from '../forw
 import type { RequestWriter } from '../forwarding/request-writer.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isNotPrimary } from '../forwarding/signals.ts'
+import { parseRequest } from '../forwarding/sub-request-sender.ts'
 import { LOCAL_PERMIT } from '../forwarding/write-permit.ts'
 import { EVERY_WAIT, type LocalWaits } from './local-waits.ts'
 
@@ -45,6 +46,7 @@ export interface RemoteWaitsDeps extends RoutingDeps {
 interface Wait {
   readonly session: Session
   readonly placeholder: ReplyPlaceholder
+  readonly spec: CommandSpec
   /** The request. The first primary at which it waits may rewrite it. */
   raw: Buffer
   /** A read-only request pops nothing, so its outcome is never unknown. */
@@ -136,6 +138,7 @@ export class RemoteWaits {
     const wait: Wait = {
       session,
       placeholder,
+      spec,
       raw: withoutTimeout(writer, spec, args),
       isWrite: spec.mayWrite(args),
       slots: [...slots],
@@ -164,6 +167,14 @@ export class RemoteWaits {
     if (wait === undefined || wait.cancelReply !== null) return false
     this.#cancel(wait, withError ? errorReply(UNBLOCKED_ERROR) : nilFor(session.protocol))
     return true
+  }
+
+  /** Cancels the session's wait if `check` returns an error. An element that was already popped is still delivered. */
+  recheck(session: Session, check: WaitCheck): void {
+    const wait = this.#bySession.get(session)
+    if (wait === undefined || wait.cancelReply !== null) return
+    const error = check(wait.spec, parseRequest(wait.raw))
+    if (error !== undefined) this.#cancel(wait, errorReply(error))
   }
 
   /** The client has disconnected. */
@@ -383,12 +394,12 @@ const NOT_RUN = [Buffer.from('-NOTPRIMARY ', 'latin1'), Buffer.from('-CLUSTERDOW
  * Returns the client's timeout, Infinity for none, or undefined if it is invalid (the command itself then reports the
  * error).
  */
-export function readWaitMs(spec: CommandSpec, args: Args): number | undefined {
+export function readWaitMs(spec: CommandSpec, args: Args, nowMs: number): number | undefined {
   const at = timeoutAt(spec, args)
   if (spec.findTimeoutMs !== undefined)
     return readInteger(args.bytes, args.starts[at]!, args.ends[at]!) || Number.POSITIVE_INFINITY
   const waitMs = Math.ceil(readFloat(args.bytes, args.starts[at]!, args.ends[at]!) * 1000)
-  if (!(waitMs >= 0 && waitMs < INT64_LIMIT)) return undefined
+  if (!(waitMs >= 0 && nowMs + waitMs < INT64_LIMIT)) return undefined
   return waitMs === 0 ? Number.POSITIVE_INFINITY : waitMs
 }
 

@@ -14,6 +14,7 @@ export class LargeTable implements LargeValue {
   readonly table: ElementTable
   /** Null while no element has an expiry. */
   expiries: ElementExpiries | null = null
+  countedDatabase: number | undefined = undefined
   readonly #names: NameLookup
 
   constructor(space: Keyspace) {

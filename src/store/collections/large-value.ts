@@ -12,6 +12,8 @@ export interface LargeValue {
   readonly arenaBytes: number
   /** For hashes, a lower bound on the first field expiry, or 0 if there is none. */
   readonly firstExpiryMs?: number
+  /** The database under which `LargeValues.withFieldExpiry` counts this hash. */
+  countedDatabase?: number | undefined
   /** Frees every cell and table, or about `countMax` cells; true if none is left. */
   release(countMax?: number): boolean
   /**

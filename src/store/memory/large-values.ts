@@ -4,12 +4,15 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { LargeValue } from '../collections/large-value.ts'
+import { DATABASE_COUNT } from '../entry.ts'
 
 /** Maximum number of collections checked per `vacate` call. */
 const VALUES_PER_VACATE_STEP = 64
 
 export class LargeValues {
   readonly lazyFree = new LazyFree()
+  /** For each physical database, the number of hashes in which a field has an expiry. */
+  readonly withFieldExpiry = new Uint32Array(DATABASE_COUNT)
   readonly #values: (LargeValue | undefined)[] = []
   readonly #bytes: number[] = []
   readonly #free: number[] = []
@@ -37,10 +40,19 @@ export class LargeValues {
     return grown
   }
 
+  /** Counts the hash in `withFieldExpiry` under this database, or not at all if it is undefined. */
+  countFieldExpiry(value: LargeValue, database: number | undefined): void {
+    if (value.countedDatabase === database) return
+    if (value.countedDatabase !== undefined) this.withFieldExpiry[value.countedDatabase]!--
+    if (database !== undefined) this.withFieldExpiry[database]!++
+    value.countedDatabase = database
+  }
+
   /** Removes the collection and returns its last recorded size. */
   remove(handle: number): number {
     const value = this.#values[handle]
     if (value === undefined) assertionFailed('A collection is removed only once.', { handle })
+    this.countFieldExpiry(value, undefined)
     this.lazyFree.take(value)
     this.#values[handle] = undefined
     this.#free.push(handle)
@@ -66,6 +78,7 @@ export class LargeValues {
   forget(): void {
     this.#values.length = this.#bytes.length = 0
     this.#free.length = 0
+    this.withFieldExpiry.fill(0)
     this.#handle = this.#cursor = 0
     this.lazyFree.forget()
   }

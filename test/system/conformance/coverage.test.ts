@@ -14,7 +14,7 @@ import { actionOf, type Case } from './script.ts'
 import { COMMANDS } from './scripts/arity.ts'
 import { aboutCommands } from './scripts/commands.ts'
 
-/** Commands that redis-server 7.0.15 cannot check, each with its reason. */
+/** Commands that redis-server 7.4 cannot check, each with its reason. */
 const EXEMPT: Readonly<Record<string, string>> = {
   'cluster|bumpepoch': 'done there, refused here: in test/unit/commands/cluster.test.ts',
   'cluster|saveconfig': 'done there, refused here: in test/unit/commands/cluster.test.ts',
@@ -25,13 +25,8 @@ const EXEMPT: Readonly<Record<string, string>> = {
       'needs a disk: compared in test/system/process/disk.test.ts',
     ]),
   ),
-  waitaof:
-    'has the flags of WAIT in 7.0, which Valkey has changed since: its replies are in scripts/valkey-9.ts',
   'cluster|slot-stats':
-    'newer than 7.0: in test/unit/commands/cluster.test.ts, with the replies of Valkey 9.1',
-  'cluster|myshardid': 'newer than 7.0: clients of 7.2 ask for it',
-  'client|setinfo': 'newer than 7.0: ioredis and node-redis send it on connect',
-  'client|no-touch': 'newer than 7.0: wanted for scanners that must not disturb LRU',
+    'newer than 7.4: in test/unit/commands/cluster.test.ts, with the replies of Valkey 9.1',
   'client|maint_notifications': 'known to Redis Cloud alone: in test/system/process/rolling-restart.test.ts',
   ...Object.fromEntries(
     [
@@ -118,7 +113,7 @@ test('no two cases of a script have the same name', async () => {
   }
 })
 
-test('every unsupported redis-server 7.0 command is documented as missing', {
+test('every unsupported redis-server 7.4 command is documented as missing', {
   skip: !hasRealRedis(),
 }, async (t) => {
   const server = await startRealRedis()

@@ -252,5 +252,5 @@ async function assertListed(client: RespSocket): Promise<void> {
     .trimEnd()
     .split('\n')
   assert.equal(lines.length, 2)
-  assert.ok(lines.every((line) => /^id=\d+ addr=\S+ .* resp=2$/.test(line)))
+  assert.ok(lines.every((line) => /^id=\d+ addr=\S+ .* resp=2 lib-name=\S* lib-ver=\S*$/.test(line)))
 }

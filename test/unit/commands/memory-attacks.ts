@@ -171,7 +171,10 @@ interface Choice {
 /** The requests that attack this command when the target exists. */
 export function attacksOn(spec: CommandSpec, { shape }: Target, sizes: Sizes): Request[] {
   // The syntax parser supports multi-token alternatives only inside square brackets.
-  const syntax = parseSyntax(spec.syntax.replace(/\|FROMLONLAT.*>/, ' BYRADIUS radius M'), spec.fullName)
+  const syntax = parseSyntax(
+    spec.syntax.replace(/<FROMMEMBER.*>/, 'FROMMEMBER member BYRADIUS radius M'),
+    spec.fullName,
+  )
   const repeats = { huge: sizes.repeats, tiny: 1, missing: sizes.manyRepeats }[shape]
   const paths = {
     huge: [`$[${times(sizes.repeats, () => '0')}]`],

@@ -114,7 +114,7 @@ test('INFO returns the average time to live of keys with an expiry', () => {
   harness.run('SET', 'a', '1')
   harness.run('SET', 'b', '1', 'PX', '1000')
   harness.run('SET', 'c', '1', 'PX', '3000')
-  assert.equal(field(harness.run('INFO', 'keyspace'), 'db0'), 'keys=3,expires=2,avg_ttl=2000')
+  assert.equal(field(harness.run('INFO', 'keyspace'), 'db0'), 'keys=3,expires=2,avg_ttl=2000,subexpiry=0')
 })
 
 test('SLOWLOG and LATENCY record a slow command', () => {
@@ -231,4 +231,36 @@ test('a node without replicas refuses writes under min-replicas-to-write, includ
   assert.match(harness.run('SET', 'k', 'v'), /^-NOREPLICAS /)
   assert.match(harness.run('EVAL', "return redis.call('SET', 'k', 'v')", '0'), /^-NOREPLICAS /)
   assert.equal(harness.run('EVAL', "return redis.call('EXISTS', 'k')", '0'), ':0\r\n')
+})
+
+test('a line break in the error of a script cannot end the reply', () => {
+  const reply = new NodeHarness().run('EVAL', String.raw`error('a\r\nb\nc')`, '0')
+  assert.match(reply, /^-ERR user_script:1: a {2}b c script: [^\r\n]*\r\n$/)
+})
+
+test('os.clock returns the CPU time of the process in seconds', () => {
+  assert.equal(new NodeHarness().run('EVAL', 'return os.clock() * 1000', '0'), ':1750\r\n')
+})
+
+test('INFO counts denials until CONFIG RESETSTAT, and a repeat keeps its ACL LOG entry', () => {
+  const harness = new NodeHarness()
+  const denials = () =>
+    ['auth', 'cmd', 'key', 'channel'].map((reason) =>
+      field(harness.run('INFO', 'stats'), `acl_access_denied_${reason}`),
+    )
+  harness.run('ACL', 'SETUSER', 'default', '-set', 'resetkeys')
+  harness.run('AUTH', 'nobody', 'x')
+  harness.run('GET', 'k')
+  const createdMs = harness.wallMs
+  harness.wallMs += 5
+  harness.run('GET', 'k')
+  const integers = harness
+    .run('ACL', 'LOG', '1')
+    .match(/(?<=^:)\d+/gm)!
+    .map(Number)
+  assert.deepEqual(integers, [2, 1, createdMs, createdMs + 5])
+  harness.run('ACL', 'LOG', 'RESET')
+  assert.deepEqual(denials(), ['1', '0', '2', '0'])
+  harness.run('CONFIG', 'RESETSTAT')
+  assert.deepEqual(denials(), ['0', '0', '0', '0'])
 })

@@ -34,6 +34,7 @@ const READINGS: readonly (readonly [syntax: string, reading: string])[] = [
     'GET offset|[OVERFLOW SAT|FAIL] SET offset',
     '<GET offset:integer|{[OVERFLOW <SAT|FAIL>] SET offset:integer}>',
   ],
+  ['<A|B key> <C radius <M|KM>|D>', '<A|B key:key> <{C radius:double <M|KM>}|D>'],
   ['name [arg ...]', 'name:string [arg:string*]'],
 ]
 
@@ -49,6 +50,6 @@ test('the same argument name can have another type in some commands', () => {
 })
 
 test('unbalanced brackets are refused', () => {
-  for (const syntax of ['[key', 'key]', '[a [b]'])
+  for (const syntax of ['[key', 'key]', '[a [b]', '<A|B'])
     assert.throws(() => parseSyntax(syntax, 'x'), /do not match/)
 })

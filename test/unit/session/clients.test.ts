@@ -84,10 +84,13 @@ test('RESET resets everything except NO-EVICT', () => {
   )
   client.requestAll('CLIENT REPLY OFF', 'RESET')
   assert.equal(world.node.monitors.count, 0)
-  assert.match(client.request('CLIENT INFO'), /name= age=0 idle=0 flags=e db=0 sub=0 .* resp=2$/)
+  assert.match(
+    client.request('CLIENT INFO'),
+    /name= age=0 idle=0 flags=N db=0 sub=0 .* resp=2 lib-name= lib-ver=$/,
+  )
 })
 
-test('CLIENT INFO has the fields of Redis 7.0 in their order', () => {
+test('CLIENT INFO has the fields of Redis 7.4 in their order', () => {
   const world = new SessionHarness()
   const client = world.client()
   world.nowMs += 5000
@@ -98,8 +101,8 @@ test('CLIENT INFO has the fields of Redis 7.0 in their order', () => {
     .split(' ')
   assert.equal(
     fields.map((field) => field.split('=')[0]).join(' '),
-    'id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem rbs rbp obl oll ' +
-      'omem tot-mem events cmd user redir resp',
+    'id addr laddr fd name age idle flags db sub psub ssub multi watch qbuf qbuf-free argv-mem multi-mem rbs rbp obl oll ' +
+      'omem tot-mem events cmd user redir resp lib-name lib-ver',
   )
   for (const field of [
     'id=1',
@@ -206,10 +209,9 @@ test('CLIENT PAUSE suspends writes or all requests until its end; a second pause
   world.endPause()
   assert.equal(writer.read(), '+OK')
   assert.ok(!writer.connection.isBlocked)
-  for (const timeout of ['0', '9223372036854775807']) {
-    assert.equal(client.request(`CLIENT PAUSE ${timeout}`), '+OK')
-    assert.equal(world.node.pausedUntilMs, 0)
-  }
+  assert.equal(client.request('CLIENT PAUSE 0'), '+OK')
+  assert.equal(client.request('CLIENT PAUSE 9223372036854775807'), '-ERR timeout is out of range')
+  assert.equal(world.node.pausedUntilMs, 0)
   assert.equal(client.request('CLIENT PAUSE -1'), '-ERR timeout is negative')
   assert.equal(client.request('CLIENT PAUSE 1.5'), '-ERR timeout is not an integer or out of range')
   assert.equal(client.request('CLIENT PAUSE x FOO'), '-ERR CLIENT PAUSE mode must be WRITE or ALL')

@@ -242,6 +242,7 @@ export class SessionHarness {
       pausedUntilMs: 0,
       pausesWritesOnly: false,
       runNested() {},
+      reauthorizeBlocked() {},
       notifyKeyspace(
         eventClass: number,
         event: string,

@@ -1,6 +1,5 @@
 /*
- * Conformance cases for ACL. Users persist across cases, so each case deletes its own. Redis 7.0 prints per-command
- * rules in hash table order, so only users with a single such rule are printed.
+ * Conformance cases for ACL. Users persist across cases, so each case deletes its own.
  */
 import { type Case, fields, type Step, shape, typeOnly, unordered } from '../script.ts'
 
@@ -41,4 +40,6 @@ export const cases: readonly Case[] = [
   { name: 'CLIENT KILL finds the clients of a user', run: ['ACL SETUSER u on nopass', 'c2> AUTH u x', 'await c2', 'CLIENT KILL USER u', 'await c2', ...END] },
   { name: 'ACL LOG counts refusals and failed logins', run: ['ACL LOG RESET', 'ACL LOG', ...as('+get ~a', 'GET b', 'GET b'), 'ACL LOG 0', shape('ACL LOG'), 'AUTH u wrong', shape('ACL LOG'), shape('ACL LOG 1'), 'ACL LOG -1', 'ACL LOG x', 'ACL LOG 1 2', 'ACL LOG RESET', 'ACL LOG'] },
   { name: 'acl-pubsub-default gives new users all channels', config: { 'acl-pubsub-default': 'allchannels' }, run: ['ACL SETUSER u', 'ACL GETUSER u', ...END] },
+  { name: 'command rules are shown in the order in which they were given', run: [...shown('+set +get +@hash -hget', '-set +config|get +config|set', '-config', '+@hash', '+@all -@list +lpop -select +select|0', '+select'), ...END] },
+  { name: 'a blocked client that loses its permission gets no element', run: [...['resetkeys', '-blpop', '-get'].flatMap((rule) => ['ACL SETUSER u reset on nopass +@all ~l', 'c2> AUTH u x', 'await c2', 'c2> BLPOP l 0', `ACL SETUSER u ${rule}`, 'RPUSH l a', 'await c2', 'LPOP l']), 'close c2', ...END] },
 ]

@@ -22,16 +22,16 @@ export const COMMANDS: readonly string[] = [
    cluster|failover -2, cluster|flushslots 2, cluster|forget 3, cluster|getkeysinslot 4, cluster|help 2, cluster|info 2,
    cluster|keyslot 3, cluster|links 2, cluster|meet -4, cluster|myid 2, cluster|nodes 2, cluster|replicas 3,
    cluster|replicate 3, cluster|reset -2, cluster|saveconfig 2, cluster|set-config-epoch 3, cluster|setslot -4,
-   cluster|shards 2, cluster|slaves 3, cluster|slots 2, readonly 1, readwrite 1`,
+   cluster|myshardid 2, cluster|shards 2, cluster|slaves 3, cluster|slots 2, readonly 1, readwrite 1`,
   // connection
   `auth -2, client -2, client|getname 2, client|help 2, client|id 2, client|info 2, client|kill -3,
    client|caching 3, client|getredir 2, client|tracking -3, client|trackinginfo 2, client|list -2, client|no-evict 3, client|pause -3, client|reply 3, client|setname 3, client|unblock
-   -3, client|unpause 2, echo 2, hello -1, ping -1, quit -1, reset 1, select 2`,
+   -3, client|unpause 2, client|no-touch 3, client|setinfo 4, echo 2, hello -1, ping -1, quit -1, reset 1, select 2`,
   // generic
   `copy -3, del -2, exists -2, expire -3, expireat -3, expiretime 2, keys 2, move 3, object -2,
    object|encoding 3, object|freq 3, object|help 2, object|idletime 3, object|refcount 3, persist 2,
    pexpire -3, pexpireat -3, pexpiretime 2, pttl 2, randomkey 1, rename 3, renamenx 3, scan -2, sort
-   -2, sort_ro -2, touch -2, ttl 2, type 2, unlink -2, wait 3`,
+   -2, sort_ro -2, touch -2, ttl 2, type 2, unlink -2, wait 3, waitaof 4`,
   `dump 2, migrate -6, restore -4, restore-asking -4, replconf -1, replicaof 3, sync 1`,
   `save 1, bgsave -1, bgrewriteaof 1, lastsave 1`,
   // geo
@@ -51,7 +51,7 @@ export const COMMANDS: readonly string[] = [
    pubsub|numsub -2, pubsub|shardchannels -2, pubsub|shardnumsub -2, punsubscribe -1, spublish 3,
    ssubscribe -2, subscribe -2, sunsubscribe -1, unsubscribe -1`,
   // server
-  `command -1, command|count 2, command|docs -2, command|getkeys -4, command|getkeysandflags -4,
+  `command -1, command|count 2, command|docs -2, command|getkeys -3, command|getkeysandflags -3,
    command|help 2, command|info -2, command|list -2, config -2, config|get -3, config|help 2,
    config|resetstat 2, config|rewrite 2, config|set -4, dbsize 1, debug -2, failover -1, flushall -1, flushdb -1,
    info -1, latency -2, latency|doctor 2, latency|graph 3, latency|help 2, latency|histogram -2,

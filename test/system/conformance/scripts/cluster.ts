@@ -41,4 +41,5 @@ export const cases: readonly Case[] = [
   { name: 'what would assemble a cluster by hand is refused', run: ['CLUSTER ADDSLOTS 0', 'CLUSTER ADDSLOTS x', 'CLUSTER ADDSLOTSRANGE 0 1', 'CLUSTER DELSLOTS x', 'CLUSTER DELSLOTSRANGE 1 0', `CLUSTER REPLICATE ${NO_ID}`, 'CLUSTER SETSLOT 0 BOGUS', 'CLUSTER SET-CONFIG-EPOCH -1', 'SET a 1', 'CLUSTER FLUSHSLOTS', 'GET a'].map(errorCode) },
   { name: 'READONLY, READWRITE and ASKING are taken', run: ['READONLY', 'GET a', 'SET a 1', 'GET a', 'READWRITE', 'ASKING', 'GET a', 'readonly', 'MULTI', 'READWRITE', 'GET a', 'EXEC', 'READONLY x', 'ASKING x'] },
   { name: 'CLUSTER in a transaction', run: ['MULTI', 'CLUSTER KEYSLOT foo', 'CLUSTER COUNTKEYSINSLOT x', 'CLUSTER COUNTKEYSINSLOT 0', 'EXEC', 'MULTI', 'CLUSTER BOGUS', 'EXEC'] },
+  { name: 'CLUSTER MYSHARDID returns an ID', run: [masked('CLUSTER MYSHARDID')] },
 ]

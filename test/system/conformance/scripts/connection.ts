@@ -18,6 +18,7 @@ const CLIENT_FIELDS = [
   'psub',
   'ssub',
   'multi',
+  'watch',
   'qbuf',
   'qbuf-free',
   'argv-mem',
@@ -33,6 +34,8 @@ const CLIENT_FIELDS = [
   'user',
   'redir',
   'resp',
+  'lib-name',
+  'lib-ver',
 ]
 const HELLO_FIELDS = ['server', 'version', 'proto', 'id', 'mode', 'role', 'modules']
 
@@ -63,4 +66,7 @@ export const cases: readonly Case[] = [
   { name: 'SELECT keeps each connection in its own database', run: ['SELECT 5', 'c2> SET k other', 'SET k mine', 'GET k', 'await c2', 'c2> GET k', 'await c2'] },
   { name: 'inline and unknown commands', run: ['', ['NOSUCH'], ['nosuch', 'a', 'b'], ['NOSUCH', 'x'.repeat(200), 'y'], ['N'.repeat(300), 'a'], ['NO\r\nSUCH', 'a\r\nb'], ['\x00\xff', '\x01'], [''], ['', 'a'], ['get'], ['GET', 'a', 'b'], ['CONFIG'], ['CONFIG', 'x'.repeat(300)], ['object'], ['NOSUCH', ...Array.from({ length: 40 }, (_, index) => `argument-${index}`)]].filter((step) => step.length > 0) },
   { name: 'sub-commands are named in errors', run: ['CONFIG BOGUS', 'config bogus a b', 'CLIENT SETNAME', 'CLIENT KILL', 'OBJECT FREQ', 'COMMAND BOGUS', 'COMMAND COUNT x', 'PUBSUB NUMPAT x', 'SLOWLOG GET a b', 'SLOWLOG BOGUS', 'MEMORY USAGE', 'LATENCY BOGUS', 'DEBUG JMAP x'] },
+  { name: 'CLIENT SETINFO and NO-TOUCH check their arguments', run: ['CLIENT SETINFO lib-name mine', 'CLIENT SETINFO LIB-VER 1.2', 'CLIENT SETINFO Lib-Name "a b"', 'CLIENT SETINFO lib-ver "a\\nb"', 'CLIENT SETINFO other x', 'CLIENT SETINFO lib-name ""', 'CLIENT NO-TOUCH on', 'CLIENT NO-TOUCH off', 'CLIENT NO-TOUCH x'] },
+  { name: 'CLIENT KILL MAXAGE spares younger clients', run: ['99999', '9223372036854775807', '0', '-1', '1.5', ''].map((age) => `CLIENT KILL SKIPME no MAXAGE ${age}`) },
+  { name: 'a timeout must not overflow', run: ['CLIENT PAUSE', 'WAIT 0', 'WAITAOF 0 0'].map((command) => `${command} 9223372036854775807`) },
 ]

@@ -179,7 +179,8 @@ const CASES: readonly Case[] = [
   {
     name: 'RESTORE follows its policy',
     run: [
-      'FUNCTION DUMP',
+      // The payload has an older RDB version here. function-dump.test.ts checks that Redis accepts it.
+      typeOnly('FUNCTION DUMP'),
       restore([A]),
       restore([A, B]),
       'FCALL g 0',

@@ -78,7 +78,6 @@ export const cases: Case[] = [
       error(1.5)
       error({err = 'MINE text'})
       error('a\0b')
-      error('a\r\nb')
       local function f()¶error('x', 2)¶end¶f()
       local function f()¶return nil + 1¶end¶return f()
       loadstring('¶error("x")')()

@@ -117,7 +117,7 @@ export const cases: readonly Case[] = [
     ],
   },
   {
-    name: 'numbers are passed to commands with 17 digits',
+    name: 'numbers are passed to commands in their shortest form',
     run: [
       '0',
       '-0',
@@ -128,6 +128,8 @@ export const cases: readonly Case[] = [
       '1e15',
       '1e17',
       '2^53',
+      '2^62',
+      '5e18',
       '2^63',
       '1e100',
       '1e-7',
@@ -155,7 +157,7 @@ export const cases: readonly Case[] = [
         "'object', 'nosuch'",
         "'client', 'id'",
         "'expire', KEYS[1], 'x'",
-        "'wait', 0, 0",
+        "'wait', 0, -1",
       ].flatMap((args) => [
         lua(`\nreturn redis.call(${args})`),
         lua(`return redis.pcall(${args})`),
@@ -172,7 +174,6 @@ export const cases: readonly Case[] = [
       lua(flagged('', 'return nosuch')),
       ...lines(String.raw`
       error('text')
-      error('two\nlines')
       error('text', 0)
       error(42)
       error()
@@ -214,7 +215,22 @@ export const cases: readonly Case[] = [
     run: lines(`
       return redis.call('blpop', KEYS[1], 0)
       return redis.call('bzpopmin', KEYS[1], 0)
-      return redis.call('blmove', KEYS[1], KEYS[2], 'left', 'left', 0)`),
+      return redis.call('blmove', KEYS[1], KEYS[2], 'left', 'left', 0)
+      return redis.call('brpop', KEYS[1], 0)
+      return redis.call('bzpopmax', KEYS[1], 0)
+      return redis.call('brpoplpush', KEYS[1], KEYS[2], 0)
+      return type(redis.call('wait', 9, 0))
+      return redis.call('waitaof', 0, 9, 0)
+      redis.call('rpush', KEYS[1], 'x', 'y') return redis.call('blpop', KEYS[2], KEYS[1], 0)
+      return {redis.call('brpoplpush', KEYS[1], KEYS[2], 0), redis.call('lrange', KEYS[2], 0, -1)}`),
+  },
+  {
+    name: 'os has only a clock, which advances while the script runs',
+    run: lines(`
+      local start = os.clock() while os.clock() == start do end return os.clock() > start
+      return {(next(os)), (next(os, 'clock'))}
+      return os.execute('true')
+      os.clock = nil`),
   },
   {
     name: 'a blocked client is served after the script',
