@@ -125,6 +125,8 @@ export class Connection {
   requests = 0
   /** True while a request runs: output must not be sent in the middle of a reply. */
   isRunning = false
+  /** True while the handler has a request: anything written to `writer` now becomes part of its reply. */
+  isReplying = false
   isDirty = false
   /** True while output is briefly delayed so that it can be sent together with pending replies. */
   isCorked = false
@@ -266,6 +268,7 @@ export class Connection {
 
   /** A command threw: remove the partial reply and close this connection only. */
   onFault(): void {
+    this.isReplying = false
     this.isRunning = false
     this.#context.stats.internalErrors++
     this.#context.args.clear()
@@ -330,11 +333,6 @@ export class Connection {
   /** Exposed for inspecting pending replies and replacing those queued behind an open placeholder. */
   get pending(): PendingReplies {
     return this.#pending
-  }
-
-  /** The reply to the current request has begun: anything written to `writer` now becomes part of it. */
-  get isReplying(): boolean {
-    return this.isRunning && this.writer.length > this.#replyStart
   }
 
   /** Sends a message after the reply that is being written, so that it does not split the reply. */
@@ -443,7 +441,9 @@ export class Connection {
       }
       this.requests++
       this.#replyStart = writer.length
+      this.isReplying = true
       handler.onRequest(args)
+      this.isReplying = false
       if (this.#afterReply !== null) this.#endReply(this.#afterReply)
       if (writer.length > limits.flushBytes) this.flush()
       if (this.#pending.count >= limits.pendingMax) this.#pauseFlags |= PENDING_FULL

@@ -19,17 +19,7 @@ import type { Eviction } from '../store/eviction/eviction.ts'
 import { payloadBytesMax } from '../transport/frame.ts'
 import { checkLoginState, clearAuthResult } from './acl/login.ts'
 import { aclErrorOf } from './acl/permissions.ts'
-import {
-  ALLOW_BUSY,
-  DENYOOM,
-  LOADING,
-  MAY_REPLICATE,
-  NO_AUTH,
-  NO_MULTI,
-  PUBSUB,
-  READONLY,
-  WRITE,
-} from './command.ts'
+import { ALLOW_BUSY, DENYOOM, LOADING, MAY_REPLICATE, NO_AUTH, NO_MULTI, READONLY, WRITE } from './command.ts'
 import type { CommandSpec } from './command-spec.ts'
 import type { CommandTable } from './command-table.ts'
 import { endCaching, trackForwarded } from './connection/client-tracking.ts'
@@ -588,8 +578,7 @@ export class Dispatch {
   /** CLIENT REPLY OFF and SKIP: removes the reply to this request from the buffer. */
   #suppressReply(session: Session, spec: CommandSpec | null, before: number): void {
     // Subscription acknowledgments are push messages, not replies.
-    if (spec !== null && (spec.flags & PUBSUB) !== 0 && spec.name !== 'publish' && spec.name !== 'spublish')
-      return
+    if (spec?.name.endsWith('subscribe')) return
     if (session.replyMode === 'skip-next') session.replyMode = 'skip'
     else {
       if (session.replyMode === 'skip') session.replyMode = 'on'

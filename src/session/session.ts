@@ -45,7 +45,7 @@ export interface SessionConnection {
   /** Like `fillReply`, for a large reply in several chunks. */
   fillChunks(placeholder: number, chunks: readonly Buffer[]): void
   /**
-   * True while a reply to this client is partially written. Messages must then go through `sendShared`, or they would
+   * True while a request of this client is being answered. Messages must then go through `sendShared`, or they would
    * split the reply.
    */
   readonly isReplying: boolean

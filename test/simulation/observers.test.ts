@@ -341,6 +341,12 @@ withEitherPlacement('CLIENT LIST has the clients of all nodes, each with an id o
   assert.deepEqual(replies, ['PONG', 'txt:', "ERR Unknown client type 'x'", 'last'])
 })
 
+withEitherPlacement('a client of the primary gets its own message after the reply to PUBLISH', (scenario) => {
+  const client = scenario.connect(scenario.primary, 'HELLO 3', 'SUBSCRIBE c')
+  assert.equal(client.call('PUBLISH c m'), ':1')
+  assert.match(show(client.take()), /message/)
+})
+
 withEitherPlacement('CLIENT KILL MAXAGE closes only the older clients, at all nodes', (scenario) => {
   const older = scenario.atEach('PING')
   scenario.pass(2000)

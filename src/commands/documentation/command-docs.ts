@@ -7,7 +7,7 @@ import { deprecationOf } from './command-tips.ts'
 import { keySpecsOf } from './key-specs.ts'
 
 /** Commands for tests and tools, not for applications: shown with the flag `syscmd`. */
-const SYSTEM_COMMANDS = new Set(['debug'])
+const SYSTEM_COMMANDS = new Set(['debug', 'pfdebug', 'pfselftest', 'replconf', 'restore-asking'])
 
 export function writeCommandDocs(reply: ReplyWriter, spec: CommandSpec): void {
   const isContainer = spec.subcommands.length !== 0
@@ -126,7 +126,18 @@ export interface ArgumentDocs {
   readonly parts: readonly ArgumentDocs[]
 }
 
-const KEYS = new Set(['key', 'key1', 'key2', 'newkey', 'source', 'destination', 'destkey', 'dst', 'src'])
+const KEYS = new Set([
+  'key',
+  'key1',
+  'key2',
+  'newkey',
+  'source',
+  'destination',
+  'destkey',
+  'sourcekey',
+  'dst',
+  'src',
+])
 const INTEGERS = new Set([
   'seconds',
   'milliseconds',
@@ -163,6 +174,9 @@ const INTEGERS = new Set([
   'entries-added',
   'entries-read',
   'maxage',
+  'bits',
+  'ttl',
+  'frequency',
   'numfields',
   'numlocal',
 ])
@@ -180,7 +194,7 @@ const TYPE_OVERRIDES: ReadonlyMap<string, ArgumentType> = new Map([
   ...typeOverrides('string', 'end', 'xrange xrevrange xpending'),
   ...typeOverrides('integer', 'min-idle-time', 'xpending'),
   ...typeOverrides('string', 'stop', 'zrange'),
-  ...typeOverrides('integer', 'timeout', 'wait waitaof client|pause'),
+  ...typeOverrides('integer', 'timeout', 'migrate wait waitaof client|pause'),
 ])
 
 function typeOverrides(type: ArgumentType, word: string, commands: string): [string, ArgumentType][] {

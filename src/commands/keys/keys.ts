@@ -37,10 +37,14 @@ function exists(call: Call): void {
   call.reply.integer(found)
 }
 
+/** CLIENT NO-TOUCH does not apply to TOUCH, unless a script calls it. */
 function touch(call: Call): void {
+  const { touchesAccess } = call.space
+  call.space.touchesAccess ||= call.session.caller === null
   let found = 0
   call.space.lookAhead.expectKeys(call.args, 1)
   for (let i = 1; i < call.args.count; i++) if (call.find(i) !== 0) found++
+  call.space.touchesAccess = touchesAccess
   call.reply.integer(found)
 }
 

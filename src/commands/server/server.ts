@@ -22,7 +22,8 @@ import { slowlogCommand } from './slowlog.ts'
 
 function time(call: Call): void {
   const { reply, node } = call
-  const nowMs = node.ports.wallMs()
+  // Time stands still during a script or transaction, for TIME as for expiry.
+  const nowMs = call.mayBlock ? node.ports.wallMs() : call.nowMs
   const seconds = Math.floor(nowMs / 1000)
   reply.array(2)
   reply.bulkText(String(seconds))

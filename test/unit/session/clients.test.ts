@@ -71,7 +71,7 @@ test('QUIT replies and closes the connection; PING and ECHO reply', () => {
   assert.ok(client.connection.isClosing)
 })
 
-test('RESET resets everything except NO-EVICT', () => {
+test('RESET restores the initial state of the connection', () => {
   const world = new SessionHarness()
   const client = world.client()
   client.requestAll(

@@ -34,12 +34,13 @@ test('messages published by the node itself reach only subscriptions that name i
   assert.equal(world.client().request('PUBLISH __system.a x'), ':3', 'clients may publish there as anywhere')
 })
 
-test('RESP3 subscribers get pushes and can run any command; a client gets its own message before the reply to PUBLISH', () => {
+test('RESP3 subscribers get pushes and can run any command', () => {
   const world = new SessionHarness()
   const client = world.client()
   client.request('HELLO 3')
   assert.equal(client.request('SUBSCRIBE c'), '>3 $9 subscribe $1 c :1')
-  assert.equal(client.request('PUBLISH c m'), '>3 $7 message $1 c $1 m :1')
+  assert.equal(world.client().request('PUBLISH c m'), ':1')
+  assert.equal(client.read(), '>3 $7 message $1 c $1 m')
   assert.equal(client.request('PING'), '+PONG')
 })
 

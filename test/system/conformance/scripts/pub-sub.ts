@@ -25,4 +25,5 @@ export const cases: readonly Case[] = [
   { name: 'subscribing inside MULTI', run: ['c2> MULTI', 'c2> SUBSCRIBE a', 'c2> PING', 'c2> EXEC', 'PUBLISH a x'] },
   { name: 'channel names are bytes', run: ['c2> SUBSCRIBE "\\xff\\x00" ""', 'PUBLISH "\\xff\\x00" x', 'PUBLISH "" y', unordered('PUBSUB CHANNELS'), 'c2> PSUBSCRIBE "\\xff*"', 'PUBLISH "\\xff\\x01" z'] },
   { name: 'RESP3 connections mix replies and pushes', protocol: 3, run: ['c2> HELLO 3', 'c2> SUBSCRIBE a', 'c2> GET k', 'PUBLISH a x', 'c2> SET k v', 'c2> GET k', 'c2> UNSUBSCRIBE', 'c2> PING'].slice(1) },
+  { name: 'CLIENT REPLY OFF silences replies, but not messages', protocol: 3, run: ['c2> SUBSCRIBE c', 'c2> CLIENT REPLY OFF', 'c2> PUBLISH c m', 'c2> PUBSUB NUMPAT', 'c2> CLIENT REPLY ON', 'await c2'] },
 ]

@@ -172,7 +172,7 @@ export const cases: readonly Case[] = [
       lua('local a = 1\nlocal b = nil\nreturn a + b'),
       lua('return +'),
       lua(flagged('', 'return nosuch')),
-      ...lines(String.raw`
+      ...lines(`
       error('text')
       error('text', 0)
       error(42)
@@ -223,6 +223,11 @@ export const cases: readonly Case[] = [
       return redis.call('waitaof', 0, 9, 0)
       redis.call('rpush', KEYS[1], 'x', 'y') return redis.call('blpop', KEYS[2], KEYS[1], 0)
       return {redis.call('brpoplpush', KEYS[1], KEYS[2], 0), redis.call('lrange', KEYS[2], 0, -1)}`),
+  },
+  {
+    name: 'TIME stands still during a script',
+    run: lines(`
+      local t, c = redis.call('time'), os.clock() while os.clock() < c + 0.005 do end return t[2] == redis.call('time')[2]`),
   },
   {
     name: 'os has only a clock, which advances while the script runs',
