@@ -39,9 +39,10 @@ const STREAMING = /^(p|s|pun|un|sun)?subscribe$|^monitor$/i
 const MESH_WIDE = /^(flushall|flushdb|swapdb)$/i
 /**
  * Commands that cannot be sent in a single write, because their replies could not be told apart or another connection
- * is needed in between.
+ * is needed in between. Redis 7.4 also drops the reply to a failed AUTH if earlier replies are still unsent.
  */
-const NOT_PIPELINED = /^(p|s|pun|un|sun)?subscribe$|^monitor$|^quit$|^client$|^reset$|^hello$|^debug$|^scan$/i
+const NOT_PIPELINED =
+  /^(p|s|pun|un|sun)?subscribe$|^monitor$|^quit$|^client$|^reset$|^auth$|^hello$|^debug$|^scan$/i
 
 export interface ConformanceOptions {
   /** The reference server; by default a redis-server. */

@@ -248,7 +248,8 @@ test('INFO counts denials until CONFIG RESETSTAT, and a repeat keeps its ACL LOG
     ['auth', 'cmd', 'key', 'channel'].map((reason) =>
       field(harness.run('INFO', 'stats'), `acl_access_denied_${reason}`),
     )
-  harness.run('ACL', 'SETUSER', 'default', '-set', 'resetkeys')
+  harness.run('ACL', 'SETUSER', 'u', 'on', 'nopass', '+@all')
+  harness.run('AUTH', 'u', 'x')
   harness.run('AUTH', 'nobody', 'x')
   harness.run('GET', 'k')
   const createdMs = harness.wallMs

@@ -158,7 +158,7 @@ test('CLIENT KILL refuses unknown filters', () => {
   }
   assert.equal(client.request('CLIENT KILL TYPE x'), "-ERR Unknown client type 'x'")
   assert.equal(client.request('CLIENT KILL USER bob'), "-ERR No such user 'bob'")
-  for (const rest of ['USER default SKIPME x', 'FOO 1', 'ID 1 FOO', 'ID 1 ADDR', 'MAXAGE 1']) {
+  for (const rest of ['USER default SKIPME x', 'FOO 1', 'ID 1 FOO', 'ID 1 ADDR', 'MINAGE 1']) {
     assert.equal(client.request(`CLIENT KILL ${rest}`), '-ERR syntax error')
   }
 })
