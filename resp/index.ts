@@ -17,6 +17,7 @@ export {
   type Sink,
 } from './connection.ts'
 export { DiscardingWriter } from './discarding-writer.ts'
+export { formatDouble, formatSeventeenDigits } from './doubles.ts'
 export {
   dropIdleLarge,
   emptyLargePool,
@@ -32,7 +33,7 @@ export { defaultConnectionLimits, newConnectionStats, unlimitedOutput } from './
 export { ObjectPool } from './object-pool.ts'
 export { longReplyBytesMin } from './pending-replies.ts'
 export { ReplyToken, replyEnd, splitArray, splitReplies } from './reply-token.ts'
-export { decimalWidth, formatDouble, type GrowthLimit, ReplyWriter, writeDecimal } from './reply-writer.ts'
+export { decimalWidth, type GrowthLimit, ReplyWriter, writeDecimal } from './reply-writer.ts'
 export {
   defaultParserLimits,
   InputBuffer,

@@ -1,5 +1,5 @@
 /**
- * Parses RESP multibulk and inline requests exactly as Redis 7.0.15 does.
+ * Parses RESP multibulk and inline requests exactly as Redis 7.4 does.
  *
  * Requests are parsed in place, and each argument is a pair of offsets. A partial request resumes where it stopped, so
  * even a million arguments in small chunks take linear time. Every length is validated as soon as it is read, and

@@ -38,7 +38,7 @@ jobs:
       HYPERCACHE_TUNING: ${{ matrix.tuning }}
     runs-on: ubuntu-latest
     timeout-minutes: 90
-    # Debian 12 has redis-server 7.0, with which the tests compare replies. Network namespaces need the privileges.
+    # Network namespaces need the privileges.
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init
@@ -50,6 +50,10 @@ jobs:
           fetch-depth: 0
       # Another user than root owns the clone, and a tidy test runs git.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # .ci/run installs Redis 7.4 and the other reference servers from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v4

@@ -26,6 +26,7 @@ jobs:
       options: --privileged --init
     env:
       HYPERCACHE_REQUIRE_REDIS: 1
+      HYPERCACHE_REDIS_7: /opt/oracle/bin/redis-server
     steps:
       - uses: actions/checkout@v5
         with:
@@ -33,5 +34,9 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends redis-server redis-tools iproute2 iptables haproxy
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: micromamba create --yes --prefix /opt/oracle --override-channels --channel conda-forge redis-server=7.4
       - run: npm ci
       - run: npm run test:long -- --thorough ${{ matrix.part }}

@@ -12,6 +12,7 @@ import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from './arguments.ts'
 import { type Call, refuse, WRONG_TYPE_REF } from './call.ts'
 
 const COUNT_DEFAULT = 10
+const NOVALUES_WITHOUT_HASH = 'ERR NOVALUES option can only be used in HSCAN'
 const UINT64_LIMIT = 2n ** 64n
 
 export class ElementScan {
@@ -72,7 +73,7 @@ export class ElementScan {
       } else if (hasMore && args.is(i, 'MATCH')) {
         this.patternArgument = matchesAll(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!) ? 0 : i + 1
       } else if (hasMore && takesType && args.is(i, 'TYPE')) this.typeArgument = i + 1
-      else return refuse(call, SYNTAX_ERROR)
+      else return refuse(call, args.is(i, 'NOVALUES') ? NOVALUES_WITHOUT_HASH : SYNTAX_ERROR)
     }
     return true
   }
@@ -102,15 +103,19 @@ export class ElementScan {
   }
 }
 
-/** A cursor as strtoul reads it: signs and leading zeros are valid, an empty text is 0. NaN if invalid. */
+/**
+ * Returns NaN if the cursor is invalid. Redis refuses a negative 64-bit integer and leaves all other forms to strtoull,
+ * which accepts leading spaces, signs and zeros.
+ */
 export function readCursor(bytes: Uint8Array, start: number, end: number): number {
   const plain = readInteger(bytes, start, end)
   if (plain >= 0 && plain <= Number.MAX_SAFE_INTEGER) return plain
+  if (plain < 0) return Number.NaN
   const text = Buffer.from(bytes.subarray(start, end)).toString('latin1')
-  const parts = /^(?:([+-]?)(\d+))?(?:\0.*)?$/s.exec(text)
+  const parts = /^[ \t-\r]*([+-]?)(\d+)(?:\0.*)?$/s.exec(text)
   // BigInt takes seconds for millions of digits.
   if (parts === null || Number(parts[2]) > 2 ** 64) return Number.NaN
-  const value = BigInt(parts[2] ?? 0)
+  const value = BigInt(parts[2]!)
   if (value >= UINT64_LIMIT) return Number.NaN
   return Number(parts[1] === '-' ? BigInt.asUintN(64, -value) : value)
 }

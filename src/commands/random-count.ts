@@ -3,27 +3,17 @@
  * negative count samples with replacement. Redis accepts 2^63 samples and crashes. Here both the sample count and the
  * reply size are capped, and exceeding either is an error.
  */
-import { INT64_MIN, NOT_AN_INTEGER, OUT_OF_RANGE, SYNTAX_ERROR } from './arguments.ts'
+import { OUT_OF_RANGE, SYNTAX_ERROR } from './arguments.ts'
 import type { Call } from './call.ts'
+import { readSignedCount } from './signed-count.ts'
 
 const SAMPLES_MAX = 1 << 24
 const SAMPLED_BYTES_MAX = 1 << 29
 
-/** Parses the count at argument i. Writes an error reply and returns NaN if invalid. */
-export function readRandomCount(call: Call, i: number): number {
-  const count = call.integer(i)
-  if (count !== count) call.reply.error(NOT_AN_INTEGER)
-  else if (count === -(2 ** 63) && call.bigInteger(i) === INT64_MIN) {
-    call.reply.error(`${OUT_OF_RANGE}, value must between -9223372036854775807 and 9223372036854775807`)
-    return Number.NaN
-  }
-  return count
-}
-
 /** Parses `[count [option]]` for HRANDFIELD or ZRANDMEMBER. Writes an error reply and returns NaN if invalid. */
 export function readCountAndOption(call: Call, option: string): number {
   const { args, reply } = call
-  const count = args.count > 2 ? readRandomCount(call, 2) : 1
+  const count = args.count > 2 ? readSignedCount(call, 2) : 1
   if (count !== count) return count
   const hasOption = args.count > 3
   if (args.count > 4 || (hasOption && !args.is(3, option))) reply.error(SYNTAX_ERROR)

@@ -1,5 +1,5 @@
 /**
- * Directives for memory limits, eviction, expiry and value encodings. Names, ranges and defaults match Redis 7.0 unless
+ * Directives for memory limits, eviction, expiry and value encodings. Names, ranges and defaults match Redis 7.4 unless
  * a directive's `doc` explains the difference.
  */
 import { type Directive, INT_MAX, INT64_MAX } from './directive.ts'
@@ -244,6 +244,19 @@ export const memoryDirectives = [
     name: 'set-max-intset-entries',
     default: '512',
     doc: 'The maximum number of members in a set of integers that uses the compact encoding.',
+  },
+  {
+    ...entriesMax,
+    name: 'set-max-listpack-entries',
+    default: '128',
+    doc: 'The maximum number of members in any other set that uses the compact encoding.',
+  },
+  {
+    // Unlike its counterparts for other types, this directive takes no units in Redis.
+    ...entriesMax,
+    name: 'set-max-listpack-value',
+    default: '64',
+    doc: 'The maximum member length, in bytes, in a set that uses the compact encoding.',
   },
   {
     ...entriesMax,

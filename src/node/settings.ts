@@ -90,6 +90,8 @@ const SETTINGS: readonly Setting[] = [
       'hash-max-listpack-entries',
       'hash-max-listpack-value',
       'set-max-intset-entries',
+      'set-max-listpack-entries',
+      'set-max-listpack-value',
       'list-max-listpack-size',
       'zset-max-listpack-entries',
       'zset-max-listpack-value',
@@ -102,6 +104,8 @@ const SETTINGS: readonly Setting[] = [
       limits.hashListpackEntries = config.number('hash-max-listpack-entries')
       limits.hashListpackValueBytes = config.number('hash-max-listpack-value')
       limits.setIntsetEntries = config.number('set-max-intset-entries')
+      limits.setListpackEntries = config.number('set-max-listpack-entries')
+      limits.setListpackValueBytes = config.number('set-max-listpack-value')
       limits.listListpackSize = config.number('list-max-listpack-size')
       limits.sortedSetListpackEntries = config.number('zset-max-listpack-entries')
       limits.sortedSetListpackValueBytes = config.number('zset-max-listpack-value')

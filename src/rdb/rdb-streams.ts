@@ -1,6 +1,6 @@
 /**
  * Reads the five RDB stream encodings as a sequence of edits that rebuild the stream (store/streams/stream-edits.ts),
- * and writes the two oldest encodings.
+ * and writes the three oldest encodings.
  *
  *   stream   nodes | length | last id | first id, highest deleted id, entries added | groups | producers
  *   node     id | listpack: live count, deleted count, field count, fields, 0, entries
@@ -16,6 +16,7 @@ import {
   DELIVERED_MS,
   DELIVERY_COUNT,
   NAME_BYTES_MAX,
+  NEVER_ACTIVE,
   UNKNOWN_COUNT,
 } from '../store/streams/consumer-group.ts'
 import type { Stream } from '../store/streams/stream.ts'
@@ -38,6 +39,7 @@ type Id = readonly [ms: bigint, sequence: bigint]
 interface Consumer {
   readonly name: string
   readonly seenMs: number
+  readonly activeMs: number
   /** Input offsets of the ids of the consumer's pending entries. */
   readonly ids: readonly number[]
 }
@@ -124,6 +126,7 @@ function readGroup(input: RdbReader, type: number, edits: EditWriter, isForDiges
   }
   for (const consumer of readConsumers(input, type)) {
     edits.consumer(isForDigest ? { ...consumer, seenMs: 0 } : consumer)
+    if (!isForDigest) edits.activeTime(consumer.activeMs)
     for (const at of consumer.ids) {
       const [, deliveredMs, count] = pending.get(nameAt(at)) ?? corrupt('a consumer group')
       edits.assign(streamIdOf(idAt(bytes, at)), isForDigest ? 0 : deliveredMs, count)
@@ -140,15 +143,18 @@ function readConsumers(input: RdbReader, type: number): Consumer[] {
   const consumers: Consumer[] = []
   for (let left = input.length(); left > 0; left--) {
     const [name, seenMs] = [readName(input), input.timeMs()]
-    if (type >= RDB.streamWithActiveTimes) input.timeMs()
-    input.assertFits(PENDING_BYTES * consumers.push({ name, seenMs, ids: readIds(input) }))
+    const activeMs = type >= RDB.streamWithActiveTimes ? input.timeMs() : seenMs
+    input.assertFits(PENDING_BYTES * consumers.push({ name, seenMs, activeMs, ids: readIds(input) }))
   }
   const ids = type >= RDB.streamWithNacks ? readIds(input) : []
   if (ids.length === 0) return consumers
   const own = consumers[0]?.name === '' ? consumers.shift() : undefined
   const byId = (a: number, b: number): number =>
     input.bytes.compare(input.bytes, b, b + ID_BYTES, a, a + ID_BYTES)
-  return [{ name: '', seenMs: own?.seenMs ?? 0, ids: ids.concat(own?.ids ?? []).sort(byId) }, ...consumers]
+  return [
+    { name: '', seenMs: 0, activeMs: NEVER_ACTIVE, ...own, ids: ids.concat(own?.ids ?? []).sort(byId) },
+    ...consumers,
+  ]
 }
 
 function readIds(input: RdbReader): number[] {
@@ -194,11 +200,21 @@ function idOf({ msHigh, msLow, sequenceHigh, sequenceLow }: StreamId): Id {
   return [BigInt(msHigh) * LOW_LIMIT + BigInt(msLow), BigInt(sequenceHigh) * LOW_LIMIT + BigInt(sequenceLow)]
 }
 
-/** Writes the type and the value. The Redis 5 encoding has no counters, so it is only used if they carry no information. */
+/** The oldest encoding that loses no information. */
+function oldestTypeFor({ entriesAdded, groups, length, maxDeletedId }: Stream): number {
+  for (const group of groups.values()) {
+    for (const { activeMs, seenMs } of group.consumers.values())
+      if (activeMs !== seenMs) return RDB.streamWithActiveTimes
+  }
+  const hasCounters = entriesAdded !== length || !maxDeletedId.isZero || groups.size > 0
+  return hasCounters ? RDB.streamWithCounters : RDB.stream
+}
+
+/** Writes the type and the value. */
 export function writeStream(stream: Stream, out: ByteWriter): void {
   const { entriesAdded, groups, lastId, length, maxDeletedId, nodes } = stream
-  const hasCounters = entriesAdded !== length || !maxDeletedId.isZero || groups.size > 0
-  out.u8(hasCounters ? RDB.streamWithCounters : RDB.stream)
+  const type = oldestTypeFor(stream)
+  out.u8(type)
   const live = Array.from({ length: nodes.count }, (_, at) => nodes.at(at)).filter(
     (node) => node.liveCount > 0,
   )
@@ -206,13 +222,13 @@ export function writeStream(stream: Stream, out: ByteWriter): void {
   for (const node of live) writeNode(node, out)
   writeLength(out, length)
   writeId(out, lastId)
-  if (hasCounters) {
+  if (type >= RDB.streamWithCounters) {
     writeId(out, stream.readFirstId(new StreamId()))
     writeId(out, maxDeletedId)
     writeLength(out, entriesAdded)
   }
   writeLength(out, groups.size)
-  for (const group of byName(groups)) writeGroup(group, out)
+  for (const group of byName(groups)) writeGroup(group, type, out)
 }
 
 function writeNode(node: StreamNode, out: ByteWriter): void {
@@ -249,7 +265,11 @@ function writeNode(node: StreamNode, out: ByteWriter): void {
   writeString(out, scratch.bytes, 0, scratch.length)
 }
 
-function writeGroup({ consumers, entriesRead, lastId, name, pending }: ConsumerGroup, out: ByteWriter): void {
+function writeGroup(
+  { consumers, entriesRead, lastId, name, pending }: ConsumerGroup,
+  type: number,
+  out: ByteWriter,
+): void {
   const id = new StreamId()
   writeString(out, Buffer.from(name, 'latin1'))
   writeId(out, lastId)
@@ -264,6 +284,7 @@ function writeGroup({ consumers, entriesRead, lastId, name, pending }: ConsumerG
   for (const consumer of byName(consumers)) {
     writeString(out, Buffer.from(consumer.name, 'latin1'))
     writeTime(out, consumer.seenMs)
+    if (type >= RDB.streamWithActiveTimes) writeTime(out, consumer.activeMs)
     const own = consumer.pending
     writeLength(out, own.size)
     for (let has = own.seek(LOWEST_ID); has; has = own.next()) writeRawId(out, own.readId(id))

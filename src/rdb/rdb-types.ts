@@ -55,6 +55,7 @@ export const OPCODE = {
 /** The first version that has a type, where that is not OLDEST_VERSION. Only the types that we write are listed. */
 export const VERSION_OF_TYPE: Readonly<Record<number, number>> = {
   [RDB.streamWithCounters]: 10,
+  [RDB.streamWithActiveTimes]: 11,
   [RDB.expiringHash]: 12,
   [RDB.valkeyExpiringHash]: 80,
 }

@@ -115,6 +115,8 @@ function masked({ type, value }: Reply): string {
   return `${type}:${value.replace(/[0-9a-f]{40}/g, 'ID').replace(/\d+/g, 'N')}`
 }
 
+const CONSUMER_TIMES: ReadonlySet<unknown> = new Set(['idle', 'inactive', 'seen-time', 'active-time'])
+
 function streamState(reply: Reply): string {
   const { type, value } = reply
   if (typeof value === 'string') return exact(reply)
@@ -123,8 +125,8 @@ function streamState(reply: Reply): string {
     if (member.type !== 'integer') return streamState(member)
     const name = value[at - 1]?.value
     if (name === 'radix-tree-nodes') return 'any'
-    const isTime = name === 'idle' || name === 'seen-time' || (isPendingEntry && at === value.length - 2)
-    if (!isTime) return exact(member)
+    const isTime = CONSUMER_TIMES.has(name) || (isPendingEntry && at === value.length - 2)
+    if (!isTime || member.value === '-1') return exact(member)
     const ms = Number(member.value)
     return `about ${Math.round((ms > 1e12 ? Date.now() - ms : ms) / 100_000)}`
   })

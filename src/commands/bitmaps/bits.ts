@@ -84,12 +84,6 @@ function normalizeIndex(index: number, total: number): number {
 }
 
 function bitcount(call: Call): void {
-  const ref = call.findTyped(1, TYPE_STRING)
-  if (ref === WRONG_TYPE_REF) return
-  if (ref === 0) {
-    call.reply.integer(0)
-    return
-  }
   const count = call.args.count
   if (count === 3 || count > 5) {
     call.reply.error(SYNTAX_ERROR)
@@ -102,11 +96,14 @@ function bitcount(call: Call): void {
     return
   }
   const isBackwards = first < 0 && last < 0 && first > last
-  const unit = count === 5 && !isBackwards ? readUnit(call, 4) : 0
+  const unit = count === 5 ? readUnit(call, 4) : 0
   if (unit === -1) {
     call.reply.error(SYNTAX_ERROR)
     return
   }
+  const ref = call.findTyped(1, TYPE_STRING)
+  if (ref === WRONG_TYPE_REF) return
+  if (ref === 0) return call.reply.integer(0)
   const entries = call.space.entries
   const bitsPerUnit = unit === 1 ? 1 : 8
   const total = (entries.valueLength(ref) * 8) / bitsPerUnit
@@ -126,19 +123,16 @@ function bitpos(call: Call): void {
     call.reply.error(Number.isNaN(bit) ? NOT_AN_INTEGER : 'ERR The bit argument must be 1 or 0.')
     return
   }
-  const ref = call.findTyped(1, TYPE_STRING)
-  if (ref === WRONG_TYPE_REF) return
-  if (ref === 0) {
-    call.reply.integer(bit === 1 ? -1 : 0)
-    return
-  }
   const count = call.args.count
   const first = count > 3 ? call.integer(3) : 0
   const unit = count === 6 ? readUnit(call, 5) : 0
   const last = count > 4 ? call.integer(4) : -1
   // Validate in the same order as Redis, so a request with several invalid arguments gets the same error.
-  if (count > 6 || (!Number.isNaN(first) && unit === -1)) call.reply.error(SYNTAX_ERROR)
-  else if (Number.isNaN(first) || Number.isNaN(last)) call.reply.error(NOT_AN_INTEGER)
+  if (count > 6 || (!Number.isNaN(first) && unit === -1)) return call.reply.error(SYNTAX_ERROR)
+  if (Number.isNaN(first) || Number.isNaN(last)) return call.reply.error(NOT_AN_INTEGER)
+  const ref = call.findTyped(1, TYPE_STRING)
+  if (ref === WRONG_TYPE_REF) return
+  if (ref === 0) call.reply.integer(bit === 1 ? -1 : 0)
   else call.reply.integer(searchRange(call, ref, bit, first, last, unit === 1 ? 1 : 8, count > 4))
 }
 

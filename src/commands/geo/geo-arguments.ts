@@ -1,5 +1,5 @@
 /**
- * Parses and formats coordinates, units and distances as Redis 7.0 does.
+ * Parses and formats coordinates, units and distances as Redis 7.4 does.
  */
 import { decimalWidth, type ReplyWriter, writeDecimal } from '../../../resp/index.ts'
 import { findMember, scoreOf } from '../../store/sorted-sets/sorted-set.ts'
@@ -60,9 +60,9 @@ export function writePoint(reply: ReplyWriter, { latitude, longitude }: GeoPoint
 /** Writes the distance with four decimal places. */
 export function writeDistance(reply: ReplyWriter, distance: number): void {
   const scaled = distance * 10_000
-  // Near a rounding tie, floating-point error in the product could round the wrong way.
-  if (!(Math.abs((scaled % 1) - 0.5) > 0.001)) return reply.bulkText(distance.toFixed(4))
-  const rounded = Math.round(scaled)
+  if (!Number.isFinite(scaled)) return reply.bulkText(String(distance))
+  // Redis rounds the product, and a tie to even.
+  const rounded = scaled % 2 === 0.5 ? Math.floor(scaled) : Math.round(scaled)
   const whole = Math.floor(rounded / 10_000)
   const width = decimalWidth(whole)
   writeDecimal(digits, width, whole)

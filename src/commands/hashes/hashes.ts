@@ -5,6 +5,7 @@
  */
 
 import {
+  convertToTable,
   countElements,
   type ElementVisitor,
   eachElement,
@@ -57,6 +58,9 @@ function setFields(call: Call): number {
   if (ref === WRONG_TYPE_REF) return -1
   let spareBytes = ref === 0 ? initialCapacity(call) : 0
   if (ref === 0) ref = createHash(call, spareBytes)
+  // As in Redis, the number of arguments decides the encoding, even if fields are repeated.
+  if (args.count - 2 > 2 * call.space.limits.hashListpackEntries && !call.space.entries.isLarge(ref))
+    ref = convertToTable(call.space, ref)
   let created = 0
   for (let i = 2; i < args.count; i += 2) {
     spareBytes -= packedSize(args.length(i)) + packedSize(args.length(i + 1))

@@ -6,15 +6,14 @@
 import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listErase, listInsert, listLength, listSet } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
-import { INT64_MIN, NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
+import { NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { readSignedCount } from '../signed-count.ts'
 
 const RANK_IS_ZERO =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
   'or use negative to start from the end of the list'
-
-const INT64_LOWEST = Number(INT64_MIN)
 
 const cursor = reusable(new ListCursor())
 
@@ -68,8 +67,8 @@ function indexOf(call: Call, ref: number, i: number): number {
 function lrem(call: Call): void {
   const args = call.args
   const space = call.space
-  const count = call.integer(2)
-  if (count !== count) return call.reply.error(NOT_AN_INTEGER)
+  const count = readSignedCount(call, 2)
+  if (count !== count) return
   const ref = call.findTypedForWrite(1, TYPE_LIST)
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0) return call.reply.integer(0)
@@ -86,7 +85,7 @@ function lrem(call: Call): void {
 }
 
 /** The options of LPOS; all calls share one object. */
-const search = { rank: 1, count: -1, compareMax: 0, hasLowestRank: false }
+const search = { rank: 1, count: -1, compareMax: 0 }
 
 function lpos(call: Call): void {
   if (!readSearch(call)) return
@@ -97,8 +96,7 @@ function lpos(call: Call): void {
   if (ref === 0) return hasCount ? reply.array(0) : reply.nil()
   const mark = reply.mark()
   const allMax = hasCount ? Number.POSITIVE_INFINITY : 1
-  const isBounded = search.count > 0 && !search.hasLowestRank
-  const found = replyMatches(call, ref, isBounded ? search.count : allMax)
+  const found = replyMatches(call, ref, search.count > 0 ? search.count : allMax)
   if (hasCount) reply.insertArray(mark, found)
   else if (found === 0) reply.nil()
 }
@@ -133,17 +131,14 @@ function readSearch(call: Call): boolean {
   search.rank = 1
   search.count = -1
   search.compareMax = 0
-  search.hasLowestRank = false
   for (let i = 3; i < args.count; i += 2) {
     const value = i + 1 < args.count ? call.integer(i + 1) : Number.NaN
     let error = ''
     if (i + 1 === args.count) error = SYNTAX_ERROR
     else if (args.is(i, 'RANK')) {
-      // In Redis, negating INT64_MIN overflows and stays negative, so all matches are returned and COUNT is ignored.
-      search.hasLowestRank = value <= INT64_LOWEST && call.bigInteger(i + 1) === INT64_MIN
-      search.rank = search.hasLowestRank ? -1 : value
-      if (value !== value) error = NOT_AN_INTEGER
-      else if (value === 0) error = RANK_IS_ZERO
+      search.rank = readSignedCount(call, i + 1)
+      if (Number.isNaN(search.rank)) return false
+      if (value === 0) error = RANK_IS_ZERO
     } else if (args.is(i, 'COUNT')) {
       search.count = value
       if (!(value >= 0)) error = "ERR COUNT can't be negative"

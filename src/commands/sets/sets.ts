@@ -17,15 +17,16 @@ import { tableOf } from '../../store/collections/large-table.ts'
 import { indexFrom } from '../../store/collections/random-choice.ts'
 import { TYPE_SET } from '../../store/entry.ts'
 import { reusable } from '../../store/reusable.ts'
-import { setAdd, setHas } from '../../store/sets/set.ts'
+import { setAdd, setHas, setReserve } from '../../store/sets/set.ts'
 import { Span } from '../../store/span.ts'
 import { MUST_BE_POSITIVE, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_SET, WRONG_TYPE_REF } from '../call.ts'
 import { rejectIfTooLarge } from '../collection-limit.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, TWO_KEYS, WRITE } from '../command.ts'
 import { eachRandomElement, removeElements, scanElements } from '../elements.ts'
-import { readRandomCount, replySamples } from '../random-count.ts'
+import { replySamples } from '../random-count.ts'
 import { BUFFER_BYTES } from '../request-budget.ts'
+import { readSignedCount } from '../signed-count.ts'
 import { setAlgebraCommands } from './set-algebra.ts'
 
 function sadd(call: Call): void {
@@ -33,6 +34,7 @@ function sadd(call: Call): void {
   let ref = call.findToGrow(1, TYPE_SET)
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0) ref = createSet(call, 1, args.ends[2]! - args.starts[2]!)
+  ref = setReserve(space, ref, args.count - 2, args.bytes, args.starts[2]!, args.ends[2]!)
   let added = 0
   for (let i = 2; i < args.count; i++) {
     const after = setAdd(space, ref, args.bytes, args.starts[i]!, args.ends[i]!)
@@ -93,7 +95,15 @@ function moveOut(call: Call, source: number): void {
 
 function moveIn(call: Call, target: number): void {
   const { args, space, effects } = call
-  if (target === 0) target = createSet(call, 2, args.length(3))
+  if (target === 0)
+    target = setReserve(
+      space,
+      createSet(call, 2, args.length(3)),
+      1,
+      args.bytes,
+      args.starts[3]!,
+      args.ends[3]!,
+    )
   const after = setAdd(space, target, args.bytes, args.starts[3]!, args.ends[3]!)
   if (after === 0) return
   space.changed(after)
@@ -213,7 +223,7 @@ function srandmember(call: Call): void {
     return
   }
   const hasCount = args.count === 3
-  const count = hasCount ? readRandomCount(call, 2) : 1
+  const count = hasCount ? readSignedCount(call, 2) : 1
   if (count !== count) return
   const ref = call.findTyped(1, TYPE_SET)
   if (ref === WRONG_TYPE_REF) return

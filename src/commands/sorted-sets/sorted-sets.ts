@@ -5,7 +5,7 @@
  * `effect: 'self'` means that the request is replicated verbatim.
  */
 
-import { formatDouble } from '../../../resp/index.ts'
+import { formatDouble, formatSeventeenDigits } from '../../../resp/index.ts'
 import { chooseIndexes, randomIndex } from '../../store/collections/random-choice.ts'
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -16,6 +16,7 @@ import {
   findMember,
   largeOf,
   makeEmpty,
+  makeLarge,
   rankOf,
   removeMember,
   rescore,
@@ -77,6 +78,8 @@ export function addMembers(call: Call, flags: number, first: number, step: numbe
     ref = makeEmpty(space, call.create(1, TYPE_SORTED_SET, EMPTY_BYTES), args.length(first))
   }
   if (ref !== 0) {
+    // As in Redis, the number of arguments decides the encoding, even if few of the members are new.
+    if (args.count - first > step * space.limits.sortedSetListpackEntries) ref = makeLarge(space, ref)
     for (let i = first, nth = 0; i < args.count; i += step, nth++) {
       ref = applyScore(call, ref, i, scores[nth]!)
       if (result !== result) {
@@ -324,8 +327,6 @@ const sortedSetRandomCommands: readonly Command[] = [
 // ZSCAN. A small set is returned in full. A large one is scanned in member-hash order, which is stable under
 // modification. The shared scan logic is in element-scan.ts.
 
-const PACKED_INTEGER_MAX = 2 ** 62
-
 const scan = new ElementScan()
 
 function zscan(call: Call): void {
@@ -335,7 +336,7 @@ function zscan(call: Call): void {
   if (!space.entries.isLarge(ref)) {
     scan.begin(call, 0)
     walk.open(space, ref, 0, countMembers(space, ref), false)
-    while (walk.next()) replyScanned(call, walk.buffer, walk.start, walk.end, packedScoreText(walk.score))
+    while (walk.next()) replyScanned(call, walk.buffer, walk.start, walk.end, formatDouble(walk.score))
     scan.end(call)
     return
   }
@@ -345,7 +346,7 @@ function zscan(call: Call): void {
   for (const element of found) {
     const start = table.nameStart(element)
     const end = start + table.nameLength(element)
-    replyScanned(call, table.nameBuffer(element), start, end, formatDouble(table.scoreOf(element)))
+    replyScanned(call, table.nameBuffer(element), start, end, formatSeventeenDigits(table.scoreOf(element)))
   }
   scan.end(call)
 }
@@ -356,12 +357,6 @@ function replyScanned(call: Call, bytes: Buffer, start: number, end: number, sco
   call.reply.bulk(bytes, start, end)
   call.reply.bulkText(score)
   scan.addCount(2)
-}
-
-/** For small sets, ZSCAN prints integer scores with all digits, because Redis stores them as integers in that encoding. */
-function packedScoreText(score: number): string {
-  const isWhole = Number.isInteger(score) && Math.abs(score) <= PACKED_INTEGER_MAX
-  return isWhole && !Number.isSafeInteger(score) ? BigInt(score).toString() : formatDouble(score)
 }
 
 const sortedSetScanCommands: readonly Command[] = [

@@ -83,6 +83,13 @@ export function touchConsumer(call: Call, group: ConsumerGroup, keyAt: number, c
   return consumer
 }
 
+/** Updates the active time of `consumer`, which must come from the latest `touchConsumer` call. */
+export function markActive(call: Call, consumer: Consumer): void {
+  if (consumer.activeMs === consumer.seenMs) return
+  consumer.activeMs = consumer.seenMs
+  editsOf(call)?.activeTime(consumer.activeMs)
+}
+
 /** Makes the entry pending for `consumer`, which must come from the latest `touchConsumer` call. */
 export function assign(
   call: Call,

@@ -26,6 +26,7 @@ import {
   checkMemoryForConsumer,
   commitMetadata,
   editsOf,
+  markActive,
   touchConsumer,
   wholeMs,
 } from './stream-changes.ts'
@@ -49,7 +50,6 @@ class Claim {
   readonly #ref: number
   readonly #group: ConsumerGroup
   #consumer: Consumer | null = null
-  #hasChanged = false
 
   constructor(call: Call, ref: number, group: ConsumerGroup) {
     this.#call = call
@@ -74,27 +74,24 @@ class Claim {
     const group = this.#group
     const before = group.pending.find(cursor.id) ? group.pending.get(DELIVERY_COUNT) : 1
     const count = this.retryCount >= 0 ? this.retryCount : before + (this.isJustId ? 0 : 1)
-    this.recordGroupEdit()
-    this.#consumer ??= touchConsumer(call, group, 1, CONSUMER_AT)
-    assign(call, group, this.#consumer, cursor.id, this.deliveredMs, count)
+    markActive(call, this.#consumer!)
+    assign(call, group, this.#consumer!, cursor.id, this.deliveredMs, count)
     if (this.isJustId) writeId(call.reply, cursor.id)
     else writeEntry(call.reply)
   }
 
   drop(id: StreamId): void {
-    if (!this.#group.acknowledge(id)) return
-    this.recordGroupEdit()
-    editsOf(this.#call)?.acknowledge(id)
+    if (this.#group.acknowledge(id)) editsOf(this.#call)?.acknowledge(id)
   }
 
-  /** Records the group and its position for replication. This must precede the command's other recorded edits. */
-  recordGroupEdit(): void {
-    if (!this.#hasChanged) editsOf(this.#call)?.group(this.#group)
-    this.#hasChanged = true
+  /** Creates or touches the consumer, even if it will claim nothing. This must precede `take` and `drop`. */
+  begin(): void {
+    editsOf(this.#call)?.group(this.#group)
+    this.#consumer = touchConsumer(this.#call, this.#group, 1, CONSUMER_AT)
   }
 
   end(): void {
-    if (this.#hasChanged) commitMetadata(this.#call, this.#ref)
+    commitMetadata(this.#call, this.#ref)
   }
 }
 
@@ -117,10 +114,8 @@ function xclaim(call: Call): void {
   const lastId = new StreamId()
   if (!readOptions(call, idsEnd, claim, lastId)) return
   if (rejectIfTooManyPending(call, ref, claim.isForced ? idsEnd - 5 : 0)) return
-  if (lastId.compare(group.lastId) > 0) {
-    group.lastId.copy(lastId)
-    claim.recordGroupEdit()
-  }
+  if (lastId.compare(group.lastId) > 0) group.lastId.copy(lastId)
+  claim.begin()
   const mark = reply.mark()
   let count = 0
   for (let i = 5; i < idsEnd && !isReplyFull(call); i++) {
@@ -182,6 +177,7 @@ function xautoclaim(call: Call): void {
   const claim = new Claim(call, ref, group)
   claim.minIdleMs = minIdleMs
   claim.isJustId = isJustId
+  claim.begin()
   claimFrom(call, claim, group, start, count)
   claim.end()
 }

@@ -8,6 +8,7 @@ import {
   type ConsumerGroup,
   DELIVERED_MS,
   DELIVERY_COUNT,
+  NEVER_ACTIVE,
   UNKNOWN_COUNT,
 } from '../../store/streams/consumer-group.ts'
 import { lagOf } from '../../store/streams/group-lag.ts'
@@ -63,8 +64,9 @@ function describeStream(call: Call): void {
         ...positionOf(stream, group),
         ...pendingOf(reply, group, group.pending, count),
         consumers: () =>
-          writeEach(reply, group.consumers, ({ pending, seenMs }) => ({
+          writeEach(reply, group.consumers, ({ activeMs, pending, seenMs }) => ({
             'seen-time': seenMs,
+            'active-time': activeMs,
             ...pendingOf(reply, group, pending, count),
           })),
       })),
@@ -85,9 +87,10 @@ function describeGroups(call: Call): void {
 function describeConsumers(call: Call): void {
   const group = groupOfSubcommand(call, findStream(call))
   if (group === undefined) return
-  writeEach(call.reply, group.consumers, ({ pending, seenMs }) => ({
+  writeEach(call.reply, group.consumers, ({ activeMs, pending, seenMs }) => ({
     pending: pending.size,
     idle: Math.max(0, wholeMs(call) - seenMs),
+    inactive: activeMs === NEVER_ACTIVE ? NEVER_ACTIVE : Math.max(0, wholeMs(call) - activeMs),
   }))
 }
 

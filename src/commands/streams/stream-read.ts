@@ -29,20 +29,14 @@ import {
   checkMemoryForConsumer,
   commitMetadata,
   editsOf,
+  markActive,
   touchConsumer,
   wholeMs,
 } from './stream-changes.ts'
 import { cursor, writeEntry, writeId, writeRange } from './stream-replies.ts'
 
-const DOLLAR_IN_GROUP =
-  'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ' +
-  'specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.'
 const NEW_WITHOUT_GROUP =
   'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.'
-/** Default COUNT for a client that is woken after blocking. */
-const WOKEN_COUNT = 1000
-
-const UNBALANCED = "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified."
 
 /**
  * The arguments of XREAD and XREADGROUP before their keys. The command and the router use the same parser, so they always agree
@@ -61,24 +55,24 @@ class ReadOptions {
   isNoAck = false
 
   /** Returns the error, or undefined. */
-  parse(args: Args, isGroupRead: boolean, isInScript = false): string | undefined {
+  parse(args: Args, isGroupRead: boolean, nowMs = 0): string | undefined {
     this.keyCount = this.count = this.timeoutAt = this.groupAt = 0
     this.isNoAck = false
     for (let i = 1; i < args.count; i++) {
       const remaining = args.count - i - 1
       if (remaining > 0 && args.is(i, 'STREAMS')) {
-        if (remaining % 2 !== 0) return UNBALANCED
+        if (remaining % 2 !== 0) return unbalancedStreams(isGroupRead)
         if (isGroupRead && this.groupAt === 0) return 'ERR Missing GROUP option for XREADGROUP'
         this.firstKey = i + 1
         this.keyCount = remaining >> 1
         return undefined
       }
       if (remaining > 0 && args.is(i, 'BLOCK')) {
-        if (isInScript) return `ERR ${args.text(0)} command is not allowed with BLOCK option from scripts`
         this.timeoutAt = ++i
         const timeoutMs = integerAt(args, i)
         if (Number.isNaN(timeoutMs)) return 'ERR timeout is not an integer or out of range'
         if (timeoutMs < 0) return 'ERR timeout is negative'
+        if (timeoutMs + nowMs >= 2 ** 63) return 'ERR timeout is out of range'
       } else if (remaining > 0 && args.is(i, 'COUNT')) {
         this.count = Math.max(0, integerAt(args, ++i))
         if (Number.isNaN(this.count)) return NOT_AN_INTEGER
@@ -96,6 +90,18 @@ class ReadOptions {
 
 function integerAt(args: Args, i: number): number {
   return readInteger(args.bytes, args.starts[i]!, args.ends[i]!)
+}
+
+function unbalancedStreams(isGroupRead: boolean): string {
+  const [name, symbol] = isGroupRead ? ['xreadgroup', '>'] : ['xread', '$']
+  return `ERR Unbalanced '${name}' list of streams: for each stream key an ID or '${symbol}' must be specified.`
+}
+
+function meaninglessInGroup(symbol: string): string {
+  return (
+    `ERR The ${symbol} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ` +
+    `specifying a proper ID, or use the > ID to get new messages. The ${symbol} ID would just return an empty result set.`
+  )
 }
 
 function onlyForGroups(option: string): string {
@@ -119,34 +125,18 @@ const id = new StreamId()
 
 function read(call: Call, isGroupRead: boolean): void {
   const { args, reply } = call
-  const error = options.parse(args, isGroupRead, call.session.caller !== null)
+  const error = options.parse(args, isGroupRead, call.nowMs)
   if (error !== undefined) return reply.error(error)
-  if (call.node.waiters.isWaking) return readWoken(call)
   const end = options.firstKey + options.keyCount
   for (let i = options.firstKey; i < end; i++) if (!checkKey(call, i)) return
   if (isGroupRead && !checkName(call, options.groupAt + 1)) return
   const mark = reply.mark()
   let count = 0
   for (let i = options.firstKey; i < end; i++) {
-    if (readKey(call, call.find(i), i)) count++
+    if ((isGroupRead ? readForGroup : readKey)(call, call.find(i), i)) count++
     if (isGroupRead && count > 0 && isReplyFull(call)) break
   }
   finish(call, mark, count)
-}
-
-/** Serves only the key that woke the client. */
-function readWoken(call: Call): void {
-  const { args, node, reply, space } = call
-  let i = options.firstKey
-  while (!node.waiters.mayConsume(args, i)) i++
-  const ref = call.findForWrite(i)
-  if (!isStream(space, ref)) return reply.error('UNBLOCKED the stream key no longer exists')
-  if (options.groupAt !== 0 && groupAt(call, ref, options.groupAt) === undefined)
-    return reply.error('NOGROUP the consumer group this client was blocked on no longer exists')
-  options.count ||= WOKEN_COUNT
-  if (!checkPendingCapacity(call, ref)) return
-  const mark = reply.mark()
-  finish(call, mark, readKey(call, ref, i) ? 1 : 0)
 }
 
 function finish(call: Call, mark: number, streamCount: number): void {
@@ -167,12 +157,11 @@ function checkKey(call: Call, i: number): boolean {
     return refuse(call, `${noKeyOrGroup(args, i, options.groupAt)} in XREADGROUP with GROUP option`)
   if (!checkPendingCapacity(call, ref)) return false
   const idAt = i + options.keyCount
-  if (args.is(idAt, '$')) return !isGroupRead || refuse(call, DOLLAR_IN_GROUP)
+  if (args.is(idAt, '$') || args.is(idAt, '+'))
+    return !isGroupRead || refuse(call, meaninglessInGroup(args.text(idAt)))
   const wantsNew = args.is(idAt, '>')
   if (!wantsNew && !readId(call, idAt, id)) return false
   if (group === undefined) return !wantsNew || refuse(call, NEW_WITHOUT_GROUP)
-  // With `>`, the consumer is only created if there are new entries.
-  if (wantsNew && streamOf(call.space, ref).topId.compare(group.lastId) <= 0) return true
   return checkMemoryForConsumer(call, ref, group, options.groupAt + 1)
 }
 
@@ -193,25 +182,45 @@ function readKey(call: Call, ref: number, i: number): boolean {
   const idAt = i + options.keyCount
   if (ref === 0 || args.is(idAt, '$')) return false
   const stream = streamOf(call.space, ref)
-  const group = options.groupAt === 0 ? undefined : groupAt(call, ref, options.groupAt)
+  if (stream.length === 0) return false
+  if (args.is(idAt, '+')) id.copy(stream.topId)
+  else {
+    parseId(args, idAt, id)
+    if (stream.topId.compare(id) <= 0) return false
+    id.increment()
+  }
+  writeKey(call, i)
+  writeRange(reply, stream, id, HIGHEST_ID, 1, options.count)
+  return true
+}
+
+/** Like `readKey`. Even an empty read is replicated, so that the consumer does not look idle after a failover. */
+function readForGroup(call: Call, ref: number, i: number): boolean {
+  const { args, reply } = call
+  const idAt = i + options.keyCount
+  const stream = streamOf(call.space, ref)
+  const group = groupAt(call, ref, options.groupAt)!
   // In Redis, `>` is another name for the highest id.
   if (args.is(idAt, '>')) id.copy(HIGHEST_ID)
   else parseId(args, idAt, id)
-  const isHistory = group !== undefined && !id.isHighest
-  if (group !== undefined && !isHistory) id.copy(group.lastId)
-  if (!isHistory && stream.topId.compare(id) <= 0) return false
-  id.increment()
-  if (reply.protocol === 2) reply.array(2)
-  reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
-  if (group === undefined) writeRange(reply, stream, id, HIGHEST_ID, 1, options.count)
-  else {
-    editsOf(call)?.group(group)
-    const consumer = touchConsumer(call, group, i, options.groupAt + 1)
+  const isHistory = !id.isHighest
+  if (!isHistory) id.copy(group.lastId)
+  const hasReply = isHistory || stream.topId.compare(id) > 0
+  editsOf(call)?.group(group)
+  const consumer = touchConsumer(call, group, i, options.groupAt + 1)
+  if (hasReply) {
+    id.increment()
+    writeKey(call, i)
     const mark = reply.mark()
     reply.insertArray(mark, (isHistory ? deliverPending : deliverNew)(call, stream, group, consumer))
-    commitMetadata(call, ref)
   }
-  return true
+  commitMetadata(call, ref)
+  return hasReply
+}
+
+function writeKey({ args, reply }: Call, i: number): void {
+  if (reply.protocol === 2) reply.array(2)
+  reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
 }
 
 /** Writes the entries starting at `id` and returns how many were written. */
@@ -223,6 +232,7 @@ function deliverNew(call: Call, stream: Stream, group: ConsumerGroup, consumer: 
     if (!options.isNoAck) assign(call, group, consumer, cursor.id, wholeMs(call), 1)
     if (++count === options.count || isReplyFull(call)) break
   }
+  if (!options.isNoAck) markActive(call, consumer)
   editsOf(call)?.group(group)
   return count
 }
@@ -252,6 +262,8 @@ function deliverPending(call: Call, stream: Stream, group: ConsumerGroup, consum
 function wait(call: Call): void {
   const { firstKey, keyCount, timeoutAt } = options
   const isGroupRead = options.groupAt !== 0
+  // There is no reply yet that could wait for the consumer's seen time to commit, and nothing has been consumed.
+  if (isGroupRead) call.node.router?.forgetWritten()
   call.block(firstKey, firstKey + keyCount - 1, TYPE_STREAM, call.integer(timeoutAt), 'nil-array', {
     rewritten: resolveDollarIds(call),
     condition: isGroupRead ? groupCondition(call.space, nameAt(call.args, options.groupAt)) : null,

@@ -79,6 +79,8 @@ function xsetid(call: Call): void {
   if (ref === 0) return reply.error(NO_SUCH_KEY)
   const stream = streamOf(call.space, ref)
   added ??= stream.entriesAdded
+  if (id.compare(stream.maxDeletedId) < 0)
+    return reply.error('ERR The ID specified in XSETID is smaller than current max_deleted_entry_id')
   if (id.compare(stream.topId) < 0)
     return reply.error('ERR The ID specified in XSETID is smaller than the target stream top item')
   if (added < stream.length)

@@ -31,6 +31,8 @@ import { type Address, isTransientError, loginOf, nameOf, openSocket, TransferEr
 const NEWER_TYPES: Readonly<Record<number, (count: number) => string>> = {
   [RDB.streamWithCounters]: (count) =>
     `${pluralize(count, 'stream')} with groups or deleted entries: Redis 7 or Valkey.`,
+  [RDB.streamWithActiveTimes]: (count) =>
+    `${pluralize(count, 'stream')} with idle consumers: Redis 7.2 or Valkey.`,
   [RDB.expiringHash]: (count) =>
     `${pluralize(count, 'hash', 'hashes')} with fields that expire: Redis 7.4. For Valkey 9, export with --valkey.`,
   [RDB.module]: (count) => `${pluralize(count, 'JSON document')}: a server with the JSON module.`,

@@ -74,11 +74,10 @@ function readEntry(input: ByteReader): Entry | undefined {
 function readMetadata(key: Buffer, input: ByteReader): Metadata {
   while (readEntry(input) !== undefined);
   const [lastId, deletedId, added] = [readId(input), readId(input), input.f64()]
-  // A stream's last id can be below its highest deleted id, but a single XSETID rejects that, so it takes two.
+  // Before Redis 7.2, a stream's last id could be set below its highest deleted id. XSETID now rejects that.
   const higherId = lastId.compare(deletedId) < 0 ? deletedId : lastId
   const counters: Request[] = [
     ['XSETID', key, String(higherId), 'ENTRIESADDED', added, 'MAXDELETEDID', String(deletedId)],
-    ['XSETID', key, String(lastId)],
   ]
   const groups: Request[] = []
   const claims: Metadata['claims'] = []
@@ -94,6 +93,9 @@ function readMetadata(key: Buffer, input: ByteReader): Metadata {
       input.f64()
       consumer = readBytes(input)
       groups.push(['XGROUP', 'CREATECONSUMER', key, group, consumer])
+    } else if (kind === EDIT.activeTime) {
+      // No command can set the times of a consumer.
+      input.f64()
     } else {
       const id = readId(input)
       const options = ['TIME', input.f64(), 'RETRYCOUNT', input.f64(), 'FORCE', 'JUSTID']

@@ -7,6 +7,8 @@ export interface EncodingLimits {
   hashListpackEntries: number
   hashListpackValueBytes: number
   setIntsetEntries: number
+  setListpackEntries: number
+  setListpackValueBytes: number
   sortedSetListpackEntries: number
   sortedSetListpackValueBytes: number
   /** Positive: entries per node; -1..-5: 4, 8, 16, 32, 64 KiB per node. */
@@ -22,6 +24,8 @@ export function defaultEncodingLimits(): EncodingLimits {
     hashListpackEntries: 128,
     hashListpackValueBytes: 64,
     setIntsetEntries: 512,
+    setListpackEntries: 128,
+    setListpackValueBytes: 64,
     sortedSetListpackEntries: 128,
     sortedSetListpackValueBytes: 64,
     listListpackSize: -2,

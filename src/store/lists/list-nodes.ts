@@ -19,6 +19,14 @@ const CELL_BYTES_FIRST = 512
 /** Nodes checked per defragmentation step (`vacate`). Large, because resuming requires walking the list to the cursor. */
 const NODES_PER_VACATE_STEP = 1024
 
+export function listpackBytesMax(nodeSize: number): number {
+  return nodeSize >= 0 ? 8192 : 2048 << Math.min(-nodeSize, 5)
+}
+
+export function listpackCountMax(nodeSize: number): number {
+  return nodeSize >= 0 ? Math.max(nodeSize, 1) : Number.POSITIVE_INFINITY
+}
+
 export class ListNodes implements LargeValue {
   readonly elements = null
   head: ListNode | null = null
@@ -35,9 +43,8 @@ export class ListNodes implements LargeValue {
   /** `nodeSize` follows list-max-listpack-size: elements per node if positive, or -1..-5 for 4 to 64 KiB. */
   constructor(arena: Arena, nodeSize: number) {
     this.#arena = arena
-    const bytesMax = nodeSize >= 0 ? 8192 : 2048 << Math.min(-nodeSize, 5)
-    this.#nodeBytesMax = Math.min(bytesMax, CELL_BYTES_MAX)
-    this.#nodeCountMax = nodeSize >= 0 ? Math.max(nodeSize, 1) : Number.POSITIVE_INFINITY
+    this.#nodeBytesMax = Math.min(listpackBytesMax(nodeSize), CELL_BYTES_MAX)
+    this.#nodeCountMax = listpackCountMax(nodeSize)
   }
 
   /** Creates the first node from a run; the bytes are copied. */

@@ -4,7 +4,7 @@
  *   small   u16 count | run of elements (list-run.ts) in the entry's cell, up to 128 elements and 1 KiB
  *   large   a handle to a chain of nodes (list-nodes.ts)
  *
- * Both are reported as `quicklist`. Mutating functions return the entry's ref, which may have changed. The caller calls
+ * Mutating functions return the entry's ref, which may have changed. The caller calls
  * `changed` and removes empty lists.
  */
 import { moveBytes } from '../../../resp/index.ts'
@@ -15,8 +15,9 @@ import type { ValueType } from '../collections/value-type.ts'
 import { TYPE_LIST } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { reusable } from '../reusable.ts'
+import { listpackElementBytes } from '../streams/listpack-size.ts'
 import { type ListNode, nodeSeek } from './list-node.ts'
-import { ListNodes } from './list-nodes.ts'
+import { ListNodes, listpackBytesMax, listpackCountMax } from './list-nodes.ts'
 import { runErase, runNext, runPrevious, runPut, runSeek, runSize } from './list-run.ts'
 
 export const SMALL_COUNT_MAX = 128
@@ -26,6 +27,7 @@ const SHRINK_COUNT_MAX = 48
 const SHRINK_BYTES_MAX = 320
 const HEAD_BYTES = 2
 const SLACK_BYTES_MAX = 256
+const EMPTY_LISTPACK_BYTES = 7
 
 const NO_BYTES: Buffer = Buffer.alloc(0)
 const scratch: Buffer = Buffer.alloc(SHRINK_BYTES_MAX)
@@ -315,6 +317,19 @@ function shrinkIfSmall(space: Keyspace, ref: number, nodes: ListNodes): number {
 
 const writeCursor = reusable(new ListCursor())
 
+/** Whether Redis would store these elements in a single listpack. Our own encodings have other limits. */
+function fitsListpack(space: Keyspace, ref: number): boolean {
+  const nodeSize = space.limits.listListpackSize
+  if (listLength(space, ref) > listpackCountMax(nodeSize)) return false
+  let freeBytes = listpackBytesMax(nodeSize) - EMPTY_LISTPACK_BYTES
+  const cursor = new ListCursor()
+  cursor.seek(space, ref, 0)
+  do {
+    freeBytes -= listpackElementBytes(cursor.buffer, cursor.start, cursor.end)
+  } while (freeBytes >= 0 && cursor.next())
+  return freeBytes >= 0
+}
+
 export const listValueType: ValueType = {
   type: TYPE_LIST,
   /** u32 count | { u32 length | bytes }* */
@@ -347,5 +362,5 @@ export const listValueType: ValueType = {
     return ref
   },
   length: listLength,
-  encoding: () => 'quicklist',
+  encoding: (space, ref) => (fitsListpack(space, ref) ? 'listpack' : 'quicklist'),
 }

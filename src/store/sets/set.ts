@@ -2,7 +2,7 @@
  * The set type, which has three encodings:
  *
  *   integers   only integers: a sorted array in the cell (FLAG_INTEGERS)     reported as `intset`
- *   packed     a few short members, packed in the cell                       reported as `hashtable`
+ *   packed     a few short members, packed in the cell                       reported as `listpack`
  *   table      an element table                                              reported as `hashtable`
  *
  * As in Redis, conversions only go down this list. Mutating functions take (space, ref) and return the entry's new ref.
@@ -16,21 +16,19 @@ import { packedFind, packedPut, packedSize } from '../collections/packed.ts'
 import type { ValueType } from '../collections/value-type.ts'
 import { FLAG_INTEGERS, TYPE_SET } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
-import { Integer64 } from '../strings/integer64.ts'
+import { INTEGER64_TEXT_MAX, Integer64 } from '../strings/integer64.ts'
 import * as I from './integer-set.ts'
 
-/** Redis 7.0 has no packed sets, so this limit is our own. Up to this size, a linear scan is cheaper than a table. */
-const PACKED_COUNT_MAX = 128
-const PACKED_MEMBER_BYTES_MAX = 64
+/** Above this size a table is faster, whatever the configured limits allow. */
+const PACKED_BYTES_MAX = 1 << 20
 /** Keeping a larger array sorted costs more than a table, so set-max-intset-entries is capped at this value. */
 const INTEGER_COUNT_MAX = 1 << 16
 /** Members fetched at a time by a walk that may end early. */
 const WALK_BATCH_SIZE = 4096
 const FORM_INTEGERS = 0
 const FORM_PLAIN = 1
-
-/** A packed integer: its length, and up to 20 characters. */
-const PACKED_INTEGER_BYTES_MAX = 21
+const FORM_TABLE = 2
+const ENCODING_OF_FORM = ['intset', 'listpack', 'hashtable']
 
 const parsed = new Integer64()
 
@@ -49,16 +47,32 @@ export function setHas(
   return parsed.parse(member, start, end) && I.integerSearch(buffer, from, length, parsed) >= 0
 }
 
+/**
+ * Chooses the encoding for a request that adds `count` members, of which `member` is the first. As in Redis, duplicates
+ * count too. Only a set that was prepared in this way starts as an intset.
+ */
+export function setReserve(
+  space: Keyspace,
+  ref: number,
+  count: number,
+  member: Uint8Array,
+  start: number,
+  end: number,
+): number {
+  const entries = space.entries
+  if (entries.isLarge(ref)) return ref
+  if (entries.valueLength(ref) === 0 && count <= integersMax(space) && parsed.parse(member, start, end))
+    entries.setFlags(ref, FLAG_INTEGERS)
+  const countMax = holdsIntegers(space, ref) ? integersMax(space) : space.limits.setListpackEntries
+  return count > countMax ? convertToTable(space, ref) : ref
+}
+
 /** Adds a member and returns the new ref, or 0 if it already exists. `member` must not point into this entry. */
 export function setAdd(space: Keyspace, ref: number, member: Uint8Array, start: number, end: number): number {
-  const entries = space.entries
   if (space.entries.isLarge(ref)) return addToTable(space, ref, member, start, end)
   if (holdsIntegers(space, ref)) {
     if (parsed.parse(member, start, end)) return addInteger(space, ref)
     ref = convertFromIntset(space, ref)
-  } else if (entries.valueLength(ref) === 0 && parsed.parse(member, start, end)) {
-    entries.setFlags(ref, FLAG_INTEGERS)
-    return addInteger(space, ref)
   }
   return addPlain(space, ref, member, start, end)
 }
@@ -93,21 +107,22 @@ export function setSome(
 export function setFill(space: Keyspace, ref: number, large: LargeTable): number {
   const table = large.table
   const count = table.count
-  let areIntegers = count <= integersMax(space)
-  let areShort = count <= PACKED_COUNT_MAX
-  if (areIntegers || areShort) {
+  const fitsIntset = count <= integersMax(space)
+  let areIntegers = true
+  let areShort = count <= space.limits.setListpackEntries
+  if (fitsIntset || areShort) {
     table.each((element) => {
       const start = table.nameStart(element)
       const end = start + table.nameLength(element)
-      if (end - start > PACKED_MEMBER_BYTES_MAX) areShort = false
+      if (end - start > space.limits.setListpackValueBytes) areShort = false
       if (areIntegers && !parsed.parse(table.nameBuffer(element), start, end)) areIntegers = false
     })
   }
-  if (!areIntegers && !areShort) return space.convertToObject(ref, large)
-  const add = areIntegers ? setAdd : addPlain
+  if (areIntegers ? !fitsIntset : !areShort) return space.convertToObject(ref, large)
+  if (areIntegers) space.entries.setFlags(ref, FLAG_INTEGERS)
   table.each((element) => {
     const start = table.nameStart(element)
-    ref = add(space, ref, table.nameBuffer(element), start, start + table.nameLength(element))
+    ref = setAdd(space, ref, table.nameBuffer(element), start, start + table.nameLength(element))
   })
   large.release()
   return ref
@@ -127,7 +142,7 @@ function addInteger(space: Keyspace, ref: number): number {
   ref = space.resizeValue(ref, needed, length >>> 3)
   I.integerInsert(entries.valueBuffer(ref), entries.valueStart(ref), length, index, parsed)
   return needed >>> 1 > integersMax(space) && countElements(space, ref) > integersMax(space)
-    ? convertFromIntset(space, ref)
+    ? convertToTable(space, ref)
     : ref
 }
 
@@ -138,8 +153,9 @@ function addPlain(space: Keyspace, ref: number, member: Uint8Array, start: numbe
   if (packedFind(entries.valueBuffer(ref), entries.valueStart(ref), length, 1, member, start, end) !== -1)
     return 0
   // A member takes at least one byte, so the length check avoids counting for most sets.
-  const isFull = length >= PACKED_COUNT_MAX && countElements(space, ref) >= PACKED_COUNT_MAX
-  if (isFull || end - start > PACKED_MEMBER_BYTES_MAX) {
+  const countMax = space.limits.setListpackEntries
+  const isFull = length >= countMax && countElements(space, ref) >= countMax
+  if (isFull || length + end - start > PACKED_BYTES_MAX || end - start > space.limits.setListpackValueBytes) {
     return addToTable(space, convertToTable(space, ref), member, start, end)
   }
   ref = space.resizeValue(ref, length + packedSize(end - start), length >>> 3)
@@ -156,20 +172,29 @@ function addToTable(space: Keyspace, ref: number, member: Uint8Array, start: num
 
 /** Converts an intset to the packed or table encoding. */
 function convertFromIntset(space: Keyspace, ref: number): number {
-  if (countElements(space, ref) > PACKED_COUNT_MAX) return convertToTable(space, ref)
-  const packed = Buffer.allocUnsafe(PACKED_COUNT_MAX * PACKED_INTEGER_BYTES_MAX)
+  const count = countElements(space, ref)
+  if (count >= space.limits.setListpackEntries) return convertToTable(space, ref)
+  const packed = Buffer.allocUnsafe(count * packedSize(INTEGER64_TEXT_MAX))
   let length = 0
+  let longest = 0
   eachElement(space, ref, (bytes, start, end) => {
     length = packedPut(packed, length, bytes, start, end)
+    longest = Math.max(longest, end - start)
   })
+  if (longest > space.limits.setListpackValueBytes) return convertToTable(space, ref)
   space.entries.setFlags(ref, 0)
   ref = space.resizeValue(ref, length, length >>> 3)
   space.entries.valueBuffer(ref).set(packed.subarray(0, length), space.entries.valueStart(ref))
   return ref
 }
 
+function formOf(space: Keyspace, ref: number): number {
+  if (space.entries.isLarge(ref)) return FORM_TABLE
+  return holdsIntegers(space, ref) ? FORM_INTEGERS : FORM_PLAIN
+}
+
 function write(space: Keyspace, ref: number, out: ByteWriter): void {
-  out.u8(holdsIntegers(space, ref) ? FORM_INTEGERS : FORM_PLAIN)
+  out.u8(formOf(space, ref))
   out.u32(countElements(space, ref))
   eachElement(space, ref, (bytes, start, end) => out.sized(bytes, start, end))
 }
@@ -185,15 +210,17 @@ function isIntegerNext(input: ByteReader): boolean {
 const read: ValueType['read'] = (space, database, key, start, end, input) => {
   const form = input.u8()
   const count = input.u32()
-  if (!input.hasSized(count) || count === 0 || form > FORM_PLAIN) return 0
-  const isPacked = count <= PACKED_COUNT_MAX && (form === FORM_PLAIN || !isIntegerNext(input))
-  const length = isPacked ? draftElements(input, count, 1, PACKED_MEMBER_BYTES_MAX) : 0
+  if (!input.hasSized(count) || count === 0 || form > FORM_TABLE) return 0
+  const isIntset = form === FORM_INTEGERS && count <= integersMax(space) && isIntegerNext(input)
+  const isPacked = !isIntset && form !== FORM_TABLE && count <= space.limits.setListpackEntries
+  const length = isPacked ? draftElements(input, count, 1, space.limits.setListpackValueBytes) : 0
   if (length > 0) return createFromDraft(space, database, TYPE_SET, key, start, end, length)
   let ref = space.create(database, TYPE_SET, key, start, end, 0)
-  const add = form === FORM_INTEGERS ? setAdd : addPlain
+  if (isIntset) space.entries.setFlags(ref, FLAG_INTEGERS)
+  else if (!isPacked) ref = convertToTable(space, ref)
   for (let i = 0; i < count; i++) {
     input.sized()
-    const added = add(space, ref, input.bytes, input.start, input.stop)
+    const added = setAdd(space, ref, input.bytes, input.start, input.stop)
     if (added !== 0) ref = added
   }
   return ref
@@ -204,5 +231,5 @@ export const setValueType: ValueType = {
   write,
   read,
   length: countElements,
-  encoding: (space, ref) => (holdsIntegers(space, ref) ? 'intset' : 'hashtable'),
+  encoding: (space, ref) => ENCODING_OF_FORM[formOf(space, ref)]!,
 }

@@ -8,6 +8,7 @@ import type { StreamMemory } from './stream-nodes.ts'
 
 /** Sentinel for an entry count that cannot be determined because of deletions. */
 export const UNKNOWN_COUNT = -1
+export const NEVER_ACTIVE = -1
 /** Names of groups and consumers are strings on the heap. */
 export const NAME_BYTES_MAX = 65_536
 
@@ -25,7 +26,10 @@ export interface Consumer {
   /** Node-local identifier of the consumer in the pending entries table. */
   readonly number: number
   readonly pending: IdTable
+  /** The last attempt to read or claim. */
   seenMs: number
+  /** The last read or claim that made an entry pending, or NEVER_ACTIVE. */
+  activeMs: number
 }
 
 const scratchId = new StreamId()
@@ -56,7 +60,13 @@ export class ConsumerGroup {
   touchConsumer(name: string, seenMs: number): Consumer {
     let consumer = this.consumers.get(name)
     if (consumer === undefined) {
-      consumer = { name, number: this.#nextNumber++, pending: new IdTable(this.#memory, 0), seenMs }
+      consumer = {
+        name,
+        number: this.#nextNumber++,
+        pending: new IdTable(this.#memory, 0),
+        seenMs,
+        activeMs: NEVER_ACTIVE,
+      }
       this.consumers.set(name, consumer)
       this.#byNumber.set(consumer.number, consumer)
       this.#memory.bytes += CONSUMER_OVERHEAD_BYTES + name.length

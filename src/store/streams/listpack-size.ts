@@ -24,7 +24,8 @@ export function listpackIntegerBytes(value: number): number {
 /** Size of an empty node for the fields starting at argument `from`, excluding its two entry counters. */
 export function listpackHeadBytes(args: Args, from: number): number {
   let bytes = FRAME_BYTES + listpackIntegerBytes((args.count - from) >> 1)
-  for (let i = from; i < args.count; i += 2) bytes += elementBytes(args.bytes, args.starts[i]!, args.ends[i]!)
+  for (let i = from; i < args.count; i += 2)
+    bytes += listpackElementBytes(args.bytes, args.starts[i]!, args.ends[i]!)
   return bytes
 }
 
@@ -36,7 +37,7 @@ export function listpackEntryBytes(args: Args, from: number, sharesFields: boole
   if (sharesFields) bytes += listpackIntegerBytes(pairs + 3)
   else bytes += listpackIntegerBytes(pairs) + listpackIntegerBytes(2 * pairs + 4)
   for (let i = from + step - 1; i < args.count; i += step)
-    bytes += elementBytes(args.bytes, args.starts[i]!, args.ends[i]!)
+    bytes += listpackElementBytes(args.bytes, args.starts[i]!, args.ends[i]!)
   return bytes
 }
 
@@ -54,7 +55,7 @@ function differenceBytes(high: number, low: number): number {
   return listpackIntegerBytes(high * 1e15 + low)
 }
 
-function elementBytes(bytes: Buffer, start: number, end: number): number {
+export function listpackElementBytes(bytes: Buffer, start: number, end: number): number {
   const asInteger = integerElementBytes(bytes, start, end)
   if (asInteger !== 0) return asInteger
   const length = end - start

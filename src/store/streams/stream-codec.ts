@@ -16,6 +16,7 @@ import {
   DELIVERED_MS,
   DELIVERY_COUNT,
   NAME_BYTES_MAX,
+  NEVER_ACTIVE,
   UNKNOWN_COUNT,
 } from './consumer-group.ts'
 import { Stream, storeStream, streamOf } from './stream.ts'
@@ -97,6 +98,14 @@ const KINDS: Readonly<Record<number, EditKind>> = {
     read: (input) => readCounts(input.f64()) && readName(input),
     apply: () =>
       edit.group !== null && select(edit.group, edit.group.touchConsumer(edit.args.text(0), edit.number)),
+  },
+  [EDIT.activeTime]: {
+    read: (input) => readCounts(input.f64()) || edit.number === NEVER_ACTIVE,
+    apply() {
+      if (edit.consumer === null) return false
+      edit.consumer.activeMs = edit.number
+      return true
+    },
   },
   [EDIT.removeConsumer]: {
     read: () => true,
@@ -208,6 +217,7 @@ function writeGroup(edits: EditWriter, group: ConsumerGroup): void {
   edits.group(group)
   for (const consumer of byName(group.consumers)) {
     edits.consumer(consumer)
+    edits.activeTime(consumer.activeMs)
     for (let has = consumer.pending.seek(LOWEST_ID); has; has = consumer.pending.next()) {
       group.pending.seek(consumer.pending.readId(id))
       edits.assign(id, group.pending.get(DELIVERED_MS), group.pending.get(DELIVERY_COUNT))

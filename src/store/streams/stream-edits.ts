@@ -27,6 +27,7 @@ export const EDIT = {
   removeConsumer: 9,
   assign: 10,
   acknowledge: 11,
+  activeTime: 12,
 } as const
 
 export class EditWriter {
@@ -86,6 +87,12 @@ export class EditWriter {
     this.out.u8(EDIT.consumer)
     this.out.f64(seenMs)
     this.out.sizedText(name)
+  }
+
+  /** Sets the active time of the selected consumer. */
+  activeTime(activeMs: number): void {
+    this.out.u8(EDIT.activeTime)
+    this.out.f64(activeMs)
   }
 
   removeConsumer(consumer: Consumer): void {

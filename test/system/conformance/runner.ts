@@ -47,7 +47,7 @@ const NOT_PIPELINED =
 export interface ConformanceOptions {
   /** The reference server; by default a redis-server. */
   readonly startOracle?: (flags: readonly string[]) => Promise<Subject>
-  /** For commands that redis-server 7.0 does not have. */
+  /** For commands that follow a newer server than Redis 7.4. */
   readonly oracle?: ServerKind
   /** The server under test; by default one node of ours. */
   readonly startOurs?: (flags: readonly string[]) => Promise<Subject>
@@ -115,7 +115,7 @@ export function conformance(family: string, cases: readonly Case[], options: Con
 
 /**
  * Runs the cases on a standalone node and through a replica of the default mesh. single-primary.test.ts does the latter for
- * the redis-server 7.0 cases.
+ * the redis-server 7.4 cases.
  */
 export function conformanceWith(oracle: ServerKind, family: string, cases: readonly Case[]): void {
   conformance(family, cases, { oracle })

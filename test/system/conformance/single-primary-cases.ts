@@ -1,4 +1,4 @@
-// The conformance cases in which a single-primary mesh must match a standalone redis-server 7.0.
+// The conformance cases in which a single-primary mesh must match a standalone redis-server 7.4.
 
 import { mergeCases } from './script.ts'
 import { cases as acl } from './scripts/acl.ts'

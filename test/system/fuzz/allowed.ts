@@ -20,6 +20,11 @@ export const ALLOWED: readonly Allowed[] = [
     },
   },
   {
+    reason: 'a list that has shrunk is a listpack as soon as it fits; Redis waits until it is half that size',
+    covers: (argv, ours, theirs) =>
+      argv[0] === 'OBJECT' && ours.value === 'listpack' && theirs.value === 'quicklist',
+  },
+  {
     reason: 'DELEX has no conditions with a digest, so its error does not name them',
     covers: (argv, ours, theirs) =>
       argv[0] === 'DELEX' &&

@@ -14,11 +14,11 @@ import { Differential, type Finding, report, sequenceOf } from './differential.t
 const SEQUENCES = Number(process.env.SEQUENCES ?? sized(3000, 10_000))
 const BATCH = 25
 
-/** The newer servers check only the commands that redis-server 7.0 lacks, so they get fewer sequences. */
+/** The newer servers check only the commands that follow them, so they get fewer sequences. */
 const SHARES: Readonly<Record<ServerKind, number>> = { 'redis-7': 1, 'valkey-9': 0.2, 'redis-8': 0.1 }
 
 for (const [oracle, share] of Object.entries(SHARES) as [ServerKind, number][]) {
-  const options = { skip: !hasServer(oracle), timeout: 3_600_000 }
+  const options = { skip: !hasServer(oracle), timeout: Math.max(3_600_000, SEQUENCES * 100) }
   test(`random command sequences get exactly the same replies as from ${oracle}`, options, () =>
     compare(oracle, startSubject, SEQUENCES * share),
   )

@@ -36,7 +36,7 @@ const STREAMS_CHANCE = 0.15
 const CACHED_TIME_MS = 100
 /**
  * The only commands mutated against newer servers. Those servers changed the errors of older commands, while ours match
- * Redis 7.0.
+ * Redis 7.4.
  */
 const NEWER_COMMANDS = /^HP?EXPIRE|^HGETEX|^HSETEX|^DEL.|^MSETEX|^XDELEX|^XACKDEL/
 
@@ -49,6 +49,8 @@ export const DIRECTIVES: readonly (readonly [name: string, value: string])[] = [
   ['hash-max-listpack-entries', '8'],
   ['hash-max-listpack-value', '16'],
   ['set-max-intset-entries', '8'],
+  ['set-max-listpack-entries', '6'],
+  ['set-max-listpack-value', '16'],
   ['zset-max-listpack-entries', '8'],
   ['zset-max-listpack-value', '16'],
   ['list-max-listpack-size', '4'],
@@ -111,9 +113,8 @@ function canMutate(argv: readonly Argument[], comparison: Comparison): boolean {
   const name = String(argv[0])
   // Replacing the idle time with a small number would make the reply depend on the clock.
   if (comparison.how === 'stream-state') return !/CLAIM|PENDING/.test(name)
-  // Redis 7.0 checks the arity of ZRANK and ZREVRANK before queuing them. Valkey 9.1 does not validate the FIELDS
-  // keyword.
-  if (/^Z(REV)?RANK$|^HPERSIST$|^HGETDEL$/.test(name)) return false
+  // Valkey 9.1 does not validate the FIELDS keyword.
+  if (/^HPERSIST$|^HGETDEL$/.test(name)) return false
   const isLex = LEX_KEYS.includes(String(argv[1]))
   return comparison.how === 'exact' && !isLex && name !== 'SPOP' && !/^B[LRZ]/.test(name)
 }

@@ -86,6 +86,7 @@ const hashes: readonly Rule[] = [
   rule('HRANDFIELD :hash :all', 1, unordered),
   rule('HRANDFIELD :hash :all WITHVALUES', 1, pairs),
   rule('HRANDFIELD :hash (0|-3|x)', 1, shape),
+  rule('(HSCAN :hash|SSCAN :set|ZSCAN :zset|SCAN) 0 COUNT 1000 NOVALUES', 1, scan),
   rule('HSCAN :hash 0 COUNT 1000 [MATCH :pattern]', 1, scanPairs),
 ]
 
@@ -98,7 +99,8 @@ const lists: readonly Rule[] = [
   rule('LRANGE :list :index :index', 3),
   rule('LTRIM :list :index :index', 1),
   rule('LINDEX :list :index'),
-  rule('LSET :list :index :value'),
+  // Redis 7.4 truncates the index to 32 bits.
+  rule('LSET :list (0|1|2|5|-1|-2|-6|100|-2147483648|x) :value'),
   rule('LREM :list :int :member'),
   rule('LINSERT :list (BEFORE|AFTER) :member :member'),
   rule('LPOS :list :member [RANK :int] [COUNT :count] [MAXLEN :count]'),
@@ -125,7 +127,9 @@ const sets: readonly Rule[] = [
   rule('SRANDMEMBER :set :all', 1, unordered),
   rule('SRANDMEMBER :set (0|-3|x)', 1, shape),
   rule('(SINTER|SUNION|SDIFF) :sets', 3, unordered),
-  rule('(SINTERSTORE|SUNIONSTORE|SDIFFSTORE) :set :sets', 3),
+  rule('(SINTERSTORE|SUNIONSTORE) :set :sets'),
+  // With more sources, the encoding of the result depends on which algorithm Redis chooses.
+  rule('SDIFFSTORE :set :set [:set]', 1),
   rule('SINTERCARD :countedSets [LIMIT :count]'),
   rule('SSCAN :set 0 COUNT 1000 [MATCH :pattern]', 1, scan),
 ]
@@ -140,7 +144,7 @@ const sortedSets: readonly Rule[] = [
   rule('ZCARD :zset'),
   rule('ZSCORE :zset :member'),
   rule('ZMSCORE :zset :members'),
-  rule('(ZRANK|ZREVRANK) :zset :member'),
+  rule('(ZRANK|ZREVRANK) :zset :member [WITHSCORE]'),
   rule('ZCOUNT :zset :bound :bound'),
   rule('(ZRANGE|ZREVRANGE) :zset :index :index [WITHSCORES]', 3),
   rule('(ZRANGEBYSCORE|ZREVRANGEBYSCORE) :zset :bound :bound [WITHSCORES] [LIMIT :int :int]', 3),

@@ -58,8 +58,8 @@ export const STREAM_GRAMMAR: readonly Rule[] = [
   rule('XRANGE :stream (-|:edge) (+|:edge) [COUNT :count]'),
   rule('XREVRANGE :stream (+|:edge) (-|:edge) [COUNT :count]'),
   rule('XDEL :stream {:id}', 4),
-  rule('XSETID :stream (9-50|9-99) [ENTRIESADDED :size] [MAXDELETEDID :id]', 0.5),
-  rule('XREAD [COUNT :count] STREAMS (:stream :id|:stream :stream :id ($|:id))'),
+  rule('XSETID :stream (9-50|9-99|:id) [ENTRIESADDED :size] [MAXDELETEDID :id]', 0.5),
+  rule('XREAD [COUNT :count] STREAMS (:stream (+|:id)|:stream :stream :id ($|+|:id))'),
   rule('XREADGROUP GROUP :group :consumer COUNT :count STREAMS :stream >', 6),
   rule(
     'XREADGROUP GROUP :group :consumer [COUNT :count] [NOACK] STREAMS (:stream (0|:id)|:stream :stream > (>|:id))',

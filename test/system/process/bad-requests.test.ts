@@ -25,7 +25,7 @@ interface Lie {
   readonly bytes: string
   /** Expected result: an error and disconnect, no reply (the server awaits more input), or PONG to a subsequent PING. */
   readonly fate: Fate
-  /** Redis 7.0.15 has a higher limit here and would keep waiting. */
+  /** Redis has a higher limit here and would keep waiting. */
   readonly isOurOwnLimit?: boolean
 }
 

@@ -33,7 +33,7 @@ export function commandsPage(table: CommandTable): string {
     '',
     '<!-- Generated from the definitions in src/commands. Do not edit. -->',
     '',
-    'This page lists every supported command. Replies match Redis 7.0.15, or Valkey 9 and Redis 8 for newer commands. See',
+    'This page lists every supported command. Replies match Redis 7.4, or Valkey 9 and Redis 8 for newer commands. See',
     '[Redis compatibility](redis-compatibility.md) for differences and unsupported commands.',
     '',
     '"Since" is the Redis or Valkey version that introduced the command, or the HyperCache version for `MESH` commands.',

@@ -66,6 +66,8 @@ function shrinkLimits(pair: EffectPair): void {
       hashListpackEntries: 4,
       hashListpackValueBytes: 8,
       setIntsetEntries: 6,
+      setListpackEntries: 6,
+      setListpackValueBytes: 16,
       sortedSetListpackEntries: 4,
       sortedSetListpackValueBytes: 8,
       listListpackSize: 8,

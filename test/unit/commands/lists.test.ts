@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../../support/prng.ts'
 import { ListHarness } from './list-harness.ts'
+import { NodeHarness } from './node-harness.ts'
 
 test('commands replicated verbatim declare no extra effect, and publish the deletion of an emptied key', () => {
   const rows = new ListHarness()
@@ -148,4 +149,11 @@ test('blocking commands return nil immediately where blocking is not allowed', (
   assert.equal(rows.run('BLMOVE l m LEFT LEFT 0'), '$-1\r\n')
   assert.equal(rows.run('BLMPOP 0 1 l LEFT'), '*-1\r\n')
   assert.equal(rows.waiters.count, 0)
+})
+
+test('LSET does not truncate its index to 32 bits, unlike Redis 7.4', () => {
+  const harness = new NodeHarness()
+  harness.run('RPUSH', 'l', 'a')
+  for (const index of ['4294967296', '9223372036854775807', '-9223372036854775808'])
+    assert.equal(harness.run('LSET', 'l', index, 'b'), '-ERR index out of range\r\n')
 })

@@ -3,8 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Args } from '../../../resp/index.ts'
-import { createInternalSession } from '../../../src/session/internal-session.ts'
 import { EFFECT_HEADER_BYTES } from '../../../src/store/effects/effect-header.ts'
 import { NAME_BYTES_MAX } from '../../../src/store/streams/consumer-group.ts'
 import { Prng, seedOfRun } from '../../support/prng.ts'
@@ -50,12 +48,12 @@ seeded(
   },
 )
 
-test('the effects of a long stream are small, and a read that finds nothing has none', () => {
+test('the effects of a long stream are small', () => {
   const pair = new EffectPair(1)
   for (let i = 1; i <= 5000; i++) pair.run('XADD', 's', i, 'f', 'v')
   runAll(pair, 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g c STREAMS s >')
-  assert.equal(runAll(pair, 'XREADGROUP GROUP g c STREAMS s >').length, 0)
   for (const line of [
+    'XREADGROUP GROUP g c STREAMS s >',
     'XADD s MAXLEN ~ 4000 * f v',
     'XREADGROUP GROUP g c STREAMS s >',
     'XCLAIM s g d 0 4000',
@@ -76,13 +74,18 @@ test('a new primary with a lagging clock still generates increasing ids', () => 
   assert.equal(pair.runOnB('XADD', 's', '*', 'f', 'v'), expected)
 })
 
-test('a client that blocked without COUNT gets at most 1000 entries', () => {
-  const harness = new NodeHarness()
-  for (let i = 0; i < 1001; i++) harness.run('XADD', 'other', '*', 'f', 'v')
-  const reader = createInternalSession()
-  harness.node.dispatch.onRequest(reader, Args.from('XREAD', 'BLOCK', '0', 'STREAMS', 's', '$'))
-  harness.run('RENAME', 'other', 's')
-  assert.match(reader.writer.detach().toString('latin1', 0, 30), /s\r\n\*1000\r\n/)
+test('an empty read resets the idle time but not the inactive time, on replicas and in dumps too', () => {
+  const pair = new EffectPair(1)
+  const read = 'XREADGROUP GROUP g c STREAMS s >'
+  pair.replay(runAll(pair, 'XADD s 1 f v', 'XGROUP CREATE s g 0', read))
+  pair.nowMs += 5000
+  pair.replay(runAll(pair, read))
+  pair.nowMs += 7
+  const dumped = pair.run('DUMP', 's')
+  pair.run('RESTORE', 'restored', 0, Buffer.from(dumped.slice(dumped.indexOf('\n') + 1, -2), 'latin1'))
+  pair.replay(pair.takeEffects())
+  for (const key of ['s', 'restored'])
+    assert.match(pair.runOnB('XINFO', 'CONSUMERS', key, 'g'), /idle\r\n:7\r\n\$8\r\ninactive\r\n:5007\r\n/)
 })
 
 test('a replica that has missed an edit refuses the next one', () => {
@@ -143,10 +146,12 @@ test('entries can follow deleted entries with higher ids', () => {
     'XADD s 7 f v',
     'XDEL s 7',
     'XTRIM s MINID 6',
+    'XSETID s 7 MAXDELETEDID 1',
     'XSETID s 1',
     'XADD s 2 f v',
     'XADD s 9 f v',
     'XDEL s 9',
+    'XSETID s 9 MAXDELETEDID 1',
     'XSETID s 2',
     'XADD s 3 f v',
     'COPY s t',

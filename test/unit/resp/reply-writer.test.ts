@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { formatDouble, ReplyWriter, SlabPool, slabBytes } from '../../../resp/index.ts'
+import { formatDouble, formatSeventeenDigits, ReplyWriter, SlabPool, slabBytes } from '../../../resp/index.ts'
 
 function written(protocol: 2 | 3, write: (writer: ReplyWriter) => void): string {
   const writer = new ReplyWriter(new SlabPool())
@@ -34,7 +34,7 @@ const rows: [name: string, write: (writer: ReplyWriter) => void, resp2: string, 
   ['map', (w) => w.map(3), '*6\r\n', '%3\r\n'],
   ['set', (w) => w.set(3), '*3\r\n', '~3\r\n'],
   ['push', (w) => w.push(3), '*3\r\n', '>3\r\n'],
-  ['double', (w) => w.double(0.1), '$19\r\n0.10000000000000001\r\n', ',0.10000000000000001\r\n'],
+  ['double', (w) => w.double(0.1), '$3\r\n0.1\r\n', ',0.1\r\n'],
   ['infinity', (w) => w.double(-Infinity), '$4\r\n-inf\r\n', ',-inf\r\n'],
   ['boolean', (w) => w.boolean(true), ':1\r\n', '#t\r\n'],
   ['false', (w) => w.boolean(false), ':0\r\n', '#f\r\n'],
@@ -251,8 +251,14 @@ const doubles: [x: number, text: string][] = [
   [2.9088058471679688, '2.9088058471679688'],
 ]
 
-test('doubles are printed as in C, including ties to even', () => {
-  for (const [x, text] of doubles) assert.equal(formatDouble(x), text)
+test('seventeen digits are printed as in C, including ties to even', () => {
+  for (const [x, text] of doubles) assert.equal(formatSeventeenDigits(x), text)
+})
+
+test('doubles are printed with the digits and notation of Redis 7.4', () => {
+  const texts = ['-0', '0.1', '-1e-7', '1.23451234567e+4', '1000000000000000000', '1e+19', '5e-324']
+  for (const text of texts) assert.equal(formatDouble(Number(text)), text)
+  assert.equal(formatDouble(1e23), '99999999999999990000000')
   assert.equal(formatDouble(NaN), 'nan')
   assert.equal(formatDouble(Infinity), 'inf')
 })

@@ -211,7 +211,7 @@ test('a READONLY client at a replica waits for a stream at the primary, and BLOC
   const startMs = harness.nowMs
   const reader = harness.nodes[0]!.client()
   reader.session.isReadonly = true
-  reader.send(`XREAD BLOCK 9223372036854775807 STREAMS ${B} $`)
+  reader.send(`XREAD BLOCK 9000000000000000000 STREAMS ${B} $`)
   assert.deepEqual(after(harness, begin(harness, 0, `XREAD BLOCK 1500 STREAMS ${B} $`)), ['*-1\r\n'])
   assert.ok(harness.nowMs - startMs >= 1500 && harness.nowMs - startMs < 3000)
   harness.nodes[0]!.client().request(`XADD ${B} 2 f v`)
@@ -228,6 +228,18 @@ test('streams in different slots cannot be read in one request', () => {
   const client = new MeshHarness(3).nodes[0]!.client()
   for (const start of ['XREAD', 'XREAD BLOCK 0', 'XREADGROUP GROUP g c'])
     assert.match(client.request(`${start} STREAMS ${A} ${B} 0 0`), /^-CROSSSLOT /)
+})
+
+test('creating the consumer of a blocked XREADGROUP does not make its outcome unknown', () => {
+  const harness = new MeshHarness(3)
+  const producer = harness.nodes[1]!.client()
+  producer.request(`XGROUP CREATE ${B} g $ MKSTREAM`)
+  const consumer = begin(harness, 0, `XREADGROUP GROUP g worker BLOCK 0 STREAMS ${B} >`)
+  assert.match(producer.request(`XINFO CONSUMERS ${B} g`), /worker/)
+  harness.relink(0, 1)
+  harness.settle(() => harness.nodes[1]!.waits.served.count === 1)
+  producer.request(`XADD ${B} 2 f v`)
+  assert.match(after(harness, consumer)[0]!, FIRST_ENTRY)
 })
 
 test('each of 1,000 blocked consumers gets one entry, and only its request is rerun', (context) => {

@@ -59,12 +59,12 @@ test('a new consumer is refused when memory is full, but an existing one can con
   configure('maxmemory 1')
   const requests = (name: string): string[] => [
     `XREADGROUP GROUP g ${name} STREAMS ${KEY} 0`,
+    `XREADGROUP GROUP g ${name} STREAMS ${KEY} >`,
     `XCLAIM ${KEY} g ${name} 0 1-1`,
     `XAUTOCLAIM ${KEY} g ${name} 0 0`,
   ]
   for (const line of requests('new')) assert.match(send(line), /^-OOM /, line)
   for (const line of requests('known')) assert.match(send(line), /^\*/, line)
-  assert.equal(send(`XREADGROUP GROUP g new STREAMS ${KEY} >`), '*-1\r\n', 'this creates no consumer')
 })
 
 test('the limit counts neither the replies of other clients in the same frame nor an estimate', () => {

@@ -154,7 +154,7 @@ test('a list becomes large by count or by bytes, and small again when few elemen
   assert.equal(list.space.entries.storageOf(list.ref), STORAGE_INLINE)
   list.set(3, Buffer.alloc(2000, 65))
   assert.equal(list.space.entries.storageOf(list.ref), STORAGE_OBJECT)
-  assert.equal(L.listValueType.encoding(list.space, list.ref), 'quicklist')
+  assert.equal(L.listValueType.encoding(list.space, list.ref), 'listpack')
   assert.deepEqual(list.forward(), list.model)
 })
 

@@ -15,7 +15,7 @@ import { LargeTable } from '../../../src/store/collections/large-table.ts'
 import { TYPE_SET } from '../../../src/store/entry.ts'
 import { hashSecret } from '../../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../../src/store/keyspace.ts'
-import { setAdd, setFill, setHas, setSome, setValueType } from '../../../src/store/sets/set.ts'
+import { setAdd, setFill, setHas, setReserve, setSome, setValueType } from '../../../src/store/sets/set.ts'
 import { Prng } from '../../support/prng.ts'
 
 const KEY = Buffer.from('key')
@@ -29,6 +29,7 @@ class Harness {
   add(member: string): void {
     const m = Buffer.from(member, 'latin1')
     if (this.space.peek(0, KEY, 0, 3) === 0) this.ref = this.space.create(0, TYPE_SET, KEY, 0, 3, 0)
+    this.ref = setReserve(this.space, this.ref, 1, m, 0, m.length)
     const after = setAdd(this.space, this.ref, m, 0, m.length)
     assert.equal(after === 0, this.model.has(member))
     this.model.add(member)
@@ -143,15 +144,15 @@ test('a set of integers is an intset, in order, up to the configured entries', (
   assert.equal(set.encoding(), 'hashtable')
 })
 
-test('one member that is not an integer turns an intset into a hashtable permanently', () => {
+test('one member that is not an integer turns an intset into a listpack permanently', () => {
   for (const text of NO_INTEGERS) {
     const set = new Harness()
     set.add('1')
     set.add(text)
-    assert.equal(set.encoding(), 'hashtable')
+    assert.equal(set.encoding(), 'listpack')
     set.remove(text)
     set.add('2')
-    assert.equal(set.encoding(), 'hashtable')
+    assert.equal(set.encoding(), 'listpack')
     assert.deepEqual(members(set.space, set.ref).sort(), ['1', '2'])
   }
 })
@@ -160,7 +161,7 @@ test('with an entries limit of zero nothing is an intset', () => {
   const set = new Harness()
   set.space.limits.setIntsetEntries = 0
   set.add('1')
-  assert.equal(set.encoding(), 'hashtable')
+  assert.equal(set.encoding(), 'listpack')
 })
 
 test('members of a small set can be read by their position', () => {
@@ -231,7 +232,7 @@ test('an encoded set is decoded to an equal one, including the name of its encod
 test('a collected result gets the smallest encoding that its members allow', () => {
   const cases: readonly (readonly [string, readonly string[]])[] = [
     ['intset', ['3', '1', '2']],
-    ['hashtable', ['a', '1']],
+    ['listpack', ['a', '1']],
     ['intset', Array.from({ length: 512 }, (_, i) => `${i}`)],
     ['hashtable', Array.from({ length: 513 }, (_, i) => `${i}`)],
     ['hashtable', ['z'.repeat(65)]],

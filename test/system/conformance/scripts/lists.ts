@@ -20,6 +20,8 @@ const INDEXES = [
   '1.5',
   '""',
 ]
+/** Redis 7.4 truncates the index to 32 bits and overwrites the wrong element. */
+const isTruncatedByLset = (index: string): boolean => Math.abs(Number(index)) > 2 ** 31
 const FIVE = 'RPUSH l a b c d e'
 
 // biome-ignore format: a case a line
@@ -30,13 +32,13 @@ export const cases: readonly Case[] = [
   { name: 'LPOP and RPOP with a count of zero or a bad one', run: [FIVE, 'LPOP l 0', 'RPOP l 0', 'LPOP l -1', 'RPOP l x', 'LPOP l 1.5', 'LPOP l ""', 'LPOP none 0', 'LPOP none -1', 'LPOP l 9223372036854775807', 'EXISTS l', 'RPUSH l a', 'RPOP l 9223372036854775808', 'LLEN l'] },
   ...INDEXES.map((start) => ({
     name: `LRANGE, LTRIM, LINDEX and LSET at ${start}`,
-    run: [FIVE, ...INDEXES.map((end) => `LRANGE l ${start} ${end}`), `LINDEX l ${start}`, `LSET l ${start} new`, 'LRANGE l 0 -1', ...INDEXES.flatMap((end) => ['DEL t', 'RPUSH t a b c d e', `LTRIM t ${start} ${end}`, 'LRANGE t 0 -1', 'EXISTS t']), `LINDEX none ${start}`, `LRANGE none ${start} 1`, `LSET none ${start} x`, `LTRIM none ${start} 1`],
+    run: [FIVE, ...INDEXES.map((end) => `LRANGE l ${start} ${end}`), `LINDEX l ${start}`, ...(isTruncatedByLset(start) ? [] : [`LSET l ${start} new`]), 'LRANGE l 0 -1', ...INDEXES.flatMap((end) => ['DEL t', 'RPUSH t a b c d e', `LTRIM t ${start} ${end}`, 'LRANGE t 0 -1', 'EXISTS t']), `LINDEX none ${start}`, `LRANGE none ${start} 1`, `LSET none ${start} x`, `LTRIM none ${start} 1`],
   })),
   { name: 'list commands check the number of arguments', run: ['LRANGE l 0', 'LRANGE', 'LTRIM l 0', 'LINDEX l', 'LSET l 0', 'LREM l 0', 'LINSERT l BEFORE a', 'LMOVE a b LEFT', 'RPOPLPUSH a', 'LPOS l', 'LMPOP 1 l'] },
   { name: 'LREM removes from either end', run: ['RPUSH l a b a c a b', 'LREM l 1 a', 'LRANGE l 0 -1', 'LREM l -1 b', 'LRANGE l 0 -1', 'LREM l 0 a', 'LRANGE l 0 -1', 'LREM l 0 none', 'LREM l 5 b', 'LREM l 0 c', 'EXISTS l', 'LREM none 0 a', 'LREM l x a', 'LREM l 1.5 a', 'RPUSH n 1 01 1 1.0', 'LREM n 0 1', 'LRANGE n 0 -1', 'LREM n -9223372036854775808 01', 'LRANGE n 0 -1'] },
   { name: 'LINSERT puts before and after a pivot', run: ['RPUSH l a c', 'LINSERT l BEFORE c b', 'LINSERT l AFTER c d', 'LINSERT l before a z', 'LRANGE l 0 -1', 'LINSERT l BEFORE none x', 'LINSERT none BEFORE a x', 'EXISTS none', 'LINSERT l BOGUS a x', 'LINSERT none BOGUS a x', 'RPUSH d x x x', 'LINSERT d AFTER x y', 'LRANGE d 0 -1'] },
   { name: 'LPOS finds elements', run: ['RPUSH l a b c 1 2 3 c c', 'LPOS l c', 'LPOS l none', 'LPOS l c RANK 2', 'LPOS l c RANK -1', 'LPOS l c RANK -2', 'LPOS l c RANK 5', 'LPOS l c COUNT 2', 'LPOS l c COUNT 0', 'LPOS l c COUNT 1', 'LPOS l c RANK -1 COUNT 2', 'LPOS l c RANK -1 COUNT 0', 'LPOS l c RANK 2 COUNT 0', 'LPOS l c COUNT 0 MAXLEN 3', 'LPOS l c COUNT 0 MAXLEN 7', 'LPOS l c COUNT 0 MAXLEN 0', 'LPOS l c RANK -1 COUNT 0 MAXLEN 2', 'LPOS l c MAXLEN 2', 'LPOS none c', 'LPOS none c COUNT 0', 'LPOS l none COUNT 0', 'lpos l 1 rank 1 count 1', 'LPOS l 01'] },
-  { name: 'LPOS of the lowest rank finds all from the end, whatever COUNT says', run: ['RPUSH l a b a c a', 'LPOS l a RANK -9223372036854775808 COUNT 1', 'LPOS l a COUNT 2 RANK -9223372036854775808 MAXLEN 3', 'LPOS l a RANK -9223372036854775808 COUNT 0', 'LPOS l a RANK -9223372036854775808', 'LPOS l a RANK -9223372036854775808 RANK 1 COUNT 1'] },
+  { name: 'LPOS refuses the lowest rank', run: ['RPUSH l a b a c a', 'LPOS l a RANK -9223372036854775808 COUNT 1', 'LPOS l a COUNT 2 RANK -9223372036854775808 MAXLEN 3', 'LPOS l a RANK -9223372036854775808 COUNT 0', 'LPOS l a RANK -9223372036854775808', 'LPOS l a RANK -9223372036854775808 RANK 1 COUNT 1'] },
   { name: 'LPOS refuses bad options', run: ['RPUSH l a', 'LPOS l a RANK 0', 'LPOS l a RANK x', 'LPOS l a RANK', 'LPOS l a COUNT -1', 'LPOS l a COUNT x', 'LPOS l a COUNT', 'LPOS l a MAXLEN -1', 'LPOS l a MAXLEN x', 'LPOS l a BOGUS', 'LPOS l a BOGUS 1', 'LPOS none a RANK 0', 'LPOS l a RANK -9223372036854775808', 'LPOS l a RANK -9223372036854775807', 'LPOS l a RANK 9223372036854775807', 'LPOS l a COUNT 9223372036854775807'] },
   { name: 'LMOVE and RPOPLPUSH move between ends', run: ['RPUSH a 1 2 3', 'LMOVE a b LEFT RIGHT', 'LMOVE a b RIGHT LEFT', 'LRANGE b 0 -1', 'LMOVE a b left left', 'EXISTS a', 'LRANGE b 0 -1', 'LMOVE a b LEFT LEFT', 'RPOPLPUSH b a', 'RPOPLPUSH none a', 'LRANGE a 0 -1', 'LMOVE a b MIDDLE LEFT', 'LMOVE a b LEFT x', 'LMOVE none b x LEFT'] },
   { name: 'LMOVE and RPOPLPUSH rotate one list', run: [FIVE, 'LMOVE l l LEFT RIGHT', 'LMOVE l l RIGHT LEFT', 'LMOVE l l LEFT LEFT', 'LMOVE l l RIGHT RIGHT', 'RPOPLPUSH l l', 'LRANGE l 0 -1', 'RPUSH one x', 'RPOPLPUSH one one', 'LMOVE one one LEFT LEFT', 'LRANGE one 0 -1', 'EXPIRE one 100', 'LMOVE one one LEFT RIGHT', near('TTL one', 1)] },

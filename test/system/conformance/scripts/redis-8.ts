@@ -1,5 +1,5 @@
 /*
- * Conformance cases for features added after Redis 7.0, compared with Redis 8.
+ * Conformance cases for features added after Redis 7.4, compared with Redis 8.
  */
 import type { Case } from '../script.ts'
 import { aboutCommands } from './commands.ts'
