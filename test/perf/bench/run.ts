@@ -5,6 +5,7 @@
  *
  * --mesh measures three nodes (mesh.ts), --peers compares them with Redis and Valkey (peers.ts), and --against compares
  * this checkout with another (against.ts). --latency measures across delayed links (latency/run.ts).
+ * --commands compares every data command with Valkey (commands/run.ts).
  * --only also accepts the names in SUITES.
  *
  * A result is meaningful only relative to redis-server measured in the same minute. Both servers stay up, but only one
@@ -17,6 +18,7 @@ import type { ChildServer } from '../../support/child-server.ts'
 import { startRealRedis } from '../../support/real-redis.ts'
 import { measureAgainst } from './against.ts'
 import { measureBrowsing } from './browsing.ts'
+import { measureCommands } from './commands/run.ts'
 import { compareNodes } from './contest.ts'
 import { measureDisk, measureSnapshot } from './disk.ts'
 import { measureEmbedded } from './embedded.ts'
@@ -165,6 +167,17 @@ if (args.includes('--latency')) {
     shouldWrite: args.includes('--write'),
   })
   process.exit(0)
+}
+if (args.includes('--commands')) {
+  const isComplete = await measureCommands({
+    only,
+    isQuick,
+    rounds,
+    seconds: Number(flagValue('--seconds')) || undefined,
+    valkey: flagValue('--valkey') ?? process.env.HYPERCACHE_VALKEY_9 ?? 'valkey-server',
+    shouldWrite: args.includes('--write'),
+  })
+  process.exit(isComplete ? 0 : 1)
 }
 if (isPeers) {
   await measurePeers({
