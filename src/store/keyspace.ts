@@ -381,8 +381,16 @@ export class Keyspace {
     this.journal?.onFlushed(database, this.forcedVersion || this.hlc.last)
     this.onUnreplicated?.()
     if (database === -1 || others === 0) this.#reset()
-    else for (let slot = 0; slot < SLOT_COUNT; slot++) this.clearSlot(slot, database)
+    else this.#clearDatabase(database)
     this.changes++
+  }
+
+  #clearDatabase(database: number): void {
+    const { index, keyCount } = this
+    for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1)) {
+      if (keyCount[database] === 0) return
+      this.clearSlot(slot, database)
+    }
   }
 
   /** Deletes everything up to this version in a physical database (-1: in all). Newer entries stay. */
@@ -402,7 +410,7 @@ export class Keyspace {
     this.journal?.onFlushed(database, version)
     this.onUnreplicated?.()
     const toRemove: number[] = []
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+    for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1)) {
       toRemove.length = 0
       index.each(slot, (_hash, ref) => {
         const isInDatabase = database === -1 || entries.databaseOf(ref) === database
@@ -621,6 +629,7 @@ class SlotExpiries extends ExpiryBounds {
   }
 
   reset(): void {
+    if (this.earliestMs === Number.POSITIVE_INFINITY && this.perDatabase.every((count) => count === 0)) return
     this.earliestMs = Number.POSITIVE_INFINITY
     this.perDatabase.fill(0)
     this.perSlot.fill(0)

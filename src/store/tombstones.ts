@@ -254,7 +254,7 @@ export class Tombstones {
         flushVersions[other] = version
     // If the flush covers every tombstone, drop all at once; otherwise `collect` finds the covered ones.
     if (database === -1 && version >= this.#versionMax) this.#reset()
-    else this.#recomputeSums()
+    else if (this.count > 0) this.#recomputeSums()
   }
 
   /** Forgets all removals and flushes, as after a restart. */

@@ -7,7 +7,7 @@
  * keys on different nodes, 'to-first' stores the result in the first key.
  */
 import { FLAG_RAW, TYPE_STRING } from '../../store/entry.ts'
-import { countBits, findBit } from '../../store/strings/bits.ts'
+import { combineInto, countBits, findBit, invert, markRepeated } from '../../store/strings/bits.ts'
 import { growString, writeString } from '../../store/strings/string.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
@@ -195,23 +195,12 @@ function combine(call: Call, operation: Operation, length: number): Buffer {
   if (!comparesWithFirst(operation)) first.copy(result)
   for (const ref of otherSources(call, operation)) {
     const source = bytesOf(call, ref)
-    if (operation === 'ONE')
-      for (let at = 0; at < source.length; at++) repeated[at]! |= result[at]! & source[at]!
-    if (operation === 'AND') {
-      for (let at = 0; at < source.length; at++) result[at]! &= source[at]!
-      result.fill(0, source.length)
-    } else if (operation === 'XOR') for (let at = 0; at < source.length; at++) result[at]! ^= source[at]!
-    else for (let at = 0; at < source.length; at++) result[at]! |= source[at]!
+    if (operation === 'ONE') markRepeated(repeated, result, source)
+    combineInto(result, source, operation === 'AND' || operation === 'XOR' ? operation : 'OR')
   }
-  if (operation === 'NOT') for (let at = 0; at < length; at++) result[at] = ~result[at]!
-  else if (operation === 'ONE') for (let at = 0; at < length; at++) result[at]! &= ~repeated[at]!
-  else if (comparesWithFirst(operation)) {
-    const flipsFirst = operation === 'DIFF1' ? 255 : 0
-    const flipsOthers = operation === 'DIFF' ? 255 : 0
-    for (let at = 0; at < first.length; at++)
-      result[at] = (first[at]! ^ flipsFirst) & (result[at]! ^ flipsOthers)
-    if (operation !== 'DIFF1') result.fill(0, first.length)
-  }
+  if (operation === 'NOT' || operation === 'DIFF') invert(result)
+  if (operation === 'ONE') combineInto(result, repeated, 'AND NOT')
+  else if (comparesWithFirst(operation)) combineInto(result, first, operation === 'DIFF1' ? 'AND NOT' : 'AND')
   return result
 }
 

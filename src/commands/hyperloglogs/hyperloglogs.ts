@@ -23,7 +23,7 @@ import {
   markStale,
   mergeRegisters,
   REGISTER_COUNT,
-  raiseRegister,
+  raiseRegisters,
   UNCHANGED,
 } from '../../store/strings/hyperloglog.ts'
 import { WRONG_TYPE } from '../arguments.ts'
@@ -176,8 +176,7 @@ function storeRegisters(
   if (ref === 0) ref = createHyperLogLog(space, database, args.bytes, args.starts[1]!, args.ends[1]!, value)
   else open(space, ref)
   if (forceDense) ref = makeDense(space, ref, value)
-  for (let index = 0; index < REGISTER_COUNT; index++)
-    if (registers[index] !== 0) ref = raiseRegister(space, ref, value, index, registers[index]!) || ref
+  ref = raiseRegisters(space, ref, value, registers)
   markChanged(space, ref)
   effects.put(ref)
 }

@@ -98,7 +98,7 @@ function refsIn(
   databases: { includes(database: number): boolean },
   operation: 'flush' | 'swap',
 ): number[] | undefined {
-  const { entries } = space
+  const { entries, index } = space
   const refs: number[] = []
   let bytes = 0
   const collect = (_hash: number, ref: number): void => {
@@ -106,8 +106,10 @@ function refsIn(
     bytes += BYTES_PER_EFFECT + entries.keyLength(ref) + (operation === 'swap' ? entries.bytesOf(ref) : 0)
     if (bytes <= EFFECTS_BYTES_MAX) refs.push(ref)
   }
-  for (let slot = 0; slot < SLOT_COUNT && bytes <= EFFECTS_BYTES_MAX; slot++)
-    if (isServed(node.servedSlots, slot)) space.index.each(slot, collect)
+  for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1)) {
+    if (bytes > EFFECTS_BYTES_MAX) break
+    if (isServed(node.servedSlots, slot)) index.each(slot, collect)
+  }
   if (bytes <= EFFECTS_BYTES_MAX) return refs
   reply.error(`ERR too many keys to ${operation} inside a transaction or script: send the command on its own`)
   return undefined

@@ -14,7 +14,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Call } from '../call.ts'
 import { type Command, READONLY } from '../command.ts'
 import { ElementScan } from '../element-scan.ts'
-import { countAll, isServed, servedKeyCount } from './served-slots.ts'
+import { areAllServed, countAll, isServed, servedKeyCount } from './served-slots.ts'
 
 /** Number of low hash bits omitted from a cursor. */
 const DROPPED_BITS = 15
@@ -70,6 +70,7 @@ function gather(call: Call, cursor: number, count: number): number {
   const { index, entries } = call.space
   const { database, node } = call
   const { servedSlots } = node
+  const maySkipSlots = areAllServed(servedSlots)
   let slot = slotOfCursor(cursor)
   let hash = (cursor % CURSORS_PER_SLOT) * 2 ** DROPPED_BITS
   let visitsLeft = Math.max(count * VISITS_PER_COUNT, VISITS_MIN)
@@ -90,7 +91,7 @@ function gather(call: Call, cursor: number, count: number): number {
       for (const ref of chunk) if (entries.databaseOf(ref) === database) batch.push(ref)
       if (hash !== 0) continue
     }
-    slot++
+    slot = maySkipSlots ? index.nextOccupied(slot + 1) : slot + 1
     hash = 0
   }
   return 0
@@ -120,8 +121,8 @@ function keys(call: Call): void {
     reply.bulk(buffer, start, end)
     count++
   }
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    if (index.countOf(slot) !== 0 && isServed(servedSlots, slot)) index.each(slot, visit)
+  for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1)) {
+    if (isServed(servedSlots, slot)) index.each(slot, visit)
   }
   reply.insertArray(mark, count)
 }
@@ -150,17 +151,20 @@ function randomEntry(call: Call): number {
   const random = node.ports.random32
   const total = countAll(space, servedSlots)
   for (let attempt = 0; attempt < SAMPLES_MAX; attempt++) {
-    let remaining = randomIndex(random, total)
-    let slot = 0
-    for (; ; slot++) {
-      const count = isServed(servedSlots, slot) ? index.countOf(slot) : 0
-      if (remaining < count) break
-      remaining -= count
-    }
+    const slot = slotOfRank(call, randomIndex(random, total))
     const ref = index.sample(slot, random())
     if (entries.databaseOf(ref) === database) return ref
   }
   return searchFrom(call, randomIndex(random, SLOT_COUNT))
+}
+
+/** The slot of entry number `rank`, counting the entries of all served slots from 0. */
+function slotOfRank({ node: { servedSlots }, space: { index } }: Call, rank: number): number {
+  if (areAllServed(servedSlots)) return index.tableOfRank(rank)
+  for (let slot = index.nextOccupied(0); ; slot = index.nextOccupied(slot + 1)) {
+    if (isServed(servedSlots, slot)) rank -= index.countOf(slot)
+    if (rank < 0) return slot
+  }
 }
 
 /** A random entry from the first slot at or after `first` that has entries of the database. */

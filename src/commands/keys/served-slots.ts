@@ -6,14 +6,21 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Call } from '../call.ts'
 
+const ALL_SERVED = Buffer.alloc(SLOT_COUNT, 1)
+
 export function isServed(served: Uint8Array | null, slot: number): boolean {
   return served === null || served[slot] === 1
+}
+
+/** True on a standalone node and on a single primary, which can use the keyspace's totals. */
+export function areAllServed(served: Uint8Array | null): boolean {
+  return served === null || ALL_SERVED.equals(served)
 }
 
 /** Counts the current database's keys in served slots. */
 export function servedKeyCount(call: Call): number {
   const { database, node, space } = call
-  if (node.servedSlots === null) return space.keyCount[database]!
+  if (areAllServed(node.servedSlots)) return space.keyCount[database]!
   return isOnlyDatabase(space, database)
     ? countAll(space, node.servedSlots)
     : countInDatabase(space, node.servedSlots, database)
@@ -21,20 +28,23 @@ export function servedKeyCount(call: Call): number {
 
 /** Counts the keys of all databases in served slots. */
 export function countAll(space: Keyspace, served: Uint8Array | null): number {
+  if (areAllServed(served)) return space.totalKeyCount()
+  const { index } = space
   let total = 0
-  for (let slot = 0; slot < SLOT_COUNT; slot++) if (isServed(served, slot)) total += space.index.countOf(slot)
+  for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1))
+    if (isServed(served, slot)) total += index.countOf(slot)
   return total
 }
 
-function countInDatabase(space: Keyspace, served: Uint8Array, database: number): number {
+function countInDatabase(space: Keyspace, served: Uint8Array | null, database: number): number {
   const { entries, index } = space
   let total = 0
   if (space.keyCount[database] === 0) return 0
   const visit = (_hash: number, ref: number): void => {
     if (entries.databaseOf(ref) === database) total++
   }
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    if (served[slot] === 1 && index.countOf(slot) !== 0) index.each(slot, visit)
+  for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1)) {
+    if (isServed(served, slot)) index.each(slot, visit)
   }
   return total
 }

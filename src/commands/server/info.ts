@@ -37,10 +37,9 @@ function matchesSection(section: InfoSection, name: string): boolean {
 }
 
 function textOf(section: InfoSection, call: Call): string {
-  return `# ${section.title}\r\n${section
-    .lines(call)
-    .map((line) => `${line}\r\n`)
-    .join('')}`
+  let text = `# ${section.title}\r\n`
+  for (const line of section.lines(call)) text += `${line}\r\n`
+  return text
 }
 
 const SAMPLES_PER_DATABASE = 64
@@ -72,9 +71,16 @@ function averageTtls(space: Keyspace, nowMs: number, firstSlot: number): Float64
   const counts = new Float64Array(DATABASE_COUNT)
   const refs: number[] = []
   let visited = 0
-  for (let i = 0; i < SLOT_COUNT && visited < SLOTS_MAX; i++) {
+  let samplesLeft = space.expiries.perDatabase.reduce(
+    (sum, count) => sum + Math.min(count, SAMPLES_PER_DATABASE),
+    0,
+  )
+  for (let i = 0; i < SLOT_COUNT && visited < SLOTS_MAX && samplesLeft > 0; i++) {
     const slot = (firstSlot + i) % SLOT_COUNT
-    if (space.expiries.perSlot[slot] === 0) continue
+    if (space.expiries.perSlot[slot] === 0) {
+      i += space.index.nextOccupied(slot + 1) - (slot + 1)
+      continue
+    }
     visited++
     refs.length = 0
     space.index.walk(slot, 0, WALK_COUNT, refs)
@@ -84,6 +90,7 @@ function averageTtls(space: Keyspace, nowMs: number, firstSlot: number): Float64
       if (expiryMs <= nowMs || counts[database]! >= SAMPLES_PER_DATABASE) continue
       sums[database]! += expiryMs - nowMs
       counts[database]!++
+      samplesLeft--
     }
   }
   for (let database = 0; database < DATABASE_COUNT; database++)

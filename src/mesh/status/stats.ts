@@ -8,6 +8,7 @@
  * placement.
  */
 import { metrics } from '../../metrics/mesh-metrics.ts'
+import { isUniform } from '../../replication/ownership/columns.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { MeshInterface, Stat, StatMetric } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -261,6 +262,7 @@ function promisesOf({ eventLog, replication }: MeshNode): string {
 }
 
 export function countSlotsWithRole(roles: Uint8Array, role: number): number {
+  if (isUniform(roles)) return roles[0] === role ? SLOT_COUNT : 0
   let total = 0
   for (let slot = 0; slot < SLOT_COUNT; slot++) if (roles[slot] === role) total++
   return total

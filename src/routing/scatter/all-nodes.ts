@@ -259,6 +259,7 @@ interface Primary {
 export class Primaries {
   readonly #roles: SlotRoles
   #nodes: readonly Primary[] = []
+  #isComplete = false
   #rolesVersion = -1
 
   constructor(roles: SlotRoles) {
@@ -266,8 +267,19 @@ export class Primaries {
   }
 
   all(): readonly Primary[] {
+    this.#refresh()
+    return this.#nodes
+  }
+
+  /** Does every slot have a primary? */
+  get isComplete(): boolean {
+    this.#refresh()
+    return this.#isComplete
+  }
+
+  #refresh(): void {
     const roles = this.#roles
-    if (this.#rolesVersion === roles.counters.updates) return this.#nodes
+    if (this.#rolesVersion === roles.counters.updates) return
     this.#rolesVersion = roles.counters.updates
     const slots = new Map<number, number>()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
@@ -275,11 +287,6 @@ export class Primaries {
       if (primary !== NO_MEMBER && !slots.has(primary)) slots.set(primary, slot)
     }
     this.#nodes = [...slots.values()].map((slot) => ({ id: roles.primaryId(slot)!, slot }))
-    return this.#nodes
-  }
-
-  /** Does every slot have a primary? */
-  get isComplete(): boolean {
-    return this.#roles.roles.indexOf(NO_PRIMARY) === -1
+    this.#isComplete = !roles.roles.includes(NO_PRIMARY)
   }
 }

@@ -23,7 +23,7 @@ import type { CommandSpec } from '../../commands/command-spec.ts'
 import { isSelectable } from '../../commands/connection/connection.ts'
 import { isFlushMode } from '../../commands/keys/databases.ts'
 import { majorityOf } from '../../placement/majority.ts'
-import { NO_MEMBER, type OwnersTable } from '../../replication/ownership/owners-table.ts'
+import type { OwnerLists } from '../../replication/ownership/owners-table.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { Barrier } from '../../replication/writes/reply-barrier.ts'
 import type { Level } from '../../session/consistency-level.ts'
@@ -32,7 +32,6 @@ import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { refuse, type Session } from '../../session/session.ts'
 import { ALL_DATABASES, DATABASE_COUNT } from '../../store/entry.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
-import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { newItem } from '../forwarding/forward-frame.ts'
 import { writePermitOf } from '../forwarding/forwarded-requests.ts'
@@ -148,7 +147,7 @@ export class FlushAndSwap {
         if (busyError !== undefined) return this.#abortFlush(session, peers, busyError)
         // A minority that cleared its copies would later spread the flush underneath the majority's writes.
         if (
-          !hasEnoughOwners(this.#deps.roles.table, drained, session.writeLevel === 'one' ? 'one' : 'quorum')
+          !hasEnoughOwners(this.#deps.roles.lists, drained, session.writeLevel === 'one' ? 'one' : 'quorum')
         )
           return this.#abortFlush(session, peers, TOO_FEW_OWNERS)
         this.#awaitDisk(peers, (isSynced) => {
@@ -220,7 +219,7 @@ export class FlushAndSwap {
     const { roles, selfId } = this.#deps
     const peers = this.#deps.reachablePeers()
     const writable = peers.filter((id) => !roles.isWithdrawn(id))
-    if (!hasEnoughOwners(roles.table, new Set([selfId, ...writable]), session.writeLevel)) {
+    if (!hasEnoughOwners(roles.lists, new Set([selfId, ...writable]), session.writeLevel)) {
       refuse(session, TOO_FEW_OWNERS)
       return undefined
     }
@@ -292,7 +291,7 @@ export class FlushAndSwap {
     const reply = (): void =>
       this.#reply(
         session,
-        hasEnoughOwners(roles.table, reached, session.writeLevel) ? undefined : UNKNOWN_OUTCOME_ERROR,
+        hasEnoughOwners(roles.lists, reached, session.writeLevel) ? undefined : UNKNOWN_OUTCOME_ERROR,
       )
     // A replica with a read lease may be among the nodes that were not reached.
     if (node.disk === null) leases.whenStable(reply)
@@ -421,22 +420,11 @@ export class FlushAndSwap {
  * Do these nodes include, for every slot, as many owners as the consistency level requires? Owners that are down count like
  * the others: a minority is never enough.
  */
-function hasEnoughOwners(table: OwnersTable, nodes: ReadonlySet<string>, level: Level): boolean {
-  const { copies, members, owners } = table
-  if (copies === 0) return false
-  const isIncluded = members.map((id) => nodes.has(id))
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    let total = 0
-    let present = 0
-    for (let rank = 0; rank < copies; rank++) {
-      const owner = owners[slot * copies + rank]!
-      if (owner === NO_MEMBER) continue
-      total++
-      if (isIncluded[owner]) present++
-    }
-    if (present < requiredOwners(total, level)) return false
-  }
-  return true
+function hasEnoughOwners(lists: OwnerLists, nodes: ReadonlySet<string>, level: Level): boolean {
+  if (lists.table.copies === 0) return false
+  return lists.all.every(
+    (owners) => owners.filter((id) => nodes.has(id)).length >= requiredOwners(owners.length, level),
+  )
 }
 
 function requiredOwners(total: number, level: Level): number {

@@ -24,12 +24,15 @@ const REGION_BITS_LIMIT = 21
 /** Siblings are merged when they hold at most this many pairs in total, a third of the split threshold. */
 const MERGED_PAIRS_MAX = 1024
 const DIRECTORY = 255
+/** The initial tables are also counted in blocks of 2^BLOCK_BITS, so that a search can skip a block at a time. */
+const BLOCK_BITS = 6
 
 export class HashIndex {
   readonly arena: Arena
   /** Two adjacent words per table, in one cache line: the region ref (or directory index) and the size in bits. */
   #heads: Uint32Array
   #count: Uint32Array
+  readonly #blockCounts: Uint32Array
   readonly #directories: (Directory | undefined)[] = []
   readonly #freeDirectories: number[] = []
   readonly #freeTables: number[] = []
@@ -48,12 +51,36 @@ export class HashIndex {
     const capacity = tableCount * 2
     this.#heads = new Uint32Array(capacity * 2)
     this.#count = new Uint32Array(capacity)
+    this.#blockCounts = new Uint32Array(Math.ceil(tableCount / 2 ** BLOCK_BITS))
     this.#initialTableCount = tableCount
     this.#tablesTotal = tableCount
   }
 
   countOf(table: number): number {
     return this.#count[table]!
+  }
+
+  /** The first initial table at or after `table` that has pairs, or the number of initial tables if there is none. */
+  nextOccupied(table: number): number {
+    while (table < this.#initialTableCount) {
+      if (this.#count[table] !== 0) return table
+      const block = table >>> BLOCK_BITS
+      table = this.#blockCounts[block] === 0 ? (block + 1) << BLOCK_BITS : table + 1
+    }
+    return this.#initialTableCount
+  }
+
+  /** The initial table that holds pair number `rank`, counting from 0 in table order. That pair must exist. */
+  tableOfRank(rank: number): number {
+    let block = 0
+    while (rank >= this.#blockCounts[block]!) rank -= this.#blockCounts[block++]!
+    let table = block << BLOCK_BITS
+    while (rank >= this.#count[table]!) rank -= this.#count[table++]!
+    return table
+  }
+
+  #addToBlock(table: number, count: number): void {
+    if (table < this.#initialTableCount) this.#blockCounts[table >>> BLOCK_BITS]! += count
   }
 
   createTable(): number {
@@ -74,18 +101,27 @@ export class HashIndex {
       this.#regions.free(this.#heads[table * 2]!, this.#heads[table * 2 + 1]!)
     this.#heads[table * 2] = 0
     this.#heads[table * 2 + 1] = 0
+    this.#addToBlock(table, -this.#count[table]!)
     this.#count[table] = 0
   }
 
   /** Removes every pair of every table, and every table made by `createTable`. */
   reset(): void {
     this.arena.reset()
-    this.#heads.fill(0)
-    this.#count.fill(0)
+    // An empty table has no region, so empty blocks are zero already.
+    for (let block = 0; block < this.#blockCounts.length; block++)
+      if (this.#blockCounts[block] !== 0) this.#zeroTables(block << BLOCK_BITS, (block + 1) << BLOCK_BITS)
+    this.#zeroTables(this.#initialTableCount, this.#tablesTotal)
+    this.#blockCounts.fill(0)
     this.#directories.length = 0
     this.#freeDirectories.length = 0
     this.#freeTables.length = 0
     this.#tablesTotal = this.#initialTableCount
+  }
+
+  #zeroTables(start: number, end: number): void {
+    this.#heads.fill(0, start * 2, end * 2)
+    this.#count.fill(0, start, end)
   }
 
   dropTable(table: number): void {
@@ -185,6 +221,7 @@ export class HashIndex {
     const base = this.#heads[table * 2]!
     const bits = this.#heads[table * 2 + 1]!
     removePair(this.arena.u32[base >>> SEGMENT_SHIFT]!, (base & SEGMENT_MASK) << 2, bits, this.#pair)
+    this.#addToBlock(this.#root, -1)
     const left = --this.#count[table]!
     if (table !== this.#root && --this.#count[this.#root]! === 0) this.clear(this.#root)
     else if (left * 8 < 1 << bits) this.#shrink(table)
@@ -204,6 +241,7 @@ export class HashIndex {
     )
     this.#count[table]!++
     if (table !== root) this.#count[root]!++
+    this.#addToBlock(root, 1)
   }
 
   /** Moves a table's region if its page is being evacuated. Returns false if the table does not exist. */
@@ -244,6 +282,7 @@ export class HashIndex {
       count = drainPairs(words, (base & SEGMENT_MASK) << 2, bits, countMax, visit)
     }
     this.#count[table]! -= count
+    this.#addToBlock(table, -count)
     return count
   }
 

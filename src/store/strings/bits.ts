@@ -3,6 +3,8 @@
  * Bit positions are relative to `base`, the offset of the first byte. They can exceed 32 bits, so they are divided
  * rather than shifted. Ranges are inclusive and must be within the string. Long ranges are read as 32-bit words.
  */
+import { viewOf } from '../../../resp/index.ts'
+
 const WORD_RUN_BYTES_MIN = 64
 
 function byteOfBit(position: number): number {
@@ -73,6 +75,49 @@ export function writeField(
     rest >>= BigInt(taken)
     left -= taken
   }
+}
+
+/** Every operator is the XOR of some of the terms `a`, `b` and `a & b`. These masks select them, so one loop serves all. */
+const TERMS = { AND: [0, 0, -1], OR: [-1, -1, -1], XOR: [-1, -1, 0], 'AND NOT': [-1, 0, -1] } as const
+
+/** Computes `target = target OPERATOR source`. The source may be shorter, and is then padded with zeros. */
+export function combineInto(target: Buffer, source: Buffer, operator: keyof typeof TERMS): void {
+  const [maskA, maskB, maskBoth] = TERMS[operator]
+  const targetView = viewOf(target)
+  const sourceView = viewOf(source)
+  const { length } = source
+  const wordsEnd = length - (length % 4)
+  for (let at = 0; at < wordsEnd; at += 4) {
+    const a = targetView.getInt32(at, true)
+    const b = sourceView.getInt32(at, true)
+    targetView.setInt32(at, (a & maskA) ^ (b & maskB) ^ (a & b & maskBoth), true)
+  }
+  for (let at = wordsEnd; at < length; at++) {
+    const a = target[at]!
+    const b = source[at]!
+    target[at] = (a & maskA) ^ (b & maskB) ^ (a & b & maskBoth)
+  }
+  if (operator === 'AND') target.fill(0, length)
+}
+
+export function invert(bytes: Buffer): void {
+  const view = viewOf(bytes)
+  const wordsEnd = bytes.length - (bytes.length % 4)
+  for (let at = 0; at < wordsEnd; at += 4) view.setInt32(at, ~view.getInt32(at, true), true)
+  for (let at = wordsEnd; at < bytes.length; at++) bytes[at] = ~bytes[at]!
+}
+
+/** Computes `repeated |= seen & source`. The source may be shorter than the others. */
+export function markRepeated(repeated: Buffer, seen: Buffer, source: Buffer): void {
+  const repeatedView = viewOf(repeated)
+  const seenView = viewOf(seen)
+  const sourceView = viewOf(source)
+  const wordsEnd = source.length - (source.length % 4)
+  for (let at = 0; at < wordsEnd; at += 4) {
+    const common = seenView.getInt32(at, true) & sourceView.getInt32(at, true)
+    repeatedView.setInt32(at, repeatedView.getInt32(at, true) | common, true)
+  }
+  for (let at = wordsEnd; at < source.length; at++) repeated[at]! |= seen[at]! & source[at]!
 }
 
 function countBytes(bytes: Buffer, start: number, end: number): number {

@@ -14,7 +14,7 @@
  *
  * Mutating functions take the entry's value as the span `string`, and update it if the value moves or grows.
  */
-import { moveBytes } from '../../../resp/index.ts'
+import { moveBytes, viewOf } from '../../../resp/index.ts'
 import { FLAG_RAW, TYPE_STRING } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
 import type { Span } from '../span.ts'
@@ -100,13 +100,7 @@ export function addElement(
 }
 
 /** Returns the entry's new ref, UNCHANGED or CORRUPT. */
-export function raiseRegister(
-  space: Keyspace,
-  ref: number,
-  string: Span,
-  index: number,
-  rank: number,
-): number {
+function raiseRegister(space: Keyspace, ref: number, string: Span, index: number, rank: number): number {
   const { bytes, start } = string
   if (!isDense(bytes, start)) return raiseSparse(space, ref, string, index, rank)
   if (readRegister(bytes, start, index) >= rank) return UNCHANGED
@@ -117,8 +111,7 @@ export function raiseRegister(
 /** Merges this HyperLogLog into `registers` by taking the maximum of each. Returns false if it is corrupt. */
 export function mergeRegisters(registers: Uint8Array, bytes: Buffer, start: number, length: number): boolean {
   if (isDense(bytes, start)) {
-    for (let index = 0; index < REGISTER_COUNT; index++)
-      registers[index] = Math.max(registers[index]!, readRegister(bytes, start, index))
+    mergeDense(viewOf(registers), viewOf(bytes), start + HEAD_BYTES)
     return true
   }
   const end = start + length
@@ -135,22 +128,73 @@ export function mergeRegisters(registers: Uint8Array, bytes: Buffer, start: numb
   return index === REGISTER_COUNT && at === end
 }
 
+/** Merges four registers at a time: three packed bytes are spread over the four bytes of a word. */
+function mergeDense(registers: DataView, dense: DataView, start: number): void {
+  for (let index = 0, at = start; index < REGISTER_COUNT; index += 4, at += 3) {
+    // Reading from the byte before keeps the last word within the string.
+    const packed = dense.getInt32(at - 1, true) >>> 8
+    const added =
+      (packed & 0x3f) | ((packed << 2) & 0x3f00) | ((packed << 4) & 0x3f0000) | ((packed << 6) & 0x3f000000)
+    const old = registers.getInt32(index, true)
+    // Registers are below 64, so bit 6 of a byte survives the subtraction exactly if the old value is not smaller.
+    const keptBits = ((old | 0x40404040) - added) & 0x40404040
+    const keptMask = keptBits - (keptBits >>> 6)
+    registers.setInt32(index, (old & keptMask) | (added & ~keptMask), true)
+  }
+}
+
+function writeDense({ bytes, start }: Span, registers: Uint8Array): void {
+  const words = viewOf(registers)
+  for (let index = 0, at = start + HEAD_BYTES; index < REGISTER_COUNT; index += 4, at += 3) {
+    const word = words.getInt32(index, true)
+    bytes[at] = (word & 0x3f) | ((word >>> 2) & 0xc0)
+    bytes[at + 1] = ((word >>> 10) & 0x0f) | ((word >>> 12) & 0xf0)
+    bytes[at + 2] = ((word >>> 20) & 0x03) | ((word >>> 22) & 0xfc)
+  }
+}
+
+/** Stores `registers`, into which this valid HyperLogLog must have been merged. Returns the entry's new ref. */
+export function raiseRegisters(space: Keyspace, ref: number, string: Span, registers: Uint8Array): number {
+  const words = viewOf(registers)
+  for (let first = 0; first < REGISTER_COUNT; first += 4) {
+    if (words.getInt32(first, true) === 0) continue
+    if (isDense(string.bytes, string.start)) {
+      writeDense(string, registers)
+      break
+    }
+    // The runs of the sparse encoding depend on the order of changes, so they are made one by one, as in Redis.
+    for (let index = first; index < first + 4; index++)
+      if (registers[index] !== 0) ref = raiseRegister(space, ref, string, index, registers[index]!) || ref
+  }
+  return ref
+}
+
 /** Returns the entry's new ref, or CORRUPT. */
 export function makeDense(space: Keyspace, ref: number, string: Span): number {
   if (isDense(string.bytes, string.start)) return ref
   if (!mergeRegisters(unpacked.fill(0), string.bytes, string.start, string.length)) return CORRUPT
   ref = resize(space, ref, string, DENSE_BYTES, 0)
-  const { bytes, start } = string
-  bytes.fill(0, start + HEAD_BYTES, start + DENSE_BYTES)[start + 4] = DENSE
-  for (let index = 0; index < REGISTER_COUNT; index++)
-    if (unpacked[index] !== 0) writeRegister(bytes, start, index, unpacked[index]!)
+  string.bytes[string.start + 4] = DENSE
+  writeDense(string, unpacked)
   return ref
 }
 
 export function estimate(registers: Uint8Array): number {
   const m = REGISTER_COUNT
   histogram.fill(0)
-  for (let index = 0; index < m; index++) histogram[registers[index]!]!++
+  const words = viewOf(registers)
+  let zeroWordCount = 0
+  for (let index = 0; index < m; index += 4) {
+    const word = words.getInt32(index, true)
+    if (word === 0) zeroWordCount++
+    else {
+      histogram[word & 63]!++
+      histogram[(word >>> 8) & 63]!++
+      histogram[(word >>> 16) & 63]!++
+      histogram[word >>> 24]!++
+    }
+  }
+  histogram[0]! += 4 * zeroWordCount
   let z = m * tau((m - histogram[RANK_MAX]!) / m)
   for (let rank = RANK_MAX - 1; rank >= 1; rank--) z = (z + histogram[rank]!) * 0.5
   z += m * sigma(histogram[0]! / m)

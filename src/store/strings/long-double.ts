@@ -25,15 +25,18 @@ const DECIMAL_ORDER_MIN = -4970
 const BINARY_EXPONENT_MAX = 16384 + 4 * TEXT_BYTES_MAX + 16445
 const FRACTION_DIGITS = 17
 const FRACTION_SCALE = 10n ** BigInt(FRACTION_DIGITS)
+/** Covers the fractions of all stored values. */
+const POWERS_OF_TEN = Array.from({ length: FRACTION_DIGITS + 1 }, (_, power) => 10n ** BigInt(power))
+const doubleBits = new DataView(new ArrayBuffer(8))
 
 const DECIMAL = /^([+-]?)(\d*)\.?(\d*)(?:e([+-]?\d+))?$/i
 const HEXADECIMAL = /^([+-]?)0x([0-9a-f]*)\.?([0-9a-f]*)(?:p([+-]?\d+))?$/i
 const INFINITE = /^([+-]?)inf(?:inity)?$/i
 
 /** The result of strtold; undefined where Redis replies "not a valid float" (overflow and underflow too). */
-export function readLongDouble(bytes: Uint8Array, start: number, end: number): LongDouble | undefined {
+export function readLongDouble(bytes: Buffer, start: number, end: number): LongDouble | undefined {
   if (end === start || end - start > TEXT_BYTES_MAX) return undefined
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString('latin1')
+  const text = bytes.toString('latin1', start, end)
   const decimal = DECIMAL.exec(text)
   if (decimal !== null) return fromDecimal(decimal[1]!, decimal[2]!, decimal[3]!, Number(decimal[4] ?? 0))
   const hexadecimal = HEXADECIMAL.exec(text)
@@ -64,8 +67,12 @@ export function formatLongDouble(x: LongDouble): string {
   const scaled = size * FRACTION_SCALE
   const parts = x.exponent >= 0 ? scaled << BigInt(x.exponent) : shiftRounded(scaled, -x.exponent, false)
   if (parts === 0n) return '0'
-  const whole = (parts / FRACTION_SCALE).toString()
-  const fraction = (parts % FRACTION_SCALE).toString().padStart(FRACTION_DIGITS, '0').replace(/0+$/, '')
+  const digits = parts.toString().padStart(FRACTION_DIGITS + 1, '0')
+  const point = digits.length - FRACTION_DIGITS
+  let end = digits.length
+  while (end > point && digits[end - 1] === '0') end--
+  const whole = digits.slice(0, point)
+  const fraction = digits.slice(point, end)
   return (isNegative ? '-' : '') + (fraction === '' ? whole : `${whole}.${fraction}`)
 }
 
@@ -77,11 +84,15 @@ function fromDecimal(sign: string, whole: string, fraction: string, power: numbe
   const order = digits.length + tens
   if (order > DECIMAL_ORDER_MAX || order < DECIMAL_ORDER_MIN) return undefined
   const integer = BigInt(sign === '-' ? `-${digits}` : digits)
-  if (tens >= 0) return inRange(round(integer * 10n ** BigInt(tens), 0, false))
-  const divisor = 10n ** BigInt(-tens)
+  if (tens >= 0) return inRange(round(integer * powerOfTen(tens), 0, false))
+  const divisor = powerOfTen(-tens)
   const shift = Math.max(0, bitLength(divisor) - bitLength(magnitude(integer)) + MANTISSA_BITS + 2)
   const dividend = integer << BigInt(shift)
   return inRange(round(dividend / divisor, -shift, dividend % divisor !== 0n))
+}
+
+function powerOfTen(power: number): bigint {
+  return POWERS_OF_TEN[power] ?? 10n ** BigInt(power)
 }
 
 function fromHexadecimal(
@@ -116,7 +127,8 @@ function round(value: bigint, exponent: number, isInexact: boolean): LongDouble 
     exponent += surplus
   }
   if (size === 0n) return LONG_DOUBLE_ZERO
-  if (bitLength(size) + exponent > EXPONENT_END) return infinity(isNegative)
+  const mayOverflow = exponent + MANTISSA_BITS >= EXPONENT_END
+  if (mayOverflow && bitLength(size) + exponent > EXPONENT_END) return infinity(isNegative)
   return { mantissa: isNegative ? -size : size, exponent }
 }
 
@@ -136,6 +148,10 @@ function magnitude(value: bigint): bigint {
 
 function bitLength(size: bigint): number {
   if (size === 0n) return 0
+  // The exponent of the nearest double is the answer, unless it may have been rounded up to a power of two or infinity.
+  doubleBits.setFloat64(0, Number(size))
+  const high = doubleBits.getUint32(0)
+  if ((high & 0xfffff) !== 0) return (high >>> 20) - 1022
   const digits = size.toString(16)
   return digits.length * 4 - Math.clz32(Number.parseInt(digits[0]!, 16)) + 28
 }

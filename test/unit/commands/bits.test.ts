@@ -98,3 +98,34 @@ test('BITCOUNT of a long range is the sum of its bytes', () => {
     assert.equal(rows.run('BITCOUNT', 'k', start, -1), `:${ones.length}\r\n`)
   }
 })
+
+test('BITOP agrees with its definition on bytes, at all lengths and alignments', () => {
+  const definitions: Record<string, (a: number, b: number, c: number) => number> = {
+    AND: (a, b, c) => a & b & c,
+    OR: (a, b, c) => a | b | c,
+    XOR: (a, b, c) => a ^ b ^ c,
+    NOT: (a) => ~a,
+    DIFF: (a, b, c) => a & ~(b | c),
+    DIFF1: (a, b, c) => ~a & (b | c),
+    ANDOR: (a, b, c) => a & (b | c),
+    ONE: (a, b, c) => (a ^ b ^ c) & ~(a & b & c),
+  }
+  const rows = new StringHarness()
+  const prng = new Prng(2)
+  for (let round = 0; round < 60; round++) {
+    for (const [operation, define] of Object.entries(definitions)) {
+      const keys = [...(operation === 'NOT' ? 'a' : 'abc')].map((letter) => letter.repeat(1 + prng.below(4)))
+      const values = keys.map((_, i) => Buffer.from(prng.bytes(prng.below(23) + (i === 0 ? 1 : 0))))
+      for (const [i, key] of keys.entries()) rows.run('SET', key, values[i]!.toString('latin1'))
+      const expected = Buffer.alloc(Math.max(...values.map(({ length }) => length)))
+      for (const at of expected.keys())
+        expected[at] = define(values[0]![at] ?? 0, values[1]?.[at] ?? 0, values[2]?.[at] ?? 0)
+      rows.run('BITOP', operation, 'target', ...keys)
+      assert.equal(
+        rows.run('GET', 'target'),
+        `$${expected.length}\r\n${expected.toString('latin1')}\r\n`,
+        operation,
+      )
+    }
+  }
+})

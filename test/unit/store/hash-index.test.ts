@@ -302,3 +302,36 @@ test('incrementally draining a table yields each ref once, even if its regions m
   index.dropTable(table)
   assert.equal(index.arena.usedBytes, 0)
 })
+
+test('occupied tables and ranks are found after inserts, removals, clears and resets', () => {
+  const tableCount = 300
+  const index = new HashIndex(new Arena(), tableCount)
+  const prng = new Prng(3)
+  const hashOf = (ref: number): number => Math.imul(ref, 0x9e3779b1)
+  for (let round = 0; round < 20; round++) {
+    const collection = index.createTable()
+    const tables = [collection, ...Array.from({ length: 5 }, () => prng.below(tableCount))]
+    // The first round is large enough for directories.
+    const pairs = Array.from({ length: round === 0 ? 30_000 : 12 }, (_, i) => ({
+      table: tables[i % 6]!,
+      ref: i + 1,
+    }))
+    for (const { ref, table } of pairs) index.insert(table, hashOf(ref), ref)
+    const kept = pairs.filter(({ ref, table }) => {
+      if (table !== tables[2] && prng.below(2) === 0) return table !== collection && table !== tables[1]
+      index.locate(table, hashOf(ref), ref)
+      index.removeFound()
+      return false
+    })
+    index.clear(tables[1]!)
+    const byRank = kept.map(({ table }) => table).sort((a, b) => a - b)
+    assert.deepEqual(
+      byRank.map((_, rank) => index.tableOfRank(rank)),
+      byRank,
+    )
+    for (let from = 0; from <= tableCount; from++)
+      assert.equal(index.nextOccupied(from), byRank.find((table) => table >= from) ?? tableCount)
+    index.reset()
+    for (const { ref, table } of pairs) assert.equal(index.seek(table, hashOf(ref)), 0)
+  }
+})
