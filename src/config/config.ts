@@ -271,12 +271,14 @@ export class Config {
 
   /** CONFIG GET: returns alternating names and values of all directives that match any pattern. */
   get(patterns: readonly string[]): string[] {
+    const globs = patterns.filter((pattern) => /[*?[]/.test(pattern))
+    const names = new Set(patterns.map((pattern) => pattern.toLowerCase()))
+    const named = new Set(patterns.map(findDirective))
     const found: string[] = []
     for (const { directive, value } of this.entries.values()) {
+      if (globs.length === 0 && !named.has(directive)) continue
       for (const name of [directive.name, ...(directive.aliases ?? [])]) {
-        const isMatch = patterns.some((pattern) =>
-          /[*?[]/.test(pattern) ? matchesName(pattern, name) : pattern.toLowerCase() === name,
-        )
+        const isMatch = names.has(name) || globs.some((glob) => glob === '*' || matchesName(glob, name))
         if (isMatch) found.push(name, displayText(directive, value))
       }
     }

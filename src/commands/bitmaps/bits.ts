@@ -7,7 +7,8 @@
  * keys on different nodes, 'to-first' stores the result in the first key.
  */
 import { FLAG_RAW, TYPE_STRING } from '../../store/entry.ts'
-import { combineInto, countBits, findBit, invert, markRepeated } from '../../store/strings/bits.ts'
+import { countBits, findBit } from '../../store/strings/bits.ts'
+import { combineInto, invert, markRepeated } from '../../store/strings/bitwise.ts'
 import { growString, writeString } from '../../store/strings/string.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'

@@ -7,7 +7,7 @@ import { readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, NO_MANDATORY_KEYS, STALE } from '../command.ts'
 import type { CommandSpec } from '../command-spec.ts'
-import { commandTableOf } from '../command-table.ts'
+import { type CommandTable, commandTableOf } from '../command-table.ts'
 import { writeHelp } from '../help-lines.ts'
 import { writeCommandDocs } from './command-docs.ts'
 import { ACL_CATEGORIES, categoriesOf, writeCommandInfo, writeStatusSet } from './command-info.ts'
@@ -34,11 +34,32 @@ const HELP: readonly string[] = [
   '    Return the keys and the access flags from a full Redis command.',
 ]
 
-function all(call: Call): void {
+/** At most four replies per table: two commands in two protocols. */
+const cachedReplies = new WeakMap<CommandTable, Map<string, Buffer>>()
+
+/** The description of all commands never changes and takes milliseconds to write, and clients ask for it on connect. */
+function writeCached(
+  call: Call,
+  kind: 'info' | 'docs',
+  write: (commands: readonly CommandSpec[]) => void,
+): void {
   const { reply } = call
   const table = commandTableOf(call)
-  reply.array(table.specs.length)
-  for (const command of table.specs) writeCommandInfo(reply, command)
+  const replies = cachedReplies.get(table) ?? new Map<string, Buffer>()
+  const key = kind + reply.protocol
+  const cached = replies.get(key)
+  if (cached !== undefined) return reply.raw(cached, 0, cached.length)
+  const start = reply.mark()
+  write(table.specs)
+  replies.set(key, Buffer.from(reply.bytes.subarray(start, reply.length)))
+  cachedReplies.set(table, replies)
+}
+
+function all(call: Call): void {
+  writeCached(call, 'info', (commands) => {
+    call.reply.array(commands.length)
+    for (const command of commands) writeCommandInfo(call.reply, command)
+  })
 }
 
 function count(call: Call): void {
@@ -61,14 +82,18 @@ function info(call: Call): void {
 }
 
 function docs(call: Call): void {
-  const { args, reply } = call
+  const { args } = call
+  if (args.count === 2) return writeCached(call, 'docs', (specs) => writeDocs(call, specs))
   const table = commandTableOf(call)
   const commands: CommandSpec[] = []
-  if (args.count === 2) commands.push(...table.specs)
   for (let i = 2; i < args.count; i++) {
     const command = table.named(args.text(i))
     if (command !== undefined) commands.push(command)
   }
+  writeDocs(call, commands)
+}
+
+function writeDocs({ reply }: Call, commands: readonly CommandSpec[]): void {
   reply.map(commands.length)
   for (const command of commands) {
     reply.bulkText(command.fullName)

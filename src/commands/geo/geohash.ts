@@ -42,8 +42,7 @@ export class GeoPoint {
       indexOf(this.longitude, LONGITUDE_MAX, STEP_MAX),
     )
     let text = ''
-    for (let shift = 2 * STEP_MAX - 5; shift > 0; shift -= 5)
-      text += ALPHABET[Math.floor(bits / 2 ** shift) % 32]
+    for (let unit = 2 ** (2 * STEP_MAX - 5); unit > 1; unit /= 32) text += ALPHABET[(bits / unit) & 31]
     return `${text}0`
   }
 

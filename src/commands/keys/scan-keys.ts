@@ -149,9 +149,11 @@ function randomEntry(call: Call): number {
   const { index, entries } = space
   const { servedSlots } = node
   const random = node.ports.random32
-  const total = countAll(space, servedSlots)
+  const servesAll = areAllServed(servedSlots)
+  const total = servesAll ? space.totalKeyCount() : countAll(space, servedSlots)
   for (let attempt = 0; attempt < SAMPLES_MAX; attempt++) {
-    const slot = slotOfRank(call, randomIndex(random, total))
+    const rank = randomIndex(random, total)
+    const slot = servesAll ? index.tableOfRank(rank) : slotOfRank(call, rank)
     const ref = index.sample(slot, random())
     if (entries.databaseOf(ref) === database) return ref
   }
@@ -160,7 +162,6 @@ function randomEntry(call: Call): number {
 
 /** The slot of entry number `rank`, counting the entries of all served slots from 0. */
 function slotOfRank({ node: { servedSlots }, space: { index } }: Call, rank: number): number {
-  if (areAllServed(servedSlots)) return index.tableOfRank(rank)
   for (let slot = index.nextOccupied(0); ; slot = index.nextOccupied(slot + 1)) {
     if (isServed(servedSlots, slot)) rank -= index.countOf(slot)
     if (rank < 0) return slot

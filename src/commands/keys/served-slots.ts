@@ -28,7 +28,6 @@ export function servedKeyCount(call: Call): number {
 
 /** Counts the keys of all databases in served slots. */
 export function countAll(space: Keyspace, served: Uint8Array | null): number {
-  if (areAllServed(served)) return space.totalKeyCount()
   const { index } = space
   let total = 0
   for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1))

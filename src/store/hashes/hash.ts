@@ -209,6 +209,7 @@ const read: ValueType['read'] = (space, database, key, start, end, input) => {
   const length = isSmall ? draftElements(input, count, 2, space.limits.hashListpackValueBytes) : 0
   if (length > 0) return createFromDraft(space, database, TYPE_HASH, key, start, end, length)
   let ref = space.create(database, TYPE_HASH, key, start, end, 0)
+  // Filling the packed encoding up to its limit first would take quadratic time.
   if (!isSmall) ref = isExpiring ? allowFieldExpiry(space, ref) : convertToTable(space, ref)
   const outcome: PutOutcome = { isNew: false, element: 0 }
   const { bytes } = input

@@ -10,6 +10,8 @@ import { RankedTree } from './ranked-tree.ts'
 /** Heap cost of one large sorted set: table, tree, nodes and their fields. */
 const OBJECT_BYTES = 512
 const NO_VALUE = new Uint8Array(0)
+/** Scratch list with the elements of at most one leaf. */
+const removedRefs: number[] = []
 
 export class LargeSortedSet implements LargeValue {
   readonly elements: ElementTable
@@ -52,6 +54,20 @@ export class LargeSortedSet implements LargeValue {
   remove(ref: number): void {
     this.tree.remove(ref)
     this.elements.remove(ref)
+  }
+
+  /** Removes `count` members, starting at rank `from`. The tree is updated once per leaf. */
+  removeRange(from: number, count: number): void {
+    const { elements, tree } = this
+    while (count > 0) {
+      const leaf = tree.leafAt(from)
+      const first = tree.position
+      const length = Math.min(count, tree.countIn(leaf) - first)
+      for (let i = 0; i < length; i++) removedRefs[i] = tree.refIn(leaf, first + i)
+      tree.remove(removedRefs[0]!, length)
+      for (let i = 0; i < length; i++) elements.remove(removedRefs[i]!)
+      count -= length
+    }
   }
 
   release(countMax?: number): boolean {

@@ -75,10 +75,13 @@ export class RankedTree {
     this.count++
   }
 
-  /** Removes an element; its cell must still hold the score with which it was inserted. */
-  remove(ref: number): void {
+  /**
+   * Removes `length` adjacent elements of one leaf, starting with `ref`. Its cell must still hold the score with which it
+   * was inserted.
+   */
+  remove(ref: number, length = 1): void {
     const leaf = this.#locate(ref)
-    this.#removeAt(leaf, this.position)
+    this.#removeAt(leaf, this.position, length)
   }
 
   /** Changes the score of an element, in the tree and in its cell. */
@@ -93,7 +96,7 @@ export class RankedTree {
         return
       }
     }
-    this.#removeAt(leaf, index)
+    this.#removeAt(leaf, index, 1)
     this.#elements.setScore(ref, score)
     this.insert(ref)
   }
@@ -233,18 +236,19 @@ export class RankedTree {
     return node
   }
 
-  /** Removes the located element and updates the path above it. */
-  #removeAt(leaf: number, index: number): void {
+  /** Removes `length` elements, starting with the located one, and updates the path above them. */
+  #removeAt(leaf: number, index: number, length: number): void {
     const nodes = this.#nodes
     let count = nodes.count(leaf, 0)
-    nodes.shift(leaf, index + 1, count, -1, 0)
-    nodes.setCount(leaf, 0, --count)
-    this.count--
+    nodes.shift(leaf, index + length, count, -length, 0)
+    count -= length
+    nodes.setCount(leaf, 0, count)
+    this.count -= length
     let child = leaf
     for (let level = 1; level <= this.#height; level++) {
       const node = pathNode[level]!
       const entry = pathEntry[level]!
-      nodes.addElements(node, entry, -1)
+      nodes.addElements(node, entry, -length)
       if (count === 0) this.#dropChild(node, entry, level)
       else {
         nodes.setElement(node, entry, nodes.score(child, 0), nodes.ref(child, 0))
@@ -459,8 +463,8 @@ class RankedNodes {
     if (next !== 0) this.#words(next)[wordOffset(next) + LEAF_PREVIOUS] = previous
   }
 
-  /** Shifts entries [from, count) of a node up (1) or down (-1) by one position. */
-  shift(node: number, from: number, count: number, by: 1 | -1, level: number): void {
+  /** Shifts entries [from, count) of a node up, or down if `by` is negative. */
+  shift(node: number, from: number, count: number, by: number, level: number): void {
     if (from >= count) return
     const scores = doubleOffset(node)
     this.scoresOf(node).copyWithin(scores + from + by, scores + from, scores + count)

@@ -124,8 +124,7 @@ export function removeMember(space: Keyspace, ref: number, element: number): num
 /** Removes `count` members starting at rank `from`. */
 export function removeRange(space: Keyspace, ref: number, from: number, count: number): number {
   if (space.entries.isLarge(ref)) {
-    const large = largeOf(space, ref)
-    for (let i = 0; i < count; i++) large.remove(large.tree.refAt(from))
+    largeOf(space, ref).removeRange(from, count)
     return ref
   }
   const entries = space.entries

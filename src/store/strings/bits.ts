@@ -3,9 +3,10 @@
  * Bit positions are relative to `base`, the offset of the first byte. They can exceed 32 bits, so they are divided
  * rather than shifted. Ranges are inclusive and must be within the string. Long ranges are read as 32-bit words.
  */
-import { viewOf } from '../../../resp/index.ts'
-
 const WORD_RUN_BYTES_MIN = 64
+const RUN_BYTES = 4096
+const ZEROS_RUN = Buffer.alloc(RUN_BYTES)
+const ONES_RUN = Buffer.alloc(RUN_BYTES, 0xff)
 
 function byteOfBit(position: number): number {
   return Math.floor(position / 8)
@@ -77,49 +78,6 @@ export function writeField(
   }
 }
 
-/** Every operator is the XOR of some of the terms `a`, `b` and `a & b`. These masks select them, so one loop serves all. */
-const TERMS = { AND: [0, 0, -1], OR: [-1, -1, -1], XOR: [-1, -1, 0], 'AND NOT': [-1, 0, -1] } as const
-
-/** Computes `target = target OPERATOR source`. The source may be shorter, and is then padded with zeros. */
-export function combineInto(target: Buffer, source: Buffer, operator: keyof typeof TERMS): void {
-  const [maskA, maskB, maskBoth] = TERMS[operator]
-  const targetView = viewOf(target)
-  const sourceView = viewOf(source)
-  const { length } = source
-  const wordsEnd = length - (length % 4)
-  for (let at = 0; at < wordsEnd; at += 4) {
-    const a = targetView.getInt32(at, true)
-    const b = sourceView.getInt32(at, true)
-    targetView.setInt32(at, (a & maskA) ^ (b & maskB) ^ (a & b & maskBoth), true)
-  }
-  for (let at = wordsEnd; at < length; at++) {
-    const a = target[at]!
-    const b = source[at]!
-    target[at] = (a & maskA) ^ (b & maskB) ^ (a & b & maskBoth)
-  }
-  if (operator === 'AND') target.fill(0, length)
-}
-
-export function invert(bytes: Buffer): void {
-  const view = viewOf(bytes)
-  const wordsEnd = bytes.length - (bytes.length % 4)
-  for (let at = 0; at < wordsEnd; at += 4) view.setInt32(at, ~view.getInt32(at, true), true)
-  for (let at = wordsEnd; at < bytes.length; at++) bytes[at] = ~bytes[at]!
-}
-
-/** Computes `repeated |= seen & source`. The source may be shorter than the others. */
-export function markRepeated(repeated: Buffer, seen: Buffer, source: Buffer): void {
-  const repeatedView = viewOf(repeated)
-  const seenView = viewOf(seen)
-  const sourceView = viewOf(source)
-  const wordsEnd = source.length - (source.length % 4)
-  for (let at = 0; at < wordsEnd; at += 4) {
-    const common = seenView.getInt32(at, true) & sourceView.getInt32(at, true)
-    repeatedView.setInt32(at, repeatedView.getInt32(at, true) | common, true)
-  }
-  for (let at = wordsEnd; at < source.length; at++) repeated[at]! |= seen[at]! & source[at]!
-}
-
 function countBytes(bytes: Buffer, start: number, end: number): number {
   let count = 0
   let at = start
@@ -136,7 +94,11 @@ function countBytes(bytes: Buffer, start: number, end: number): number {
 
 /** Harley-Seal popcount: sums eight words with carry-save adders and counts only the carries into the eights. */
 function countWords(words: Int32Array): number {
-  let [ones, twos, fours, eights, at] = [0, 0, 0, 0, 0]
+  let ones = 0
+  let twos = 0
+  let fours = 0
+  let eights = 0
+  let at = 0
   for (; at + 8 <= words.length; at += 8) {
     const a = carryOf(ones, words[at]!, words[at + 1]!)
     ones ^= words[at]! ^ words[at + 1]!
@@ -164,8 +126,10 @@ function carryOf(a: number, b: number, c: number): number {
 /** Offset of the first byte from `start` on that differs from `skipped`; `last` if there is none before it. */
 function skipBytes(bytes: Buffer, start: number, last: number, skipped: number): number {
   let at = start
-  if (last - start >= WORD_RUN_BYTES_MIN) {
-    const words = wordsIn(bytes, start, last)
+  const run = skipped === 0 ? ZEROS_RUN : ONES_RUN
+  while (last - at >= RUN_BYTES && run.compare(bytes, at, at + RUN_BYTES) === 0) at += RUN_BYTES
+  if (last - at >= WORD_RUN_BYTES_MIN) {
+    const words = wordsIn(bytes, at, last)
     const wordsStart = words.byteOffset - bytes.byteOffset
     while (at < wordsStart && bytes[at] === skipped) at++
     if (at === wordsStart) {

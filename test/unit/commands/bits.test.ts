@@ -115,7 +115,9 @@ test('BITOP agrees with its definition on bytes, at all lengths and alignments',
   for (let round = 0; round < 60; round++) {
     for (const [operation, define] of Object.entries(definitions)) {
       const keys = [...(operation === 'NOT' ? 'a' : 'abc')].map((letter) => letter.repeat(1 + prng.below(4)))
-      const values = keys.map((_, i) => Buffer.from(prng.bytes(prng.below(23) + (i === 0 ? 1 : 0))))
+      const values = keys.map((_, i) =>
+        Buffer.from(prng.bytes(prng.below(round < 2 ? 20_000 : 23) + (i === 0 ? 1 : 0))),
+      )
       for (const [i, key] of keys.entries()) rows.run('SET', key, values[i]!.toString('latin1'))
       const expected = Buffer.alloc(Math.max(...values.map(({ length }) => length)))
       for (const at of expected.keys())

@@ -60,3 +60,14 @@ test('bits after the end of the string are zero', () => {
   assert.equal(readField(bytes, 0, 1, 4, 8), 0xf0n)
   assert.equal(readField(bytes, 0, 1, 800, 64), 0n)
 })
+
+test('a single bit is found on either side of the boundaries between long runs', () => {
+  for (const bit of [0, 1]) {
+    for (const byte of [1, 4095, 4096, 4097, 8192, 8193, 12_288, 12_289]) {
+      const bytes = Buffer.alloc(3 + 12_290, bit === 1 ? 0 : 0xff)
+      bytes[3 + byte]! ^= 0x10
+      assert.equal(findBit(bytes, 3, 0, 8 * 12_290 - 1, bit), 8 * byte + 3)
+      assert.equal(findBit(bytes, 3, 0, 8 * byte - 1, bit), -1)
+    }
+  }
+})

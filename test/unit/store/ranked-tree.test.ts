@@ -183,3 +183,19 @@ test('random use at every size frees every cell in the end', () => {
     assert.equal(harness.space.usedBytes(), harness.usedBefore)
   }
 })
+
+test('removing ranges within and across leaves keeps the ranks, and frees all memory', () => {
+  const random = new Prng(9)
+  const harness = new Harness()
+  for (let i = 0; i < 6000; i++) harness.add(`m${i}`, random.below(500))
+  const sorted = harness.sorted()
+  for (let round = 0; sorted.length > 0; round++) {
+    const count = Math.min(sorted.length, 1 + random.below(round % 2 === 0 ? 20 : 700))
+    const from = [0, sorted.length - count, random.below(sorted.length - count + 1)][round % 3]!
+    harness.large.removeRange(from, count)
+    for (const { member } of sorted.splice(from, count)) harness.model.delete(member)
+    if (round % 8 === 0 && sorted.length > 0) harness.checkWhole()
+    for (let rank = from % 61; rank < sorted.length; rank += 61) harness.checkRank(sorted, rank)
+  }
+  assert.equal(harness.space.usedBytes(), harness.usedBefore)
+})

@@ -115,7 +115,9 @@ const ARGUMENTS: Readonly<Record<string, (size: Size, lastSetupReply: string) =>
   '@new-pairs': (size) => range(size.batch).flatMap((i) => [`key:${i}#`, 'value']),
   '@database': () => [],
   '@script': () => [SCRIPT_BODY],
-  '@delete-script': () => ["for _, key in ipairs(redis.call('KEYS', 'key:*')) do redis.call('DEL', key) end"],
+  '@delete-script': () => [
+    "for _, key in ipairs(redis.call('KEYS', 'key:*')) do redis.call('DEL', key) end return 1",
+  ],
   '@sha': () => [createHash('sha1').update(SCRIPT_BODY).digest('hex')],
   '@function': () => ['read'],
   // Each server restores its own payload, because their RDB versions differ.

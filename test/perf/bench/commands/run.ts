@@ -17,8 +17,9 @@ import { selectWorkloads, type Workload } from './workloads.ts'
 const PAGE = 'docs/command-benchmarks.md'
 const RESULTS_HEADING = '\n## Results\n'
 const SAMPLE_MS = 30
-/** The warm-up lasts as long as this many samples. */
-const WARM_UP_SAMPLES = 4
+/** The mesh warms up for as long as this many samples take. */
+const WARM_UP_SAMPLES = 8
+const CALIBRATION_STEPS_MIN = 4
 const GROWTH_MAX = 8
 const QUICK_CALL_COUNT = 4
 
@@ -107,14 +108,14 @@ async function measure(
 }
 
 /** Returns the number of calls for which the slower side needs `sampleMs`. */
-async function warmUp(samplers: readonly Sampler[], sampleMs: number): Promise<number> {
+async function warmUp([mesh, valkey]: readonly Sampler[], sampleMs: number): Promise<number> {
   let callCount = 2
   let spentMs = 0
-  for (let step = 0; step < WARM_UP_SAMPLES || spentMs < WARM_UP_SAMPLES * sampleMs; step++) {
-    let slowestMs = 0
-    for (const sampler of samplers) slowestMs = Math.max(slowestMs, (await sampler.sample(callCount)).totalMs)
-    spentMs += slowestMs
-    callCount = Math.ceil(callCount * Math.min(GROWTH_MAX, sampleMs / slowestMs))
+  for (let step = 0; step < CALIBRATION_STEPS_MIN || spentMs < WARM_UP_SAMPLES * sampleMs; step++) {
+    const { totalMs } = await mesh!.sample(callCount)
+    spentMs += totalMs
+    callCount = Math.ceil(callCount * Math.min(GROWTH_MAX, sampleMs / totalMs))
   }
-  return callCount
+  const valkeyMs = (await valkey?.sample(callCount))?.totalMs ?? 0
+  return Math.ceil((callCount * sampleMs) / Math.max(sampleMs, valkeyMs))
 }

@@ -34,7 +34,7 @@ const PIPELINED = [
   'INCRBY counter 5',
   'DECRBY counter 5',
   'INCRBYFLOAT counter 1.1',
-  'APPEND string# suffix',
+  'APPEND string suffix',
   'STRLEN string',
   'GETRANGE string 1 -2',
   'SUBSTR string 1 -2',
