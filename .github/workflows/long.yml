@@ -38,5 +38,10 @@ jobs:
         with:
           init-shell: none
       - run: micromamba create --yes --prefix /opt/oracle --override-channels --channel conda-forge redis-server=7.4
+      - if: matrix.part == 'test/'
+        run: |
+          micromamba create --yes --prefix /opt/kubernetes --override-channels --channel conda-forge \
+            kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd
+          echo HYPERCACHE_KUBERNETES=/opt/kubernetes/bin >> "$GITHUB_ENV"
       - run: npm ci
       - run: npm run test:long -- --thorough ${{ matrix.part }}

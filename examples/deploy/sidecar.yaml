@@ -14,10 +14,17 @@ spec:
     spec:
       # Their variables would begin with HYPERCACHE_, like directives.
       enableServiceLinks: false
+      # The security contexts meet the "restricted" Pod Security level. Your image must not run as root.
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: { type: RuntimeDefault }
       containers:
         - name: app
           image: my-app
           env: [{ name: REDIS_URL, value: "redis://127.0.0.1:6379" }]
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
       initContainers:
         - name: hypercache
           image: hypercache-mesh:0.1.0

@@ -275,6 +275,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: ['test/system/process/memory-attacks.test.ts', 'test/system/transfer/largest-values.test.ts'],
   },
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/bad-disks-matrix.test.ts'] },
+  { tier: 'long', mode: 'file', paths: ['test/system/deploy/kubernetes.test.ts'] },
   // CI runs the same cases through a replica.
   {
     tier: 'long',
