@@ -38,6 +38,8 @@ const REQUESTS_PER_CLOCK_CHECK = 16
 export interface Endpoints {
   readonly remote: string
   readonly local: string
+  /** Set for a client of a Unix socket. Both of its addresses are then 'path:0', as in Redis. */
+  readonly socketPath?: string | undefined
   readonly isTls?: boolean | undefined
   /** The user named by the client's verified certificate. */
   readonly certificateName?: string | undefined

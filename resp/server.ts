@@ -56,6 +56,8 @@ export interface ServerOptions {
 export interface RunningServer {
   readonly port: number
   readonly connections: ReadonlyMap<number, Connection>
+  /** Also listens on a Unix socket. Its clients are on this machine, so `accept` is not called for them. */
+  listenOnPath(path: string): Promise<void>
   /** Takes over a client that completed its TLS handshake on another port. */
   adopt(client: TlsClient): void
   /** Sends output written outside of requests now, instead of at the end of this event loop iteration. */
@@ -163,22 +165,33 @@ class Listener implements RunningServer {
 
   async listen(): Promise<void> {
     for (const host of this.#options.hosts) {
-      const server = net.createServer({ allowHalfOpen: true }, (socket) =>
-        this.#onAccepted(new SocketSink(socket, this.#io, this.#chunk, this.#events)),
-      )
-      await new Promise<void>((resolve, reject) => {
-        server.once('error', reject)
-        server.listen({ host, port: this.port, backlog: this.#options.limits.backlogMax }, () => {
-          server.removeListener('error', reject)
-          resolve()
-        })
-      })
-      server.on('error', (error) => {
-        this.#options.onError?.('accept', error)
-      })
-      this.#servers.push(server)
+      const server = await this.#listenOn({ host, port: this.port })
       this.port = (server.address() as net.AddressInfo).port
     }
+  }
+
+  async listenOnPath(path: string): Promise<void> {
+    await this.#listenOn({ path })
+  }
+
+  async #listenOn(address: net.ListenOptions): Promise<net.Server> {
+    // Replies are written as latin1, one character per byte.
+    const socketPath = address.path && Buffer.from(address.path).toString('latin1')
+    const server = net.createServer({ allowHalfOpen: true }, (socket) =>
+      this.#onAccepted(new SocketSink(socket, this.#io, this.#chunk, this.#events, socketPath)),
+    )
+    await new Promise<void>((resolve, reject) => {
+      server.once('error', reject)
+      server.listen({ ...address, backlog: this.#options.limits.backlogMax }, () => {
+        server.removeListener('error', reject)
+        resolve()
+      })
+    })
+    server.on('error', (error) => {
+      this.#options.onError?.('accept', error)
+    })
+    this.#servers.push(server)
+    return server
   }
 
   adopt(client: TlsClient): void {
@@ -208,7 +221,8 @@ class Listener implements RunningServer {
   }
 
   #onAccepted(sink: ClientSink): void {
-    const { limits, stats, accept } = this.#options
+    const { limits, stats } = this.#options
+    const accept = sink.socketPath === undefined ? this.#options.accept : undefined
     stats.connectionsReceived++
     this.#ticker ??= setInterval(this.#tick, tickMs).unref()
     const refusal =

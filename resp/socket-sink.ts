@@ -1,5 +1,5 @@
 /**
- * Adapts a client's TCP socket to the interface that its connection uses: write, pause and resume reading, close.
+ * Adapts a client's TCP or Unix socket to the interface that its connection uses: write, pause and resume reading, close.
  */
 
 import type { Buffer } from 'node:buffer'
@@ -32,8 +32,9 @@ export interface SocketEvents {
 
 export class SocketSink implements ClientSink {
   readonly socket: net.Socket
+  readonly socketPath: string | undefined
   connection: Connection | undefined
-  /** True once TCP keep-alive has been enabled. */
+  /** True once TCP keep-alive has been enabled, or if it does not apply. */
   isKeptAlive: boolean
   readonly #writer: SocketWriter
   /** Counts up to 2: TCP_NODELAY is set before the second write. */
@@ -41,14 +42,15 @@ export class SocketSink implements ClientSink {
   #remote: string
   #local: string
 
-  constructor(socket: net.Socket, io: SocketIo, chunk: Buffer, events: SocketEvents) {
+  constructor(socket: net.Socket, io: SocketIo, chunk: Buffer, events: SocketEvents, socketPath?: string) {
     this.socket = socket
+    this.socketPath = socketPath
     this.connection = undefined
-    this.isKeptAlive = false
+    this.isKeptAlive = socketPath !== undefined
     this.#writer = new SocketWriter(socket, io, () => events.onWritten(this))
     this.#writesCount = 0
-    this.#remote = ''
-    this.#local = ''
+    this.#remote = socketPath === undefined ? '' : `${socketPath}:0`
+    this.#local = this.#remote
     io.read(socket, chunk, (bytes, length) => events.onRead(this, bytes, length))
     socket.on('error', ignore)
     socket.on('end', () => events.onEnd(this))

@@ -102,6 +102,7 @@ export const localCompatDirectives: readonly Directive[] = [
     bool('stop-writes-on-bgsave-error', 'yes', 'Refuse writes when a snapshot failed.'),
     bool('rdbcompression', 'yes', 'Compress snapshots.'),
     immutable(bool('rdbchecksum', 'yes', 'Checksum snapshots.')),
+    choice('rdb-version-check', ['strict', 'relaxed'], 'Load snapshots of unknown versions.'),
     bool('rdb-del-sync-files', 'no', 'Remove snapshots used for replication.'),
     bool('rdb-save-incremental-fsync', 'yes', 'Flush a snapshot incrementally.'),
     choice(
@@ -110,6 +111,17 @@ export const localCompatDirectives: readonly Directive[] = [
       'How deeply restored payloads are checked. Here they always are.',
     ),
     text('dbfilename', 'dump.rdb', 'Name of the snapshot.', { isProtected: true }),
+  ]),
+  ...withoutEffect('the array type of Redis 8 is not supported', [
+    int('array-slice-size', 4096, [0, INT_MAX], 'Elements per slice of an array.'),
+    int('array-sparse-kmax', 10, [0, INT_MAX], 'Elements above which a slice becomes dense.'),
+    int('array-sparse-kmin', 5, [0, INT_MAX], 'Elements below which a slice becomes sparse.'),
+  ]),
+  ...withoutEffect("of Valkey's command logs, only the slow log is supported", [
+    int('commandlog-request-larger-than', 1048576, [-1, INT64_MAX], 'Size of requests to log.'),
+    int('commandlog-large-request-max-len', 128, [0, INT64_MAX], 'Large requests to keep.'),
+    int('commandlog-reply-larger-than', 1048576, [-1, INT64_MAX], 'Size of replies to log.'),
+    int('commandlog-large-reply-max-len', 128, [0, INT64_MAX], 'Large replies to keep.'),
   ]),
   ...withoutEffect(NO_PROCESS, [
     immutable(bool('daemonize', 'no', 'Run in the background.')),
@@ -205,6 +217,7 @@ export const networkCompatDirectives: readonly Directive[] = [
       int('replica-announce-port', 0, [0, 65535], 'Port announced to the primary.'),
     ),
     bool('replica-announced', 'yes', 'Announce the replica to sentinels.'),
+    bool('dual-channel-replication-enabled', 'no', 'A separate connection for a full sync.'),
     bool('repl-diskless-sync', 'yes', 'Diskless full sync on the primary.'),
     int('repl-diskless-sync-delay', 5, [0, INT_MAX], 'Wait for more replicas.'),
     int('repl-diskless-sync-max-replicas', 0, [0, INT_MAX], 'Replicas to wait for.'),
@@ -262,7 +275,6 @@ export const networkCompatDirectives: readonly Directive[] = [
   ...withoutEffect(NO_NETWORK, [
     text('bind-source-addr', '', 'Source address of outgoing connections.'),
     immutable(int('socket-mark-id', 0, [0, UINT32_MAX], 'Mark on every socket.')),
-    immutable(int('unixsocketperm', 0, [0, 777], 'Permissions of the Unix socket.')),
   ]),
   ...withoutEffect('there are no modules', [
     immutable(choice('enable-module-command', ['no', 'yes', 'local'], 'Which clients may load modules.')),
@@ -278,10 +290,6 @@ export const networkCompatDirectives: readonly Directive[] = [
   refused(
     'replication uses the links between nodes: set a mesh-secret or tls-cluster yes',
     bool('tls-replication', 'no', 'TLS to replicas.'),
-  ),
-  refused(
-    'Unix sockets are not supported: use port',
-    immutable(text('unixsocket', '', 'A Unix socket to listen on.')),
   ),
   refused(
     'there is no primary to replicate from: join a mesh with seeds',

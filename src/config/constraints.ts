@@ -9,6 +9,9 @@ import { splitBrainProblems } from './split-brain.ts'
 /** Time for both sides of a partition to converge on nearly the same membership view. Neither side may decide earlier. */
 const VIEW_CONVERGENCE_MS = 2000
 
+export const SAVE_NEEDS_APPENDONLY =
+  'save: snapshot-only persistence is not supported. Set appendonly yes, or use save ""'
+
 interface Constraint {
   readonly longer: NumberName
   readonly shorter: NumberName
@@ -70,10 +73,12 @@ export function constraintViolations(config: DirectiveValues): string[] {
   }
   const secret = secretProblem(config.text('mesh-secret'), config.number('virtual-nodes') === 0)
   if (secret !== undefined) problems.push(`mesh-secret: ${secret}`)
-  if (!config.is('appendonly') && config.get(['save'])[1] !== '')
-    problems.push('save: snapshot-only persistence is not supported. Set appendonly yes, or use save ""')
+  if (!config.is('appendonly') && config.get(['save'])[1] !== '') problems.push(SAVE_NEEDS_APPENDONLY)
   if (config.is('appendonly') && config.number('virtual-nodes') === 0)
     problems.push('appendonly: a node with virtual-nodes 0 has no data to keep. Use appendonly no')
+  const hasTcpPort = config.number('port') !== 0 || config.number('tls-port') !== 0
+  if (config.text('unixsocket') !== '' && !hasTcpPort && config.is('mesh'))
+    problems.push('port: 0 with unixsocket disables TCP, which a mesh needs. Set mesh no, or choose a port')
   if (problems.length > 0) return problems
   return splitBrainProblems(config)
 }

@@ -45,7 +45,10 @@ export const directives: readonly Directive[] = [
 
 /** Lines of a redis.conf that are not directives with a value, and why they are refused. */
 export const refusedLines: ReadonlyMap<string, string> = new Map([
-  ['rename-command', 'commands cannot be renamed: set a password instead'],
+  [
+    'rename-command',
+    'commands cannot be renamed. To disable one, use an ACL rule instead, such as: user default on >PASSWORD ~* &* +@all -flushall',
+  ],
   ['loadmodule', 'modules are not supported'],
 ])
 

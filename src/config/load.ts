@@ -10,7 +10,7 @@ import { Config, type Source } from './config.ts'
 import { constraintViolations } from './constraints.ts'
 import { containerNotice, maxmemoryWithin } from './container-memory.ts'
 import type { Directive } from './directive.ts'
-import { findDirective, findSpelling, suggestion } from './directives.ts'
+import { findDirective, findSpelling, refusedLines, suggestion } from './directives.ts'
 import { type ReadFile, readConfigFile } from './read-file.ts'
 import { fromLatin1, toLatin1 } from './tokens.ts'
 
@@ -134,11 +134,6 @@ function ignoredDirectiveNotices(config: Config, locations: ReadonlyMap<Directiv
     if (directive.notice === undefined || !config.differsFromDefault(directive)) continue
     notices.push(`${location}: ${directive.name} is accepted but has no effect: ${directive.notice}`)
   }
-  const dir = locations.get(findDirective('dir')!)
-  if (dir !== undefined && !config.is('appendonly'))
-    notices.push(
-      `${dir}: dir has no effect, and nothing is written: to keep the data there, set appendonly yes`,
-    )
   return notices
 }
 
@@ -204,6 +199,12 @@ function readFlag(
   const isCommandFlag = name === 'config' || commandFlagNames.includes(name)
   const values = equals === -1 ? followingValues(argv, start, directive) : [arg.slice(equals + 1)]
   const next = equals === -1 ? start + values.length : start
+  const refusal = refusedLines.get(name)
+  if (refusal !== undefined) {
+    flags.errors.push(`${location}: ${refusal}`)
+    const nextFlag = argv.findIndex((later, at) => at >= start && later.startsWith('--'))
+    return nextFlag === -1 ? argv.length : nextFlag
+  }
   if (directive === undefined && !isCommandFlag) {
     flags.errors.push(`${location}: unknown flag${suggestion(name, commandFlagNames)}`)
     return next

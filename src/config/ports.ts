@@ -15,9 +15,14 @@ export interface Ports {
   readonly httpsPort: number
 }
 
-/** As in Redis, `port 0` disables the plaintext port if `tls-port` is set. Otherwise it selects an ephemeral port. */
+/** As in Redis, `port 0` disables the plaintext port if `tls-port` is set. */
 export function isTlsOnly(config: Config): boolean {
   return config.number('port') === 0 && config.number('tls-port') !== 0
+}
+
+/** `port 0` selects an ephemeral port only if clients have no other way to connect. */
+export function hasPlaintextPort(config: Config): boolean {
+  return config.number('port') !== 0 || (config.number('tls-port') === 0 && config.text('unixsocket') === '')
 }
 
 /** Pass the actual listening `port` if the OS chose it. A derived port may exceed 65535. */
@@ -27,7 +32,7 @@ export function portsOf(config: Config, port = config.number('port')): Ports {
     port,
     tlsPort,
     busPort: config.number('bus-port') || (port || tlsPort) + BUS_OFFSET,
-    httpPort: config.number('http-port') || (isTlsOnly(config) ? 0 : port + HTTP_OFFSET),
+    httpPort: config.number('http-port') || (hasPlaintextPort(config) ? port + HTTP_OFFSET : 0),
     httpsPort: config.number('https-port') || (tlsPort && tlsPort + HTTP_OFFSET),
   }
 }

@@ -12,7 +12,7 @@ export const serverDirectives = [
     min: 0,
     max: 65535,
     isMutable: false,
-    doc: 'The TCP port for Redis clients. With `0`, the operating system chooses a free port, which is logged. If `tls-port` is set, `0` disables the plaintext port instead.',
+    doc: 'The TCP port for Redis clients. With `0`, the operating system chooses a free port, which is logged. If `tls-port` or `unixsocket` is set, `0` disables the plaintext port instead.',
   },
   {
     name: 'bind',
@@ -20,7 +20,23 @@ export const serverDirectives = [
     default: '* -::*',
     itemsMax: 16,
     isMutable: false,
-    doc: 'The space-separated addresses to listen on. `*` means all IPv4 addresses, and `::*` all IPv6 addresses. Unlike in Redis, an IPv6 address prefixed with `-` is skipped unless it is the only address, so the default is IPv4 only. For both families, use `::*` alone. Bind to loopback or set a password.',
+    doc: 'The space-separated addresses to listen on. `*` means all IPv4 addresses, and `::*` all IPv6 addresses. An address prefixed with `-` is skipped if the machine does not have it. Unlike in Redis, `-::*` is always skipped unless it is the only address, so the default is IPv4 only. For both families, use `* ::*`. Bind to loopback or set a password.',
+  },
+  {
+    name: 'unixsocket',
+    type: 'text',
+    default: '',
+    isMutable: false,
+    doc: 'The path of a Unix socket for Redis clients, which count as local. A stale socket file is replaced. With `hypercache mesh` and `startMesh`, the first node uses this path, and the others append `.2`, `.3` and so on. Not available on Windows.',
+  },
+  {
+    name: 'unixsocketperm',
+    type: 'text',
+    default: '0',
+    pattern: /^0*[0-7]{1,3}$/,
+    patternText: 'argument must be an octal number between 0 and 777',
+    isMutable: false,
+    doc: 'The permissions of the Unix socket in octal, such as `770`. With `0`, they follow the umask.',
   },
   {
     name: 'tcp-backlog',
@@ -256,6 +272,7 @@ export const serverDirectives = [
     max: INT64_MAX,
     unit: 'microseconds',
     isMutable: true,
+    spellings: ['commandlog-execution-slower-than'],
     doc: 'The minimum execution time for a command to be recorded in the slow log. `0` records every command, and `-1` disables the log.',
   },
   {
@@ -265,6 +282,7 @@ export const serverDirectives = [
     min: 0,
     max: INT64_MAX,
     isMutable: true,
+    spellings: ['commandlog-slow-execution-max-len'],
     doc: 'How many commands the slow log keeps.',
   },
   {

@@ -5,7 +5,7 @@
 import { joinAddress } from '../../gossip/index.ts'
 import { fromLatin1 } from '../config/tokens.ts'
 import type { MembershipMessage } from '../membership/membership-message.ts'
-import { hostOf, LOOPBACK, NODES_MAX } from '../process/local-mesh.ts'
+import { hostOf, LOOPBACK, NODES_MAX, socketPathOf } from '../process/local-mesh.ts'
 import type { RunningNode } from '../process/running-node.ts'
 import { generateId } from '../process/system.ts'
 import { xxhashReady } from '../store/xxhash.ts'
@@ -57,7 +57,8 @@ function optionsForNode(options: NodeOptions, index: number): NodeOptions {
   // Nodes that join an existing mesh get no default names, since those may already be in use.
   const prefix = options.id || (options.seeds?.length ? '' : 'node')
   const dirOption = options.appendonly && { dir: `${options.dir ?? '.'}/${prefix || 'node'}-${index + 1}` }
-  const own = { ...options, ...dirOption, id: prefix && `${prefix}-${index + 1}` }
+  const unixsocket = options.unixsocket && socketPathOf(options.unixsocket, index)
+  const own = { ...options, ...dirOption, unixsocket, id: prefix && `${prefix}-${index + 1}` }
   return withPorts(own, (first) => first && +first + index)
 }
 

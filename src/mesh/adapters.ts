@@ -17,6 +17,7 @@ import {
   type UdpAdapter,
 } from '../../gossip/index.ts'
 import type { Guard, OnError } from '../assertion.ts'
+import { specificHost } from '../config/bind.ts'
 import type { Config } from '../config/index.ts'
 import { describeSplitBrainStrategy } from '../config/split-brain.ts'
 import type { Disk } from '../disk/disk.ts'
@@ -285,7 +286,7 @@ function createBusyThread(
 
 /** The address to advertise: the first bind host that is not a wildcard, or else a local interface address. */
 export function reachableHost(bindHosts: readonly string[]): string {
-  const literal = bindHosts.find((host) => host !== '0.0.0.0' && host !== '::')
+  const literal = specificHost(bindHosts)
   if (literal !== undefined) return literal
   for (const addresses of Object.values(networkInterfaces())) {
     for (const { address, family, internal } of addresses ?? []) {

@@ -1,10 +1,29 @@
 /**
- * Converts the arguments of the `bind` directive to listen addresses.
+ * Determines the listen addresses on this machine. As in Redis, an optional address that the machine lacks is skipped.
  */
+import { once } from 'node:events'
+import { createServer } from 'node:net'
+import { bindHosts, hostOfBindArgument } from '../config/bind.ts'
 
-/** Accepts redis.conf syntax such as `*` and `-::*`. A leading dash marks an address as optional. */
-export function bindHosts(args: readonly string[]): string[] {
-  const hosts = args.map((arg) => arg.replace(/^-/, '')).map((arg) => (arg === '*' ? '0.0.0.0' : arg))
-  const plain = hosts.map((host) => (host === '::*' ? '::' : host))
-  return plain.filter((host, i) => !host.includes(':') || !args[i]!.startsWith('-') || plain.length === 1)
+export async function availableBindHosts(args: readonly string[]): Promise<string[]> {
+  const required = args.filter((arg) => !arg.startsWith('-')).map(hostOfBindArgument)
+  const hosts = bindHosts(args)
+  const available: string[] = []
+  for (const host of hosts) {
+    if (required.includes(host) || (await canListenOn(host))) available.push(host)
+  }
+  // A node needs at least one address. Without any, the attempt to listen reports the cause.
+  return available.length > 0 ? available : hosts
+}
+
+async function canListenOn(host: string): Promise<boolean> {
+  const probe = createServer()
+  try {
+    await once(probe.listen({ host, port: 0, exclusive: true }), 'listening')
+    return true
+  } catch {
+    return false
+  } finally {
+    probe.close()
+  }
 }

@@ -19,6 +19,7 @@ import { type CommandContext, loadContext, type Terminal } from './operator/invo
 import { EXIT, Failure, failureOf } from './operator/node-api.ts'
 import { runOperatorCommand } from './operator/operator-commands.ts'
 import { printable } from './operator/views.ts'
+import { redisFilesError } from './redis-files.ts'
 import { supervise } from './supervise.ts'
 import { generateSecret } from './system.ts'
 import { connectToNode } from './tls-client.ts'
@@ -110,6 +111,9 @@ async function startMesh(argv: readonly string[]): Promise<void> {
   if (loaded === undefined) return
   const { nodes, environment, errors } = planLocalMesh(argv, loaded, process.stdout.isTTY === true)
   if (errors.length > 0) return reportErrors(errors)
+  // Persistent nodes see only their own subdirectories.
+  const filesError = redisFilesError(loaded.config, nodes[0]!.name)
+  if (filesError !== undefined) return reportErrors([filesError])
   if (loaded.containerBytes !== undefined)
     printLine(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
   Object.assign(process.env, environment)

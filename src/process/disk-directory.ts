@@ -9,7 +9,7 @@
  */
 import { createHash, randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
-import { connect, createServer, type Server } from 'node:net'
+import { createServer, type Server } from 'node:net'
 import { devNull, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Guard } from '../assertion.ts'
@@ -21,6 +21,7 @@ import {
   unlessOutOfDescriptors,
 } from '../disk/data-directory.ts'
 import { BlockingCalls } from './blocking-calls.ts'
+import { isListening } from './unix-socket.ts'
 
 const NO_SPACE_CODES = ['ENOSPC', 'EDQUOT', 'EFBIG']
 const NO_DESCRIPTOR_CODES = ['EMFILE', 'ENFILE']
@@ -345,12 +346,4 @@ export class RealDirectory implements DataDirectory {
     this.#lock?.server.close()
     if (this.#lock !== undefined && process.platform !== 'win32') fs.rmSync(this.#lock.path, { force: true })
   }
-}
-
-/** Errs on the side of true for unexpected errors. */
-function isListening(path: string): Promise<boolean> {
-  return new Promise((done) => {
-    const socket = connect(path, () => done(!!socket.destroy()))
-    socket.on('error', (error) => done(!['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'].includes(codeOf(error))))
-  })
 }

@@ -8,6 +8,7 @@
  */
 
 import { joinAddress } from '../../gossip/index.ts'
+import { specificHost } from '../config/bind.ts'
 import { maxmemoryWithin } from '../config/container-memory.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import { type Config, type Loaded, withoutSecrets } from '../config/index.ts'
@@ -30,6 +31,7 @@ const PER_NODE_FLAGS: readonly string[] = [
   'seeds',
   'mesh',
   'dir',
+  'unixsocket',
 ]
 export const NODES_DEFAULT = '3'
 export const NODES_MAX = 64
@@ -81,10 +83,13 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
     if (config.source('memory-cap') === 'default') shared.push('--memory-cap', share)
   }
   const primaryCount = config.text('placement') === 'spread' ? count : 1
+  const socketPath = fromLatin1(config.text('unixsocket'))
   const nodes = buses.map((bus, i): PlannedNode => {
     const name = `${config.text('id') || 'node'}-${i + 1}`
     const ports = firstPorts(config).flatMap(([flag, port]) => [`--${flag}`, `${port + i}`])
     const nodeFlags = ['--id', name, ...ports, ...(isTlsOnly(config) ? ['--port', '0'] : []), '--mesh', 'yes']
+    if (config.source('unixsocket') !== 'default')
+      nodeFlags.push('--unixsocket', socketPath && socketPathOf(socketPath, i))
     const seeds =
       externalSeeds.length === 0 ? buses : [...externalSeeds, ...buses.filter((address) => address !== bus)]
     const dir = isPersistent(config) ? ['--dir', `${fromLatin1(config.text('dir'))}/${name}`] : []
@@ -156,18 +161,19 @@ function defaultFlags(config: Config, isTerminal: boolean): string[] {
   // Without a secret only local peers may connect, and without a password only local clients, so announce the loopback
   // address.
   const allowsRemoteAccess = config.text('mesh-secret') !== '' && config.text('requirepass') !== ''
-  const hasAddress = config.text('advertise') !== '' || literalHost(config.list('bind')) !== undefined
+  const hasAddress = config.text('advertise') !== '' || specificHost(config.list('bind')) !== undefined
   if (!allowsRemoteAccess && !hasAddress) args.push('--advertise', LOOPBACK)
   return args
 }
 
-function literalHost(bind: readonly string[]): string | undefined {
-  return bind.find((arg) => !/^-?(\*|::\*|0\.0\.0\.0|::)$/.test(arg))
+/** The first node keeps the configured path, so that clients of a single Redis need no change. */
+export function socketPathOf(path: string, index: number): string {
+  return index === 0 ? path : `${path}.${index + 1}`
 }
 
 /** The address at which this machine reaches a node with this `bind`. */
 export function hostOf(bind: readonly string[]): string {
-  return literalHost(bind)?.replace(/^-/, '') ?? LOOPBACK
+  return specificHost(bind) ?? LOOPBACK
 }
 
 export type ExitAction =

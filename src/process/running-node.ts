@@ -10,7 +10,7 @@ import { emptyLargePool, type RunningServer, startServer } from '../../resp/inde
 import { guardOf, isAssertionFailure, type OnError } from '../assertion.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
-import { isTlsOnly, portsOf } from '../config/ports.ts'
+import { hasPlaintextPort, portsOf } from '../config/ports.ts'
 import { fromLatin1 } from '../config/tokens.ts'
 import { VERSION } from '../config/version.ts'
 import { publishedSecrets } from '../config/weaknesses.ts'
@@ -37,11 +37,13 @@ import type { Transport } from '../transport/custom-transport.ts'
 import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
 import { TlsListener, type TlsListenerOptions } from '../transport/tls-listener.ts'
 import { socketIo } from '../tuning/sockets.ts'
-import { bindHosts } from './bind-hosts.ts'
+import { availableBindHosts } from './bind-hosts.ts'
 import { RealDirectory } from './disk-directory.ts'
 import { luaPorts, releaseLuaHost } from './lua.ts'
+import { persistenceWarnings, redisFilesError } from './redis-files.ts'
 import { generateId, systemPorts } from './system.ts'
 import { NodeTransfers } from './transfer/node-transfers.ts'
+import { openUnixSocket } from './unix-socket.ts'
 
 const GRACE_MS = 5000
 /** How often a leaving node checks whether its clients have disconnected. */
@@ -99,7 +101,10 @@ export class RunningNode {
     const { node } = this
     const { config } = node.state
     if (node.state.users.startError !== undefined) throw new Error(node.state.users.startError)
-    const hosts = await Promise.all(bindHosts(config.list('bind')).map(addressOf))
+    const filesError = redisFilesError(config)
+    if (filesError !== undefined) throw new Error(filesError)
+    for (const warning of persistenceWarnings(config)) node.state.log.warning(warning)
+    const hosts = await Promise.all((await availableBindHosts(config.list('bind'))).map(addressOf))
     this.#hosts = hosts
     this.certificates = await openCertificates(config, node.state.log, this.timers)
     if (this.certificates !== undefined) node.state.certificates = this.certificates
@@ -114,6 +119,7 @@ export class RunningNode {
         diskCalls: this.#directory?.calls.sequence,
       })
     if (config.is('http')) this.http = await serveHttp(node, this.mesh, hosts, this.timers, this.#onError)
+    if (config.text('unixsocket') !== '') await openUnixSocket(this.#server, config)
     const { httpsPort, tlsPort } = portsOf(config)
     const [server, http] = [this.#server, this.http]
     if (tlsPort !== 0) {
@@ -205,8 +211,15 @@ export class RunningNode {
     for (const { advice, text } of publishedSecrets(this.node.state.config)) log.warning(`${text} ${advice}`)
     logHttpAddress(this.node, this.#hosts, 'http', this.http?.port ?? 0)
     logHttpAddress(this.node, this.#hosts, 'https', this.httpsPort)
+    const unixsocket = fromLatin1(config.text('unixsocket')) || undefined
     const reportReady = (): void => {
-      log.notice('ready to accept connections', { port, tlsPort, pid: process.pid, version: VERSION })
+      log.notice('ready to accept connections', {
+        port,
+        tlsPort,
+        unixsocket,
+        pid: process.pid,
+        version: VERSION,
+      })
       onReady?.()
     }
     if (this.mesh === undefined) reportReady()
@@ -408,7 +421,7 @@ function listen(
   const onRefused = tlsRefusals(node.state.log, 'port', Date.now)
   return startServer({
     socketIo,
-    hosts: isTlsOnly(config) ? [] : hosts,
+    hosts: hasPlaintextPort(config) ? hosts : [],
     onTlsHello: (host) => onRefused(host, TLS_ON_PLAINTEXT_PORT),
     port: config.number('port'),
     limits: node.serverLimits,

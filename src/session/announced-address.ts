@@ -37,8 +37,9 @@ function isUsable(used: string, listensOnAll: number): boolean {
   return used !== '' && !/^fe80:/i.test(used) && (listensOnAll & family) !== 0
 }
 
-/** The host of `host:port`. Unwraps IPv4 addresses that are mapped to IPv6. */
+/** The host of `host:port`. Unwraps IPv4 addresses that are mapped to IPv6. A Unix socket counts as loopback. */
 export function hostIn(address: string): string {
+  if (address.startsWith('/')) return '127.0.0.1'
   const host = address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '')
   return host.startsWith('::ffff:') ? host.slice('::ffff:'.length) : host
 }

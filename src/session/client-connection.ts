@@ -116,6 +116,9 @@ export class ClientConnection implements SessionConnection {
   get localAddress(): string {
     return this.connection.ends.local
   }
+  get socketPath(): string | undefined {
+    return this.connection.ends.socketPath
+  }
   get isTls(): boolean {
     return this.connection.ends.isTls === true
   }

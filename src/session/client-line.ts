@@ -80,6 +80,7 @@ function flagsOf(session: Session): string {
   if (session.tracker?.prefixes.size) flags += 'B'
   if (session.watches?.isTouched === true) flags += 'd'
   if (session.isClosing) flags += 'c'
+  if (session.connection.socketPath !== undefined) flags += 'U'
   if (session.isReadonly) flags += 'r'
   if (session.isNoEvict) flags += 'e'
   if (session.isNoTouch) flags += 'T'

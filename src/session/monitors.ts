@@ -42,7 +42,7 @@ export class Monitors {
   }
 
   /** Reports a request that `session` has just run. Commands called from scripts override `address`. */
-  feed(session: Session, args: Args, nowMs: number, address = session.connection.remoteAddress): void {
+  feed(session: Session, args: Args, nowMs: number, address = addressOf(session)): void {
     if (!this.isWatched) return
     const line = monitorLine(session.database, address, args, nowMs)
     if (this.remoteCount !== 0) this.#relay(line)
@@ -94,4 +94,8 @@ export function escapeBytes(text: string): string {
   return text.replace(/[^ !#-[\]-~]/g, (char) => {
     return ESCAPES[char] ?? `\\x${char.charCodeAt(0).toString(16).padStart(2, '0')}`
   })
+}
+
+function addressOf({ connection }: Session): string {
+  return connection.socketPath === undefined ? connection.remoteAddress : `unix:${connection.socketPath}`
 }

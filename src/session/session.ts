@@ -66,6 +66,8 @@ export interface SessionConnection {
   readonly remoteAddress: string
   readonly localAddress: string
   readonly descriptor: number
+  /** Set for a client of the Unix socket. */
+  readonly socketPath?: string | undefined
   readonly isTls: boolean
   /** The common name of the client's verified certificate. Empty if it has none, or if tls-auth-clients-user is off. */
   readonly certificateName: string

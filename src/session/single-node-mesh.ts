@@ -3,6 +3,7 @@
  * configuration on each call. The placement is always `together` (single-primary mode), and its hash (`fingerprint`)
  * never changes.
  */
+import { specificHost } from '../config/bind.ts'
 import type { Config } from '../config/index.ts'
 import { portsOf } from '../config/ports.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
@@ -214,8 +215,7 @@ export class SingleNodeMesh implements MeshInterface {
 
 /** The first specific address in `bind`; empty when the node listens on all addresses. */
 function firstAddress(addresses: readonly string[]): string {
-  const hosts = addresses.map((address) => address.replace(/^-/, ''))
-  return hosts.find((host) => !/^(?:\*|::\*|0\.0\.0\.0|::)$/.test(host))?.replace(/^\[|\]$/g, '') ?? ''
+  return specificHost(addresses)?.replace(/^\[|\]$/g, '') ?? ''
 }
 
 /** 0 when the port would be out of range. */

@@ -3,10 +3,10 @@
  * options, and `-a` and `--user` override the credentials in a URL. Anything not given comes from the configuration.
  */
 import { joinAddress } from '../../../gossip/index.ts'
+import { bindHosts } from '../../config/bind.ts'
 import type { Config } from '../../config/index.ts'
 import { HTTP_OFFSET, portsOf } from '../../config/ports.ts'
 import { toLatin1 } from '../../config/tokens.ts'
-import { bindHosts } from '../bind-hosts.ts'
 import type { Address } from '../transfer/server.ts'
 import type { CommandContext } from './invocation.ts'
 import { EXIT, Failure, NodeApi } from './node-api.ts'

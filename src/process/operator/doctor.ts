@@ -3,11 +3,13 @@
  * that must run on the operator's machine: whether it can reach each node and, before startup, whether the ports are
  * free and the seeds respond.
  */
+
 import { createSocket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { connect, createServer, isIPv6 } from 'node:net'
 import { joinAddress } from '../../../gossip/index.ts'
+import { constraintViolations } from '../../config/constraints.ts'
 import type { Config } from '../../config/index.ts'
 import { isTlsOnly, portsOf } from '../../config/ports.ts'
 import { weaknessesOf } from '../../config/weaknesses.ts'
@@ -16,7 +18,8 @@ import { needsCertificates, readCredentials } from '../../transport/certificate-
 import { certificateProblems } from '../../transport/certificate-problems.ts'
 import { isOwnAddress } from '../../transport/own-addresses.ts'
 import { readSeed } from '../../transport/seed-names.ts'
-import { bindHosts } from '../bind-hosts.ts'
+import { availableBindHosts } from '../bind-hosts.ts'
+import { redisFilesError } from '../redis-files.ts'
 import type { Invocation, Result } from './invocation.ts'
 import { Failure, failureOf, type NodeApi } from './node-api.ts'
 import { findingsText } from './views.ts'
@@ -100,7 +103,7 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
 
 async function checkMachine(config: Config): Promise<Finding[]> {
   const { busPort, httpPort, httpsPort, port, tlsPort } = portsOf(config)
-  const hosts = bindHosts(config.list('bind'))
+  const hosts = await availableBindHosts(config.list('bind'))
   const ports: [protocol: 'TCP' | 'UDP', port: number, flag: string][] = []
   if (!isTlsOnly(config)) ports.push(['TCP', port, '--port'])
   if (tlsPort !== 0) ports.push(['TCP', tlsPort, '--tls-port'])
@@ -109,6 +112,9 @@ async function checkMachine(config: Config): Promise<Finding[]> {
   if (config.is('mesh') && config.number('virtual-nodes') > 0)
     ports.push(['TCP', busPort, '--bus-port'], ['UDP', busPort, '--bus-port'])
   const findings: Finding[] = []
+  for (const error of [...constraintViolations(config), redisFilesError(config)]) {
+    if (error !== undefined) findings.push(finding('problem', 'disk', 'a node would refuse to start.', error))
+  }
   for (const [protocol, number, flag] of ports) {
     const [check, label] = [protocol === 'UDP' ? 'udp' : 'ports', `${protocol} port ${number}`] as const
     let reason: string | undefined

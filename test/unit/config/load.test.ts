@@ -88,7 +88,7 @@ test('all errors of a file are reported together, with their lines', () => {
       'timeout 1',
       'TIMEOUT 2',
       'client-output-buffer-limit normal 1 2',
-      'unixsocket redis.sock',
+      'unixsocketperm 778',
     ].join('\r\n'),
   )
   assert.deepEqual(errors, [
@@ -96,12 +96,28 @@ test('all errors of a file are reported together, with their lines', () => {
     'redis.conf:4: hz: wrong number of arguments',
     'redis.conf:5: port: wrong number of arguments',
     'redis.conf:6: unbalanced quotes',
-    'redis.conf:7: rename-command: commands cannot be renamed: set a password instead',
+    'redis.conf:7: rename-command: commands cannot be renamed. To disable one, use an ACL rule instead, such as: user default on >PASSWORD ~* &* +@all -flushall',
     'redis.conf:9: timeout: already set at redis.conf:8',
     'redis.conf:2: maxmemory: argument must be a memory value',
     'redis.conf:10: client-output-buffer-limit: Wrong number of arguments in buffer limit configuration.',
-    'redis.conf:11: unixsocket: Unix sockets are not supported: use port',
+    'redis.conf:11: unixsocketperm: argument must be an octal number between 0 and 777',
   ])
+})
+
+test('--rename-command gets one error, which names the alternative', () => {
+  const { errors, config } = load({ argv: ['--rename-command', 'CONFIG', 'hunter2', '--hz', '20'] })
+  assert.match(errors.join('\n'), /^--rename-command: commands cannot be renamed.* ACL rule .*$/)
+  assert.equal(config.number('hz'), 20)
+})
+
+test('a node with only a Unix socket must be standalone', () => {
+  assert.match(loadFile('port 0\nunixsocket a.sock').errors.join(), /Set mesh no, or choose a port/)
+  assert.deepEqual(loadFile('port 0\nunixsocket a.sock\nmesh no').errors, [])
+})
+
+test("Valkey's names for the slow log directives take effect", () => {
+  const { config } = loadFile('commandlog-execution-slower-than 5\ncommandlog-slow-execution-max-len 6')
+  assert.deepEqual([config.number('slowlog-log-slower-than'), config.number('slowlog-max-len')], [5, 6])
 })
 
 test('no error quotes the value of a directive', () => {

@@ -1,0 +1,73 @@
+/**
+ * Detects data that Redis would load with the same configuration, so that a node never starts empty beside it unnoticed.
+ * Nodes do not load such files themselves: each member of a mesh would bring its own, and a restart would revive old keys.
+ */
+import { existsSync, readdirSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import type { Config } from '../config/index.ts'
+import { fromLatin1 } from '../config/tokens.ts'
+
+/**
+ * The reason not to start, with its fix. With `hypercache mesh`, `nodeDirectory` is the subdirectory of `dir` that belongs to the
+ * first node.
+ */
+export function redisFilesError(config: Config, nodeDirectory?: string): string | undefined {
+  if (!startsEmpty(config, nodeDirectory)) return undefined
+  const logName = textOf(config, 'appendfilename')
+  const log = [logName, join(textOf(config, 'appenddirname'), `${logName}.manifest`)]
+    .map((name) => resolve(textOf(config, 'dir'), name))
+    .find((path) => config.is('appendonly') && existsSync(path))
+  if (log !== undefined)
+    return `${log} belongs to a Redis append-only file, which a node cannot read. Run SAVE in Redis, ${importAdvice(config)}`
+  // A stray dump.rdb in the working directory is common, and gets only a warning.
+  const isConfigured =
+    config.source('dir') !== 'default' ||
+    textOf(config, 'save') !== '' ||
+    textOf(config, 'dbfilename') !== 'dump.rdb'
+  return isConfigured ? snapshotProblem(config) : undefined
+}
+
+/** Differences from what Redis would load and save. Call this before the node creates its own files. */
+export function persistenceWarnings(config: Config): string[] {
+  if (!startsEmpty(config)) return []
+  const warnings: string[] = []
+  const problem = snapshotProblem(config)
+  if (problem !== undefined) warnings.push(problem)
+  if (config.source('dir') !== 'default' && !config.is('appendonly'))
+    warnings.push(
+      'nothing is persisted: unlike Redis, a node saves no snapshots by default. To keep the data in dir, set appendonly yes',
+    )
+  return warnings
+}
+
+/** False for an edge node, and for a node with its own files: a dump.rdb beside those is a backup. */
+function startsEmpty(config: Config, nodeDirectory?: string): boolean {
+  if (config.number('virtual-nodes') === 0) return false
+  if (nodeDirectory === undefined && !config.is('appendonly')) return true
+  const path = join(textOf(config, 'dir'), nodeDirectory ?? '', textOf(config, 'appenddirname'))
+  try {
+    return !readdirSync(path).some((name) => name.startsWith('manifest.'))
+  } catch {
+    return true
+  }
+}
+
+function snapshotProblem(config: Config): string | undefined {
+  const path = snapshotPath(config)
+  if (textOf(config, 'dbfilename') === '' || !existsSync(path)) return undefined
+  return `${path} is a Redis snapshot, which is not loaded at startup. To keep its keys, ${importAdvice(config)}`
+}
+
+function importAdvice(config: Config): string {
+  const directory = resolve(textOf(config, 'dir'), 'hypercache')
+  return `start with --appendonly yes --dir ${directory} and then run: hypercache import ${snapshotPath(config)}`
+}
+
+function snapshotPath(config: Config): string {
+  return resolve(textOf(config, 'dir'), textOf(config, 'dbfilename'))
+}
+
+/** Compatibility directives have no typed accessor. */
+function textOf(config: Config, name: string): string {
+  return fromLatin1(config.get([name])[1]!)
+}
