@@ -17,12 +17,18 @@ async function main(args: readonly string[]): Promise<void> {
   // The cache holds executable code, so keep it with the installation and out of the shared temporary directory. NODE_COMPILE_CACHE
   // overrides the location, and Node.js ignores a location that is not writable.
   if (typeof BUILD_COMMONJS !== 'undefined') enableCompileCache?.(join(__dirname, '../compile-cache'))
-  const isEdge = args[0] === 'edge' && !args.includes('--help') && !args.includes('-h')
+  const flagsEnd = args.includes('--') ? args.indexOf('--') : args.length
+  const flags = args.slice(1, flagsEnd)
+  const wantsHelp = flags.includes('--help') || flags.includes('-h')
+  const isEdge = args[0] === 'edge' && !wantsHelp
   if (args[0] === 'start' || isEdge) {
     const { runNode } = await import('./server.ts')
     // By default the cache is written at exit, which a killed node never reaches.
     flushCompileCache?.()
     await runNode(args.slice(1), isEdge)
+  } else if (args[0] === 'exec' && !wantsHelp) {
+    const { runExec } = await import('./server.ts')
+    await runExec(flags, args.slice(flagsEnd + 1))
   } else {
     const { runCommand } = await import('./process/command-line.ts')
     await runCommand(args)

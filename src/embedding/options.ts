@@ -70,9 +70,12 @@ function textOf(value: unknown): string {
   return Array.isArray(value) ? value.join(' ') : String(value)
 }
 
+export function camelCase(name: string): string {
+  return name.replace(/-(\w)/g, (_, letter) => letter.toUpperCase())
+}
+
 /** Rewrites an error message to refer to options instead of flags. */
 export function toOptionsError(error: string): string {
-  const camelCase = (name: string): string => name.replace(/-(\w)/g, (_, letter) => letter.toUpperCase())
   return error
     .replace(/(?:--|(?<=did you mean '))([\w-]+)/g, (_, name) => camelCase(name))
     .replace('unknown flag', 'unknown option')

@@ -39,6 +39,13 @@ one seed, which may be a load balancer in front of the data nodes' bus ports.
 
 It accepts the same directives as a data node: see hypercache start --help.`
 
+const EXEC_NOTES = `
+Starts nodes on free ports, and runs the command with REDIS_URL, REDIS_URLS,
+UPSTASH_REDIS_REST_URL and UPSTASH_REDIS_REST_TOKEN set. Forwards signals to the
+command, and exits with its exit code. Example: hypercache exec -- npm test
+
+Other directives are accepted as flags: see hypercache start --help.`
+
 const EXIT_CODES = `
 Exit codes: 0 success, 1 problem in the mesh, 2 invalid arguments, 3 no access to the node.`
 
@@ -69,6 +76,7 @@ export function createProgram({ err, out }: Pick<Terminal, 'out' | 'err'>, run: 
   const start = program.command('start [FILE]').description('Start one node')
   start.configureHelp({ formatHelp: helpText }).action(() => start.help({ error: true }))
   addEdgeCommand(program)
+  addExecCommand(program)
   program.commandsGroup('Inspect a mesh:')
   addInspectionCommands(add)
   program.commandsGroup('Change a mesh:')
@@ -125,6 +133,17 @@ function addEdgeCommand(program: CliCommand): void {
     .option('--port <PORT>', 'Client port (default: 6379)')
     .addHelpText('after', EDGE_NOTES)
     .action(() => edge.help({ error: true }))
+}
+
+/** As with `start`, main.ts runs this command itself. */
+function addExecCommand(program: CliCommand): void {
+  const exec = program.command('exec').description('Run a command with a temporary mesh')
+  exec
+    .usage('[options] -- <COMMAND>')
+    .option('--nodes <COUNT>', `Number of nodes, 1 to ${NODES_MAX} (default: 1)`)
+    .option('--loglevel <LEVEL>', 'Log to stderr at this level (default: no log)')
+    .addHelpText('after', EXEC_NOTES)
+    .action(() => exec.help({ error: true }))
 }
 
 function addInspectionCommands(add: AddCommand): void {

@@ -35,6 +35,7 @@ const PER_NODE_FLAGS: readonly string[] = [
 ]
 export const NODES_DEFAULT = '3'
 export const NODES_MAX = 64
+export const COUNT_ERROR = `--nodes: argument must be a number from 1 to ${NODES_MAX}`
 const PORT_MAX = 65535
 export const LOOPBACK = '127.0.0.1'
 
@@ -68,7 +69,7 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const { config } = loaded
   const errors = [...loaded.errors]
   const count = readCount(loaded.own.get('nodes') ?? NODES_DEFAULT)
-  if (count === 0) errors.push(`--nodes: argument must be a number from 1 to ${NODES_MAX}`)
+  if (count === 0) errors.push(COUNT_ERROR)
   const first = portsOf(config)
   errors.push(...portErrors(config, count))
   if (errors.length > 0) return { nodes: [], environment: {}, errors }
@@ -122,7 +123,8 @@ function firstPorts(config: Config): [flag: string, port: number][] {
   return Object.entries(all).filter(([, number]) => number !== 0)
 }
 
-function readCount(text: string): number {
+/** Parses the value of `--nodes`. Returns 0 if it is invalid. */
+export function readCount(text: string): number {
   const count = /^[0-9]{1,4}$/.test(text) ? Number(text) : 0
   return count <= NODES_MAX ? count : 0
 }

@@ -11,6 +11,7 @@ import { sized } from '../../support/thorough.ts'
 import { blocksOf } from '../namespaces/page-runner.ts'
 import { assertOutput, PACKAGE_EXAMPLES } from '../process/example-outputs.ts'
 import { consumerProject, VITEST } from './consumer-project.ts'
+import { testRecipes } from './recipes.ts'
 
 const BUNDLED_PACKAGES = ['dgram-as-promised', 'msgpackr', 'redis-errors', 'redis-parser', 'xxhash-wasm']
 
@@ -84,6 +85,8 @@ test('vitest runs the mesh-per-test suite, the fake timer tests and the document
   writeFileSync(join(directory, 'page.test.ts'), blocks.find(({ notes }) => notes[1] === 'vitest')!.text)
   assert.match(run(VITEST), new RegExp(`Tests +${sized(12, 50) + 3} passed`))
 })
+
+test('the recipes of the testing guide work as written', (t) => testRecipes(t, directory, packed.env))
 
 test('require starts a node', () => {
   const code = "require('hypercache-mesh').startNode().then((node) => node.close(console.log(node.url)))"
