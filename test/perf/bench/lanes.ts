@@ -23,14 +23,14 @@ export interface LoadShape {
   readonly routing: Routing
   /** Sends WAIT 1 after every N commands. 0 disables it. */
   readonly waitEvery?: number
+  /** Default: 3. */
+  readonly valueBytes?: number
   readonly greeting?: readonly string[] | undefined
 }
 
 const BATCHES = 64
-/** A generous bound: with three nodes, at least about one in three random keys qualifies. */
+/** A generous bound: with nine nodes, about one in nine random keys qualifies. */
 const DRAWS_MAX = 1000
-const VALUE = 'xxx'
-const REPLY_BYTES = { SET: '+OK\r\n'.length, GET: `$3\r\n${VALUE}\r\n`.length }
 const WAIT = encodeRequest(['WAIT', '1', '0'])
 const WAIT_REPLY_BYTES = ':1\r\n'.length
 
@@ -51,19 +51,26 @@ export async function slotMapOf(port: number): Promise<SlotMap> {
 export function lanesOf(ports: readonly number[], map: SlotMap, shape: LoadShape): Lane[] {
   const { command, connections, greeting, pipeline, waitEvery = 0 } = shape
   const waits = waitEvery === 0 ? 0 : pipeline / waitEvery
-  const replyBytes = pipeline * REPLY_BYTES[command] + waits * WAIT_REPLY_BYTES
+  const value = 'x'.repeat(shape.valueBytes ?? 3)
+  const reply = command === 'SET' ? '+OK\r\n' : `$${value.length}\r\n${value}\r\n`
+  const replyBytes = pipeline * reply.length + waits * WAIT_REPLY_BYTES
   return Array.from({ length: connections }, (_, i) => {
     const port = ports[i % ports.length]!
-    const batches = Array.from({ length: BATCHES }, () => batch(port, map, shape))
+    const batches = Array.from({ length: BATCHES }, () => batch(port, map, shape, value))
     return { port, batches, replyBytes, greeting: greeting && encodeRequest(greeting) }
   })
 }
 
-function batch(port: number, map: SlotMap, { command, routing, pipeline, waitEvery = 0 }: LoadShape): Buffer {
+function batch(
+  port: number,
+  map: SlotMap,
+  { command, routing, pipeline, waitEvery = 0 }: LoadShape,
+  value: string,
+): Buffer {
   const parts: Buffer[] = []
   for (let i = 1; i <= pipeline; i++) {
     const key = randomKey(port, map, routing)
-    parts.push(encodeRequest(command === 'SET' ? ['SET', key, VALUE] : ['GET', key]))
+    parts.push(encodeRequest(command === 'SET' ? ['SET', key, value] : ['GET', key]))
     if (waitEvery > 0 && i % waitEvery === 0) parts.push(WAIT)
   }
   return Buffer.concat(parts)

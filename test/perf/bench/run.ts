@@ -6,6 +6,7 @@
  * --mesh measures three nodes (mesh.ts), --peers compares them with Redis and Valkey (peers.ts), and --against compares
  * this checkout with another (against.ts). --latency measures across delayed links (latency/run.ts).
  * --commands compares every data command with Valkey (commands/run.ts).
+ * --compare measures against WAIT and Sentinel, and with more nodes (compare/run.ts).
  * --only also accepts the names in SUITES.
  *
  * A result is meaningful only relative to redis-server measured in the same minute. Both servers stay up, but only one
@@ -15,10 +16,11 @@
 
 import { cpus, totalmem } from 'node:os'
 import type { ChildServer } from '../../support/child-server.ts'
-import { startRealRedis } from '../../support/real-redis.ts'
+import { programOf, startRealRedis } from '../../support/real-redis.ts'
 import { measureAgainst } from './against.ts'
 import { measureBrowsing } from './browsing.ts'
 import { measureCommands } from './commands/run.ts'
+import { measureComparisons } from './compare/run.ts'
 import { compareNodes } from './contest.ts'
 import { measureDisk, measureSnapshot } from './disk.ts'
 import { measureEmbedded } from './embedded.ts'
@@ -188,6 +190,18 @@ if (isPeers) {
     chart: flagValue('--chart'),
     valkey: flagValue('--valkey'),
     idleSeconds: Number(flagValue('--idle') ?? 0),
+  })
+  process.exit(0)
+}
+if (args.includes('--compare')) {
+  await measureComparisons({
+    only,
+    rounds,
+    isQuick,
+    seconds: Number(flagValue('--seconds')) || undefined,
+    valkey: flagValue('--valkey') ?? programOf('valkey-9'),
+    redis: flagValue('--redis') ?? programOf('redis-7'),
+    shouldWrite: args.includes('--write'),
   })
   process.exit(0)
 }

@@ -22,7 +22,7 @@ import { OUR_PROGRAM, SECRET } from '../sides.ts'
 export const HTTP_TOKEN = '0123456789abcdef0123456789abcdef'
 const MAX_STALENESS_MS = 1000
 export const DATA_NODES = 3
-const OPEN_FLAGS = ['--protected-mode', 'no']
+export const OPEN_FLAGS = ['--protected-mode', 'no']
 
 export interface Regions {
   readonly roundTripMs: number
@@ -93,7 +93,7 @@ export function withRegions(
   })
 }
 
-function startAt(
+export function startAt(
   { host, launch }: NodeLocation,
   program: string,
   args: readonly string[],

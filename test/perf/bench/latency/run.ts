@@ -6,7 +6,8 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { ROOT, readText } from '../../../support/repository.ts'
+import { ROOT } from '../../../support/repository.ts'
+import { writeSection } from '../page.ts'
 import { measureCacheOff } from './cache-off.ts'
 import { latencyChartOf } from './chart.ts'
 import { measureDirectRouting } from './direct-routing.ts'
@@ -18,7 +19,6 @@ import { formatZipf, measureZipf } from './zipf.ts'
 const PARTS = ['targets', 'pipelines', 'zipf-80', 'zipf-1', 'direct', 'cache-off'] as const
 type Part = (typeof PARTS)[number]
 
-const PAGE = 'docs/benchmarks.md'
 const CHART = 'images/latency.svg'
 
 interface LatencyOptions {
@@ -47,7 +47,7 @@ export async function measureLatency(options: LatencyOptions): Promise<void> {
   const seconds = options.seconds ?? 5 * scale
   const publish = (part: Part, markdown: string): void => {
     console.log(`${part} (after ${Math.round(process.uptime())} s)\n\n${markdown}\n`)
-    if (shouldWrite) writeSection(part, markdown)
+    if (shouldWrite) writeSection(`latency-${part}`, markdown)
   }
   if (isWanted('targets', 'pipelines', 'zipf-80')) {
     await withRegions(80, valkey, async (regions) => {
@@ -69,14 +69,4 @@ export async function measureLatency(options: LatencyOptions): Promise<void> {
   if (other === undefined)
     console.log('cache-off is left out: pass --against with a built checkout that has no reply cache.')
   else publish('cache-off', await measureCacheOff(other, scale))
-}
-
-function writeSection(part: Part, markdown: string): void {
-  const section = new RegExp(`(?<=<!-- latency-${part} -->\\n).*?(?=\\n<!-- /latency-${part} -->)`, 's')
-  const page = readText(PAGE)
-  if (!section.test(page)) throw new Error(`${PAGE} lacks the markers of latency-${part}`)
-  writeFileSync(
-    path.join(ROOT, PAGE),
-    page.replace(section, () => markdown),
-  )
 }

@@ -1,0 +1,61 @@
+/**
+ * The comparisons at the top of docs/benchmarks.md, which describes their methods.
+ *
+ *   npm run bench -- --compare [--only throughput,failover,scaling] [--valkey PATH] [--redis PATH] [--rounds 3]
+ *                              [--seconds 1] [--quick] [--write]
+ */
+import { spawnSync } from 'node:child_process'
+import { writeSection } from '../page.ts'
+import { measureFailover } from './failover.ts'
+import { measureScaling } from './scaling.ts'
+import { measureThroughput } from './throughput.ts'
+
+interface CompareOptions {
+  readonly only: readonly string[]
+  readonly valkey: string
+  readonly redis: string
+  readonly rounds: number
+  /** The duration of each throughput or CPU sample. */
+  readonly seconds: number | undefined
+  readonly isQuick: boolean
+  readonly shouldWrite: boolean
+}
+
+export async function measureComparisons(options: CompareOptions): Promise<void> {
+  const { isQuick, only, redis, shouldWrite, valkey } = options
+  const rounds = isQuick ? 1 : options.rounds
+  const schedule = { rounds, seconds: options.seconds ?? (isQuick ? 0.1 : 1), warmUps: isQuick ? 0 : 2 }
+  const parts = [
+    {
+      name: 'throughput',
+      baseline: () => versionOf('Valkey', valkey),
+      run: () => measureThroughput(valkey, schedule),
+    },
+    {
+      name: 'failover',
+      baseline: () => versionOf('Redis', redis),
+      run: () => measureFailover(redis, rounds, isQuick),
+    },
+    { name: 'scaling', run: () => measureScaling(schedule) },
+  ]
+  const names = parts.map(({ name }) => name)
+  const unknown = only.find((name) => !names.includes(name))
+  if (unknown !== undefined) throw new Error(`--only has no ${unknown}; there are ${names.join(', ')}`)
+  process.env.HYPERCACHE_NODE = 'dist'
+  // The exit handlers remove the namespaces.
+  process.once('SIGINT', () => process.exit(130))
+  for (const { baseline, name, run } of parts) {
+    if (only.length > 0 && !only.includes(name)) continue
+    const versions = [`Node.js ${process.versions.node}`, ...(baseline ? [baseline()] : [])].join(' and ')
+    const method = isQuick ? 'A smoke test, not a measurement' : `Rounds: ${rounds}`
+    const markdown = `${await run()}\n\n${versions}. ${method}.`
+    console.log(`${name} (after ${Math.round(process.uptime())} s)\n\n${markdown}\n`)
+    if (shouldWrite) writeSection(`compare-${name}`, markdown)
+  }
+}
+
+function versionOf(name: string, program: string): string {
+  const version = /v=(\S+)/.exec(String(spawnSync(program, ['--version']).stdout))?.[1]
+  if (version === undefined) throw new Error(`cannot run ${program}: pass --${name.toLowerCase()} PATH`)
+  return `${name} ${version}`
+}
