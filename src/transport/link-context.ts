@@ -15,9 +15,9 @@ import type { DetectorPorts } from './failure-detector.ts'
 import { HeaderCodec } from './frame.ts'
 import { NO_GENERATION } from './link-fencing.ts'
 import {
-  type Callback,
   defaultLinkLimits,
   type EdgePolicy,
+  type Failed,
   type FailReason,
   IncomingFrame,
   type LinkCounters,
@@ -76,7 +76,7 @@ export interface FramePreamble {
 }
 
 interface Failure {
-  readonly callback: Callback
+  readonly callback: (outcome: Failed) => void
   readonly reason: FailReason
   readonly detail: string
 }
@@ -231,7 +231,7 @@ export class LinkContext {
     this.fail(request.callback, reason, detail)
   }
 
-  fail(callback: Callback, reason: FailReason, detail: string): void {
+  fail(callback: (outcome: Failed) => void, reason: FailReason, detail: string): void {
     this.counters.requestsFailed[reason]++
     this.#failures.push({ callback, reason, detail })
     this.#wake()
@@ -262,7 +262,7 @@ export class LinkContext {
     if ((this.#failures.length > 0 && !isPaused) || this.#dirty.length > 0) this.#wake()
   }
 
-  #deliver(callback: Callback, reason: FailReason, detail: string): void {
+  #deliver(callback: (outcome: Failed) => void, reason: FailReason, detail: string): void {
     try {
       callback({ kind: 'failed', reason, detail })
     } catch (error) {
