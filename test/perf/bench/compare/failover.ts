@@ -31,7 +31,9 @@ const WRITERS = 9
 const WRITES_BEFORE_FAULT = 50
 /** The period of the slowest heartbeat. A random delay keeps the fault from always hitting the same phase. */
 const JITTER_MS = 1000
-const DEADLINE_MS = 40_000
+/** A partition must end, because an isolated Sentinel keeps sending its clients to the old primary. */
+const PARTITION_MS = 15_000
+const DEADLINE_MS = 60_000
 const MESH_TIMEOUT_MS = Number(findDirective('failover-timeout')!.default)
 /** The value in the tutorial of Sentinel. Its default is 30 s. */
 const USUAL_TIMEOUT_MS = 5000
@@ -90,11 +92,13 @@ async function runTrial(network: Namespaces, { deploy, name, waits }: System, fa
       MACHINES.filter((at) => at !== failed),
     )
   else for (const victim of [server, sentinel]) victim.signal(fault === 'Kill' ? 'SIGKILL' : 'SIGSTOP')
+  const healing = setTimeout(() => network.heal(), PARTITION_MS)
   await eventually(
     `${name}: all clients write to another machine`,
     () => !machinesInUse().includes(failed),
     DEADLINE_MS,
   )
+  clearTimeout(healing)
   for (const writer of writers) writer.stop()
   const resumedMs = writers.map(
     ({ acknowledged }) => acknowledged.find(({ atMs, host }) => atMs > faultMs && host !== server.host)!.atMs,
