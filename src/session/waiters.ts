@@ -78,7 +78,7 @@ export class Waiters<Spec = unknown> {
   readonly #countOfType = new Uint32Array(16)
   #conditionCount = 0
   #ready: WaitedKey<Spec>[] = []
-  #wakingKey: WaitedKey<Spec> | null = null
+  #isWaking = false
   #isServing = false
   #nextDeadlineMs = Number.POSITIVE_INFINITY
 
@@ -150,7 +150,7 @@ export class Waiters<Spec = unknown> {
 
   /** True while a request runs again because one of its keys is ready. */
   get isWaking(): boolean {
-    return this.#wakingKey !== null
+    return this.#isWaking
   }
 
   /** Returns the session's rewritten request, if any. */
@@ -206,7 +206,7 @@ export class Waiters<Spec = unknown> {
         for (const key of batch) this.#serve(key, runAgain)
       }
     } finally {
-      this.#wakingKey = null
+      this.#isWaking = false
       this.#isServing = false
     }
   }
@@ -215,15 +215,6 @@ export class Waiters<Spec = unknown> {
   forgetReady(): void {
     for (const key of this.#ready.splice(0)) key.isReady = false
     this.readyCount = 0
-  }
-
-  /**
-   * Whether the running request may consume from the key at argument i. A woken request may use only the key that woke
-   * it.
-   */
-  mayConsume(args: Args, i: number): boolean {
-    const key = this.#wakingKey
-    return key === null || args.equals(i, key.bytes, 0, key.bytes.length)
   }
 
   onTick(monotonicMs: number): void {
@@ -276,9 +267,9 @@ export class Waiters<Spec = unknown> {
       const shouldWake =
         waiter.options.condition?.(ref) ?? (ref !== 0 && space.entries.typeOf(ref) === waiter.type)
       if (!shouldWake) continue
-      this.#wakingKey = key
+      this.#isWaking = true
       const hasReplied = runAgain(waiter.session, waiter.spec, waiter.args, waiter.database)
-      this.#wakingKey = null
+      this.#isWaking = false
       if (hasReplied) this.#release(waiter)
       ref = space.peek(key.database, key.bytes, 0, key.bytes.length)
     }

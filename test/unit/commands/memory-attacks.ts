@@ -48,6 +48,7 @@ const NOT_ATTACKED =
 
 /** Valid values by argument name. Other integers default to 1, and other strings to the name of the first element. */
 const ARG_VALUES: Readonly<Record<string, string>> = {
+  ttl: '0',
   start: '0',
   stop: '-1',
   end: '-1',

@@ -388,3 +388,14 @@ test("blocking requests above the limits are refused, at the client's node and a
   harness.nodes[0]!.router.unblock(waiting.session, false)
   assert.deepEqual(after(harness, waiting), ['*-1\r\n'])
 })
+
+test('INFO counts the keys that clients are blocked on, at their primary', () => {
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[1]!.client()
+  client.request(`XGROUP CREATE ${B} g $ MKSTREAM`)
+  begin(harness, 0, `XREAD BLOCK 0 STREAMS ${B} $`)
+  begin(harness, 1, `XREADGROUP GROUP g c BLOCK 0 STREAMS ${B} >`)
+  assert.match(client.request('INFO clients'), /total_blocking_keys:1\r\ntotal_blocking_keys_on_nokey:1\r/)
+  client.request(`DEL ${B}`)
+  assert.match(client.request('INFO clients'), /total_blocking_keys:1\r\ntotal_blocking_keys_on_nokey:0\r/)
+})

@@ -229,7 +229,7 @@ export class SessionHarness {
       monitors: new Monitors(),
       tracking: new Tracking(space, clients, channels),
       replicasMin: 0,
-      scripting: { long: null },
+      scripting: { long: null, remote: null },
       slowLog: { recordIfSlow() {} },
       latency: { sample() {} },
       hotKeys: new HotKeys(() => 0),

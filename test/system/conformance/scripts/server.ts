@@ -102,4 +102,5 @@ export const cases: readonly Case[] = [
   { name: 'INFO keyspace counts hashes with field expiry', run: ['HSET h a 1 b 2', 'HEXPIRE h 1000 FIELDS 2 a b', 'COPY h i', 'RENAME i j', 'MOVE j 1', 'COPY h k', 'SET k v', 'HPERSIST h FIELDS 1 a', 'HDEL h b', 'SWAPDB 0 1', 'DEL j'].flatMap((command) => [command, 'INFO keyspace']) },
   { name: 'on one node, MEMORY STATS has the fields of Redis', run: ['SET k v', fields('MEMORY STATS', 'overhead.db.hashtable.lut', 'overhead.db.hashtable.rehashing', 'db.dict.rehashing.count', 'allocator.muzzy')] },
   { name: 'CLIENT NO-TOUCH does not apply to TOUCH', config: { 'maxmemory-policy': 'allkeys-lfu', 'lfu-log-factor': '0', 'lfu-decay-time': '0' }, run: ['SET k v', 'CLIENT NO-TOUCH on', 'GET k', 'OBJECT FREQ k', 'TOUCH k', 'GET k', 'OBJECT FREQ k'] },
+  { name: 'COMMAND DOCS describes the arguments as Redis does', run: [shape('COMMAND DOCS get'), shape('COMMAND DOCS setex'), shape('COMMAND DOCS pfmerge'), fields('COMMAND DOCS geosearch', 'BYRADIUS', 'BYBOX', 'MI', 'display_text')] },
 ]
