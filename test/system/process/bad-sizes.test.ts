@@ -265,7 +265,12 @@ function requests(templates: readonly string[], numbers: readonly string[]): str
       template.split(' ').map((word) => (word === 'N' || word === '(N' ? word.replace('N', number) : word)),
     ),
   )
-  return found.filter((argv) => !SKIPPED_REQUESTS.includes(argv.join(' ')))
+  return found.filter((argv) => !SKIPPED_REQUESTS.includes(argv.join(' ')) && !hasTruncatedIndex(argv))
+}
+
+/** Redis 7.4 truncates the index of LSET to 32 bits. test/unit/commands/lists.test.ts checks that we refuse it. */
+function hasTruncatedIndex([name, , index]: readonly string[]): boolean {
+  return name === 'LSET' && Math.abs(Number(index)) > 2 ** 31
 }
 
 /** Sends each request on newly created keys; returns its reply. */

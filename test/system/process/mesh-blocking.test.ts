@@ -190,10 +190,14 @@ test('a stream, its consumer group and its blocked readers survive killing every
         key,
         '>',
       )
-      const before = await callAt(entry, `XINFO STREAM ${key} FULL`)
+      // The blocked consumer is seen again when its request moves to the new primary.
+      const seenTime = new RegExp(`(?<="c${round}", "seen-time", :)\\d+`)
+      const describeStream = async (): Promise<string> =>
+        (await callAt(entry, `XINFO STREAM ${key} FULL`)).replace(seenTime, 'any')
+      const before = await describeStream()
       await victim.kill()
       await push(entry, key)
-      assert.equal(await callAt(entry, `XINFO STREAM ${key} FULL`), before)
+      assert.equal(await describeStream(), before)
       const id = await callAt(entry, `XADD ${key} * round ${round}`)
       for (const client of [reader, consumer]) {
         assert.equal(show(await client.next(PATIENT_MS)), `[["${key}", [[${id}, ["round", "${round}"]]]]]`)
