@@ -3,7 +3,7 @@
  */
 import { filesBelow } from './repository.ts'
 
-const CONTRIBUTOR_PAGES = /^docs\/(?:internals\/|(?:README|benchmarks|distributed)\.md$)/
+const CONTRIBUTOR_PAGES = /^docs\/(?:internals\/|(?:README|benchmarks|command-benchmarks|distributed)\.md$)/
 
 export const GUIDES = [
   'README.md',

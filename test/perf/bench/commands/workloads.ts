@@ -245,6 +245,7 @@ const PIPELINED = [
   'JSON.STRLEN json $.text',
   'JSON.NUMINCRBY json $.number 1',
   'JSON.NUMMULTBY json $.number -1',
+  'JSON.NUMPOWBY json# $.array[3] 2',
   'JSON.TOGGLE json $.flag',
   'JSON.CLEAR json# $.array',
   // Transactions and scripts
