@@ -9,6 +9,7 @@
  */
 
 import { Buffer } from 'node:buffer'
+import { unlinkSync } from 'node:fs'
 import net from 'node:net'
 import { Args } from './args.ts'
 import { withView } from './bytes.ts'
@@ -88,6 +89,17 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     throw error
   }
   return listener
+}
+
+function stopListening(server: net.Server): void {
+  const address = server.address()
+  server.close()
+  try {
+    // Bun leaves the file of a Unix socket behind.
+    if (typeof address === 'string') unlinkSync(address)
+  } catch {
+    // Other runtimes have removed it already.
+  }
 }
 
 class Listener implements RunningServer {
@@ -203,7 +215,7 @@ class Listener implements RunningServer {
   }
 
   async close(graceMs = 1000): Promise<void> {
-    for (const server of this.#servers) server.close()
+    for (const server of this.#servers) stopListening(server)
     this.#servers.length = 0
     for (const sink of this.#refused.keys()) sink.destroy()
     if (graceMs === 0) for (const sink of this.#sinks) sink.destroy()

@@ -1,5 +1,5 @@
 /**
- * Opens the Unix socket for clients. The runtime removes the file when the listener closes, but a killed process leaves it
+ * Opens the Unix socket for clients. The listener removes the file when it closes, but a killed process leaves it
  * behind.
  */
 import { accessSync, chmodSync, constants, lstatSync, rmSync } from 'node:fs'
