@@ -9,7 +9,7 @@ const { dependencies } = require('./package.json')
  * from those on earlier lines.
  */
 const LAYERS = [
-  ['resp/', 'gossip/', 'src/assertion.ts'],
+  ['resp/', 'gossip/', 'src/assertion.ts', 'src/runtime.ts'],
   ['src/tuning/'],
   ['src/config/', 'src/log/', 'src/scheduling/', 'src/lua/', 'src/tracing/'],
   ['src/store/', 'src/transport/'],

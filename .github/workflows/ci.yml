@@ -24,6 +24,30 @@ jobs:
           persist-credentials: false
       - run: npm audit --omit=dev
 
+  # The other tests need Linux. Update docs/reference/platforms.md once these jobs have passed.
+  portable:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    env:
+      HYPERCACHE_NODE: dist
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - run: npm ci
+      # Builds dist. PowerShell would swallow the "--"; npm still runs the script with cmd.exe.
+      - run: npm start -- --version
+        shell: bash
+      - run: node --import tsx --test test/system/runtimes/node.test.ts
+      - run: node --import tsx --test test/system/process/exec.test.ts
+
   ci:
     strategy:
       fail-fast: false

@@ -23,6 +23,8 @@ const ES_MODULE = {
   logLevel: 'warning',
   // msgpackr's optional native add-on is never loaded.
   external: [...EXTERNAL_PACKAGES, 'msgpackr-extract'],
+  // msgpackr omits the prefix, which Deno requires outside of node_modules.
+  alias: { module: 'node:module' },
   define: {
     'process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED': '"true"',
     BUILD_SLOT_COUNT: 'undefined',

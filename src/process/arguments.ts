@@ -8,6 +8,7 @@ import { containerLimit } from '../config/container-memory.ts'
 import { helpText, type Loaded, loadConfig, redactArgs } from '../config/index.ts'
 import type { Sources } from '../config/load.ts'
 import { VERSION } from '../config/version.ts'
+import { RUNTIME } from '../runtime.ts'
 
 /** Returns the loaded configuration, or undefined after printing help, the version or usage errors. */
 export function readArguments(
@@ -30,7 +31,12 @@ export function readFile(path: string): string {
 /** Hides secrets from the process list where possible. Until this is called, any local user can read them there. */
 export function hideSecrets(): void {
   const args = redactArgs(process.argv.slice(1))
-  if (args !== undefined) process.title = ['node', ...process.execArgv, ...args].join(' ')
+  if (args === undefined) return
+  if (RUNTIME === 'Bun')
+    throw new Error(
+      'Bun cannot hide secrets from the process list: pass them in environment variables or a configuration file',
+    )
+  process.title = ['node', ...process.execArgv, ...args].join(' ')
 }
 
 export function printVersion(): void {

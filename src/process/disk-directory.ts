@@ -172,8 +172,9 @@ class RealFile implements DiskFile {
       else fs.close(descriptor, () => this.#directory.files.delete(this))
     }
     this.#descriptor = -1
-    if (!this.usesSpare) return shrink(nlink === 0 ? size - FREE_STEP_BYTES : 0)
-    // Close synchronously, or a new connection could take the descriptor first.
+    if (!this.usesSpare && process.platform !== 'win32')
+      return shrink(nlink === 0 ? size - FREE_STEP_BYTES : 0)
+    // Close synchronously, or a new connection could take the descriptor first. Also, Windows cannot replace an open file.
     this.#directory.calls.run(() => fs.closeSync(descriptor))
     this.#directory.files.delete(this)
     this.#directory.acquireSpare()
@@ -327,7 +328,13 @@ export class RealDirectory implements DataDirectory {
 
   #listen(address: string, path: string): Promise<boolean> {
     return new Promise((done) => {
-      const server = createServer((socket) => socket.destroy()).unref()
+      // The other process disconnects first. If this one did, Bun would report a failed connection, and take the lock.
+      const server = createServer((socket) =>
+        socket
+          .on('error', () => {})
+          .unref()
+          .resume(),
+      ).unref()
       server.on('error', () => done(false))
       server.listen(address, () => {
         this.#lock = { server, path }

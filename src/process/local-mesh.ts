@@ -19,6 +19,8 @@ import { fromLatin1 } from '../config/tokens.ts'
 export const OWN_FLAGS: readonly string[] = ['nodes']
 /** The message that a node sends to its parent process, over their IPC channel, when it is ready. */
 export const READY = 'ready'
+/** The message that asks a node to shut down gracefully. On Windows, any signal would kill it at once. */
+export const STOP = 'stop'
 /** Flags that are set per node instead of being passed through. */
 const PER_NODE_FLAGS: readonly string[] = [
   'nodes',

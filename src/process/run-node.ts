@@ -10,7 +10,7 @@ import { xxhashReady } from '../store/xxhash.ts'
 import { hasSecretFile } from '../transport/secret-file.ts'
 import { limitHeapGrowth } from '../tuning/heap.ts'
 import { hideSecrets, readArguments } from './arguments.ts'
-import { READY } from './local-mesh.ts'
+import { READY, STOP } from './local-mesh.ts'
 import { flushSpans } from './opentelemetry.ts'
 import { RunningNode } from './running-node.ts'
 import { standardSink } from './standard-output.ts'
@@ -61,6 +61,9 @@ function watchProcess(log: Log, stop: (reason: string) => void): void {
   process.on('SIGINT', () => {
     if (++interrupts > 1) process.exit(130)
     stop('SIGINT')
+  })
+  process.on('message', (message) => {
+    if (message === STOP) stop('requested by the parent process')
   })
   // The parent process that held the IPC channel, such as `hypercache mesh`, has exited.
   process.once('disconnect', () => stop('disconnected'))

@@ -35,6 +35,7 @@ import { releaseAll } from '../store/reusable.ts'
 import { type Certificates, openCertificates } from '../transport/certificates.ts'
 import type { Transport } from '../transport/custom-transport.ts'
 import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
+import { missingFeatureError } from '../transport/runtime-support.ts'
 import { TlsListener, type TlsListenerOptions } from '../transport/tls-listener.ts'
 import { socketIo } from '../tuning/sockets.ts'
 import { availableBindHosts } from './bind-hosts.ts'
@@ -100,6 +101,8 @@ export class RunningNode {
   async listen(transport?: Transport): Promise<void> {
     const { node } = this
     const { config } = node.state
+    const missingFeature = missingFeatureError(config)
+    if (missingFeature !== undefined) throw new Error(missingFeature)
     if (node.state.users.startError !== undefined) throw new Error(node.state.users.startError)
     const filesError = redisFilesError(config)
     if (filesError !== undefined) throw new Error(filesError)

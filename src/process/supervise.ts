@@ -12,7 +12,7 @@ import { isTlsOnly } from '../config/ports.ts'
 import { fromLatin1 } from '../config/tokens.ts'
 import { type LineSink, lostLinesText } from '../log/line-sink.ts'
 import { MALLOC_ENVIRONMENT } from '../tuning/malloc.ts'
-import { actionAfterExit, isEarlyExit, isMeshFormed, type PlannedNode, READY } from './local-mesh.ts'
+import { actionAfterExit, isEarlyExit, isMeshFormed, type PlannedNode, READY, STOP } from './local-mesh.ts'
 import { standardSink } from './standard-output.ts'
 import { connectToNode } from './tls-client.ts'
 
@@ -144,7 +144,9 @@ class Supervisor {
     for (const child of this.#children) {
       clearTimeout(child.restart)
       child.restart = undefined
-      child.process?.kill('SIGTERM')
+      // Sending fails only if the node is exiting already.
+      if (child.isReady) child.process?.send(STOP, () => {})
+      else child.process?.kill('SIGTERM')
     }
     setTimeout(() => this.#kill(1), DRAIN_MS).unref()
     this.#finishIfAllExited()

@@ -6,8 +6,9 @@
  * stopped or dead process sends none, because its threads stop with it. The thread wakes at most once per tick, and so
  * only once a second on an idle node.
  */
-import type { Worker } from 'node:worker_threads'
+import type { MessagePort, Worker } from 'node:worker_threads'
 import { splitAddress } from '../../gossip/index.ts'
+import { CAN_END_THREADS, RUNTIME } from '../runtime.ts'
 import { type BusyPlan, encodeBusyNotice, NOTICE_INTERVAL_MS } from './busy-notice.ts'
 import { TICK_MS, TIMEOUT_MS_MAX } from './failure-detector.ts'
 import { sealDatagram } from './sealed-datagram.ts'
@@ -45,6 +46,7 @@ const CELLS = {
   awakeMs: 2,
   isSilent: 3,
   isRunning: 4,
+  isClosed: 5,
 } as const
 
 const TIMING = {
@@ -65,9 +67,13 @@ interface WatchdogData {
   readonly diskCalls: Int32Array
   readonly cells: typeof CELLS
   readonly timing: typeof TIMING
+  /** Delivers each `PostedPlan`. Deno cannot poll `parentPort`. */
+  readonly plans: MessagePort
+  /** Under Bun and Deno each thread's clock starts at zero. The thread then aligns its clock once, by this offset from wall time. */
+  readonly wallOffsetMs: number | undefined
 }
 
-/** The same in all threads. It wraps around after some weeks, so differences must also be truncated to 32 bits. */
+/** The same in all threads of Node.js. It wraps around after some weeks, so differences must also be truncated to 32 bits. */
 function sharedClockMs(): number {
   const [seconds, nanoseconds] = process.hrtime()
   return (seconds * 1000 + nanoseconds / 1e6) | 0
@@ -76,7 +82,7 @@ function sharedClockMs(): number {
 export class BusyThread {
   readonly #settings: BusyThreadSettings
   readonly #shared = new Int32Array(new SharedArrayBuffer(4 * Object.keys(CELLS).length))
-  #worker: Worker | undefined
+  #thread: { readonly worker: Worker; readonly plans: MessagePort } | undefined
   #isClosed = false
 
   constructor(settings: BusyThreadSettings) {
@@ -109,9 +115,9 @@ export class BusyThread {
   /** Sets the peers to notify and the time limit. The thread starts as soon as there is a peer. */
   configure(plan: BusyPlan): void {
     const peers = plan.peers.filter(({ address }) => this.notifies(address))
-    if (this.#isClosed || (this.#worker === undefined && peers.length === 0)) return
-    this.#worker ??= this.#startWorker()
-    this.#worker.postMessage({
+    if (this.#isClosed || (this.#thread === undefined && peers.length === 0)) return
+    this.#thread ??= this.#startThread()
+    this.#thread.plans.postMessage({
       ...plan,
       peers: peers.map((peer) => ({ ...peer, ...splitAddress(peer.address) })),
     } satisfies PostedPlan)
@@ -123,22 +129,38 @@ export class BusyThread {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    await this.#worker?.terminate()
+    if (CAN_END_THREADS) await this.#thread?.worker.terminate()
+    else Atomics.store(this.#shared, CELLS.isClosed, 1)
   }
 
-  #startWorker(): Worker {
+  #startThread() {
     // Passed as source text, so the thread loads only Node.js built-ins regardless of this process's module loader.
     const send = `(${createSender.toString()})(require, ${sealDatagram.toString()})`
     const args = `require, ${sharedClockMs.toString()}, ${encodeBusyNotice.toString()}, ${send}`
     const code = `const __name = (f) => f; (${runWatchdog.toString()})(${args})`
     const { diskCalls = new Int32Array(1), id, onError } = this.#settings
-    const workerData: WatchdogData = { id, diskCalls, shared: this.#shared, cells: CELLS, timing: TIMING }
-    const { Worker } = process.getBuiltinModule('node:worker_threads')
-    const worker = new Worker(code, { eval: true, execArgv: [], resourceLimits: RESOURCES, workerData })
+    const { MessageChannel, Worker } = process.getBuiltinModule('node:worker_threads')
+    const { port1, port2 } = new MessageChannel()
+    const workerData: WatchdogData = {
+      id,
+      diskCalls,
+      shared: this.#shared,
+      cells: CELLS,
+      timing: TIMING,
+      plans: port2,
+      wallOffsetMs: RUNTIME === 'Node.js' ? undefined : sharedClockMs() - Date.now(),
+    }
+    const worker = new Worker(code, {
+      eval: true,
+      execArgv: [],
+      resourceLimits: RESOURCES,
+      workerData,
+      transferList: [port2],
+    })
     worker.on('error', onError)
     worker.on('exit', () => Atomics.store(this.#shared, CELLS.isRunning, 0))
     worker.unref()
-    return worker
+    return { worker, plans: port1 }
   }
 }
 
@@ -172,15 +194,16 @@ function runWatchdog(
   send: SendNotice,
 ): void {
   const threads = load('node:worker_threads') as typeof import('node:worker_threads')
-  const { cells, diskCalls, id, shared, timing } = threads.workerData as WatchdogData
+  const { cells, diskCalls, id, plans, shared, timing, wallOffsetMs } = threads.workerData as WatchdogData
+  const clockLagMs = wallOffsetMs === undefined ? 0 : Date.now() + wallOffsetMs - clockMs()
   let plan: PostedPlan = { peers: [], birth: 0, limitMs: 0 }
   let wokeMs = performance.now()
   let resumedMs = wokeMs
   let diskCall = 0
   let reportedBusyMs = Number.NEGATIVE_INFINITY
 
-  const elapsedSince = (timeMs: number): number => (clockMs() - timeMs) | 0
-  const receive = () => threads.receiveMessageOnPort(threads.parentPort!)
+  const elapsedSince = (timeMs: number): number => (clockMs() + clockLagMs - timeMs) | 0
+  const receive = () => threads.receiveMessageOnPort(plans)
   const onWake = (expectedMs: number): void => {
     const sleptMs = performance.now() - wokeMs
     wokeMs += sleptMs
@@ -205,6 +228,8 @@ function runWatchdog(
   const watch = (): void => {
     onWake(timing.pollMs)
     const lateMs = sleepUntilOverdue()
+    // Sleeps forever if the node has closed and the runtime cannot end this thread.
+    Atomics.wait(shared, cells.isClosed, 1)
     // Sockets need this thread's event loop, so the next wait must not block.
     setTimeout(watch, timing.pollMs)
     // Time in which the whole process was paused, or the event loop hung in a disk call, was not spent working.

@@ -7,6 +7,7 @@ import type { SecureContext, SecureContextOptions } from 'node:tls'
 import type { Config } from '../config/index.ts'
 import { fromLatin1 } from '../config/tokens.ts'
 import type { CertificateInfo } from './certificate-problems.ts'
+import { ignoredTlsSettingError } from './runtime-support.ts'
 
 /** node:tls takes a few milliseconds to load, so it is imported lazily. */
 export type Tls = typeof import('node:tls')
@@ -29,6 +30,8 @@ export function needsCertificates(config: Config): boolean {
 
 /** Returns the credentials, or an error message. */
 export function readCredentials(config: Config, tls: Tls): Credentials | string {
+  const ignoredSetting = ignoredTlsSettingError(config)
+  if (ignoredSetting !== undefined) return ignoredSetting
   // Track the current directive, because OpenSSL errors do not identify the file.
   let directive = ''
   const read = (name: (typeof FILES)[number]): string => {

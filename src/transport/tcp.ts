@@ -11,6 +11,7 @@ import type { Duplex } from 'node:stream'
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import { SocketWriter, withView } from '../../resp/index.ts'
 import { type Guard, unguarded } from '../assertion.ts'
+import { RUNTIME } from '../runtime.ts'
 import { socketIo } from '../tuning/sockets.ts'
 import type { AcceptWire, Address, Wire, WireCloseReason, WireEvents, Wires } from './wires.ts'
 
@@ -112,7 +113,8 @@ export class TcpWires implements Wires {
   dial(address: Address, events: WireEvents): Wire {
     const { host, port } = splitAddress(address)
     let wire: TcpWire | undefined
-    const readOptions = this.#readOptions((chunk, length) => wire?.onRead(chunk, length))
+    const onRead = this.#guard((chunk: Buffer, length: number) => wire?.onRead(chunk, length))
+    const readOptions = this.#readOptions(onRead)
     const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs, ...readOptions }
     // Node.js throws on an invalid port. Report it as an ordinary closed connection instead.
     const isPort = port >= 1 && port <= 65535
@@ -120,6 +122,7 @@ export class TcpWires implements Wires {
     if (this.#encryption !== undefined) return this.#encryption.dial(socket, events)
     wire = new TcpWire(socket, this.#guard)
     wire.events = events
+    if (readOptions.onread === undefined) socketIo.read(socket, this.#chunk, onRead)
     socket.on(
       'connect',
       this.#guard(() => events.onOpen()),
@@ -186,13 +189,12 @@ export class TcpWires implements Wires {
     wire.events = options.accept(wire, remote)
   }
 
-  /** TLS reads its sockets itself. */
+  /** TLS reads its sockets itself. Only Node.js is trusted with `onread`: Bun calls back without filling the buffer. */
   #readOptions(onRead: (chunk: Buffer, length: number) => void): { onread?: net.OnReadOpts } {
-    if (this.#encryption !== undefined) return {}
+    if (this.#encryption !== undefined || RUNTIME !== 'Node.js') return {}
     const buffer = this.#chunk
-    const guarded = this.#guard(onRead)
     const callback = (length: number): boolean => {
-      guarded(buffer, length)
+      onRead(buffer, length)
       return true
     }
     return { onread: { buffer, callback } }

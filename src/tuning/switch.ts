@@ -4,9 +4,10 @@
  * It is an environment variable rather than a directive because it applies to the whole process, which may host several nodes.
  * docs/internals/runtime-tuning.md has the measurement that justifies each optimization.
  */
+import { RUNTIME } from '../runtime.ts'
 
 export const TUNING_VARIABLE = 'HYPERCACHE_TUNING'
 
-export const IS_TUNING_ENABLED = !['no', 'off', 'false', '0'].includes(
-  process.env[TUNING_VARIABLE]?.toLowerCase() ?? '',
-)
+export const IS_TUNING_ENABLED =
+  RUNTIME === 'Node.js' &&
+  !['no', 'off', 'false', '0'].includes(process.env[TUNING_VARIABLE]?.toLowerCase() ?? '')

@@ -15,9 +15,13 @@ export function nodeCommand(isBuilt = process.env.HYPERCACHE_NODE === 'dist'): s
   return isBuilt ? [`${root}dist/src/main.js`] : ['--import', 'tsx', `${root}src/main.ts`]
 }
 
-export function startOurNode(flags: readonly string[] = []): Promise<ChildServer> {
-  return ChildServer.start('hypercache', process.execPath, (port) => [
-    ...nodeCommand(),
+/** `command` is the program and the arguments that run `hypercache`. */
+export function startOurNode(
+  flags: readonly string[] = [],
+  command: readonly string[] = [process.execPath, ...nodeCommand()],
+): Promise<ChildServer> {
+  return ChildServer.start('hypercache', command[0]!, (port) => [
+    ...command.slice(1),
     'start',
     '--port',
     String(port),

@@ -23,6 +23,7 @@ const TOP_LEVEL = [
   'biome.json',
   'docs',
   'examples',
+  'exec.cmd',
   'gossip',
   'knip.jsonc',
   'package-lock.json',

@@ -2,6 +2,8 @@
  * Compiles Lua source to a JavaScript function: lexer -> parser -> generator -> V8. The generated code receives the
  * runtime as parameters and references no JavaScript globals.
  */
+
+import { RUNTIME as JAVASCRIPT_RUNTIME } from '../../runtime.ts'
 import { callee, resumableCall, resumableFunction, tailCall } from '../runtime/calls.ts'
 import { getGlobal, globals, setGlobal } from '../runtime/globals.ts'
 import { meter, onStackUsed, tick } from '../runtime/limits.ts'
@@ -31,6 +33,8 @@ import { Statements } from './statements.ts'
 const SOURCE_BYTES_MAX = 16 * 2 ** 20
 /** Lua shows more of a chunk's name in compile errors than in other errors. */
 const NAME_LENGTH_MAX = 80
+/** In strict mode, JavaScriptCore drops the frame of a function that ends in a call, and with it the position for errors. */
+const PROLOGUE = JAVASCRIPT_RUNTIME === 'Bun' ? '' : '"use strict";'
 
 function argTable(values: Value[]): Table {
   const table = new Table(values)
@@ -85,7 +89,7 @@ export function generate(
   const main = statements.function(parse(source))
   const constants = [...statements.expressions.constants.keys()]
   const declarations = constants.map((_, i) => `const k${i}=constants[${i}];`).join('')
-  return { ...extractSites(`"use strict";${declarations}return(${main})`), constants }
+  return { ...extractSites(`${PROLOGUE}${declarations}return(${main})`), constants }
 }
 
 /** Returns the chunk's main function, or an error message. */

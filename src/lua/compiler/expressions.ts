@@ -145,8 +145,8 @@ export class Expressions {
     if (isTailCall) return `${at}tailCall(this,${called},[${list}])`
     if (this.#knownFunction({ method, target }) !== undefined) return `${at}${called}(${list})`
     if (self === '' && isSimple(target))
-      return `(typeof ${called}==="function"?${called}:callee(${called}))${at}(${list})`
-    return `callee(${called})${at}(${list})`
+      return `(typeof ${called}==="function"?${called}:callee(${called})${at})(${list})`
+    return `callee(${called}${at})(${list})`
   }
 
   #knownFunction({ method, target }: Pick<CallNode, 'method' | 'target'>): FunctionNode | undefined {

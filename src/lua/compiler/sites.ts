@@ -9,7 +9,10 @@ import type { Expression } from './syntax-tree.ts'
 const MARK = '\x01'
 export const NAME_LENGTH_MAX = 256
 
-/** Emit the mark directly before the callee's name, or before the parenthesis if it has no name. */
+/**
+ * Emit the mark directly before the callee's name. If it has no name, emit it before the `)(` between callee and arguments:
+ * JavaScriptCore reports the position of the first parenthesis, and V8 that of the second.
+ */
 export function site(line: number, first = '', second = ''): string {
   return `${MARK}[${line},"${first}","${second}"]${MARK}`
 }

@@ -11,6 +11,9 @@ const NATIVE_FRAME_BYTES = 1024
 /** The cost of finding an error's source position, in execution steps (limits.ts). */
 const STEPS_PER_ERROR = 200
 
+/** Moves a call out of tail position, where JavaScriptCore would drop the caller's frame from the stack. */
+const keepingFrame = <Result>(result: Result): Result => result
+
 export function native(run: LuaFunction): LuaFunction {
   run.isNative = true
   return run
@@ -49,7 +52,7 @@ function handlerOf(value: Value, operand: number): LuaFunction {
 
 export function callFromNative(value: Value, ...args: Value[]): Results {
   useStack(NATIVE_FRAME_BYTES + 16 * args.length)
-  return callee(value)(...args)
+  return keepingFrame(callee(value)(...args))
 }
 
 /** Returns the Lua error value for `pcall` and similar functions. Rethrows an Abort. */
@@ -111,7 +114,7 @@ function* resumeTailCalls(): Resumable {
 }
 
 export function resumeFrames(frames: Resumable, args: Value[]): IteratorResult<Value[], Results> {
-  return frames.next(args)
+  return keepingFrame(frames.next(args))
 }
 
 /** Clears the pending tail call, which would otherwise keep a failed script's values alive. */

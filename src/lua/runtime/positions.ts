@@ -4,7 +4,7 @@
  * The generator puts each operation that can fail (a site) on its own JavaScript line. The site table is encoded in the
  * file name of the generated code, so a stack frame identifies its site, and the table is freed along with the code.
  */
-import { stackFrames } from './v8.ts'
+import { evaluate, stackFrames } from './v8.ts'
 
 export interface Position {
   /** The chunk name, such as `@user_script`. */
@@ -48,10 +48,16 @@ function rowOf(file: string, row: number): unknown {
   return JSON.parse(file.slice(offsetAt(at), offsetAt(at + OFFSET_DIGITS)))
 }
 
+/** The number that stack frames report for the first line of generated code: 1 in V8, but 2 in Bun 1.3. */
+const FIRST_LINE =
+  (
+    evaluate('return stackFrames(2)', FILE_PREFIX, { stackFrames }) as NodeJS.CallSite[]
+  )[1]?.getLineNumber() ?? 1
+
 function positionOf(frame: NodeJS.CallSite): Position | undefined {
   const file = frame.getFileName()
   if (!file?.startsWith(FILE_PREFIX)) return undefined
-  const [line, ...names] = rowOf(file, Math.max(1, frame.getLineNumber()! - 1)) as Site
+  const [line, ...names] = rowOf(file, Math.max(1, frame.getLineNumber()! - FIRST_LINE)) as Site
   return { source: rowOf(file, 0) as string, line, names }
 }
 

@@ -4,6 +4,7 @@
  */
 import type { Worker } from 'node:worker_threads'
 import { HOST_CALLS } from '../../lua/redis/host.ts'
+import { CAN_END_THREADS } from '../../runtime.ts'
 import type { ScriptJob, ScriptThread, ScriptThreadEvents } from '../../scripting/script.ts'
 import {
   CHANNEL_BYTES,
@@ -66,7 +67,9 @@ export class WorkerScriptThread implements ScriptThread {
   async end(): Promise<void> {
     this.#hasEnded = true
     clearTimeout(this.#idleTimer)
-    await this.#running?.worker.terminate()
+    // An interrupted job asks for the reason, and sleeps because it gets no reply.
+    if (!CAN_END_THREADS) this.#running?.channel.interrupt()
+    else await this.#running?.worker.terminate()
     this.#running = undefined
   }
 
@@ -90,7 +93,7 @@ export class WorkerScriptThread implements ScriptThread {
       const { tag } = channel
       const bytes = channel.receive()
       if (tag === ENDED || tag === ENDED_WITH_COUNTED_ERROR) {
-        this.#idleTimer = setTimeout(() => this.#close(), IDLE_MS).unref()
+        if (CAN_END_THREADS) this.#idleTimer = setTimeout(() => this.#close(), IDLE_MS).unref()
         events.onEnd(bytes, tag === ENDED_WITH_COUNTED_ERROR)
         return false
       }
@@ -122,7 +125,7 @@ export class WorkerScriptThread implements ScriptThread {
   }
 
   #close(): void {
-    void this.#running?.worker.terminate()
+    if (CAN_END_THREADS) void this.#running?.worker.terminate()
     this.#running = undefined
   }
 }

@@ -189,6 +189,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/system/metrics/',
       'test/system/namespaces/',
       'test/system/process/',
+      'test/system/runtimes/',
       'test/system/tracing/',
       'test/system/transfer/',
       // These need redis-server, etcd or processes of their own.
@@ -276,6 +277,12 @@ export const TEST_GROUPS: readonly TestGroup[] = [
   },
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/bad-disks-matrix.test.ts'] },
   { tier: 'long', mode: 'file', paths: ['test/system/deploy/kubernetes.test.ts'] },
+  // CI runs the same cases under Node.js, and the same scenarios under Bun and Deno.
+  {
+    tier: 'long',
+    mode: 'file',
+    paths: ['test/system/runtimes/conformance.test.ts', 'test/system/runtimes/node.test.ts'],
+  },
   // CI runs the same cases through a replica.
   {
     tier: 'long',

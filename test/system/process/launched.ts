@@ -23,10 +23,14 @@ export class Launched {
   readonly #child: ChildProcess
   #hasExited = false
 
-  constructor(argv: readonly string[], environment: Readonly<Record<string, string>> = {}) {
+  constructor(
+    argv: readonly string[],
+    environment: Readonly<Record<string, string>> = {},
+    command: readonly string[] = [process.execPath, ...nodeCommand()],
+  ) {
     // Default to standalone, since the bus port may be in use.
     const env = { ...cleanEnvironment(), HYPERCACHE_MESH: 'no', ...environment }
-    const child = spawn(process.execPath, [...nodeCommand(), ...argv], {
+    const child = spawn(command[0]!, [...command.slice(1), ...argv], {
       env,
       stdio: ['ignore', 'pipe', 'pipe'],
     })

@@ -1,0 +1,15 @@
+/**
+ * Identifies the JavaScript runtime. docs/reference/platforms.md lists what differs under Bun and Deno.
+ */
+
+export type Runtime = 'Node.js' | 'Bun' | 'Deno'
+
+function detectRuntime(): Runtime {
+  if (process.versions.bun !== undefined) return 'Bun'
+  return process.versions.deno === undefined ? 'Node.js' : 'Deno'
+}
+
+export const RUNTIME = detectRuntime()
+
+/** Bun 1.3.11 crashes the process whenever a worker thread ends, so threads that are no longer needed are left asleep. */
+export const CAN_END_THREADS = RUNTIME !== 'Bun'

@@ -1,0 +1,23 @@
+// Uses the library under any runtime. The process must exit by itself afterwards.
+import assert from 'node:assert/strict'
+import { createClient, startMesh, startNode } from 'hypercache-mesh'
+
+const node = await startNode()
+await assert.rejects(startNode({ port: node.port }), { code: 'EADDRINUSE' })
+// This script is long enough to start a thread, which the process must survive.
+const body = JSON.stringify(['EVAL', 'for i = 1, 3e8 do end return 7', '0'])
+const response = await fetch(node.httpUrl, {
+  method: 'POST',
+  body,
+  headers: { authorization: 'Bearer local' },
+})
+assert.deepEqual(await response.json(), { result: 7 })
+await node.close()
+
+const mesh = await startMesh()
+const client = await createClient({ seeds: mesh.nodes.map(({ host, port }) => `${host}:${port}`) })
+await client.set('greeting', 'hello')
+assert.equal(await client.get('greeting'), 'hello')
+await client.close()
+await mesh.close()
+console.log('done')
