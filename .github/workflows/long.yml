@@ -43,5 +43,12 @@ jobs:
           micromamba create --yes --prefix /opt/kubernetes --override-channels --channel conda-forge \
             kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd
           echo HYPERCACHE_KUBERNETES=/opt/kubernetes/bin >> "$GITHUB_ENV"
+      - if: matrix.part == 'test/' || matrix.part == 'system'
+        run: |
+          for package in bun=1.3.11 deno=2.8.0; do
+            name=${package%=*}
+            micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "/opt/$name" "$package"
+            ln -s "/opt/$name/bin/$name" /usr/local/bin/
+          done
       - run: npm ci
       - run: npm run test:long -- --thorough ${{ matrix.part }}

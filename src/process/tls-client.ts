@@ -8,6 +8,7 @@ import { isIP } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { type Client, connect } from '../../resp/index.ts'
 import type { Config } from '../config/index.ts'
+import { RUNTIME } from '../runtime.ts'
 import { readClientOptions } from '../transport/certificate-files.ts'
 import { isLoopback } from '../transport/own-addresses.ts'
 
@@ -30,8 +31,8 @@ export async function connectTls(
     // A node's certificate lists the addresses that clients use, which rarely include loopback. The CA is still
     // verified.
     ...(isLoopback(host) && options.ca !== undefined && { checkServerIdentity: () => undefined }),
-    // The check follows below, before anything is sent.
-    rejectUnauthorized: false,
+    // The check follows below, before anything is sent. Deno would pass it on a second attempt, by resuming the refused session.
+    rejectUnauthorized: RUNTIME === 'Deno',
   })
   await once(socket, 'secureConnect', { signal }).catch((error) => {
     socket.destroy()

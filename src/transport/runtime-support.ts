@@ -61,6 +61,9 @@ export function missingFeatureError(config: Config): string | undefined {
 /** Returns an error message if the runtime would ignore a TLS setting. These can also change through CONFIG SET. */
 export function ignoredTlsSettingError(config: Config): string | undefined {
   if (RUNTIME !== 'Deno') return undefined
+  // Deno 2.8 reports a resumed session as authorized, even if its certificate was not trusted in the first handshake.
+  if (config.text('tls-auth-clients') !== 'no')
+    return 'tls-auth-clients: Deno cannot verify client certificates reliably: use Node.js, or use passwords and set tls-auth-clients no'
   const directive = OPENSSL_DIRECTIVES.find((name) => config.differsFromDefault(findDirective(name)!))
   return directive && `${directive}: Deno cannot enforce this setting: use Node.js, or keep the default`
 }

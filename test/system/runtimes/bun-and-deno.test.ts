@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { describe, type TestContext, test } from 'node:test'
 import { type ConnectionOptions, connect } from 'node:tls'
-import { Authority, CertificateFiles, selfSigned } from '../../support/certificates.ts'
+import { Authority, CertificateFiles } from '../../support/certificates.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { startOurNode } from '../../support/our-node.ts'
@@ -31,59 +31,42 @@ for (const { install, name, skip } of OTHER_RUNTIMES) {
       await assertRefused(`mesh-secret: ${name} cannot`, [], { HYPERCACHE_MESH_SECRET: secret })
       await assertRefused(`requirepass: ${name} cannot`, [], { HYPERCACHE_REQUIREPASS: secret })
       await assertRefused(`tls-cluster: ${name} cannot`, [...flags, '--tls-cluster', 'yes'])
-      const tlsFlags = [
-        ...flags,
-        '--tls-port',
-        `${await freePort()}`,
-        '--tls-ciphersuites',
-        'TLS_AES_256_GCM_SHA384',
-      ]
-      await assertRefused(name === 'Bun' ? 'tls-port: Bun cannot' : 'tls-ciphersuites: Deno cannot', tlsFlags)
+      const tlsFlags = [...flags, '--tls-port', `${await freePort()}`]
+      await assertRefused(name === 'Bun' ? 'tls-port: Bun cannot' : 'tls-auth-clients: Deno cannot', tlsFlags)
       if (name === 'Bun') await assertRefused('Bun cannot hide secrets', ['--requirepass', secret])
     })
 
-    if (name === 'Deno') test('verifies client certificates', (t) => clientCertificates(t, installation.cli))
+    if (name === 'Deno')
+      test('serves TLS, and refuses settings that it cannot enforce', (t) => servesTls(t, installation.cli))
   })
 }
 
-async function clientCertificates(t: TestContext, cli: readonly string[]): Promise<void> {
+async function servesTls(t: TestContext, cli: readonly string[]): Promise<void> {
   const authority = new Authority()
   const files = new CertificateFiles(authority)
   const port = await freePort()
-  const node = await startOurNode([...files.flags, '--tls-port', `${port}`], cli)
+  const node = await startOurNode([...files.flags, '--tls-port', `${port}`, '--tls-auth-clients', 'no'], cli)
   t.after(() => node.kill())
   await eventually('the node is ready', () => node.output.includes('ready to accept'))
-  let session: Buffer | undefined
   const isServed = (options: ConnectionOptions) =>
     new Promise<boolean>((resolve) => {
       let replies = ''
       connect({ host: '127.0.0.1', port, ca: authority.cert, ...options })
-        .on('session', (ticket) => (session = ticket))
         .on('data', (chunk) => (replies += chunk))
         .on('error', () => {})
         .on('close', () => resolve(replies.includes('+PONG')))
         .write('PING\r\nQUIT\r\n')
     })
-  const untrusted = {
-    missing: {},
-    expired: authority.issue({ days: -1 }),
-    foreign: new Authority().issue(),
-    'self-signed': selfSigned(),
-  }
-  for (const [kind, identity] of Object.entries(untrusted)) {
-    for (const maxVersion of ['TLSv1.3', 'TLSv1.2'] as const) {
-      assert.equal(await isServed({ ...identity, maxVersion }), false, `${kind}, ${maxVersion}`)
-      assert.equal(await isServed({ session, maxVersion }), false, `${kind}, ${maxVersion}, resumed`)
-    }
-  }
-  const trusted = authority.issue()
-  assert.equal(await isServed({ ...trusted, maxVersion: 'TLSv1.2' }), true)
-  assert.equal(await isServed(trusted), true)
   const client = await node.connect()
-  assert.match(String((await client.call('CONFIG', 'SET', 'tls-ciphers', 'HIGH')).value), /Deno cannot/)
-  await client.call('CONFIG', 'SET', 'tls-protocols', 'TLSv1.3')
-  assert.equal(await isServed({ ...trusted, maxVersion: 'TLSv1.2' }), false)
-  files.trust(new Authority())
-  await client.call('CONFIG', 'SET', 'tls-ca-cert-file', files.ca)
-  assert.equal(await isServed({ ...trusted, session }), false, 'after its CA was removed')
+  const configure = async (name: string, value: string) =>
+    String((await client.call('CONFIG', 'SET', name, value)).value)
+  assert.equal(await isServed({ maxVersion: 'TLSv1.2' }), true)
+  assert.match(await configure('tls-ciphers', 'HIGH'), /Deno cannot/)
+  assert.match(await configure('tls-auth-clients', 'optional'), /Deno cannot/)
+  assert.equal(await configure('tls-protocols', 'TLSv1.3'), 'OK')
+  assert.equal(await isServed({ maxVersion: 'TLSv1.2' }), false)
+  const ping = (...flags: string[]) =>
+    new Launched(['ping', '--tls-port', `${port}`, ...flags], {}, cli).exited
+  assert.equal(await ping('--tls-ca-cert-file', files.ca), 0)
+  assert.notEqual(await ping(), 0)
 }

@@ -2,16 +2,17 @@
 import assert from 'node:assert/strict'
 import { createClient, startMesh, startNode } from 'hypercache-mesh'
 
-const node = await startNode()
+const node = await startNode({ mesh: false, requirepass: 'secret' })
 await assert.rejects(startNode({ port: node.port }), { code: 'EADDRINUSE' })
 // This script is long enough to start a thread, which the process must survive.
 const body = JSON.stringify(['EVAL', 'for i = 1, 3e8 do end return 7', '0'])
 const response = await fetch(node.httpUrl, {
   method: 'POST',
   body,
-  headers: { authorization: 'Bearer local' },
+  headers: { authorization: 'Bearer secret' },
 })
 assert.deepEqual(await response.json(), { result: 7 })
+assert.equal((await fetch(node.httpUrl, { method: 'POST', body })).status, 401)
 await node.close()
 
 const mesh = await startMesh()
