@@ -83,8 +83,7 @@ export function callLevels(count: number, error?: Error): (Position | undefined)
       if (name === FROM_NATIVE || name === FROM_RESUMABLE_TAIL_CALL) levels.push(undefined)
       else if (name === FROM_TAIL_CALL) isReplaced = levels.length > 0
     }
-    // Bun omits some frames after it has applied the limit, so a slightly shorter stack may still be incomplete.
-    if (frames.length < limit / 2 || limit > FRAMES_MAX) return levels
+    if (frames.length < limit || limit > FRAMES_MAX) return levels
   }
 }
 

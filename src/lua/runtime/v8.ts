@@ -78,13 +78,14 @@ function collectWithExposedGc(...options: [] | [{ type: 'minor' }]): void {
 export function stackFrames(countMax: number, error?: Error): readonly NodeJS.CallSite[] {
   const { prepareStackTrace, stackTraceLimit } = Error
   Error.prepareStackTrace = (_, frames) => frames
-  Error.stackTraceLimit = countMax
+  // JavaScriptCore stops noticing a plain assignment once it has optimized it.
+  Reflect.set(Error, 'stackTraceLimit', countMax)
   try {
     // When the stack is nearly exhausted, V8 returns a string instead.
     const frames: unknown = (error ?? new Error()).stack
     return Array.isArray(frames) ? frames : []
   } finally {
     Error.prepareStackTrace = prepareStackTrace
-    Error.stackTraceLimit = stackTraceLimit
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
   }
 }

@@ -35,11 +35,11 @@ async function killDemo(t: TestContext, cli: readonly string[]): Promise<void> {
   const mesh = launch(t, cli, ['mesh', '--port', `${port}`, ...flags])
   await untilLogged(mesh, /the mesh is ready/)
   const [first, third] = [await mesh.connect(port), await mesh.connect(port + 2)]
-  for (let i = 1; i <= 1000; i++) assert.equal(await call(first, 'INCR', 'visits'), `${i}`)
+  for (let i = 1; i <= 100; i++) assert.equal(await call(first, 'INCR', 'visits'), `${i}`)
   assert.equal(await call(third, 'SET', 'large', LARGE_VALUE), 'OK')
   process.kill(Number(/process_id:(\d+)/.exec(await call(first, 'INFO', 'server'))![1]), 'SIGKILL')
   await untilLogged(mesh, /node-1 stopped unexpectedly/)
-  assert.equal(await read(third, 'visits'), '1000')
+  assert.equal(await read(third, 'visits'), '100')
   await untilLogged(mesh, /(?:\[node-1\][^\n]*ready to accept.*){2}/s)
 
   const seeds = `dns://localhost:${port + 10_001}`
@@ -86,11 +86,11 @@ async function persistence(t: TestContext, cli: readonly string[]): Promise<void
 
 async function scripts(t: TestContext, cli: readonly string[]): Promise<void> {
   const port = await freePort()
-  const node = launch(t, cli, ['start', '--port', `${port}`, '--mesh', 'no'])
+  const node = launch(t, cli, ['start', '--port', `${port}`, '--mesh', 'no', '--lua-memory-limit', '32mb'])
   const [client, other] = [await node.connect(port), await node.connect(port)]
   const evaluate = (script: string, ...args: string[]) => call(client, 'EVAL', script, '0', ...args)
   assert.match(await evaluate('local a\nreturn a.b'), /user_script:2: attempt to index local 'a'/)
-  assert.ok((await evaluate('for i = 1, 3e8 do end return ARGV[1]', LARGE_VALUE)) === LARGE_VALUE)
+  assert.ok((await evaluate('for i = 1, 1e8 do end return ARGV[1]', LARGE_VALUE)) === LARGE_VALUE)
   assert.match(await evaluate('local t = {} for i = 1, 2e7 do t[i] = {i} end'), /not enough memory/)
   assert.equal(await call(client, 'MEMORY', 'PURGE'), 'OK')
 

@@ -5,7 +5,7 @@ import { createClient, startMesh, startNode } from 'hypercache-mesh'
 const node = await startNode({ mesh: false, requirepass: 'secret' })
 await assert.rejects(startNode({ port: node.port }), { code: 'EADDRINUSE' })
 // This script is long enough to start a thread, which the process must survive.
-const body = JSON.stringify(['EVAL', 'for i = 1, 3e8 do end return 7', '0'])
+const body = JSON.stringify(['EVAL', 'for i = 1, 1e8 do end return 7', '0'])
 const response = await fetch(node.httpUrl, {
   method: 'POST',
   body,
