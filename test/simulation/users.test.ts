@@ -212,7 +212,7 @@ test("clients of a node with an edge key are limited to that key's user, and the
   const client = connect(mesh, edge)
   assert.match(client.call('SET a 1'), /OK/)
   assert.match(client.call(['EVAL', "return redis.call('get', KEYS[1])", '1', 'a']), /1/)
-  assert.match(client.call(['EVAL', "return redis.call('get', 'b')", '0']), /can't access/)
+  assert.match(client.call(['EVAL', "return redis.call('get', 'b')", '0']), /No permissions to access a key/)
   for (const request of ['SET b 1', 'FLUSHALL', 'PUBLISH d m', 'ACL SETUSER x', 'CONFIG SET maxmemory 1'])
     assert.match(client.call(request), /NOPERM/, request)
   assert.doesNotMatch(textOf(edge.node.state.users.get('boss')!), /#/)
