@@ -53,7 +53,10 @@ test('a token maps to a user whose ACL also applies to transactions, scripts, st
       ])
         assert.match(await say(path), /NOPERM/, path)
       assert.match(await say('/multi-exec', [['SET', 'a', '2']]), /NOPERM/)
-      assert.match(await say('/', ['EVAL', "return redis.call('get', 'b')", 0]), /can't access/)
+      assert.match(
+        await say('/', ['EVAL', "return redis.call('get', 'b')", 0]),
+        /No permissions to access a key/,
+      )
       const subscribe = (channel: string) =>
         harness.connect(
           `GET /subscribe/${channel} HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer app:p\r\n\r\n`,
