@@ -44,6 +44,14 @@ export function mergeAll(document: JsonDocument, matches: Match[], json: Json, w
   }
 }
 
+export function outermostOf(matches: readonly Match[]): Match[] {
+  const outermost: Match[] = []
+  for (const match of matches.toSorted((a, b) => a.start - b.start)) {
+    if (match.start >= (outermost.at(-1)?.end ?? 0)) outermost.push(match)
+  }
+  return outermost
+}
+
 /** A location is a member name or an array index. */
 function childrenByLocation(document: JsonDocument, parent: Match): Map<string | number, Match> {
   const isArray = document.typeOf(parent) === 'array'

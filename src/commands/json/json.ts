@@ -18,7 +18,7 @@ import { abortReply, replyBytesMax } from '../reply-limit.ts'
 import { JsonDocument, type Match, unquoted } from './json-document.ts'
 import { joinWithCommas, jsonEditCommands, NULL, PATH, WRITE_DENYOOM } from './json-edits.ts'
 import { type Expansion, expand, numberOf, parseFormat } from './json-format.ts'
-import { applyMergePatch, mergeAll } from './json-merge.ts'
+import { applyMergePatch, mergeAll, outermostOf } from './json-merge.ts'
 import { JsonError, type JsonPath } from './json-path.ts'
 import { type JsonRequest, jsonCommand, noSuchPath, type Result } from './json-request.ts'
 
@@ -116,13 +116,23 @@ function merge(request: JsonRequest): Result {
       isRemoval && document
         ? undefined
         : withValue(document, path, { ...json, bytes: applyMergePatch(patch, patch.root) })
-    if (text !== undefined) request.store(text)
+    if (text !== undefined) storeMerged(request, text, false)
     return text === undefined && !isRemoval ? null : 'OK'
   }
+  const outermost = outermostOf(matches)
+  const hasNestedMatches = outermost.length < matches.length
   if (isRemoval) for (const match of matches) document.remove(match)
-  else mergeAll(document, matches, json, request.work)
-  request.store(document.result())
+  else mergeAll(document, request.call.isReplay ? outermost : matches, json, request.work)
+  storeMerged(request, document.result(), hasNestedMatches)
   return 'OK'
+}
+
+/** A replay skips nested matches, as the logs of version 0.1.0 require. Such a merge is therefore replicated by value. */
+function storeMerged(request: JsonRequest, text: Buffer, hasNestedMatches: boolean): void {
+  const { args, database, effects } = request.call
+  const ref = request.store(text)
+  if (hasNestedMatches || request.work.isExpensiveFor(text.length)) effects.put(ref)
+  else if (effects.isOn) effects.run(database, 'JSON.MERGE', args, 1, args.copy(2), args.copy(3))
 }
 
 function get(request: JsonRequest): Result {
@@ -257,14 +267,17 @@ export const jsonCommands: readonly Command[] = [
     effect: 'declared',
     crossNode: 'one-slot',
   },
-  jsonCommand(
-    'merge',
-    4,
-    WRITE_DENYOOM,
-    merge,
-    'key path value',
-    'Merges a value into a document, by the rules of RFC 7396',
-  ),
+  {
+    ...jsonCommand(
+      'merge',
+      4,
+      WRITE_DENYOOM,
+      merge,
+      'key path value',
+      'Merges a value into a document, by the rules of RFC 7396',
+    ),
+    effect: 'declared',
+  },
   jsonCommand(
     'get',
     -2,
