@@ -5,26 +5,36 @@
 const ALL_IPV4 = '0.0.0.0'
 const ALL_IPV6 = '::'
 
-export function hostOfBindArgument(arg: string): string {
+function hostOfBindArgument(arg: string): string {
   const host = arg.replace(/^-/, '')
   if (host === '*') return ALL_IPV4
   return host === '::*' ? ALL_IPV6 : host
 }
 
-/** The addresses to listen on. */
+export function requiredHosts(args: readonly string[]): string[] {
+  return args.filter((arg) => !arg.startsWith('-')).map(hostOfBindArgument)
+}
+
+/** The addresses to listen on. Required ones come first, because gossip and local tools use the first address. */
 export function bindHosts(args: readonly string[]): string[] {
-  // All of IPv6 is opened only on request, because firewall rules often cover only IPv4.
-  const isSkipped = (arg: string): boolean =>
-    args.length > 1 && arg.startsWith('-') && hostOfBindArgument(arg) === ALL_IPV6
-  const hosts = args.filter((arg) => !isSkipped(arg)).map(hostOfBindArgument)
+  const hosts = requiredHosts(args)
+  for (const host of args.filter((arg) => arg.startsWith('-')).map(hostOfBindArgument)) {
+    // All of IPv6 is opened only on request, because firewall rules often cover only IPv4.
+    if (host === ALL_IPV6 && args.length > 1) continue
+    if (!hosts.some((other) => covers(other, host) || covers(host, other))) hosts.push(host)
+  }
   // A socket on all IPv6 addresses accepts IPv4 too, so it would conflict with a second one.
   return hosts.includes(ALL_IPV6) ? hosts.filter((host) => host !== ALL_IPV4) : hosts
 }
 
 /** The address that identifies the node, or undefined if it listens on all addresses. */
 export function specificHost(args: readonly string[]): string | undefined {
-  // In `bind 0.0.0.0 -::1`, the IPv6 loopback address is only an addition for local clients.
-  return args
-    .map(hostOfBindArgument)
-    .find((host, index) => host !== ALL_IPV4 && host !== ALL_IPV6 && (host !== '::1' || index === 0))
+  const hosts = bindHosts(args)
+  // Gossip listens only on the first address, so peers could not reach one that it does not cover.
+  return hosts.find((host) => host !== ALL_IPV4 && host !== ALL_IPV6 && covers(hosts[0]!, host))
+}
+
+/** Whether a socket that is bound to `bound` receives the traffic for `host`. */
+function covers(bound: string, host: string): boolean {
+  return bound === host || bound === ALL_IPV6 || (bound === ALL_IPV4 && !host.includes(':'))
 }

@@ -20,7 +20,7 @@ export const serverDirectives = [
     default: '* -::*',
     itemsMax: 16,
     isMutable: false,
-    doc: 'The space-separated addresses to listen on. `*` means all IPv4 addresses, and `::*` all IPv6 addresses. An address prefixed with `-` is skipped if the machine does not have it. Unlike in Redis, `-::*` is always skipped unless it is the only address, so the default is IPv4 only. For both families, use `* ::*`. Bind to loopback or set a password.',
+    doc: 'The space-separated addresses to listen on. `*` means all IPv4 addresses, and `::*` all IPv6 addresses. An address prefixed with `-` is skipped if the machine does not have it, or if it overlaps another address. Peers and the `hypercache` commands use the first address without `-`, or else the first address. Unlike in Redis, `-::*` is always skipped unless it is the only address, so the default is IPv4 only. For both families, use `* ::*`. Bind to loopback or set a password.',
   },
   {
     name: 'unixsocket',

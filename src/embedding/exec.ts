@@ -17,12 +17,10 @@ import { camelCase, type DirectiveOptions } from './options.ts'
 import { startMesh, startNode } from './start.ts'
 
 /** `flags` are the arguments before `--`. */
-export async function runExec(
-  flags: readonly string[],
-  [program, ...args]: readonly string[],
-): Promise<void> {
+export async function runExec(flags: readonly string[], command: readonly string[]): Promise<void> {
+  const [program, ...args] = command
   if (!program) return reportErrors(['exec needs a command after --, as in: hypercache exec -- npm test'])
-  hideSecrets()
+  hideSecrets(command)
   await xxhashReady
   // The environment may hold the seeds or the data directory of a real mesh, which a test must never touch.
   const loaded = loadConfig({ argv: flags, environment: {}, readFile, ownFlags: OWN_FLAGS })
@@ -53,7 +51,8 @@ function optionsOf(config: Config): DirectiveOptions {
     if (text === undefined) continue
     const name = camelCase(directive.name)
     if (directive.type === 'bool') options[name] = text === 'yes'
-    else if (directive.type === 'int') options[name] = Number(text)
+    // A 64-bit value stays text, because a number would round it.
+    else if (directive.type === 'int' && Number.isSafeInteger(Number(text))) options[name] = Number(text)
     else options[name] = fromLatin1(text)
   }
   return options

@@ -32,7 +32,7 @@ const POLL_INTERVAL_MS = 2
 export async function launch(request: LaunchRequest, attemptsLeft = PORT_ATTEMPTS): Promise<RunningNode[]> {
   const ports = await freePorts(request.count * 5)
   const plans = request.plan(() => ports.pop()!)
-  const loaded = plans.map(load)
+  const loaded = plans.map(loadOptions)
   const nodes: RunningNode[] = []
   try {
     for (const [i, plan] of plans.entries()) nodes.push(makeNode(loaded[i]!, plan))
@@ -49,7 +49,7 @@ export async function launch(request: LaunchRequest, attemptsLeft = PORT_ATTEMPT
   }
 }
 
-function load({
+export function loadOptions({
   authenticate,
   log,
   transport,

@@ -2,15 +2,17 @@
  * Implements `startNode` and `startMesh`: the defaults for embedded nodes and the handles returned to the application.
  * A handle drops its reference to a stopped node, so the memory is freed even if the application keeps the handle.
  */
+import { basename } from 'node:path'
 import { joinAddress } from '../../gossip/index.ts'
 import { fromLatin1 } from '../config/tokens.ts'
 import type { MembershipMessage } from '../membership/membership-message.ts'
 import { hostOf, LOOPBACK, NODES_MAX, socketPathOf } from '../process/local-mesh.ts'
+import { redisFilesError } from '../process/redis-files.ts'
 import type { RunningNode } from '../process/running-node.ts'
 import { generateId } from '../process/system.ts'
 import { xxhashReady } from '../store/xxhash.ts'
 import type { EmbeddedMesh, EmbeddedNode } from './handles.ts'
-import { launch } from './launch.ts'
+import { launch, loadOptions } from './launch.ts'
 import type { MeshOptions, NodeOptions } from './options.ts'
 
 export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
@@ -41,6 +43,7 @@ export async function startMesh(meshOptions: MeshOptions): Promise<EmbeddedMesh<
   }
   const plan = (freePort: () => number): NodeOptions[] => {
     const plans = Array.from({ length: count }, (_, i) => withAddresses(optionsForNode(options, i), freePort))
+    if (options.appendonly) checkSharedDirectory(options.dir, plans[0]!)
     const seeds = plans.map(({ bind, busPort }) => joinAddress(hostOf(String(bind).split(/[ ,]+/)), busPort!))
     return joins ? plans : plans.map((item) => ({ ...item, seeds }))
   }
@@ -50,6 +53,12 @@ export async function startMesh(meshOptions: MeshOptions): Promise<EmbeddedMesh<
 /** Rejects a call such as `startMesh(5)`, which would otherwise silently start the default three nodes. */
 function checkIsObject(options: unknown): void {
   if (typeof options !== 'object' || options === null) throw new TypeError('the options must be an object')
+}
+
+/** Persistent nodes see only their own subdirectories, so they would miss the files of Redis in `dir` itself. */
+function checkSharedDirectory(dir: string | undefined, firstNode: NodeOptions): void {
+  const error = redisFilesError(loadOptions({ ...firstNode, dir }).config, basename(firstNode.dir!))
+  if (error !== undefined) throw new Error(error)
 }
 
 /** Derives the options of one node from those of the mesh. */
@@ -69,6 +78,10 @@ function withAddresses({ bind = LOOPBACK, ...options }: NodeOptions, freePort: (
 function withPorts(options: NodeOptions, choose: (given: number) => number): NodeOptions {
   const { busPort, httpPort, httpsPort, port, tlsPort } = options
   const isTlsOnly = port === 0 && tlsPort !== undefined
+  if (port === 0 && options.unixsocket && !isTlsOnly)
+    throw new TypeError(
+      'port: 0 with unixsocket disables TCP, which an embedded node needs for its URL. Omit port, or use hypercache start',
+    )
   return {
     ...options,
     port: isTlsOnly ? 0 : choose(port ?? 0) || undefined,

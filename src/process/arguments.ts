@@ -28,15 +28,18 @@ export function readFile(path: string): string {
   return readFileSync(path, 'latin1')
 }
 
-/** Hides secrets from the process list where possible. Until this is called, any local user can read them there. */
-export function hideSecrets(): void {
-  const args = redactArgs(process.argv.slice(1))
+/**
+ * Hides secrets from the process list where possible. Until this is called, any local user can read them there.
+ * `childCommand` is the end of the command line that belongs to another program, whose flags have other meanings.
+ */
+export function hideSecrets(childCommand: readonly string[] = []): void {
+  const args = redactArgs(process.argv.slice(1, process.argv.length - childCommand.length))
   if (args === undefined) return
   if (RUNTIME === 'Bun')
     throw new Error(
       'Bun cannot hide secrets from the process list: pass them in environment variables or a configuration file',
     )
-  process.title = ['node', ...process.execArgv, ...args].join(' ')
+  process.title = ['node', ...process.execArgv, ...args, ...childCommand].join(' ')
 }
 
 export function printVersion(): void {

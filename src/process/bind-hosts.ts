@@ -3,10 +3,10 @@
  */
 import { once } from 'node:events'
 import { createServer } from 'node:net'
-import { bindHosts, hostOfBindArgument } from '../config/bind.ts'
+import { bindHosts, requiredHosts } from '../config/bind.ts'
 
 export async function availableBindHosts(args: readonly string[]): Promise<string[]> {
-  const required = args.filter((arg) => !arg.startsWith('-')).map(hostOfBindArgument)
+  const required = requiredHosts(args)
   const hosts = bindHosts(args)
   const available: string[] = []
   for (const host of hosts) {

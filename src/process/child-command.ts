@@ -6,16 +6,14 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
-import { isatty } from 'node:tty'
+import { startInterruptProbe } from './interrupt-probe.ts'
 import { batchArguments, findBatchFile } from './windows-command.ts'
 
 const EXIT_NOT_EXECUTABLE = 126
 const EXIT_NOT_FOUND = 127
 const EXIT_SIGNAL_BASE = 128
 const IS_WINDOWS = process.platform === 'win32'
-const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = IS_WINDOWS
-  ? ['SIGINT']
-  : ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR2']
+const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2']
 
 /** Reads a process ID, and terminates that process when the input ends. */
 const WATCHDOG_SCRIPT = 'read pid && { read end; kill "$pid"; }'
@@ -28,7 +26,7 @@ export async function runChildCommand(
 ): Promise<number> {
   const watchdog = startWatchdog()
   let child: ChildProcess | undefined
-  forwardSignals((signal) => child?.kill(signal))
+  const stopProbe = forwardSignals((signal) => child?.kill(signal))
   try {
     child = spawnCommand(program, args, env)
     if (child.pid !== undefined) watchdog?.stdin?.write(`${child.pid}\n`)
@@ -40,6 +38,7 @@ export async function runChildCommand(
     process.stderr.write(`hypercache: ${program}: ${reason}\n`)
     return code === 'ENOENT' ? EXIT_NOT_FOUND : EXIT_NOT_EXECUTABLE
   } finally {
+    await stopProbe?.()
     if (watchdog?.pid !== undefined && watchdog.kill('SIGKILL')) await once(watchdog, 'exit')
   }
 }
@@ -55,15 +54,27 @@ function spawnCommand(program: string, args: readonly string[], env: NodeJS.Proc
   })
 }
 
-function forwardSignals(forward: (signal: NodeJS.Signals) => void): void {
-  // A terminal sends Ctrl-C to the command too, and a duplicate would make many test runners skip their cleanup.
-  let skipsInterrupt = IS_WINDOWS || [0, 1, 2].some((descriptor) => isatty(descriptor))
-  for (const signal of FORWARDED_SIGNALS) {
-    process.on(signal, () => {
-      if (signal === 'SIGINT' && skipsInterrupt) skipsInterrupt = false
-      else forward(signal)
+/**
+ * A terminal sends Ctrl-C to the command too, and a duplicate would make many test runners skip their cleanup. Returns a
+ * function that stops the probe for such signals, if there is one.
+ */
+function forwardSignals(forward: (signal: NodeJS.Signals) => void): (() => Promise<unknown>) | undefined {
+  if (IS_WINDOWS) {
+    // Forwarding terminates the command here, so it is reserved for a repeated Ctrl-C.
+    let interrupts = 0
+    process.on('SIGINT', () => {
+      if (++interrupts > 1) forward('SIGINT')
     })
+    return undefined
   }
+  for (const signal of FORWARDED_SIGNALS) process.on(signal, () => forward(signal))
+  let probe = startInterruptProbe()
+  process.on('SIGINT', async () => {
+    const reachedGroup = probe.finish()
+    probe = startInterruptProbe()
+    if (!(await reachedGroup)) forward('SIGINT')
+  })
+  return () => probe.finish()
 }
 
 /**

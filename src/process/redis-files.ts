@@ -2,10 +2,14 @@
  * Detects data that Redis would load with the same configuration, so that a node never starts empty beside it unnoticed.
  * Nodes do not load such files themselves: each member of a mesh would bring its own, and a restart would revive old keys.
  */
-import { existsSync, readdirSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Config } from '../config/index.ts'
 import { fromLatin1 } from '../config/tokens.ts'
+import { CONSISTENCY_FIELD } from '../rdb/rdb-file.ts'
+
+/** Covers the header and the first auxiliary field. In a file written by Redis, no key starts this early. */
+const EXPORT_PREFIX_BYTES = 48
 
 /**
  * The reason not to start, with its fix. With `hypercache mesh`, `nodeDirectory` is the subdirectory of `dir` that belongs to the
@@ -24,7 +28,7 @@ export function redisFilesError(config: Config, nodeDirectory?: string): string 
     config.source('dir') !== 'default' ||
     textOf(config, 'save') !== '' ||
     textOf(config, 'dbfilename') !== 'dump.rdb'
-  return isConfigured ? snapshotProblem(config) : undefined
+  return isConfigured && !isOwnExport(snapshotPath(config)) ? snapshotProblem(config) : undefined
 }
 
 /** Differences from what Redis would load and save. Call this before the node creates its own files. */
@@ -55,7 +59,23 @@ function startsEmpty(config: Config, nodeDirectory?: string): boolean {
 function snapshotProblem(config: Config): string | undefined {
   const path = snapshotPath(config)
   if (textOf(config, 'dbfilename') === '' || !existsSync(path)) return undefined
-  return `${path} is a Redis snapshot, which is not loaded at startup. To keep its keys, ${importAdvice(config)}`
+  if (isOwnExport(path)) return `${path} is an export of a mesh, which is not loaded at startup`
+  return `${path} is a Redis snapshot, which is not loaded at startup. To ignore it, move it away or set dbfilename "". To keep its keys, ${importAdvice(config)}`
+}
+
+/** An export is a backup, which may be older than the data of the other nodes. */
+function isOwnExport(path: string): boolean {
+  const prefix = Buffer.alloc(EXPORT_PREFIX_BYTES)
+  let descriptor: number | undefined
+  try {
+    descriptor = openSync(path, 'r')
+    readSync(descriptor, prefix, 0, prefix.length, 0)
+    return prefix.includes(CONSISTENCY_FIELD)
+  } catch {
+    return false
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor)
+  }
 }
 
 function importAdvice(config: Config): string {

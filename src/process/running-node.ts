@@ -107,7 +107,9 @@ export class RunningNode {
     const filesError = redisFilesError(config)
     if (filesError !== undefined) throw new Error(filesError)
     for (const warning of persistenceWarnings(config)) node.state.log.warning(warning)
-    const hosts = await Promise.all((await availableBindHosts(config.list('bind'))).map(addressOf))
+    const addresses = await Promise.all((await availableBindHosts(config.list('bind'))).map(addressOf))
+    // In `bind localhost -::1`, both may be the same address.
+    const hosts = [...new Set(addresses)]
     this.#hosts = hosts
     this.certificates = await openCertificates(config, node.state.log, this.timers)
     if (this.certificates !== undefined) node.state.certificates = this.certificates

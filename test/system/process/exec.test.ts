@@ -21,9 +21,14 @@ const STAY_ALIVE = 'console.log(JSON.stringify(process.env)); setTimeout(() => {
 
 const script = (code: string): string[] => ['--', process.execPath, '-e', code]
 
-function exec(context: TestContext, args: readonly string[], variables: NodeJS.ProcessEnv = {}) {
+function exec(
+  context: TestContext,
+  args: readonly string[],
+  variables: NodeJS.ProcessEnv = {},
+  detached = false,
+) {
   const env = { ...cleanEnvironment(), ...variables }
-  const child = spawn(process.execPath, [...nodeCommand(), 'exec', ...args], { env })
+  const child = spawn(process.execPath, [...nodeCommand(), 'exec', ...args], { env, detached })
   context.after(() => child.kill('SIGKILL'))
   const output = { stdout: '', stderr: '' }
   child.stdout.on('data', (chunk) => (output.stdout += chunk))
@@ -57,7 +62,13 @@ async function call(url: string, command: string, ...args: string[]): Promise<un
 
 test('passes on arguments, input and the exit code, and prints nothing itself', async (t) => {
   const code = `${PRINT_ARGUMENTS}; process.stdin.pipe(process.stderr); process.exitCode = 7`
-  const { child, result } = exec(t, [...script(code), '--', ...ARGUMENTS])
+  const { child, result } = exec(t, [
+    '--slowlog-max-len',
+    `${2n ** 63n - 1n}`,
+    ...script(code),
+    '--',
+    ...ARGUMENTS,
+  ])
   child.stdin.end('input')
   assert.deepEqual(await result, { code: 7, stdout: `${JSON.stringify(ARGUMENTS)}\n`, stderr: 'input' })
 })
@@ -99,7 +110,7 @@ test('parallel runs have separate meshes, configured only by their flags', async
 })
 
 test('forwards signals, and serves until the command has exited', POSIX, async (t) => {
-  const signals = ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const
+  const signals = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGUSR1'] as const
   const handlers = signals.map((signal) => `process.on('${signal}', console.error);`).join('')
   const { child, environment, output, result } = exec(t, script(handlers + STAY_ALIVE))
   const { REDIS_URL } = await environment()
@@ -110,6 +121,20 @@ test('forwards signals, and serves until the command has exited', POSIX, async (
   assert.equal(await call(REDIS_URL!, 'SET', 'k', 'v'), 'OK')
   child.kill('SIGHUP')
   assert.equal((await result).code, 129)
+})
+
+test('does not repeat a SIGINT that was sent to the whole process group', POSIX, async (t) => {
+  const handler = `process.on('SIGINT', () => process.stderr.write('i'));`
+  const { child, environment, output, result } = exec(t, script(handler + STAY_ALIVE), {}, true)
+  const { REDIS_URL } = await environment()
+  for (const [index, target] of [-child.pid!, -child.pid!, child.pid!].entries()) {
+    process.kill(target, 'SIGINT')
+    await eventually('SIGINT arrives', () => output.stderr.length > index)
+    // After these round trips, exec has handled the signal too.
+    await call(REDIS_URL!, 'PING')
+  }
+  child.kill('SIGTERM')
+  assert.equal((await result).stderr, 'iii')
 })
 
 test('neither the node nor the command survives SIGKILL', POSIX, async (t) => {

@@ -22,6 +22,7 @@ import { Redis, type RedisOptions } from 'ioredis'
 import { loadConfig } from '../../../src/config/index.ts'
 import { startMesh, startNode } from '../../../src/embedding/start.ts'
 import { planLocalMesh } from '../../../src/process/local-mesh.ts'
+import { CONSISTENCY_FIELD } from '../../../src/rdb/rdb-file.ts'
 import { ChildServer, freePorts } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { nodeCommand } from '../../support/our-node.ts'
@@ -87,6 +88,19 @@ test('a dump.rdb stops a node and a mesh, and following the advice keeps its key
   t.after(() => source.kill())
   await clientOf(t, { port: source.port }).set('greeting', 'hello')
   await hypercache('export', join(dir, 'dump.rdb'), `--port=${source.port}`)
+  const lines: string[] = []
+  await (await startNode({ dir, log: (line) => lines.push(line) })).kill()
+  assert.match(lines.join(), /dump\.rdb is an export of a mesh/)
+
+  // Without our auxiliary field, the file counts as one from Redis. A checksum of zero is not verified.
+  const snapshot = readFileSync(join(dir, 'dump.rdb'))
+  snapshot.write('other', snapshot.indexOf(CONSISTENCY_FIELD))
+  writeFileSync(join(dir, 'dump.rdb'), snapshot.fill(0, snapshot.length - 8))
+  await (await startProcess(t, '--dir', dir, '--dbfilename', '')).kill()
+  await assert.rejects(
+    startMesh({ dir, appendonly: true }).then((mesh) => mesh.close()),
+    /Redis snapshot.*To ignore it.*dbfilename ""/,
+  )
   const file = join(dir, 'redis.conf')
   writeFileSync(file, `dir ${dir}\nport ${await freePorts(3)}\nsave 60 1\n`)
   await assert.rejects(hypercache('mesh', file, '--appendonly'), /dump\.rdb is a Redis snapshot/)
@@ -119,8 +133,9 @@ test('an append-only file of Redis 6 or 7 stops a persistent node', async () => 
 })
 
 test('an address that the machine lacks is skipped only if it is optional', async () => {
-  const node = await startNode({ bind: '127.0.0.1 -203.0.113.9 -2001:db8::9' })
-  await node.kill()
+  const mesh = await startMesh({ nodes: 2, bind: '-203.0.113.9 -::1 127.0.0.1 -2001:db8::9' })
+  await mesh.close()
+  assert.equal(mesh.nodes[0]!.host, '127.0.0.1')
   await assertRefused({ bind: '127.0.0.1 203.0.113.9' }, /EADDRNOTAVAIL/)
 })
 
@@ -159,6 +174,7 @@ test('a Unix socket serves local clients in protected mode, is replaced after a 
 
 test('port 0 with a Unix socket opens no TCP port', async (t) => {
   const path = join(newDirectory(), 'redis.sock')
+  await assertRefused({ unixsocket: path, port: 0, mesh: false }, /disables TCP.*Omit port/)
   const running = hypercache('start', '--unixsocket', path, '--port=0', '--mesh=no')
   t.after(() => running.child.kill())
   await eventually('the socket exists', () => existsSync(path))

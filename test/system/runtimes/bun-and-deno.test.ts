@@ -36,6 +36,12 @@ for (const { install, name, skip } of OTHER_RUNTIMES) {
       if (name === 'Bun') await assertRefused('Bun cannot hide secrets', ['--requirepass', secret])
     })
 
+    test('exec does not mistake a flag of its command for a password', async (t) => {
+      const run = new Launched(['exec', '--', 'ls', '-al'], {}, installation.cli)
+      t.after(() => run.kill())
+      assert.equal(await run.exited, 0, run.stderr)
+    })
+
     if (name === 'Deno')
       test('serves TLS, and refuses settings that it cannot enforce', (t) => servesTls(t, installation.cli))
   })

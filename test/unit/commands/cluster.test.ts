@@ -332,7 +332,8 @@ test('a single node owns all slots, and reports its announced address, bind addr
     return (range![2] as unknown[])[0]
   }
   assert.equal(hostOf({ bind: '127.0.0.1' }), '127.0.0.1')
-  assert.equal(hostOf({ bind: '* -10.1.2.3' }), '10.1.2.3')
+  assert.equal(hostOf({ bind: '-10.1.2.3' }), '10.1.2.3')
+  assert.equal(hostOf({ bind: '* -10.1.2.3' }), 'fe80::1', 'an optional address may be missing')
   assert.equal(hostOf({ bind: '0.0.0.0' }), 'fe80::1', 'where its client has reached it')
   assert.equal(hostOf({ bind: '* -::*' }), 'fe80::1')
   assert.equal(hostOf({ bind: '127.0.0.1', advertise: 'cache.example' }), 'cache.example')
