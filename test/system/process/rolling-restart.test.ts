@@ -166,7 +166,10 @@ test('a persistent mesh is upgraded from the last release', { timeout: 400_000 }
   const isRolling = oldProtocol === PROTOCOL
   if (isRolling) await underLoad(mesh, () => restartAll(mesh))
   else await stopAllAndStart(mesh)
-  assert.deepEqual(await sendKept(mesh, 1), kept)
+  // Like Redis 7.0, version 0.1.0 omits this default flag from ACL LIST.
+  const comparable = (replies: unknown[]): string =>
+    JSON.stringify(replies).replaceAll(' sanitize-payload', '')
+  assert.equal(comparable(await sendKept(mesh, 1)), comparable(kept))
   await untilReply(mesh.at(0), ['GET', 'logged'], ({ value }) => value === 'after the snapshot')
   // A node that cannot read its files refills from the others, which would hide a change of the format.
   for (const { server } of mesh.members) assert.match(server.output, /data loaded from disk.*"keys":[1-9]/)
