@@ -28,7 +28,7 @@ test('a user without permission is denied every command over REST', () =>
       const { json } = await harness.request('POST', '/', args, APP)
       assert.match(
         String(json.error),
-        /^NOPERM this user|not available over REST|is an event stream/,
+        /^NOPERM User app has no permissions|not available over REST|is an event stream/,
         row.fullName,
       )
     }
