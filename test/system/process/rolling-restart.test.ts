@@ -184,7 +184,7 @@ test('a persistent mesh is upgraded from the last release', { timeout: 400_000 }
   await underLoad(mesh, () => restartAll(mesh))
   startsOldProgram = true
   await assertOldPeerIsRefused(mesh, join(directory, '4'), oldProtocol)
-  assert.deepEqual(await sendKept(mesh, 1), kept)
+  assert.equal(comparable(await sendKept(mesh, 1)), comparable(kept))
 })
 
 test(
