@@ -8,6 +8,7 @@
 export const IS_BIG_ENDIAN = new Uint8Array(Uint16Array.of(1).buffer)[0] === 0
 
 const views = new WeakMap<Uint8Array, DataView>()
+const nativeCompare: Buffer['compare'] = Buffer.prototype.compare
 
 /** Up to this length, a byte loop is faster than looking up the views. */
 const BYTE_LOOP_MAX = 6
@@ -29,6 +30,23 @@ export function viewOf(bytes: Uint8Array): DataView {
 /** Reads a little-endian int32 without a DataView. */
 export function wordAt(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
+}
+
+/**
+ * Compares two ranges like `Buffer.compare`. Deno 2.8 checks the end of the target against the length of the source, so
+ * the range that ends later is always passed as the source.
+ */
+export function compareBytes(
+  a: Uint8Array,
+  aStart: number,
+  aEnd: number,
+  b: Uint8Array,
+  bStart: number,
+  bEnd: number,
+): number {
+  if (aEnd >= bEnd) return nativeCompare.call(a, b, bStart, bEnd, aStart, aEnd)
+  // Negation would return -0 for equal ranges.
+  return 0 - nativeCompare.call(b, a, aStart, aEnd, bStart, bEnd)
 }
 
 /** The two ranges must not overlap. */

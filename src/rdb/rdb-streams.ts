@@ -7,7 +7,7 @@
  *   entry    flags, id as a delta from the node's id, values or { pair count, pairs }, item count
  *   group    name | last id | entries read | pending: id, time, count | consumers: name, times, ids | NACKed ids
  */
-import { Args } from '../../resp/index.ts'
+import { Args, compareBytes } from '../../resp/index.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { TYPE_STREAM } from '../store/entry.ts'
 import {
@@ -150,7 +150,7 @@ function readConsumers(input: RdbReader, type: number): Consumer[] {
   if (ids.length === 0) return consumers
   const own = consumers[0]?.name === '' ? consumers.shift() : undefined
   const byId = (a: number, b: number): number =>
-    input.bytes.compare(input.bytes, b, b + ID_BYTES, a, a + ID_BYTES)
+    compareBytes(input.bytes, a, a + ID_BYTES, input.bytes, b, b + ID_BYTES)
   return [
     { name: '', seenMs: 0, activeMs: NEVER_ACTIVE, ...own, ids: ids.concat(own?.ids ?? []).sort(byId) },
     ...consumers,

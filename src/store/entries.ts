@@ -4,7 +4,7 @@
  * out of line, in buffers that are reused while the value fits. Large collections are objects referenced by a handle.
  * Indexing, key counts and expiry are handled by the keyspace.
  */
-import { copyBytes } from '../../resp/index.ts'
+import { compareBytes, copyBytes } from '../../resp/index.ts'
 import type { LargeValue } from './collections/large-value.ts'
 import * as E from './entry.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
@@ -148,7 +148,7 @@ export class Entries {
   /** Whether the entry has an out-of-line key (according to `meta`) that equals the given one. */
   holdsLongKey(ref: number, meta: number, key: Uint8Array, start: number, end: number): boolean {
     if ((meta & 0xffff) !== E.KEY_OUT_OF_LINE || this.keyLength(ref) !== end - start) return false
-    return this.keyBuffer(ref).compare(key, start, end) === 0
+    return compareBytes(this.keyBuffer(ref), 0, end - start, key, start, end) === 0
   }
 
   /** Buffer, start and length of a value's bytes (strings and packed collections). Valid until the next change. */

@@ -16,6 +16,7 @@
  * key that is unknown here, that key must have been deleted. `mayPurge` decides when a tombstone is no longer needed.
  */
 
+import { compareBytes } from '../../resp/index.ts'
 import { supersedes } from './conflict-rule.ts'
 import { Entries } from './entries.ts'
 import { DATABASE_COUNT, TYPE_TOMBSTONE } from './entry.ts'
@@ -372,7 +373,7 @@ export class Tombstones {
     const { entries } = this
     if (entries.databaseOf(ref) !== database || entries.keyLength(ref) !== end - start) return false
     const from = entries.keyStart(ref)
-    return entries.keyBuffer(ref).compare(key, start, end, from, from + end - start) === 0
+    return compareBytes(entries.keyBuffer(ref), from, from + end - start, key, start, end) === 0
   }
 
   #write(ref: number, version: number, term: number, removedMs: number): void {

@@ -38,6 +38,8 @@ const TOP_LEVEL = [
 /** A registry host in the lockfile, or an absolute path, would tie the repository to one environment. */
 const REGISTRY_HOST = /\bregistry\.(?:[a-z0-9-]+\.)*[a-z]{2,}\b(?!\()|npmjs\.(?:com|org)/
 const LOCAL_PATH = /(?:^|[\s'"`(=])\/(?:home|root|work|Users)\/[A-Za-z.]/m
+/** A call with three or more arguments, which may contain one level of brackets. */
+const RANGED_COMPARE = /\.compare\((?:(?:[^(){},]|\([^()]*\))+,){2}\s*[^\s)]/
 const TEXT_FILE = /\.(?:ts|js|mjs|json|md|yml|yaml|conf|sh)$|^\.ci\/|^[^/]+$/
 
 function textFiles(): string[] {
@@ -82,4 +84,12 @@ test('no file contains a registry host or a machine-specific path', () => {
     }
   }
   assert.deepEqual(violations, [])
+})
+
+test('product code compares ranges with compareBytes, because buffer.compare rejects valid ranges under Deno', () => {
+  const sources = ['src', 'resp', 'gossip'].flatMap((name) => filesBelow(name))
+  assert.deepEqual(
+    sources.filter((file) => RANGED_COMPARE.test(readText(file))),
+    [],
+  )
 })

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import {
   type Argument,
   type ByteRange,
+  compareBytes,
   type EncodedRequests,
   encodeRequests,
   type Reply,
@@ -284,7 +285,8 @@ function isEqual(key: DumpedKey, other: DumpedKey, nowMs: number, toleranceMs: n
   const [a, b] = [key.payload, other.payload]
   const isSameTime = Math.abs(key.expiryMs - other.expiryMs) <= toleranceMs
   const end = a.length - FOOTER_BYTES
-  if (isSameTime && a.length === b.length && (a === ABSENT || a.compare(b, 0, end, 0, end) === 0)) return true
+  if (isSameTime && a.length === b.length && (a === ABSENT || compareBytes(a, 0, end, b, 0, end) === 0))
+    return true
   const [digest, otherDigest] = [key, other].map(({ expiryMs, payload }) =>
     payload === ABSENT || (expiryMs !== 0 && expiryMs <= nowMs) ? '' : digestOf(payload, nowMs),
   )

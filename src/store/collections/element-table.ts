@@ -7,7 +7,7 @@
  * Elements too large for a cell store their name and value out of line. Iteration is in hash order, which keeps scan
  * cursors stable. The table's index regions are accounted for by the index's arena.
  */
-import { copyBytes } from '../../../resp/index.ts'
+import { compareBytes, copyBytes } from '../../../resp/index.ts'
 import type { HashIndex } from '../index/hash-index.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 
@@ -231,7 +231,8 @@ export class ElementTable {
   #hasName(ref: number, name: Uint8Array, start: number, end: number): boolean {
     const length = end - start
     if (this.nameLength(ref) !== length) return false
-    if (this.#isOutOfLine(ref)) return this.#outOfLine.get(ref)!.compare(name, start, end, 0, length) === 0
+    if (this.#isOutOfLine(ref))
+      return compareBytes(this.#outOfLine.get(ref)!, 0, length, name, start, end) === 0
     return this.#names.isInCell(ref, HEAD_BYTES, name, start, end)
   }
 

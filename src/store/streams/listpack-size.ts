@@ -3,7 +3,7 @@
  * approximate trimming removes whole nodes. Our encoding is smaller, but using the same accounting gives the same node
  * boundaries, so `MAXLEN ~` keeps the same entries as Redis.
  */
-import type { Args } from '../../../resp/index.ts'
+import { type Args, compareBytes } from '../../../resp/index.ts'
 import { HIGH_MAX, LOW_OF_MAX, type StreamId } from './stream-id.ts'
 
 /** The header and the end mark of a listpack, and the end mark of its master entry. */
@@ -75,6 +75,10 @@ function integerElementBytes(bytes: Buffer, start: number, end: number): number 
     if (digit < 0 || digit > 9) return 0
     value = value * 10 + digit
   }
-  if (value > 9e18 && INT64_LIMIT.compare(bytes, first, end) < (isNegative ? 0 : 1)) return 0
+  if (
+    value > 9e18 &&
+    compareBytes(INT64_LIMIT, 0, INT64_LIMIT.length, bytes, first, end) < (isNegative ? 0 : 1)
+  )
+    return 0
   return listpackIntegerBytes(isNegative ? -value : value)
 }

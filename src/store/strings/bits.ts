@@ -3,6 +3,8 @@
  * Bit positions are relative to `base`, the offset of the first byte. They can exceed 32 bits, so they are divided
  * rather than shifted. Ranges are inclusive and must be within the string. Long ranges are read as 32-bit words.
  */
+import { compareBytes } from '../../../resp/index.ts'
+
 const WORD_RUN_BYTES_MIN = 64
 const RUN_BYTES = 4096
 const ZEROS_RUN = Buffer.alloc(RUN_BYTES)
@@ -127,7 +129,8 @@ function carryOf(a: number, b: number, c: number): number {
 function skipBytes(bytes: Buffer, start: number, last: number, skipped: number): number {
   let at = start
   const run = skipped === 0 ? ZEROS_RUN : ONES_RUN
-  while (last - at >= RUN_BYTES && run.compare(bytes, at, at + RUN_BYTES) === 0) at += RUN_BYTES
+  while (last - at >= RUN_BYTES && compareBytes(bytes, at, at + RUN_BYTES, run, 0, RUN_BYTES) === 0)
+    at += RUN_BYTES
   if (last - at >= WORD_RUN_BYTES_MIN) {
     const words = wordsIn(bytes, at, last)
     const wordsStart = words.byteOffset - bytes.byteOffset

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { copyBytes, moveBytes, withView } from '../../../resp/index.ts'
+import { compareBytes, copyBytes, moveBytes, withView } from '../../../resp/index.ts'
 import { Prng } from '../../support/prng.ts'
 
 test('a copy of any length changes exactly its range, with and without views', () => {
@@ -27,5 +27,17 @@ test('a copy within one buffer is correct however the ranges overlap', () => {
       moveBytes(bytes, 10, 10 + length, at)
       assert.deepEqual(bytes, expected, `${length} bytes to ${at}`)
     }
+  }
+})
+
+test('compareBytes orders ranges like Buffer.compare, whichever of them ends later', () => {
+  const ranges = [Buffer.from('ab'), Uint8Array.from(Buffer.from('baabc'))].flatMap((bytes) =>
+    [...bytes.keys()].flatMap((start) =>
+      [start, start + 1, bytes.length].map((end) => [bytes, start, end] as const),
+    ),
+  )
+  const slice = (bytes: Uint8Array, start: number, end: number) => bytes.subarray(start, end)
+  for (const a of ranges) {
+    for (const b of ranges) assert.equal(compareBytes(...a, ...b), Buffer.compare(slice(...a), slice(...b)))
   }
 })
