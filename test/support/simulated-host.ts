@@ -99,6 +99,7 @@ export class SimulatedProcess {
   end(): SimulatedEvent[] {
     const streams = this.heldStreams
     this.isEnded = true
+    this.handlers = undefined
     this.heldTimers = []
     this.heldDatagrams = []
     this.heldStreams = []

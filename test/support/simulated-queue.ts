@@ -24,6 +24,11 @@ export class SimulatedQueue<Item> {
     return this.count === 0 ? Number.POSITIVE_INFINITY : this.times[0]!
   }
 
+  /** Yields the queued items in no particular order. */
+  *[Symbol.iterator](): Generator<Item> {
+    for (const item of this.items) if (item !== undefined) yield item
+  }
+
   push(timeMs: number, item: Item): void {
     if (this.count === this.times.length) this.grow()
     const cell = this.freeCells.pop() ?? this.items.length

@@ -105,6 +105,7 @@ export function resume(sim: SimulationContext, proc: SimulatedProcess): void {
 
 export function crash(sim: SimulationContext, proc: SimulatedProcess): void {
   for (const stream of proc.end()) sim.queue.push(sim.nowMs, stream)
+  for (const event of sim.queue) if (event instanceof TimerDue) event.releaseIfEnded()
 }
 
 function failStream(sim: SimulationContext, sender: SimulatedProcess, to: Address, delayMs: number): void {
@@ -119,7 +120,7 @@ function isConnected(sim: SimulationContext, a: SimulatedHost, b: SimulatedHost)
 class TimerDue implements SimulatedEvent {
   readonly trace: number
   private readonly proc: SimulatedProcess
-  private readonly run: () => void
+  private run: (() => void) | undefined
 
   constructor(proc: SimulatedProcess, run: () => void) {
     this.trace = proc.host.index
@@ -130,11 +131,16 @@ class TimerDue implements SimulatedEvent {
   fire(): void {
     if (this.proc.isEnded) return
     if (this.proc.isPaused) this.proc.holdTimer(this)
-    else this.run()
+    else this.deliver()
   }
 
   deliver(): void {
-    this.run()
+    this.run?.()
+  }
+
+  /** The callback of a distant timer would keep all the memory of a crashed node reachable. */
+  releaseIfEnded(): void {
+    if (this.proc.isEnded) this.run = undefined
   }
 }
 

@@ -70,6 +70,8 @@ export class SimulatedWires {
     if (isPowerLost) this.#poweredOff.add(proc.host)
     for (const end of this.#ends.get(proc) ?? []) {
       end.isEnded = true
+      // The other end may stay half-open forever, and must not keep the crashed node reachable.
+      end.events = undefined
       end.isSilent = isPowerLost
       if (!isPowerLost) end.sendClose('reset')
     }
