@@ -133,12 +133,18 @@ export type Argument = string | Buffer
 
 /** A request as clients send it. Strings are latin1, so that '\xff' is one byte. */
 export function encodeRequest(argv: readonly Argument[]): Buffer {
-  const parts: Buffer[] = [Buffer.from(`*${argv.length}\r\n`, 'latin1')]
+  const parts: Buffer[] = []
+  let text = `*${argv.length}\r\n`
   for (const argument of argv) {
-    const bytes = typeof argument === 'string' ? Buffer.from(argument, 'latin1') : argument
-    parts.push(Buffer.from(`$${bytes.length}\r\n`, 'latin1'), bytes, Buffer.from('\r\n', 'latin1'))
+    text += `$${argument.length}\r\n`
+    if (typeof argument === 'string') text += `${argument}\r\n`
+    else {
+      parts.push(Buffer.from(text, 'latin1'), argument)
+      text = '\r\n'
+    }
   }
-  return Buffer.concat(parts)
+  const tail = Buffer.from(text, 'latin1')
+  return parts.length === 0 ? tail : Buffer.concat([...parts, tail])
 }
 
 /** Formats the reply as one short line, including its type where that is not obvious. */
