@@ -32,7 +32,7 @@ export type { ConnectionStats, OutputLimits } from './limits.ts'
 export { defaultConnectionLimits, newConnectionStats, unlimitedOutput } from './limits.ts'
 export { ObjectPool } from './object-pool.ts'
 export { longReplyBytesMin } from './pending-replies.ts'
-export { ReplyToken, replyEnd, splitArray, splitReplies } from './reply-token.ts'
+export { ERROR_PREFIX, ReplyToken, replyEnd, splitArray, splitReplies } from './reply-token.ts'
 export { decimalWidth, type GrowthLimit, ReplyWriter, writeDecimal } from './reply-writer.ts'
 export {
   defaultParserLimits,

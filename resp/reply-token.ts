@@ -4,6 +4,9 @@
  */
 import type { Buffer } from 'node:buffer'
 
+/** The first byte of an error reply, `-`. */
+export const ERROR_PREFIX = 45
+
 const CR = 13
 const MINUS = 45
 const NOT_A_REPLY = 'malformed RESP reply'

@@ -7,9 +7,9 @@
  * Any other outcome, including a timeout, ends the state until the next notice.
  */
 import type { MeshServices } from '../membership/services.ts'
-import { NOTHING } from '../routing/forwarding/merge-replies.ts'
 import type { RemoteScript } from '../session/scripting.ts'
 import type { Session } from '../session/session.ts'
+import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 
 export interface BusyPrimaryDeps
@@ -46,7 +46,7 @@ export class BusyPrimary implements RemoteScript {
       const error = long?.isBusy ? long.busyError : ''
       // The peer will forget the last notice, so the next script must be announced without delay.
       if (error === '') this.#nextNoticeMs = 0
-      from.reply(correlation, [error], NOTHING)
+      from.reply(correlation, [error], EMPTY_BODY)
     })
   }
 
@@ -55,7 +55,7 @@ export class BusyPrimary implements RemoteScript {
     const nowMs = clock.monotonicMs()
     if (!roles.isSinglePrimary || nowMs < this.#nextNoticeMs) return
     this.#nextNoticeMs = nowMs + NOTICE_INTERVAL_MS
-    for (const peerId of this.peerIds) pool.send(peerId, verbs.scriptBusy, [], NOTHING)
+    for (const peerId of this.peerIds) pool.send(peerId, verbs.scriptBusy, [], EMPTY_BODY)
     wake()
   }
 
@@ -74,7 +74,7 @@ export class BusyPrimary implements RemoteScript {
     const peerId = this.#primaryId
     this.#covered = this.#waiting
     this.#waiting = new Set()
-    pool.request(peerId, verbs.busyError, [], NOTHING, QUERY_DEADLINE_MS, (outcome) =>
+    pool.request(peerId, verbs.busyError, [], EMPTY_BODY, QUERY_DEADLINE_MS, (outcome) =>
       this.#onOutcome(outcome.kind === 'reply' && this.#isPrimary(peerId) ? outcome.fields[0] : ''),
     )
     wake()

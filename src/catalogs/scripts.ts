@@ -12,7 +12,6 @@ import type { MeshServices } from '../membership/services.ts'
 import { ScriptRollback } from '../replication/atomic/script-rollback.ts'
 import type { ChangeKind } from '../replication/catalog-sync.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
-import { NOTHING } from '../routing/forwarding/merge-replies.ts'
 import { errorReply, TOO_FEW_OWNERS, UNCOMMITTED } from '../routing/forwarding/refusals.ts'
 import { decodeNodeMeta } from '../routing/peer-status.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
@@ -23,7 +22,7 @@ import { readLibraryShebang } from '../scripting/shebang.ts'
 import { createInternalSession } from '../session/internal-session.ts'
 import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { PendingReply, ScriptPeers } from '../session/scripting.ts'
-import type { FrameOf, PeerChannel } from '../transport/link-ports.ts'
+import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import { BusyPrimary, type BusyPrimaryDeps } from './busy-primary.ts'
 import type { MeshCatalogs } from './catalogs.ts'
@@ -103,7 +102,7 @@ export class MeshScripts implements ScriptPeers {
     const { node, pool, wake } = this.#deps
     const fields = [idOf(script), REFUSED_MS] as const
     node.scripting.refused.add(...fields)
-    for (const peerId of this.#linked) pool.send(peerId, verbs.refusedScript, fields, NOTHING)
+    for (const peerId of this.#linked) pool.send(peerId, verbs.refusedScript, fields, EMPTY_BODY)
     wake()
   }
 
@@ -117,7 +116,7 @@ export class MeshScripts implements ScriptPeers {
     this.#deps.catalogs.onLinkUp(peerId, isEdge)
     const { node, pool } = this.#deps
     for (const fields of node.scripting.refused.list())
-      pool.send(peerId, verbs.refusedScript, fields, NOTHING)
+      pool.send(peerId, verbs.refusedScript, fields, EMPTY_BODY)
   }
 
   onLinkDown(peerId: string): void {
@@ -157,7 +156,7 @@ export class MeshScripts implements ScriptPeers {
     let failure: Buffer | undefined
     let pendingCount = this.#linked.size
     for (const peerId of this.#linked) {
-      pool.request(peerId, verbs.runningScript, fields, NOTHING, DEADLINE_MS, (outcome) => {
+      pool.request(peerId, verbs.runningScript, fields, EMPTY_BODY, DEADLINE_MS, (outcome) => {
         if (outcome.kind === 'reply' && outcome.body.length > 0) found ??= Buffer.from(outcome.body)
         else if (outcome.kind !== 'reply' && busy.isBusy(peerId)) {
           const address = members.clientAddressOf(peerId, reply.session) ?? peerId

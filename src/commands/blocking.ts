@@ -11,7 +11,7 @@ export const INVALID_TIMEOUT = -1
 /** Timeout value used by the non-blocking variants. */
 export const NEVER_BLOCKS = -2
 
-const INT64_LIMIT = 2 ** 63
+export const INT64_LIMIT = 2 ** 63
 
 /** Parses argument i as fractional seconds and returns milliseconds, rounded up. 0 means wait forever. */
 export function readTimeoutMs(call: Call, i: number): number {

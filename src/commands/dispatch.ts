@@ -4,7 +4,7 @@
  * that one connection executes before it flushes its replies.
  */
 
-import type { Args } from '../../resp/index.ts'
+import { type Args, ERROR_PREFIX } from '../../resp/index.ts'
 import { isAssertionFailure } from '../assertion.ts'
 import { subscribedModeError } from '../session/channels.ts'
 import type { Resume } from '../session/clients.ts'
@@ -42,7 +42,6 @@ const ABOVE_BULK_LIMIT = 'ERR an argument is longer than proto-max-bulk-len of i
 const SHORT_REQUEST_BYTES = 2 ** 20
 const FRAME_OVER_BUDGET =
   'TRYAGAIN earlier requests of this pipeline have used up request-memory-limit: nothing was run'
-const ERROR_PREFIX = 45
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
 /** Commands that run immediately inside MULTI instead of being queued. Subcommands such as CLUSTER RESET do not. */
 const RUNS_INSIDE_MULTI = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])

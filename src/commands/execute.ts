@@ -10,7 +10,7 @@
  * counted here.
  */
 
-import type { Args } from '../../resp/index.ts'
+import { type Args, ERROR_PREFIX } from '../../resp/index.ts'
 import { isShownHere } from '../session/monitors.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
@@ -26,7 +26,6 @@ import { hasLongerArgument, STRING_TOO_LONG, stringBytesMax } from './strings/st
 
 const TIMING_BATCH_CALLS_MAX = 256
 const SMALL_REQUEST_BYTES = 65536
-const ERROR_PREFIX = 45
 /** Maximum number of keys per request that are sampled for hot-key detection. */
 const SAMPLED_KEYS_MAX = 16
 /** A write is replicated by value if it took longer than this plus the estimated time to send the value. */

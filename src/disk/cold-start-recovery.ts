@@ -38,9 +38,10 @@ import { formatList } from '../log/operator-log.ts'
 import type { MeshServices } from '../membership/services.ts'
 import { hasMajority, majorityOf } from '../placement/majority.ts'
 import { type ColdStartStage, verbs } from '../transport/verbs.ts'
+import { hasFields, parseJson } from './json-validation.ts'
 import { findWitnesses } from './majority-rule.ts'
 import { type History, isHistoryOrNull, type OwnerHistory } from './owner-history.ts'
-import { type Holder, hasFields, isRoster, parseJson, type RemovedMember, type Roster } from './roster.ts'
+import { type Holder, isRoster, type RemovedMember, type Roster } from './roster.ts'
 
 export interface ColdStartDeps
   extends Pick<

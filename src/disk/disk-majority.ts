@@ -16,10 +16,10 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import { HistoryCheckpoints } from './history-checkpoints.ts'
+import { parseJson } from './json-validation.ts'
 import { findWitnesses } from './majority-rule.ts'
 import { type Configuration, configurationOf } from './owner-configuration.ts'
 import { type History, isHistoryOrNull, OwnerHistory } from './owner-history.ts'
-import { parseJson } from './roster.ts'
 import type { WriteAheadLog } from './write-ahead-log.ts'
 
 export interface DiskMajorityDeps

@@ -6,7 +6,8 @@ import { isCount, isId, isListOf, isU32 } from '../../gossip/index.ts'
 import { hasMajority, majorityOf } from '../placement/majority.ts'
 import { OwnerLists, type OwnersTable } from '../replication/ownership/owners-table.ts'
 import { fingerprintOf } from '../store/xxhash.ts'
-import { HOLDERS_MAX, hasFields } from './roster.ts'
+import { hasFields } from './json-validation.ts'
+import { HOLDERS_MAX } from './roster.ts'
 
 export interface Owner {
   readonly id: string

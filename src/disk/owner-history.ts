@@ -9,9 +9,10 @@
 import { isCount, isFlag, isId, isListOf } from '../../gossip/index.ts'
 import type { OwnershipJournal } from '../replication/ownership/past-owners.ts'
 import type { ByteReader, ByteWriter } from '../store/byte-writer.ts'
+import { hasFields, parseJson } from './json-validation.ts'
 import type { Section } from './operations.ts'
 import { type Configuration, isConfiguration } from './owner-configuration.ts'
-import { HOLDERS_MAX, hasFields, parseJson } from './roster.ts'
+import { HOLDERS_MAX } from './roster.ts'
 
 export interface HistoryEntry {
   readonly configuration: Configuration

@@ -12,6 +12,7 @@ import {
   isListOf,
   isU32,
 } from '../../gossip/index.ts'
+import { hasFields } from './json-validation.ts'
 
 /** A node whose disk may hold committed writes that too few other nodes have. */
 export interface Holder {
@@ -57,13 +58,6 @@ export const REMOVED_MEMBERS_MAX = 256
 
 const isText: FieldCheck = (value) => typeof value === 'string' && value.length <= 512
 
-export const hasFields =
-  (checks: Record<string, FieldCheck>): FieldCheck =>
-  (value) =>
-    typeof value === 'object' &&
-    value !== null &&
-    Object.entries(checks).every(([name, check]) => check((value as Record<string, unknown>)[name]))
-
 const isHolder = hasFields({ id: isId, name: isText, address: isAddress, birth: isCount, upNumber: isU32 })
 
 const isRemovedMember = hasFields({
@@ -84,12 +78,3 @@ export const isRoster = hasFields({
   ended: isListOf(isRemovedMember, REMOVED_MEMBERS_MAX),
   settings: isListOf(hasFields({ name: isText, value: isText, version: isCount }), 32),
 })
-
-/** Returns undefined if the text is not valid JSON. */
-export function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}

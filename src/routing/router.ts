@@ -12,7 +12,7 @@
  * that reply behind a barrier, one per turn: the requests that a connection runs in one go (turn-barriers.ts).
  */
 
-import type { Args } from '../../resp/index.ts'
+import { type Args, ERROR_PREFIX } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
 import { ADMIN, ALLOW_BUSY, PUBSUB, READONLY, WRITE } from '../commands/command.ts'
 import type { CommandSpec } from '../commands/command-spec.ts'
@@ -58,8 +58,6 @@ import { checkShardChannels, isPublishCommand } from './pubsub/shard-channels.ts
 import type { ReplyCache } from './reply-cache/reply-cache.ts'
 import type { ScatterGather } from './scatter-gather.ts'
 import { ScriptRouting } from './scripts.ts'
-
-const ERROR_MARK = 45
 
 export interface FullOwners {
   /** Number of peers that are out of memory and can evict nothing. */
@@ -208,7 +206,7 @@ export class Router implements RequestRouter {
 
   hasTakenOver(session: Session, replyOffset: number): boolean {
     const { writer } = session
-    const isRefused = writer.length > replyOffset && writer.bytes[replyOffset] === ERROR_MARK
+    const isRefused = writer.length > replyOffset && writer.bytes[replyOffset] === ERROR_PREFIX
     return !isRefused && !this.#deps.parking.has(session)
   }
 

@@ -2,11 +2,12 @@
  * Tracks a node's open trace spans: samples requests, caps the number of open spans, and ends each span exactly once.
  * Instantiated only while tracing is enabled.
  */
+
+import { ERROR_PREFIX } from '../../resp/index.ts'
 import { isSampled, type Traceparent } from './traceparent.ts'
 
 export const OPEN_SPANS_MAX = 4096
 
-const RESP_ERROR_PREFIX = 45
 /** Only known error codes are recorded. Scripts can return arbitrary errors, whose first word might be user data. */
 const ERROR_CODE =
   /^-(BUSY|BUSYGROUP|BUSYKEY|CLUSTERDOWN|CROSSSLOT|EXECABORT|MOVED|NOGROUP|NOREPLICAS|NOSCRIPT|NOTPRIMARY|OOM|TIMEOUT|TRYAGAIN|UNBLOCKED|WRONGTYPE)\s/
@@ -102,7 +103,7 @@ export class Spans {
 
 /** Returns the error code of the reply in bytes[start, end), or undefined if it is not an error. */
 export function errorOf(bytes: Buffer, start = 0, end = bytes.length): string | undefined {
-  if (start >= end || bytes[start] !== RESP_ERROR_PREFIX) return undefined
+  if (start >= end || bytes[start] !== ERROR_PREFIX) return undefined
   const text = bytes.toString('latin1', start, Math.min(end, start + ERROR_CODE_BYTES_MAX))
   return ERROR_CODE.exec(text)?.[1] ?? 'ERR'
 }

@@ -83,6 +83,9 @@ export const noPeer: PeerIdentity = {
 }
 
 export const EMPTY_BODY: Buffer = Buffer.alloc(0)
+
+/** The deadline of a request that waits until its link closes. */
+export const NO_DEADLINE = Number.POSITIVE_INFINITY
 const noFields: Fields = []
 
 /** Identifies an incoming request. `replyType` is never set; it lets the compiler check the fields of the reply. */

@@ -24,6 +24,7 @@ import {
   EMPTY_BODY,
   type GoodbyeReason,
   type LinkOwner,
+  NO_DEADLINE,
   noPeer,
   type Outcome,
   type PeerIdentity,
@@ -278,7 +279,7 @@ export class Link implements ReceivingLink, WireEvents {
     const nowMs = ports.monotonicMs()
     this.#timeout.limitSilence(nowMs, limits.pingIdleMs)
     this.pings.onSent(nowMs)
-    this.#exchange.forceRequest(verbs.ping, [], Number.POSITIVE_INFINITY, this.#onPingOutcome)
+    this.#exchange.forceRequest(verbs.ping, [], NO_DEADLINE, this.#onPingOutcome)
   }
 
   readonly #onPingOutcome = (outcome: Outcome): void => {

@@ -2,7 +2,7 @@
  * The `redis` and `os` tables available to scripts and functions. All calls out of the engine go through `callHost`.
  */
 import { createHash } from 'node:crypto'
-import { Args, formatDouble } from '../../../resp/index.ts'
+import { Args, ERROR_PREFIX, formatDouble } from '../../../resp/index.ts'
 import type { Members } from '../runtime/arguments.ts'
 import { Abort, raise } from '../runtime/errors.ts'
 import { charge, requireStack, step } from '../runtime/limits.ts'
@@ -23,7 +23,6 @@ export const connection = {
   isError: false,
 }
 
-const RESP_ERROR_PREFIX = 45
 /** Up to this length a loop is faster than a native copy. */
 const LOOP_LENGTH_MAX = 64
 const LOGGED_LENGTH_MAX = 1024
@@ -88,7 +87,7 @@ function callHost(kind: HostCall, values: Value[]): Value {
   if (request.bytes !== sharedBuffer) request.clear()
   if (start === INTERRUPTED) throw new Abort(host.interruption()!)
   const { bytes, length } = host.replies
-  connection.isError = bytes[start] === RESP_ERROR_PREFIX
+  connection.isError = bytes[start] === ERROR_PREFIX
   return replyToLua(bytes, start, length)
 }
 

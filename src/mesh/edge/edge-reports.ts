@@ -11,7 +11,7 @@ import { compareNames } from '../../log/member-messages.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { Link } from '../../transport/link.ts'
-import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, NO_DEADLINE } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import {
   type CacheReport,
@@ -41,8 +41,6 @@ interface LinkState {
 const REPORT_TIMEOUT_MS = 500
 const LIST_TIMEOUT_MS = 2 * REPORT_TIMEOUT_MS
 const NAME_LENGTH_MAX = 64
-/** A deadline would count toward the link's circuit breaker, which client requests share. */
-const NO_DEADLINE = Number.POSITIVE_INFINITY
 
 export class EdgeReports {
   readonly #deps: EdgeReportsDeps
@@ -101,6 +99,7 @@ export class EdgeReports {
     const state = this.#stateOf(link)
     const sentMs = this.#clock.monotonicMs()
     state.isInFlight = true
+    // A missed deadline would count toward the link's circuit breaker, which client requests share.
     link.request(verbs.edgeReport, [], EMPTY_BODY, NO_DEADLINE, (outcome) => {
       state.isInFlight = false
       state.isLate = this.#clock.monotonicMs() - sentMs > REPORT_TIMEOUT_MS

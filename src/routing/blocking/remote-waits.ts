@@ -20,6 +20,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import { readFloat, readInteger } from '../../commands/arguments.ts'
+import { INT64_LIMIT } from '../../commands/blocking.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
@@ -384,7 +385,6 @@ export class RemoteWaits {
 // A blocking request is forwarded without its timeout, because the coordinator enforces it and the request may move
 // between nodes.
 
-const INT64_LIMIT = 2 ** 63
 const NIL_2 = Buffer.from('*-1\r\n', 'latin1')
 const NIL_3 = Buffer.from('_\r\n', 'latin1')
 /** Errors meaning that no node ran the request, so it can be resent. */

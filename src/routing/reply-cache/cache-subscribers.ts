@@ -7,7 +7,7 @@
  * therefore either applied all earlier invalidations or noticed a gap, on which it empties its cache. To invalidate all
  * keys, the primary simply skips a number.
  */
-import type { Args } from '../../../resp/index.ts'
+import { type Args, ERROR_PREFIX } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
@@ -42,7 +42,6 @@ const TRACKED_BYTES_MAX = 128 * 2 ** 20
 const QUEUES_BYTES_MAX = 32 * 2 ** 20
 /** Memory of a queued name besides its characters. It exceeds the overhead in a frame. */
 const NAME_BYTES = 32
-const ERROR_MARK = 45
 
 export interface Subscriber {
   readonly peerId: string
@@ -117,7 +116,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   onFill(session: Session, spec: CommandSpec, args: Args, replyStart: number): void {
     const { node, space } = this.#deps
     const { connection, writer } = session
-    if (!this.#cacheable.includes(spec, args) || writer.bytes[replyStart] === ERROR_MARK) return
+    if (!this.#cacheable.includes(spec, args) || writer.bytes[replyStart] === ERROR_PREFIX) return
     if (writer.length - replyStart > REPLY_BYTES_MAX) return
     const subscriber = this.#subscribe(connection.remoteAddress)
     const keyCount = this.#cacheable.keyCountOf(spec, args)

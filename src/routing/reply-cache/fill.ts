@@ -1,5 +1,5 @@
 /** Receives the reply to a miss, stores it in the read's placeholders, and passes it on without its trailer. */
-import { replyEnd } from '../../../resp/index.ts'
+import { ERROR_PREFIX, replyEnd } from '../../../resp/index.ts'
 import type { SessionConnection } from '../../session/session.ts'
 import type { ReplyReceiver } from '../forwarding/forward-frame.ts'
 import type { SplitRequest } from '../forwarding/split-request.ts'
@@ -9,7 +9,6 @@ import type { Entry, ReplyTable } from './reply-table.ts'
 import { NO_SUBSCRIPTION } from './subscription.ts'
 
 const LINE_FEED = 10
-const ERROR_MARK = 45
 
 export class Fill implements ReplyReceiver {
   readonly connection: SessionConnection
@@ -43,7 +42,7 @@ export class Fill implements ReplyReceiver {
   }
 
   fillSpan(placeholder: number, bytes: Buffer, start: number, end: number): void {
-    if (bytes[start] === ERROR_MARK && !this.hasReplied) this.beforeError?.(this.connection)
+    if (bytes[start] === ERROR_PREFIX && !this.hasReplied) this.beforeError?.(this.connection)
     if (this.hasReplied) return
     this.hasReplied = true
     const trailerStart = trailerStartOf(bytes, start, end)

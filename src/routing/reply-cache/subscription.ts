@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../../scheduling/clock.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import type { OutcomeOf } from '../../transport/link-ports.ts'
+import { NO_DEADLINE, type OutcomeOf } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { type Instant, instantOf, isWithin } from './instant.ts'
@@ -168,8 +168,7 @@ export class Subscription {
     this.#awaitedMs = requested.monotonicMs
     const { bytes, length } = this.#touched
     // A late proof is harmless, whereas a missed deadline would count toward the circuit breaker of client requests.
-    const deadlineMs = Number.POSITIVE_INFINITY
-    pool.request(this.primaryId, verbs.freshnessProof, [], bytes, deadlineMs, onOutcome, 0, length)
+    pool.request(this.primaryId, verbs.freshnessProof, [], bytes, NO_DEADLINE, onOutcome, 0, length)
     this.#touched.release()
   }
 

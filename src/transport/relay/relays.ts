@@ -37,6 +37,7 @@ import {
   EMPTY_BODY,
   type FrameOf,
   type LinkOwner,
+  NO_DEADLINE,
   type PeerChannel,
   type PeerIdentity,
   type Refusal,
@@ -217,7 +218,7 @@ export class Relays {
     }
     const callbacks = [callback]
     this.#verifying.set(link, callbacks)
-    link.request(verbs.ping, [], EMPTY_BODY, Number.POSITIVE_INFINITY, ({ kind }) => {
+    link.request(verbs.ping, [], EMPTY_BODY, NO_DEADLINE, ({ kind }) => {
       this.#verifying.delete(link)
       for (const notify of callbacks) notify(kind === 'reply')
     })

@@ -4,7 +4,7 @@
  */
 import { backoffMs } from '../backoff.ts'
 import type { Link } from '../link.ts'
-import { EMPTY_BODY } from '../link-ports.ts'
+import { EMPTY_BODY, NO_DEADLINE } from '../link-ports.ts'
 import { verbs } from '../verbs.ts'
 import type { Address, MeshPorts } from '../wires.ts'
 import { isRoute, type Route } from './route.ts'
@@ -83,7 +83,7 @@ export class RouteSearch {
     this.#queried.add(neighborId)
     const { ports } = this.#host
     const sentMs = ports.monotonicMs()
-    neighbor.request(verbs.reach, [id, address], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
+    neighbor.request(verbs.reach, [id, address], EMPTY_BODY, NO_DEADLINE, (outcome) => {
       this.#queried.delete(neighborId)
       if (outcome.kind === 'reply')
         this.#onOffer([neighborId, ...outcome.fields[0]], ports.monotonicMs() - sentMs)

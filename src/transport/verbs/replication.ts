@@ -4,6 +4,16 @@ import { bodyBytesMax, longBodyBytesMax } from '../frame.ts'
 import { empty, long, notice, tuple } from '../verb-spec.ts'
 import { bytesOnly, contexts, isFingerprint, values } from './shapes.ts'
 
+const transferReply = {
+  fields: tuple<[applied: number, outdated: number, late: number, refused: number]>(
+    isU32,
+    isU32,
+    isU32,
+    isU32,
+  ),
+  bodyBytesMax: 0,
+} as const
+
 export const replicationVerbs = {
   /**
    * WAIT, from a primary to a replica. The replica first acknowledges pending writes, then replies whether its copies
@@ -219,15 +229,7 @@ export const replicationVerbs = {
     waitsForDisk: true,
     fields: [],
     bodyBytesMax: longBodyBytesMax,
-    reply: {
-      fields: tuple<[applied: number, outdated: number, late: number, refused: number]>(
-        isU32,
-        isU32,
-        isU32,
-        isU32,
-      ),
-      bodyBytesMax: 0,
-    },
+    reply: transferReply,
   },
   /** Like `transfer`, for entries held by a quorum of their owners. */
   transferCommitted: {
@@ -236,15 +238,7 @@ export const replicationVerbs = {
     waitsForDisk: true,
     fields: [],
     bodyBytesMax: longBodyBytesMax,
-    reply: {
-      fields: tuple<[applied: number, outdated: number, late: number, refused: number]>(
-        isU32,
-        isU32,
-        isU32,
-        isU32,
-      ),
-      bodyBytesMax: 0,
-    },
+    reply: transferReply,
   },
   /** Requests nodes of the Merkle tree over the slots two owners share. Body: the parent nodes. */
   tree: {

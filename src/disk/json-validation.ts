@@ -1,0 +1,18 @@
+/** Parses and validates the JSON records that nodes persist and exchange, such as the roster and the owner history. */
+import type { FieldCheck } from '../../gossip/index.ts'
+
+export const hasFields =
+  (checks: Record<string, FieldCheck>): FieldCheck =>
+  (value) =>
+    typeof value === 'object' &&
+    value !== null &&
+    Object.entries(checks).every(([name, check]) => check((value as Record<string, unknown>)[name]))
+
+/** Returns undefined if the text is not valid JSON. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
