@@ -76,12 +76,12 @@ export class DiskFailover {
   #graceEndMs = NEVER
   #stalledSinceMs = NEVER
   #lastFaultMs = 0
-  #linkLostMs = -NEVER
+  #linkLostMs = Number.NEGATIVE_INFINITY
   #probationMs = PROBATION_MS_MIN
   /** When this node returned with a healthy disk, unless it has been restricted again since. */
   #returnedMs: number | undefined
   #needsCatchUp = false
-  readonly #queries = { firstMs: -NEVER, lastMs: -NEVER }
+  readonly #queries = { firstMs: Number.NEGATIVE_INFINITY, lastMs: Number.NEGATIVE_INFINITY }
 
   constructor(deps: DiskFailoverDeps, disk: Disk) {
     this.#deps = deps
@@ -171,10 +171,10 @@ export class DiskFailover {
     if (condition === 'ok' || healthyMs >= this.#probationMs) return UNRESTRICTED
     const target = this.#compareWithPeers(condition)
     if (target !== WITHDRAWN || condition === 'stalled') return target
-    const isOnTrial =
+    const isTestingDisk =
       condition === 'recovering' &&
       (healthyMs >= this.#probationMs / 2 || this.#participation === REPLICA_ONLY)
-    return isOnTrial || this.#isCopyNeeded(nowMs) ? REPLICA_ONLY : WITHDRAWN
+    return isTestingDisk || this.#isCopyNeeded(nowMs) ? REPLICA_ONLY : WITHDRAWN
   }
 
   #compareWithPeers(condition: DiskCondition): Participation {

@@ -109,7 +109,7 @@ function possibleSuccessors(history: History, sinceBirth: number, intact: Histor
 
 /**
  * While members fail and restart, gossip passes through configurations in which no recovery can succeed. Requiring
- * their majorities would block the mesh for nothing, so an intact owner may testify that its attempt failed.
+ * their majorities would block the mesh needlessly, so the history of an intact owner may show that its attempt failed.
  */
 function mayHaveUsed(id: string, { hash }: Configuration, intact: Histories): boolean {
   const entries = intact.get(id)?.entries.filter(({ configuration }) => configuration.hash === hash) ?? []

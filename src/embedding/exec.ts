@@ -9,7 +9,7 @@ import { fromLatin1 } from '../config/tokens.ts'
 import { lostLinesText } from '../log/line-sink.ts'
 import { hideSecrets, readFile, reportErrors } from '../process/arguments.ts'
 import { runChildCommand } from '../process/child-command.ts'
-import { COUNT_ERROR, OWN_FLAGS, readCount } from '../process/local-mesh.ts'
+import { NODE_COUNT_ERROR, OWN_FLAGS, parseNodeCount } from '../process/local-mesh.ts'
 import { standardSink } from '../process/standard-output.ts'
 import { xxhashReady } from '../store/xxhash.ts'
 import type { EmbeddedNode } from './handles.ts'
@@ -25,9 +25,9 @@ export async function runExec(flags: readonly string[], command: readonly string
   // The environment may hold the seeds or the data directory of a real mesh, which a test must never touch.
   const loaded = loadConfig({ argv: flags, environment: {}, readFile, ownFlags: OWN_FLAGS })
   const { config } = loaded
-  const count = readCount(loaded.own.get('nodes') ?? '1')
+  const count = parseNodeCount(loaded.own.get('nodes') ?? '1')
   const errors = [...loaded.errors]
-  if (count === 0) errors.push(COUNT_ERROR)
+  if (count === 0) errors.push(NODE_COUNT_ERROR)
   if (loaded.configFile !== '') errors.push('exec takes no config file: pass directives as flags before --')
   if (count !== 1 && !config.is('mesh')) errors.push('--mesh: several nodes need mesh yes')
   if (errors.length > 0) return reportErrors(errors)
@@ -36,7 +36,7 @@ export async function runExec(flags: readonly string[], command: readonly string
   const nodes = config.is('mesh')
     ? (await startMesh({ ...options, nodes: count })).nodes
     : [await startNode(options)]
-  const exitCode = await runChildCommand(program, args, { ...process.env, ...variablesOf(nodes, config) })
+  const exitCode = await runChildCommand(program, args, { ...process.env, ...environmentFor(nodes, config) })
   // A graceful shutdown takes time, and only matters if the data outlives this process.
   const keepsData = config.is('appendonly') || config.list('seeds').length > 0
   await Promise.all(nodes.map((node) => (keepsData ? node.close() : node.kill())))
@@ -65,7 +65,7 @@ function stderrLog(): (line: string) => void {
 }
 
 /** Sets every variable even without HTTP, because an inherited value may point to a real database. */
-function variablesOf(nodes: readonly EmbeddedNode[], config: Config): Record<string, string> {
+function environmentFor(nodes: readonly EmbeddedNode[], config: Config): Record<string, string> {
   const { httpUrl, url } = nodes[0]!
   const token = config.text('http-token') || config.text('requirepass') || config.text('http-admin-token')
   return {

@@ -22,7 +22,7 @@ function entryOf({ birth, id }: Process): string {
   return fingerprintOf(Buffer.from(`${id},${birth}`)).toString(36)
 }
 
-export function listsProcess(setting: string | undefined, member: Process): boolean {
+export function isProcessExcluded(setting: string | undefined, member: Process): boolean {
   return setting !== undefined && setting !== NONE && setting.split(',').includes(entryOf(member))
 }
 

@@ -1,5 +1,5 @@
 /**
- * Serves the failure detectors of a node's links (transport/failure-detector.ts): exchanges their UDP probes, and
+ * Supports the failure detectors of a node's links (transport/failure-detector.ts): exchanges their UDP probes, and
  * chooses the timeout for each peer.
  *
  * The timeout is `failover-timeout`, and at least `cross-dc-acceptable-pause` for a peer in another data center. A

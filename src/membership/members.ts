@@ -33,7 +33,7 @@ import type { Session } from '../session/session.ts'
 import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { Pool } from '../transport/pool.ts'
 import { verbs } from '../transport/verbs.ts'
-import { EXCLUDED_NODES, encodeExcludedNodes, listsProcess } from './excluded-nodes.ts'
+import { EXCLUDED_NODES, encodeExcludedNodes, isProcessExcluded } from './excluded-nodes.ts'
 import type { ListedMember, MemberList } from './member-list.ts'
 import { decodePreference, PREFERRED_PRIMARY, type Preference } from './preferred-primary.ts'
 import { dcOf, gossipLabel, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
@@ -268,7 +268,7 @@ export class MeshMembers {
   isExcluded(id: string): boolean {
     if (this.#edgeMemberList !== undefined) return this.#edgeMemberList.members.get(id)?.isExcluded === true
     const member = this.agreed.get(id)
-    return member !== undefined && listsProcess(this.setting(EXCLUDED_NODES), member)
+    return member !== undefined && isProcessExcluded(this.setting(EXCLUDED_NODES), member)
   }
 
   /** Gives up this node's slots, or takes them back. Returns false if the setting cannot be changed now. */

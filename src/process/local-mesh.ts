@@ -37,7 +37,7 @@ const PER_NODE_FLAGS: readonly string[] = [
 ]
 export const NODES_DEFAULT = '3'
 export const NODES_MAX = 64
-export const COUNT_ERROR = `--nodes: argument must be a number from 1 to ${NODES_MAX}`
+export const NODE_COUNT_ERROR = `--nodes: argument must be a number from 1 to ${NODES_MAX}`
 const PORT_MAX = 65535
 export const LOOPBACK = '127.0.0.1'
 
@@ -70,8 +70,8 @@ export interface LocalMesh {
 export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTerminal: boolean): LocalMesh {
   const { config } = loaded
   const errors = [...loaded.errors]
-  const count = readCount(loaded.own.get('nodes') ?? NODES_DEFAULT)
-  if (count === 0) errors.push(COUNT_ERROR)
+  const count = parseNodeCount(loaded.own.get('nodes') ?? NODES_DEFAULT)
+  if (count === 0) errors.push(NODE_COUNT_ERROR)
   const first = portsOf(config)
   errors.push(...portErrors(config, count))
   if (errors.length > 0) return { nodes: [], environment: {}, errors }
@@ -126,7 +126,7 @@ function firstPorts(config: Config): [flag: string, port: number][] {
 }
 
 /** Parses the value of `--nodes`. Returns 0 if it is invalid. */
-export function readCount(text: string): number {
+export function parseNodeCount(text: string): number {
   const count = /^[0-9]{1,4}$/.test(text) ? Number(text) : 0
   return count <= NODES_MAX ? count : 0
 }

@@ -48,7 +48,10 @@ async function problemWith(path: string): Promise<string | undefined> {
 /** Errs on the side of true for unexpected errors. */
 export function isListening(path: string): Promise<boolean> {
   return new Promise((done) => {
-    const socket = connect(path, () => done(!!socket.destroy()))
+    const socket = connect(path, () => {
+      socket.destroy()
+      done(true)
+    })
     socket.on('error', ({ code = '' }: NodeJS.ErrnoException) =>
       done(!['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'].includes(code)),
     )

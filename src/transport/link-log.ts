@@ -105,7 +105,7 @@ export function refusalFor(context: LinkContext, remote: string): Buffer | undef
   const { counters, headers, log, ports, repeats } = context
   const { host } = splitAddress(remote)
   counters.refusals.secret++
-  if (!repeats.shouldLog(`stranger ${host}`, ports.monotonicMs())) return undefined
+  if (!repeats.shouldLog(`non-member ${host}`, ports.monotonicMs())) return undefined
   log.report('warning', 'turned-away', joinRefusedText(host, NO_SECRET), {
     address: remote,
     reason: 'secret',

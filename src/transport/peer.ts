@@ -84,7 +84,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   #mayDialAtMs: number
   #mayRenewAtMs = 0
   #mayRerouteAtMs = 0
-  /** From when on the direct path counts as broken, while the peer is down. */
+  /** The time from which the direct path counts as broken, while the peer is down. */
   #needsRouteAtMs = Number.POSITIVE_INFINITY
   #prefersRelayUntilMs = Number.NEGATIVE_INFINITY
   /** The peer's serial number for the last current link that has closed. */

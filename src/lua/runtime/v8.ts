@@ -55,7 +55,7 @@ function collectByFailedAllocation(): void {
   try {
     void new ArrayBuffer(UNAVAILABLE_BYTES)
   } catch {
-    // The failure is the purpose.
+    // The allocation is meant to fail.
   }
 }
 

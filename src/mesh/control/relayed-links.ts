@@ -10,7 +10,7 @@ interface RelayedLinksDeps extends Pick<MeshServices, 'peerStatuses' | 'pool'> {
   readonly eventLog: MeshEventLog
 }
 
-interface Detour {
+interface RelayedLink {
   readonly sinceMs: number
   isReported: boolean
 }
@@ -21,7 +21,7 @@ const REPORT_AFTER_MS = 1500
 export class RelayedLinks {
   readonly #deps: RelayedLinksDeps
   /** By member ID. An entry outlasts a change of route. */
-  readonly #detours = new Map<string, Detour>()
+  readonly #relayedLinks = new Map<string, RelayedLink>()
   #nextPollMs = 0
 
   constructor(deps: RelayedLinksDeps) {
@@ -30,7 +30,7 @@ export class RelayedLinks {
 
   /** The names of the members that this node reaches only through relays, and those of the relays. */
   list(): { to: string; via: string[] }[] {
-    return [...this.#detours]
+    return [...this.#relayedLinks]
       .filter(([, { isReported }]) => isReported)
       .map(([id]) => this.#describe(id))
       .filter(({ via }) => via.length > 0)
@@ -40,7 +40,8 @@ export class RelayedLinks {
     if (nowMs < this.#nextPollMs) return
     this.#nextPollMs = nowMs + POLL_INTERVAL_MS
     const { peerStatuses, pool } = this.#deps
-    for (const id of this.#detours.keys()) if (peerStatuses.get(id) === undefined) this.#detours.delete(id)
+    for (const id of this.#relayedLinks.keys())
+      if (peerStatuses.get(id) === undefined) this.#relayedLinks.delete(id)
     for (const { id } of peerStatuses.all()) {
       const link = pool.upLink(id)
       // Behind a load balancer, a relay is no sign of a fault.
@@ -51,20 +52,20 @@ export class RelayedLinks {
   }
 
   #onRelayed(id: string, nowMs: number): void {
-    const detour = this.#detours.get(id) ?? { sinceMs: nowMs, isReported: false }
-    this.#detours.set(id, detour)
-    if (detour.isReported || nowMs - detour.sinceMs < REPORT_AFTER_MS) return
-    detour.isReported = true
+    const relayedLink = this.#relayedLinks.get(id) ?? { sinceMs: nowMs, isReported: false }
+    this.#relayedLinks.set(id, relayedLink)
+    if (relayedLink.isReported || nowMs - relayedLink.sinceMs < REPORT_AFTER_MS) return
+    relayedLink.isReported = true
     const { to, via } = this.#describe(id)
     this.#deps.eventLog.report('warning', 'link-relayed', relayed(to, via), { nodes: [to], via })
   }
 
   #onDirect(id: string, nowMs: number): void {
-    const detour = this.#detours.get(id)
-    this.#detours.delete(id)
-    if (!detour?.isReported) return
+    const relayedLink = this.#relayedLinks.get(id)
+    this.#relayedLinks.delete(id)
+    if (!relayedLink?.isReported) return
     const { to } = this.#describe(id)
-    const ms = Math.round(nowMs - detour.sinceMs)
+    const ms = Math.round(nowMs - relayedLink.sinceMs)
     this.#deps.eventLog.report('notice', 'link-direct', directAgain(to, ms), { nodes: [to], ms })
   }
 

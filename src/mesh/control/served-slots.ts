@@ -61,7 +61,7 @@ export class ServedSlots {
   readonly #outage = new GracePeriod()
   readonly #partialOutage = new GracePeriod()
   readonly #stall = new GracePeriod()
-  readonly #plateau = new GracePeriod()
+  readonly #unchangedAvailability = new GracePeriod()
   readonly #progress = { recovered: 0, atMs: Number.NEGATIVE_INFINITY }
   /** The sum of the change counters of the roles and the reports at the last update. */
   #changeCount = -1
@@ -127,7 +127,8 @@ export class ServedSlots {
     const missingCount = SLOT_COUNT - this.availableCount
     this.isStalled = this.#stall.hasExpired(!this.#servesOwnSlots, nowMs)
     this.isSettled =
-      this.#plateau.hasExpired(this.availableCount === previousCount, nowMs) || missingCount === 0
+      this.#unchangedAvailability.hasExpired(this.availableCount === previousCount, nowMs) ||
+      missingCount === 0
     this.unservedCount = this.#partialOutage.hasExpired(missingCount > 0, nowMs) ? missingCount : failedCount
     this.isServing = !this.#outage.hasExpired(this.#shouldClientsLeave, nowMs) && failedCount < SLOT_COUNT
     if (failedCount < SLOT_COUNT) return

@@ -31,7 +31,7 @@ import type { MeshServices } from '../../membership/services.ts'
 import type { Claims } from '../../replication/ownership/claims.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { CommitTimes } from './commit-times.ts'
-import { type Failover, SIGNIFICANT_MS } from './failover.ts'
+import { type Failover, SIGNIFICANT_DIFFERENCE_MS } from './failover.ts'
 
 export interface AutomaticFailoverDeps
   extends Pick<MeshServices, 'members' | 'node' | 'pool' | 'recovery' | 'roles' | 'selfId'> {
@@ -47,9 +47,9 @@ const PROBLEM_DURATION_MS = 5000
 /** Each replica waits this much longer than the next better one. */
 const STAGGER_MS = 2000
 /** A commit time that not even an operator's choice justifies. */
-const EXCESSIVE_MS = 250
+const EXCESSIVE_COMMIT_MS = 250
 /** A replica with a longer commit time would do no better than a stalled primary. */
-const USABLE_MS = 1000
+const USABLE_COMMIT_MS = 1000
 const [COOLDOWN_MS_MIN, COOLDOWN_MS_MAX] = [60_000, 3_600_000]
 const UNSTABLE_WINDOW_MS = 600_000
 
@@ -61,9 +61,10 @@ export class AutomaticFailover {
   #nextCheckMs = Number.NEGATIVE_INFINITY
   /** The primary may have a problem, so measurements continue in idle mode. */
   #isWatching = false
-  /** The failed primary for which this node stands in, and the last process that it has replaced. */
+  /** The failed primary that this node is replacing. */
   #failedId: string | undefined
-  #replaced = { process: '', atMs: 0 }
+  /** The last process that this node has replaced. */
+  #replaced = { processKey: '', atMs: 0 }
   /** `Claims.learnedCount` when this node last replaced `#failedId`. It rises if another owner is elected since. */
   #learnedCountAtReplacement: number | undefined
 
@@ -98,9 +99,10 @@ export class AutomaticFailover {
     const { learnedCount } = replication.claims
     if (learnedCount === this.#learnedCountAtReplacement) return
     this.#learnedCountAtReplacement = learnedCount
-    const process = `${id} ${members.agreed.get(id)?.birth}`
-    const isRepeated = process === this.#replaced.process && nowMs - this.#replaced.atMs < UNSTABLE_WINDOW_MS
-    this.#replaced = { process, atMs: nowMs }
+    const processKey = `${id} ${members.agreed.get(id)?.birth}`
+    const isRepeated =
+      processKey === this.#replaced.processKey && nowMs - this.#replaced.atMs < UNSTABLE_WINDOW_MS
+    this.#replaced = { processKey, atMs: nowMs }
     // The role does not move, so there is no cooldown: this node may itself be a poor choice.
     if (isRepeated && members.agreed.has(id) && members.preferredId !== selfId)
       failover.takeOver({ reason: 'unstable', streak: 0, isForced: true }, () => {})
@@ -132,13 +134,15 @@ export class AutomaticFailover {
     const primary = this.#times.of(primaryId)
     if (primary === undefined) return undefined
     const { commitMs } = this.#times.own
-    if (primary.isStalled) return commitMs < USABLE_MS ? 'stalled' : undefined
-    const limitMs = 2 * commitMs + SIGNIFICANT_MS + noiseMs
+    if (primary.isStalled) return commitMs < USABLE_COMMIT_MS ? 'stalled' : undefined
+    const limitMs = 2 * commitMs + SIGNIFICANT_DIFFERENCE_MS + noiseMs
     if (primary.commitMs <= limitMs) return undefined
     const { preference } = members
     const wasRequested = preference?.id === primaryId && preference.reason === 'manual'
     const isChosen = wasRequested || failover.priorityOf(primaryId) < failover.priorityOf(selfId)
-    return !isChosen || primary.commitMs > EXCESSIVE_MS || primary.localMs > limitMs ? 'slow' : undefined
+    return !isChosen || primary.commitMs > EXCESSIVE_COMMIT_MS || primary.localMs > limitMs
+      ? 'slow'
+      : undefined
   }
 
   /** The number of recent automatic moves that led to this primary. */
@@ -154,7 +158,7 @@ export class AutomaticFailover {
     const primaryMs = this.#times.of(primaryId)!.commitMs
     const ownMs = Math.round(this.#times.own.commitMs)
     // Such a primary may never finish replaying its hints.
-    const isForced = reason === 'stalled' || primaryMs > EXCESSIVE_MS
+    const isForced = reason === 'stalled' || primaryMs > EXCESSIVE_COMMIT_MS
     node.idleMode.end()
     failover.takeOver({ reason, streak, isForced }, (refusal) => {
       const fields = { nodes: [name], reason, primaryMs, ownMs }

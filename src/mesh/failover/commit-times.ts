@@ -135,7 +135,7 @@ export class CommitTimes {
     if (node.idleMode.isOn && !isNeeded && !isWatched) return
     this.#wasProbed = false
     this.#nextRoundMs = nowMs + ROUND_INTERVAL_MS
-    this.#followOwners()
+    this.#updatePeers()
     if (this.#peers.size === 0) return
     const timerMs = (++this.#roundCount * TIMER_STEP_MS) % TIMER_MS_MAX
     const dueMs = clock.monotonicMs() + timerMs
@@ -144,7 +144,7 @@ export class CommitTimes {
       if (!peer.isProbing && this.#deps.isPeerAlive(id)) this.#probe(id, peer)
   }
 
-  #followOwners(): void {
+  #updatePeers(): void {
     const { roles } = this.#deps
     const ids = roles.isSinglePrimary ? roles.peersOf(0) : []
     for (const id of this.#peers.keys()) if (!ids.includes(id)) this.#peers.delete(id)

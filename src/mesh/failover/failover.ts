@@ -79,7 +79,7 @@ interface Takeover extends TakeoverOptions {
 }
 
 /** Smaller differences between commit times do not matter for the choice of a primary. */
-export const SIGNIFICANT_MS = 20
+export const SIGNIFICANT_DIFFERENCE_MS = 20
 
 const POLL_INTERVAL_MS = 10
 /** Shorter than any failover timeout, so an isolated target loses its quorum before it stops waiting for the primary. */
@@ -181,7 +181,7 @@ export class Failover {
   get candidateIds(): string[] {
     const { roles } = this.#deps
     const slownessOf = (id: string): number =>
-      Math.floor((this.commitTimes.of(id)?.commitMs ?? 0) / SIGNIFICANT_MS)
+      Math.floor((this.commitTimes.of(id)?.commitMs ?? 0) / SIGNIFICANT_DIFFERENCE_MS)
     return roles
       .ownersOf(0)
       .filter((id) => id !== roles.primaryId(0) && this.#isEligible(id))

@@ -43,7 +43,7 @@ const OUTAGE_GAP_MS_MAX = 20_000
 const [RECOVERY_MS_MIN, RECOVERY_MS_MAX] = [20_000, 80_000]
 const RELAPSE_WINDOW_MS = 300_000
 
-type Contact = 'fast' | 'slow' | 'lost'
+type Connectivity = 'fast' | 'slow' | 'lost'
 
 export class SlowOwner {
   readonly #deps: SlowOwnerDeps
@@ -66,17 +66,17 @@ export class SlowOwner {
   onTick(nowMs: number): void {
     const { busy, node, peerStatuses, pool, roles, selfId } = this.#deps
     const isRanked = !roles.isSinglePrimary && roles.table.members.includes(selfId)
-    const contact = isRanked ? this.#contact : 'fast'
+    const connectivity = isRanked ? this.#connectivity : 'fast'
     const lateMs = nowMs - pool.context.tickDueMs
     const hasPaused = isRanked && lateMs >= PAUSE_MS_MIN && !busy.wasReportedBusy(lateMs)
-    if (hasPaused || (contact === 'lost' && !this.#wasLost)) this.#onOutage(nowMs)
-    this.#wasLost = contact === 'lost'
-    const hasSlowQuorum = isRanked && contact === 'fast' && this.#hasSlowQuorum
+    if (hasPaused || (connectivity === 'lost' && !this.#wasLost)) this.#onOutage(nowMs)
+    this.#wasLost = connectivity === 'lost'
+    const hasSlowQuorum = isRanked && connectivity === 'fast' && this.#hasSlowQuorum
     // An idle node rarely pings, so one slow round trip would count for too long.
     const areSamplesStale = node.idleMode.isOn || lateMs >= PAUSE_MS_MIN
-    if (contact !== 'slow' || areSamplesStale) this.#lastFastMs = nowMs
+    if (connectivity !== 'slow' || areSamplesStale) this.#lastFastMs = nowMs
     if (!hasSlowQuorum || areSamplesStale) this.#lastFastQuorumsMs = nowMs
-    if (contact === 'slow' || hasSlowQuorum) this.#lastSymptomMs = nowMs
+    if (connectivity === 'slow' || hasSlowQuorum) this.#lastSymptomMs = nowMs
     if (nowMs - this.#lastOutageMs >= OUTAGE_GAP_MS_MAX) this.#outages = 0
     const isSlow = peerStatuses.isLocalSlow
       ? nowMs - this.#lastSymptomMs < this.#recoveryMs
@@ -98,7 +98,7 @@ export class SlowOwner {
 
   get #isCutOff(): boolean {
     const { pool, roles, selfId } = this.#deps
-    if (!roles.table.members.includes(selfId) || this.#contact !== 'lost') return false
+    if (!roles.table.members.includes(selfId) || this.#connectivity !== 'lost') return false
     return pool.neighbors().some(({ roundTrip }) => roundTrip.latestMs > ROUND_TRIP_MS_MAX)
   }
 
@@ -133,7 +133,7 @@ export class SlowOwner {
   }
 
   /** The quality of the links to the nearest majority of the owners. */
-  get #contact(): Contact {
+  get #connectivity(): Connectivity {
     const { pool, roles } = this.#deps
     const { members } = roles.table
     let linkedCount = 0

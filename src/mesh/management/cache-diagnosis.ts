@@ -15,7 +15,7 @@ interface Cause {
   advice(roundTripMs: number): string
 }
 
-/** From this round-trip time on, a reply cache is worth suggesting. */
+/** The minimum round-trip time for which a reply cache is suggested. */
 const DISTANT_MS = 10
 const RECOMMENDED_ROUND_TRIPS = 5
 const EVICTIONS_MIN = 1000

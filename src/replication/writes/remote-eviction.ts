@@ -8,7 +8,7 @@
  * node, because a replica that cannot store a write would leave it uncommitted. A full disk has this effect only if
  * the other owners are not a quorum (disk/disk-failover.ts).
  *
- * A peer that missed the end of that condition would refuse writes for ever. The state is therefore sent until it is
+ * A peer that missed the end of that condition would refuse writes forever. The state is therefore sent until it is
  * acknowledged, and again on each new link: a reconnect may look like a seamless switch to one of the two nodes.
  */
 

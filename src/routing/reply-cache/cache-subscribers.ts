@@ -346,7 +346,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     subscriber.hasEnded = true
     subscriber.id = NO_SUBSCRIPTION
     subscriber.sequence = subscriber.currentLink = 0
-    // A retiring link still carries replies, which could overtake the news on its successor.
+    // A retiring link still carries replies, which could overtake this notification on its successor.
     for (const link of this.#deps.pool.linksTo(subscriber.peerId)) this.#send(subscriber, link)
     if (this.count > 0) return
     this.#invalidateEverywhere()

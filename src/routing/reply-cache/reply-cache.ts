@@ -41,7 +41,7 @@ export interface ReplyCacheDeps extends SubRequestDeps {
 }
 
 /** A slot with entries has been assigned to another primary, which may never get a quorum. */
-interface Move {
+interface PrimaryMove {
   readonly slot: number
   readonly atMs: number
 }
@@ -72,9 +72,9 @@ export class ReplyCache {
   readonly #subscriptions = new Map<string, Subscription>()
   /** For each slot with entries, the primary that they came from. */
   readonly #origins = new Map<number, string>()
-  #move: Move | undefined = undefined
+  #move: PrimaryMove | undefined = undefined
   /** Set after a move or a new link, until something shows that a primary serves (`onData`). */
-  #doubt: { readonly appliedCount: number } | undefined = undefined
+  #pendingChange: { readonly appliedCount: number } | undefined = undefined
   #atResize = { reads: 0, evictions: 0 }
   /** The start of the current turn, which is after its requests arrived. */
   readonly #now: Instant
@@ -156,7 +156,8 @@ export class ReplyCache {
     this.#now.monotonicMs = clock.monotonicMs()
     this.#now.wallMs = clock.wallMs()
     // Clients can read a replica's own copy, with READONLY or under a lease.
-    if (this.#doubt !== undefined && this.#doubt.appliedCount !== this.#deps.appliedCount()) this.onData()
+    if (this.#pendingChange !== undefined && this.#pendingChange.appliedCount !== this.#deps.appliedCount())
+      this.onData()
   }
 
   /** Whether the request goes through the cache. The session's consistency levels must have been determined. */
@@ -334,7 +335,10 @@ export class ReplyCache {
     return subscription
   }
 
-  /** A proof counts from its request, because its reply may have waited in a buffer for any length of time. */
+  /**
+   * A proof counts from its request, because its reply may have waited in a buffer for any length of time.
+   * This is a method so that the simulator can break the rule, and check that the violation is detected.
+   */
   proofStart(requested: Instant): Instant {
     return requested
   }
@@ -354,7 +358,7 @@ export class ReplyCache {
   }
 
   /** Otherwise, a node that has only hits would use up its whole bound after each failover. */
-  #probeSuccessor({ atMs, slot }: Move): void {
+  #probeSuccessor({ atMs, slot }: PrimaryMove): void {
     const { pool, roles } = this.#deps
     const primaryId = roles.primaryId(slot)
     if (primaryId === undefined || !pool.isUp(primaryId)) return
@@ -366,7 +370,7 @@ export class ReplyCache {
   /** Called before the replies of a forwarded frame are delivered. */
   onReplies(peerId: string, bytes: Buffer, start: number, end: number): void {
     if (!this.isOn) return
-    if (this.#doubt === undefined || !hasOnlyRefusals(bytes, start, end)) this.onDataFrom(peerId)
+    if (this.#pendingChange === undefined || !hasOnlyRefusals(bytes, start, end)) this.onDataFrom(peerId)
     if (this.hedges.isEmpty) return
     this.#areHedgesDue = true
     this.#deps.wake()
@@ -378,7 +382,7 @@ export class ReplyCache {
     if (peer.isEdge) return
     const [id, sequence] = fields
     const subscription = this.#subscriptionTo(peer.id)
-    // The end of a subscription may be the first news of it, while its fills are still waiting for a quorum.
+    // The first frame about a subscription may report its end, while its fills are still waiting for a quorum.
     const hasEnded = id === NO_SUBSCRIPTION
     if (hasEnded || id !== subscription.id) {
       if (hasEnded || subscription.id !== NO_SUBSCRIPTION) this.onInvalidationsLost(subscription)
@@ -405,7 +409,7 @@ export class ReplyCache {
     const subscription = this.#subscriptions.get(peerId)
     if (subscription !== undefined) {
       subscription.onLinkUp()
-      this.#beginDoubt()
+      this.#notePendingChange()
     }
     for (const [id, { mayHaveEntries }] of this.#subscriptions)
       if (!mayHaveEntries && !this.#deps.pool.isUp(id)) this.#subscriptions.delete(id)
@@ -419,14 +423,14 @@ export class ReplyCache {
       if (subscription.primaryId !== peerId) subscription.suspend()
   }
 
-  #beginDoubt(): void {
-    this.#doubt ??= { appliedCount: this.#deps.appliedCount() }
+  #notePendingChange(): void {
+    this.#pendingChange ??= { appliedCount: this.#deps.appliedCount() }
   }
 
   /** Something has arrived that may show a client a write of a primary that does not track the cached keys. */
   onData(): void {
-    if (this.#doubt === undefined) return
-    this.#doubt = undefined
+    if (this.#pendingChange === undefined) return
+    this.#pendingChange = undefined
     for (const subscription of this.#subscriptions.values()) subscription.discardProofOfFormerLink()
     if (this.#move !== undefined) this.#clear()
   }
@@ -440,7 +444,7 @@ export class ReplyCache {
     for (const [slot, originId] of this.#origins) {
       if ((roles.primaryId(slot) ?? originId) === originId) continue
       this.#move ??= { slot, atMs: clock.monotonicMs() }
-      this.#beginDoubt()
+      this.#notePendingChange()
       return
     }
   }

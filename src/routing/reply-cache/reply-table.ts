@@ -82,7 +82,7 @@ export class ReplyTable {
   readonly #byKey = new Map<number, Entry>()
   /** Created on first use, because most nodes cache nothing. */
   #arena: Arena | null = null
-  /** Lets `clear` disown the entries that fills and hedges refer to, without visiting them. */
+  /** Lets `clear` invalidate the entries that fills and hedges refer to, without visiting them. */
   #generation = 0
 
   constructor(secret: HashSecret) {

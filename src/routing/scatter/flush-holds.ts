@@ -21,7 +21,7 @@ export class FlushHolds {
   readonly #deps: RoutingDeps
   /** The number of each coordinator's latest hold. A coordinator's own hold keeps it from starting a second flush. */
   readonly #byCoordinator = new Map<string, number>()
-  #lastNumber = 0
+  #lastHoldNumber = 0
 
   constructor(deps: RoutingDeps) {
     this.#deps = deps
@@ -29,11 +29,11 @@ export class FlushHolds {
 
   /** Starts or renews a hold. */
   hold(coordinatorId: string): void {
-    const number = ++this.#lastNumber
-    this.#byCoordinator.set(coordinatorId, number)
+    const holdNumber = ++this.#lastHoldNumber
+    this.#byCoordinator.set(coordinatorId, holdNumber)
     this.#deps.parking.hold()
     this.#deps.clock.after(HOLD_MS, () => {
-      if (this.#byCoordinator.get(coordinatorId) === number) this.release(coordinatorId)
+      if (this.#byCoordinator.get(coordinatorId) === holdNumber) this.release(coordinatorId)
     })
   }
 

@@ -44,7 +44,7 @@ import {
 } from '../link-ports.ts'
 import { verbs } from '../verbs.ts'
 import type { Address, Wire, WireEvents, WireLayer, Wires } from '../wires.ts'
-import { enteringAt, isRoute, NO_ROUTE, type Route } from './route.ts'
+import { isRoute, NO_ROUTE, type Route, withFirstRelay } from './route.ts'
 import { Splice, type SpliceOwner } from './splice.ts'
 import { Tunnel } from './tunnel.ts'
 
@@ -240,7 +240,7 @@ export class Relays {
   }
 
   #actualRoute(requested: Route, peer: PeerIdentity): Route {
-    return peer.isEdge && requested[0] === peer.id ? enteringAt(requested, this.#selfId) : requested
+    return peer.isEdge && requested[0] === peer.id ? withFirstRelay(requested, this.#selfId) : requested
   }
 
   /** A balancer may choose a frozen node, which does not justify waiting for the usual deadline of a handshake. */
@@ -263,7 +263,7 @@ export class Relays {
       refusalOf: () => undefined,
       onReady: (link) => {
         this.#dialing.delete(link)
-        if (link.peer.id !== peer.id) onRerouted?.(enteringAt(route, link.peer.id).slice(1, -1))
+        if (link.peer.id !== peer.id) onRerouted?.(withFirstRelay(route, link.peer.id).slice(1, -1))
         tunnel.onAccepted()
       },
       onGoodbye() {},

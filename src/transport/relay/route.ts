@@ -21,7 +21,7 @@ export const isRoute: FieldCheck<Route> = (value) =>
   new Set(value).size === value.length
 
 /** The route of a connection that a load balancer has passed to the node `id`, whichever first relay was intended. */
-export function enteringAt(route: Route, id: string): Route {
+export function withFirstRelay(route: Route, id: string): Route {
   const at = route.indexOf(id)
   return [route[0]!, id, ...route.slice(Math.max(at, 1) + 1)]
 }

@@ -6,7 +6,7 @@ import test from 'node:test'
 import {
   EXCLUDED_NODES_MAX,
   encodeExcludedNodes,
-  listsProcess,
+  isProcessExcluded,
 } from '../../../src/membership/excluded-nodes.ts'
 
 test('the longest list fits in a setting, and does not apply to a restarted node', () => {
@@ -14,7 +14,7 @@ test('the longest list fits in a setting, and does not apply to a restarted node
   const restarted = { id: 'node0', birth: 2 }
   const setting = encodeExcludedNodes(members)!
   assert.ok(setting.length <= 256)
-  assert.ok(members.every((member) => listsProcess(setting, member)))
-  assert.equal(listsProcess(setting, restarted), false)
+  assert.ok(members.every((member) => isProcessExcluded(setting, member)))
+  assert.equal(isProcessExcluded(setting, restarted), false)
   assert.equal(encodeExcludedNodes([...members, restarted]), undefined)
 })
