@@ -11,6 +11,8 @@ const NATIVE_PLAIN_MIN = 1e-6
 const PLAIN_ZEROS_MAX = 7
 const PLAIN_DECIMALS_MAX = 6
 const PLAIN_EXPONENT_MAX = 3
+/** Matches exponential notation whose 17th digit is even, and is followed by exactly one half. */
+const TIE_AFTER_EVEN_DIGIT = /^.{17}[02468]50*e/
 
 /** The usual format: the shortest text that identifies the double. */
 export function formatDouble(x: number): string {
@@ -42,9 +44,10 @@ export function formatSeventeenDigits(x: number): string {
   if (x < 0) return `-${formatSeventeenDigits(-x)}`
   // JavaScript rounds a tie up, and C to even. A tie has exactly 18 digits, and so at most 25 binary places.
   const mayBeTie = Number.isInteger(x * 2 ** 25)
-  const roundsDown = mayBeTie && /^.{17}[02468]50*e/.test(x.toExponential(60))
+  const roundsDown = mayBeTie && TIE_AFTER_EVEN_DIGIT.test(x.toExponential(60))
   const text = x.toExponential(roundsDown ? 17 : 16)
   const exponent = Number(text.slice(text.indexOf('e') + 1))
+  // Keep 17 digits and the decimal point, without trailing zeros.
   let end = 18
   while (text[end - 1] === '0') end--
   const digits = text[0] + text.slice(2, end)

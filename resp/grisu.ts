@@ -11,12 +11,18 @@ interface BinaryFloat {
 }
 
 const HIDDEN_BIT = 1n << 52n
+/** The exponent field in the high word of a double. */
+const EXPONENT_MASK = 0x7ff00000
+/** The bias of IEEE 754, plus 52 because the significand is treated as an integer. */
+const EXPONENT_BIAS = 1023 + 52
+/** Veltkamp's constant, which splits a significand into two halves whose products are exact. */
+const SPLIT_FACTOR = 2 ** 27 + 1
 /** A double is scaled by every eighth power of ten, so that 32 to 60 of its 64 bits are fractional. */
 const POWER_MIN = -348
 const POWER_STEP = 8
 const FRACTION_BITS_MAX = 60
 /** An upper bound for the rounding errors of Grisu2, relative to half the gap between two doubles. */
-const ERROR_SHARE = 1 / 256
+const RELATIVE_ERROR_MAX = 1 / 256
 /** The powers of ten that are exact as doubles. */
 const EXACT_POWERS = Float64Array.from({ length: 23 }, (_, power) => Number(`1e${power}`))
 
@@ -41,14 +47,14 @@ export function hasNativeDigits(x: number, decimals: number): boolean {
   const distance = Math.abs(fraction - Math.round(fraction))
   // Clearing the significand leaves the power of two below x.
   bits.setFloat64(0, x)
-  bits.setUint32(0, bits.getUint32(0) & 0x7ff00000)
+  bits.setUint32(0, bits.getUint32(0) & EXPONENT_MASK)
   bits.setUint32(4, 0)
   const halfGap = bits.getFloat64(0) * (Number.EPSILON / 2) * scale
-  return distance + halfGap * ERROR_SHARE < Math.min(halfGap, 0.5)
+  return distance + halfGap * RELATIVE_ERROR_MAX < Math.min(halfGap, 0.5)
 }
 
 function highHalfOf(x: number): number {
-  const spread = x * (2 ** 27 + 1)
+  const spread = x * SPLIT_FACTOR
   return spread - (spread - x)
 }
 
@@ -93,7 +99,7 @@ function decompose(x: number): BinaryFloat {
   const fraction = bits.getBigUint64(0) % HIDDEN_BIT
   return {
     significand: biasedExponent === 0 ? fraction : fraction + HIDDEN_BIT,
-    exponent: Math.max(biasedExponent, 1) - 1075,
+    exponent: Math.max(biasedExponent, 1) - EXPONENT_BIAS,
   }
 }
 

@@ -63,10 +63,11 @@ export class CommandSpecs {
     const info = this.#infos.get(name)
     if (info === undefined) return { access: 'write', key: undefined }
     const [, , flags, firstKey, lastKey] = info
-    const blocksOnKeys = flags.includes('blocking') && info[8].length > 0
+    const keySpecs = info[8]
+    const blocksOnKeys = flags.includes('blocking') && keySpecs.length > 0
     return {
       access: flags.includes('readonly') ? 'read' : /^(?:eval|fcall)/.test(name) ? 'script' : 'write',
-      key: firstKey > 0 ? args[firstKey] : movableKey(info[8][0], args),
+      key: firstKey > 0 ? args[firstKey] : movableKey(keySpecs[0], args),
       blockMs: blocksOnKeys ? blockMsOf(name, args) : 0,
       isOneKey: firstKey > 0 && firstKey === lastKey && !flags.includes('movablekeys'),
       canRunOnReplica: flags.includes('readonly') && !BOUND_TO_PRIMARY.test(name),

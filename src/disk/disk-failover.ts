@@ -59,7 +59,8 @@ export interface DiskFailoverDeps
 
 /** Time for the announcements of other nodes to arrive (rule 2). */
 const GRACE_MS = 500
-const [PROBATION_MS_MIN, PROBATION_MS_MAX] = [6000, 300_000]
+const PROBATION_MS_MIN = 6000
+const PROBATION_MS_MAX = 300_000
 /** A fault within this time of the last return is a relapse. */
 const RELAPSE_MS = 600_000
 /** Recovery queries that keep arriving for this long, without a gap as long, show that a peer needs this copy. */

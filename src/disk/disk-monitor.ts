@@ -13,7 +13,8 @@ const SLOW_MS = 1000
 /** A sync that takes this long misses every deadline of the replication protocol. */
 const STALLED_MS = 2000
 /** A slow disk is healthy again after this many consecutive syncs within `FAST_MS`. */
-const [FAST_SYNCS_MIN, FAST_MS] = [3, 500]
+const FAST_SYNCS_MIN = 3
+const FAST_MS = 500
 /** A longer gap between polls means that the process was not running. */
 const POLL_GAP_MS_MAX = 250
 /** Extra time for large syncs, so that one huge value is not mistaken for a fault. */

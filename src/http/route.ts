@@ -144,7 +144,11 @@ export function errorResponse({ code, error, status }: Problem): HttpResponse {
 
 /** JSON.parse needs about 50 bytes of heap per value, and heap exhaustion kills the process. */
 export const JSON_VALUES_MAX = 500_000
-const [QUOTE, COMMA, OPEN, BACKSLASH, OPEN_OBJECT] = [34, 44, 91, 92, 123]
+const QUOTE = 34
+const COMMA = 44
+const OPEN = 91
+const BACKSLASH = 92
+const OPEN_OBJECT = 123
 
 /** Returns undefined if the body is not valid JSON or has too many values. */
 export function jsonOf(body: Buffer): unknown {

@@ -22,7 +22,8 @@ import { type VerbSpec, verbs } from '../transport/verbs.ts'
 
 type OnValue = Parameters<FindValues>[1]
 
-const [LINE_FEED, BULK_STRING] = [0x0a, 0x24]
+const LINE_FEED = 0x0a
+const BULK_STRING = 0x24
 const VERBATIM_STRING = 0x3d
 
 /** Returns undefined if compression is off. */

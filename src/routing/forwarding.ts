@@ -141,6 +141,7 @@ const TRIES_MIN = 9
 const TRIES_MAX = 64
 const RETRY_PERIOD_MS = 3000
 const RETRY_DELAY_MS = 40
+const RETRY_DOUBLINGS_MAX = 4
 /**
  * The first refusal of a permit is routine after a failover. Further ones mean that the primary or the network is slow, so the
  * window doubles each time, up to more than `busy-timeout`.
@@ -658,7 +659,7 @@ export class Forwards {
     this.counters.rerouted++
     // The first delay is skipped if another node appears to be the primary, so the backoff only starts after the
     // second.
-    const delayMs = RETRY_DELAY_MS * 2 ** Math.min(Math.max(0, count - 1), 4)
+    const delayMs = RETRY_DELAY_MS * 2 ** Math.min(Math.max(0, count - 1), RETRY_DOUBLINGS_MAX)
     this.#sendLater(item, { ...item.tries, count: count + 1, sinceMs }, triedId, request, delayMs)
   }
 

@@ -32,9 +32,13 @@ export interface NodeMeta {
   readonly hostname?: string
 }
 
-const [READY, SLOW, SEEDLESS] = [1, 2, 4]
+const READY = 1
+const SLOW = 2
+const SEEDLESS = 4
 /** The flags also hold the disk status: one bit, and above it the index of the condition. */
-const [WITHDRAWN, CONDITION_SHIFT, CONDITION_MASK] = [16, 5, 7]
+const WITHDRAWN = 16
+const CONDITION_SHIFT = 5
+const CONDITION_MASK = 7
 const HEALTHY_DISK: DiskStatus = { condition: 'ok', isWithdrawn: false }
 const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, host: '', name: '' }
 

@@ -18,6 +18,7 @@ export interface Probe {
 const PROBE_MAGIC = 0x48434d50
 const REPLY_MAGIC = 0x48434d52
 const ID_BYTES = 40
+const SEQUENCE_AT = 4
 const SENDER_AT = 12
 const RECEIVER_AT = SENDER_AT + ID_BYTES
 const PROBE_BYTES = RECEIVER_AT + ID_BYTES
@@ -25,7 +26,7 @@ const PROBE_BYTES = RECEIVER_AT + ID_BYTES
 export function encodeProbe({ isReply, receiverId, senderId, sequence }: Probe): Uint8Array {
   const bytes = Buffer.alloc(PROBE_BYTES)
   bytes.writeUInt32BE(isReply ? REPLY_MAGIC : PROBE_MAGIC, 0)
-  bytes.writeDoubleBE(sequence, 4)
+  bytes.writeDoubleBE(sequence, SEQUENCE_AT)
   bytes.write(senderId, SENDER_AT, 'latin1')
   bytes.write(receiverId, RECEIVER_AT, 'latin1')
   return bytes
@@ -36,7 +37,7 @@ export function decodeProbe(datagram: Uint8Array): Probe | undefined {
   if (datagram.length !== PROBE_BYTES) return undefined
   const bytes = Buffer.from(datagram.buffer, datagram.byteOffset, datagram.byteLength)
   const magic = bytes.readUInt32BE(0)
-  const sequence = bytes.readDoubleBE(4)
+  const sequence = bytes.readDoubleBE(SEQUENCE_AT)
   if ((magic !== PROBE_MAGIC && magic !== REPLY_MAGIC) || !isCount(sequence)) return undefined
   return {
     isReply: magic === REPLY_MAGIC,

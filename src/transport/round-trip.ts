@@ -6,6 +6,8 @@
 
 const SMOOTHED_WEIGHT = 1 / 8
 const VARIATION_WEIGHT = 1 / 4
+/** K in RFC 6298. */
+const VARIATION_FACTOR = 4
 const RECENT_COUNT = 5
 /** See `timeoutMs`. */
 const MEDIAN_FACTOR = 3
@@ -34,7 +36,8 @@ export class RoundTrip {
    * because a single garbage collection would otherwise delay failovers for several seconds.
    */
   get timeoutMs(): number {
-    return Math.min(ROUND_TRIP_MS_MAX, this.smoothedMs + 4 * this.variationMs, MEDIAN_FACTOR * this.#medianMs)
+    const tcpTimeoutMs = this.smoothedMs + VARIATION_FACTOR * this.variationMs
+    return Math.min(ROUND_TRIP_MS_MAX, tcpTimeoutMs, MEDIAN_FACTOR * this.#medianMs)
   }
 
   add(elapsedMs: number): void {

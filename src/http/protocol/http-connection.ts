@@ -68,7 +68,10 @@ const TOO_SLOW = problem(408, 'TOO_SLOW', 'the request did not arrive in time')
 const HEAD_END = Buffer.from('\r\n\r\n')
 /** A closing connection discards input for this long, because a reset could destroy the response (RFC 9112 9.6). */
 const LINGER_MS = 2000
-const [CR, LF, LETTER_A, LETTER_Z] = [13, 10, 65, 90]
+const CR = 13
+const LF = 10
+const LETTER_A = 65
+const LETTER_Z = 90
 
 export class HttpConnection {
   /** Output that the kernel has not accepted yet. */

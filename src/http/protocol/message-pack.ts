@@ -5,10 +5,20 @@
 import { Buffer } from 'node:buffer'
 import { ByteWriter } from '../../store/byte-writer.ts'
 
-const [FIXMAP, FIXARRAY, FIXSTR, NIL, FALSE, TRUE] = [0x80, 0x90, 0xa0, 0xc0, 0xc2, 0xc3]
-const [BIN8, BIN16, FLOAT64, UINT16, INT64, STR16, ARRAY16, MAP16] = [
-  0xc4, 0xc5, 0xcb, 0xcd, 0xd3, 0xda, 0xdc, 0xde,
-]
+const FIXMAP = 0x80
+const FIXARRAY = 0x90
+const FIXSTR = 0xa0
+const NIL = 0xc0
+const FALSE = 0xc2
+const TRUE = 0xc3
+const BIN8 = 0xc4
+const BIN16 = 0xc5
+const FLOAT64 = 0xcb
+const UINT16 = 0xcd
+const INT64 = 0xd3
+const STR16 = 0xda
+const ARRAY16 = 0xdc
+const MAP16 = 0xde
 
 export class MessagePackWriter {
   readonly #out = new ByteWriter()

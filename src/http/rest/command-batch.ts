@@ -11,7 +11,8 @@ import { ByteWriter } from '../../store/byte-writer.ts'
 import { accessHint, allows } from '../http-admission.ts'
 import type { Access, Requester } from '../route.ts'
 
-const [BULK, ARRAY] = [36, 42]
+const BULK = 36
+const ARRAY = 42
 
 /** The error for an omitted command. `position` is the number of commands sent before it. */
 export interface Refusal {

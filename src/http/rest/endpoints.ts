@@ -28,7 +28,12 @@ export const BAD_ESCAPE = 'ERR malformed percent-encoding in the path or the que
 export const COMMANDS_MAX = 100_000
 export const ARGS_MAX = 1_000_000
 
-const [QUOTE, COMMA, OPEN, BACKSLASH, CLOSE, OPEN_OBJECT] = [34, 44, 91, 92, 93, 123]
+const QUOTE = 34
+const COMMA = 44
+const OPEN = 91
+const BACKSLASH = 92
+const CLOSE = 93
+const OPEN_OBJECT = 123
 const LITERAL = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false)$/
 
 /**

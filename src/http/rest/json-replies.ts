@@ -12,7 +12,9 @@ export const JSON_BYTES_MAX = 64 * 2 ** 20
 /** A multiple of three, so that base64 needs no padding between chunks. */
 export const CHUNK_BYTES = 3 * 2 ** 14
 
-const [MINUS, LETTER_K, LETTER_O] = [45, 75, 79]
+const MINUS = 45
+const LETTER_K = 75
+const LETTER_O = 79
 const token = new ReplyToken()
 
 /** Undefined if the JSON would exceed `JSON_BYTES_MAX`. */

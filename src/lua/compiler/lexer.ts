@@ -32,9 +32,15 @@ const REST_OF_LINE = /[^\r\n]*/y
 const PLAIN_TEXT = /[^"'\\\r\n]*/y
 const COMMENT_TEXT = /.[^\r\n\]]*/y
 const BRACKET = /\[=*/y
-const [LF, CR, SPACE, QUOTE, APOSTROPHE, MINUS, DOT, LEFT_BRACKET, BACKSLASH] = [
-  10, 13, 32, 34, 39, 45, 46, 91, 92,
-]
+const LF = 10
+const CR = 13
+const SPACE = 32
+const QUOTE = 34
+const APOSTROPHE = 39
+const MINUS = 45
+const DOT = 46
+const LEFT_BRACKET = 91
+const BACKSLASH = 92
 
 const isDigit = (code: number): boolean => code >= 48 && code <= 57
 

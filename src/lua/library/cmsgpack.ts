@@ -13,10 +13,20 @@ import { packFloat, packInteger, unpackFloat, unpackInteger } from './binary-num
 
 /** Deeper tables become nil, which also ends cycles. */
 const DEPTH_MAX = 16
-const [FIX_MAP, FIX_ARRAY, FIX_STRING, NIL, FALSE, TRUE] = [0x80, 0x90, 0xa0, 0xc0, 0xc2, 0xc3]
-const [FLOAT_32, FLOAT_64, UINT_8, INT_8, STRING_8, ARRAY_16, MAP_16, FIX_NEGATIVE] = [
-  0xca, 0xcb, 0xcc, 0xd0, 0xd9, 0xdc, 0xde, 0xe0,
-]
+const FIX_MAP = 0x80
+const FIX_ARRAY = 0x90
+const FIX_STRING = 0xa0
+const NIL = 0xc0
+const FALSE = 0xc2
+const TRUE = 0xc3
+const FLOAT_32 = 0xca
+const FLOAT_64 = 0xcb
+const UINT_8 = 0xcc
+const INT_8 = 0xd0
+const STRING_8 = 0xd9
+const ARRAY_16 = 0xdc
+const MAP_16 = 0xde
+const FIX_NEGATIVE = 0xe0
 
 const tagged = (tag: number, bytes = ''): string => String.fromCharCode(tag) + bytes
 

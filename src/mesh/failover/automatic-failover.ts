@@ -50,7 +50,9 @@ const STAGGER_MS = 2000
 const EXCESSIVE_COMMIT_MS = 250
 /** A replica with a longer commit time would do no better than a stalled primary. */
 const USABLE_COMMIT_MS = 1000
-const [COOLDOWN_MS_MIN, COOLDOWN_MS_MAX] = [60_000, 3_600_000]
+const COOLDOWN_MS_MIN = 60_000
+const COOLDOWN_MS_MAX = 3_600_000
+const STALLED_COOLDOWN_SHARE = 1 / 4
 const UNSTABLE_WINDOW_MS = 600_000
 
 export class AutomaticFailover {
@@ -171,5 +173,5 @@ export class AutomaticFailover {
 function cooldownMs(problem: Problem, streak: number): number {
   if (streak === 0) return 0
   const fullMs = Math.min(COOLDOWN_MS_MAX, COOLDOWN_MS_MIN * 2 ** (streak - 1))
-  return problem === 'stalled' ? Math.min(COOLDOWN_MS_MIN, fullMs / 4) : fullMs
+  return problem === 'stalled' ? Math.min(COOLDOWN_MS_MIN, fullMs * STALLED_COOLDOWN_SHARE) : fullMs
 }

@@ -61,8 +61,9 @@ interface ProcessSample {
 }
 
 const ROUND_INTERVAL_MS = 1000
-/** Each round's timer has another length, so that it does not keep hitting the same phase of a CPU quota's period. */
-const [TIMER_STEP_MS, TIMER_MS_MAX] = [137, 500]
+/** Each round's timer has a different length, so that it does not keep hitting the same phase of a CPU quota's period. */
+const TIMER_STEP_MS = 137
+const TIMER_MS_MAX = 500
 const SAMPLES_MAX = 5
 const ROUND_TRIPS_MAX = 3
 const SLOW_PROBE_MS = 5
@@ -77,7 +78,8 @@ const LONG_COMMAND_MS = 500
 const SATURATED_CPU_SHARE = 0.5
 /** On a contended machine a saturated primary gets less. From this share, its work explains moderate delays. */
 const CONTENDED_CPU_SHARE = 0.1
-const [CONTENDED_DELAY_MS_MIN, CONTENDED_DELAY_MS_MAX] = [5, 250]
+const CONTENDED_DELAY_MS_MIN = 5
+const CONTENDED_DELAY_MS_MAX = 250
 /** With this much replication in flight, probes queue behind it. */
 const BACKLOG_BYTES = 2 ** 20
 

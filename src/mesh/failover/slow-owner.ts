@@ -40,7 +40,8 @@ const SLOW_LINKS_AFTER_MS = 2 * SLOW_AFTER_MS
 const PAUSE_MS_MIN = 700
 const OUTAGES_MAX = 3
 const OUTAGE_GAP_MS_MAX = 20_000
-const [RECOVERY_MS_MIN, RECOVERY_MS_MAX] = [20_000, 80_000]
+const RECOVERY_MS_MIN = 20_000
+const RECOVERY_MS_MAX = 80_000
 const RELAPSE_WINDOW_MS = 300_000
 
 type Connectivity = 'fast' | 'slow' | 'lost'

@@ -27,7 +27,9 @@ const BUSY_STEP_GAP_MS = 6
 const FRESH_MS = 10_000
 /** Results are discarded after this long without a poll. */
 const STALE_MS = 60_000
-const [COLON, ZERO, NINE] = [58, 48, 57]
+const COLON = 58
+const ZERO = 48
+const NINE = 57
 
 class Walk {
   slot = 0

@@ -23,7 +23,11 @@ export const GET_INTERRUPT_REASON = -3
 export const REPLY = 0
 export const INTERRUPTION = 1
 
-const [TURN, TAG, LENGTH, IS_INTERRUPTED, SLEEPS] = [0, 1, 2, 3, 4]
+const TURN = 0
+const TAG = 1
+const LENGTH = 2
+const IS_INTERRUPTED = 3
+const SLEEPS = 4
 const HEADER_BYTES = 20
 export const CHANNEL_BYTES = 256 * 1024
 /** About 20 microseconds of spinning. Most replies arrive sooner, and waking a sleeping thread takes longer. */

@@ -30,6 +30,8 @@ const EXPIRY_BYTES = 112
 const SECOND_CHANCES_MAX = 16
 /** An odd multiplier that spreads small numbers over all bits. */
 const GOLDEN_RATIO = 0x9e3779b1 | 0
+/** The share of the cache that one reply may take, so that it cannot displace most of a small cache. */
+const REPLY_SHARE_MAX = 1 / 4
 const REMOVED = -1
 
 export interface Expiry {
@@ -138,8 +140,7 @@ export class ReplyTable {
 
   /** Does nothing if the placeholder has been removed or filled in the meantime. */
   fill(entry: Entry, reply: Buffer, start: number, end: number, expiry: Expiry | null): void {
-    // One reply must not displace most of a small cache.
-    if (!this.has(entry) || entry.isFilled || end - start > this.limits.bytesMax / 4) return
+    if (!this.has(entry) || entry.isFilled || end - start > this.limits.bytesMax * REPLY_SHARE_MAX) return
     const placeholderRef = entry.ref
     this.bytes -= this.#sizeOf(entry)
     entry.expiry = expiry

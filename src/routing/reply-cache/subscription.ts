@@ -14,8 +14,9 @@ import { type Instant, instantOf, isWithin } from './instant.ts'
 export const NO_SUBSCRIPTION = 0
 
 const RENEWALS_PER_BOUND = 3
-/** The upper limit ensures that almost all of a long bound is left when the primary becomes unreachable. */
-const [RENEW_MS_MIN, RENEW_MS_MAX] = [10, 1000]
+const RENEW_MS_MIN = 10
+/** Ensures that almost all of a long bound is left when the primary becomes unreachable. */
+const RENEW_MS_MAX = 1000
 /** Renewals end this long after the last read, so that the mesh can become idle. */
 const ACTIVE_MS = 60_000
 const IN_FLIGHT_MAX = 4

@@ -66,6 +66,9 @@ const DRAIN_MS = 50
 /** The share of the splices and of the waiting queries that non-members, such as edge nodes, may use together. */
 const NON_MEMBER_SHARE = 0.5
 
+/** Two endpoints and one relay. */
+const ROUTE_LENGTH_MIN = 3
+
 /** The least time that a tunnel through a load balancer gets to reach a node. */
 const BALANCER_TIMEOUT_MS = 500
 /** One each for TCP, TLS and the challenge. */
@@ -133,7 +136,7 @@ export class Relays {
     const at = route.indexOf(this.#selfId)
     const isFromNeighbor = route[at - 1] === peer.id && this.#neighbor(peer.id)?.isEdge === peer.isEdge
     // An edge node never relays, so it cannot speak for another origin.
-    if (route.length < 3 || !isFromNeighbor || (peer.isEdge && at !== 1)) return 'route'
+    if (route.length < ROUTE_LENGTH_MIN || !isFromNeighbor || (peer.isEdge && at !== 1)) return 'route'
     if (at === route.length - 1) return undefined
     return this.canDial(route[at + 1]!) && this.#admits(route[0]!) ? undefined : 'route'
   }
