@@ -50,7 +50,10 @@ export class Invitations {
     this.#pending.set(address, invitation)
     const send = (): void => {
       if (this.#pending.get(address) !== invitation) return
-      if (this.#ports.monotonicMs() >= invitation.untilMs) return void this.#pending.delete(address)
+      if (this.#ports.monotonicMs() >= invitation.untilMs) {
+        this.#pending.delete(address)
+        return
+      }
       // UDP may be blocked, and the application may refuse streams from another mesh.
       this.#messenger.send(address, [INVITATION, address, false])
       this.#messenger.sendReliably(address, [INVITATION, address, false])

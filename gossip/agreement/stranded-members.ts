@@ -40,9 +40,9 @@ export class StrandedMembers {
    */
   shouldAdmit(candidateId: string, isLeader: boolean, { members }: MeshState, nowMs: number): boolean {
     if (!isLeader) return nowMs - (this.#admissibleSinceMs.get(candidateId) ?? nowMs) >= ADMISSION_OVERDUE_MS
-    return (
-      this.#hasStream(candidateId) || [...members.keys()].filter(this.#hasStream).length < members.size >> 1
-    )
+    if (this.#hasStream(candidateId)) return true
+    const streamCount = [...members.keys()].filter(this.#hasStream).length
+    return streamCount < Math.floor(members.size / 2)
   }
 
   onCandidates(candidates: ReadonlyMap<string, unknown>, { members }: MeshState, nowMs: number): void {

@@ -146,7 +146,8 @@ export class DiskMajority {
 
   #collectReports(): void {
     const { members, pool } = this.#deps
-    const [view, configuration] = [this.#view!, this.#configuration]
+    const view = this.#view!
+    const configuration = this.#configuration
     const peerIds = members.reachableIds
     if (configuration === undefined || peerIds.length === 0) return
     const reports = new Map<string, Report>()

@@ -56,8 +56,9 @@ export class HistoryCheckpoints {
   /** Called on every tick. */
   advance(): void {
     const { clock, history, pool, selfId, syncHistory } = this.#deps
-    const configuration = this.#hasRecovered && history.needsCheckpoint && this.#deps.configuration()
-    if (!configuration) {
+    const isDue = this.#hasRecovered && history.needsCheckpoint
+    const configuration = isDue ? this.#deps.configuration() : undefined
+    if (configuration === undefined) {
       this.#attempt = undefined
       return
     }

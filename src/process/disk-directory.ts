@@ -256,11 +256,8 @@ export class RealDirectory implements DataDirectory {
     if (this.#isClosed) return undefined
     const path = join(this.path, name)
     try {
-      const file = new RealFile(
-        this,
-        path,
-        this.calls.run(() => fs.openSync(path, flags, FILE_MODE)),
-      )
+      const descriptor = this.calls.run(() => fs.openSync(path, flags, FILE_MODE))
+      const file = new RealFile(this, path, descriptor)
       this.files.add(file)
       return file
     } catch (error) {

@@ -26,7 +26,9 @@ export function findBatchFile(
 export function batchArguments(file: string, args: readonly string[]): string[] {
   if (args.some((arg) => /[\r\n]/.test(arg)))
     throw new Error('an argument of a batch file cannot contain a line break')
-  return ['/d', '/v:off', '/s', '/c', `"${[`"${file}"`, ...args.map(quote)].join(' ')}"`]
+  const commandLine = [`"${file}"`, ...args.map(quote)].join(' ')
+  // /d skips AutoRun commands, /v:off keeps `!` literal, and /s removes only the outer quotes.
+  return ['/d', '/v:off', '/s', '/c', `"${commandLine}"`]
 }
 
 /**

@@ -152,15 +152,10 @@ function handleLinkVerb(
     const [generation, peerMs] = fields
     link.fencing.onToken(generation, peerMs, exchange.context.ports.monotonicMs())
   } else if (spec.reply === undefined) return `${spec.name} frame after the handshake`
-  else
-    exchange.put(
-      verbs.reply,
-      correlation,
-      spec.number === verbs.ping.number ? link.onPing() : [],
-      EMPTY_BODY,
-      0,
-      0,
-    )
+  else {
+    const replyFields = spec.number === verbs.ping.number ? link.onPing() : []
+    exchange.put(verbs.reply, correlation, replyFields, EMPTY_BODY, 0, 0)
+  }
   if (isVerb(verbs.goodbye, spec, fields)) {
     const [reason] = fields
     link.onGoodbye(reason === 'leaving' ? 'leaving' : 'duplicate')

@@ -546,13 +546,10 @@ export class Link implements ReceivingLink, WireEvents {
     this.#reader.bytesMax = this.peer.isEdge ? this.context.edgePolicy.frameBytesMax() : frameBytesMax
     if (this.#handshake.isCompressed) this.#exchange.compression = this.context.identity.compression
     const { detection } = this.context
-    if (detection !== null && !this.peer.isEdge)
-      this.detector = new FailureDetector(
-        detection,
-        this.peer,
-        this.roundTrip,
-        Math.floor(Math.abs(this.createdMs)),
-      )
+    if (detection !== null && !this.peer.isEdge) {
+      const firstSequence = Math.floor(Math.abs(this.createdMs))
+      this.detector = new FailureDetector(detection, this.peer, this.roundTrip, firstSequence)
+    }
     this.context.counters.linksReady++
     this.#log.ready()
     this.#exchange.scheduleFlush()

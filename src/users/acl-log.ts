@@ -41,9 +41,13 @@ export class AclLog {
     const [object, userName, clientInfo] = [input.object, input.userName, input.clientInfo].map(truncate)
     const event = { ...input, object: object!, userName: userName!, clientInfo: clientInfo! }
     const at = this.entries.slice(0, GROUPING_SCAN_MAX).findIndex((entry) => isRepeated(entry, event))
-    const { count, createdMs, id } =
-      at === -1 ? { count: 0, createdMs: event.atMs, id: this.#nextId++ } : this.entries.splice(at, 1)[0]!
-    this.entries.unshift({ ...event, count: count + 1, createdMs, id })
+    const previous = at === -1 ? undefined : this.entries.splice(at, 1)[0]
+    this.entries.unshift({
+      ...event,
+      count: (previous?.count ?? 0) + 1,
+      createdMs: previous?.createdMs ?? event.atMs,
+      id: previous?.id ?? this.#nextId++,
+    })
     this.denials[event.reason]++
     this.entries.length = Math.min(this.entries.length, this.entriesMax)
   }

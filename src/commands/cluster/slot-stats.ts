@@ -33,7 +33,8 @@ function selectSlots(call: Call): number[] | string {
 }
 
 function selectRange(call: Call): number[] | string {
-  const [first, last] = [call.integer(3), call.integer(4)]
+  const first = call.integer(3)
+  const last = call.integer(4)
   if (![first, last].every((slot) => slot >= 0 && slot < SLOT_COUNT))
     return 'ERR Invalid or out of range slot'
   if (first > last) return `ERR Start slot number ${first} is greater than end slot number ${last}`
@@ -45,7 +46,8 @@ function selectOrdered(call: Call): number[] | string {
   if (args.text(3).toLowerCase() !== 'key-count') return 'ERR Unrecognized sort metric for ORDERBY.'
   let limit = DEFAULT_LIMIT
   let direction = -1
-  let [limitCount, directionCount] = [0, 0]
+  let limitCount = 0
+  let directionCount = 0
   for (let i = 4; i < args.count; i++) {
     if (args.is(i, 'LIMIT') && i + 1 < args.count) {
       limit = call.integer(++i)

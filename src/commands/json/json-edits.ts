@@ -104,7 +104,8 @@ function arrpop(request: JsonRequest): Result {
   const hasFormat = call.args.count > 3 && call.args.is(2, 'FORMAT') && !/^-?\d/.test(call.args.text(3))
   const expansion = hasFormat ? parseFormat(call, 3, 'STRINGS') : undefined
   const pathAt = hasFormat ? 4 : 2
-  const [path, requestedIndex] = [request.path(pathAt), request.integer(pathAt + 1, -1)]
+  const path = request.path(pathAt)
+  const requestedIndex = request.integer(pathAt + 1, -1)
   if (expansion !== undefined && path.isLegacy)
     throw new JsonError('ERR legacy paths are supported only with FORMAT STRINGS')
   let expandedBytes = 0

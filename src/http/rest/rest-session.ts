@@ -191,8 +191,8 @@ function requestOf(head: HttpHead, requester: Requester, defaultLevel: Level): R
   const endpoint = ENDPOINTS.get(head.path) ?? COMMAND_IN_PATH
   const isBase64 = headers.get('upstash-encoding')?.toLowerCase() === 'base64'
   const format = headers.get('upstash-response-format')?.toLowerCase() ?? 'json'
-  const level =
-    LEVELS[LEVELS.indexOf((headers.get('read-consistency')?.toLowerCase() ?? defaultLevel) as Level)]
+  const levelName = headers.get('read-consistency')?.toLowerCase() ?? defaultLevel
+  const level = LEVELS.find((known) => known === levelName)
   if (level === undefined) return 'ERR Read-Consistency must be one, quorum or all'
   if ((headers.get(ARGUMENT_ENCODING) ?? 'base64').toLowerCase() !== 'base64')
     return 'ERR Argument-Encoding must be base64'

@@ -166,7 +166,7 @@ export class MeshReadiness {
   }
 
   get localView(): LocalMeshView {
-    const { edge, eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#deps
+    const { eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
     const { spareOwners } = this.#slots
     const lost = agreement.formerMembers.filter(({ hasLeft }) => !hasLeft)
@@ -176,12 +176,7 @@ export class MeshReadiness {
       unservedSlots: this.unservedSlots,
       problem: this.health.problem,
       awaited: this.awaited,
-      discovery:
-        members.isUp || membership.detachment !== undefined
-          ? undefined
-          : edge
-            ? { count: 0, seeds: edge.silentSeeds, isEdge: true }
-            : membership.awaited,
+      discovery: this.#discovery,
       peerIds: members.isUp ? [] : members.reachableIds,
       replicationFactor: members.replicationFactor,
       copies: spareOwners + majorityOf(roles.table.copies),
@@ -259,6 +254,12 @@ export class MeshReadiness {
     if (reason === undefined || reason.text === this.#lastWarning) return
     this.#lastWarning = reason.text
     eventLog.report('warning', 'waiting', `${reason.text} ${reason.advice}`.trimEnd())
+  }
+
+  get #discovery(): LocalMeshView['discovery'] {
+    const { edge, members, membership } = this.#deps
+    if (members.isUp || membership.detachment !== undefined) return undefined
+    return edge === undefined ? membership.awaited : { count: 0, seeds: edge.silentSeeds, isEdge: true }
   }
 
   get #waitReason(): Pick<ServiceProblem, 'text' | 'advice'> | undefined {

@@ -94,11 +94,8 @@ export function slotProblem(
       text: `${noLink}, and cannot reach a quorum.`,
       advice: 'Start the missing nodes, or fix the network.',
     }
-  const problem =
-    badDisks(
-      deps,
-      owners.filter((id) => !storesWrites(peerStatuses.diskOf(id))),
-    ) ?? noPrimary(deps, slot)
+  const unwritable = owners.filter((id) => !storesWrites(peerStatuses.diskOf(id)))
+  const problem = badDisks(deps, unwritable) ?? noPrimary(deps, slot)
   const sentences = [problem.text]
   if (unlinked.length > 0) sentences.push(`${noLink}.`)
   const blocked = owners.filter((id) => reports.isBlocked(id, slot))

@@ -70,7 +70,8 @@ export class EdgeReports {
     // No replies are read during a long script.
     if (node.pause.isOn) return done(this.#knownNodes())
     const listeners = this.#listeners
-    if (listeners.push(done) > 1) return
+    listeners.push(done)
+    if (listeners.length > 1) return
     const finish = (edgeNodes?: readonly EdgeOverview[]): void => {
       if (listeners !== this.#listeners) return
       this.#listeners = []

@@ -191,7 +191,8 @@ export class CommitTimes {
       if (firstMs === undefined && tookMs > SLOW_PROBE_MS) return this.#probe(id, peer, tookMs)
       const roundTripMs = Math.min(tookMs, firstMs ?? tookMs)
       peer.lowestRoundTripMs = Math.min(peer.lowestRoundTripMs, roundTripMs)
-      if (peer.roundTripsMs.push(roundTripMs) > ROUND_TRIPS_MAX) peer.roundTripsMs.shift()
+      peer.roundTripsMs.push(roundTripMs)
+      if (peer.roundTripsMs.length > ROUND_TRIPS_MAX) peer.roundTripsMs.shift()
     })
     wake()
   }
@@ -231,7 +232,8 @@ export class CommitTimes {
   get #isLoaded(): boolean {
     const { batches, node } = this.#deps
     if (node.pause.isOn || batches.unconfirmedBytes >= BACKLOG_BYTES) return true
-    const [first, last] = [this.#samples[0], this.#samples.at(-1)]
+    const first = this.#samples[0]
+    const last = this.#samples.at(-1)
     if (first === undefined || last === undefined || first.atMs === last.atMs) return false
     const cpuShare = (last.cpuMs - first.cpuMs) / (last.atMs - first.atMs)
     const isContended = this.#delayMs > CONTENDED_DELAY_MS_MIN && this.#delayMs < CONTENDED_DELAY_MS_MAX

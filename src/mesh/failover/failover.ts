@@ -254,7 +254,10 @@ export class Failover {
     queried.add(id)
     this.#deps.peers.request(id, verbs.failoverCheck, [], EMPTY_BODY, CHECK_TIMEOUT_MS, (outcome) => {
       queried.delete(id)
-      if (outcome.kind !== 'reply') return void checks.delete(id)
+      if (outcome.kind !== 'reply') {
+        checks.delete(id)
+        return
+      }
       const [isServing, isBehind] = outcome.fields
       checks.set(id, { isServing, isBehind, receivedMs: this.#deps.clock.monotonicMs() })
     })

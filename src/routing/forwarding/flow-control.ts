@@ -99,8 +99,10 @@ export class FlowControl {
   #senderFor(client: number, distanceMs: number): Sender {
     const window = distanceMs > 0 ? this.#distant : this.#nearby
     let sender = this.#senders.get(client)
-    if (sender === undefined) this.#senders.set(client, (sender = { bytes: 0, window, held: null }))
-    else if (distanceMs <= sender.window.distanceMs) return sender
+    if (sender === undefined) {
+      sender = { bytes: 0, window, held: null }
+      this.#senders.set(client, sender)
+    } else if (distanceMs <= sender.window.distanceMs) return sender
     else sender.window.removeSender()
     sender.window = window
     window.addSender(distanceMs, this.#ports.monotonicMs())

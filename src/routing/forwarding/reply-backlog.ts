@@ -297,10 +297,8 @@ export class ReplyBacklog {
     done: () => void,
   ): void {
     if (backlog.isRunning) assertionFailed('The deferred requests of a client run in order.', { client })
-    const batch = takeBatch(
-      backlog.requests,
-      this.#ports.distanceMs(peerId) > 0 ? DISTANT_RUN_COUNT_MAX : RUN_COUNT_MAX,
-    )
+    const countMax = this.#ports.distanceMs(peerId) > 0 ? DISTANT_RUN_COUNT_MAX : RUN_COUNT_MAX
+    const batch = takeBatch(backlog.requests, countMax)
     this.count -= batch.length
     if (this.count < 0) assertionFailed('Each deferred request is counted.', { count: this.count })
     backlog.isRunning = true

@@ -156,7 +156,10 @@ export class ReplyFetcher {
   /** Registers an item whose reply the peer has deferred. */
   add(peerId: string, client: number, frame: Frame, item: ForwardItem): void {
     let fetches = this.#byClient.get(client)
-    if (fetches === undefined) this.#byClient.set(client, (fetches = []))
+    if (fetches === undefined) {
+      fetches = []
+      this.#byClient.set(client, fetches)
+    }
     let fetch = fetches.find((candidate) => candidate.peerId === peerId)
     if (fetch === undefined) {
       fetch = {
@@ -221,7 +224,8 @@ export class ReplyFetcher {
     const share = totalBytes / Math.min(pendingMax, this.#pendingCount + this.#queued.length)
     const windowBytes = Math.floor(Math.max(chunkBytesMin, Math.min(chunkBytesMax, share)))
     const hasCapacity = this.#awaitingCapacity.length === 0 && this.budget.isBelow(heldBytes)
-    const lengthMax = canReceive ? (hasCapacity ? windowBytes : chunkBytesMin) : 0
+    const allowedBytes = hasCapacity ? windowBytes : chunkBytesMin
+    const lengthMax = canReceive ? allowedBytes : 0
     if (isLong) this.#reserve(fetch, fetch.nextBytes)
     if (isClientClosed) return this.#send(fetch, 0, lengthMax)
     const depth = fetchDepthFor(this.#ports.distanceMs(peerId))

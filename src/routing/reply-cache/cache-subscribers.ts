@@ -327,6 +327,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     this.#setHooks(true)
     return {
       peerId,
+      // 0 is reserved for NO_SUBSCRIPTION.
       id: this.#deps.node.ports.secret32() >>> 0 || 1,
       sequence: 0,
       names: [],

@@ -90,7 +90,10 @@ export class ReplyCache {
     this.hedges = new Hedges({
       isValid: ({ fill, proofAfterMs }) =>
         fill.entries.every((entry) => this.table.has(entry) && this.#isServable(entry, proofAfterMs)),
-      onEnded: (isHit) => (isHit ? this.#counters.hits++ : this.#counters.misses++),
+      onEnded: (isHit) => {
+        if (isHit) this.#counters.hits++
+        else this.#counters.misses++
+      },
     })
     handlers.bind('invalidations', (from, frame) => this.#onInvalidations(from, frame))
     this.#applyConfig()
