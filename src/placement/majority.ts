@@ -10,7 +10,7 @@ export function peersForMajority(peerCount: number): number {
   return majorityOf(peerCount + 1) - 1
 }
 
-/** How many of the voters that count can be lost without losing the majority. Negative if they are no majority. */
+/** How many of the voters that count can be lost without losing the majority. Negative if they are not a majority. */
 export function majorityMargin<Voter>(voters: readonly Voter[], counts: (voter: Voter) => boolean): number {
   let count = 0
   for (const voter of voters) if (counts(voter)) count++

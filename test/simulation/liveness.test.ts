@@ -79,7 +79,7 @@ test('a node of a sharded mesh that keeps stalling stops taking its slots back',
   })
 })
 
-test('a node of a sharded mesh is no primary while its round trips take 600 ms', () => {
+test('a node of a sharded mesh is not a primary while its round trips take 600 ms', () => {
   const mesh = threeNodes({ ...SPREAD, 'failover-timeout': '2000' })
   const key = keyAt(mesh, 0)
   const faults = new PermanentFaults(mesh)
@@ -124,13 +124,13 @@ function shardedMesh(size: number): DataMesh {
   return mesh
 }
 
-test('a node of a sharded mesh is no primary while two of its four links are slow', () => {
+test('a node of a sharded mesh is not a primary while two of its four links are slow', () => {
   const mesh = shardedMesh(5)
   new PermanentFaults(mesh).delay(4, 300, [1, 3])
   assertOnlyLastNodeIsDemoted(mesh)
 })
 
-test('a node of a sharded mesh is no primary while it cannot copy its slots over one slow link', () => {
+test('a node of a sharded mesh is not a primary while it cannot copy its slots over one slow link', () => {
   const mesh = shardedMesh(5)
   new PermanentFaults(mesh).delay(4, 850, [1])
   mesh.nodes[4]!.mesh.replication.recovery.forgetAll()

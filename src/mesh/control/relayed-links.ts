@@ -44,7 +44,7 @@ export class RelayedLinks {
       if (peerStatuses.get(id) === undefined) this.#relayedLinks.delete(id)
     for (const { id } of peerStatuses.all()) {
       const link = pool.upLink(id)
-      // Behind a load balancer, a relay is no sign of a fault.
+      // Behind a load balancer, a relay does not indicate a fault.
       if (link?.isRelayed && pool.upLink(link.via[0]!)?.isThroughSeed) continue
       if (link?.isRelayed) this.#onRelayed(id, nowMs)
       else if (link !== undefined) this.#onDirect(id, nowMs)

@@ -8,7 +8,7 @@
  * Rules:
  * 1. A node is slow if its round trip to a majority of the owners stays above half a second for 5 s, or if it has three
  *    outages less than 20 s apart. An outage is a pause of the process, or the loss of its links to that majority. A long
- *    command is no outage, because it would follow the role.
+ *    command is not an outage, because it would follow the role.
  * 2. The node announces this through gossip, so that all nodes rank it alike: after the other owners of each slot. It
  *    remains a replica, and is the primary if no other owner can be. Slow nodes keep their relative order.
  * 3. It regains its rank after 20 s without a symptom. If it is slow again within five minutes, it waits twice as long,

@@ -80,7 +80,7 @@ test('during a change, both the old and the new owners need a majority', () => {
   assert.equal(witnessesOf({ A, B, D }), 'ABD')
 })
 
-test('a configuration is ignored only if every owner that tried it testifies that it failed', () => {
+test('a configuration is ignored only if every owner that tried it has recorded that it failed', () => {
   const AC = owners('AC')
   const B = history(ABC, tried(AC, 'A'))
   assert.equal(witnessesOf({ A: history(ABC, tried(AC)), B }), 'AB')
