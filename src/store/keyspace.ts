@@ -467,7 +467,8 @@ export class Keyspace {
     this.fieldExpiries = null
     this.entries.reset()
     this.index.reset()
-    this.digest.reset()
+    // A mesh clears each copy twice per flush (flush-and-swap.ts), and an empty keyspace has no digests.
+    if (this.totalKeyCount() > 0) this.digest.reset()
     this.keyCount.fill(0)
     this.expiries.reset()
     this.#foundRef = 0

@@ -419,6 +419,8 @@ export class Tombstones {
   }
 
   #reset(): void {
+    const isUnused = this.#versionMax === 0
+    if (isUnused) return
     this.entries.reset()
     this.#index.reset()
     this.sums.fill(0)
