@@ -1,5 +1,5 @@
 /*
- * Builds the latest release from this repository's git history.
+ * Builds earlier releases from this repository's git history.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, symlinkSync } from 'node:fs'
@@ -8,16 +8,15 @@ import { ROOT, readText } from './repository.ts'
 
 const git = (...args: string[]): string => execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' }).trim()
 
-/**
- * Returns the "Release VERSION" commit of the newest version in the changelog. If HEAD is that commit, returns the
- * previous release instead. Falls back to HEAD if there is none.
- */
-export function lastReleaseCommit(): string {
+/** Returns the newest version in the changelog, or the one before it if HEAD is the commit that releases it. */
+export function lastRelease(): string {
   const ownSubject = git('log', '-1', '--format=%s')
-  const subject = [...readText('CHANGELOG.md').matchAll(/^## (\d\S+) - /gm)]
-    .map(([, version]) => `Release ${version}`)
-    .find((candidate) => candidate !== ownSubject)
-  if (subject === undefined) return 'HEAD'
+  const versions = [...readText('CHANGELOG.md').matchAll(/^## (\d\S+) - /gm)].map(([, version]) => version!)
+  return versions.find((version) => ownSubject !== `Release ${version}`)!
+}
+
+export function releaseCommit(version: string): string {
+  const subject = `Release ${version}`
   const commit = git('log', '-1', '--format=%H', `--grep=^${subject}$`)
   if (commit === '') throw new Error(`This clone has no commit "${subject}". Run git fetch --unshallow.`)
   return commit

@@ -12,7 +12,7 @@ test('the package, the documents and the examples name the version of the progra
     assert.equal(JSON.parse(readText(file)).version, VERSION, file)
   for (const file of ['README.md', ...filesBelow('docs', '.md'), ...filesBelow('examples', '')])
     for (const [, version] of readText(file).matchAll(
-      /(?:hypercache-mesh[-:]|appVersion: \W?)(\d+\.\d+\.\d+)/g,
+      /(?:hypercache-mesh[-:]|^(?:appVersion|version): \W?)(\d+\.\d+\.\d+)/gm,
     ))
       assert.equal(version, VERSION, file)
 })

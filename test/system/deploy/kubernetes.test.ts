@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import test from 'node:test'
 import { parse } from 'yaml'
-import { lastReleaseCommit } from '../../support/last-release.ts'
+import { lastRelease, releaseCommit } from '../../support/last-release.ts'
 import { ROOT, readText } from '../../support/repository.ts'
 import { ApiServer, NEEDS_KUBERNETES } from './api-server.ts'
 import { NAME } from './helm.ts'
@@ -92,6 +92,14 @@ class RestrictedNamespace {
     return workloads.map(({ metadata }) => metadata.name.replace(`${NAME}-`, ''))
   }
 
+  async scaleToZero(): Promise<void> {
+    await this.#run('kubectl', ['scale', 'statefulset', NAME, '--replicas=0'])
+  }
+
+  replicas(): Promise<string> {
+    return this.#run('kubectl', ['get', 'statefulset', NAME, '--output=jsonpath={.spec.replicas}'])
+  }
+
   secrets(): Promise<string> {
     return this.#run('kubectl', ['get', 'secret', NAME, '--output=jsonpath={.data}'])
   }
@@ -116,13 +124,20 @@ const CASES: Readonly<Record<string, (namespace: RestrictedNamespace, directory:
 
     async 'upgrades the chart of the last release'(namespace, directory) {
       const archive = join(directory, 'released-chart.tgz')
-      const tree = `${lastReleaseCommit()}:${CHART_PATH}`
+      const tree = `${releaseCommit(lastRelease())}:${CHART_PATH}`
       execFileSync('git', ['archive', '--prefix=chart/', `--output=${archive}`, tree], { cwd: ROOT })
       await namespace.helm('install', {}, archive)
       const secrets = await namespace.secrets()
       await namespace.helm('upgrade', {})
       assert.deepEqual(await namespace.admittedWorkloads(), [NAME, 'scale-down'])
       assert.equal(await namespace.secrets(), secrets)
+    },
+
+    async 'restores the pods after the full stop that the upgrade guide describes'(namespace) {
+      await namespace.helm('install', {})
+      await namespace.scaleToZero()
+      await namespace.helm('upgrade', {})
+      assert.equal(await namespace.replicas(), '3')
     },
 
     async 'installs and upgrades a release with only edge nodes'(namespace) {

@@ -6,14 +6,14 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import test from 'node:test'
+import test, { type TestContext } from 'node:test'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { HTTP_OFFSET } from '../../../src/config/ports.ts'
 import { isDataFile } from '../../../src/disk/manifest.ts'
 import { PROTOCOL } from '../../../src/transport/verbs.ts'
 import { eventually } from '../../support/eventually.ts'
-import { compileCommit, lastReleaseCommit, peerProtocolOf } from '../../support/last-release.ts'
+import { compileCommit, lastRelease, peerProtocolOf, releaseCommit } from '../../support/last-release.ts'
 import {
   MeshProcesses,
   type NodeLocation,
@@ -122,7 +122,7 @@ async function stopAllAndStart(mesh: MeshProcesses): Promise<void> {
   await mesh.formed(members.length)
 }
 
-/** Starts one more node, which runs the last release. Both sides must log why it cannot join. */
+/** Starts one more node, which runs the first release. Both sides must log why it cannot join. */
 async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProtocol: number): Promise<void> {
   const peer = await mesh.add(['--dir', dir])
   const logs = (): string => mesh.members.map(({ server }) => server.output).join('\n')
@@ -134,13 +134,12 @@ async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProto
   await mesh.formed(3)
 }
 
-/**
- * The upgrade is a rolling one whenever the last release speaks the peer protocol of this build. Otherwise it is a full stop and
- * start, followed by a rolling restart of this build.
- */
-test('a persistent mesh is upgraded from the last release', { timeout: 400_000 }, async (context) => {
+/** Only the upgrade from this release needs a full stop and start. Later ones promise a rolling upgrade. */
+const FIRST_RELEASE = '0.1.0'
+
+async function upgradeFrom(release: string, context: TestContext): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'hypercache-upgrade-'))
-  const commit = lastReleaseCommit()
+  const commit = releaseCommit(release)
   const oldProtocol = peerProtocolOf(commit)
   context.diagnostic(`the upgrade begins at ${commit}, with peer protocol ${oldProtocol}`)
   const oldProgram = compileCommit(commit, join(directory, 'release'))
@@ -163,7 +162,7 @@ test('a persistent mesh is upgraded from the last release', { timeout: 400_000 }
   await untilReply(mesh.at(0), ['SET', 'logged', 'after the snapshot'], ({ value }) => value === 'OK')
 
   startsOldProgram = false
-  const isRolling = oldProtocol === PROTOCOL
+  const isRolling = release !== FIRST_RELEASE
   if (isRolling) await underLoad(mesh, () => restartAll(mesh))
   else await stopAllAndStart(mesh)
   // Like Redis 7.0, version 0.1.0 omits this default flag from ACL LIST.
@@ -185,7 +184,12 @@ test('a persistent mesh is upgraded from the last release', { timeout: 400_000 }
   startsOldProgram = true
   await assertOldPeerIsRefused(mesh, join(directory, '4'), oldProtocol)
   assert.equal(comparable(await sendKept(mesh, 1)), comparable(kept))
-})
+}
+
+for (const release of new Set([FIRST_RELEASE, lastRelease()]))
+  test(`a persistent mesh is upgraded from ${release}`, { timeout: 400_000 }, (context) =>
+    upgradeFrom(release, context),
+  )
 
 test(
   'the replication factor goes from 3 to 5 and back under load, and survives a rolling restart',
