@@ -186,7 +186,7 @@ export const localCompatDirectives: readonly Directive[] = [
 ]
 
 const NO_REPLICAOF = 'primaries and replicas are not configured: nodes find each other by `seeds`'
-const NO_CLUSTER_FILE = "the mesh is always on and needs none of Redis Cluster's settings"
+const NO_CLUSTER_FILE = 'a mesh has its own directives for membership and failover'
 const NO_NETWORK = 'source addresses and socket marks are not supported'
 
 /**

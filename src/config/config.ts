@@ -410,7 +410,7 @@ function failed(name: string, reason: string): string {
 }
 
 function displayText(directive: Directive, value: Value): string {
-  // Redis 7.0 omits `n` after `A` in CONFIG GET. The stored value keeps it for peers and CONFIG REWRITE.
+  // Redis omits `n` after `A` in CONFIG GET. The stored value keeps it for peers and CONFIG REWRITE.
   if (directive.type === 'keyspace-events') return value.text.replace('An', 'A')
   return directive.isSecret && value.text !== '' ? HIDDEN : value.text
 }

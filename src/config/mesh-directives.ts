@@ -178,7 +178,7 @@ export const meshDirectives = [
     unit: 'milliseconds',
     isMutable: true,
     isPerNode: true,
-    doc: 'Cache the replies to reads at consistency level `one` that this node forwards, and never serve one that has been outdated for longer than this. Changes normally invalidate the cache within one network delay, so the bound matters only while the primary is unreachable. Use at least three round trips to the primary. `0` disables the reply cache.',
+    doc: 'Cache the replies to reads at consistency level `one` that this node forwards, and never serve one that has been outdated for longer than this. Changes normally invalidate the cache within one network delay, so the bound matters only while the primary is unreachable. Use at least five round trips to the primary. `0` disables the reply cache.',
   },
   {
     name: 'reply-cache-size',

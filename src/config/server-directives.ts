@@ -182,7 +182,7 @@ export const serverDirectives = [
     default: 'no',
     values: ['no', 'yes', 'local'],
     isMutable: false,
-    doc: 'Which clients may change file path directives with CONFIG SET: none (`no`), all (`yes`), or only those on this machine (`local`).',
+    doc: 'Which clients may change `dbfilename` with CONFIG SET: none (`no`), all (`yes`), or only those on this machine (`local`).',
   },
   {
     name: 'acllog-max-len',

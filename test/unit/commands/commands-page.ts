@@ -60,7 +60,8 @@ function lineOf(spec: CommandSpec): string {
   const commandName = spec.fullName.toUpperCase().replace('|', ' ')
   const call = spec.syntax === '' ? commandName : `${commandName} ${spec.syntax}`
   const replaced = deprecationOf(spec.fullName)?.replacedBy.replace('`!GET`', '`GET`')
-  const summary = replaced === undefined ? spec.summary : `${spec.summary}. Deprecated: use ${replaced}`
+  const summary =
+    replaced === undefined ? spec.summary : `${spec.summary}. Deprecated in favor of ${replaced}`
   return `| \`${call.replaceAll('|', '\\|')}\` | ${cell(summary)} | ${cell(spec.complexity)} | ${spec.since} |`
 }
 
