@@ -112,6 +112,7 @@ function replyResults(call: Call, ref: number, count: number): void {
 
 function storeResults(call: Call, ref: number, count: number, event: string): void {
   const result = new LargeSortedSet(call.space)
+  result.elements.reserve(count)
   for (let nth = 0; nth < count; nth++) {
     const distance = openResult(call, ref, nth)
     result.add(

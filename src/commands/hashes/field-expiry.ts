@@ -27,7 +27,7 @@ import {
   readExpiryMode,
 } from '../keys/expiry-arguments.ts'
 import { INVALID_CONDITIONS, meetsExpiryConditions, readConditions, replyExpiry } from '../keys/ttl.ts'
-import { checkPoppedBytes, reserveReply } from '../reply-limit.ts'
+import { checkPoppedBytes, replyBytesMax, reserveReply } from '../reply-limit.ts'
 
 const WRONG_COUNT = 'ERR numfields should be greater than 0 and match the provided number of fields'
 
@@ -118,7 +118,8 @@ function hgetdel(call: Call): void {
   const { args, space } = call
   let ref = openFields(call, WRONG_COUNT, true)
   if (ref === WRONG_TYPE_REF) return
-  if (ref !== 0) checkPoppedBytes(call, valueBytesOfFields(call, ref))
+  if (mayExceed(call, ref, call.budget.limits.memoryBytesMax))
+    checkPoppedBytes(call, valueBytesOfFields(call, ref))
   let isChanged = false
   for (let i = request.first; i < args.count; i++) {
     if (!replyField(call, ref, i)) continue
@@ -133,7 +134,7 @@ function hgetex(call: Call): void {
   if (!readOptions(call, PERSIST, 1)) return
   let ref = call.findTyped(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF || !readTime(call)) return
-  if (ref !== 0) reserveReply(call, valueBytesOfFields(call, ref))
+  if (mayExceed(call, ref, replyBytesMax(call))) reserveReply(call, valueBytesOfFields(call, ref))
   reply.array(args.count - request.first)
   let changedCount = 0
   for (let i = request.first; i < args.count; i++) {
@@ -146,6 +147,11 @@ function hgetex(call: Call): void {
   if (request.isPast) space.stats.expiredFields += changedCount
   finish(call, ref, request.isPast ? 'hexpired' : request.expiryMode === 0 ? 'hpersist' : 'hexpire')
   recordEffect(call)
+}
+
+/** No value is larger than its hash, which usually shows without any lookup that the requested values fit. */
+function mayExceed({ args, space }: Call, ref: number, bytesMax: number): boolean {
+  return ref !== 0 && (args.count - request.first) * space.entries.bytesOf(ref) > bytesMax
 }
 
 /** Total value length of the requested fields. Duplicates are counted each time. */

@@ -116,7 +116,7 @@ function rotate(
       'LMOVE',
       args,
       1,
-      args.copy(1),
+      args.bytes.subarray(args.starts[1], args.ends[1]),
       fromHead ? 'LEFT' : 'RIGHT',
       toHead ? 'LEFT' : 'RIGHT',
     )

@@ -7,7 +7,7 @@
  */
 
 import { countElements, eachElement } from '../../store/collections/elements.ts'
-import { LargeTable } from '../../store/collections/large-table.ts'
+import { LargeTable, tableOf } from '../../store/collections/large-table.ts'
 import { TYPE_SET } from '../../store/entry.ts'
 import { setFill, setHas, setSome } from '../../store/sets/set.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
@@ -28,8 +28,17 @@ function intersectUpTo(call: Call, refs: number[], limit: number, visit: MemberV
   if (refs.includes(0)) return
   const bySize = refs.slice().sort((a, b) => countElements(space, a) - countElements(space, b))
   const others = bySize.slice(1)
+  const smallest = bySize[0]!
+  const mayStopEarly = limit < countElements(space, smallest)
+  if (!mayStopEarly && refs.every((ref) => space.entries.isLarge(ref))) {
+    const table = tableOf(space, smallest)
+    const otherTables = others.map((ref) => tableOf(space, ref))
+    return table.eachShared(otherTables, (element) =>
+      visit(table.nameBuffer(element), table.nameStart(element), table.valueStart(element)),
+    )
+  }
   let found = 0
-  setSome(space, bySize[0]!, (bytes, start, end) => {
+  setSome(space, smallest, (bytes, start, end) => {
     for (const other of others) if (!setHas(space, other, bytes, start, end)) return false
     visit(bytes, start, end)
     return ++found >= limit
@@ -101,11 +110,16 @@ function sunion(call: Call): void {
 function gather(call: Call, refs: number[], operation: Operation): LargeTable {
   const result = new LargeTable(call.space)
   const table = result.table
+  if (operation === union) table.reserve(largestCount(call, refs))
   operation(call, refs, (bytes, start, end) => {
-    if (table.find(bytes, start, end) === 0) table.insert(bytes, start, end, bytes, end, end, 0)
+    table.add(bytes, start, end, 0)
     call.budget.checkResult(result)
   })
   return result
+}
+
+function largestCount({ space }: Call, refs: number[]): number {
+  return refs.reduce((count, ref) => (ref === 0 ? count : Math.max(count, countElements(space, ref))), 0)
 }
 
 function storeHandler(operation: Operation, event: string): (call: Call) => void {

@@ -87,7 +87,8 @@ function moveOut(call: Call, source: number): void {
   const isEmpty = hasNoElements(space, source)
   if (!isEmpty) {
     space.changed(source)
-    if (effects.isOn) effects.run(call.database, 'SREM', args, 1, args.copy(3))
+    if (effects.isOn)
+      effects.run(call.database, 'SREM', args, 1, args.bytes.subarray(args.starts[3], args.ends[3]))
   }
   call.notify(NOTIFY_SET, 'srem', 1)
   if (isEmpty) call.removeEntry(source, 1)
@@ -107,7 +108,8 @@ function moveIn(call: Call, target: number): void {
   const after = setAdd(space, target, args.bytes, args.starts[3]!, args.ends[3]!)
   if (after === 0) return
   space.changed(after)
-  if (effects.isOn) effects.run(call.database, 'SADD', args, 2, args.copy(3))
+  if (effects.isOn)
+    effects.run(call.database, 'SADD', args, 2, args.bytes.subarray(args.starts[3], args.ends[3]))
   call.notify(NOTIFY_SET, 'sadd', 2)
 }
 

@@ -58,16 +58,20 @@ function weighted(weight: number, score: number): number {
 function union({ budget, space }: Call, query: Query): LargeSortedSet {
   const result = new LargeSortedSet(space)
   const elements = result.elements
-  for (const source of bySize(query.sources)) {
+  const sources = bySize(query.sources)
+  elements.reserve(sources.at(-1)!.length)
+  const added: number[] = []
+  for (const source of sources) {
     eachMember(space, source, (score, bytes, start, end) => {
       const value = weighted(source.weight, score)
       const element = elements.find(bytes, start, end)
-      if (element === 0) result.addUnranked(value, bytes, start, end)
+      if (element === 0) added.push(result.addUnranked(value, bytes, start, end))
       else elements.setScore(element, query.aggregate(elements.scoreOf(element), value))
       budget.checkResult(result)
     })
   }
-  result.rankAll()
+  // The order of the sources is usually close to that of the result.
+  result.rank(added)
   return result
 }
 
@@ -81,10 +85,9 @@ function intersect({ budget, space }: Call, query: Query): LargeSortedSet {
       if (found !== found) return
       value = query.aggregate(value, found * other.weight)
     }
-    result.addUnranked(value, bytes, start, end)
+    result.add(value, bytes, start, end)
     budget.checkResult(result)
   })
-  result.rankAll()
   return result
 }
 
@@ -96,11 +99,10 @@ function subtract({ budget, space }: Call, query: Query): LargeSortedSet {
       const found = scoreIn(space, other, bytes, start, end)
       if (found === found) return
     }
-    result.addUnranked(score, bytes, start, end)
+    result.add(score, bytes, start, end)
     budget.checkResult(result)
   }
   eachMember(space, first!, visit)
-  result.rankAll()
   return result
 }
 
@@ -231,6 +233,11 @@ function zintercard(call: Call): void {
   if (query === undefined) return
   const [first, ...others] = bySize(query.sources)
   let count = 0
+  if (query.limit === 0 && query.sources.every(({ table }) => table !== null)) {
+    const otherTables = others.map(({ table }) => table!)
+    first!.table!.eachShared(otherTables, () => count++)
+    return call.reply.integer(count)
+  }
   eachMember(call.space, first!, (_score, bytes, start, end) => {
     if (query.limit !== 0 && count >= query.limit) return
     for (const other of others) {

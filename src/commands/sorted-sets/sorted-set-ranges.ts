@@ -268,6 +268,7 @@ function zrangestore(call: Call): void {
   if (ref !== 0) {
     range.resolve(space, ref)
     walk.open(space, ref, range.firstRank, range.elementCount, range.isReverse)
+    content.elements.reserve(range.elementCount)
     gather(space, content)
   }
   storeSortedSet(call, 1, content, 'zrangestore')

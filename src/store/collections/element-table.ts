@@ -35,6 +35,9 @@ export class ElementTable {
   outOfLineBytes = 0
   /** Bytes of the elements' cells in the arena. */
   cellBytes = 0
+  // The result of the last lookup, which saves hashing the name again to remove or move that element.
+  #foundRef = 0
+  #foundHash = 0
 
   constructor(arena: Arena, index: HashIndex, names: NameLookup) {
     this.#arena = arena
@@ -47,11 +50,53 @@ export class ElementTable {
     return this.#index.countOf(this.table)
   }
 
+  /** Prepares an empty table for `count` elements, which avoids rehashing while they are added. */
+  reserve(count: number): void {
+    this.#index.reserve(this.table, count)
+  }
+
   /** Ref of the element with this name, or 0. */
   find(name: Uint8Array, start: number, end: number): number {
-    let ref = this.#index.seek(this.table, this.#names.hashOfName(name, start, end))
-    while (ref !== 0 && !this.#hasName(ref, name, start, end)) ref = this.#index.seekNext()
+    return this.#find(this.#names.hashOfName(name, start, end), name, start, end)
+  }
+
+  /** Adds an element without a value and returns its ref, or 0 if the name exists. Hashes the name only once. */
+  add(name: Uint8Array, start: number, end: number, score: number): number {
+    const hash = this.#names.hashOfName(name, start, end)
+    if (this.#find(hash, name, start, end) !== 0) return 0
+    const ref = this.#allocate(name, start, end, name, end, end, score)
+    this.#index.insert(this.table, hash, ref)
     return ref
+  }
+
+  /** Visits the elements whose names are also in all `others`. The tables share a hash function, so no name is hashed. */
+  eachShared(others: readonly ElementTable[], visit: (ref: number) => void): void {
+    this.#index.each(this.table, (hash, ref) => {
+      const name = this.nameBuffer(ref)
+      const start = this.nameStart(ref)
+      const end = start + this.nameLength(ref)
+      for (const other of others) if (other.#find(hash | 0, name, start, end) === 0) return
+      visit(ref)
+    })
+  }
+
+  #find(hash: number, name: Uint8Array, start: number, end: number): number {
+    let ref = this.#index.seek(this.table, hash)
+    while (ref !== 0 && !this.#hasName(ref, name, start, end)) ref = this.#index.seekNext()
+    this.#foundRef = ref
+    this.#foundHash = hash
+    return ref
+  }
+
+  /** Positions the index at an element whose cell is about to be moved or freed. */
+  #locate(ref: number): void {
+    this.#index.locate(this.table, ref === this.#foundRef ? this.#foundHash : this.#hashOf(ref), ref)
+    this.#foundRef = 0
+  }
+
+  #hashOf(ref: number): number {
+    const start = this.nameStart(ref)
+    return this.#names.hashOfName(this.nameBuffer(ref), start, start + this.nameLength(ref))
   }
 
   /** Adds an element that is not there yet (`find` returned 0). Name and value are copied. */
@@ -95,16 +140,14 @@ export class ElementTable {
       valueEnd,
       this.scoreOf(ref),
     )
-    this.#index.locate(this.table, this.#names.hashOfName(name, start, start + nameLength), ref)
+    this.#locate(ref)
     this.#index.moveFound(moved)
     this.#free(ref)
     return moved
   }
 
   remove(ref: number): void {
-    const start = this.nameStart(ref)
-    const hash = this.#names.hashOfName(this.nameBuffer(ref), start, start + this.nameLength(ref))
-    this.#index.locate(this.table, hash, ref)
+    this.#locate(ref)
     this.#index.removeFound()
     this.#free(ref)
   }
@@ -166,9 +209,7 @@ export class ElementTable {
   /** Moves the element if its page is being evacuated, and returns its current ref. */
   vacateElement(ref: number): number {
     if (!this.#arena.needsRelocation(ref)) return ref
-    const start = this.nameStart(ref)
-    const hash = this.#names.hashOfName(this.nameBuffer(ref), start, start + this.nameLength(ref))
-    this.#index.locate(this.table, hash, ref)
+    this.#locate(ref)
     const buffer = this.#isOutOfLine(ref) ? this.#outOfLine.get(ref) : undefined
     const moved = this.#arena.move(ref)
     this.#index.moveFound(moved)
@@ -210,7 +251,7 @@ export class ElementTable {
     const bytes = this.#bytes(ref)
     const to = ((ref & SEGMENT_MASK) << 4) + HEAD_BYTES
     copyBytes(name, start, end, bytes, to)
-    copyBytes(value, valueStart, valueEnd, bytes, to + nameLength)
+    if (valueLength > 0) copyBytes(value, valueStart, valueEnd, bytes, to + nameLength)
     return ref
   }
 

@@ -12,6 +12,7 @@ import { FLAG_INTEGERS, TYPE_HASH } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { integerAt, integerCount, integerRemove, integerSearch } from '../sets/integer-set.ts'
 import { Integer64 } from '../strings/integer64.ts'
+import type { ElementTable } from './element-table.ts'
 import { LargeTable, largeTableOf, tableOf } from './large-table.ts'
 import { packedBody, packedCount, packedFind, packedLength, packedNext, packedShift } from './packed.ts'
 
@@ -88,7 +89,8 @@ export function removeElement(
 export function eachElement(space: Keyspace, ref: number, visit: ElementVisitor): void {
   const entries = space.entries
   if (entries.isLarge(ref)) {
-    tableOf(space, ref).each((element) => visitElement(space, ref, element, visit))
+    const table = tableOf(space, ref)
+    table.each((element) => visitInTable(table, element, visit))
     return
   }
   const buffer = entries.valueBuffer(ref)
@@ -105,9 +107,12 @@ export function eachElement(space: Keyspace, ref: number, visit: ElementVisitor)
 
 /** Visits one element of a large collection, given by its ref in the element table. */
 export function visitElement(space: Keyspace, ref: number, element: number, visit: ElementVisitor): void {
-  const table = tableOf(space, ref)
+  visitInTable(tableOf(space, ref), element, visit)
+}
+
+function visitInTable(table: ElementTable, element: number, visit: ElementVisitor): void {
   const start = table.nameStart(element)
-  const middle = table.valueStart(element)
+  const middle = start + table.nameLength(element)
   visit(table.nameBuffer(element), start, middle, middle, middle + table.valueLength(element))
 }
 

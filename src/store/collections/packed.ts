@@ -64,7 +64,8 @@ export function packedEquals(
   const length = end - start
   if (packedLength(buffer, at) !== length) return false
   const body = packedBody(buffer, at)
-  for (let i = 0; i < length; i++) if (buffer[body + i] !== bytes[start + i]) return false
+  // From the end, because names often share a prefix.
+  for (let i = length - 1; i >= 0; i--) if (buffer[body + i] !== bytes[start + i]) return false
   return true
 }
 

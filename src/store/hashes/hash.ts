@@ -210,7 +210,10 @@ const read: ValueType['read'] = (space, database, key, start, end, input) => {
   if (length > 0) return createFromDraft(space, database, TYPE_HASH, key, start, end, length)
   let ref = space.create(database, TYPE_HASH, key, start, end, 0)
   // Filling the packed encoding up to its limit first would take quadratic time.
-  if (!isSmall) ref = isExpiring ? allowFieldExpiry(space, ref) : convertToTable(space, ref)
+  if (!isSmall) {
+    ref = isExpiring ? allowFieldExpiry(space, ref) : convertToTable(space, ref)
+    tableOf(space, ref).reserve(count)
+  }
   const outcome: PutOutcome = { isNew: false, element: 0 }
   const { bytes } = input
   for (let i = 0; i < count; i++) {

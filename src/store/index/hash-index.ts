@@ -227,6 +227,13 @@ export class HashIndex {
     else if (left * 8 < 1 << bits) this.#shrink(table)
   }
 
+  /** Sizes a new table from `createTable` for `count` pairs, or for as many as one region holds. */
+  reserve(table: number, count: number): void {
+    if (count === 0 || this.#heads[table * 2 + 1] !== 0) return
+    const isLargest = count > 1 << (REGION_BITS_MAX - 1)
+    this.#allocateRegion(table, isLargest ? REGION_BITS_MAX : bitsFor(count - 1))
+  }
+
   insert(root: number, hash: number, ref: number): void {
     let table = this.tableOf(root, hash)
     if (this.#heads[table * 2] === 0) this.#resize(table, REGION_BITS_MIN)
@@ -291,12 +298,13 @@ export class HashIndex {
    * from, or 0 when the table is exhausted. Pairs of equal hash are always returned together.
    */
   walk(table: number, fromHash: number, count: number, into: number[]): number {
-    if (this.#heads[table * 2 + 1] !== DIRECTORY) return this.#walkRegion(table, fromHash, count, into)
+    if (this.#heads[table * 2 + 1] !== DIRECTORY) return this.#walkRegion(table, 0, fromHash, count, into)
     const directory = this.#directoryOf(table)
     const targetLength = into.length + count
     let from = fromHash
     for (;;) {
-      const next = this.#walkRegion(directory.childOf(from), from, targetLength - into.length, into)
+      const depth = directory.depthOf(from)
+      const next = this.#walkRegion(directory.childOf(from), depth, from, targetLength - into.length, into)
       if (next !== 0) return next
       const last = directory.lastHashOf(from)
       if (last === 0xffffffff) return 0
@@ -317,9 +325,18 @@ export class HashIndex {
     return this.#regions.sample(this.#heads[table * 2]!, this.#heads[table * 2 + 1]!, random)
   }
 
-  #walkRegion(table: number, fromHash: number, count: number, into: number[]): number {
-    const base = this.#heads[table * 2]!
-    return base === 0 ? 0 : this.#regions.walk(base, this.#heads[table * 2 + 1]!, fromHash, count, into)
+  /** All hashes of the table share their top `depth` bits. */
+  #walkRegion(table: number, depth: number, fromHash: number, count: number, into: number[]): number {
+    if (this.#count[table] === 0) return 0
+    const meanGap = (-1 >>> depth) / this.#count[table]!
+    return this.#regions.walk(
+      this.#heads[table * 2]!,
+      this.#heads[table * 2 + 1]!,
+      meanGap,
+      fromHash,
+      count,
+      into,
+    )
   }
 
   #directoryOf(table: number): Directory {

@@ -54,10 +54,13 @@ export class Regions {
     for (let at = start; at < end; at += 2) if (words[at] !== 0) visit(words[at]!, words[at + 1]!)
   }
 
-  /** Appends about `count` refs in ascending hash order, starting at `fromHash`. Returns the hash to resume from, or 0. */
-  walk(base: number, bits: number, fromHash: number, count: number, into: number[]): number {
+  /**
+   * Appends about `count` refs in ascending hash order, starting at `fromHash`. Returns the hash to resume from, or 0.
+   * `meanGap` is the expected distance between consecutive hashes, and affects only the speed.
+   */
+  walk(base: number, bits: number, meanGap: number, fromHash: number, count: number, into: number[]): number {
     const start = startOf(base)
-    return this.#order.take(this.#wordsOf(base), start, start + (2 << bits), fromHash, count, into)
+    return this.#order.take(this.#wordsOf(base), start, start + (2 << bits), meanGap, fromHash, count, into)
   }
 
   #wordsOf(base: number): Uint32Array {
@@ -71,18 +74,21 @@ function startOf(base: number): number {
 }
 
 const PAIRS_MAX = 2 ** 21
-const INITIAL_HEAP_CAPACITY = 4096
+const HASH_MAX = 0xffffffff
+/** How much wider the next window is, after one that held too few pairs. */
+const WINDOW_GROWTH = 8
+const INITIAL_KEY_CAPACITY = 4096
 const INSERTION_SORT_MAX = 24
 
 /**
  * Selects the pairs with the lowest hashes from a region, for SCAN-like walks.
  *
- * A fixed-size heap tracks the lowest hashes seen, so a batch costs one pass over the region and no per-pair
- * allocation. A heap key is hash * 2^21 + bucket index: a float64 that sorts by hash and identifies the pair. Pairs
- * with equal hashes are always returned together. The heap is scratch memory; no state is kept between calls.
+ * Hashes are uniformly distributed, so a window of hashes that holds just enough pairs can be estimated. A batch usually
+ * costs one pass over the region and a sort of that window. A sort key is hash * 2^21 + bucket index: a float64 that sorts
+ * by hash and identifies the pair. Pairs with equal hashes are always returned together. No state is kept between calls.
  */
 class HashOrder {
-  #keys = new Float64Array(INITIAL_HEAP_CAPACITY)
+  #keys = new Float64Array(INITIAL_KEY_CAPACITY)
 
   /**
    * Appends the refs of the `count` pairs with the lowest hashes >= fromHash, and of those that share the last one's
@@ -92,23 +98,24 @@ class HashOrder {
     words: Uint32Array,
     start: number,
     end: number,
+    meanGap: number,
     fromHash: number,
     count: number,
     into: number[],
   ): number {
     const pairCount = (end - start) >>> 1
     if (this.#keys.length <= pairCount) this.#keys = new Float64Array(pairCount * 2)
-    // Fetch one extra pair, whose hash becomes the next cursor.
-    let wanted = Math.min(count, pairCount) + 1
-    for (;;) {
-      const found = this.#lowest(words, start, end, fromHash, wanted)
+    const lowest = Math.max(fromHash, 1)
+    // Allow for two standard deviations, and for one extra pair, whose hash becomes the next cursor.
+    for (let width = Math.ceil(meanGap * (count + 2 * Math.sqrt(count) + 1)); ; width *= WINDOW_GROWTH) {
+      const highest = Math.min(lowest + width, HASH_MAX)
+      const found = this.#collect(words, start, end, lowest, highest)
       this.#sort(found)
       const taken = this.#cutBetweenHashes(found, count)
-      if (taken < found || found < wanted) {
+      if (taken < found || highest === HASH_MAX) {
         for (let i = 0; i < taken; i++) into.push(words[start + pairOf(this.#keys[i]!) * 2 + 1]!)
         return taken < found ? hashOf(this.#keys[taken]!) : 0
       }
-      wanted = Math.min(wanted * 2, pairCount + 1)
     }
   }
 
@@ -120,42 +127,17 @@ class HashOrder {
     return Math.min(at, found)
   }
 
-  /** Fills `#keys` with up to `wanted` lowest keys, unsorted; returns their number. */
-  #lowest(words: Uint32Array, start: number, end: number, fromHash: number, wanted: number): number {
+  /** Fills `#keys` with the pairs whose hashes are in the inclusive range, unsorted; returns their number. */
+  #collect(words: Uint32Array, start: number, end: number, lowest: number, highest: number): number {
     const keys = this.#keys
-    const from = fromHash === 0 ? 1 : fromHash
+    const width = (highest - lowest) >>> 0
     let size = 0
-    let highest = 0xffffffff
     for (let at = start; at < end; at += 2) {
       const hash = words[at]!
-      if (hash < from || hash > highest) continue
-      const key = hash * PAIRS_MAX + ((at - start) >>> 1)
-      if (size < wanted) {
-        keys[size++] = key
-        if (size < wanted) continue
-        for (let node = (size >>> 1) - 1; node >= 0; node--) this.#siftDown(node, size)
-      } else if (key < keys[0]!) {
-        keys[0] = key
-        this.#siftDown(0, size)
-      }
-      highest = hashOf(keys[0]!)
+      // Lower hashes and free buckets wrap around, so one comparison checks both bounds.
+      if ((hash - lowest) >>> 0 <= width) keys[size++] = hash * PAIRS_MAX + ((at - start) >>> 1)
     }
     return size
-  }
-
-  /** Sifts the key at `node` down the max-heap. */
-  #siftDown(node: number, size: number): void {
-    const keys = this.#keys
-    const key = keys[node]!
-    for (;;) {
-      let child = node * 2 + 1
-      if (child >= size) break
-      if (child + 1 < size && keys[child + 1]! > keys[child]!) child++
-      if (keys[child]! <= key) break
-      keys[node] = keys[child]!
-      node = child
-    }
-    keys[node] = key
   }
 
   #sort(size: number): void {

@@ -10,6 +10,7 @@
  */
 import type { ByteReader, ByteWriter } from '../byte-writer.ts'
 import { createFromDraft, draftElements } from '../collections/draft.ts'
+import type { ElementTable } from '../collections/element-table.ts'
 import { convertToTable, countElements, eachElement, holdsIntegers } from '../collections/elements.ts'
 import { type LargeTable, tableOf } from '../collections/large-table.ts'
 import { packedFind, packedPut, packedSize } from '../collections/packed.ts'
@@ -109,23 +110,41 @@ export function setFill(space: Keyspace, ref: number, large: LargeTable): number
   const count = table.count
   const fitsIntset = count <= integersMax(space)
   let areIntegers = true
+  let packedBytes = 0
   let areShort = count <= space.limits.setListpackEntries
   if (fitsIntset || areShort) {
     table.each((element) => {
       const start = table.nameStart(element)
       const end = start + table.nameLength(element)
+      packedBytes += packedSize(end - start)
       if (end - start > space.limits.setListpackValueBytes) areShort = false
       if (areIntegers && !parsed.parse(table.nameBuffer(element), start, end)) areIntegers = false
     })
   }
-  if (areIntegers ? !fitsIntset : !areShort) return space.convertToObject(ref, large)
-  if (areIntegers) space.entries.setFlags(ref, FLAG_INTEGERS)
-  table.each((element) => {
-    const start = table.nameStart(element)
-    ref = setAdd(space, ref, table.nameBuffer(element), start, start + table.nameLength(element))
-  })
+  const fitsCell = areIntegers ? fitsIntset : areShort && packedBytes <= PACKED_BYTES_MAX
+  if (!fitsCell) return space.convertToObject(ref, large)
+  ref = areIntegers ? fillIntegers(space, ref, table) : fillPacked(space, ref, table, packedBytes)
   large.release()
   return ref
+}
+
+function fillIntegers(space: Keyspace, ref: number, table: ElementTable): number {
+  space.entries.setFlags(ref, FLAG_INTEGERS)
+  table.each((element) => {
+    ref = setAdd(space, ref, table.nameBuffer(element), table.nameStart(element), table.valueStart(element))
+  })
+  return ref
+}
+
+/** The members of a table are distinct, so they are appended without a search. */
+function fillPacked(space: Keyspace, ref: number, table: ElementTable, packedBytes: number): number {
+  const filled = space.resizeValue(ref, packedBytes, 0)
+  const buffer = space.entries.valueBuffer(filled)
+  let at = space.entries.valueStart(filled)
+  table.each((element) => {
+    at = packedPut(buffer, at, table.nameBuffer(element), table.nameStart(element), table.valueStart(element))
+  })
+  return filled
 }
 
 function integersMax(space: Keyspace): number {
@@ -164,10 +183,7 @@ function addPlain(space: Keyspace, ref: number, member: Uint8Array, start: numbe
 }
 
 function addToTable(space: Keyspace, ref: number, member: Uint8Array, start: number, end: number): number {
-  const table = tableOf(space, ref)
-  if (table.find(member, start, end) !== 0) return 0
-  table.insert(member, start, end, member, end, end, 0)
-  return ref
+  return tableOf(space, ref).add(member, start, end, 0) === 0 ? 0 : ref
 }
 
 /** Converts an intset to the packed or table encoding. */
@@ -217,7 +233,10 @@ const read: ValueType['read'] = (space, database, key, start, end, input) => {
   if (length > 0) return createFromDraft(space, database, TYPE_SET, key, start, end, length)
   let ref = space.create(database, TYPE_SET, key, start, end, 0)
   if (isIntset) space.entries.setFlags(ref, FLAG_INTEGERS)
-  else if (!isPacked) ref = convertToTable(space, ref)
+  else if (!isPacked) {
+    ref = convertToTable(space, ref)
+    tableOf(space, ref).reserve(count)
+  }
   for (let i = 0; i < count; i++) {
     input.sized()
     const added = setAdd(space, ref, input.bytes, input.start, input.stop)

@@ -37,18 +37,21 @@ export class LargeSortedSet implements LargeValue {
     return this.elements.find(member, start, end)
   }
 
-  /** Adds a member that is not in the set. */
-  add(score: number, member: Uint8Array, start: number, end: number): void {
-    this.tree.insert(this.addUnranked(score, member, start, end))
+  /** Adds a member. Returns false, and changes nothing, if it is already in the set. */
+  add(score: number, member: Uint8Array, start: number, end: number): boolean {
+    const ref = this.elements.add(member, start, end, score)
+    if (ref !== 0) this.tree.insert(ref)
+    return ref !== 0
   }
 
-  /** Adds a member to the element table only, as its score may still change. Call `rankAll` at the end. */
+  /** Adds a member to the element table only, as its score may still change. Pass its ref to `rank` at the end. */
   addUnranked(score: number, member: Uint8Array, start: number, end: number): number {
     return this.elements.insert(member, start, end, NO_VALUE, 0, 0, score)
   }
 
-  rankAll(): void {
-    this.elements.each((ref) => this.tree.insert(ref))
+  /** Fastest if the scores are ascending. */
+  rank(refs: readonly number[]): void {
+    for (const ref of refs) this.tree.insert(ref)
   }
 
   remove(ref: number): void {

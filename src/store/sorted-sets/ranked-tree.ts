@@ -47,6 +47,7 @@ export class RankedTree {
     const nodes = this.#nodes
     const score = this.#elements.scoreOf(ref)
     if (this.#root === 0) this.#root = nodes.makeLeaf()
+    else if (this.#tryAppend(score, ref)) return
     this.#cutAt(score, ref, false)
     if (nodes.count(this.#root, this.#height) === CAPACITY) this.#growRoot()
     let node = this.#root
@@ -73,6 +74,27 @@ export class RankedTree {
     nodes.setElement(node, index, score, ref)
     nodes.setCount(node, 0, count + 1)
     this.count++
+  }
+
+  /** Copies, stored ranges and time series arrive in ascending order, which needs no search while the last leaf has room. */
+  #tryAppend(score: number, ref: number): boolean {
+    const nodes = this.#nodes
+    let node = this.#root
+    for (let level = this.#height; level > 0; level--) {
+      const last = nodes.count(node, level) - 1
+      if (score < nodes.score(node, last)) return false
+      pathNode[level] = node
+      pathEntry[level] = last
+      node = nodes.child(node, last)
+    }
+    const count = nodes.count(node, 0)
+    if (count === CAPACITY || score <= nodes.score(node, count - 1)) return false
+    nodes.setElement(node, count, score, ref)
+    nodes.setCount(node, 0, count + 1)
+    for (let level = this.#height; level > 0; level--)
+      nodes.addElements(pathNode[level]!, pathEntry[level]!, 1)
+    this.count++
+    return true
   }
 
   /**
@@ -229,8 +251,8 @@ export class RankedTree {
       pathEntry[level] = entry
       node = nodes.child(node, entry)
     }
-    this.position = node === 0 ? -1 : this.#below(node, nodes.count(node, 0), scratchCut) - 1
-    if (this.position < 0 || nodes.ref(node, this.position) !== ref) {
+    this.position = node === 0 ? -1 : nodes.indexInLeaf(node, ref)
+    if (this.position < 0) {
       throw new Error('ranked tree: an element is not at the position given by its score and name')
     }
     return node
@@ -406,6 +428,14 @@ class RankedNodes {
   }
   ref(node: number, entry: number): number {
     return this.#words(node)[wordOffset(node) + REFS + entry]!
+  }
+  /** Returns -1 if the leaf lacks the element. Scanning the refs is cheaper than a binary search that compares names. */
+  indexInLeaf(leaf: number, ref: number): number {
+    const words = this.#words(leaf)
+    const first = wordOffset(leaf) + REFS
+    const count = this.count(leaf, 0)
+    for (let index = 0; index < count; index++) if (words[first + index] === ref) return index
+    return -1
   }
   setElement(node: number, entry: number, score: number, ref: number): void {
     this.scoresOf(node)[doubleOffset(node) + entry] = score

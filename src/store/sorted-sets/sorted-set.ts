@@ -6,6 +6,7 @@
  * ref if large, 0 if not found. Mutating functions return the entry's ref, which may have changed. The caller calls
  * `space.changed` and removes empty sets.
  */
+import { copyBytes } from '../../../resp/index.ts'
 import type { ByteReader, ByteWriter } from '../byte-writer.ts'
 import { createFromDraft, draft } from '../collections/draft.ts'
 import { packedShift } from '../collections/packed.ts'
@@ -140,8 +141,7 @@ export function removeRange(space: Keyspace, ref: number, from: number, count: n
 export function makeSortedSet(space: Keyspace, ref: number, content: LargeSortedSet): number {
   ref = space.makeString(ref, 0, false)
   space.entries.setTypeAndFlags(ref, TYPE_SORTED_SET, 0)
-  ref = space.convertToObject(ref, content)
-  return fitsPacked(space, content) ? convertToPacked(space, ref) : ref
+  return fitsPacked(space, content) ? fillPacked(space, ref, content) : space.convertToObject(ref, content)
 }
 
 function addPacked(
@@ -189,14 +189,14 @@ function rescorePacked(space: Keyspace, ref: number, position: number, score: nu
   const next = packed.nextElement(buffer, at)
   const size = next - at
   if (scratchElement.length < size) scratchElement = Buffer.allocUnsafeSlow(size * 2)
-  buffer.copy(scratchElement, 0, at, next)
+  copyBytes(buffer, at, next, scratchElement, 0)
   packed.setScoreAt(scratchElement, 0, score)
   packedShift(buffer, at, start + length, -size)
   const member = packed.memberStart(scratchElement, 0)
   scratchCut.atElement(score, scratchElement, member, size, false)
   const target = start + packed.seekCut(buffer, start, length - size, scratchCut)
   packedShift(buffer, target, start + length - size, size)
-  scratchElement.copy(buffer, target, 0, size)
+  copyBytes(scratchElement, 0, size, buffer, target)
 }
 
 /** Converts to the large encoding regardless of the limits, as SORT does in Redis. */
@@ -222,22 +222,23 @@ function fitsPacked(space: Keyspace, content: LargeSortedSet): boolean {
   return true
 }
 
-function convertToPacked(space: Keyspace, ref: number): number {
-  const content = largeOf(space, ref)
+/** Packs `content` into an entry with an empty value, and frees it. */
+function fillPacked(space: Keyspace, ref: number, content: LargeSortedSet): number {
   const { elements, tree, count } = content
   let length = packed.HEAD_BYTES
   for (let rank = 0; rank < count; rank++) length += packed.elementSize(elements.nameLength(tree.refAt(rank)))
-  const run = Buffer.allocUnsafeSlow(length)
-  packed.setElementCount(run, 0, count)
-  let at = packed.HEAD_BYTES
+  const moved = space.resizeValue(ref, length, 0)
+  const buffer = space.entries.valueBuffer(moved)
+  const from = space.entries.valueStart(moved)
+  packed.setElementCount(buffer, from, count)
+  let at = from + packed.HEAD_BYTES
   for (let rank = 0; rank < count; rank++) {
     const element = tree.refAt(rank)
     const start = elements.nameStart(element)
     const end = start + elements.nameLength(element)
-    at = packed.putElement(run, at, elements.scoreOf(element), elements.nameBuffer(element), start, end)
+    at = packed.putElement(buffer, at, elements.scoreOf(element), elements.nameBuffer(element), start, end)
   }
-  const moved = space.convertToInline(ref, length)
-  run.copy(space.entries.valueBuffer(moved), space.entries.valueStart(moved))
+  content.release()
   return moved
 }
 
@@ -286,20 +287,19 @@ const read: ValueType['read'] = (space, database, key, start, end, input) => {
   if (length > 0) return createFromDraft(space, database, TYPE_SORTED_SET, key, start, end, length)
   input.position = position
   const content = new LargeSortedSet(space)
+  content.elements.reserve(count)
   for (let i = 0; i < count; i++) {
     const score = input.f64()
     input.sized()
-    const isValid =
-      !input.isBroken && score === score && content.find(input.bytes, input.start, input.stop) === 0
-    if (!isValid) {
+    if (input.isBroken || score !== score || !content.add(score, input.bytes, input.start, input.stop)) {
       content.release()
       return 0
     }
-    content.add(score, input.bytes, input.start, input.stop)
   }
   const ref = space.create(database, TYPE_SORTED_SET, key, start, end, 0)
-  const largeRef = space.convertToObject(ref, content)
-  return wasLarge === 0 && fitsPacked(space, content) ? convertToPacked(space, largeRef) : largeRef
+  return wasLarge === 0 && fitsPacked(space, content)
+    ? fillPacked(space, ref, content)
+    : space.convertToObject(ref, content)
 }
 
 export const sortedSetValueType: ValueType = {

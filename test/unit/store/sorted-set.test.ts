@@ -181,11 +181,12 @@ test('a stored result replaces a value of any type, and is packed if it fits', (
     const old = space.setString(0, KEY, 0, 3, Buffer.alloc(50_000, 1), 0, 50_000, false)
     space.setExpiry(old, 5000)
     const content = new LargeSortedSet(space)
+    const added: number[] = []
     for (let i = 0; i < count; i++) {
       const bytes = Buffer.from(`m${String(i).padStart(4, '0')}`)
-      content.addUnranked(i % 7, bytes, 0, bytes.length)
+      added.push(content.addUnranked(i % 7, bytes, 0, bytes.length))
     }
-    content.rankAll()
+    content.rank(added)
     const ref = sortedSet.makeSortedSet(space, space.peek(0, KEY, 0, 3), content)
     space.changed(ref)
     assert.equal(space.entries.expiryOf(ref), 0)
