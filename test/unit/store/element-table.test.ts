@@ -19,12 +19,14 @@ class World {
   readonly arena = new Arena()
   readonly index = new HashIndex(new Arena(), 4)
   readonly table: ElementTable
+  readonly createTable: () => ElementTable
 
   constructor(seed: number) {
     this.prng = new Prng(seed)
     const secret = hashSecret(() => this.prng.bits())
     const ahead = new LookAhead(this.index, new Entries(this.arena), secret, new KeyGroups())
-    this.table = new ElementTable(this.arena, this.index, ahead)
+    this.createTable = () => new ElementTable(this.arena, this.index, ahead)
+    this.table = this.createTable()
   }
 
   find(name: Buffer): number {
@@ -138,4 +140,47 @@ test('releasing a table frees its index and its inline and out-of-line elements'
   assert.equal(world.arena.usedBytes, 0)
   assert.equal(world.index.arena.usedBytes, 0)
   assert.equal(world.table.outOfLineBytes, 0)
+})
+
+function addMultiples(table: ElementTable, step: number, count: number): ElementTable {
+  for (let i = 0; i < count; i++) {
+    const name = Buffer.from(String(i * step))
+    assert.notEqual(table.add(name, 0, name.length, i * step), 0)
+    assert.equal(table.add(name, 0, name.length, -1), 0)
+  }
+  return table
+}
+
+test('a reserved table has the size that it would have grown to, and is freed even if it stays empty', () => {
+  for (const count of [0, 1, 6, 7, 1536, 1537, 3072]) {
+    const [reserved, grown] = [new World(1), new World(1)]
+    reserved.table.reserve(count)
+    addMultiples(grown.table, 1, count)
+    assert.equal(reserved.index.arena.usedBytes, grown.index.arena.usedBytes, `${count} elements`)
+    reserved.table.release()
+    assert.equal(reserved.index.arena.usedBytes, 0)
+  }
+})
+
+test('the shared elements of several tables are their intersection', () => {
+  const { createTable, table } = new World(2)
+  table.reserve(6000)
+  addMultiples(table, 2, 6000)
+  const others = [addMultiples(createTable(), 3, 6000), table, addMultiples(createTable(), 5, 600)]
+  const shared: number[] = []
+  table.eachShared(others, (ref) => shared.push(table.scoreOf(ref)))
+  assert.deepEqual(
+    shared.sort((a, b) => a - b),
+    Array.from({ length: 100 }, (_, i) => i * 30),
+  )
+})
+
+test('an element that reuses the cell of the last one found is removed under its own hash', () => {
+  const world = new World(3)
+  const [first, second] = [Buffer.from('a'), Buffer.from('b')]
+  const ref = world.insert(first, first, 0)
+  world.table.remove(world.find(first))
+  assert.equal(world.insert(second, second, 0), ref)
+  world.table.remove(ref)
+  world.check(new Map())
 })

@@ -199,3 +199,11 @@ test('removing ranges within and across leaves keeps the ranks, and frees all me
   }
   assert.equal(harness.space.usedBytes(), harness.usedBefore)
 })
+
+test('members that arrive in ascending order, with some ties, have the right ranks at every level', () => {
+  const harness = new Harness()
+  for (let i = 0; i < 9000; i++) harness.add(`member:${9999 - i}`, i % 5 === 0 ? i - 1 : i)
+  harness.checkWhole()
+  const sorted = harness.sorted()
+  for (let rank = 0; rank < sorted.length; rank += 7) harness.checkRank(sorted, rank)
+})
