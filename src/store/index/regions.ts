@@ -105,9 +105,12 @@ class HashOrder {
   ): number {
     const pairCount = (end - start) >>> 1
     if (this.#keys.length <= pairCount) this.#keys = new Float64Array(pairCount * 2)
-    const lowest = Math.max(fromHash, 1)
+    // Cursors come from clients and peers, so they may be any number.
+    const lowest = Math.max(Math.ceil(fromHash), 1)
+    if (!(lowest <= HASH_MAX)) return 0
     // Allow for two standard deviations, and for one extra pair, whose hash becomes the next cursor.
-    for (let width = Math.ceil(meanGap * (count + 2 * Math.sqrt(count) + 1)); ; width *= WINDOW_GROWTH) {
+    const wanted = count > 0 ? count + 2 * Math.sqrt(count) + 1 : 1
+    for (let width = Math.ceil(meanGap * wanted); ; width *= WINDOW_GROWTH) {
       const highest = Math.min(lowest + width, HASH_MAX)
       const found = this.#collect(words, start, end, lowest, highest)
       this.#sort(found)

@@ -184,3 +184,12 @@ test('an element that reuses the cell of the last one found is removed under its
   world.table.remove(ref)
   world.check(new Map())
 })
+
+test('a walk from a cursor that is not a hash returns nothing', () => {
+  const table = addMultiples(new World(4).table, 1, 100)
+  for (const cursor of [2 ** 32, 2 ** 40, Number.NaN]) {
+    const refs: number[] = []
+    assert.equal(table.walk(cursor, 10, refs), 0)
+    assert.deepEqual(refs, [])
+  }
+})
