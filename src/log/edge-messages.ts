@@ -24,5 +24,5 @@ export function edgesChanged({
   count,
   gone,
 }: Record<'connected' | 'count' | 'gone', number>): string {
-  return `connected to ${pluralize(count, 'edge node')}: ${connected} connected, ${gone} left or timed out`
+  return `connected to ${pluralize(count, 'edge node')}: ${connected} new, ${gone} left or timed out`
 }

@@ -10,6 +10,8 @@ import { CONSISTENCY_FIELD } from '../rdb/rdb-file.ts'
 
 /** Covers the header and the first auxiliary field. In a file written by Redis, no key starts this early. */
 const EXPORT_PREFIX_BYTES = 48
+/** The subdirectory in which the first node of a local mesh keeps its data by default. */
+const FIRST_NODE_DIRECTORY = 'node-1'
 
 /**
  * The reason not to start, with its fix. With `hypercache mesh`, `nodeDirectory` is the subdirectory of `dir` that belongs to the
@@ -22,7 +24,7 @@ export function redisFilesError(config: Config, nodeDirectory?: string): string 
     .map((name) => resolve(textOf(config, 'dir'), name))
     .find((path) => config.is('appendonly') && existsSync(path))
   if (log !== undefined)
-    return `${log} belongs to a Redis append-only file, which a node cannot read. Run SAVE in Redis, ${importAdvice(config)}`
+    return `${log} belongs to a Redis append-only file, which a node cannot read. ${resumeAdvice(config) ?? `Run SAVE in Redis, ${importAdvice(config)}`}`
   // A stray dump.rdb in the working directory is common, and gets only a warning.
   const isConfigured =
     config.source('dir') !== 'default' ||
@@ -31,12 +33,10 @@ export function redisFilesError(config: Config, nodeDirectory?: string): string 
   return isConfigured && !isOwnExport(snapshotPath(config)) ? snapshotProblem(config) : undefined
 }
 
-/** Differences from what Redis would load and save. Call this before the node creates its own files. */
+/** Data that is unexpectedly not loaded or not saved. Call this before the node creates its own files. */
 export function persistenceWarnings(config: Config): string[] {
   if (!startsEmpty(config)) return []
-  const warnings: string[] = []
-  const problem = snapshotProblem(config)
-  if (problem !== undefined) warnings.push(problem)
+  const warnings = [snapshotProblem(config), layoutProblem(config)].filter((text) => text !== undefined)
   if (config.source('dir') !== 'default' && !config.is('appendonly'))
     warnings.push(
       'nothing is persisted: unlike Redis, a node saves no snapshots by default. To keep the data in dir, set appendonly yes',
@@ -48,19 +48,36 @@ export function persistenceWarnings(config: Config): string[] {
 function startsEmpty(config: Config, nodeDirectory?: string): boolean {
   if (config.number('virtual-nodes') === 0) return false
   if (nodeDirectory === undefined && !config.is('appendonly')) return true
-  const path = join(textOf(config, 'dir'), nodeDirectory ?? '', textOf(config, 'appenddirname'))
+  return !hasNodeData(config, join(textOf(config, 'dir'), nodeDirectory ?? ''))
+}
+
+function hasNodeData(config: Config, directory: string): boolean {
+  const path = join(directory, textOf(config, 'appenddirname'))
   try {
-    return !readdirSync(path).some((name) => name.startsWith('manifest.'))
+    return readdirSync(path).some((name) => name.startsWith('manifest.'))
   } catch {
-    return true
+    return false
   }
+}
+
+/** Detects a switch between `hypercache start`, which uses `dir` itself, and `hypercache mesh`, which uses subdirectories. */
+function layoutProblem(config: Config): string | undefined {
+  if (!config.is('appendonly')) return undefined
+  const other = ['..', FIRST_NODE_DIRECTORY]
+    .map((name) => resolve(textOf(config, 'dir'), name))
+    .find((directory) => hasNodeData(config, directory))
+  if (other === undefined) return undefined
+  return `${other} holds the data of another node, which is not loaded. To move keys between a single node and a local mesh, use hypercache export and hypercache import`
 }
 
 function snapshotProblem(config: Config): string | undefined {
   const path = snapshotPath(config)
   if (textOf(config, 'dbfilename') === '' || !existsSync(path)) return undefined
   if (isOwnExport(path)) return `${path} is an export of a mesh, which is not loaded at startup`
-  return `${path} is a Redis snapshot, which is not loaded at startup. To ignore it, move it away or set dbfilename "". To keep its keys, ${importAdvice(config)}`
+  const advice =
+    resumeAdvice(config) ??
+    `To ignore it, move it away or set dbfilename "". To keep its keys, ${importAdvice(config)}`
+  return `${path} is a Redis snapshot, which is not loaded at startup. ${advice}`
 }
 
 /** An export is a backup, which may be older than the data of the other nodes. */
@@ -79,8 +96,19 @@ function isOwnExport(path: string): boolean {
 }
 
 function importAdvice(config: Config): string {
-  const directory = resolve(textOf(config, 'dir'), 'hypercache')
-  return `start with --appendonly yes --dir ${directory} and then run: hypercache import ${snapshotPath(config)}`
+  return `start with --appendonly yes --dir ${takeoverDirectory(config)} and then run: hypercache import ${snapshotPath(config)}`
+}
+
+/** After a takeover, the files of Redis are outdated, and importing them again would undo newer writes. */
+function resumeAdvice(config: Config): string | undefined {
+  const directory = takeoverDirectory(config)
+  if (!hasNodeData(config, directory) && !hasNodeData(config, join(directory, FIRST_NODE_DIRECTORY)))
+    return undefined
+  return `To continue with the data of your earlier run, start with --appendonly yes --dir ${directory}`
+}
+
+function takeoverDirectory(config: Config): string {
+  return resolve(textOf(config, 'dir'), 'hypercache')
 }
 
 function snapshotPath(config: Config): string {

@@ -338,7 +338,7 @@ test('edge nodes that vanish leave no connections, blocked clients or membership
   assert.deepEqual(state(), before)
   const logged = lines.filter((line) => line.startsWith('n0 ') && line.includes('"edge-nodes"'))
   assert.ok(logged.length <= 4)
-  assert.match(logged.at(-1)!, /connected to 1 edge node: \d+ connected, \d+ left or timed out/)
+  assert.match(logged.at(-1)!, /connected to 1 edge node: \d+ new, \d+ left or timed out/)
 })
 
 test('edge nodes beyond the limit are refused, and data nodes still join', () => {

@@ -33,7 +33,7 @@ const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'redis-cli': 'no-auth-warning raw scan pattern rdb tls cacert cert key',
   docker: 'memory name network profile wait',
   'helm, kubectl, systemctl and fly': 'set reset-then-reuse-values from-file now ha region strategy',
-  'node and npm': 'import global test test-concurrency',
+  'node and npm': 'import global save-dev test test-concurrency',
   'our benchmarks': 'only minutes',
 }
 

@@ -276,7 +276,11 @@ function underReplicationNote({ nodes, replicationFactor }: Overview, target: No
 }
 
 export function unknownNode(nameOrId: string): Problem {
-  return problem(404, 'UNKNOWN_NODE', `no node has the name or id '${nameOrId.slice(0, 128)}'`)
+  return problem(
+    404,
+    'UNKNOWN_NODE',
+    `no node has the name or id '${nameOrId.slice(0, 128)}' among the members: see hypercache members`,
+  )
 }
 
 function broadcastRoute<Name extends 'repair' | 'scrub' | 'rebalance'>(

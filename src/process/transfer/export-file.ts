@@ -25,7 +25,15 @@ import { UntrustedNode } from '../tls-client.ts'
 import { keysOfFile, openFile } from './files.ts'
 import { sum } from './key-pages.ts'
 import type { Progress } from './progress.ts'
-import { type Address, isTransientError, loginOf, nameOf, openSocket, TransferError } from './server.ts'
+import {
+  type Address,
+  isTransientError,
+  loginOf,
+  nameOf,
+  openSocket,
+  TransferError,
+  withPasswordAdvice,
+} from './server.ts'
 
 /** Descriptions of the RDB types that some servers cannot load. */
 const NEWER_TYPES: Readonly<Record<number, (count: number) => string>> = {
@@ -182,7 +190,7 @@ function readHeader(text: string, name: string): { mark: string; length: number 
   const refusedAt = lines.findIndex((line) => line.startsWith('-'))
   if (refusedAt !== -1) {
     const error = lines[refusedAt]!.slice(1)
-    const message = `${name} refuses ${['the login', 'REPLCONF', 'SYNC'][refusedAt]}: ${error}`
+    const message = `${name} refuses ${['the login', 'REPLCONF', 'SYNC'][refusedAt]}: ${withPasswordAdvice(error)}`
     const isTemporary = isTransientError(new ReplyError(error)) || error.startsWith(SNAPSHOT_FAILED)
     throw isTemporary ? new SnapshotInterrupted(message) : new TransferError(message)
   }

@@ -2,6 +2,7 @@
  * Reads RDB files and implements `hypercache import FILE`, which finishes by comparing the mesh against the file.
  */
 import { type FileHandle, open } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
 import { pluralize } from '../../log/operator-log.ts'
 import { type DumpedKey, type FileKey, formatKeyName, type RdbRecord } from '../../rdb/rdb-file.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
@@ -31,7 +32,11 @@ export async function* keysOfFile(
 
 export function openFile(path: string, flags: 'r' | 'wx'): Promise<FileHandle> {
   return open(path, flags, 0o600).catch(({ code }: NodeJS.ErrnoException) => {
-    throw new TransferError(`cannot ${flags === 'r' ? 'read' : 'create'} ${path} (${code})`)
+    if (flags === 'r') throw new TransferError(`cannot read ${path} (${code})`)
+    // New files have temporary names, which mean nothing to the user.
+    throw new TransferError(
+      `cannot create a file in ${dirname(resolve(path))} (${code}): check that the directory exists and is writable`,
+    )
   })
 }
 

@@ -73,7 +73,12 @@ export async function openClient(address: Address, timeoutMs = CONNECT_TIMEOUT_M
   client.destroy(reply)
   throw isTransientError(reply)
     ? reply
-    : new TransferError(`${nameOf(address)} refuses the login: ${reply.message}`)
+    : new TransferError(`${nameOf(address)} refuses the login: ${withPasswordAdvice(reply.message)}`)
+}
+
+export function withPasswordAdvice(error: string): string {
+  if (!error.startsWith('NOAUTH')) return error
+  return `${error} Pass the password of the mesh with --config FILE or -a, and that of an import source in its URL.`
 }
 
 /** Without credentials, PING reveals whether the server requires a password. */

@@ -97,9 +97,10 @@ async function runImport(context: CommandContext, progress: Progress): Promise<s
   const [control, target] = [Server.at(address), new Target(Server.ofMesh(address))]
   const stopping = new AbortController()
   try {
-    await assertCanImport(control, source === undefined && flags.has('force'))
+    // The file comes first, so that nobody is told to empty the mesh for a backup that cannot be restored.
     const total = source === undefined ? await checkFile(operand, target.skipped) : 0
     target.skipped.assertAllowed(skips)
+    await assertCanImport(control, source === undefined && flags.has('force'))
     const options = {
       skips,
       scans: flags.has('scan'),

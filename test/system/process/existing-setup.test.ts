@@ -115,12 +115,41 @@ test('a dump.rdb stops a node and a mesh, and following the advice keeps its key
   const flags = advice[1]!.split(' ')
   const first = await startProcess(t, file, ...flags)
   await hypercache(...advice[2]!.split(' '), '--config', file, `--port=${first.port}`)
+  await assert.rejects(hypercache('status', `--port=${first.port}`), {
+    stdout: /only 1 copy.*run three nodes/s,
+  })
   await first.kill()
+  await assertRefused({ dir }, /^(?!.*hypercache import).*data of your earlier run, start with --appendonly/)
   // Beside the node's own data, such a file is only a backup.
   writeFileSync(join(flags.at(-1)!, 'dump.rdb'), '')
   const second = await startProcess(t, file, ...flags)
   assert.equal(await clientOf(t, { port: second.port }).get('greeting'), 'hello')
   assert.doesNotMatch(second.output, /nothing is persisted|Redis snapshot/)
+})
+
+test('a switch between a single node and a local mesh warns about the data that is left behind', async () => {
+  for (const order of [
+    [startNode, startMesh],
+    [startMesh, startNode],
+  ]) {
+    const dir = newDirectory()
+    const warned: boolean[] = []
+    for (const start of order) {
+      const lines: string[] = []
+      await (await start({ dir, appendonly: true, log: (line) => lines.push(line) })).close()
+      warned.push(lines.join().includes('holds the data of another node'))
+    }
+    assert.deepEqual(warned, [false, true])
+  }
+})
+
+test('import and export say how to pass a missing password', async (t) => {
+  const node = await startNode({ requirepass: 'secret' })
+  t.after(() => node.kill())
+  const args = [join(newDirectory(), 'dump.rdb'), `--port=${node.port}`]
+  await hypercache('export', ...args, '-a', 'secret')
+  for (const command of ['import', 'export'])
+    await assert.rejects(hypercache(command, ...args), { stderr: /NOAUTH.*--config FILE or -a/ })
 })
 
 test('an append-only file of Redis 6 or 7 stops a persistent node', async () => {

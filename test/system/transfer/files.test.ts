@@ -109,6 +109,16 @@ test('the export reports which server can load it, and the mesh can reimport it'
   assert.deepEqual(readdirSync(join(file, '..')), ['dump.rdb'])
 })
 
+test('a wrong path is reported as such, without the advice to empty the mesh', async (t) => {
+  const missing = scratchFile(t)
+  await ours.call('SET', 'kept', 1)
+  assert.match(await outputOf(launch('import', node, missing), 1), /^hypercache: cannot read .*ENOENT/)
+  assert.match(
+    await outputOf(launch('export', node, join(missing, 'backup.rdb')), 1),
+    /cannot create a file in .*dump\.rdb \(ENOENT\)/,
+  )
+})
+
 test('a damaged file is refused before the mesh is touched', async (t) => {
   const [file, bytes] = [scratchFile(t), readFileSync(OLD_FILE)]
   const flipped = Buffer.from(bytes)
