@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { startInterruptProbe } from './interrupt-probe.ts'
+import { signalChild } from './signal-child.ts'
 import { batchArguments, findBatchFile } from './windows-command.ts'
 
 const EXIT_NOT_EXECUTABLE = 126
@@ -26,7 +27,7 @@ export async function runChildCommand(
 ): Promise<number> {
   const watchdog = startWatchdog()
   let child: ChildProcess | undefined
-  const stopProbe = forwardSignals((signal) => child?.kill(signal))
+  const stopProbe = forwardSignals((signal) => signalChild(child, signal))
   try {
     child = spawnCommand(program, args, env)
     if (child.pid !== undefined) watchdog?.stdin?.write(`${child.pid}\n`)

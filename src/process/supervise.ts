@@ -13,6 +13,7 @@ import { fromLatin1 } from '../config/tokens.ts'
 import { type LineSink, lostLinesText } from '../log/line-sink.ts'
 import { MALLOC_ENVIRONMENT } from '../tuning/malloc.ts'
 import { actionAfterExit, isEarlyExit, isMeshFormed, type PlannedNode, READY, STOP } from './local-mesh.ts'
+import { signalChild } from './signal-child.ts'
 import { standardSink } from './standard-output.ts'
 import { connectToNode } from './tls-client.ts'
 
@@ -146,7 +147,7 @@ class Supervisor {
       child.restart = undefined
       // Sending fails only if the node is exiting already.
       if (child.isReady) child.process?.send(STOP, () => {})
-      else child.process?.kill('SIGTERM')
+      else signalChild(child.process, 'SIGTERM')
     }
     setTimeout(() => this.#kill(1), DRAIN_MS).unref()
     this.#finishIfAllExited()
@@ -158,7 +159,7 @@ class Supervisor {
     for (const child of this.#children) {
       clearTimeout(child.restart)
       child.restart = undefined
-      child.process?.kill('SIGKILL')
+      signalChild(child.process, 'SIGKILL')
     }
     this.#finishIfAllExited()
   }

@@ -42,6 +42,16 @@ for (const { install, name, skip } of OTHER_RUNTIMES) {
       assert.equal(await run.exited, 0, run.stderr)
     })
 
+    test('exec forwards every signal, and reports the exit code that follows', async (t) => {
+      // Each trap sends the next signal to `hypercache exec`.
+      const traps = `trap 'kill -TERM $PPID' HUP; trap 'exit 7' TERM`
+      const script = `${traps}; kill -HUP $PPID; while :; do sleep 0.05; done`
+      const run = new Launched(['exec', '--', 'sh', '-c', script], {}, installation.cli)
+      t.after(() => run.kill())
+      await eventually('the command has received both signals', () => run.hasExited)
+      assert.equal(await run.exited, 7, run.stderr)
+    })
+
     if (name === 'Deno')
       test('serves TLS, and refuses settings that it cannot enforce', (t) => servesTls(t, installation.cli))
   })
