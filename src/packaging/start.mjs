@@ -2,6 +2,11 @@
  * `npm start`: runs `hypercache mesh` with the given flags, after rebuilding if any source has changed.
  *
  * The build is stamped with a hash of the names and contents of all sources, so modification times do not matter.
+ *
+ * npm sends signals only to its shell, and dash does not pass them on, so this process must replace the shell. cmd.exe
+ * has no `exec`, and the script in package.json is therefore written to be valid in both:
+ * - sh splits it at `;`, and runs `exec env UNUSED=\& node ...`.
+ * - cmd.exe splits it at `&`. It assigns the text before that to UNUSED, and runs `node ...`.
  */
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -50,6 +55,6 @@ if (!isCurrent()) {
   if (status !== 0) process.exit(status ?? 1)
   writeFileSync(STAMP_FILE, buildStamp())
 }
-// Runs in this process, which has replaced the shell of npm (exec), so that signals reach the program itself.
+// Runs in this process, so that signals reach the program itself.
 process.argv.splice(1, 1, MAIN, 'mesh')
 await import(pathToFileURL(MAIN).href)

@@ -23,7 +23,6 @@ const TOP_LEVEL = [
   'biome.json',
   'docs',
   'examples',
-  'exec.cmd',
   'gossip',
   'knip.jsonc',
   'package-lock.json',
