@@ -36,7 +36,7 @@ export const serverDirectives = [
     pattern: /^0*[0-7]{1,3}$/,
     patternText: 'argument must be an octal number between 0 and 777',
     isMutable: false,
-    doc: 'The permissions of the Unix socket in octal, such as `770`. With `0`, they follow the umask.',
+    doc: 'The permissions of the Unix socket in octal, such as `770`. With `0`, they follow the umask. If a node is embedded in a worker, the umask also applies for a moment after the socket opens.',
   },
   {
     name: 'tcp-backlog',

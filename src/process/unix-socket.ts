@@ -5,14 +5,18 @@
 import { accessSync, chmodSync, constants, lstatSync, rmSync } from 'node:fs'
 import { connect } from 'node:net'
 import { dirname, resolve } from 'node:path'
+import { isMainThread } from 'node:worker_threads'
 import type { RunningServer } from '../../resp/index.ts'
 import type { Config } from '../config/index.ts'
 import { fromLatin1 } from '../config/tokens.ts'
 
+type Listener = Pick<RunningServer, 'listenOnPath'>
+
 /** The capacity of `sun_path`. Node.js silently truncates longer paths. */
 const PATH_BYTES_MAX = process.platform === 'linux' ? 107 : 103
+const GROUP_AND_OTHERS = 0o077
 
-export async function openUnixSocket(server: RunningServer, config: Config): Promise<void> {
+export async function openUnixSocket(server: Listener, config: Config): Promise<void> {
   // An absolute path is still valid at shutdown, even if a host application has changed its working directory.
   const path = resolve(fromLatin1(config.text('unixsocket')))
   const mode = Number.parseInt(config.text('unixsocketperm'), 8)
@@ -20,7 +24,7 @@ export async function openUnixSocket(server: RunningServer, config: Config): Pro
     const problem = await problemWith(path)
     if (problem !== undefined) throw new Error(problem)
     rmSync(path, { force: true })
-    await server.listenOnPath(path)
+    await (mode === 0 ? server.listenOnPath(path) : listenPrivately(server, path))
     if (mode !== 0) chmodSync(path, mode)
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
@@ -29,6 +33,20 @@ export async function openUnixSocket(server: RunningServer, config: Config): Pro
         ? message
         : `${code}. Check that its directory exists and that this user can write to it`
     throw new Error(`unixsocket: cannot listen on ${path}: ${reason}`)
+  }
+}
+
+/**
+ * Node.js binds and listens in one synchronous step, and a connection made before `chmod` would stay open. The socket is
+ * therefore created for its owner only, except in a worker thread, which cannot change the umask.
+ */
+function listenPrivately(server: Listener, path: string): Promise<void> {
+  if (!isMainThread) return server.listenOnPath(path)
+  const umask = process.umask(GROUP_AND_OTHERS)
+  try {
+    return server.listenOnPath(path)
+  } finally {
+    process.umask(umask)
   }
 }
 
