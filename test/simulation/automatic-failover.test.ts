@@ -94,6 +94,17 @@ test('the role returns after one failure, but not after the second', () => {
   assert.deepEqual(moveReasons(mesh), ['unstable'])
 })
 
+test('the restart of a killed primary is not its second failure', () => {
+  const { faults, mesh, primary } = createFixture()
+  mesh.crash(primary, false)
+  mesh.world.runFor(300)
+  mesh.start(primary)
+  // Several ticks pass between the first link of the new process and its gossip.
+  faults.delay(primary, 60)
+  mesh.world.runFor(3000)
+  assert.deepEqual(moveReasons(mesh), [])
+})
+
 test('a successor that has no link to an unstable primary keeps the role too', () => {
   const { faults, mesh, primary, writeFor } = createFixture()
   const { roles } = withoutRelays(mesh).nodes[primary]!.mesh

@@ -34,7 +34,7 @@ import type { CommitTimes } from './commit-times.ts'
 import { type Failover, SIGNIFICANT_DIFFERENCE_MS } from './failover.ts'
 
 export interface AutomaticFailoverDeps
-  extends Pick<MeshServices, 'members' | 'node' | 'pool' | 'recovery' | 'roles' | 'selfId'> {
+  extends Pick<MeshServices, 'members' | 'node' | 'peerStatuses' | 'pool' | 'recovery' | 'roles' | 'selfId'> {
   readonly eventLog: MeshEventLog
   readonly failover: Failover
   readonly replication: { readonly claims: Pick<Claims, 'learnedCount'> }
@@ -97,11 +97,14 @@ export class AutomaticFailover {
   }
 
   #countReplacement(id: string, nowMs: number): void {
-    const { failover, members, replication, selfId } = this.#deps
+    const { failover, members, peerStatuses, replication, selfId } = this.#deps
     const { learnedCount } = replication.claims
     if (learnedCount === this.#learnedCountAtReplacement) return
     this.#learnedCountAtReplacement = learnedCount
-    const processKey = `${id} ${members.agreed.get(id)?.birth}`
+    const birth = members.agreed.get(id)?.birth
+    // A restarted node looks like the primary again from its first link until gossip reports the new process.
+    if (birth !== peerStatuses.get(id)?.record.birth) return
+    const processKey = `${id} ${birth}`
     const isRepeated =
       processKey === this.#replaced.processKey && nowMs - this.#replaced.atMs < UNSTABLE_WINDOW_MS
     this.#replaced = { processKey, atMs: nowMs }
