@@ -90,7 +90,7 @@ export function meshHealthOf(
   const isSlow = present.some(({ state }) => state === 'slow')
   const prefix =
     states === ''
-      ? `${pluralize(present.length, 'node')}, all keys are served.`
+      ? `${pluralize(nodes.length, 'node')}, all keys are served.`
       : `${isSlow ? 'Requests may be delayed:' : 'All keys are served, but'} ${states}.`
   const isOk = problems.length === 0 && nodes.every(({ state }) => state === 'serving')
   return {
