@@ -119,3 +119,15 @@ test('a cached read is served behind a miss that is refused in an outage', () =>
   world.runFor(5000)
   assert.equal(atEdge.call('GET cold', 'GET k'), OLD)
 })
+
+for (const request of ['FLUSHALL', 'SWAPDB 0 1']) {
+  test(`hits continue after the last replica has refused ${request}`, () => {
+    const fixture = new CacheFixture({ boundMs: 60_000 })
+    const { atEdge, edge, mesh, replica, world } = fixture
+    atEdge.warm()
+    for (const node of mesh.up) if (node !== replica) mesh.crash(mesh.nodes.indexOf(node), false)
+    world.runFor(2000)
+    assert.match(fixture.connect(edge).call(request), /^-NOREPLICAS/)
+    assert.equal(atEdge.probe('GET k'), 'hit')
+  })
+}

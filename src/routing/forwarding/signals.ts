@@ -16,7 +16,10 @@ export function isSignalError(error: string): boolean {
   return error === NOT_PRIMARY || error === FENCED
 }
 
-/** Writes an error reply, flagged as a signal if it is one. Returns false, the router's result for "do not run". */
+/**
+ * Writes an error reply, flagged as a signal if it is one. Returns false, the router's result for "do not run".
+ * Code that never handles forwarded requests can use `refuse` instead.
+ */
 export function refuseOrSignal(session: Session, error: string): false {
   session.isSignalling = isSignalError(error) || isOutageError(error)
   session.writer.error(error)

@@ -29,14 +29,21 @@ import { Barrier } from '../../replication/writes/reply-barrier.ts'
 import type { Level } from '../../session/consistency-level.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
-import { refuse, type Session } from '../../session/session.ts'
+import type { Session } from '../../session/session.ts'
 import { ALL_DATABASES, DATABASE_COUNT } from '../../store/entry.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { newItem } from '../forwarding/forward-frame.ts'
 import { writePermitOf } from '../forwarding/forwarded-requests.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
-import { errorReply, FENCED, FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
+import {
+  errorReply,
+  FENCED,
+  FLUSH_LATE,
+  isOutageReply,
+  NOT_PRIMARY,
+  TOO_FEW_OWNERS,
+} from '../forwarding/refusals.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
 import { populateItem } from '../forwarding/turn-barriers.ts'
@@ -173,7 +180,7 @@ export class FlushAndSwap {
     const { roles, selfId } = this.#deps
     const decider = roles.primaryId(DECIDING_SLOT)
     if (decider !== undefined && decider !== selfId) return this.#forwardSwap(session, args, decider)
-    if (roles.roles[DECIDING_SLOT] !== SERVING) return refuse(session, TOO_FEW_OWNERS)
+    if (roles.roles[DECIDING_SLOT] !== SERVING) return refuseOrSignal(session, TOO_FEW_OWNERS)
     const peers = this.#begin(session)
     if (peers === undefined) return false
     this.order.swap(first, second, this.#deps.clock.wallMs())
@@ -220,7 +227,7 @@ export class FlushAndSwap {
     const peers = this.#deps.reachablePeers()
     const writable = peers.filter((id) => !roles.isWithdrawn(id))
     if (!hasEnoughOwners(roles.lists, new Set([selfId, ...writable]), session.writeLevel)) {
-      refuse(session, TOO_FEW_OWNERS)
+      refuseOrSignal(session, TOO_FEW_OWNERS)
       return undefined
     }
     this.#waiting.set(session, session.replyMode === 'on')
@@ -404,7 +411,7 @@ export class FlushAndSwap {
     const item = populateItem(newItem(), session, DECIDING_SLOT, true)
     item.receiver = {
       fillReply: (_placeholder, reply) => {
-        this.#deps.onDatabasesChanged()
+        if (!isOutageReply(reply)) this.#deps.onDatabasesChanged()
         placeholder.fill(reply)
       },
     }
