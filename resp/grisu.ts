@@ -3,6 +3,7 @@
  * the digits of a double. It computes with 64 bits, so for about one double in a thousand its digits are not the
  * shortest or closest ones that JavaScript prints. `hasNativeDigits` recognizes the other doubles cheaply.
  */
+import { bitLength } from './bit-length.ts'
 
 /** The number `significand * 2 ** exponent`. */
 interface BinaryFloat {
@@ -126,8 +127,4 @@ function powerOfTen(power: number): BinaryFloat {
   const rounded = { significand: (doubled + 1n) / 2n, exponent }
   powers.set(power, rounded)
   return rounded
-}
-
-function bitLength(value: bigint): number {
-  return value.toString(2).length
 }

@@ -6,6 +6,7 @@
  */
 
 export { Args } from './args.ts'
+export { bitLength } from './bit-length.ts'
 export { compareBytes, copyBytes, IS_BIG_ENDIAN, moveBytes, viewOf, withView, wordAt } from './bytes.ts'
 export type { Argument, ByteRange, EncodedRequests, Reply } from './client.ts'
 export { Client, connect, encodeRequests, ReplyError } from './client.ts'

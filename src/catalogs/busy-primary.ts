@@ -21,8 +21,6 @@ const NOTICE_INTERVAL_MS = 500
 const QUERY_DEADLINE_MS = 1000
 
 export class BusyPrimary implements RemoteScript {
-  /** The linked nodes, including edge nodes. */
-  readonly peerIds = new Set<string>()
   readonly #deps: BusyPrimaryDeps
   #nextNoticeMs = 0
   #primaryId = ''
@@ -55,7 +53,7 @@ export class BusyPrimary implements RemoteScript {
     const nowMs = clock.monotonicMs()
     if (!roles.isSinglePrimary || nowMs < this.#nextNoticeMs) return
     this.#nextNoticeMs = nowMs + NOTICE_INTERVAL_MS
-    for (const peerId of this.peerIds) pool.send(peerId, verbs.scriptBusy, [], EMPTY_BODY)
+    for (const peerId of pool.upIds()) pool.send(peerId, verbs.scriptBusy, [], EMPTY_BODY)
     wake()
   }
 

@@ -111,7 +111,6 @@ export class MeshScripts implements ScriptPeers {
   }
 
   onLinkUp(peerId: string, isEdge = false): void {
-    this.#busyPrimary.peerIds.add(peerId)
     if (!isEdge) this.#linked.add(peerId)
     this.#deps.catalogs.onLinkUp(peerId, isEdge)
     const { node, pool } = this.#deps
@@ -120,7 +119,6 @@ export class MeshScripts implements ScriptPeers {
   }
 
   onLinkDown(peerId: string): void {
-    this.#busyPrimary.peerIds.delete(peerId)
     this.#linked.delete(peerId)
     this.#deps.catalogs.onLinkDown(peerId)
   }

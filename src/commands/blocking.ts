@@ -11,7 +11,7 @@ export const INVALID_TIMEOUT = -1
 /** Timeout value used by the non-blocking variants. */
 export const NEVER_BLOCKS = -2
 
-export const INT64_LIMIT = 2 ** 63
+const INT64_LIMIT = 2 ** 63
 
 /** Parses argument i as fractional seconds and returns milliseconds, rounded up. 0 means wait forever. */
 export function readTimeoutMs(call: Call, i: number): number {
@@ -25,11 +25,17 @@ export function readTimeoutMs(call: Call, i: number): number {
   return INVALID_TIMEOUT
 }
 
-/** Writes an error reply and returns false unless the timeout gives a deadline that fits in an int64. */
+/** Returns an error unless the timeout gives a deadline that fits in an int64. */
+export function timeoutError(timeoutMs: number, nowMs: number): string | undefined {
+  if (Number.isNaN(timeoutMs)) return 'ERR timeout is not an integer or out of range'
+  if (timeoutMs < 0) return 'ERR timeout is negative'
+  return nowMs + timeoutMs < INT64_LIMIT ? undefined : 'ERR timeout is out of range'
+}
+
+/** Writes an error reply and returns false if the timeout is invalid. */
 export function checkTimeout(call: Call, timeoutMs: number): boolean {
-  if (Number.isNaN(timeoutMs)) return refuse(call, 'ERR timeout is not an integer or out of range')
-  if (timeoutMs < 0) return refuse(call, 'ERR timeout is negative')
-  return call.nowMs + timeoutMs < INT64_LIMIT || refuse(call, 'ERR timeout is out of range')
+  const error = timeoutError(timeoutMs, call.nowMs)
+  return error === undefined || refuse(call, error)
 }
 
 /** The type-specific part of the multi-key pops. The callbacks write the reply and pop from `ref`, the key at argument i. */

@@ -3,14 +3,12 @@
  * and on every CONFIG SET change.
  */
 import type { DirectiveValues, NumberName } from './directives.ts'
+import { isSocketOnly } from './ports.ts'
 import { secretProblem } from './secret-lines.ts'
 import { splitBrainProblems } from './split-brain.ts'
 
 /** Time for both sides of a partition to converge on nearly the same membership view. Neither side may decide earlier. */
 const VIEW_CONVERGENCE_MS = 2000
-
-export const SAVE_NEEDS_APPENDONLY =
-  'save: snapshot-only persistence is not supported. Set appendonly yes, or use save ""'
 
 interface Constraint {
   readonly longer: NumberName
@@ -60,7 +58,7 @@ export function isConstrained(name: string): boolean {
 }
 
 /** Returns an error message for each violated constraint. */
-export function constraintViolations(config: DirectiveValues): string[] {
+export function constraintViolations(config: DirectiveValues, isClient = false): string[] {
   const problems: string[] = []
   for (const { by = 0, longer, shorter, unit, why } of CONSTRAINTS) {
     const [long, short] = [config.number(longer), config.number(shorter)]
@@ -73,11 +71,12 @@ export function constraintViolations(config: DirectiveValues): string[] {
   }
   const secret = secretProblem(config.text('mesh-secret'), config.number('virtual-nodes') === 0)
   if (secret !== undefined) problems.push(`mesh-secret: ${secret}`)
-  if (!config.is('appendonly') && config.get(['save'])[1] !== '') problems.push(SAVE_NEEDS_APPENDONLY)
+  // A client can use an unchanged redis.conf, whose node was started with --appendonly.
+  if (!isClient && !config.is('appendonly') && config.get(['save'])[1] !== '')
+    problems.push('save: snapshot-only persistence is not supported. Set appendonly yes, or use save ""')
   if (config.is('appendonly') && config.number('virtual-nodes') === 0)
     problems.push('appendonly: a node with virtual-nodes 0 has no data to keep. Use appendonly no')
-  const hasTcpPort = config.number('port') !== 0 || config.number('tls-port') !== 0
-  if (config.text('unixsocket') !== '' && !hasTcpPort && config.is('mesh'))
+  if (isSocketOnly(config) && config.is('mesh'))
     problems.push('port: 0 with unixsocket disables TCP, which a mesh needs. Set mesh no, or choose a port')
   if (problems.length > 0) return problems
   return splitBrainProblems(config)

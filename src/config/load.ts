@@ -23,6 +23,8 @@ export interface Sources {
   readonly ownFlags?: readonly string[]
   /** True for `hypercache edge`, which implies `virtual-nodes 0` and requires seeds. */
   readonly isEdge?: boolean
+  /** True for a command that connects to a node instead of starting one. */
+  readonly isClient?: boolean
   /** The memory limit of the container, if it has one. */
   readonly containerBytes?: number | undefined
 }
@@ -63,7 +65,7 @@ export function loadConfig(sources: Sources): Loaded {
   assign(environment, 'environment')
   assign(flags, 'flag')
   if (sources.isEdge && errors.length === 0) errors.push(...configureEdge(config))
-  if (errors.length === 0) errors.push(...constraintViolations(config))
+  if (errors.length === 0) errors.push(...constraintViolations(config, sources.isClient))
   const notices = [
     ...(file?.notices ?? []),
     ...environment.notices,

@@ -145,6 +145,11 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     return this.#peers.get(id)?.isUp ?? false
   }
 
+  /** The peers that are up, including edge nodes. */
+  upIds(): string[] {
+    return [...this.#peers.keys()].filter((id) => this.isUp(id))
+  }
+
   /**
    * The ACL user of the peer's edge key, a credential limited to that user's permissions. Undefined both for trusted
    * and for unknown peers, so use `isTrusted` for access checks.

@@ -7,11 +7,19 @@ import { joinWithCommas } from './json-edits.ts'
 
 const COLON = Buffer.from(':')
 
-/** Outer matches are merged first. An inner match is skipped if that has removed its location. */
-export function mergeAll(document: JsonDocument, matches: Match[], json: Json, work: WorkBudget): void {
+/**
+ * Takes matches in document order. Outer matches are merged first, and an inner match is skipped if that has removed its
+ * location.
+ */
+export function mergeAll(
+  document: JsonDocument,
+  matches: readonly Match[],
+  json: Json,
+  work: WorkBudget,
+): void {
   const patch = new JsonDocument(json.bytes, work)
   // The next match in document order is the last element.
-  const pending = matches.sort((a, b) => b.start - a.start)
+  const pending = matches.toReversed()
   let deepest = 0
   const hasMatchBefore = (offset: number): boolean => pending.length > 0 && pending.at(-1)!.start < offset
   const skipTo = (offset: number): void => {
@@ -44,9 +52,10 @@ export function mergeAll(document: JsonDocument, matches: Match[], json: Json, w
   }
 }
 
+/** Takes matches in document order. */
 export function outermostOf(matches: readonly Match[]): Match[] {
   const outermost: Match[] = []
-  for (const match of matches.toSorted((a, b) => a.start - b.start)) {
+  for (const match of matches) {
     if (match.start >= (outermost.at(-1)?.end ?? 0)) outermost.push(match)
   }
   return outermost

@@ -108,10 +108,10 @@ function mset(request: JsonRequest): Result {
 
 function merge(request: JsonRequest): Result {
   const [document, path, json] = [request.document(), request.path(2), request.json(3)]
-  const patch = new JsonDocument(json.bytes, request.work)
   const matches = document?.find(path.steps) ?? []
   const isRemoval = json.bytes.equals(NULL) && path.steps.length > 0
   if (document === undefined || matches.length === 0) {
+    const patch = new JsonDocument(json.bytes, request.work)
     const text =
       isRemoval && document
         ? undefined
@@ -119,10 +119,11 @@ function merge(request: JsonRequest): Result {
     if (text !== undefined) storeMerged(request, text, false)
     return text === undefined && !isRemoval ? null : 'OK'
   }
-  const outermost = outermostOf(matches)
+  const ordered = matches.toSorted((a, b) => a.start - b.start)
+  const outermost = outermostOf(ordered)
   const hasNestedMatches = outermost.length < matches.length
   if (isRemoval) for (const match of matches) document.remove(match)
-  else mergeAll(document, request.call.isReplay ? outermost : matches, json, request.work)
+  else mergeAll(document, request.call.isReplay ? outermost : ordered, json, request.work)
   storeMerged(request, document.result(), hasNestedMatches)
   return 'OK'
 }

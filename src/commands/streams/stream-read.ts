@@ -18,6 +18,7 @@ import { advance } from '../../store/streams/group-lag.ts'
 import { type Stream, streamOf } from '../../store/streams/stream.ts'
 import { HIGHEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from '../arguments.ts'
+import { timeoutError } from '../blocking.ts'
 import { type Call, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { rejectIfTooManyPending } from '../collection-limit.ts'
 import { BLOCKING, type Command, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
@@ -69,10 +70,8 @@ class ReadOptions {
       }
       if (remaining > 0 && args.is(i, 'BLOCK')) {
         this.timeoutAt = ++i
-        const timeoutMs = integerAt(args, i)
-        if (Number.isNaN(timeoutMs)) return 'ERR timeout is not an integer or out of range'
-        if (timeoutMs < 0) return 'ERR timeout is negative'
-        if (timeoutMs + nowMs >= 2 ** 63) return 'ERR timeout is out of range'
+        const error = timeoutError(integerAt(args, i), nowMs)
+        if (error !== undefined) return error
       } else if (remaining > 0 && args.is(i, 'COUNT')) {
         this.count = Math.max(0, integerAt(args, ++i))
         if (Number.isNaN(this.count)) return NOT_AN_INTEGER

@@ -2,7 +2,6 @@
  * The inputs and results of CLI commands. Directives are resolved as for `hypercache start`, so the port and token
  * can come from a node's config file or environment.
  */
-import { SAVE_NEEDS_APPENDONLY } from '../../config/constraints.ts'
 import { type Config, loadConfig, type Sources } from '../../config/index.ts'
 import type { CommandArguments } from '../cli-command.ts'
 import { EXIT, Failure, type NodeApi } from './node-api.ts'
@@ -39,9 +38,7 @@ export function loadContext(
   { configArgs, flags, operand }: CommandArguments,
   terminal: Terminal,
 ): CommandContext {
-  const { config, errors } = loadConfig({ ...terminal, argv: configArgs })
-  // A client can use an unchanged redis.conf, whose node was started with --appendonly.
-  const relevant = errors.filter((error) => error !== SAVE_NEEDS_APPENDONLY)
-  if (relevant.length > 0) throw new Failure(relevant.join('; '), EXIT.usage)
+  const { config, errors } = loadConfig({ ...terminal, argv: configArgs, isClient: true })
+  if (errors.length > 0) throw new Failure(errors.join('; '), EXIT.usage)
   return { config, terminal, operand, flags }
 }

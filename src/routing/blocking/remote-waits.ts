@@ -20,7 +20,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import { readFloat, readInteger } from '../../commands/arguments.ts'
-import { INT64_LIMIT } from '../../commands/blocking.ts'
+import { timeoutError } from '../../commands/blocking.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
@@ -399,7 +399,7 @@ export function readWaitMs(spec: CommandSpec, args: Args, nowMs: number): number
   if (spec.findTimeoutMs !== undefined)
     return readInteger(args.bytes, args.starts[at]!, args.ends[at]!) || Number.POSITIVE_INFINITY
   const waitMs = Math.ceil(readFloat(args.bytes, args.starts[at]!, args.ends[at]!) * 1000)
-  if (!(waitMs >= 0 && nowMs + waitMs < INT64_LIMIT)) return undefined
+  if (timeoutError(waitMs, nowMs) !== undefined) return undefined
   return waitMs === 0 ? Number.POSITIVE_INFINITY : waitMs
 }
 

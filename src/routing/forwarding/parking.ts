@@ -291,13 +291,15 @@ export class Parking {
 
   onTick(): void {
     const nowMs = this.#nowMs()
+    let isAnyBehindFrame = false
     for (const { isBehindFrame, refusal, session, slot, untilMs } of this.#bySession.values()) {
+      isAnyBehindFrame ||= isBehindFrame
       if (nowMs < untilMs || isBehindFrame || slot === EARLIER || slot === POSTPONED) continue
       // A caller that supplies its own error also decides when to stop parking requests (see `tryAwaitPrimary`).
       if (refusal === undefined) this.#markFailFast(slot)
       this.expire(session)
     }
-    if (this.count === 0) return
+    if (!isAnyBehindFrame) return
     // A frame that has timed out was not released with its slot.
     for (const { isBehindFrame, session } of this.#parkedInOrder())
       if (isBehindFrame && this.slotOfEarlierFrame(session) === undefined) this.releaseOne(session)

@@ -3,6 +3,7 @@
  * digit. A number is `mantissa * 2^exponent` with a mantissa of at most 64 bits. Every operation is computed exactly in
  * BigInt and then rounded once, to nearest with ties to even.
  */
+import { bitLength } from '../../../resp/index.ts'
 export interface LongDouble {
   /** Signed. There is no negative zero, which Redis never prints. */
   readonly mantissa: bigint
@@ -27,7 +28,6 @@ const FRACTION_DIGITS = 17
 const FRACTION_SCALE = 10n ** BigInt(FRACTION_DIGITS)
 /** Covers the fractions of all stored values. */
 const POWERS_OF_TEN = Array.from({ length: FRACTION_DIGITS + 1 }, (_, power) => 10n ** BigInt(power))
-const doubleBits = new DataView(new ArrayBuffer(8))
 
 const DECIMAL = /^([+-]?)(\d*)\.?(\d*)(?:e([+-]?\d+))?$/i
 const HEXADECIMAL = /^([+-]?)0x([0-9a-f]*)\.?([0-9a-f]*)(?:p([+-]?\d+))?$/i
@@ -144,14 +144,4 @@ function shiftRounded(size: bigint, count: number, isInexact: boolean): bigint {
 
 function magnitude(value: bigint): bigint {
   return value < 0n ? -value : value
-}
-
-function bitLength(size: bigint): number {
-  if (size === 0n) return 0
-  // The exponent of the nearest double is the answer, unless it may have been rounded up to a power of two or infinity.
-  doubleBits.setFloat64(0, Number(size))
-  const high = doubleBits.getUint32(0)
-  if ((high & 0xfffff) !== 0) return (high >>> 20) - 1022
-  const digits = size.toString(16)
-  return digits.length * 4 - Math.clz32(Number.parseInt(digits[0]!, 16)) + 28
 }
