@@ -4,6 +4,7 @@
  */
 
 import type { Args, ReplyWriter } from '../../resp/index.ts'
+import type { KeyVersion } from '../store/key-state.ts'
 import type { Span } from '../tracing/spans.ts'
 import type { Traceparent } from '../tracing/traceparent.ts'
 import { TRUSTED, type User } from '../users/user.ts'
@@ -237,8 +238,8 @@ export interface RemoteKey {
  * longer.
  */
 export class WatchList {
-  /** The keys that are watched on this node, each with its version token at that time. */
-  readonly names = new Map<string, string>()
+  /** The keys that are watched on this node, each with its version at that time. */
+  readonly names = new Map<string, KeyVersion>()
   /** Keys whose primary is another node; that node compares their state at EXEC. */
   readonly remote: RemoteKey[] = []
   bytes = 0

@@ -6,7 +6,7 @@
  * reads it again. Keys are watched by logical database, so SWAPDB changes the data under a watch. Changes are frequent
  * and watches are rare, so a small counting filter on key length and last byte quickly rules out most changed keys.
  */
-import { KeyState } from '../store/key-state.ts'
+import { KeyState, tokenOf } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { type RemoteKey, type Session, WatchList } from './session.ts'
 
@@ -40,20 +40,21 @@ export class Watches {
     return isTooMany || isTooLong ? TOO_MANY_KEYS : undefined
   }
 
-  watch(session: Session, key: Uint8Array, start: number, end: number): void {
+  watch(session: Session, key: Buffer, start: number, end: number): void {
     if (session.watches === null) session.watches = new WatchList()
     const list = session.watches
     if (list.isTouched) return
     this.#keyState.load(this.#space.databaseMap[session.database]!, key, start, end)
     const name = nameOf(session.database, key, start, end)
     if (list.isTouched || list.names.has(name)) return
-    list.names.set(name, this.#keyState.token)
+    const { presence, term, version } = this.#keyState
+    list.names.set(name, { presence, term, version })
     list.bytes += name.length
-    this.#filter[filterIndexOf(key, start, end)]!++
+    this.#filter[filterIndexOf(end - start, key[end - 1]!)]!++
     const watchers = this.#watchers.get(name)
     if (watchers !== undefined) watchers.add(session)
     else {
-      this.#watchers.set(name, new Set([session]))
+      this.#watchers.set(name, new Set<Session>().add(session))
       this.#space.watcherCount++
     }
   }
@@ -68,9 +69,9 @@ export class Watches {
   makeRemote(session: Session): void {
     const list = session.watches
     if (list === null) return
-    for (const [name, token] of list.names) {
+    for (const [name, version] of list.names) {
       const [database, key] = parseName(name)
-      list.remote.push({ database, key, token })
+      list.remote.push({ database, key, token: tokenOf(version) })
     }
     this.#release(session, list)
   }
@@ -100,8 +101,8 @@ export class Watches {
   }
 
   /** A key was changed or removed, for any reason. The database is the physical one, as in entries. */
-  onTouched(physicalDatabase: number, key: Uint8Array, start: number, end: number): void {
-    if (this.#watchers.size === 0 || this.#filter[filterIndexOf(key, start, end)] === 0) return
+  onTouched(physicalDatabase: number, key: Buffer, start: number, end: number): void {
+    if (this.#watchers.size === 0 || this.#filter[filterIndexOf(end - start, key[end - 1]!)] === 0) return
     const watchers = this.#watchers.get(
       nameOf(this.#space.logicalDatabase(physicalDatabase), key, start, end),
     )
@@ -161,22 +162,19 @@ export class Watches {
         this.#watchers.delete(name)
         this.#space.watcherCount--
       }
-      const key = parseName(name)[1]
-      this.#filter[filterIndexOf(key, 0, key.length)]!--
+      this.#filter[filterIndexOf(name.length - 1, name.charCodeAt(name.length - 1))]!--
     }
     list.names.clear()
     list.bytes = 0
   }
 }
 
-function filterIndexOf(key: Uint8Array, start: number, end: number): number {
-  const last = end === start ? 0 : key[end - 1]!
-  return ((end - start) * 37 + last) & (FILTER_SIZE - 1)
+function filterIndexOf(keyLength: number, lastByte: number): number {
+  return keyLength === 0 ? 0 : (keyLength * 37 + lastByte) & (FILTER_SIZE - 1)
 }
 
-function nameOf(database: number, key: Uint8Array, start: number, end: number): string {
-  const bytes = Buffer.from(key.buffer, key.byteOffset + start, end - start)
-  return String.fromCharCode(database) + bytes.toString('latin1')
+function nameOf(database: number, key: Buffer, start: number, end: number): string {
+  return String.fromCharCode(database) + key.toString('latin1', start, end)
 }
 
 function parseName(name: string): [database: number, key: Buffer] {

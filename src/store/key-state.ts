@@ -6,6 +6,13 @@
 import { type LocalState, supersedes } from './conflict-rule.ts'
 import type { Keyspace } from './keyspace.ts'
 
+export type KeyVersion = Readonly<Pick<KeyState, 'presence' | 'version' | 'term'>>
+
+/** The version token: version and term as text, `none ...` after a removal. WATCH and RENAME compare it to detect a change. */
+export function tokenOf({ presence, term, version }: KeyVersion): string {
+  return `${presence === 'entry' ? 'entry' : 'none'} ${version} ${term}`
+}
+
 export class KeyState {
   presence: LocalState = 'nothing'
   /** The entry, or 0. Valid until the next change, like any ref. */
@@ -45,9 +52,8 @@ export class KeyState {
     this.term = 0
   }
 
-  /** The version token: version and term as text, `none ...` after a removal. WATCH and RENAME compare it to detect a change. */
   get token(): string {
-    return `${this.presence === 'entry' ? 'entry' : 'none'} ${this.version} ${this.term}`
+    return tokenOf(this)
   }
 
   /** True if this version, received from another node, is newer than the local one. */
