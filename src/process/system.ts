@@ -43,6 +43,14 @@ export function systemPorts(
       let timer = timers.after(intervalMs(), tick)
       return reschedule
     },
+    host: {
+      pid: process.pid,
+      totalSystemBytes: totalmem(),
+      platform: process.platform,
+      architecture: process.arch,
+      nodeVersion: process.version,
+      executable: process.execPath,
+    },
     readProcess,
     readCpuTime,
     readFile: (path) => readFileSync(path, 'latin1'),
@@ -143,15 +151,9 @@ function readProcess(): ProcessStats {
   void new ArrayBuffer(1)
   const memory = readMemoryUsage()
   return {
-    pid: process.pid,
     residentBytes: memory.rss,
     heapUsedBytes: memory.heapUsed,
     heapTotalBytes: memory.heapTotal,
     externalBytes: memory.external,
-    totalSystemBytes: totalmem(),
-    platform: process.platform,
-    architecture: process.arch,
-    nodeVersion: process.version,
-    executable: process.execPath,
   }
 }

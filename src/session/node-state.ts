@@ -52,7 +52,8 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
    * returned function to restart the wait with a new interval.
    */
   every(intervalMs: () => number, run: () => void): () => void
-  /** Process stats for INFO: resident set, heap, pid and host details. */
+  readonly host: HostInfo
+  /** Measures the memory of the process, which takes several system calls. */
   readProcess(): ProcessStats
   readCpuTime(): CpuTime
   /** Returns bytes as latin1, one character each. */
@@ -77,18 +78,21 @@ export interface CpuTime {
   cpuSystemSeconds: number
 }
 
+export interface HostInfo {
+  readonly pid: number
+  readonly totalSystemBytes: number
+  readonly platform: string
+  readonly architecture: string
+  readonly nodeVersion: string
+  readonly executable: string
+}
+
 export interface ProcessStats {
-  pid: number
   residentBytes: number
   heapUsedBytes: number
   heapTotalBytes: number
   /** Memory outside the V8 heap that objects in the heap hold: all buffers, including the complete arenas. */
   externalBytes: number
-  totalSystemBytes: number
-  platform: string
-  architecture: string
-  nodeVersion: string
-  executable: string
 }
 
 /** Propagates CONFIG changes to the other nodes. */

@@ -365,6 +365,7 @@ function nodePortsOf(ports: GossipPorts): NodePorts {
       return schedule
     },
     readCpuTime: () => ({ cpuUserSeconds: 0, cpuSystemSeconds: 0 }),
+    host: SIMULATED_HOST,
     readProcess: () => EMPTY_PROCESS_STATS,
     readFile: () => '',
     writeFile() {},
@@ -376,11 +377,13 @@ function nodePortsOf(ports: GossipPorts): NodePorts {
 }
 
 const EMPTY_PROCESS_STATS = {
-  pid: 1,
   residentBytes: 0,
   heapUsedBytes: 0,
   heapTotalBytes: 0,
   externalBytes: 0,
+}
+const SIMULATED_HOST = {
+  pid: 1,
   totalSystemBytes: 0,
   platform: 'simulated',
   architecture: 'none',

@@ -109,7 +109,7 @@ interface InfoSection {
 
 function server(call: Call): string[] {
   const { node, nowMs } = call
-  const host = node.ports.readProcess()
+  const { host } = node.ports
   const uptimeSeconds = Math.max(0, Math.floor((nowMs - node.startedMs) / 1000))
   const hz = node.config.number('hz')
   return [

@@ -48,7 +48,7 @@ export function memoryStats(node: NodeState): MemoryStats {
     heapUsedBytes: host.heapUsedBytes,
     heapTotalBytes: host.heapTotalBytes,
     externalBytes: host.externalBytes,
-    systemBytes: host.totalSystemBytes,
+    systemBytes: node.ports.host.totalSystemBytes,
   }
 }
 

@@ -150,6 +150,7 @@ function stubPorts(): NodePorts {
     secret32: () => 4711,
     every: () => () => {},
     readCpuTime: () => ({ cpuUserSeconds: 0, cpuSystemSeconds: 0 }),
+    host: { pid: 1, totalSystemBytes: 0, platform: '', architecture: '', nodeVersion: '', executable: '' },
     readProcess: () => {
       throw new Error('nobody asks')
     },

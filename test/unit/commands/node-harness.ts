@@ -67,17 +67,19 @@ export class NodeHarness {
       every: () => () => {},
       readCpuTime: () => ({ cpuUserSeconds: 1.5, cpuSystemSeconds: 0.25 }),
       readProcess: () => ({
-        pid: 42,
         residentBytes: 2 ** 26,
         heapUsedBytes: 1,
         heapTotalBytes: 2,
         externalBytes: 3,
+      }),
+      host: {
+        pid: 42,
         totalSystemBytes: 2 ** 33,
         platform: 'linux',
         architecture: 'x64',
         nodeVersion: 'v20',
         executable: 'node',
-      }),
+      },
       readFile: (path) => {
         const text = this.files.get(path)
         if (text === undefined) throw new Error('no such file')
