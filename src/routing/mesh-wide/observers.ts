@@ -5,7 +5,7 @@
  * messages.
  */
 
-import { type Args, splitReplies } from '../../../resp/index.ts'
+import { type Args, ReplyWriter, SlabPool, splitReplies } from '../../../resp/index.ts'
 import { Call } from '../../commands/call.ts'
 import type { CommandTable } from '../../commands/command-table.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
@@ -43,6 +43,8 @@ const NODE_COMMANDS = /^(?:client\|(?:list|kill|pause|unpause|unblock)|slowlog\|
 const [WAIT_MS, RELAY_WAIT_MS] = [1000, 500]
 /** With a shorter deadline, these requests could trip the circuit breaker and block client requests. */
 const DEADLINE_MS = 5000
+/** Each reply gets a buffer of its own. At the default slab size, collecting them costs more than the commands. */
+const INITIAL_REPLY_BYTES = 256
 
 export class MeshObservers implements OtherNodes {
   readonly counts: SubscriberCounts
@@ -51,6 +53,7 @@ export class MeshObservers implements OtherNodes {
   /** Maps the id of each connected peer to whether it is an edge node. */
   readonly #linked = new Map<string, boolean>()
   readonly #writer = new RequestWriter()
+  readonly #slabs = new SlabPool(0, INITIAL_REPLY_BYTES)
   readonly #slowClients: SlowClients
 
   /** Timers created with `after` must also fire during a long script. */
@@ -147,7 +150,7 @@ export class MeshObservers implements OtherNodes {
     if (spec === undefined || !NODE_COMMANDS.test(spec.fullName) || !spec.acceptsCount(args.count))
       return undefined
     if (!mayRun(user, spec.number)) return undefined
-    const session = createInternalSession()
+    const session = createInternalSession(new ReplyWriter(this.#slabs))
     session.isProxied = true
     session.writer.protocol = isResp3 ? 3 : 2
     const call = new Call(node, space, effects, session, spec, table)
