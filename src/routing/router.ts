@@ -119,6 +119,11 @@ export class Router implements RequestRouter {
     return isSinglePrimary(this.#deps.roles)
   }
 
+  get isServingAllSlots(): boolean {
+    const { roles } = this.#deps
+    return isSinglePrimary(roles) && roles.roles[0] === SERVING && roles.recoveringSlot === -1
+  }
+
   get turnEffectBytes(): number {
     return this.#deps.call.effects.recordedBytes - this.#effectBytesAtTurnStart
   }

@@ -48,6 +48,8 @@ export interface ScriptScope {
 export interface RequestRouter {
   /** The error for all requests with keys, while this node must not serve any. */
   readonly refusal: string | undefined
+  /** This node is the single primary, and has recovered all slots. */
+  readonly isServingAllSlots: boolean
   /** Whether all slots are guaranteed to have the same primary. */
   readonly isSinglePrimary: boolean
   /** Returns an error if a command called from a script cannot run on this node now. */

@@ -70,7 +70,7 @@ function gather(call: Call, cursor: number, count: number): number {
   const { index, entries } = call.space
   const { database, node } = call
   const { servedSlots } = node
-  const maySkipSlots = areAllServed(servedSlots)
+  const maySkipSlots = areAllServed(node)
   let slot = slotOfCursor(cursor)
   let hash = (cursor % CURSORS_PER_SLOT) * 2 ** DROPPED_BITS
   let visitsLeft = Math.max(count * VISITS_PER_COUNT, VISITS_MIN)
@@ -149,7 +149,7 @@ function randomEntry(call: Call): number {
   const { index, entries } = space
   const { servedSlots } = node
   const random = node.ports.random32
-  const servesAll = areAllServed(servedSlots)
+  const servesAll = areAllServed(node)
   const total = servesAll ? space.totalKeyCount() : countAll(space, servedSlots)
   for (let attempt = 0; attempt < SAMPLES_MAX; attempt++) {
     const rank = randomIndex(random, total)

@@ -2,25 +2,24 @@
  * Determines which keys are visible to whole-keyspace commands. A standalone node includes every key. In a mesh, each
  * node includes only the slots it serves, not its replicas of other slots.
  */
+import type { NodeState } from '../../session/node-state.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Call } from '../call.ts'
-
-const ALL_SERVED = Buffer.alloc(SLOT_COUNT, 1)
 
 export function isServed(served: Uint8Array | null, slot: number): boolean {
   return served === null || served[slot] === 1
 }
 
 /** True on a standalone node and on a single primary, which can use the keyspace's totals. */
-export function areAllServed(served: Uint8Array | null): boolean {
-  return served === null || ALL_SERVED.equals(served)
+export function areAllServed({ router, servedSlots }: NodeState): boolean {
+  return servedSlots === null || router?.isServingAllSlots === true
 }
 
 /** Counts the current database's keys in served slots. */
 export function servedKeyCount(call: Call): number {
   const { database, node, space } = call
-  if (areAllServed(node.servedSlots)) return space.keyCount[database]!
+  if (areAllServed(node)) return space.keyCount[database]!
   return isOnlyDatabase(space, database)
     ? countAll(space, node.servedSlots)
     : countInDatabase(space, node.servedSlots, database)
