@@ -8,6 +8,7 @@ import { FLAG_RAW, TYPE_STRING } from '../../store/entry.ts'
 import { Keyspace } from '../../store/keyspace.ts'
 import { reusable } from '../../store/reusable.ts'
 import { Span } from '../../store/span.ts'
+import { createRegisters, REGISTER_COUNT, readRegister } from '../../store/strings/dense-registers.ts'
 import {
   addElement,
   CACHE_AT,
@@ -22,7 +23,6 @@ import {
   makeDense,
   markStale,
   mergeRegisters,
-  REGISTER_COUNT,
   raiseRegisters,
   UNCHANGED,
 } from '../../store/strings/hyperloglog.ts'
@@ -45,7 +45,7 @@ import { isServed } from '../keys/served-slots.ts'
 const NOT_VALID = 'WRONGTYPE Key is not a valid HyperLogLog string value.'
 const CORRUPTED = 'INVALIDOBJ Corrupted HLL object detected'
 
-const registers = new Uint8Array(REGISTER_COUNT)
+const registers = createRegisters()
 /** The value of the most recently opened or created entry. */
 const value = reusable(new Span())
 
@@ -203,7 +203,7 @@ function pfdebug(call: Call): void {
   }
   if (args.is(1, 'TODENSE')) return reply.integer(wasDense ? 0 : 1)
   reply.array(REGISTER_COUNT)
-  for (const register of registers) reply.integer(register)
+  for (let index = 0; index < REGISTER_COUNT; index++) reply.integer(readRegister(registers, 0, index))
 }
 
 const TESTED_COUNT = 100_000

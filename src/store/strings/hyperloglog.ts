@@ -4,7 +4,7 @@
  *
  *   "HYLL" | u8 encoding | 3 unused | u64 cached count, stale if its top bit is set | registers
  *
- *   dense    6 bits per register, lowest bit first
+ *   dense    6 bits per register, lowest bit first (dense-registers.ts)
  *   sparse   runs:  00xxxxxx            1..64 zeros
  *                   01xxxxxx xxxxxxxx   1..16384 zeros
  *                   1vvvvvxx            1..4 times the value 1..32
@@ -14,18 +14,27 @@
  *
  * Mutating functions take the entry's value as the span `string`, and update it if the value moves or grows.
  */
-import { moveBytes, viewOf } from '../../../resp/index.ts'
+import { moveBytes } from '../../../resp/index.ts'
 import { FLAG_RAW, TYPE_STRING } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
 import type { Span } from '../span.ts'
+import {
+  createRegisters,
+  histogramOf,
+  INDEX_BITS,
+  mergeDense,
+  nextNonzero,
+  REGISTER_COUNT,
+  REGISTERS_BYTES,
+  raiseDense,
+  readRegister,
+} from './dense-registers.ts'
 import { murmur64 } from './murmur64.ts'
 
-const INDEX_BITS = 14
-export const REGISTER_COUNT = 1 << INDEX_BITS
 const RANK_MAX = 64 - INDEX_BITS + 1
 export const CACHE_AT = 8
 export const HEAD_BYTES = 16
-const DENSE_BYTES = HEAD_BYTES + (REGISTER_COUNT * 6) / 8
+const DENSE_BYTES = HEAD_BYTES + REGISTERS_BYTES
 const MAGIC = 0x48594c4c
 const [DENSE, SPARSE] = [0, 1]
 const STALE = 0x80
@@ -41,8 +50,7 @@ export const CORRUPT = -1
 const hash = new Int32Array(2)
 /** Result of `seekRun`: the offsets of the run and its predecessor, and the run's first register. */
 const found = { at: 0, previous: 0, first: 0 }
-const histogram = new Int32Array(64)
-const unpacked = new Uint8Array(REGISTER_COUNT)
+const converted = createRegisters()
 
 export function isHyperLogLog(bytes: Buffer, start: number, length: number): boolean {
   const magic =
@@ -103,15 +111,13 @@ export function addElement(
 function raiseRegister(space: Keyspace, ref: number, string: Span, index: number, rank: number): number {
   const { bytes, start } = string
   if (!isDense(bytes, start)) return raiseSparse(space, ref, string, index, rank)
-  if (readRegister(bytes, start, index) >= rank) return UNCHANGED
-  writeRegister(bytes, start, index, rank)
-  return ref
+  return raiseDense(bytes, start + HEAD_BYTES, index, rank) ? ref : UNCHANGED
 }
 
 /** Merges this HyperLogLog into `registers` by taking the maximum of each. Returns false if it is corrupt. */
-export function mergeRegisters(registers: Uint8Array, bytes: Buffer, start: number, length: number): boolean {
+export function mergeRegisters(registers: Buffer, bytes: Buffer, start: number, length: number): boolean {
   if (isDense(bytes, start)) {
-    mergeDense(viewOf(registers), viewOf(bytes), start + HEAD_BYTES)
+    mergeDense(registers, bytes, start + HEAD_BYTES)
     return true
   }
   const end = start + length
@@ -121,80 +127,37 @@ export function mergeRegisters(registers: Uint8Array, bytes: Buffer, start: numb
     const next = index + lengthOfRun(bytes, at)
     const value = valueOfRun(bytes[at]!)
     if (value !== 0)
-      for (; index < next && index < REGISTER_COUNT; index++)
-        if (registers[index]! < value) registers[index] = value
+      for (; index < next && index < REGISTER_COUNT; index++) raiseDense(registers, 0, index, value)
     index = next
   }
   return index === REGISTER_COUNT && at === end
 }
 
-/** Merges four registers at a time: three packed bytes are spread over the four bytes of a word. */
-function mergeDense(registers: DataView, dense: DataView, start: number): void {
-  for (let index = 0, at = start; index < REGISTER_COUNT; index += 4, at += 3) {
-    // Reading from the byte before keeps the last word within the string.
-    const packed = dense.getInt32(at - 1, true) >>> 8
-    const added =
-      (packed & 0x3f) | ((packed << 2) & 0x3f00) | ((packed << 4) & 0x3f0000) | ((packed << 6) & 0x3f000000)
-    const old = registers.getInt32(index, true)
-    // Registers are below 64, so bit 6 of a byte survives the subtraction exactly if the old value is not smaller.
-    const keptBits = ((old | 0x40404040) - added) & 0x40404040
-    const keptMask = keptBits - (keptBits >>> 6)
-    registers.setInt32(index, (old & keptMask) | (added & ~keptMask), true)
-  }
-}
-
-function writeDense({ bytes, start }: Span, registers: Uint8Array): void {
-  const words = viewOf(registers)
-  for (let index = 0, at = start + HEAD_BYTES; index < REGISTER_COUNT; index += 4, at += 3) {
-    const word = words.getInt32(index, true)
-    bytes[at] = (word & 0x3f) | ((word >>> 2) & 0xc0)
-    bytes[at + 1] = ((word >>> 10) & 0x0f) | ((word >>> 12) & 0xf0)
-    bytes[at + 2] = ((word >>> 20) & 0x03) | ((word >>> 22) & 0xfc)
-  }
-}
-
 /** Stores `registers`, into which this valid HyperLogLog must have been merged. Returns the entry's new ref. */
-export function raiseRegisters(space: Keyspace, ref: number, string: Span, registers: Uint8Array): number {
-  const words = viewOf(registers)
-  for (let first = 0; first < REGISTER_COUNT; first += 4) {
-    if (words.getInt32(first, true) === 0) continue
-    if (isDense(string.bytes, string.start)) {
-      writeDense(string, registers)
-      break
-    }
-    // The runs of the sparse encoding depend on the order of changes, so they are made one by one, as in Redis.
-    for (let index = first; index < first + 4; index++)
-      if (registers[index] !== 0) ref = raiseRegister(space, ref, string, index, registers[index]!) || ref
+export function raiseRegisters(space: Keyspace, ref: number, string: Span, registers: Buffer): number {
+  // The runs of the sparse encoding depend on the order of changes, so they are made one by one, as in Redis.
+  for (let index = 0; !isDense(string.bytes, string.start); index++) {
+    index = nextNonzero(registers, index)
+    if (index === REGISTER_COUNT) return ref
+    ref = raiseSparse(space, ref, string, index, readRegister(registers, 0, index)) || ref
   }
+  string.bytes.set(registers, string.start + HEAD_BYTES)
   return ref
 }
 
 /** Returns the entry's new ref, or CORRUPT. */
 export function makeDense(space: Keyspace, ref: number, string: Span): number {
   if (isDense(string.bytes, string.start)) return ref
-  if (!mergeRegisters(unpacked.fill(0), string.bytes, string.start, string.length)) return CORRUPT
+  if (!mergeRegisters(converted.fill(0), string.bytes, string.start, string.length)) return CORRUPT
   ref = resize(space, ref, string, DENSE_BYTES, 0)
   string.bytes[string.start + 4] = DENSE
-  writeDense(string, unpacked)
+  string.bytes.set(converted, string.start + HEAD_BYTES)
   return ref
 }
 
-export function estimate(registers: Uint8Array): number {
+export function estimate(registers: Buffer): number {
   const m = REGISTER_COUNT
-  histogram.fill(0)
-  const words = viewOf(registers)
-  let zeroWordCount = 0
-  for (let index = 0; index < m; index += 4) {
-    const word = words.getInt32(index, true)
-    if (word === 0) zeroWordCount++
-    else {
-      histogram[word & 63]!++
-      histogram[(word >>> 8) & 63]!++
-      histogram[(word >>> 16) & 63]!++
-      histogram[word >>> 24]!++
-    }
-  }
-  histogram[0]! += 4 * zeroWordCount
+  const histogram = histogramOf(registers)
   let z = m * tau((m - histogram[RANK_MAX]!) / m)
   for (let rank = RANK_MAX - 1; rank >= 1; rank--) z = (z + histogram[rank]!) * 0.5
   z += m * sigma(histogram[0]! / m)
@@ -234,19 +197,6 @@ function tau(x: number): number {
     sum -= (1 - x) ** 2 * weight
   }
   return sum / 3
-}
-
-function readRegister(bytes: Buffer, start: number, index: number): number {
-  const at = start + HEAD_BYTES + ((index * 6) >>> 3)
-  const shift = (index * 6) & 7
-  return ((shift <= 2 ? bytes[at]! : bytes[at]! | (bytes[at + 1]! << 8)) >>> shift) & 63
-}
-
-function writeRegister(bytes: Buffer, start: number, index: number, value: number): void {
-  const at = start + HEAD_BYTES + ((index * 6) >>> 3)
-  const shift = (index * 6) & 7
-  bytes[at] = (bytes[at]! & ~(63 << shift)) | (value << shift)
-  if (shift > 2) bytes[at + 1] = (bytes[at + 1]! & ~(63 >>> (8 - shift))) | (value >>> (8 - shift))
 }
 
 function sizeOfRun(first: number): number {

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { REGISTER_COUNT } from '../../../src/store/strings/hyperloglog.ts'
+import { REGISTER_COUNT } from '../../../src/store/strings/dense-registers.ts'
 import { NodeHarness } from './node-harness.ts'
 
 /** Encodes the registers bit by bit, with a stale cached count. */
