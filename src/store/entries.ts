@@ -258,7 +258,7 @@ export class Entries {
     this.setFlags(created, this.flagsOf(ref))
     if (storage === E.STORAGE_INLINE) {
       const source = this.arena.bytes[ref >>> SEGMENT_SHIFT]!
-      source.copy(this.arena.bytes[created >>> SEGMENT_SHIFT]!, this.valueStart(created), from, from + length)
+      copyBytes(source, from, from + length, this.valueBuffer(created), this.valueStart(created))
     } else {
       this.#setLengthWord(created, this.#lengthWord(ref))
       this.#setStorage(created, storage)

@@ -6,6 +6,7 @@
  */
 
 import { ByteReader, ByteWriter } from './byte-writer.ts'
+import { LargeTable } from './collections/large-table.ts'
 import type { ValueType } from './collections/value-type.ts'
 import { hashValueType } from './hashes/hash.ts'
 import { jsonValueType } from './json/document.ts'
@@ -14,7 +15,7 @@ import { listValueType } from './lists/list.ts'
 import { setValueType } from './sets/set.ts'
 import { sortedSetValueType } from './sorted-sets/sorted-set.ts'
 import { streamValueType } from './streams/stream-codec.ts'
-import { stringValueType } from './strings/string.ts'
+import { stringValueType, writeString } from './strings/string.ts'
 
 const ALL: readonly ValueType[] = [
   stringValueType,
@@ -38,6 +39,34 @@ const scratch = new ByteWriter()
 
 /** Copies value and expiry to a key that has no entry; returns its ref. The caller assigns the new version. */
 export function copyEntry(
+  space: Keyspace,
+  ref: number,
+  database: number,
+  key: Uint8Array,
+  start: number,
+  end: number,
+): number {
+  const { entries } = space
+  let created: number
+  if (entries.isLarge(ref)) {
+    const source = entries.objectOf(ref)
+    const isPlainTable = source instanceof LargeTable && source.expiries === null
+    if (!isPlainTable) return copyBySerializing(space, ref, database, key, start, end)
+    const copy = new LargeTable(space)
+    copy.table.copyFrom(source.table)
+    created = space.convertToObject(space.create(database, entries.typeOf(ref), key, start, end, 0), copy)
+  } else {
+    const length = entries.valueLength(ref)
+    created = space.create(database, entries.typeOf(ref), key, start, end, length)
+    const valueStart = entries.valueStart(ref)
+    writeString(space, created, 0, entries.valueBuffer(ref), valueStart, valueStart + length)
+  }
+  entries.setFlags(created, entries.flagsOf(ref))
+  space.setExpiryUnstamped(created, entries.expiryOf(ref))
+  return created
+}
+
+function copyBySerializing(
   space: Keyspace,
   ref: number,
   database: number,

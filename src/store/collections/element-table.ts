@@ -114,6 +114,17 @@ export class ElementTable {
     return ref
   }
 
+  /** Fills this empty table with copies of another's elements, without hashing or comparing their names. */
+  copyFrom(source: ElementTable): void {
+    this.#index.each(source.table, (hash, ref) => {
+      const copy = this.#arena.copy(ref)
+      this.#index.insert(this.table, hash, copy)
+      if (this.#isOutOfLine(ref)) this.#outOfLine.set(copy, Buffer.from(source.nameBuffer(ref)))
+    })
+    this.cellBytes = source.cellBytes
+    this.outOfLineBytes = source.outOfLineBytes
+  }
+
   /** Replaces the value; returns the (possibly new) ref. */
   setValue(ref: number, value: Uint8Array, valueStart: number, valueEnd: number): number {
     const length = valueEnd - valueStart

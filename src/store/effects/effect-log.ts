@@ -31,8 +31,10 @@ import {
   EffectHeader,
 } from './effect-header.ts'
 
-/** A smaller value is sent as PUT instead of TAKE. */
+/** A smaller string is sent as PUT instead of TAKE. */
 export const TAKE_THRESHOLD_BYTES = 32_768
+/** The same for other types, which a PUT encodes and rebuilds element by element. */
+const COLLECTION_TAKE_THRESHOLD_BYTES = 4096
 
 export interface EffectRoute {
   /** The writer for effects on this slot. */
@@ -160,8 +162,10 @@ export class EffectLog {
     const { database, end, key, start, isCopy, term, version } = origin
     lookAhead.hashKey(key, start, end)
     const isShared = this.route === null || this.route.haveSameOwners(newSlot, lookAhead.slot)
+    const thresholdBytes =
+      entries.typeOf(ref) === TYPE_STRING ? TAKE_THRESHOLD_BYTES : COLLECTION_TAKE_THRESHOLD_BYTES
     // Send small values in full, so that owners missing the source key do not have to fetch them.
-    if (!isShared || entries.bytesOf(ref) < TAKE_THRESHOLD_BYTES) return this.put(ref)
+    if (!isShared || entries.bytesOf(ref) < thresholdBytes) return this.put(ref)
     if (this.route !== null) this.#setWriter(this.route.writerFor(newSlot))
     this.#headerAndKey(EFFECT_TAKE, ref, 3)
     this.out.sized(key, start, end)

@@ -128,17 +128,23 @@ export class Arena {
 
   /** Moves a cell to another of its size and returns the new ref; the caller updates all references to the cell. */
   move(ref: number): number {
-    const byteCount = this.capacityOf(ref)
-    const moved = this.allocate(byteCount)
-    const from = this.u32[ref >>> SEGMENT_SHIFT]!
-    const to = this.u32[moved >>> SEGMENT_SHIFT]!
-    let at = (ref & SEGMENT_MASK) << 2
-    const start = (moved & SEGMENT_MASK) << 2
-    if (byteCount > LOOP_BYTES_MAX) to.set(from.subarray(at, at + byteCount / 4), start)
-    else for (let word = start; word < start + byteCount / 4; word++) to[word] = from[at++]!
+    const moved = this.copy(ref)
     this.free(ref)
     this.movedCount++
     return moved
+  }
+
+  /** Allocates a cell with the same size and content. */
+  copy(ref: number): number {
+    const byteCount = this.capacityOf(ref)
+    const copy = this.allocate(byteCount)
+    const from = this.u32[ref >>> SEGMENT_SHIFT]!
+    const to = this.u32[copy >>> SEGMENT_SHIFT]!
+    let at = (ref & SEGMENT_MASK) << 2
+    const start = (copy & SEGMENT_MASK) << 2
+    if (byteCount > LOOP_BYTES_MAX) to.set(from.subarray(at, at + byteCount / 4), start)
+    else for (let word = start; word < start + byteCount / 4; word++) to[word] = from[at++]!
+    return copy
   }
 
   /** Allocates contiguous pages, at most one segment, for the rare block above CELL_BYTES_MAX. Free it with `freeRun`. */

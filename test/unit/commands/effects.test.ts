@@ -320,6 +320,55 @@ test('renaming, moving or copying a long value does not send it again', () => {
   assert.equal(pair.b.space.usedBytes(), pair.a.space.usedBytes())
 })
 
+test('a collection of a few hundred elements is not sent again when it is renamed', () => {
+  const pair = new EffectPair(4)
+  pair.run('SADD', 'set', ...Array.from({ length: 300 }, (_, i) => `member:${i}`))
+  pair.replay(pair.takeEffects())
+  pair.run('RENAME', 'set', 'target')
+  const effects = pair.takeEffects()
+  assert.ok(effects.length < 200, `${effects.length} bytes`)
+  assert.deepEqual(pair.replay(effects), ['applied', 'applied'])
+  assert.deepEqual(dump(pair.b.space), dump(pair.a.space))
+})
+
+test('a string that has grown to the end of the largest cell survives RENAME, MOVE and COPY', () => {
+  for (const [database, target, ...request] of [
+    ['0', 'b', 'RENAME', 'a', 'b'],
+    ['1', 'a', 'MOVE', 'a', '1'],
+    ['0', 'b', 'COPY', 'a', 'b'],
+  ]) {
+    const pair = new EffectPair(4)
+    const [head, tail] = ['h'.repeat(31_000), 't'.repeat(1730)]
+    pair.run('SET', 'a', head)
+    pair.run('APPEND', 'a', tail)
+    pair.run(...request)
+    pair.run('SELECT', database!)
+    assert.ok(pair.run('GET', target!).includes(head + tail), request[0])
+    pair.replay(pair.takeEffects())
+    assert.deepEqual(dump(pair.b.space), dump(pair.a.space))
+  }
+})
+
+test('the copy of a large hash outlives its source, and frees all of its memory', () => {
+  const pair = new EffectPair(4)
+  const emptyBytes = pair.a.space.usedBytes()
+  const fields = Array.from({ length: 4000 }, (_, i) => `field:${i}`)
+  pair.run('HSET', 'hash', 'long', 'v'.repeat(40_000), ...fields.flatMap((field, i) => [field, i]))
+  pair.run('EXPIRE', 'hash', 100)
+  const describe = (key: string): string[] => [
+    pair.run('HMGET', key, 'long', ...fields),
+    pair.run('MEMORY', 'USAGE', key),
+    pair.run('TTL', key),
+  ]
+  const expected = describe('hash')
+  pair.run('COPY', 'hash', 'copy')
+  pair.run('HSET', 'hash', 'long', 'w'.repeat(40_000), 'field:1', 'x')
+  pair.run('DEL', 'hash')
+  assert.deepEqual(describe('copy'), expected)
+  pair.run('DEL', 'copy')
+  assert.equal(pair.a.space.usedBytes(), emptyBytes)
+})
+
 test('an owner without the source key, or with another version of it, requests the full value and changes nothing', () => {
   for (const mishap of ['missing', 'other']) {
     const pair = new EffectPair(4)
