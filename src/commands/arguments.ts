@@ -2,6 +2,8 @@
  * Parses numeric arguments exactly as Redis does, without allocating strings on the common paths, and defines the
  * shared error messages. Invalid integers and floats parse as NaN.
  */
+import { Integer64 } from '../store/strings/integer64.ts'
+
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range'
 export const NOT_A_FLOAT = 'ERR value is not a valid float'
 export const SYNTAX_ERROR = 'ERR syntax error'
@@ -12,6 +14,8 @@ export const MUST_BE_POSITIVE = 'ERR value is out of range, must be positive'
 export const OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'."
 export const INT64_MAX = 2n ** 63n - 1n
 export const INT64_MIN = -(2n ** 63n)
+
+const parsed = new Integer64()
 
 /**
  * Parses a signed 64-bit integer like Redis' string2ll (no spaces, plus sign or leading zeros). Beyond 2^53 the result
@@ -37,16 +41,12 @@ export function readInteger(bytes: Uint8Array, start: number, end: number): numb
 }
 
 function readLongInteger(bytes: Uint8Array, start: number, end: number): number {
-  const value = readBigInteger(bytes, start, end)
-  return value === undefined ? Number.NaN : Number(value)
+  return parsed.parse(bytes, start, end) ? parsed.number : Number.NaN
 }
 
 /** Parses an int64 without losing precision. Returns undefined if invalid or out of range. */
 export function readBigInteger(bytes: Uint8Array, start: number, end: number): bigint | undefined {
-  const text = latin1(bytes, start, end)
-  if (!/^(0|-?[1-9][0-9]{0,18})$/.test(text)) return undefined
-  const value = BigInt(text)
-  return value < INT64_MIN || value > INT64_MAX ? undefined : value
+  return parsed.parse(bytes, start, end) ? parsed.bigInteger : undefined
 }
 
 /** Powers of ten up to this one are exact doubles. */

@@ -6,6 +6,7 @@
  * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared'). For
  * keys on different nodes, 'to-first' stores the result in the first key.
  */
+import { ByteWriter } from '../../store/byte-writer.ts'
 import { FLAG_RAW, TYPE_STRING } from '../../store/entry.ts'
 import { countBits, findBit } from '../../store/strings/bits.ts'
 import { combineInto, invert, markRepeated } from '../../store/strings/bitwise.ts'
@@ -18,6 +19,10 @@ import { stringBytesMax } from '../strings/string-limit.ts'
 const BAD_BIT = 'ERR bit is not an integer or out of range'
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range'
 const HASH_SIGN = 35
+const NO_BYTES = Buffer.alloc(0)
+
+/** Holds the result of BITOP. New memory would cost more than the operation. */
+const scratch = new ByteWriter()
 
 /**
  * Parses the bit offset at argument i. Writes an error reply and returns NaN if invalid. If `width` is nonzero, `#n` is
@@ -184,16 +189,19 @@ function bitop(call: Call): void {
   }
   call.budget.reserve(operation === 'ONE' ? 2 * length : length)
   storeResult(call, combine(call, operation, length))
+  scratch.release()
   call.reply.integer(length)
 }
 
 /** Shorter strings and missing keys are treated as zero-padded. */
 function combine(call: Call, operation: Operation, length: number): Buffer {
-  const result = Buffer.alloc(length)
+  scratch.reserve(length)
+  const result = scratch.bytes.subarray(0, length)
   const first = bytesOf(call, call.peek(3))
   /** Bits set in more than one source. */
-  const repeated = Buffer.alloc(operation === 'ONE' ? length : 0)
-  if (!comparesWithFirst(operation)) first.copy(result)
+  const repeated = operation === 'ONE' ? Buffer.alloc(length) : NO_BYTES
+  const copiedLength = comparesWithFirst(operation) ? 0 : first.copy(result)
+  if (copiedLength < length) result.fill(0, copiedLength)
   for (const ref of otherSources(call, operation)) {
     const source = bytesOf(call, ref)
     if (operation === 'ONE') markRepeated(repeated, result, source)
@@ -216,12 +224,14 @@ function otherSources(call: Call, operation: Operation): number[] {
     const count = (counts.get(ref) ?? 0) + 1
     counts.set(ref, operation === 'XOR' ? count % 2 : Math.min(count, operation === 'ONE' ? 2 : 1))
   }
-  return [...counts].flatMap(([ref, count]) => new Array<number>(count).fill(ref))
+  const refs: number[] = []
+  for (const [ref, count] of counts) for (let i = 0; i < count; i++) refs.push(ref)
+  return refs
 }
 
 function bytesOf(call: Call, ref: number): Buffer {
   const { entries } = call.space
-  if (ref === 0) return Buffer.alloc(0)
+  if (ref === 0) return NO_BYTES
   const start = entries.valueStart(ref)
   return entries.valueBuffer(ref).subarray(start, start + entries.valueLength(ref))
 }

@@ -5,6 +5,7 @@
  * Ordering matches Redis. Numeric ties are broken by the elements' bytes. A missing weight is 0 in a numeric sort and
  * sorts first in an alphabetic one. Strings compare only up to the first NUL byte unless the result is stored.
  */
+import { copyBytes } from '../../../resp/index.ts'
 import { eachElement } from '../../store/collections/elements.ts'
 import { TYPE_LIST, TYPE_SET } from '../../store/entry.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
@@ -13,6 +14,7 @@ import { reusable } from '../../store/reusable.ts'
 import { countMembers } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
 import { readFloat, readInteger } from '../arguments.ts'
+import { mergeSort } from './merge-sort.ts'
 
 const RETAINED_BYTES_MAX = 1 << 20
 const INITIAL_CAPACITY = 64
@@ -28,7 +30,8 @@ export class SortElements {
   #used = 0
   /** Per element: start and end of its bytes, then start and end of its weight's text. */
   #bounds = new Float64Array(INITIAL_CAPACITY * 4)
-  #order = new Uint32Array(0)
+  /** Its first `count` indexes are the result. Sorting uses as many again. */
+  #order = new Uint32Array(INITIAL_CAPACITY * 2)
   #hasWeights = false
 
   /** Copies the elements of a list, set or sorted set, in reverse if `isReverse`. A `ref` of 0 loads nothing. */
@@ -42,7 +45,7 @@ export class SortElements {
       else if (type === TYPE_SET) eachElement(space, ref, (bytes, start, end) => this.#add(bytes, start, end))
       else this.#loadSortedSet(space, ref, isReverse)
     }
-    this.#order = new Uint32Array(this.count)
+    if (this.#order.length < this.count * 2) this.#order = new Uint32Array(this.count * 2)
     for (let i = 0; i < this.count; i++) this.#order[i] = i
   }
 
@@ -83,7 +86,7 @@ export class SortElements {
       const endB = bounds[b * 4 + column + 1]!
       return sign * this.#compare(startA, endA, startB, endB, usesAllBytes)
     }
-    this.#order.sort(order)
+    mergeSort(this.#order, this.count, order)
   }
 
   /** Returns false, leaving the elements unsorted, if a weight is not a number. */
@@ -99,7 +102,7 @@ export class SortElements {
       weights[i] = weight
     }
     const sign = isDescending ? -1 : 1
-    this.#order.sort((a, b) => {
+    mergeSort(this.#order, this.count, (a, b) => {
       const weightA = weights[a]!
       const weightB = weights[b]!
       if (weightA !== weightB) return weightA < weightB ? -sign : sign
@@ -114,7 +117,7 @@ export class SortElements {
   clear(): void {
     this.count = 0
     this.#used = 0
-    this.#order = new Uint32Array(0)
+    if (this.#order.length > INITIAL_CAPACITY * 32) this.#order = new Uint32Array(INITIAL_CAPACITY * 2)
     if (this.bytes.length > RETAINED_BYTES_MAX) this.bytes = Buffer.allocUnsafeSlow(4096)
     if (this.#bounds.length > INITIAL_CAPACITY * 64) this.#bounds = new Float64Array(INITIAL_CAPACITY * 4)
   }
@@ -154,7 +157,7 @@ export class SortElements {
       this.bytes.copy(bigger, 0, 0, at)
       this.bytes = bigger
     }
-    bytes.copy(this.bytes, at, start, end)
+    copyBytes(bytes, start, end, this.bytes, at)
     this.#used = needed
     return at
   }

@@ -6,7 +6,7 @@
  * stores the result in the last key.
  */
 
-import type { Args } from '../../../resp/index.ts'
+import { type Args, copyBytes } from '../../../resp/index.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STRING } from '../../store/entry.ts'
 import { valueTypeOf } from '../../store/entry-codec.ts'
@@ -59,6 +59,8 @@ class SortOptions {
 
 const options = new SortOptions()
 const elements = new SortElements()
+/** The elements that STORE will write. */
+const results = new ByteWriter()
 const found = reusable(new Span())
 
 function sort(call: Call, mayStore: boolean): void {
@@ -86,6 +88,7 @@ function sort(call: Call, mayStore: boolean): void {
     else store(call)
   } finally {
     elements.clear()
+    results.release()
   }
 }
 
@@ -184,7 +187,6 @@ function store(call: Call): void {
   const to = options.storeArgument
   const count = resultCount()
   // GET results point into the store, possibly into the destination key, so copy them all before changing it.
-  const results = new ByteWriter()
   let resultBytes = 0
   eachResult(call, (bytes, start, end) => {
     const elementBytes = LIST_ELEMENT_BYTES + end - start
@@ -310,9 +312,9 @@ function makeKey(call: Call, i: number, element: Buffer, elementStart: number, e
   const keyEnd = arrow === -1 ? end : arrow
   const length = star - start + elementEnd - elementStart + keyEnd - star - 1
   if (key.length < length) key = Buffer.allocUnsafeSlow(length * 2)
-  pattern.copy(key, 0, start, star)
-  element.copy(key, star - start, elementStart, elementEnd)
-  pattern.copy(key, star - start + elementEnd - elementStart, star + 1, keyEnd)
+  copyBytes(pattern, start, star, key, 0)
+  copyBytes(element, elementStart, elementEnd, key, star - start)
+  copyBytes(pattern, star + 1, keyEnd, key, star - start + elementEnd - elementStart)
   return length
 }
 

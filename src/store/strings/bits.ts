@@ -47,15 +47,18 @@ export function readField(
   position: number,
   width: number,
 ): bigint {
+  if (width <= 32) return BigInt(readWord(bytes, base, end, position, width))
+  const high = readWord(bytes, base, end, position, width - 32)
+  return (BigInt(high) << 32n) | BigInt(readWord(bytes, base, end, position + width - 32, 32))
+}
+
+/** Like `readField`, for up to 32 bits. They span at most five bytes, which a double holds exactly. */
+function readWord(bytes: Uint8Array, base: number, end: number, position: number, width: number): number {
   let at = base + byteOfBit(position)
-  const skipped = position % 8
-  let value = 0n
-  for (let bitsRead = 0; bitsRead < skipped + width; bitsRead += 8) {
-    value = (value << 8n) | BigInt(at < end ? bytes[at]! : 0)
-    at++
-  }
-  const surplus = (8 - ((skipped + width) % 8)) % 8
-  return BigInt.asUintN(width, value >> BigInt(surplus))
+  let value = at < end ? bytes[at]! & (0xff >>> (position % 8)) : 0
+  let bitCount = 8 - (position % 8)
+  for (; bitCount < width; bitCount += 8) value = value * 256 + (++at < end ? bytes[at]! : 0)
+  return Math.floor(value / (1 << (bitCount - width)))
 }
 
 /** Writes the low `width` bits of an integer; all of them must lie within the string. */
@@ -66,7 +69,13 @@ export function writeField(
   width: number,
   value: bigint,
 ): void {
-  let rest = BigInt.asUintN(width, value)
+  const highWidth = Math.max(0, width - 32)
+  if (highWidth > 0) writeWord(bytes, base, position, highWidth, Number(BigInt.asIntN(32, value >> 32n)))
+  writeWord(bytes, base, position + highWidth, width - highWidth, Number(BigInt.asIntN(32, value)))
+}
+
+function writeWord(bytes: Uint8Array, base: number, position: number, width: number, word: number): void {
+  let rest = word
   let left = width
   while (left > 0) {
     const end = position + left
@@ -74,8 +83,8 @@ export function writeField(
     const taken = Math.min(left, 8 - low)
     const mask = ((1 << taken) - 1) << low
     const at = base + byteOfBit(end - 1)
-    bytes[at] = (bytes[at]! & ~mask) | ((Number(rest & 0xffn) << low) & mask)
-    rest >>= BigInt(taken)
+    bytes[at] = (bytes[at]! & ~mask) | ((rest << low) & mask)
+    rest >>= taken
     left -= taken
   }
 }

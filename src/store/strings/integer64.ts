@@ -102,7 +102,7 @@ export class Integer64 {
   }
 
   get bigInteger(): bigint {
-    return (BigInt(this.high) << 32n) + BigInt(this.low)
+    return this.isSafe ? BigInt(this.number) : (BigInt(this.high) << 32n) + BigInt(this.low)
   }
 
   #negate(): void {
