@@ -11,6 +11,7 @@ export class DiscardingWriter extends ReplyWriter {
   override raw(): void {}
   override expect(): void {}
   override integer(): void {}
+  override integerDigits(): void {}
   override integerBig(): void {}
   override double(): void {}
   override doubleText(): void {}

@@ -85,6 +85,14 @@ export class ReplyWriter {
     this.#numberLine(58, n)
   }
 
+  /** Writes an integer that the caller has already formatted in digits[0, length). */
+  integerDigits(digits: Uint8Array, length: number): void {
+    const at = this.#ensureCapacity(headerBytesMax)
+    this.bytes[at] = 58
+    copyBytes(digits, 0, length, this.bytes, at + 1)
+    this.#lineEnd(at + 1 + length)
+  }
+
   integerBig(n: bigint): void {
     this.#textLine(58, n.toString())
   }

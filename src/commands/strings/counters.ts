@@ -1,31 +1,28 @@
 /**
- * The INCR and DECR family. If the old value, increment and result are all safe integers, arithmetic uses doubles and
- * rewrites the digits in place; otherwise it uses BigInt. INCRBYFLOAT emulates Redis' long double and replicates the
- * resulting value.
+ * The INCR and DECR family, which rewrite the digits in place. INCRBYFLOAT emulates Redis' long double and replicates
+ * the resulting value.
  *
  * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared').
  */
-import { decimalWidth, writeDecimal } from '../../../resp/index.ts'
+
 import { TYPE_STRING } from '../../store/entry.ts'
+import { INTEGER64_TEXT_MAX, Integer64 } from '../../store/strings/integer64.ts'
 import {
   addLongDoubles,
   formatLongDouble,
   LONG_DOUBLE_ZERO,
   readLongDouble,
 } from '../../store/strings/long-double.ts'
-import { FLAG_TEXT } from '../../store/strings/string.ts'
-import {
-  INT64_MAX,
-  INT64_MIN,
-  NOT_A_FLOAT,
-  NOT_AN_INTEGER,
-  readBigInteger,
-  readInteger,
-} from '../arguments.ts'
+import { FLAG_TEXT, writeString } from '../../store/strings/string.ts'
+import { INT64_MIN, NOT_A_FLOAT, NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, WRITE } from '../command.ts'
 
 const OVERFLOW = 'ERR increment or decrement would overflow'
+
+const counter = new Integer64()
+const increment = new Integer64()
+const digits = Buffer.alloc(INTEGER64_TEXT_MAX)
 
 function incr(call: Call): void {
   add(call, 1)
@@ -58,43 +55,21 @@ function add(call: Call, amount: number | bigint): void {
   const entries = call.space.entries
   const ref = call.findTypedForWrite(1, TYPE_STRING)
   if (ref === WRONG_TYPE_REF) return
-  if (typeof amount === 'bigint') return addBigInt(call, ref, amount)
-  let sum = amount
-  if (ref !== 0) {
+  if (ref === 0) counter.set(0)
+  else {
     const start = entries.valueStart(ref)
-    const old = readInteger(entries.valueBuffer(ref), start, start + entries.valueLength(ref))
-    sum = old + amount
-    if (!Number.isSafeInteger(sum) || !Number.isSafeInteger(old)) return addBigInt(call, ref, BigInt(amount))
+    if (!counter.parse(entries.valueBuffer(ref), start, start + entries.valueLength(ref)))
+      return call.reply.error(NOT_AN_INTEGER)
   }
-  const width = decimalWidth(sum)
-  const stored = createOrResize(call, ref, width)
-  writeDecimal(entries.valueBuffer(stored), entries.valueStart(stored) + width, sum)
+  increment.set(amount)
+  if (!counter.add(increment)) return call.reply.error(OVERFLOW)
+  const length = counter.format(digits, 0)
+  const stored = createOrResize(call, ref, length)
+  writeString(call.space, stored, 0, digits, 0, length)
   entries.setFlags(stored, 0)
   call.space.changed(stored)
   call.notify(NOTIFY_STRING, 'incrby', 1)
-  call.reply.integer(sum === 0 ? 0 : sum)
-}
-
-/** The slow path, which also reports invalid values and overflow. */
-function addBigInt(call: Call, ref: number, amount: bigint): void {
-  const entries = call.space.entries
-  let sum = amount
-  if (ref !== 0) {
-    const start = entries.valueStart(ref)
-    const old = readBigInteger(entries.valueBuffer(ref), start, start + entries.valueLength(ref))
-    if (old === undefined) {
-      call.reply.error(NOT_AN_INTEGER)
-      return
-    }
-    sum = old + amount
-    if (sum > INT64_MAX || sum < INT64_MIN) {
-      call.reply.error(OVERFLOW)
-      return
-    }
-  }
-  storeText(call, ref, sum.toString(), 0)
-  call.notify(NOTIFY_STRING, 'incrby', 1)
-  call.reply.integerBig(sum)
+  call.reply.integerDigits(digits, length)
 }
 
 function incrbyfloat(call: Call): void {
@@ -118,7 +93,7 @@ function incrbyfloat(call: Call): void {
     return
   }
   const text = formatLongDouble(sum)
-  const stored = storeText(call, ref, text, FLAG_TEXT)
+  const stored = storeText(call, ref, text)
   call.notify(NOTIFY_STRING, 'incrbyfloat', 1)
   call.effects.put(stored)
   call.reply.bulkText(text)
@@ -129,11 +104,11 @@ function createOrResize(call: Call, ref: number, length: number): number {
   return ref === 0 ? call.create(1, TYPE_STRING, length) : call.space.resizeValue(ref, length, 0)
 }
 
-function storeText(call: Call, ref: number, text: string, flags: number): number {
+function storeText(call: Call, ref: number, text: string): number {
   const entries = call.space.entries
   const stored = createOrResize(call, ref, text.length)
   entries.valueBuffer(stored).write(text, entries.valueStart(stored), 'latin1')
-  entries.setFlags(stored, flags)
+  entries.setFlags(stored, FLAG_TEXT)
   call.space.changed(stored)
   return stored
 }

@@ -1,10 +1,15 @@
 /**
  * A signed 64-bit integer stored as two 32-bit halves, exact beyond the safe integer range without allocating a BigInt.
- * Used to parse, compare, add and format intset members and hash counters.
+ * Used to parse, compare, add and format intset members and counters.
  *
  * Accepts exactly what Redis's string2ll accepts: no plus sign, spaces, leading zeros or negative zero.
  */
+import { decimalWidth, writeDecimal } from '../../../resp/index.ts'
+
 const TWO_POW_32 = 2 ** 32
+/** Text is converted in two parts that doubles hold exactly: the billions, and the last nine digits. */
+const BILLION = 1e9
+const UNIT_DIGITS = 9
 /** Characters of the longest int64, -9223372036854775808. */
 export const INTEGER64_TEXT_MAX = 20
 
@@ -13,6 +18,11 @@ export class Integer64 {
   high = 0
   /** Unsigned lower half. */
   low = 0
+
+  set(value: number | bigint): void {
+    this.high = typeof value === 'bigint' ? Number(value >> 32n) : Math.floor(value / TWO_POW_32) | 0
+    this.low = typeof value === 'bigint' ? Number(BigInt.asUintN(32, value)) : value >>> 0
+  }
 
   /** Parses decimal text. Returns false, leaving the value unspecified, if it is not a valid int64. */
   parse(bytes: Uint8Array, start: number, end: number): boolean {
@@ -25,18 +35,17 @@ export class Integer64 {
       this.high = this.low = 0
       return end - start === 1
     }
-    let high = 0
-    let low = 0
+    let billions = 0
+    let units = 0
     for (; at < end; at++) {
       const digit = bytes[at]! - 48
       if (digit < 0 || digit > 9) return false
-      low = low * 10 + digit
-      if (low >= TWO_POW_32) {
-        const carry = Math.floor(low / TWO_POW_32)
-        low -= carry * TWO_POW_32
-        high = high * 10 + carry
-      } else if (high !== 0) high *= 10
+      if (end - at > UNIT_DIGITS) billions = billions * 10 + digit
+      else units = units * 10 + digit
     }
+    const low = (Math.imul(billions, BILLION) + units) >>> 0
+    // The double is off by far less than 2^31, so rounding gives the exact upper half.
+    const high = Math.floor((billions * BILLION + units - low) / TWO_POW_32 + 0.5)
     if (high >= 2 ** 31 && !(isNegative && high === 2 ** 31 && low === 0)) return false
     this.high = high | 0
     this.low = low
@@ -53,19 +62,19 @@ export class Integer64 {
       low = low === 0 ? 0 : TWO_POW_32 - low
       high = (~high + (low === 0 ? 1 : 0)) >>> 0
     }
-    let end = at
-    do {
-      // Long division by ten yields the last digit first; the digits are reversed below.
-      const remainder = high % 10
-      high = (high - remainder) / 10
-      const whole = remainder * TWO_POW_32 + low
-      low = Math.floor(whole / 10)
-      into[end++] = 48 + whole - low * 10
-    } while (high !== 0 || low !== 0)
-    for (let left = at, right = end - 1; left < right; left++, right--) {
-      const kept = into[left]!
-      into[left] = into[right]!
-      into[right] = kept
+    // The rounded quotient is exact or one too high, which the exact remainder then shows.
+    let billions = Math.round((high * TWO_POW_32 + low) / BILLION)
+    let units = (low - Math.imul(billions, BILLION)) | 0
+    if (units < 0) {
+      billions--
+      units += BILLION
+    }
+    const end = at + (billions === 0 ? decimalWidth(units) : decimalWidth(billions) + UNIT_DIGITS)
+    if (billions === 0) writeDecimal(into, end, units)
+    else {
+      // The added billion pads the units with zeros, and its own digit is then overwritten.
+      writeDecimal(into, end, BILLION + units)
+      writeDecimal(into, end - UNIT_DIGITS, billions)
     }
     return end
   }
