@@ -6,6 +6,7 @@
  */
 
 import { Buffer } from 'node:buffer'
+import { equalBytes } from './bytes.ts'
 
 // V8 stores typed arrays of up to 64 bytes on its heap, so retaining many requests uses no off-heap memory.
 const offsetsMin = 16
@@ -74,12 +75,7 @@ export class Args {
   equals(i: number, bytes: Uint8Array, start: number, end: number): boolean {
     const from = this.starts[i]!
     const length = this.ends[i]! - from
-    if (length !== end - start) return false
-    const source = this.bytes
-    for (let k = 0; k < length; k++) {
-      if (source[from + k] !== bytes[start + k]) return false
-    }
-    return true
+    return length === end - start && equalBytes(this.bytes, from, bytes, start, length)
   }
 
   /** Argument i as a latin1 string: one character per byte. */

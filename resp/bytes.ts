@@ -15,6 +15,8 @@ const BYTE_LOOP_MAX = 6
 /** Up to this length, a byte loop is faster than a native copy for buffers without a cached view. */
 const VIEWLESS_LOOP_MAX = 32
 const WORD_LOOP_MAX = 512
+/** Up to this length, a byte loop is faster than a native comparison. */
+const COMPARE_LOOP_MAX = 48
 
 /** Caches a DataView for a buffer that will be read or written many times. */
 export function withView<Bytes extends Uint8Array>(bytes: Bytes): Bytes {
@@ -47,6 +49,20 @@ export function compareBytes(
   if (aEnd >= bEnd) return nativeCompare.call(a, b, bStart, bEnd, aStart, aEnd)
   // Negation would return -0 for equal ranges.
   return 0 - nativeCompare.call(b, a, aStart, aEnd, bStart, bEnd)
+}
+
+/** True if the `count` bytes at `aStart` equal those at `bStart`. */
+export function equalBytes(
+  a: Uint8Array,
+  aStart: number,
+  b: Uint8Array,
+  bStart: number,
+  count: number,
+): boolean {
+  if (count > COMPARE_LOOP_MAX)
+    return compareBytes(a, aStart, aStart + count, b, bStart, bStart + count) === 0
+  for (let k = 0; k < count; k++) if (a[aStart + k] !== b[bStart + k]) return false
+  return true
 }
 
 /** The two ranges must not overlap. */

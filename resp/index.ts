@@ -7,7 +7,16 @@
 
 export { Args } from './args.ts'
 export { bitLength } from './bit-length.ts'
-export { compareBytes, copyBytes, IS_BIG_ENDIAN, moveBytes, viewOf, withView, wordAt } from './bytes.ts'
+export {
+  compareBytes,
+  copyBytes,
+  equalBytes,
+  IS_BIG_ENDIAN,
+  moveBytes,
+  viewOf,
+  withView,
+  wordAt,
+} from './bytes.ts'
 export type { Argument, ByteRange, EncodedRequests, Reply } from './client.ts'
 export { Client, connect, encodeRequests, ReplyError } from './client.ts'
 export {

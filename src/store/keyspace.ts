@@ -301,8 +301,8 @@ export class Keyspace {
       this.stats.expired++
       this.onExpired?.(ref)
     } else if (reason === 'evicted') this.stats.evicted++
-    if (this.tombstones !== null) this.tombstones.onEntryRemoved(this, ref, reason)
     this.#find(ref)
+    this.tombstones?.onEntryRemoved(this, ref, this.#foundSlot, this.#foundHash, reason)
     this.index.locate(this.#foundSlot, this.#foundHash, ref)
     this.index.removeFound()
     this.#foundRef = 0
@@ -516,7 +516,10 @@ export class Keyspace {
     this.newTerm = term
     this.newSlot = slot
     if (base !== 0) this.digest.subtract(slot, u32, word)
-    else if (this.tombstones !== null) this.tombstones.onEntryCreated(this, ref)
+    else if (this.tombstones !== null) {
+      this.#find(ref)
+      this.tombstones.onEntryCreated(this, ref, slot, this.#foundHash)
+    }
     this.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1] = version
     u32[word + 4] = term
     this.digest.add(slot, u32, word)

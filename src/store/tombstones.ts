@@ -16,7 +16,7 @@
  * key that is unknown here, that key must have been deleted. `mayPurge` decides when a tombstone is no longer needed.
  */
 
-import { compareBytes } from '../../resp/index.ts'
+import { equalBytes } from '../../resp/index.ts'
 import { supersedes } from './conflict-rule.ts'
 import { Entries } from './entries.ts'
 import { DATABASE_COUNT, TYPE_TOMBSTONE } from './entry.ts'
@@ -186,9 +186,32 @@ export class Tombstones {
     term: number,
     removedMs: number,
   ): void {
-    if (version <= this.flushVersion[database]!) return
     const slot = this.#groups.slotOf(key, start, end)
-    const hash = hashOf(this.#secret, key, start, end)
+    this.#add(
+      slot,
+      hashOf(this.#secret, key, start, end),
+      database,
+      key,
+      start,
+      end,
+      version,
+      term,
+      removedMs,
+    )
+  }
+
+  #add(
+    slot: number,
+    hash: number,
+    database: number,
+    key: Uint8Array,
+    start: number,
+    end: number,
+    version: number,
+    term: number,
+    removedMs: number,
+  ): void {
+    if (version <= this.flushVersion[database]!) return
     let ref = this.#find(slot, hash, database, key, start, end)
     if (ref !== 0 && !this.#isNewer(ref, version, term, removedMs)) return
     if (ref !== 0) {
@@ -212,8 +235,14 @@ export class Tombstones {
     }
   }
 
-  /** Called when the keyspace removes an entry, while it is still readable. */
-  onEntryRemoved(space: ChangingKeyspace, ref: number, reason: RemoveReason): void {
+  /** Called when the keyspace removes an entry, while it is still readable. `slot` and `hash` are its key's. */
+  onEntryRemoved(
+    space: ChangingKeyspace,
+    ref: number,
+    slot: number,
+    hash: number,
+    reason: RemoveReason,
+  ): void {
     const entries = space.entries
     const entryVersion = entries.versionOf(ref)
     // An entry without a version was never visible, and a moved entry still exists elsewhere.
@@ -225,14 +254,28 @@ export class Tombstones {
     const removedMs = isExpired ? expiryTimeOf(space, version) : wallMsOf(version)
     const start = entries.keyStart(ref)
     const end = start + entries.keyLength(ref)
-    this.addTombstone(entries.databaseOf(ref), entries.keyBuffer(ref), start, end, version, term, removedMs)
+    this.#add(
+      slot,
+      hash,
+      entries.databaseOf(ref),
+      entries.keyBuffer(ref),
+      start,
+      end,
+      version,
+      term,
+      removedMs,
+    )
   }
 
   /** An entry got its first version: drop the tombstone of its key. */
-  onEntryCreated({ entries }: ChangingKeyspace, ref: number): void {
+  onEntryCreated({ entries }: ChangingKeyspace, ref: number, slot: number, hash: number): void {
     if (this.count === 0) return
     const start = entries.keyStart(ref)
-    this.drop(entries.databaseOf(ref), entries.keyBuffer(ref), start, start + entries.keyLength(ref))
+    const end = start + entries.keyLength(ref)
+    const found = this.#find(slot, hash, entries.databaseOf(ref), entries.keyBuffer(ref), start, end)
+    if (found === 0) return
+    this.counters.superseded++
+    this.#removeFound(slot, found)
   }
 
   drop(database: number, key: Uint8Array, start: number, end: number): void {
@@ -343,7 +386,7 @@ export class Tombstones {
   #addToSums(slot: number, ref: number, sign: 1 | -1): void {
     if (this.isFlushed(ref)) return
     const version = this.entries.versionOf(ref)
-    const word = Math.imul((version % 0x100000000) ^ this.entries.termOf(ref), 0x9e3779b1)
+    const word = Math.imul(version ^ this.entries.termOf(ref), 0x9e3779b1)
     const addend = (Math.imul(word ^ (word >>> 15), 0x85ebca6b) + Math.floor(version / 0x100000000)) >>> 0
     const sums = this.hasExpired(ref) ? this.expirySums : this.sums
     sums[slot]! += sign * addend
@@ -372,8 +415,7 @@ export class Tombstones {
   #keyEquals(ref: number, database: number, key: Uint8Array, start: number, end: number): boolean {
     const { entries } = this
     if (entries.databaseOf(ref) !== database || entries.keyLength(ref) !== end - start) return false
-    const from = entries.keyStart(ref)
-    return compareBytes(entries.keyBuffer(ref), from, from + end - start, key, start, end) === 0
+    return equalBytes(entries.keyBuffer(ref), entries.keyStart(ref), key, start, end - start)
   }
 
   #write(ref: number, version: number, term: number, removedMs: number): void {
@@ -390,9 +432,14 @@ export class Tombstones {
     const end = start + this.entries.keyLength(ref)
     const key = this.entries.keyBuffer(ref)
     const slot = this.#groups.slotOf(key, start, end)
+    this.#index.locate(slot, hashOf(this.#secret, key, start, end), ref)
+    this.#removeFound(slot, ref)
+  }
+
+  /** Removes the tombstone that the last search of the index found. */
+  #removeFound(slot: number, ref: number): void {
     this.#addToSums(slot, ref, -1)
     this.#removeFromList(ref)
-    this.#index.locate(slot, hashOf(this.#secret, key, start, end), ref)
     this.#index.removeFound()
     this.entries.free(ref)
     this.count--

@@ -200,7 +200,13 @@ export class ElementTable {
 
   /** Frees up to `countMax` elements and returns true if none are left. The table must not be used afterward. */
   release(countMax = Number.POSITIVE_INFINITY): boolean {
-    this.#index.drain(this.table, countMax, (ref) => this.#free(ref))
+    const arena = this.#arena
+    if (this.outOfLineBytes > 0) this.#index.drain(this.table, countMax, (ref) => this.#free(ref))
+    else {
+      const { usedBytes } = arena
+      this.#index.drain(this.table, countMax, (ref) => arena.free(ref))
+      this.cellBytes -= usedBytes - arena.usedBytes
+    }
     if (this.count > 0) return false
     this.#index.dropTable(this.table)
     return true

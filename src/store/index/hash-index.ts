@@ -62,10 +62,13 @@ export class HashIndex {
 
   /** The first initial table at or after `table` that has pairs, or the number of initial tables if there is none. */
   nextOccupied(table: number): number {
-    while (table < this.#initialTableCount) {
-      if (this.#count[table] !== 0) return table
-      const block = table >>> BLOCK_BITS
-      table = this.#blockCounts[block] === 0 ? (block + 1) << BLOCK_BITS : table + 1
+    const counts = this.#count
+    const blockCounts = this.#blockCounts
+    for (let block = table >>> BLOCK_BITS; block < blockCounts.length; block++) {
+      if (blockCounts[block] === 0) continue
+      const end = Math.min((block + 1) << BLOCK_BITS, this.#initialTableCount)
+      for (let next = Math.max(table, block << BLOCK_BITS); next < end; next++)
+        if (counts[next] !== 0) return next
     }
     return this.#initialTableCount
   }

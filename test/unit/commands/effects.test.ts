@@ -331,14 +331,14 @@ test('a collection of a few hundred elements is not sent again when it is rename
   assert.deepEqual(dump(pair.b.space), dump(pair.a.space))
 })
 
-test('a string that has grown to the end of the largest cell survives RENAME, MOVE and COPY', () => {
+test('a string that has grown in its cell beyond the inline limit survives RENAME, MOVE and COPY', () => {
   for (const [database, target, ...request] of [
     ['0', 'b', 'RENAME', 'a', 'b'],
     ['1', 'a', 'MOVE', 'a', '1'],
     ['0', 'b', 'COPY', 'a', 'b'],
   ]) {
     const pair = new EffectPair(4)
-    const [head, tail] = ['h'.repeat(31_000), 't'.repeat(1730)]
+    const [head, tail] = ['h'.repeat(24_544), 't'.repeat(1000)]
     pair.run('SET', 'a', head)
     pair.run('APPEND', 'a', tail)
     pair.run(...request)
