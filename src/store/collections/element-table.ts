@@ -116,6 +116,7 @@ export class ElementTable {
 
   /** Fills this empty table with copies of another's elements, without hashing or comparing their names. */
   copyFrom(source: ElementTable): void {
+    this.reserve(source.count)
     this.#index.each(source.table, (hash, ref) => {
       const copy = this.#arena.copy(ref)
       this.#index.insert(this.table, hash, copy)
