@@ -6,7 +6,7 @@ import type { RunReport } from './data.ts'
 import { formatOperation } from './history.ts'
 
 export const TABLE_HEADER =
-  'seed      nodes/copies  placement  disk  operations (failed, open)  calm after  equal after  virtual s  eventCount  verdict'
+  'seed      nodes/copies  placement  disk  operations (failed, open)  calm after  equal after  virtual s  eventCount  result'
 
 export function formatRun(run: RunReport): string {
   const { stableMs, equalMs, failed, eventCount, open, operations, undecided, virtualMs } = run

@@ -183,7 +183,7 @@ export class Operator {
       const roles = this.#mesh.up.find(({ mesh }) => mesh.settings.id === id)?.mesh.roles
       if (state === 'lost' || (roles !== undefined && !roles.roles.includes(NO_PRIMARY))) continue
       this.violations.push(
-        `at ${this.#world.nowMs.toFixed(0)} the verdict is green, but ${name} does not serve all keys`,
+        `at ${this.#world.nowMs.toFixed(0)} health is ok, but ${name} does not serve all keys`,
       )
     }
   }

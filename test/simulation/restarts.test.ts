@@ -209,7 +209,7 @@ test('CLUSTER MEET joins an empty mesh to one with keys, even a newer one, but n
   assert.deepEqual(valuesOf(mesh, 'k'), ['second', 'second', 'third'])
   assert.equal(status(mesh, 2).state, 'down')
   mesh.world.runFor(120_000)
-  assert.equal(stateAt(mesh, 2).state, 'ok', 'a mistaken MEET does not keep the verdict red')
+  assert.equal(stateAt(mesh, 2).state, 'ok', 'a mistaken MEET does not keep the node unhealthy')
 })
 
 for (const awayMs of [2000, 30_000]) {
@@ -284,7 +284,7 @@ test('a lost node stays listed on every node, including later joiners, until it 
   assert.match(summary, /keys have only 2 copies: one more failure/)
   assert.deepEqual([stateAt(mesh, 0).state, stateAt(mesh, 0).health.isReady], ['ok', true])
   const later = mesh.addNode()
-  runUntil(mesh, 'the verdict is green', () => mesh.nodes[later]!.mesh.readiness.isReady)
+  runUntil(mesh, 'health is ok', () => mesh.nodes[later]!.mesh.readiness.isReady)
   mesh.world.runFor(3000)
   const listed = () => status(mesh, later).nodes.map((node) => node.state)
   assert.deepEqual([status(mesh, later).state, ...listed()], ['ok', 'serving', 'serving', 'serving', 'lost'])

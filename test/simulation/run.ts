@@ -260,7 +260,7 @@ function runProgressMany(args: readonly string[]): void {
     },
   })
   const costs = ['slowest ms', 'frames each', 'bytes each']
-  printHeader('seed', 'workload', 'at once', 'operations', 'errors', ...costs, 'verdict')
+  printHeader('seed', 'workload', 'at once', 'operations', 'errors', ...costs, 'result')
   const first = Number(values.from)
   const violations: string[] = []
   for (let seed = first; seed < first + Number(values.seeds); seed++) {

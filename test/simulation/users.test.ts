@@ -297,7 +297,7 @@ test('a signature that one node has accepted is refused by the others', () => {
   const use = (number: number): string => {
     let novelty: string | undefined
     mesh.nodes[number]!.mesh.signatures.use(timeMs, Buffer.alloc(32, 7), (found) => void (novelty = found))
-    runUntil(mesh, 'the verdict', () => novelty !== undefined)
+    runUntil(mesh, 'the check has finished', () => novelty !== undefined)
     return novelty!
   }
   assert.deepEqual([0, 1, 2, 0].map(use), ['new', 'used', 'used', 'used'])

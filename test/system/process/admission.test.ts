@@ -23,7 +23,7 @@ const VISIT = `
   require('node:net').connect(port, host).on('data', (bytes) => process.stdout.write(bytes)).end(text)
 `
 
-async function refusesStrangers(near: RespSocket, port: number, outside: Namespaces): Promise<void> {
+async function refusesUnknownPeers(near: RespSocket, port: number, outside: Namespaces): Promise<void> {
   const request = (to: number, text: string): string => {
     const argv = ['-e', VISIT, outside.observer, String(to), text]
     return execFileSync(...outside.place(0).launch(process.execPath, argv), { encoding: 'latin1' })
@@ -72,7 +72,7 @@ test('without a password, remote clients are refused with a helpful error', asyn
   const outside = namespacesFor(context, 1)
   if (outside === undefined) return
   try {
-    await withOpenNode((near, port) => refusesStrangers(near, port, outside))
+    await withOpenNode((near, port) => refusesUnknownPeers(near, port, outside))
   } finally {
     outside.remove()
   }

@@ -162,7 +162,7 @@ test('ten members: confirmations shorten the suspicion, are forwarded once each,
   confirm('n3')
   assert.deepEqual(reported(), ['n3'])
   confirm('n99')
-  assert.deepEqual(reported(), [], 'a stranger confirms nothing')
+  assert.deepEqual(reported(), [], 'an unknown peer confirms nothing')
   confirm('n4')
   assert.deepEqual(reported(), ['n4'])
   confirm('n5')

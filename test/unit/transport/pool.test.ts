@@ -141,7 +141,7 @@ test('links of a removed member are closed; links of unknown nodes may stay for 
   b.pool.onMembers([{ id: 'a', address: 'a:7000' }])
   b.pool.to('a')
   world.run(1000)
-  assert.ok(a.pool.isUp('b'), 'a stranger that proved itself is heard')
+  assert.ok(a.pool.isUp('b'), 'an authenticated unknown peer is accepted')
   a.pool.onMembers(bOnly)
   world.run(30000)
   assert.ok(a.pool.isUp('b'), 'and stays when it becomes a member')
