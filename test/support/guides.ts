@@ -3,7 +3,8 @@
  */
 import { filesBelow } from './repository.ts'
 
-const CONTRIBUTOR_PAGES = /^docs\/(?:internals\/|(?:README|benchmarks|command-benchmarks|distributed)\.md$)/
+const CONTRIBUTOR_PAGES =
+  /^docs\/(?:internals\/|(?:README|benchmarks|command-benchmarks|measurements|distributed)\.md$)/
 
 export const GUIDES = [
   'README.md',

@@ -1,19 +1,19 @@
 /**
- * Updates the generated sections of docs/benchmarks.md.
+ * Updates the generated sections of the benchmark pages.
  */
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { ROOT, readText } from '../../support/repository.ts'
 
-const PAGE = 'docs/benchmarks.md'
+const PAGES = ['docs/benchmarks.md', 'docs/measurements.md']
 
-/** Replaces the text between `<!-- marker -->` and `<!-- /marker -->`. */
+/** Replaces the text between `<!-- marker -->` and `<!-- /marker -->`, on the page that has them. */
 export function writeSection(marker: string, markdown: string): void {
   const section = new RegExp(`(?<=<!-- ${marker} -->\\n).*?(?=\\n<!-- /${marker} -->)`, 's')
-  const page = readText(PAGE)
-  if (!section.test(page)) throw new Error(`${PAGE} lacks the markers of ${marker}`)
+  const page = PAGES.find((candidate) => section.test(readText(candidate)))
+  if (page === undefined) throw new Error(`${PAGES.join(' and ')} lack the markers of ${marker}`)
   writeFileSync(
-    path.join(ROOT, PAGE),
-    page.replace(section, () => markdown),
+    path.join(ROOT, page),
+    readText(page).replace(section, () => markdown),
   )
 }

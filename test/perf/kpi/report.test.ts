@@ -52,9 +52,9 @@ test('a line has the placement, the result, the target, and whether it is met', 
   )
 })
 
-test('docs/benchmarks.md lists every KPI with its question and target', async () => {
+test('docs/measurements.md lists every KPI with its question and target', async () => {
   const rows = await allKpis()
   assert.equal(new Set(rows.map(({ name }) => name)).size, rows.length, 'names are unique')
-  const page = readFileSync(new URL('../../../docs/benchmarks.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../docs/measurements.md', import.meta.url), 'utf8')
   assert.deepEqual(definitionsOn(page), rows.map(definitionOf), 'npm run kpi -- --list --write')
 })

@@ -1,5 +1,5 @@
 /**
- * Formats KPI results as a text line, a JSON record, or the table in docs/benchmarks.md.
+ * Formats KPI results as a text line, a JSON record, or the table in docs/measurements.md.
  *
  * The page keeps the latest result for every KPI and placement, so one KPI can be remeasured on its own. The text
  * between the kpi markers is generated; do not edit it by hand.

@@ -5,7 +5,7 @@
  *               [--quick] [--seed n] [--list] [--write]
  *
  * Without --placement, each KPI uses the default placement if it supports it. Prints one line per KPI, then a table,
- * then one line of JSON. Exits with 1 if any target is missed. --write updates docs/benchmarks.md. --list lists the
+ * then one line of JSON. Exits with 1 if any target is missed. --write updates docs/measurements.md. --list lists the
  * KPIs without running them.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -16,7 +16,7 @@ import { lineOf, type Measured, pageWith, recordOf, tableOf } from './report.ts'
 import type { Kpi, KpiResult } from './row.ts'
 import { allKpis } from './table.ts'
 
-const PAGE = new URL('../../../docs/benchmarks.md', import.meta.url)
+const PAGE = new URL('../../../docs/measurements.md', import.meta.url)
 
 const { values: flags } = parseArgs({
   options: {

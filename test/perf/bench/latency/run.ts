@@ -1,5 +1,5 @@
 /**
- * The benchmark with network latency. docs/benchmarks.md describes its parts and options.
+ * The benchmark with network latency. docs/measurements.md describes its parts and options.
  *
  *   npm run bench -- --latency [--only PARTS] [--valkey PATH] [--against DIRECTORY] [--seconds 5] [--quick] [--write]
  */
