@@ -113,7 +113,8 @@ class NodeHandle implements EmbeddedNode {
     this.port = port
     this.tlsPort = config.number('tls-port')
     this.name = config.text('id') || joinAddress(this.host, port || this.tlsPort)
-    const login = password && `:${encodeURIComponent(password)}@`
+    // redis-cli would take a missing user name for an empty one.
+    const login = password && `default:${encodeURIComponent(password)}@`
     const urlOf = (start: string, at = 0): string => (at === 0 ? '' : start + joinAddress(this.host, at))
     this.tlsUrl = urlOf(`rediss://${login}`, this.tlsPort)
     this.url = urlOf(`redis://${login}`, port) || this.tlsUrl

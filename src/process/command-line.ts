@@ -113,7 +113,7 @@ async function startMesh(argv: readonly string[]): Promise<void> {
   if (errors.length > 0) return reportErrors(errors)
   // Persistent nodes see only their own subdirectories.
   const filesError = redisFilesError(loaded.config, nodes[0]!.name)
-  if (filesError !== undefined) return reportErrors([filesError])
+  if (filesError !== undefined) throw new Failure(filesError, EXIT.problem)
   if (loaded.containerBytes !== undefined)
     printLine(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
   Object.assign(process.env, environment)

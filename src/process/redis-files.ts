@@ -2,7 +2,7 @@
  * Detects data that Redis would load with the same configuration, so that a node never starts empty beside it unnoticed.
  * Nodes do not load such files themselves: each member of a mesh would bring its own, and a restart would revive old keys.
  */
-import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs'
+import { closeSync, constants, existsSync, openSync, readdirSync, readSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Config } from '../config/index.ts'
 import { fromLatin1 } from '../config/tokens.ts'
@@ -85,7 +85,8 @@ function isOwnExport(path: string): boolean {
   const prefix = Buffer.alloc(EXPORT_PREFIX_BYTES)
   let descriptor: number | undefined
   try {
-    descriptor = openSync(path, 'r')
+    // Opening a named pipe would otherwise wait for a writer.
+    descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
     readSync(descriptor, prefix, 0, prefix.length, 0)
     return prefix.includes(CONSISTENCY_FIELD)
   } catch {
@@ -96,7 +97,7 @@ function isOwnExport(path: string): boolean {
 }
 
 function importAdvice(config: Config): string {
-  return `start with --appendonly yes --dir ${takeoverDirectory(config)} and then run: hypercache import ${snapshotPath(config)}`
+  return `start with --appendonly yes --dir ${takeoverDirectory(config)} and then run: hypercache import ${snapshotPath(config)}${portOption(config)}`
 }
 
 /** After a takeover, the files of Redis are outdated, and importing them again would undo newer writes. */
@@ -109,6 +110,12 @@ function resumeAdvice(config: Config): string | undefined {
 
 function takeoverDirectory(config: Config): string {
   return resolve(textOf(config, 'dir'), 'hypercache')
+}
+
+/** Without it, the import would go to whichever server has the default port. */
+function portOption(config: Config): string {
+  const name = config.number('port') === 0 && config.number('tls-port') !== 0 ? 'tls-port' : 'port'
+  return ` --${name} ${config.number(name) || 'PORT'}`
 }
 
 function snapshotPath(config: Config): string {

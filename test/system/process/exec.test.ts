@@ -105,6 +105,7 @@ test('parallel runs have separate meshes, configured only by their flags', async
   assert.deepEqual(await Promise.all(urls.map((url) => call(url, 'GET', 'k'))), ['v', 'v', 'v'])
   assert.equal(await call(one.REDIS_URL!, 'GET', 'k'), null)
   assert.match(String(await call(one.REDIS_URL!, 'INFO', 'memory')), /maxmemory:52428800/)
+  assert.equal(new URL(three.REDIS_URL!).username, 'default', 'redis-cli needs a user name')
   assert.equal(one.REDIS_URLS, one.REDIS_URL)
   assert.ok(!one.UPSTASH_REDIS_REST_URL)
 })

@@ -102,15 +102,20 @@ test('a dump.rdb stops a node and a mesh, and following the advice keeps its key
     /Redis snapshot.*To ignore it.*dbfilename ""/,
   )
   const file = join(dir, 'redis.conf')
-  writeFileSync(file, `dir ${dir}\nport ${await freePorts(3)}\nsave 60 1\n`)
-  await assert.rejects(hypercache('mesh', file, '--appendonly'), /dump\.rdb is a Redis snapshot/)
+  const port = await freePorts(3)
+  writeFileSync(file, `dir ${dir}\nport ${port}\nsave 60 1\n`)
+  await assert.rejects(hypercache('mesh', file, '--appendonly'), {
+    code: 1,
+    stderr: /dump\.rdb is a Redis snapshot/,
+  })
   await assert.rejects(hypercache('doctor', '--before-start', '--config', file), {
     stdout: /snapshot-only.*dump\.rdb/s,
   })
   await assertRefused({ dir }, /dump\.rdb is a Redis snapshot/)
   const { stderr } = await hypercache('start', file, '--appendonly').catch((error) => error)
-  const advice = /start with (.+) and then run: hypercache (.+)/.exec(stderr)
+  const advice = /start with (.+) and then run: hypercache (.+) --port (\d+)/.exec(stderr)
   assert.ok(advice, stderr)
+  assert.equal(Number(advice[3]), port)
 
   const flags = advice[1]!.split(' ')
   const first = await startProcess(t, file, ...flags)
@@ -150,6 +155,12 @@ test('import and export say how to pass a missing password', async (t) => {
   await hypercache('export', ...args, '-a', 'secret')
   for (const command of ['import', 'export'])
     await assert.rejects(hypercache(command, ...args), { stderr: /NOAUTH.*--config FILE or -a/ })
+})
+
+test('a named pipe called dump.rdb does not block the start', async () => {
+  const dir = newDirectory()
+  await promisify(execFile)('mkfifo', [join(dir, 'dump.rdb')])
+  await assert.rejects(hypercache('start', '--dir', dir), { code: 1, stderr: /dump\.rdb.*move it away/ })
 })
 
 test('an append-only file of Redis 6 or 7 stops a persistent node', async () => {
