@@ -222,6 +222,12 @@ export class Tracking {
     this.#forgetKeys()
   }
 
+  /** Makes one client drop its cache, after its pending replies. Must not be called while a command is running. */
+  invalidateAllFor(session: Session): void {
+    this.#queue(session, null)
+    this.flush()
+  }
+
   /** Sends the queued invalidations. Must not be called while a command is running. */
   flush(): void {
     this.writer = null

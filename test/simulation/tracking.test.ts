@@ -46,6 +46,16 @@ test('a write on any node invalidates the key once on every node that has served
     assert.match(replies.join('\n'), /^[^\n]*invalidate[^\n]*"k"[^\n]*$/)
 })
 
+test('tracking that is enabled inside MULTI at a replica covers the reads of that transaction', () => {
+  const { at, mesh, replica, writer } = cachedScenario()
+  const client = at(replica)
+  for (const args of ['HELLO 3', 'MULTI', 'CLIENT TRACKING ON', 'GET k']) client.call(args)
+  assert.match(client.call('EXEC'), /old/)
+  writer.call('SET k new')
+  mesh.world.runFor(1000)
+  assert.match(client.replies.join(), ALL)
+})
+
 test('a client gets the message for its own write with the reply, and none with NOLOOP', () => {
   const { at, client, mesh, replica, writer } = cachedScenario()
   assert.match(client.call('SET k own'), /OK/)

@@ -92,6 +92,19 @@ test("a request that is split by node is refused as a whole, and a forwarded scr
   assert.match(admin.call('ACL LOG 100'), /lua.*incr/s)
 })
 
+test('a transaction that deletes its own user inside MULTI runs to its end, and nothing runs after it', () => {
+  const { at, mesh, primary, replica } = createClientFixture()
+  const admin = at(primary)
+  for (const number of [primary, replica]) {
+    admin.call('ACL SETUSER u on >p +@all ~*')
+    const client = at(number)
+    for (const args of ['AUTH u p', 'MULTI', 'SET k first', 'ACL DELUSER u', 'SET k last']) client.call(args)
+    client.write(Buffer.from('EXEC\r\nSET k after\r\n'))
+    runUntil(mesh, 'the client is closed', () => client.state.isClosed)
+    assert.match(admin.call('GET k'), /last/)
+  }
+})
+
 test('a change at any node reaches all nodes, ends the sessions of a deleted user, and needs a majority', () => {
   const { at, mesh, other, primary, replica } = createClientFixture()
   assert.match(at(replica).call('ACL SETUSER u on >p +@all ~*'), /OK/)

@@ -4,6 +4,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Session, Tracker } from '../../session/session.ts'
+import type { Tracking } from '../../session/tracking.ts'
 import type { Transaction } from '../../session/transaction.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
@@ -50,6 +51,9 @@ export function trackForwarded(
       trackForwarded(call, session, queued.spec as CommandSpec, queued.args, null)
     return transaction.rewind()
   }
+  // A queued CLIENT CACHING runs only when the primary has replied, which is too late for the reads that follow it.
+  if (spec.fullName === 'client|caching' && args.is(2, session.tracker!.mode === 'optin' ? 'YES' : 'NO'))
+    session.tracker!.isOpted = true
   const { tracking } = call.node
   const isRead = ((spec.flags & READONLY) !== 0 || spec.script !== undefined) && session.tracker!.tracksReads
   spec.keysOf(call, args, positions)
@@ -57,6 +61,19 @@ export function trackForwarded(
     if (spec.mayWrite(args)) tracking.onForwardedWrite(session, args.text(at))
     if (isRead) tracking.onRead(session, args.text(at))
   }
+}
+
+/** Called when the connection commands of a forwarded transaction have run, which is after all its other commands. */
+export function finishForwardedTracking(
+  tracking: Tracking,
+  session: Session,
+  transaction: Transaction,
+): void {
+  if (session.tracker === null) return
+  session.tracker.isOpted = false
+  // The reads were tracked with the previous settings, if at all, and their keys may have changed by now.
+  if ((transaction.commands as CommandSpec[]).some(({ fullName }) => fullName === 'client|tracking'))
+    tracking.invalidateAllFor(session)
 }
 
 /**

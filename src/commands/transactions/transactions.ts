@@ -6,6 +6,7 @@
 import { ObjectPool } from '../../../resp/index.ts'
 import type { Session } from '../../session/session.ts'
 import { Transaction } from '../../session/transaction.ts'
+import { denyAllUser } from '../../users/user.ts'
 import type { Call } from '../call.ts'
 import {
   ALL_KEYS,
@@ -76,12 +77,15 @@ export function runQueue(call: Call, session: Session, transaction: Transaction,
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
     if (transaction.isRolledBack) break
     const before = reply.mark()
-    const wasClosing = session.isClosing
+    const { isClosing: wasClosing, user } = session
     node.runNested(session, queued.spec, queued.args)
     // A client that killed its own connection gets no more replies, but its transaction runs to the end.
     if (wasClosing) reply.truncate(before)
+    // The same holds if it deleted its own user, whose permissions therefore last until then.
+    if (session.isClosing && session.user.selectors.length === 0) session.user = user
     if (node.scripting.long !== null) return
   }
+  if (session.isClosing) session.user = denyAllUser(session.user.name)
   session.transaction = null
   // Clear the prefetched key lookups: the next transaction reuses this buffer, with different keys at the same offsets.
   node.space.lookAhead.forgetKeysIn(transaction.bytes)

@@ -15,6 +15,7 @@
 import { type Args, splitArray } from '../../../resp/index.ts'
 import { readInteger } from '../../commands/arguments.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
+import { finishForwardedTracking } from '../../commands/connection/client-tracking.ts'
 import { recycleTransaction } from '../../commands/transactions/transactions.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
@@ -266,6 +267,7 @@ class ForwardedTransaction implements SubRequestReceiver {
       else if (!isSubscribing(spec) || this.#deps.node.clients.get(this.#session.id) === this.#session)
         chunks.push(this.#deps.dispatch.runQueued(this.#session, spec, args))
     }
+    finishForwardedTracking(this.#deps.node.tracking, this.#session, transaction)
     return Buffer.concat(chunks)
   }
 
