@@ -149,9 +149,10 @@ export class Server {
     if (this.#isClosed) throw new TransferError('the transfer has ended')
     const client = (this.#client ??= this.#open())
     try {
-      const replies = await (await client).pipeline(requests)
+      const opened = await client
+      // The login has been answered, so any later failure is an outage and not a wrong address.
       this.#hasReplied = true
-      return replies
+      return await opened.pipeline(requests)
     } catch (error) {
       if (this.#client === client) this.#disconnect()
       const { message } = error as Error
