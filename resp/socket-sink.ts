@@ -52,6 +52,8 @@ export class SocketSink implements ClientSink {
     this.#remote = socketPath === undefined ? '' : `${socketPath}:0`
     this.#local = this.#remote
     io.read(socket, chunk, (bytes, length) => events.onRead(this, bytes, length))
+    // Under Bun, sockets do not inherit this from their server, and a client that has finished sending would lose its replies.
+    socket.allowHalfOpen = true
     socket.on('error', ignore)
     socket.on('end', () => events.onEnd(this))
     socket.on('close', (hadError) => events.onClosed(this, hadError))

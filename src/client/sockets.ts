@@ -3,6 +3,7 @@
  */
 import net from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
+import { TLS_CLIENT_ERROR } from '../runtime.ts'
 import type { TlsOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
 
@@ -12,6 +13,7 @@ export const connectPlain: Connect = ({ host, port }) => net.connect({ host, por
 
 /** A socket sends nothing before it has verified the certificate of the node. */
 export async function tlsConnector({ servername, ...credentials }: TlsOptions): Promise<Connect> {
+  if (TLS_CLIENT_ERROR !== undefined) throw new CacheError(`INVALID ${TLS_CLIENT_ERROR}`)
   const tls = await import('node:tls')
   try {
     const secureContext = tls.createSecureContext(credentials as SecureContextOptions)

@@ -8,7 +8,7 @@ import { isIP } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { type Client, connect } from '../../resp/index.ts'
 import type { Config } from '../config/index.ts'
-import { RUNTIME } from '../runtime.ts'
+import { RUNTIME, TLS_CLIENT_ERROR } from '../runtime.ts'
 import { readClientOptions } from '../transport/certificate-files.ts'
 import { isLoopback } from '../transport/own-addresses.ts'
 
@@ -21,6 +21,7 @@ export async function connectTls(
   port: number,
   signal: AbortSignal,
 ): Promise<TLSSocket> {
+  if (TLS_CLIENT_ERROR !== undefined) throw new Error(TLS_CLIENT_ERROR)
   const options = readClientOptions(config)
   const { connect } = await import('node:tls')
   const socket = connect({

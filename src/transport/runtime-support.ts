@@ -64,6 +64,8 @@ export function ignoredTlsSettingError(config: Config): string | undefined {
   // Deno 2.8 reports a resumed session as authorized, even if its certificate was not trusted in the first handshake.
   if (config.text('tls-auth-clients') !== 'no')
     return 'tls-auth-clients: Deno cannot verify client certificates reliably: use Node.js, or use passwords and set tls-auth-clients no'
+  if (config.text('tls-key-file-pass') !== '')
+    return 'tls-key-file-pass: Deno cannot use an encrypted key: use Node.js, or decrypt the key'
   const directive = OPENSSL_DIRECTIVES.find((name) => config.differsFromDefault(findDirective(name)!))
   return directive && `${directive}: Deno cannot enforce this setting: use Node.js, or keep the default`
 }

@@ -52,6 +52,16 @@ for (const { install, name, skip } of OTHER_RUNTIMES) {
       assert.equal(await run.exited, 7, run.stderr)
     })
 
+    if (name === 'Bun')
+      test('the command line refuses to connect with TLS', async () => {
+        const port = `${await freePort()}`
+        for (const command of ['ping', 'status']) {
+          const run = new Launched([command, '--tls-port', port], {}, installation.cli)
+          assert.notEqual(await run.exited, 0)
+          assert.match(run.stderr, /Bun cannot verify/)
+        }
+      })
+
     if (name === 'Deno')
       test('serves TLS, and refuses settings that it cannot enforce', (t) => servesTls(t, installation.cli))
   })
@@ -79,6 +89,7 @@ async function servesTls(t: TestContext, cli: readonly string[]): Promise<void> 
   assert.equal(await isServed({ maxVersion: 'TLSv1.2' }), true)
   assert.match(await configure('tls-ciphers', 'HIGH'), /Deno cannot/)
   assert.match(await configure('tls-auth-clients', 'optional'), /Deno cannot/)
+  assert.match(await configure('tls-key-file-pass', 'secret'), /Deno cannot/)
   assert.equal(await configure('tls-protocols', 'TLSv1.3'), 'OK')
   assert.equal(await isServed({ maxVersion: 'TLSv1.2' }), false)
   const ping = (...flags: string[]) =>

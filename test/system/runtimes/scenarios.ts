@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -69,6 +70,8 @@ async function persistence(t: TestContext, cli: readonly string[]): Promise<void
   assert.equal(await call(client, 'SET', 'in-snapshot', LARGE_VALUE), 'OK')
   assert.equal(await call(client, 'SAVE'), 'OK')
   assert.equal(await call(client, 'SET', 'in-log', 'kept'), 'OK')
+  const halfClosed = connect(port, '127.0.0.1').end('INCR half-closed\r\n')
+  assert.equal((await halfClosed.toArray()).join(''), ':1\r\n')
   await untilLogged(start(port + 1), /another process uses/)
   await node.kill()
 

@@ -13,6 +13,8 @@ const response = await fetch(node.httpUrl, {
 })
 assert.deepEqual(await response.json(), { result: 7 })
 assert.equal((await fetch(node.httpUrl, { method: 'POST', body })).status, 401)
+if (process.versions.bun)
+  await assert.rejects(createClient({ seeds: [`rediss://localhost:${node.port}`] }), /Bun cannot verify/)
 await node.close()
 
 const mesh = await startMesh()
