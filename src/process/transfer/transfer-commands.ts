@@ -97,7 +97,8 @@ async function runImport(context: CommandContext, progress: Progress): Promise<s
   const [control, target] = [Server.at(address), new Target(Server.ofMesh(address))]
   const stopping = new AbortController()
   try {
-    // The file comes first, so that nobody is told to empty the mesh for a backup that cannot be restored.
+    // The source comes first, so that nobody is told to empty the mesh for data that cannot be read.
+    if (source !== undefined) await assertReachable(source)
     const total = source === undefined ? await checkFile(operand, target.skipped) : 0
     target.skipped.assertAllowed(skips)
     await assertCanImport(control, source === undefined && flags.has('force'))
@@ -117,6 +118,12 @@ async function runImport(context: CommandContext, progress: Progress): Promise<s
     target.mesh.close()
     control.close()
   }
+}
+
+/** Throws if the address, the certificate or the login is wrong. */
+async function assertReachable(address: Address): Promise<void> {
+  const server = Server.at(address)
+  await server.sendOnce([['PING']]).finally(() => server.close())
 }
 
 async function assertCanImport(mesh: Server, mayHaveKeys: boolean): Promise<void> {

@@ -109,10 +109,11 @@ test('the export reports which server can load it, and the mesh can reimport it'
   assert.deepEqual(readdirSync(join(file, '..')), ['dump.rdb'])
 })
 
-test('a wrong path is reported as such, without the advice to empty the mesh', async (t) => {
+test('a wrong path or address is reported as such, without the advice to empty the mesh', async (t) => {
   const missing = scratchFile(t)
   await ours.call('SET', 'kept', 1)
   assert.match(await outputOf(launch('import', node, missing), 1), /^hypercache: cannot read .*ENOENT/)
+  assert.match(await outputOf(launch('import', node, 'redis://127.0.0.1:1'), 1), /cannot reach .*needs TLS$/m)
   assert.match(
     await outputOf(launch('export', node, join(missing, 'backup.rdb')), 1),
     /cannot create a file in .*dump\.rdb \(ENOENT\)/,
