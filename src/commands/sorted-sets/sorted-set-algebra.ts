@@ -72,6 +72,7 @@ function union({ budget, space }: Call, query: Query): LargeSortedSet {
   }
   // The order of the sources is usually close to that of the result.
   result.rank(added)
+  budget.checkResult(result)
   return result
 }
 
