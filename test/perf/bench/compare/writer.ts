@@ -22,6 +22,8 @@ interface Acknowledgment {
 export class Writer {
   readonly acknowledged: Acknowledgment[] = []
   readonly #client: Redis
+  /** Recorded when connecting, because a socket that was reset right after a reply has no remote address. */
+  #host = ''
   #isStopped = false
 
   /** Writers start with different Sentinels, so that the result does not depend on which machine fails. */
@@ -37,6 +39,9 @@ export class Writer {
       sentinelCommandTimeout: TIMEOUT_MS,
       retryStrategy: () => RETRY_MS,
       sentinelRetryStrategy: () => RETRY_MS,
+    })
+    this.#client.on('connect', () => {
+      this.#host = this.#client.stream.remoteAddress ?? ''
     })
     // Connection errors are expected, and the client reconnects.
     this.#client.on('error', () => {})
@@ -64,7 +69,7 @@ export class Writer {
     const client = this.#client
     await client.sadd(KEY, member)
     const { stream } = client
-    const host = stream.remoteAddress!
+    const host = this.#host
     // A WAIT that is resent on a new connection says nothing about the write.
     if (waits && ((await client.wait(1, WAIT_TIMEOUT_MS)) === 0 || client.stream !== stream)) return
     this.acknowledged.push({ member, host, atMs: performance.now() })
