@@ -24,6 +24,7 @@ import type { CommandSpec } from './command-spec.ts'
 import type { CommandTable } from './command-table.ts'
 import { endCaching, trackForwarded } from './connection/client-tracking.ts'
 import type { Executor } from './execute.ts'
+import { printable } from './printable.ts'
 import { needsWriteQuorum } from './scripting/script-lookup.ts'
 import { hasLongerArgument, STRING_TOO_LONG } from './strings/string-limit.ts'
 import { runQueue } from './transactions/transactions.ts'
@@ -608,16 +609,6 @@ function unknownCommand(args: Args): string {
 
 function unknownSubcommand(spec: CommandSpec, args: Args): string {
   return `ERR unknown subcommand '${printable(args, 1, 128)}'. Try ${spec.upperName} HELP.`
-}
-
-function printable(args: Args, i: number, lengthMax: number): string {
-  const text = args.bytes.toString(
-    'latin1',
-    args.starts[i]!,
-    Math.min(args.ends[i]!, args.starts[i]! + lengthMax),
-  )
-  const nul = text.indexOf('\0')
-  return nul === -1 ? text : text.slice(0, nul)
 }
 
 function hasQueued(transaction: Transaction, predicate: (spec: CommandSpec, args: Args) => boolean): boolean {

@@ -2,6 +2,7 @@
  * Implements the ACL command. Changes require a majority and are replicated to all nodes (catalogs/users.ts). The user
  * model is in src/users.
  */
+
 import { Args, splitArray } from '../../../resp/index.ts'
 import { fromLatin1 } from '../../config/tokens.ts'
 import type { Selector } from '../../users/selector.ts'
@@ -14,6 +15,7 @@ import { commandTableOf } from '../command-table.ts'
 import { ACL_CATEGORIES, categoriesOf } from '../documentation/command-info.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { type Merge, runOnPeers } from '../mesh-scope.ts'
+import { printable } from '../printable.ts'
 import { checkPermissions, commandDeniedText, sortError } from './permissions.ts'
 
 const HELP: readonly string[] = [
@@ -154,7 +156,7 @@ function categories(call: Call): void {
   if (args.count === 2) return writeTexts(call, ACL_CATEGORIES)
   const category = args.text(2).toLowerCase()
   if (!ACL_CATEGORIES.includes(category))
-    return reply.error(`ERR Unknown category '${args.text(2).slice(0, 128)}'`)
+    return reply.error(`ERR Unknown category '${printable(args, 2, 128)}'`)
   const specs = commandTableOf(call).byNumber.filter((spec) => categoriesOf(spec).includes(category))
   writeTexts(
     call,
@@ -175,10 +177,10 @@ function generatePassword(call: Call): void {
 function dryRun(call: Call): void {
   const { args, node, reply } = call
   const user = node.users.get(args.text(2))
-  if (user === undefined) return reply.error(`ERR User '${args.text(2).slice(0, 128)}' not found`)
+  if (user === undefined) return reply.error(`ERR User '${printable(args, 2, 128)}' not found`)
   const request = Args.fromList(Array.from({ length: args.count - 3 }, (_, i) => args.copy(3 + i)))
   const spec = commandTableOf(call).specOf(request)
-  if (spec === undefined) return reply.error(`ERR Command '${args.text(3).slice(0, 128)}' not found`)
+  if (spec === undefined) return reply.error(`ERR Command '${printable(args, 3, 128)}' not found`)
   if (!spec.acceptsCount(request.count))
     return reply.error(`ERR wrong number of arguments for '${spec.fullName}' command`)
   const { at, reason } = checkPermissions(call, user, spec, request) ?? {}

@@ -14,6 +14,7 @@ import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { runOnPeers, runsOnAllNodes, sumReplies } from '../mesh-scope.ts'
+import { printable } from '../printable.ts'
 import { trackingSubcommands } from './client-tracking.ts'
 
 /**
@@ -56,11 +57,11 @@ function setInfo(call: Call): void {
   const { args, reply, session } = call
   const isLibName = args.is(2, 'LIB-NAME')
   if (!isLibName && !args.is(2, 'LIB-VER')) {
-    reply.error(`ERR Unrecognized option '${args.text(2).slice(0, 128)}'`)
+    reply.error(`ERR Unrecognized option '${printable(args, 2, 128)}'`)
     return
   }
   if (!isValidClientName(args, 3)) {
-    reply.error(`ERR ${args.text(2)} cannot contain spaces, newlines or special characters.`)
+    reply.error(`ERR ${printable(args, 2)} cannot contain spaces, newlines or special characters.`)
     return
   }
   if (isLibName) session.libName = args.text(3)

@@ -1,6 +1,7 @@
 /**
  * Connection commands: AUTH, HELLO, SELECT, PING, ECHO, RESET and QUIT.
  */
+
 import type { Config } from '../../config/index.ts'
 import { availabilityZoneOf } from '../../config/roles.ts'
 import { REDIS_VERSION } from '../../config/version.ts'
@@ -12,6 +13,7 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { modeOf } from '../cluster/server-mode.ts'
 import { ALLOW_BUSY, type Command, FAST, LOADING, NO_AUTH, NOSCRIPT, STALE } from '../command.ts'
+import { printable } from '../printable.ts'
 import { dropTransaction } from '../transactions/transactions.ts'
 import { BAD_CLIENT_NAME, isValidClientName } from './client.ts'
 
@@ -65,7 +67,7 @@ function runHello(call: Call): void {
         return
       }
     } else {
-      reply.error(`ERR Syntax error in HELLO option '${args.text(i)}'`)
+      reply.error(`ERR Syntax error in HELLO option '${printable(args, i)}'`)
       return
     }
   }

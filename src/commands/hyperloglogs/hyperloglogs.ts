@@ -4,6 +4,7 @@
  * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared'). For
  * keys on different nodes, 'to-first' stores the result in the first key.
  */
+
 import { FLAG_RAW, TYPE_STRING } from '../../store/entry.ts'
 import { Keyspace } from '../../store/keyspace.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -41,6 +42,7 @@ import {
   WRITE,
 } from '../command.ts'
 import { isServed } from '../keys/served-slots.ts'
+import { printable } from '../printable.ts'
 
 const NOT_VALID = 'WRONGTYPE Key is not a valid HyperLogLog string value.'
 const CORRUPTED = 'INVALIDOBJ Corrupted HLL object detected'
@@ -193,7 +195,7 @@ function pfdebug(call: Call): void {
       ? reply.error('ERR HLL encoding is not sparse')
       : reply.bulkText(describeRuns(value.bytes, value.start, value.length))
   if (!args.is(1, 'GETREG') && !args.is(1, 'TODENSE'))
-    return reply.error(`ERR Unknown PFDEBUG subcommand '${args.text(1)}'`)
+    return reply.error(`ERR Unknown PFDEBUG subcommand '${printable(args, 1)}'`)
   if (!mergeRegisters(registers.fill(0), value.bytes, value.start, value.length))
     return reply.error(CORRUPTED)
   if (!wasDense) {

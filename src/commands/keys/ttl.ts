@@ -4,9 +4,11 @@
  *
  * `effect: 'declared'` means that the handler records the changes to replicate.
  */
+
 import { INT64_MAX } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC } from '../call.ts'
 import { type Command, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { printable } from '../printable.ts'
 import { EXPIRY_EX, EXPIRY_EXAT, EXPIRY_PX, EXPIRY_PXAT, readExpiry } from './expiry-arguments.ts'
 import { findNoTouch } from './no-touch-lookup.ts'
 
@@ -49,7 +51,7 @@ export function readConditions(call: Call, end: number): number {
     else if (args.is(i, 'GT')) conditions |= CONDITION_GT
     else if (args.is(i, 'LT')) conditions |= CONDITION_LT
     else {
-      call.reply.error(`ERR Unsupported option ${args.text(i).split('\0', 1)[0]}`)
+      call.reply.error(`ERR Unsupported option ${printable(args, i)}`)
       return INVALID_CONDITIONS
     }
   }

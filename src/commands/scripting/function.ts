@@ -2,6 +2,7 @@
  * FUNCTION and its subcommands, which manage function libraries across all nodes. Libraries are stored in a catalog: a
  * last-writer-wins map that is replicated to every node.
  */
+
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { matchesName } from '../../config/glob.ts'
 import { SCRIPT_FLAG_NAMES } from '../../lua/redis/script-flags.ts'
@@ -14,6 +15,7 @@ import { ALLOW_BUSY, type Command, DENYOOM, LOADING, NOSCRIPT, STALE, WRITE } fr
 import { writeStatusSet } from '../documentation/command-info.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { isFlushMode } from '../keys/databases.ts'
+import { printable } from '../printable.ts'
 import { kill, queryOtherNodes, replyWhenPropagated } from './mesh-wide.ts'
 
 const POLICIES: readonly InstallPolicy[] = ['APPEND', 'REPLACE', 'FLUSH']
@@ -30,7 +32,7 @@ function withMajority(change: (call: Call) => void): (call: Call) => void {
 function load(call: Call): void {
   const { args, node, reply } = call
   for (let i = 2; i < args.count - 1; i++) {
-    if (!args.is(i, 'REPLACE')) return reply.error(`ERR Unknown option given: ${args.text(i)}`)
+    if (!args.is(i, 'REPLACE')) return reply.error(`ERR Unknown option given: ${printable(args, i)}`)
   }
   const source = args.text(args.count - 1)
   const shebang = readLibraryShebang(source)
@@ -87,7 +89,7 @@ function list({ args, node, reply }: Call): void {
   for (let i = 2; i < args.count; i++) {
     if (!withCode && args.is(i, 'WITHCODE')) withCode = true
     else if (pattern !== undefined || !args.is(i, 'LIBRARYNAME'))
-      return reply.error(`ERR Unknown argument ${args.text(i)}`)
+      return reply.error(`ERR Unknown argument ${printable(args, i)}`)
     else if (++i === args.count) return reply.error('ERR library name argument was not given')
     else pattern = args.text(i)
   }

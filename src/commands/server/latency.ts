@@ -8,6 +8,7 @@ import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import type { CommandSpec } from '../command-spec.ts'
 import { commandTableOf } from '../command-table.ts'
 import { writeHelp } from '../help-lines.ts'
+import { printable } from '../printable.ts'
 
 const HELP: readonly string[] = [
   'DOCTOR',
@@ -63,7 +64,7 @@ function reset(call: Call): void {
 function graph(call: Call): void {
   const { args, reply, node } = call
   const event = node.latency.event(args.text(2))
-  if (event === undefined) reply.error(`ERR No samples available for event '${args.text(2)}'`)
+  if (event === undefined) reply.error(`ERR No samples available for event '${printable(args, 2)}'`)
   else reply.verbatim('txt', latencyGraph(event, Math.floor(call.nowMs / 1000)))
 }
 

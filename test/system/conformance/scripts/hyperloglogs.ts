@@ -15,7 +15,7 @@ export const cases: readonly Case[] = [
   { name: 'a HyperLogLog keeps its expiry, and can be copied as a string', run: ['PFADD k a', 'EXPIREAT k 33177117420', 'PFADD k b', 'PFMERGE k other', 'EXPIRETIME k', `SET s "${EMPTY}\\x7f\\xff"`, 'PFCOUNT s', 'PFADD s a', 'GET s'] },
   { name: 'other values are no HyperLogLogs', run: ['SET k text', ...USES, 'SET k 12', ...USES, 'SET k "HYLL\\x02\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x80"', ...USES, 'SET k "HYLL\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x80dense"', ...USES, 'DEL k', 'RPUSH k a', ...USES] },
   { name: 'runs that are too short or too long are corrupt', run: ['', '\\x7f\\xfe', '\\x7f\\xff\\x00', '\\x7f\\xff\\xff', '\\x7f\\xff\\x7f\\xff'].flatMap((runs) => [`SET k "${EMPTY}${runs}"`, 'PFCOUNT k', 'PFCOUNT k other', 'PFMERGE d k', 'EXISTS d']) },
-  { name: 'PFDEBUG and PFSELFTEST', run: ['PFDEBUG ENCODING none', 'PFADD k a b', 'PFDEBUG BOGUS k', 'PFDEBUG TODENSE k', 'PFDEBUG TODENSE k', 'GET k', 'PFCOUNT k'] },
+  { name: 'PFDEBUG and PFSELFTEST', run: ['PFDEBUG ENCODING none', 'PFADD k a b', 'PFDEBUG BOGUS k', ['PFDEBUG', 'BO\0GUS', 'k'], 'PFDEBUG TODENSE k', 'PFDEBUG TODENSE k', 'GET k', 'PFCOUNT k'] },
   { name: 'on one node, PFSELFTEST passes', protocol: 2, run: ['PFSELFTEST'] },
   { name: 'HyperLogLogs cause events, and work in transactions and scripts', config: { 'notify-keyspace-events': 'AKE' }, run: ['c2> PSUBSCRIBE __key*', 'PFADD {t}k a', 'PFADD {t}k a', 'MULTI', 'PFMERGE {t}d {t}k', 'PFCOUNT {t}d', 'EXEC', `EVAL_RO "return redis.call('PFCOUNT', KEYS[1])" 1 {t}k`] },
   { name: 'PFDEBUG DECODE reads no byte behind a run that is cut off', run: [`SET k ${'x'.repeat(30)}`, 'DEL k', 'PFADD k', 'APPEND k y', 'PFDEBUG DECODE k'] },
