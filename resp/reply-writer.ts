@@ -241,6 +241,13 @@ export class ReplyWriter {
     if (length < this.length) this.length = length
   }
 
+  /** Moves the output to a smaller buffer if `truncate` has left most of a large one unused. */
+  shrink(): void {
+    const { bytes, length } = this
+    if (bytes.length <= this.#slabs.bytes || length > bytes.length / 4) return
+    this.#moveTo(length <= this.#slabs.bytes ? this.#slabs.take(length) : takeLarge(length))
+  }
+
   /** Like `truncate`, but returns a copy of the removed bytes for sending later. */
   cut(length: number): Buffer {
     const removed = Buffer.from(this.bytes.subarray(length, this.length))
@@ -277,11 +284,11 @@ export class ReplyWriter {
     this.#moveTo(needed <= this.#slabs.bytes ? this.#slabs.take(needed) : this.#takeLarge(needed))
   }
 
-  #moveTo(bigger: Buffer): void {
+  #moveTo(buffer: Buffer): void {
     const old = this.bytes
-    this.bytes = bigger
+    this.bytes = buffer
     if (old.length === 0) return
-    old.copy(bigger, 0, 0, this.length)
+    old.copy(buffer, 0, 0, this.length)
     this.#slabs.release(old)
   }
 

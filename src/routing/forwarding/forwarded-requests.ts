@@ -442,6 +442,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (flow !== null && length > flow.replyBytes) {
       if (flow.tryRequeue(i, this.#heads, args, length - start)) {
         session.writer.truncate(start)
+        // The frame may still wait for other nodes, and flow control counts only the replies that it keeps.
+        session.writer.shrink()
         return this.#defer(start)
       }
       flow.count(length)

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { dropIdleLarge, emptyLargePool } from '../../../resp/index.ts'
 import type { HarnessClient } from './harness-client.ts'
 import { type HarnessNode, keyOf, MeshHarness } from './mesh-harness.ts'
 
@@ -224,6 +225,26 @@ testAtBothDistances(
       mesh.settle(() => true)
     }
     assert.equal(far.backlog.counters.takenBack >= 27, true, `${far.backlog.counters.takenBack}`)
+  },
+)
+
+testAtBothDistances(
+  'a frame that waits for a quorum does not keep the buffer of a discarded reply',
+  ({ far, mesh, near }) => {
+    const valueBytes = 2 ** 20
+    near.client().request(`SETRANGE ${BIG} ${valueBytes - 1} x`)
+    far.backlog.limits.heldBytes = 25_000
+    far.dropsFramesTo.add(near.id)
+    // Otherwise the coordinator would vote with its request.
+    near.claims.isInformed = () => false
+    emptyLargePool()
+    const client = near.client()
+    client.session.readLevel = 'quorum'
+    client.send(`GET ${BIG}`)
+    mesh.settle(() => true)
+    assert.equal(far.backlog.counters.takenBack, 1)
+    const pooledBytes = dropIdleLarge()
+    assert.ok(pooledBytes >= valueBytes, `${pooledBytes} bytes were returned to the pool`)
   },
 )
 
