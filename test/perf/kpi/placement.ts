@@ -88,24 +88,29 @@ async function leave({ server }: MeshMember): Promise<void> {
   await server.waitForExit()
 }
 
+async function untilPlacement(member: MeshMember, state: 'spread' | 'together'): Promise<void> {
+  const isReached = async (): Promise<boolean> => {
+    await pause(POLL_INTERVAL_MS)
+    return (await meshStats(member, 'PLACEMENT')).get('state') === state
+  }
+  await eventually(`the placement is ${state}`, isReached, MOVE_MS)
+}
+
 async function growth(cache: Cache): Promise<KpiResult> {
   const { mesh } = cache
   const first = [...mesh.members]
   const growMs = await cache.waitDuring(first, async () => {
     await Promise.all([mesh.add(), mesh.add()])
-    const isSharded = async (): Promise<boolean> => {
-      await pause(POLL_INTERVAL_MS)
-      return (await meshStats(mesh.at(4), 'PLACEMENT')).get('state') === 'spread'
-    }
-    await eventually('the mesh has spread', isSharded, MOVE_MS)
+    await untilPlacement(mesh.at(4), 'spread')
     await cache.settled()
   })
-  const fiveNodeImbalance = await imbalanceOf(mesh)
+  const imbalance = await imbalanceOf(mesh)
   const shrinkMs = await cache.waitDuring(first, async () => {
     for (const member of mesh.members.slice(first.length)) await leave(member)
+    // A mesh that is scaled down to three nodes returns to a single primary, so balance no longer applies.
+    await untilPlacement(mesh.at(0), 'together')
     await cache.settled()
   })
-  const imbalance = Math.max(fiveNodeImbalance, await imbalanceOf(mesh))
   const { failed, wrongNils } = cache
   return {
     values: {
