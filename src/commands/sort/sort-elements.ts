@@ -30,7 +30,7 @@ export class SortElements {
   #used = 0
   /** Per element: start and end of its bytes, then start and end of its weight's text. */
   #bounds = new Float64Array(INITIAL_CAPACITY * 4)
-  /** Its first `count` indexes are the result. Sorting uses as many again. */
+  /** The first `count` entries are the element indexes in result order. The next `count` are scratch space for sorting. */
   #order = new Uint32Array(INITIAL_CAPACITY * 2)
   #hasWeights = false
 

@@ -14,6 +14,7 @@ import {
 } from '../../store/streams/stream-id.ts'
 import { readBigInteger } from '../arguments.ts'
 import { type Call, refuse } from '../call.ts'
+import { printable } from '../printable.ts'
 
 export const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument'
 const ID_BYTES_MAX = 127
@@ -127,5 +128,5 @@ export function checkName(call: Call, i: number): boolean {
 
 /** Quotes argument i for an error message, truncated at the first NUL byte. */
 export function quoted(args: Args, i: number): string {
-  return `'${nameAt(args, i).split('\0', 1)[0]}'`
+  return `'${printable(args, i, NAME_BYTES_MAX + 1)}'`
 }
