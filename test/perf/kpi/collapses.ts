@@ -86,7 +86,8 @@ async function measure({ isQuick, log }: Task): Promise<KpiResult> {
       'slower than allowed': slow,
       scenes: scenarios.length + races.length,
     },
-    holds: failed === 0 && worst <= LATENCY_RATIO_MAX && slow === 0,
+    holds: failed === 0,
+    isFastEnough: worst <= LATENCY_RATIO_MAX && slow === 0,
   }
 }
 

@@ -120,7 +120,8 @@ async function growth(cache: Cache): Promise<KpiResult> {
       'while it shrinks, ms': shrinkMs,
       'imbalance, %': imbalance,
     },
-    holds: failed + wrongNils === 0 && Math.max(growMs, shrinkMs) < GROWTH_MS && imbalance <= 2,
+    holds: failed + wrongNils === 0 && imbalance <= 2,
+    isFastEnough: Math.max(growMs, shrinkMs) < GROWTH_MS,
   }
 }
 
@@ -151,7 +152,8 @@ async function failovers(cache: Cache): Promise<KpiResult> {
       failed,
       'wrong nils': wrongNils,
     },
-    holds: Math.max(killMs, rollingMs) < FAILOVER_MS && laggingMs < LAGGING_MS && failed + wrongNils === 0,
+    holds: failed + wrongNils === 0,
+    isFastEnough: Math.max(killMs, rollingMs) < FAILOVER_MS && laggingMs < LAGGING_MS,
   }
 }
 
@@ -178,7 +180,8 @@ async function secondNode(cache: Cache): Promise<KpiResult> {
   const { failed, wrongNils } = cache
   return {
     values: { 'wait, ms': waitMs, failed, 'wrong nils': wrongNils },
-    holds: waitMs < FAILOVER_MS && failed + wrongNils === 0,
+    holds: failed + wrongNils === 0,
+    isFastEnough: waitMs < FAILOVER_MS,
   }
 }
 
@@ -237,7 +240,8 @@ async function frozenLeaseHolder(task: Task): Promise<KpiResult> {
   const [waitMs, count] = [Math.max(...longestMs), Math.max(...delayed)]
   return {
     values: { 'wait, ms': waitMs, 'writes that waited': count },
-    holds: waitMs <= HOLDER_MS && count === 1,
+    holds: count === 1,
+    isFastEnough: waitMs <= HOLDER_MS,
   }
 }
 

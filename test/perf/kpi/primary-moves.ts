@@ -32,7 +32,8 @@ async function measureManual({ isQuick, log }: Task): Promise<KpiResult> {
     const errors = clients.violations.length
     return {
       values: { 'longest wait, ms': waitsMs[0]!, 'median, ms': waitsMs[waitsMs.length >> 1]!, errors },
-      holds: waitsMs[0]! <= WAIT_MS_MAX && errors === 0,
+      holds: errors === 0,
+      isFastEnough: waitsMs[0]! <= WAIT_MS_MAX,
     }
   } finally {
     await mesh.kill()

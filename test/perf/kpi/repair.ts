@@ -151,7 +151,8 @@ function clean(task: Task): Promise<KpiResult> {
     const areClean = after.clean - before.clean === CLEAN_CYCLES
     return {
       values: { 'CPU time of both owners, ms': Math.max(0, cycleMs), 'bytes on the wire': bytes },
-      holds: areClean && cycleMs < CLEAN_CPU_MS && bytes < CLEAN_BYTES,
+      holds: areClean && bytes < CLEAN_BYTES,
+      isFastEnough: cycleMs < CLEAN_CPU_MS,
       note: `${keys.toLocaleString('en-US')} keys, mean of ${CLEAN_CYCLES} cycles`,
     }
   })

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import test from 'node:test'
-import { definitionOf, definitionsOn, lineOf, pageWith } from './report.ts'
+import { definitionOf, definitionsOn, lineOf, type Measured, pageWith, tableOf } from './report.ts'
 import type { Kpi, KpiResult } from './row.ts'
 import { allKpis } from './table.ts'
 
@@ -50,6 +50,18 @@ test('a line has the placement, the result, the target, and whether it is met', 
     lineOf({ row: row('kills'), placement: 'spread', result: finding, seconds: 9.6 }),
     'holds  kills (spread): lost: 0; kills: 20; target < 2; 10 s (seed 1)',
   )
+})
+
+test('a missed speed target is reported as a miss, and does not hide a failure', () => {
+  const slow = (holds: boolean): Measured => ({
+    row: row('gap'),
+    placement: 'together',
+    result: { ...found(5, holds), isFastEnough: false },
+    seconds: 1,
+  })
+  assert.match(lineOf(slow(true)), /^SLOW /)
+  assert.match(lineOf(slow(false)), /^FAILS /)
+  assert.match(tableOf([slow(true)]), /\*\*Missed\.\*\* wait: 5 s/)
 })
 
 test('docs/measurements.md lists every KPI with its question and target', async () => {

@@ -5,7 +5,7 @@
  * between the kpi markers is generated; do not edit it by hand.
  */
 import { PLACEMENTS, type Placement } from '../../support/mesh-processes.ts'
-import type { Kpi, KpiResult } from './row.ts'
+import { type Kpi, type KpiResult, meetsTarget } from './row.ts'
 
 export interface Measured {
   readonly row: Kpi
@@ -19,9 +19,13 @@ const NOT_YET = 'not measured yet'
 const NOT_APPLICABLE = '-'
 
 export function lineOf({ result, placement, row, seconds }: Measured): string {
-  const outcome = result.holds ? 'holds' : 'FAILS'
   const note = result.note === undefined ? '' : ` (${result.note})`
-  return `${outcome}  ${row.name} (${placement}): ${formatValues(result)}; target ${row.target}; ${seconds.toFixed(0)} s${note}`
+  return `${outcomeOf(result)}  ${row.name} (${placement}): ${formatValues(result)}; target ${row.target}; ${seconds.toFixed(0)} s${note}`
+}
+
+function outcomeOf(result: KpiResult): string {
+  if (meetsTarget(result)) return 'holds'
+  return result.holds ? 'SLOW ' : 'FAILS'
 }
 
 export function recordOf({ result, placement, row, seconds }: Measured): object {
@@ -65,7 +69,7 @@ function tableLine(row: Kpi, measured: readonly Measured[], earlier: readonly st
 
 function cellOf(result: KpiResult): string {
   const note = result.note === undefined ? '' : ` (${result.note})`
-  return `${result.holds ? '' : '**Missed.** '}${formatValues(result)}${note}`
+  return `${meetsTarget(result) ? '' : '**Missed.** '}${formatValues(result)}${note}`
 }
 
 function formatValues({ values }: KpiResult): string {

@@ -20,15 +20,22 @@ export interface Task {
 export interface KpiResult {
   /** Listed in display order. A key may include a unit after a comma: `longest wait, ms`. */
   readonly values: Readonly<Record<string, number>>
+  /** The part of the target that any machine must meet: errors, lost writes, and bounds set by protocol timeouts. */
   readonly holds: boolean
+  /** The part of the target that depends on the speed of the machine, if there is one. */
+  readonly isFastEnough?: boolean
   readonly note?: string
+}
+
+export function meetsTarget({ holds, isFastEnough = true }: KpiResult): boolean {
+  return holds && isFastEnough
 }
 
 export interface Kpi {
   /** The name for `--only`: kebab-case, unique. */
   readonly name: string
   readonly question: string
-  /** Human-readable target. `KpiResult.holds` reports whether it was met. */
+  /** Human-readable target. `meetsTarget` reports whether it was met. */
   readonly target: string
   /** Supported placements. The first is used unless `--placement` is given. */
   readonly placements: readonly Placement[]

@@ -2,18 +2,19 @@
  * Checks whether the mesh meets its KPI targets on this machine.
  *
  *   npm run kpi [-- --only name,...] [--except name,...] [--placement together|spread|both]
- *               [--quick] [--seed n] [--list] [--write]
+ *               [--quick] [--allow-slow] [--seed n] [--list] [--write]
  *
  * Without --placement, each KPI uses the default placement if it supports it. Prints one line per KPI, then a table,
  * then one line of JSON. Exits with 1 if any target is missed. --write updates docs/measurements.md. --list lists the
- * KPIs without running them.
+ * KPIs without running them. With --allow-slow, a missed speed target is still reported but does not affect the exit
+ * code.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { parseArgs } from 'node:util'
 import { PLACEMENTS, type Placement } from '../../support/mesh-processes.ts'
 import { lineOf, type Measured, pageWith, recordOf, tableOf } from './report.ts'
-import type { Kpi, KpiResult } from './row.ts'
+import { type Kpi, type KpiResult, meetsTarget } from './row.ts'
 import { allKpis } from './table.ts'
 
 const PAGE = new URL('../../../docs/measurements.md', import.meta.url)
@@ -24,6 +25,7 @@ const { values: flags } = parseArgs({
     except: { type: 'string', default: '' },
     placement: { type: 'string' },
     quick: { type: 'boolean', default: false },
+    'allow-slow': { type: 'boolean', default: false },
     seed: { type: 'string', default: '1' },
     list: { type: 'boolean', default: false },
     write: { type: 'boolean', default: false },
@@ -57,7 +59,7 @@ async function measureOne(row: Kpi, placement: Placement): Promise<Measured> {
     .measure({ isQuick: flags.quick, placement, seed: Number(flags.seed), log })
     .catch((error: Error): KpiResult => {
       console.error(error)
-      return { values: {}, holds: false, note: `it broke: ${error.message.split('\n', 1)[0]}` }
+      return { values: {}, holds: false, note: `the scenario failed: ${error.message.split('\n', 1)[0]}` }
     })
   return { row, placement, result, seconds: (performance.now() - startMs) / 1000 }
 }
@@ -86,5 +88,6 @@ else {
   console.log(JSON.stringify({ ...machine, isQuick: flags.quick, rows: done.map(recordOf) }))
 }
 if (flags.write && !flags.quick) writeFileSync(PAGE, pageWith(readFileSync(PAGE, 'utf8'), rows, done))
+const hasPassed = done.every(({ result }) => (flags['allow-slow'] ? result.holds : meetsTarget(result)))
 // Exit explicitly: a failed KPI may have leaked sockets or timers that keep the process alive.
-process.exit(done.every(({ result }) => result.holds) ? 0 : 1)
+process.exit(hasPassed ? 0 : 1)

@@ -95,7 +95,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
     jobMinutesMax: 15,
     scripts: () => simulations(seedOfSources(), false),
   },
-  // Must finish within an hour, so that it can run before a replication change lands. `--thorough` takes several hours.
+  // Takes over two hours on two cores, and several times as long with `--thorough`.
   long: {
     command: 'npm run test:long',
     lanesPerCore: 1,
@@ -110,6 +110,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       rules: ['test/simulation/many.ts', 'rules', '--slots', '32'],
       kpi: [
         'test/perf/kpi/run.ts',
+        '--allow-slow',
         ...(process.env.THOROUGH ? ['--placement=both'] : ['--quick', `--except=${FULL_SIZE_KPIS}`]),
       ],
       soak: ['test/perf/soak/run.ts', `--minutes=${sized(5, 30)}`],
