@@ -231,6 +231,10 @@ export class Exchange {
   adopt(other: Exchange): void {
     this.output.takeFrom(other.output)
     other.pending.takeAll((request) => this.pending.add(request))
+    // The other link may still come up and replace this one. It must then resend the state that was in its queue.
+    other.#sentEpoch = 0
+    other.#sentAcceptedCount = 0
+    other.#sentTokenSerial = 0
     this.scheduleFlush()
   }
 

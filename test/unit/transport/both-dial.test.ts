@@ -20,6 +20,7 @@ class Choices extends Clock {
 }
 
 const messagesCount = 6
+const FENCING_GENERATION = 7
 
 class Side {
   readonly node: MeshNode
@@ -31,6 +32,8 @@ class Side {
   constructor(node: MeshNode, peerId: string, clock: Choices) {
     this.node = node
     this.peerId = peerId
+    node.pool.context.fencingGeneration = FENCING_GENERATION
+    node.pool.context.fencingTokenSerial++
     node.verbs.bind('publish', (_from, { fields }) => this.got.push(fields[0] as number))
     node.verbs.bind('forward', (from, { correlation, body }) => {
       const text = Buffer.from(body)
@@ -80,6 +83,12 @@ function play(choose: (count: number) => number): void {
     assert.deepEqual(events, [`up ${side.peerId}`], 'the peer was never out of reach')
     assert.equal(pool.context.counters.framesDropped, 0)
     assert.equal(pool.context.counters.badFrames, 0)
+  }
+  for (const side of sides) side.say()
+  while (clock.pending.length > 0) clock.pending.shift()!()
+  for (const { node, peerId } of sides) {
+    const { peerGeneration } = node.pool.to(peerId)!.fencing
+    assert.equal(peerGeneration, FENCING_GENERATION, 'the surviving link has a fencing token')
   }
 }
 
