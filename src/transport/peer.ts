@@ -78,6 +78,8 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   #pendingRelayed: Link | undefined
   /** Maps each retiring link to the corked link waiting on it. */
   readonly #retiring: Map<Link, Link | undefined>
+  /** Links that were retiring when the peer went down. That disconnect already accounts for any frames they lose. */
+  readonly #retiredBeforeDown = new WeakSet<Link>()
   #isUp: boolean
   #isWanted: boolean
   #failuresCount: number
@@ -302,7 +304,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
       if (reason !== 'dropped') this.routes.onRouteFailed(link.via)
     }
     if (link === this.#pending) this.#pending = undefined
-    if (isLost && this.current?.isRenewal) this.current.close('dropped')
+    if (isLost && this.current?.isRenewal && !this.#retiredBeforeDown.has(link)) this.current.close('dropped')
     if (link !== this.current) return
     this.#onCurrentClosed(link, reason)
     // An edge node may be using a link that lost to this one. This node cannot dial it, so it must be made to redial.
@@ -378,6 +380,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
 
   #onDown(reason: CloseReason): void {
     this.#isUp = false
+    for (const link of this.#retiring.keys()) this.#retiredBeforeDown.add(link)
     this.#host.onDown(this, reason)
   }
 

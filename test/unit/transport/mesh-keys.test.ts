@@ -116,3 +116,23 @@ for (const [name, id, before, after] of [
     assert.match(data.logLines.join(), new RegExp(`its key ${OLD.id} was removed`))
   })
 }
+
+test('a link left over from before a disconnect times out without closing a renewed link', (t) => {
+  const { data, dialler, keys, ownKeys, world } = connectWithKey('peer', OLD)
+  data.pool.onMembers([{ id: 'peer', address: 'peer:7000' }])
+  keys.replace([OLD, NEW])
+  // This connection is half-open: neither the goodbye nor the reset arrives.
+  const leftover = data.pool.upLink('peer')!
+  t.mock.method(leftover, 'onBytes', () => {})
+  t.mock.method(leftover, 'onClosed', () => {})
+  ownKeys.replace([NEW, OLD])
+  world.run(100)
+  dialler.pool.closeLinks()
+  world.run(200)
+  ownKeys.replace([OLD, NEW])
+  world.run(1000)
+  const renewed = data.pool.upLink('peer')!
+  assert.ok(renewed.isRenewal && leftover.isUp)
+  world.run(5000)
+  assert.deepEqual([leftover.state, renewed.state], ['closed', 'up'])
+})
