@@ -7,6 +7,7 @@
  * drops packets (requires root, iproute2 and iptables).
  */
 
+import { defaultLinkLimits } from '../../../src/transport/link-ports.ts'
 import { type MeshMember, MeshProcesses, PLACEMENT_FLAGS, PLACEMENTS } from '../../support/mesh-processes.ts'
 import { Prng } from '../../support/prng.ts'
 import { Namespaces } from '../../system/namespaces/namespaces.ts'
@@ -18,6 +19,8 @@ import type { Kpi, KpiResult, Task } from './row.ts'
 const [RUNS, RUNS_QUICK] = [5, 1]
 const KILL_GAP_MS = 1000
 const FREEZE_GAP_MS = 800
+/** A gap this long suggests that the failure detector missed the fault, and the failover waited for the link timeout. */
+const LINK_TIMEOUT_MS = defaultLinkLimits().silenceMs
 const NODES = 3
 const KEYS = 5000
 const RATE = 2000
@@ -47,8 +50,7 @@ async function measureGaps(
   const meanMs = gapsMs.reduce((sum, one) => sum + one, 0) / gapsMs.length
   return {
     values: { 'worst, ms': worstMs, 'mean, ms': meanMs, runs: gapsMs.length, 'failed, %': failedMax * 100 },
-    // `gapAfter` throws if a write is lost or the mesh does not recover.
-    holds: true,
+    holds: worstMs < LINK_TIMEOUT_MS,
     isFastEnough: worstMs < gapMsMax,
     note: 'maximum over the keys of the failed node',
   }

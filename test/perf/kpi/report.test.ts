@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import test from 'node:test'
 import { definitionOf, definitionsOn, lineOf, type Measured, pageWith, tableOf } from './report.ts'
-import type { Kpi, KpiResult } from './row.ts'
+import { hasPassed, type Kpi, type KpiResult } from './row.ts'
 import { allKpis } from './table.ts'
 
 const EMPTY = 'before\n<!-- kpi -->\n<!-- /kpi -->\nafter\n'
@@ -62,6 +62,16 @@ test('a missed speed target is reported as a miss, and does not hide a failure',
   assert.match(lineOf(slow(true)), /^SLOW /)
   assert.match(lineOf(slow(false)), /^FAILS /)
   assert.match(tableOf([slow(true)]), /\*\*Missed\.\*\* wait: 5 s/)
+})
+
+test('--allow-slow accepts a missed speed target, but not a failure', () => {
+  const met = found(1)
+  const slow = { ...found(5), isFastEnough: false }
+  const failed = found(1, false)
+  assert.equal(hasPassed([met], { allowSlow: false }), true)
+  assert.equal(hasPassed([met, slow], { allowSlow: false }), false)
+  assert.equal(hasPassed([met, slow], { allowSlow: true }), true)
+  assert.equal(hasPassed([met, failed], { allowSlow: true }), false)
 })
 
 test('docs/measurements.md lists every KPI with its question and target', async () => {

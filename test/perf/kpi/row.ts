@@ -31,6 +31,11 @@ export function meetsTarget({ holds, isFastEnough = true }: KpiResult): boolean 
   return holds && isFastEnough
 }
 
+/** Whether a run passes. With `allowSlow`, only the machine-independent part of each target counts. */
+export function hasPassed(results: readonly KpiResult[], { allowSlow }: { allowSlow: boolean }): boolean {
+  return results.every((result) => (allowSlow ? result.holds : meetsTarget(result)))
+}
+
 export interface Kpi {
   /** The name for `--only`: kebab-case, unique. */
   readonly name: string

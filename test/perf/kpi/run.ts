@@ -14,7 +14,7 @@ import { cpus } from 'node:os'
 import { parseArgs } from 'node:util'
 import { PLACEMENTS, type Placement } from '../../support/mesh-processes.ts'
 import { lineOf, type Measured, pageWith, recordOf, tableOf } from './report.ts'
-import { type Kpi, type KpiResult, meetsTarget } from './row.ts'
+import { hasPassed, type Kpi, type KpiResult } from './row.ts'
 import { allKpis } from './table.ts'
 
 const PAGE = new URL('../../../docs/measurements.md', import.meta.url)
@@ -88,6 +88,6 @@ else {
   console.log(JSON.stringify({ ...machine, isQuick: flags.quick, rows: done.map(recordOf) }))
 }
 if (flags.write && !flags.quick) writeFileSync(PAGE, pageWith(readFileSync(PAGE, 'utf8'), rows, done))
-const hasPassed = done.every(({ result }) => (flags['allow-slow'] ? result.holds : meetsTarget(result)))
+const results = done.map(({ result }) => result)
 // Exit explicitly: a failed KPI may have leaked sockets or timers that keep the process alive.
-process.exit(hasPassed ? 0 : 1)
+process.exit(hasPassed(results, { allowSlow: flags['allow-slow'] }) ? 0 : 1)
