@@ -315,6 +315,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/reply-cache-limits.test.ts',
       'test/simulation/reply-cache-outages.test.ts',
       'test/simulation/reply-cache-rules.test.ts',
+      'test/simulation/starved-bootstrap.test.ts',
     ],
   },
   // Partitions and outages that last minutes.
