@@ -1,4 +1,4 @@
-# Every change passes .ci/run on each supported version of Node.js.
+# Every change passes the gate on each supported version of Node.js. nightly.yml and release.yml ask for the full run.
 name: ci
 
 on:
@@ -6,12 +6,17 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      arguments:
+        description: The arguments of .ci/run
+        type: string
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
+  # The name of the calling workflow keeps a push from cancelling the nightly run.
+  group: ci-${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -70,7 +75,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          # The test of the upgrade compiles the last release.
+          # The test of the upgrade compiles the last release, and the rotation counts the commits.
           fetch-depth: 0
       # Another user than root owns the clone, and a tidy test runs git.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -78,7 +83,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run ${{ inputs.arguments }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -26,6 +26,8 @@ jobs:
   ci:
     needs: tag
     uses: ./.github/workflows/ci.yml
+    with:
+      arguments: --full
 
   long:
     needs: tag

@@ -8,8 +8,9 @@
  * Nodes, rules and checks are the same as in run.ts.
  */
 import { spawn } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
+import { mkdirSync, readdirSync, renameSync, rmdirSync } from 'node:fs'
 import { parseArgs } from 'node:util'
+import { ROOT } from '../support/repository.ts'
 import { ALL_SLOTS, bundleSources } from '../support/source-bundle.ts'
 import { formatSummary, mergedSummary, type Summary } from './data-report.ts'
 
@@ -17,6 +18,17 @@ import { formatSummary, mergedSummary, type Summary } from './data-report.ts'
 const BATCH_SIZE_MAX = 2500
 /** All cores are busy running seeds, so GC threads would only add overhead. */
 const FLAGS = ['--single-threaded-gc', '--min-semi-space-size=64']
+
+/** Returns the path of the bundle. It is replaced atomically, because another simulation may be loading it. */
+async function bundleSimulator(slotCount: number): Promise<string> {
+  const directory = `${ROOT}dist/simulation/${slotCount}`
+  const temporary = `${directory}.${process.pid}`
+  await bundleSources(['test/simulation/run.ts'], temporary, slotCount)
+  mkdirSync(directory, { recursive: true })
+  for (const name of readdirSync(temporary)) renameSync(`${temporary}/${name}`, `${directory}/${name}`)
+  rmdirSync(temporary)
+  return `${directory}/run.mjs`
+}
 
 /** Runs a child process. Returns its stdout if `captureOutput` is set; otherwise stdout is inherited. */
 function run(file: string, args: readonly string[], captureOutput: boolean): Promise<string> {
@@ -80,8 +92,6 @@ const { values } = parseArgs({
   },
 })
 if (!(Number(values.seeds) >= 1)) throw new Error('No seed would run. Set --seeds to 1 or more.')
-const directory = `dist/simulation/${values.slots}`
-await bundleSources(['test/simulation/run.ts'], directory, Number(values.slots))
-const file = fileURLToPath(new URL(`../../${directory}/run.mjs`, import.meta.url))
+const file = await bundleSimulator(Number(values.slots))
 if (values.workers === undefined) await run(file, argv, false)
 else await runInWorkers(file, argv, Number(values.from), Number(values.seeds), Number(values.workers))

@@ -16,7 +16,7 @@ const CLUSTER_DEADLINE_MS = 20_000
 export type ServerKind = 'redis-7' | 'valkey-9' | 'redis-8'
 
 interface Oracle {
-  /** The environment variable with the path of the executable. Set by .ci/run. */
+  /** The environment variable with the path of the executable. Set by the test runner. */
   readonly variable: string
   /** The name of both the executable and its conda-forge package. */
   readonly program: string
@@ -24,7 +24,7 @@ interface Oracle {
   readonly version: string
 }
 
-const ORACLES: Readonly<Record<ServerKind, Oracle>> = {
+export const ORACLES: Readonly<Record<ServerKind, Oracle>> = {
   'redis-7': { variable: 'HYPERCACHE_REDIS_7', program: 'redis-server', version: '7.4' },
   'valkey-9': { variable: 'HYPERCACHE_VALKEY_9', program: 'valkey-server', version: '9.1' },
   'redis-8': { variable: 'HYPERCACHE_REDIS_8', program: 'redis-server', version: '8.8' },

@@ -1,6 +1,7 @@
 /**
  * Lists and reads the files of this repository.
  */
+import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -23,4 +24,10 @@ export function filesBelow(directory: string, suffix = ''): string[] {
   }
   const files = entries.map((file) => file.split(path.sep).join('/'))
   return files.filter((file) => file.endsWith(suffix) && !file.includes('node_modules/')).sort()
+}
+
+/** Returns the output of a git command, or undefined if it fails, as it does in a copy that is not a clone. */
+export function git(...argv: string[]): string | undefined {
+  const { status, stdout } = spawnSync('git', argv, { cwd: ROOT, encoding: 'utf8' })
+  return status === 0 ? stdout.trimEnd() : undefined
 }

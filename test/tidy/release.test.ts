@@ -21,5 +21,5 @@ test('the workflow of the long tier runs each of its parts', () => {
   // The workflow passes --thorough, which adds parts.
   process.env.THOROUGH = '1'
   const { part } = parse(readText('.github/workflows/long.yml')).jobs.long.strategy.matrix
-  assert.deepEqual(new Set(part), new Set(['test/', ...Object.keys(TIERS.long.scripts())]))
+  assert.deepEqual(new Set(part), new Set(['test/', ...Object.keys(TIERS.long.scripts(0))]))
 })

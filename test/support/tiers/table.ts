@@ -14,11 +14,10 @@ type Scripts = Readonly<Record<string, readonly string[]>>
 
 interface Tier {
   readonly command: string
-  /** Concurrent jobs per core. Above 1 for tiers whose tests mostly wait for other processes. */
-  readonly lanesPerCore: number
   /** A hung job is killed after this long, so that its output gets printed. */
   readonly jobMinutesMax: number
-  scripts(): Scripts
+  /** `randomSeed` is drawn for each run, and kept when the run is resumed. */
+  scripts(randomSeed: number): Scripts
 }
 
 export interface TestGroup {
@@ -30,6 +29,8 @@ export interface TestGroup {
    */
   readonly mode: 'folder' | 'file' | 'tsx'
   readonly slotCount?: number
+  /** The tests only compute, so they can run at the lowest priority. Implied for simulations outside of `npm test`. */
+  readonly isBackground?: true
   /** Run in a separate network namespace, if the user is allowed to create one. */
   readonly hasOwnNetwork?: true
   /** Directories and files. An entry for a file overrides the entry for its directory. */
@@ -64,7 +65,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
 const FULL_SIZE_KPIS = 'collapses,hand-off-speed,repair-clean,soak'
 
 /** Derives a seed from the sources, so that CI failures are reproducible while every code change gets new seeds. */
-function seedOfSources(): number {
+export function seedOfSources(): number {
   const hash = createHash('sha256')
   for (const directory of ['src', 'gossip', 'resp'])
     for (const file of filesBelow(directory, '.ts')) hash.update(`${file}\0${readText(file)}\0`)
@@ -72,7 +73,9 @@ function seedOfSources(): number {
 }
 
 function simulations(firstSeed: number, isLong: boolean): Scripts {
-  const common = `--brief --slots ${isLong ? sized(FEWEST_SLOTS, FEW_SLOTS) : FEW_SLOTS} --workers ${availableParallelism()}`
+  // For a few seeds, a second process would spend more on JIT warm-up than it saves.
+  const workers = isLong ? availableParallelism() : 1
+  const common = `--brief --slots ${isLong ? sized(FEWEST_SLOTS, FEW_SLOTS) : FEW_SLOTS} --workers ${workers}`
   const scripts: Record<string, string[]> = {}
   let from = firstSeed
   for (const [name, argv, seedsCi, seedsLong] of SIMULATIONS) {
@@ -87,26 +90,24 @@ function simulations(firstSeed: number, isLong: boolean): Scripts {
 }
 
 export const TIERS: Readonly<Record<TierName, Tier>> = {
-  quick: { command: 'npm test', lanesPerCore: 1, jobMinutesMax: 30, scripts: () => ({}) },
-  system: { command: 'npm run test:system', lanesPerCore: 1.5, jobMinutesMax: 25, scripts: () => ({}) },
+  quick: { command: 'npm test', jobMinutesMax: 30, scripts: () => ({}) },
+  system: { command: 'npm run test:system', jobMinutesMax: 25, scripts: () => ({}) },
   seeds: {
     command: 'npm run test:seeds',
-    lanesPerCore: 1,
     jobMinutesMax: 15,
     scripts: () => simulations(seedOfSources(), false),
   },
   // Takes over two hours on two cores, and several times as long with `--thorough`.
   long: {
     command: 'npm run test:long',
-    lanesPerCore: 1,
     jobMinutesMax: 300,
-    scripts: () => ({
+    scripts: (randomSeed) => ({
       ...(process.env.THOROUGH && {
         quick: ['test/support/tiers/run.ts', 'quick', '--thorough'],
         system: ['test/support/tiers/run.ts', 'system', '--thorough'],
         'disk-bytes': ['test/perf/soak/disk-bytes.ts'],
       }),
-      ...simulations(Math.floor(Math.random() * 2 ** 30), true),
+      ...simulations(randomSeed, true),
       rules: ['test/simulation/many.ts', 'rules', '--slots', '32'],
       kpi: [
         'test/perf/kpi/run.ts',
@@ -191,6 +192,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/system/namespaces/',
       'test/system/process/',
       'test/system/runtimes/',
+      'test/system/smoke/',
       'test/system/tracing/',
       'test/system/transfer/',
       // These need redis-server, etcd or processes of their own.
@@ -207,6 +209,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
   {
     tier: 'system',
     mode: 'file',
+    isBackground: true,
     paths: [
       'test/unit/commands/keys.test.ts',
       'test/unit/commands/request-budget.test.ts',
@@ -353,43 +356,4 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/system/transfer/backup-failovers.test.ts',
     ],
   },
-]
-
-/**
- * These jobs start first, in this order, so that no long job is left running alone at the end. The others follow in
- * alphabetical order, which puts the simulations next.
- *
- * frameworks.test.ts and running.test.ts start so many processes that their neighbors run several times slower. They are
- * therefore placed among simulations, which use virtual time.
- */
-export const LONGEST_FIRST: readonly string[] = [
-  'test/unit/replication/',
-  'test/simulation/',
-  'test/unit/store/',
-  'test/unit/routing/',
-  'test/unit/commands/',
-  'test/unit/gossip/',
-  'test/unit/placement/',
-  'test/system/frameworks/frameworks.test.ts',
-  'test/simulation/scrub.test.ts',
-  'test/simulation/placement.test.ts',
-  'test/system/conformance/mesh.test.ts',
-  'test/system/conformance/single-primary.test.ts',
-  'test/system/namespaces/readme.test.ts',
-  'test/system/libraries/libraries.test.ts',
-  'test/system/process/mesh-failures.test.ts',
-  'test/system/process/mesh-rebalance.test.ts',
-  'test/system/process/rolling-restart.test.ts',
-  'test/system/embedding/package.test.ts',
-  'test/system/namespaces/mesh.test.ts',
-  'test/system/page/data.test.ts',
-  'test/system/page/mesh.test.ts',
-  'test/system/process/examples.test.ts',
-  'test/system/process/mesh-chaos.test.ts',
-  'test/system/process/mesh-scripts.test.ts',
-  'test/system/process/waiting.test.ts',
-  'test/simulation/progress.test.ts',
-  'test/simulation/edge-nodes.test.ts',
-  'test/simulation/single-primary.test.ts',
-  'test/system/deploy/running.test.ts',
 ]

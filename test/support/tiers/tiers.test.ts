@@ -6,20 +6,19 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import test from 'node:test'
 import { ROOT, readText } from '../repository.ts'
-import { groupsOf, jobsOf, reportOf, testFiles } from './jobs.ts'
-import { LONGEST_FIRST, TEST_GROUPS, TIERS, type TierName } from './table.ts'
+import { groupsOf, jobsOf, selectionError, testFiles } from './jobs.ts'
+import { reportOf } from './report.ts'
+import { TEST_GROUPS, TIERS, type TierName } from './table.ts'
 
 test('every test file is in exactly one job of one tier', () => {
-  const files = (Object.keys(TIERS) as TierName[]).flatMap((tier) => {
-    const jobs = jobsOf(tier, [], 'unused')
-    if (typeof jobs === 'string') assert.fail(jobs)
-    return jobs.flatMap(({ bundle, isScript: isPart, name }) => (isPart ? [] : (bundle?.files ?? [name])))
-  })
+  const files = (Object.keys(TIERS) as TierName[]).flatMap((tier) =>
+    jobsOf(tier).flatMap((job) => (job.isScript ? [] : job.files)),
+  )
   assert.deepEqual(files.sort(), testFiles())
 })
 
 test('every path in the table of tiers exists', () => {
-  const paths = [...TEST_GROUPS.flatMap((row) => row.paths), ...LONGEST_FIRST]
+  const paths = TEST_GROUPS.flatMap((row) => row.paths)
   assert.deepEqual(
     paths.filter((path) => !existsSync(ROOT + path)),
     [],
@@ -35,8 +34,8 @@ test('no file of npm test needs redis-server', () => {
 })
 
 test('a selection that matches nothing is an error that suggests a fix', () => {
-  assert.match(String(jobsOf('quick', ['test/system/conformance'], 'unused')), /npm run test:system -- /)
-  assert.match(String(jobsOf('long', ['nothing'], 'unused')), /Choose from: .*kpi/)
+  assert.match(String(selectionError('quick', ['test/system/conformance'])), /npm run test:system -- /)
+  assert.match(String(selectionError('long', ['nothing'])), /Choose from: .*kpi/)
 })
 
 /** Runs the program in this version of Node.js, because the runner reads the text of its reporter. */

@@ -15,8 +15,8 @@ export const PAGE_SET_TIMEOUT_MS = 1_200_000
 const MACHINES = 3
 const guidesAt = (...prefixes: string[]): string[] =>
   prefixes.flatMap((prefix) => GUIDES.filter((file) => file.startsWith(prefix)))
+const README = guidesAt('README.md')
 const USERS = guidesAt(
-  'README.md',
   'docs/getting-started/README.md',
   'docs/getting-started/installation.md',
   'docs/consistency.md',
@@ -24,8 +24,9 @@ const USERS = guidesAt(
 )
 const TROUBLESHOOTING = guidesAt('docs/troubleshooting/')
 export const PAGE_SETS = {
+  readme: README,
   users: USERS,
-  operators: GUIDES.filter((file) => !USERS.includes(file) && !TROUBLESHOOTING.includes(file)),
+  operators: GUIDES.filter((file) => ![...README, ...USERS, ...TROUBLESHOOTING].includes(file)),
   troubleshooting: TROUBLESHOOTING,
 }
 const WANTED = (process.env.HYPERCACHE_PAGES ?? '').split(',')

@@ -1,4 +1,4 @@
-/* Runs the examples of the README and the user guides. */
+/* Runs the examples of the README. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { readText } from '../../support/repository.ts'
@@ -17,8 +17,6 @@ test('few code blocks are skipped, and each gives a reason', () => {
   assert.ok(commands.length <= NOT_RUN_MAX, `${commands.length} blocks of commands are not run`)
 })
 
-test(
-  'the examples in the README and the user guides work as written',
-  { timeout: PAGE_SET_TIMEOUT_MS },
-  (context) => runPages(context, PAGE_SETS.users),
+test('the examples in the README work as written', { timeout: PAGE_SET_TIMEOUT_MS }, (context) =>
+  runPages(context, PAGE_SETS.readme),
 )

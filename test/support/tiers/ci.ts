@@ -1,0 +1,114 @@
+/*
+ * Defines what `.ci/run` runs.
+ *
+ * The full run has every job outside of the long tier, which takes too long for each commit. The gate therefore has a
+ * fixed set of jobs, plus one share of the others. The share rotates with the commit.
+ */
+import { git } from '../repository.ts'
+import { DURATIONS } from './durations.ts'
+import { basePathOf, type Job, jobsOf, NODE_WITH_TSX } from './jobs.ts'
+import { costOf, type Scheduling } from './scheduler.ts'
+import { seedOfSources, TIERS } from './table.ts'
+import { toolsOf } from './tools.ts'
+
+/** Raise this when the gate grows beyond 20 minutes on two cores. */
+export const SHARE_COUNT = 10
+
+/** The jobs that the gate always runs, by what they cover. */
+export const GATE: Readonly<Record<string, RegExp>> = {
+  'npm test': /^quick$/,
+  'the checks': /^check$/,
+  'new seeds': /^seeds:/,
+  'conformance on one node': /^test\/system\/conformance\/(?!(?:mesh|single-primary)\.)/,
+  'conformance through a replica': /^test\/system\/conformance\/single-primary\./,
+  "the README's steps": /^test\/system\/namespaces\/readme\./,
+  'npm start and the packed package': /^test\/system\/smoke\//,
+  BullMQ: /^test\/system\/libraries\/libraries\./,
+  'a kill': /^test\/system\/process\/mesh-failures\./,
+  'a freeze': /^test\/system\/process\/frozen-primary\./,
+  'a partition': /^test\/system\/process\/mesh-chaos\./,
+  'a disk': /^test\/system\/process\/bad-disk\./,
+}
+
+function commandJob(name: string, scheduling: Scheduling, command: readonly string[]): Job {
+  return {
+    name,
+    basePath: basePathOf('ci', name),
+    command,
+    files: command.filter((word) => word.endsWith('.ts')),
+    rerunCommand: `.ci/run ${name}`,
+    minutesMax: TIERS.quick.jobMinutesMax,
+    isScript: true,
+    scheduling,
+    duration: DURATIONS[name],
+  }
+}
+
+const NPM_TEST = commandJob('quick', 'foreground', ['npm', 'test'])
+
+export function fullRunJobs(): Job[] {
+  return [
+    NPM_TEST,
+    commandJob('check', 'background', ['npm', 'run', 'check']),
+    ...jobsOf('seeds'),
+    ...jobsOf('system'),
+    // A short check of the fallbacks for src/tuning. The GitHub workflow also runs everything with tuning off.
+    commandJob('without-tuning', 'foreground', [
+      'env',
+      'HYPERCACHE_TUNING=no',
+      ...NODE_WITH_TSX,
+      '--test',
+      '--test-reporter=spec',
+      'test/unit/resp/server.test.ts',
+      'test/system/process/three-nodes.test.ts',
+    ]),
+    commandJob('bench', 'exclusive', [
+      ...NODE_WITH_TSX,
+      'test/perf/bench/run.ts',
+      ...'--quick --rounds 1 --only get,startup'.split(' '),
+    ]),
+  ]
+}
+
+/** A job without a recorded duration is new. It always runs, which also keeps it from rearranging the shares. */
+function isAlwaysRun({ duration, name }: Job): boolean {
+  return duration === undefined || Object.values(GATE).some((pattern) => pattern.test(name))
+}
+
+/** Divides the jobs into shares of similar cost, by giving each, the most expensive first, to the cheapest share. */
+function sharesOf(jobs: readonly Job[]): Job[][] {
+  const shares = Array.from({ length: SHARE_COUNT }, () => ({ jobs: [] as Job[], cost: 0 }))
+  for (const job of jobs.toSorted((a, b) => costOf(b) - costOf(a))) {
+    const cheapest = shares.reduce((a, b) => (b.cost < a.cost ? b : a))
+    cheapest.jobs.push(job)
+    cheapest.cost += costOf(job)
+  }
+  return shares.map((share) => share.jobs)
+}
+
+/** `share` is between 1 and SHARE_COUNT. */
+export function gateJobs(share: number, all = fullRunJobs()): Job[] {
+  return [...all.filter(isAlwaysRun), ...sharesOf(all.filter((job) => !isAlwaysRun(job)))[share - 1]!]
+}
+
+/** Consecutive commits get consecutive shares. Without the whole history, the sources decide. */
+export function shareOfCommit(runGit = git): number {
+  const hasHistory = runGit('rev-parse', '--is-shallow-repository') === 'false'
+  const number = hasHistory
+    ? Number(runGit('rev-list', '--count', '--first-parent', 'HEAD'))
+    : seedOfSources()
+  return (number % SHARE_COUNT) + 1
+}
+
+/** `npm test` needs no tools, so it runs while those of the other jobs are installed. */
+export function stagesOf(jobs: readonly Job[]): Job[][] {
+  const others = jobs.filter((job) => job !== NPM_TEST)
+  const tools = toolsOf(others.flatMap(({ files }) => files)).map(({ name }) => name)
+  const argv = ['test/support/tiers/install.ts', ...tools]
+  const install: Job = {
+    ...commandJob('install', 'foreground', [...NODE_WITH_TSX, ...argv]),
+    rerunCommand: `node --import tsx ${argv.join(' ')}`,
+    isSetup: true,
+  }
+  return [jobs.includes(NPM_TEST) ? [install, NPM_TEST] : [install], others]
+}

@@ -1,0 +1,7 @@
+/* Runs the examples of the user guides. */
+import test from 'node:test'
+import { PAGE_SET_TIMEOUT_MS, PAGE_SETS, runPages } from './page-sets.ts'
+
+test('the examples in the user guides work as written', { timeout: PAGE_SET_TIMEOUT_MS }, (context) =>
+  runPages(context, PAGE_SETS.users),
+)

@@ -1,0 +1,30 @@
+/* Installs the package into an empty project as a user would, with its dependencies from the registry, and starts it. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import test, { after } from 'node:test'
+import { pack } from '../../support/packed.ts'
+import { smokeTest } from './smoke-test.ts'
+
+const packed = pack()
+after(() => packed.remove())
+const project = mkdtempSync(join(dirname(packed.tarball), 'project-'))
+writeFileSync(join(project, 'package.json'), '{ "private": true }')
+execFileSync('npm', ['install', '--no-audit', '--no-fund', packed.tarball], { cwd: project })
+const executable = join(project, 'node_modules/.bin/hypercache')
+
+test('the installed executable starts a mesh, and exits with 0 on SIGTERM', async () => {
+  assert.equal(await smokeTest([executable, 'mesh']), 0)
+})
+
+for (const [version, node] of [
+  [24, process.env.HYPERCACHE_NODEJS_24],
+  [26, process.env.HYPERCACHE_NODEJS_26],
+] as const) {
+  test(`the package works on Node.js ${version}`, async (context) => {
+    if (!node) return context.skip(`SKIPPED: HYPERCACHE_NODEJS_${version} is not set`)
+    assert.match(execFileSync(node, ['--version'], { encoding: 'utf8' }), new RegExp(`^v${version}\\.`))
+    assert.equal(await smokeTest([node, executable, 'mesh']), 0)
+  })
+}
