@@ -248,8 +248,9 @@ test('clients that never read cost no more than the output limit', async () => {
     socket.on('error', () => {})
     return socket.pause()
   })
-  const isStalled = () =>
-    [...server.connections.values()].filter((each) => each.queuedBytes > 4000000).length === 5
+  // The kernel may accept more output after a connection has paused, so its queue can settle below the pause limit.
+  const isBacklogged = (each: Connection): boolean => each.queuedBytes >= limits.outputResumeBytes
+  const isStalled = () => [...server.connections.values()].filter(isBacklogged).length === 5
   while (!isStalled()) await new Promise(setImmediate)
   for (let i = 0; i < 50; i++) await new Promise(setImmediate)
   for (const each of server.connections.values()) assert.ok(each.queuedBytes < 6000000)
