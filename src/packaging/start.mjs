@@ -2,22 +2,19 @@
  * `npm start`: runs `hypercache mesh` with the given flags, after rebuilding if any source has changed.
  *
  * The build is stamped with a hash of the names and contents of all sources, so modification times do not matter.
- *
- * npm sends signals only to its shell, and dash does not pass them on, so this process must replace the shell. cmd.exe
- * has no `exec`, and the script in package.json is therefore written to be valid in both:
- * - sh splits it at `;`, and runs `exec env UNUSED=\& node ...`.
- * - cmd.exe splits it at `&`. It assigns the text before that to UNUSED, and runs `node ...`.
  */
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { hasNpmExited } from './npm-parent.mjs'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const DIRECTORIES = ['src', 'resp', 'gossip']
 const FILES = ['package.json', 'package-lock.json', 'tsconfig.json']
 const MAIN = `${ROOT}dist/src/main.js`
 const STAMP_FILE = `${ROOT}dist/compiled-from`
+const NPM_POLL_INTERVAL_MS = 200
 
 function addFile(hash, path) {
   const bytes = readFileSync(ROOT + path)
@@ -49,12 +46,21 @@ function isCurrent() {
   }
 }
 
+/** SIGTERM drains the nodes if the supervisor has started any, and otherwise ends this process at once. */
+function stopWithNpm() {
+  if (!hasNpmExited()) return void setTimeout(stopWithNpm, NPM_POLL_INTERVAL_MS).unref()
+  // The reader of our output may have gone with npm.
+  process.stderr.on('error', () => {}).write('hypercache: npm has exited: stopping\n')
+  process.kill(process.pid, 'SIGTERM')
+}
+
 if (!isCurrent()) {
   process.stdout.write('hypercache: compiling\n')
   const { status } = spawnSync('npm run --silent bundle', { cwd: ROOT, shell: true, stdio: 'inherit' })
   if (status !== 0) process.exit(status ?? 1)
   writeFileSync(STAMP_FILE, buildStamp())
 }
+stopWithNpm()
 // Runs in this process, so that signals reach the program itself.
 process.argv.splice(1, 1, MAIN, 'mesh')
 await import(pathToFileURL(MAIN).href)

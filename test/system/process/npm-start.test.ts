@@ -1,8 +1,9 @@
 /*
- * npm start compiles only when a file has changed.
+ * npm start compiles only when a file has changed, and its nodes run exactly as long as npm does.
  */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import {
   appendFileSync,
   cpSync,
@@ -16,14 +17,26 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import test from 'node:test'
+import test, { type TestContext } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { freePorts } from '../../support/child-server.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const COPIED = ['src', 'resp', 'gossip', 'package.json', 'package-lock.json', 'tsconfig.json']
+const READY = /the mesh is ready/
+/** Only a guard against hangs. */
+const DEADLINE_MS = 60_000
+
+function copyOfSources(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-start-'))
+  for (const name of COPIED) cpSync(join(ROOT, name), join(directory, name), { recursive: true })
+  symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'), 'junction')
+  return directory
+}
 
 test('npm start compiles when a file is added, changed or deleted, but not when only its mtime changes', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'hypercache-start-'))
+  const directory = copyOfSources()
   const at = (name: string): string => join(directory, name)
   const hasCompiled = (): boolean => {
     const args = ['src/packaging/start.mjs', '--version']
@@ -35,8 +48,6 @@ test('npm start compiles when a file is added, changed or deleted, but not when 
     return stdout.includes('compiling')
   }
   try {
-    for (const name of COPIED) cpSync(join(ROOT, name), at(name), { recursive: true })
-    symlinkSync(join(ROOT, 'node_modules'), at('node_modules'), 'junction')
     assert.deepEqual([hasCompiled(), hasCompiled()], [true, false])
     const changes: readonly (readonly [what: string, change: () => void, isChange: boolean])[] = [
       ['a new file', () => writeFileSync(at('src/new.ts'), '// Nothing.\n'), true],
@@ -53,4 +64,97 @@ test('npm start compiles when a file is added, changed or deleted, but not when 
   } finally {
     rmSync(directory, { recursive: true })
   }
+})
+
+/** Runs a shell command in its own process group, as a terminal does. `$PORT` is the first of three free ports. */
+async function launch(context: TestContext, cwd: string, command: string) {
+  const env = { ...process.env, PORT: String(await freePorts(3)), npm_config_update_notifier: 'false' }
+  const child = spawn('sh', ['-c', command], { cwd, env, detached: true })
+  let output = ''
+  let isClosed = false
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
+  child.once('close', () => (isClosed = true))
+  const signalGroup = (signal: NodeJS.Signals): void => void process.kill(-child.pid!, signal)
+  context.after(() => isClosed || signalGroup('SIGKILL'))
+  const until = async (what: string, condition: () => boolean): Promise<string> => {
+    await eventually(() => `${what}:\n${output}`, condition, DEADLINE_MS)
+    return output
+  }
+  return {
+    child,
+    signalGroup,
+    printed: (pattern: RegExp) => until(`the output matches ${pattern}`, () => pattern.test(output)),
+    /** The supervisor holds the output pipes until it exits, which it does after its nodes. */
+    ended: () => until('all processes exit', () => isClosed),
+  }
+}
+
+const NPM_START = 'npm start -- --port $PORT'
+
+function assertDrained(output: string): void {
+  for (const node of [1, 2, 3]) assert.match(output, new RegExp(`^\\[node-${node}\\].*shutting down`, 'm'))
+  assert.doesNotMatch(output, /did not stop cleanly/)
+}
+
+test('the nodes run as long as npm does', async (suite) => {
+  const directory = copyOfSources()
+  suite.after(() => rmSync(directory, { recursive: true }))
+
+  for (const signal of ['SIGTERM', 'SIGHUP', 'SIGKILL'] as const)
+    await suite.test(`${signal} to npm drains all nodes`, async (context) => {
+      const npm = await launch(context, directory, `exec ${NPM_START}`)
+      await npm.printed(READY)
+      npm.child.kill(signal)
+      assertDrained(await npm.ended())
+    })
+
+  await suite.test('Ctrl-C drains all nodes', async (context) => {
+    const npm = await launch(context, directory, `exec ${NPM_START}`)
+    await npm.printed(READY)
+    npm.signalGroup('SIGINT')
+    assertDrained(await npm.ended())
+  })
+
+  await suite.test('SIGTERM to npm stops nodes that are starting', async (context) => {
+    const npm = await launch(context, directory, `exec ${NPM_START}`)
+    await npm.printed(/\[node-1\]/)
+    npm.child.kill('SIGTERM')
+    await npm.ended()
+  })
+
+  for (const command of ['npm start --', 'node src/packaging/start.mjs', 'node dist/src/main.js mesh'])
+    await suite.test(`nohup ${command} outlives its shell`, async (context) => {
+      const shell = await launch(context, directory, `nohup ${command} --port $PORT & read line`)
+      await shell.printed(/\[node-1\]/)
+      shell.child.stdin.end()
+      await once(shell.child, 'exit')
+      assert.doesNotMatch(await shell.printed(READY), /npm has exited|shutting down/)
+      shell.signalGroup('SIGTERM')
+      await shell.ended()
+    })
+
+  for (const [when, script] of [
+    ['before the start script runs', 'start.mjs'],
+    ['during the compilation', 'bundle.mjs'],
+  ])
+    await suite.test(`no node starts after SIGTERM to npm ${when}`, async (context) => {
+      // Holds the script at its start until the test deletes the file `held`.
+      const hold = join(directory, 'hold.cjs')
+      writeFileSync(
+        hold,
+        `if (process.argv[1]?.endsWith('${script}')) {
+          const fs = require('node:fs')
+          fs.writeSync(1, 'held')
+          while (fs.existsSync('held')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
+        }`,
+      )
+      writeFileSync(join(directory, 'held'), '')
+      if (script === 'bundle.mjs') rmSync(join(directory, 'dist/compiled-from'))
+      const npm = await launch(context, directory, `exec env NODE_OPTIONS='-r "${hold}"' ${NPM_START}`)
+      await npm.printed(/held/)
+      npm.child.kill('SIGTERM')
+      await once(npm.child, 'exit')
+      rmSync(join(directory, 'held'))
+      assert.doesNotMatch(await npm.ended(), /\[node-/)
+    })
 })
