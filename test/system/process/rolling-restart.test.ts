@@ -3,10 +3,12 @@
  * counts its acknowledged increments, and the counter must match.
  */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
+import { promisify } from 'node:util'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { HTTP_OFFSET } from '../../../src/config/ports.ts'
@@ -21,6 +23,7 @@ import {
   until as untilReply,
   withMesh,
 } from '../../support/mesh-processes.ts'
+import { nodeCommand } from '../../support/our-node.ts'
 import { get, hypercache, until } from '../management/operator.ts'
 
 const LOOPS = 20
@@ -94,10 +97,10 @@ const KEPT: readonly (readonly [write: string, read: string])[] = [
   ['FUNCTION|LOAD|#!lua name=l\nredis.register_function("f", function() return 7 end)', 'FCALL|f|0'],
 ]
 
-/** Sends the writes or the reads of KEPT, and returns the replies. An error reply is thrown. */
-async function sendKept(mesh: MeshProcesses, column: 0 | 1): Promise<unknown[]> {
+/** Sends the writes or the reads of `rows`, and returns the replies. An error reply is thrown. */
+async function sendKept(mesh: MeshProcesses, column: 0 | 1, rows = KEPT): Promise<unknown[]> {
   const client = await createClient({ url: `redis://127.0.0.1:${mesh.at(0).port}` }).connect()
-  return Promise.all(KEPT.map((row) => client.sendCommand(row[column].split('|')))).finally(() =>
+  return Promise.all(rows.map((row) => client.sendCommand(row[column].split('|')))).finally(() =>
     client.destroy(),
   )
 }
@@ -134,8 +137,21 @@ async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProto
   await mesh.formed(3)
 }
 
-/** Only the upgrade from this release needs a full stop and start. Later ones promise a rolling upgrade. */
+/** Starts one node per data directory. `program` is called at each start, so a restart can change the release. */
+function startPersistent(paths: readonly string[], program: () => string[]): Promise<MeshProcesses> {
+  const place: NodeLocation = {
+    host: '127.0.0.1',
+    launch: (command, argv) => [command, [...program(), ...argv.slice(argv.indexOf('start'))]],
+  }
+  const flags = ['--appendonly', 'yes', '--mesh-secret', 'the secret of this upgrade']
+  const disks = paths.map((path) => ['--dir', path])
+  return MeshProcesses.start(paths.length, flags, disks, {}, () => place)
+}
+
+/** The current build still converts the data directories of this release, after a full stop. */
 const FIRST_RELEASE = '0.1.0'
+/** Only export and import are promised from this release. Later ones promise a rolling upgrade. */
+const MIGRATED_RELEASE = '0.2.0'
 
 async function upgradeFrom(release: string, context: TestContext): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'hypercache-upgrade-'))
@@ -144,16 +160,8 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
   context.diagnostic(`the upgrade begins at ${commit}, with peer protocol ${oldProtocol}`)
   const oldProgram = compileCommit(commit, join(directory, 'release'))
   let startsOldProgram = true
-  const place: NodeLocation = {
-    host: '127.0.0.1',
-    launch: (command, argv) => [
-      command,
-      startsOldProgram ? [oldProgram, ...argv.slice(argv.indexOf('start'))] : [...argv],
-    ],
-  }
-  const flags = ['--appendonly', 'yes', '--mesh-secret', 'the secret of this upgrade']
-  const disks = ['1', '2', '3'].map((name) => ['--dir', join(directory, name)])
-  const mesh = await MeshProcesses.start(3, flags, disks, {}, () => place)
+  const paths = ['1', '2', '3'].map((name) => join(directory, name))
+  const mesh = await startPersistent(paths, () => (startsOldProgram ? [oldProgram] : nodeCommand()))
   context.after(() => mesh.kill().then(() => rmSync(directory, { recursive: true })))
   await sendKept(mesh, 0)
   const kept = await sendKept(mesh, 1)
@@ -172,12 +180,8 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
   await untilReply(mesh.at(0), ['GET', 'logged'], ({ value }) => value === 'after the snapshot')
   // A node that cannot read its files refills from the others, which would hide a change of the format.
   for (const { server } of mesh.members) assert.match(server.output, /data loaded from disk.*"keys":[1-9]/)
-  for (const [, path] of disks)
-    assert.doesNotMatch(readdirSync(join(path!, 'appendonlydir')).join(), /damaged/)
-  await eventually(
-    'no file has the token in plain text',
-    () => !disks.some(([, path]) => hasPlainToken(path!)),
-  )
+  for (const path of paths) assert.doesNotMatch(readdirSync(join(path, 'appendonlydir')).join(), /damaged/)
+  await eventually('no file has the token in plain text', () => !paths.some(hasPlainToken))
   if (isRolling) return
 
   await underLoad(mesh, () => restartAll(mesh))
@@ -187,9 +191,49 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
 }
 
 for (const release of new Set([FIRST_RELEASE, lastRelease()]))
-  test(`a persistent mesh is upgraded from ${release}`, { timeout: 400_000 }, (context) =>
-    upgradeFrom(release, context),
+  if (release !== MIGRATED_RELEASE)
+    test(`a persistent mesh is upgraded from ${release}`, { timeout: 400_000 }, (context) =>
+      upgradeFrom(release, context),
+    )
+
+test(`an export of ${MIGRATED_RELEASE} is imported, and survives a rolling restart`, {
+  timeout: 400_000,
+}, async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-migration-'))
+  const meshes: MeshProcesses[] = []
+  context.after(async () => {
+    await Promise.all(meshes.map((mesh) => mesh.kill()))
+    rmSync(directory, { recursive: true })
+  })
+  const start = async (name: string, program: string[]): Promise<MeshProcesses> => {
+    const paths = [1, 2, 3].map((node) => join(directory, `${name}-${node}`))
+    const mesh = await startPersistent(paths, () => program)
+    meshes.push(mesh)
+    return mesh
+  }
+  const file = join(directory, 'export.rdb')
+  const transfer = (program: string[], command: string, mesh: MeshProcesses) =>
+    promisify(execFile)(process.execPath, [...program, command, file, `--port=${mesh.at(0).port}`])
+
+  const oldProgram = [compileCommit(releaseCommit(MIGRATED_RELEASE), join(directory, 'release'))]
+  const oldMesh = await start('old', oldProgram)
+  await sendKept(oldMesh, 0)
+  const kept = await sendKept(oldMesh, 1)
+  await transfer(oldProgram, 'export', oldMesh)
+  await oldMesh.kill()
+
+  const mesh = await start('new', nodeCommand())
+  // An export has no users or settings, so the guide tells the operator to apply them again.
+  await sendKept(
+    mesh,
+    0,
+    KEPT.filter(([write]) => /^(?:ACL|CONFIG)\|/.test(write)),
   )
+  await transfer(nodeCommand(), 'import', mesh)
+  assert.deepEqual(await sendKept(mesh, 1), kept)
+  await underLoad(mesh, () => restartAll(mesh))
+  assert.deepEqual(await sendKept(mesh, 1), kept)
+})
 
 test(
   'the replication factor goes from 3 to 5 and back under load, and survives a rolling restart',
