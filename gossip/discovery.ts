@@ -4,8 +4,6 @@
  *
  * Members reply with their mesh state and other nodes reply that they have none. A node therefore learns quickly
  * whether a mesh exists, and seeds that start together need not wait for a timeout.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { expireRemovals, limitRemovals, type Removals, removalOf } from './agreement/merge.ts'
 import type { MeshState, StateMember } from './agreement/mesh-state.ts'

@@ -1,7 +1,7 @@
 /**
  * One generation of the local node, with its own SWIM instance, membership agreement and split-brain resolver.
  *
- * A node that was downed or removed can rejoin only as a new member with a higher generation number (`birth`), so these
+ * A node that was downed or removed can rejoin only as a new member with a higher generation number, so these
  * components and all their state are discarded when the generation ends. Information flows from SWIM to the agreement
  * and on to the resolver. Removals flow back.
  */

@@ -1,10 +1,10 @@
 /**
  * Defines the member record and how two records of the same member are ordered.
  *
- * `id` identifies a node permanently. `birth` is its generation number, which increases on every restart or rejoin.
- * `incarnation` counts the reports of its failure that it has refuted within that generation. Only the member itself
- * increases these two, so the higher pair is always newer. Liveness (whether others can reach it) and status (its
- * lifecycle stage in the agreed state) are tracked separately.
+ * `id` identifies a node permanently. `birth` increases on every restart or rejoin. `incarnation` counts the reports of
+ * its failure that it has refuted within that generation. Only the member itself increases these two, so the higher
+ * pair is always newer. Liveness (whether others can reach it) and status (its lifecycle stage in the agreed state) are
+ * tracked separately.
  */
 import type { Address } from './ports.ts'
 

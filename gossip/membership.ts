@@ -7,8 +7,6 @@
  *
  * A node that an operator has reset or forgotten is DETACHED: it holds a placeholder generation that never starts, so it knows
  * no peers, and it ignores everything except invitations (invitations.ts).
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 
 import { EMPTY_STATE, latestBirthOf, limitRemovals, removalTimeMs } from './agreement/merge.ts'

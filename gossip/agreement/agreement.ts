@@ -5,8 +5,6 @@
  * transition computed by pure functions. Events are derived by diffing the two states. Once a second the node updates
  * its row of the reachability table, runs the leader actions if it is the leader, and gossips its version to a peer.
  * Liveness and split-brain decisions are supplied by generation.ts.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { memberDc } from '../datacenter.ts'
 import { compareAddresses, type MemberRecord } from '../member.ts'

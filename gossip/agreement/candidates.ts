@@ -1,8 +1,6 @@
 /**
  * Tracks live nodes that are not yet members. Only the latest generation of each id is kept, and it is dropped once it
  * is admitted or recorded as removed.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { MemberRecord } from '../member.ts'
 import type { AgreementCounters } from './counters.ts'

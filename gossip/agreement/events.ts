@@ -3,8 +3,6 @@
  *
  * Diffing ensures that no change is missed, and a node that was disconnected catches up in one step. Downing and
  * removal of the local node have dedicated events, because the application must act on them.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { statusRank } from './lifecycle.ts'
 import type { MemberStatus, MeshState, StateMember } from './mesh-state.ts'

@@ -6,8 +6,6 @@
  * (tombstone), and duplicate up numbers are reassigned. Admitting a node needs no convergence, because a new id cannot
  * conflict with anything. A returning node waits until its previous generation, or the previous member at its address,
  * has been removed.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { memberDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'

@@ -4,8 +4,6 @@
  * Statuses, generations, reachability rows and removal records all grow monotonically. The merge is their least upper
  * bound, so it is commutative, associative and idempotent, and a stale peer cannot undo anything. A partial state
  * merges like a full one, provided it contains the members it references.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 
 import type { GenerationId } from '../member.ts'

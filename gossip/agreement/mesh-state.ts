@@ -4,8 +4,6 @@
  * The state is an immutable value versioned by a vector clock. Changes are pure functions, so nodes that have merged
  * the same values hold the same state. SWIM liveness is excluded because it is local to each node. Reachability
  * observations are included because all nodes must reach the same split-brain decision.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { Address } from '../ports.ts'
 

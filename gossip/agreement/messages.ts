@@ -3,8 +3,6 @@
  *
  * A status message carries two digests and is sent periodically. All other messages follow from it, and only if the
  * digests differ. Only list lengths are validated here. List contents are validated during decoding.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import {
   type FieldCheck,

@@ -4,8 +4,6 @@
  * Decoding returns undefined for any invalid content, such as a duplicate id, a reachability row about an unknown
  * member or an out-of-range number, so every decoded state is safe to merge. A partial state includes every member its
  * rows reference, so it can be merged on its own.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { isAddress, isCount, isFlag, isId, isRoles, isU32 } from '../messages.ts'
 import { STATUSES, statusRank } from './lifecycle.ts'

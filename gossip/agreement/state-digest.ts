@@ -5,8 +5,6 @@
  * members, settings, reachability and the vector clock, and so detects different members even under equal clocks. It
  * excludes the tombstones of removed members and the set of members that have seen the state. Each collection's digest
  * is cached for the lifetime of the collection.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { MeshState, ReachabilityRecord, StateMember, VectorClock } from './mesh-state.ts'
 

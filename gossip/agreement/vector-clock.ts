@@ -3,8 +3,6 @@
  *
  * Each member counts its own changes, and versions are compared entry by entry. Entries are keyed by id and generation,
  * so a restarted node's changes are never confused with those it made before the restart.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { GenerationId } from '../member.ts'
 import type { VectorClock } from './mesh-state.ts'

@@ -4,8 +4,6 @@
  * Every node sends heartbeats on its own channel and records each peer's last heartbeat using the local clock, never
  * the sender's. After each send, a scan demotes silent peers one stage at a time, so the events arrive in order even
  * after a long pause. A heartbeat makes a peer alive again. No probes or agreement are needed.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { type HasRoles, heartbeatIntervalFor, isSameDc } from '../datacenter.ts'
 import { EventBus, type MembershipEvent, type MembershipEventType, type Subscription } from '../events.ts'

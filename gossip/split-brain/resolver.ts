@@ -11,8 +11,7 @@
  * that depends on lagging members (which seem reachable but have not seen the current version) waits until they reply
  * or are reported unreachable. The resolver only returns ids. The caller downs them.
  *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins. Pekko (the Apache fork of
- * Akka) and atomr are the actor frameworks whose cluster rules this library follows.
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import { assertionFailed } from '../assertion.ts'
 import { Absences } from './connected-majority.ts'

@@ -6,8 +6,7 @@
  * from the first change, covers partitions that never stabilize. atomr uses only the time since the partition was first
  * seen.
  *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins. Pekko (the Apache fork of
- * Akka) and atomr are the actor frameworks whose cluster rules this library follows.
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import { memberDc } from '../datacenter.ts'
 import { isPartitioned } from './decide.ts'

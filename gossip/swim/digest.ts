@@ -4,8 +4,6 @@
  * Each member that is not dead or left adds a hash of (id, birth, incarnation) to its bucket. The sums are
  * order-independent and updated incrementally. Only the records of differing buckets are exchanged. A collision has a
  * probability of about 1 in 4 billion and lasts only until the bucket's next change.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 
 export const BUCKET_COUNT = 64

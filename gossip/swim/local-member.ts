@@ -5,8 +5,6 @@
  * generation of this node, we move to a higher one. The refutation is broadcast and also sent directly to the rumor's
  * sender. Two processes with the same id must not outbid each other forever, so the higher generation wins, then the
  * lower address. The loser stops announcing itself and notifies the application.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { assertionFailed } from '../assertion.ts'
 import { compareAddresses, type MemberRecord } from '../member.ts'

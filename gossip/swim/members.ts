@@ -4,8 +4,6 @@
  * As in SWIM 4.3, peers are kept in a shuffled array that is traversed in order, so each is probed once per round. New
  * members are inserted at a random position. Random selection samples the same array, which avoids scanning the whole
  * list.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { assertionFailed } from '../assertion.ts'
 import type { Liveness, MemberRecord } from '../member.ts'

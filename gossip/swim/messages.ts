@@ -3,8 +3,6 @@
  *
  * The sender is identified by the packet rather than the message, so a node can make claims for another only through
  * gossip. A `dead` message whose accuser is its subject means that the member left.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { MemberRecord } from '../member.ts'
 import {

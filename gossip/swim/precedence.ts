@@ -3,8 +3,6 @@
  *
  * The higher (birth, incarnation) is newer. On a tie the worse liveness wins, since only the member itself can refute
  * it, by raising its incarnation. This is a total order, so members that receive the same updates reach the same view.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { Liveness } from '../member.ts'
 

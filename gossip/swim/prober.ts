@@ -5,8 +5,6 @@
  * relays and a stream ping are sent in parallel. The probe fails at the end of the interval, scaled by the local health
  * score at its start. A suspect receives the suspicion along with the ping so that it can refute immediately (buddy
  * system). Members unreachable by datagram are pinged by stream first.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { isSameDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'

@@ -6,8 +6,6 @@
  * missing or has stale. Joining is the same exchange with a seed. A death learned this way is only a suspicion, because
  * the other list may be stale, and does not count as a confirmation. Large meshes sync less often, except that a node
  * that received updates syncs again on the next interval.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { Message, Sender } from '../messages.ts'
 import type { Address } from '../ports.ts'

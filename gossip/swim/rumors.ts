@@ -3,8 +3,6 @@
  *
  * All updates pass through here, whether from gossip, push/pull or local probes. An update that takes precedence is
  * rebroadcast and any other is dropped, so gossip terminates. Updates about the local node go to `LocalMember`.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { assertionFailed } from '../assertion.ts'
 import { compareRecordVersions, type MemberRecord } from '../member.ts'

@@ -3,8 +3,6 @@
  *
  * The components (prober, relays, gossiper, push/pull, rumors, local member) share one context. This class owns their
  * timers and dispatches messages, which the codec has already validated. An instance cannot be restarted after `stop`.
- *
- * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { MemberRecord } from '../member.ts'
 import { isAddress, isMeta, isRoles, type Message, type Sender } from '../messages.ts'

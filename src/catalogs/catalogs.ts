@@ -1,8 +1,7 @@
 /**
- * Keeps this node's catalogs (last-writer-wins maps of scripts, users or settings; see scripting/catalog.ts) in sync
- * with its peers, and reports whether a change has reached a majority. Each component registers its catalog in its
- * constructor, with its own message type (verb). Edge nodes, which only forward requests and store no keys, get the
- * catalogs too.
+ * Keeps this node's catalogs in sync with its peers, and reports whether a change has reached a majority. Each
+ * component registers its catalog in its constructor, with its own message type (verb). Edge nodes get the catalogs
+ * too.
  */
 
 import type { MeshServices } from '../membership/services.ts'

@@ -6,8 +6,7 @@
  * find it.
  *
  * RULES. When a data node gets an override, it records a hash of its configured value. The record is an entry in the
- * same catalog (replicated map) as the override, so a node with a disk finds it there, and one without gets it back
- * from its peers.
+ * same catalog as the override, so a node with a disk finds it there, and one without gets it back from its peers.
  *   1. If the configured value differs from the record, the node ignores this override from now on. Removing the
  *      directive from the configuration is a change too. A new CONFIG SET has a new version, and wins again.
  *   2. A node also ignores the override if another node has changed to the value that this node has configured. That

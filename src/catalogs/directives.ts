@@ -1,8 +1,8 @@
 /**
- * Replicates CONFIG SET to all nodes. The values are stored in a catalog (a replicated map), so they are synced on
- * every new link before any data, and the last writer wins. The catalog holds only directives changed by CONFIG SET. A
- * node uses its own configuration for the others, and for any that were reconfigured since (config-precedence.ts).
- * There are two kinds of entries:
+ * Replicates CONFIG SET to all nodes. The values are stored in a catalog, so they are synced on every new link before
+ * any data, and the last writer wins. The catalog holds only directives changed by CONFIG SET. A node uses its own
+ * configuration for the others, and for any that were reconfigured since (config-precedence.ts). There are two kinds of
+ * entries:
  *
  *   DIRECTIVE           the CONFIG SET value (the override)
  *   DIRECTIVE NODE-ID   the record of what that node has configured

@@ -1,7 +1,7 @@
 /**
  * Makes SCRIPT and FUNCTION apply to the whole mesh: loaded scripts and libraries are replicated to every node in
- * catalogs (last-writer-wins maps), and KILL and STATS locate the node that is running a long script. A script's writes
- * are replicated like those of any command. A runaway script is rolled back and then refused by all nodes.
+ * catalogs, and KILL and STATS locate the node that is running a long script. A script's writes are replicated like
+ * those of any command. A runaway script is rolled back and then refused by all nodes.
  */
 
 import { Args } from '../../resp/index.ts'

@@ -1,7 +1,7 @@
 /**
  * The execution context passed to command handlers. The executor reuses one instance per node to avoid per-command
- * allocation. Handlers read `args`, modify the keyspace (`space`), write `reply` and record `effects`, the changes to
- * replicate. They never deal with sockets, peers or promises. A `ref` is the integer handle of a stored entry.
+ * allocation. Handlers read `args`, modify the keyspace (`space`), write `reply` and record `effects`. They never deal
+ * with sockets, peers or promises. A `ref` is the integer handle of a stored entry.
  */
 
 import { Args, type ReplyWriter } from '../../resp/index.ts'

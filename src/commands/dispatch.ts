@@ -1,7 +1,6 @@
 /**
  * The entry point for every request: looks up the command, validates the request, then runs, queues, parks or rejects
- * it. Checks run in the same order as in Redis so that the same error takes precedence. A turn is the batch of requests
- * that one connection executes before it flushes its replies.
+ * it. Checks run in the same order as in Redis so that the same error takes precedence.
  */
 
 import { type Args, ERROR_PREFIX } from '../../resp/index.ts'

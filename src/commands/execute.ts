@@ -1,7 +1,7 @@
 /**
  * Executes one command for a session and does the surrounding bookkeeping: statistics, slow log, error counts, reply
- * limit, memory budget and effects (the changes to replicate; a "self" effect is the request itself). The only other
- * callers of command handlers are replay.ts and scratch-store.ts.
+ * limit, memory budget and effects (a "self" effect is the request itself). The only other callers of command handlers
+ * are replay.ts and scratch-store.ts.
  *
  * Cheap constant-time commands are timed in batches (two clock reads for a whole pipeline of SETs). All others are
  * timed individually for the slow log and latency monitor. Short calls inside scripts are sampled.

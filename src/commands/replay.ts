@@ -1,7 +1,6 @@
 /**
- * Applies effects (replicated changes to one key, from a base version to a new one; see effect-log.ts) to a store,
- * reproducing the values, versions and expiries of the store that recorded them. conflict-rule.ts decides whether an
- * effect may be applied. Outcomes:
+ * Applies effects (effect-log.ts) to a store, reproducing the values, versions and expiries of the store that recorded
+ * them. conflict-rule.ts decides whether an effect may be applied. Outcomes:
  *
  *   applied         applied now or previously
  *   base-mismatch   not applied; `refusal` says whether the base version is missing or the local version is newer

@@ -13,9 +13,9 @@
  *    calls `reserve` before its first change. If the budget is exceeded, `reserve` throws and the executor replies with
  *    an error.
  * 4. A transaction or script is one request. Before each of its commands, the executor measures usage so far as the
- *    largest of: store growth, effects (change records awaiting replication), and output (published messages and
- *    replies that rule 2 could not abort). Once one write is refused, so are all later ones, and a mesh rolls the
- *    request back if that is safe (scripting/runaway-script.ts).
+ *    largest of: store growth, effects awaiting replication, and output (published messages and replies that rule 2
+ *    could not abort). Once one write is refused, so are all later ones, and a mesh rolls the request back if that is
+ *    safe (scripting/runaway-script.ts).
  * 5. Requests forwarded in one frame run back to back, with no flush in between. Once their replies exceed the same
  *    limit, or their effects half of it, the frame's remaining writes get -TRYAGAIN (dispatch.ts).
  * 6. Only the primary enforces limits. Replicas and log replay have none and build no replies (replay.ts).

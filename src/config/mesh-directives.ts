@@ -1,9 +1,6 @@
 /**
  * Directives for node identity, peer addresses, replication, consistency levels and rebalancing. Most do not exist in
  * Redis, and most are fixed at startup.
- *
- * An edge node stores no data and only forwards requests. An edge key is a restricted substitute for the mesh-secret,
- * which limits such a node to the permissions of one ACL user.
  */
 import { type Directive, INT_MAX } from './directive.ts'
 import { GROUP_PATTERN, PATTERNS_MAX, PRESETS, PRESETS_KEYWORD } from './key-groups.ts'

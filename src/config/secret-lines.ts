@@ -4,8 +4,7 @@
  *
  *   edge:<key id>:<64 hex digits>:<ACL user>
  *
- * An edge key is a restricted credential for an edge node (one that stores no data and only forwards requests). It
- * limits that node to the permissions of one ACL user.
+ * An edge key is a restricted credential for an edge node. It limits that node to the permissions of one ACL user.
  */
 export interface EdgeKeyText {
   readonly id: string

@@ -94,10 +94,7 @@ export interface HolderPresence {
   readonly ended: ReadonlyMap<string, RemovedMember>
 }
 
-/**
- * True if the holder has handed off its data, or an operator has abandoned it. `birth` is a node's generation number,
- * which increases on each restart.
- */
+/** True if the holder has handed off its data, or an operator has abandoned it. */
 export function isReleased({ birth }: Holder, ended: Omit<RemovedMember, 'id'> | undefined): boolean {
   return ended !== undefined && ended.birth >= birth && (ended.hasLeft || ended.address === '')
 }

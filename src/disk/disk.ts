@@ -6,8 +6,8 @@
  *
  * Verification comes first, so a node never partially loads a damaged disk.
  *
- * The log holds effects (per-key change records) and sections (other state, such as the catalogs: replicated maps of
- * scripts, functions and users). The manifest's `roll` is the persisted membership. `pause` is on during a long script.
+ * The log holds effects and sections. The manifest's `roll` is the persisted membership. `pause` is on during a long
+ * script.
  */
 import type { Replay } from '../commands/replay.ts'
 import type { Clock } from '../scheduling/clock.ts'

@@ -11,7 +11,7 @@ import { hashBytes } from '../store/xxhash.ts'
 import { type DataDirectory, DiskFailure, unlessOutOfDescriptors } from './data-directory.ts'
 import type { Roster } from './roster.ts'
 
-/** Format version of all files in the directory, including the encoding of change records and full entries. */
+/** Format version of all files in the directory, including the encoding of effects and full entries. */
 const FORMAT = 2
 /**
  * The format of 0.1.0, a subset of the current one. Startup saves the manifest before appending any record, which

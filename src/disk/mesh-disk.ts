@@ -1,7 +1,6 @@
 /**
  * Integrates persistence with the mesh. Maintains the roster, the membership stored in the manifest (as `roll`) for
- * cold-start-recovery.ts. It lists the holders: the nodes whose disks may have data, each with its generation number
- * (`birth`).
+ * cold-start-recovery.ts. It lists the holders: the nodes whose disks may have data, each with its generation number.
  *
  * Also holds back frames that depend on state which is not synced yet. A held frame blocks the later frames on its
  * link, which to the protocols looks like a slow network. Replicated writes are not held, so that all owners sync in

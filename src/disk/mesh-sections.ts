@@ -73,11 +73,10 @@ export function termsSection(deps: TermsDeps): Section {
 type StoredTail = Pick<Tail, 'term' | 'committed' | 'last'>
 
 /**
- * Persists the tails: the uncommitted writes of multi-key commands, which are kept or rolled back as a unit. Without
- * them a node would mistake part of an uncommitted transaction for committed keys (docs/internals/atomic-writes.md). A
- * tail's keys are not listed: they are those with its term and a version in (`committed`, `last`]. Its scope is one
- * slot, or all slots in single-primary mode. The served term is the highest term in which a primary is known to have
- * served that scope.
+ * Persists the tails. Without them a node would mistake part of an uncommitted transaction for committed keys
+ * (docs/internals/atomic-writes.md). A tail's keys are not listed: they are those with its term and a version in
+ * (`committed`, `last`]. Its scope is one slot, or all slots in single-primary mode. The served term is the highest
+ * term in which a primary is known to have served that scope.
  *
  *   { u16 scope | u32 served term | f64 last; 0: no tail | f64 committed }*
  */
@@ -120,7 +119,7 @@ export function tailsSection({ marker, tails }: AtomicWrites, space: Keyspace): 
   }
 }
 
-/** Builds a placeholder change record for each key in the tail, which needs only their names and versions. */
+/** Builds a placeholder effect for each key in the tail, which needs only their names and versions. */
 function writesOf(space: Keyspace, slots: Iterable<number>, { committed, last, term }: StoredTail) {
   const { index, tombstones } = space
   const out = new ByteWriter()

@@ -1,7 +1,7 @@
 /**
  * The operations in a record body, and their replay at startup.
  *
- *   an effect (a change to one key), in the replication format (store/effects/effect-log.ts); its first byte is below
+ *   an effect, in the replication format (store/effects/effect-log.ts); its first byte is below
  *   64
  *   FORGET     u8 database | u32 length | key
  *   DROP_SLOT  u16 slot

@@ -11,7 +11,6 @@ import { HOLDERS_MAX } from './roster.ts'
 
 export interface Owner {
   readonly id: string
-  /** The generation number, which increases each time the node restarts or rejoins. */
   readonly birth: number
 }
 

@@ -19,11 +19,9 @@ export interface Holder {
   readonly id: string
   readonly name: string
   readonly address: Address
-  /**
-   * `birth` is its last generation number as a member (it increases on restart). `upNumber` is its position in join
-   * order.
-   */
+  /** The last generation in which it was a member. */
   readonly birth: number
+  /** Its position in join order. */
   readonly upNumber: number
 }
 

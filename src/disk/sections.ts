@@ -78,7 +78,7 @@ export function expiriesSection(space: Keyspace, bytesMax: () => number): Sectio
 
 /**
  * The watermarks that replace purged tombstones. Without them, an old disk would resurrect deleted keys. A flush mark
- * is the version of a database's last FLUSHDB. A purge mark is a slot's tombstone garbage collection watermark.
+ * is the version of a database's last FLUSHDB.
  *
  *   f64 purged up to | u8 count | { f64 flush mark }* | { u16 slot | f64 version | u32 term of its purge mark }*
  */
@@ -121,10 +121,7 @@ export function removalsSection(space: Keyspace, tombstones: NonNullable<Keyspac
   }
 }
 
-/**
- * For catalogs (replicated last-writer-wins maps, such as users or scripts) whose entries are encoded differently on
- * disk.
- */
+/** For catalogs whose entries are encoded differently on disk. */
 export interface CatalogCodec {
   encode(entry: CatalogEntry): CatalogEntry
   /** Called for every stored entry, including superseded ones. */

@@ -44,10 +44,7 @@ const NEVER = Number.POSITIVE_INFINITY
 
 export class WriteAheadLog implements Journal, EffectRoute {
   syncsAlways = true
-  /**
-   * The destination of effects (per-key change records) while this node replicates to others. The log copies them from
-   * there.
-   */
+  /** The destination of effects while this node replicates to others. The log copies them from there. */
   route: EffectRoute | null = null
   /** True while a snapshot is scanning the keys. */
   isSnapshotScanning = false

@@ -115,7 +115,7 @@ async function untilReady(
   for (const { membership } of joiners) membership.mayBootstrap = true
 }
 
-/** Whether the node is ready and no slot is about to move to another of these nodes. Edge nodes (proxies) own no slots. */
+/** Whether the node is ready and no slot is about to move to another of these nodes. Edge nodes own no slots. */
 function isSettled({ peerStatuses, readiness, replication }: MeshNode, all: readonly MeshNode[]): boolean {
   return (
     readiness.isReady &&

@@ -1,6 +1,6 @@
 /**
- * Log messages about edge nodes, which store no data and only forward requests. Used by both edge and data nodes. A
- * pause is a period in which the process was suspended.
+ * Log messages about edge nodes. Used by both edge and data nodes. A pause is a period in which the process was
+ * suspended.
  */
 import { formatDuration, pluralize } from './operator-log.ts'
 

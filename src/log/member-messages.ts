@@ -4,7 +4,7 @@
  *
  * So thirty nodes starting, or half of them failing, takes a few lines, and an idle mesh logs nothing.
  *
- * `birth` is a node's generation number, which changes on restart. Events named `...-here` are about this node itself.
+ * Events named `...-here` are about this node itself.
  */
 import * as messages from './member-texts.ts'
 import { type MemberView, membersCount, type SeenNode } from './member-texts.ts'

@@ -42,7 +42,7 @@ export interface MemberView {
   readonly keysSent: number
 }
 
-/** Includes this node unless it is an edge node, which only forwards requests and is not a member. */
+/** Includes this node unless it is an edge node. */
 export function membersCount({ isEdge, others }: MemberView): number {
   return others.filter(({ state }) => state !== 'joining').length + (isEdge ? 0 : 1)
 }

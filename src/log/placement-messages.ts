@@ -1,9 +1,4 @@
-/**
- * Messages about a mesh's placement, shared by the log, the web page, `status` and `doctor`.
- *
- * The placement is `together` (single-primary mode) or `spread` (sharded mode). The phase `spreading` is the switch to
- * sharded mode, and `gathering` is the switch back.
- */
+/** Messages about a mesh's placement, shared by the log, the web page, `status` and `doctor`. */
 import { formatDuration, formatList } from './operator-log.ts'
 
 export interface PlacementFacts {

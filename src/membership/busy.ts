@@ -5,7 +5,7 @@
  *   event loop -> heartbeats -> watchdog thread -> busy notices -> peers
  *
  * Peers that receive busy notices neither suspect the node nor close its link, and they stop `pausableClock`, the clock
- * that request deadlines use. Each notice carries the sender's process generation number (`birth`).
+ * that request deadlines use. Each notice carries the sender's process generation number.
  *
  * A long script suspends the periodic ticks (`node.pause`) but not the event loop, so the loop itself notifies the
  * peers that the thread skips: those in the same process and those behind a custom transport. Starting a thread at that
@@ -99,8 +99,7 @@ export class MeshBusy {
 
   #liveGenerationOf(id: string): number | undefined {
     const { membership, peerStatuses } = this.#deps
-    // An edge node (a proxy that stores no data) does not gossip. The data node that relayed the notice checked
-    // liveness.
+    // An edge node does not gossip. The data node that relayed the notice checked liveness.
     if (this.#isEdge) return peerStatuses.get(id)?.record.birth
     const member = membership.generation.swim.get(id)
     return member === undefined || isGone(member.liveness) ? undefined : member.record.birth

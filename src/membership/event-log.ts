@@ -228,8 +228,8 @@ export class MeshEventLog implements OperatorLog {
       if (id === settings.id || status === 'down' || JOINING.has(status)) continue
       others.push({ id, birth, name: this.names.of(id), state: this.#stateOf(id, status) })
     }
-    // A restarted node (same id, new process generation in `birth`) is briefly not a member although it was not
-    // removed, so report it as joining. `mayHold` means that it is reachable and can accept replicated data.
+    // A restarted node (same id, new generation) is briefly not a member although it was not removed, so report it as
+    // joining. `mayHold` means that it is reachable and can accept replicated data.
     for (const { id, record } of peerStatuses.all()) {
       const status = members.get(id)?.status ?? 'down'
       const isJoining = (status === 'down' || JOINING.has(status)) && peerStatuses.mayHold(id)

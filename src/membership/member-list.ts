@@ -1,7 +1,6 @@
 /**
- * The member list that data nodes send to edge nodes (proxies that store no data and do not gossip), and the choice
- * between conflicting lists. A list is only a routing hint. A wrong one adds latency but cannot break consistency,
- * because each primary checks its own role.
+ * The member list that data nodes send to edge nodes, and the choice between conflicting lists. A list is only a
+ * routing hint. A wrong one adds latency but cannot break consistency, because each primary checks its own role.
  */
 import {
   areFields,
@@ -57,7 +56,7 @@ const CHECKS = {
   isExcluded: isFlag,
 } satisfies Record<keyof ListedMember, unknown>
 
-/** Encodes as JSON, so that later releases can add fields. The `birth` field is the member's process generation number. */
+/** Encodes as JSON, so that later releases can add fields. */
 export function encodeMembers(members: readonly ListedMember[]): Buffer {
   const plain = members.map((member) => ({ ...member, meta: Buffer.from(member.meta).toString('base64') }))
   return Buffer.from(JSON.stringify(plain))

@@ -2,8 +2,8 @@
  * Tracks mesh membership and this node's view of each peer, and derives the slot placement from them.
  *
  * Slot ownership depends only on the agreed membership, so it is the same on all nodes. The choice of primary depends
- * on this node's local view of its peers. The placement is either single-primary (`together`) or sharded (`spread`),
- * and its epoch advances with each switch between the two.
+ * on this node's local view of its peers. The placement is either single-primary or sharded, and its epoch advances
+ * with each switch between the two.
  */
 import {
   type Address,
@@ -70,7 +70,7 @@ export interface MembersCallbacks {
   markDataLost(id: string): boolean
   /** An operator has abandoned a node's data. Returns false if nothing depended on that node. */
   onForget(id: string): boolean
-  /** On an edge node (a proxy that stores no data): receives the epoch of the latest member list. */
+  /** On an edge node: receives the epoch of the latest member list. */
   onListedEpoch(epoch: Epoch): void
   /** Called before the placement is recomputed. May advance the epoch. */
   beforePlacement(): void
@@ -591,8 +591,8 @@ export class MeshMembers {
   ): Placement {
     const { self } = this.membership
     // A leaving member owns no slots: it hands off its data first. A restarted node does not inherit the slots of its
-    // previous process generation (`birth`) until it is readmitted. Otherwise both the nodes that removed it and those
-    // that missed the removal would count it.
+    // previous process generation until it is readmitted. Otherwise both the nodes that removed it and those that
+    // missed the removal would count it.
     const owning = [...this.agreed.values()].filter(({ birth, id, status }) => {
       return statuses.includes(status) && (id !== self.id || birth === self.birth) && !this.isExcluded(id)
     })

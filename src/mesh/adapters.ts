@@ -1,7 +1,7 @@
 /**
  * Connects a mesh node to the OS: opens its bus port (UDP gossip and TCP links on the same port number) and supplies
- * clocks, timers, DNS lookups and the split-brain lease. Edge nodes (proxies that store no data) open no port.
- * Callbacks are wrapped in `guard`, which passes their exceptions to the node's error handler.
+ * clocks, timers, DNS lookups and the split-brain lease. Edge nodes open no port. Callbacks are wrapped in `guard`,
+ * which passes their exceptions to the node's error handler.
  */
 
 import { randomBytes } from 'node:crypto'

@@ -69,8 +69,8 @@ function findValuesInResp(body: Buffer, from: number, onValue: OnValue): void {
 }
 
 /**
- * Scans a sequence of effects (replicated change records). Stops at the first bytes that are something else, such as
- * the metadata of uncommitted multi-key writes.
+ * Scans a sequence of effects. Stops at the first bytes that are something else, such as the metadata of uncommitted
+ * multi-key writes.
  */
 function findValuesInEffects(body: Buffer, onValue: OnValue): void {
   for (let at = 0; at + EFFECT_HEADER_BYTES <= body.length; ) {

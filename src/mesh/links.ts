@@ -1,6 +1,6 @@
 /**
- * Creates a node's link pool and dispatches link up and down events to its components. Data nodes and edge nodes
- * (proxies that store no data) have separate handlers.
+ * Creates a node's link pool and dispatches link up and down events to its components. Data nodes and edge nodes have
+ * separate handlers.
  */
 
 import type { MeshScripts } from '../catalogs/scripts.ts'

@@ -3,7 +3,7 @@
  * wires them together.
  *
  *   gossip -> peer statuses + agreed members -> placement -> slot roles -> router <- client requests
- *   effects (change records of commands) -> batches -> links -> replicas -> acknowledgments -> client replies
+ *   effects -> batches -> links -> replicas -> acknowledgments -> client replies
  *
  * A component receives only components that are already constructed, so the compiler rejects a wrong order. Calls in
  * the other direction go through the callbacks at the end of this file, which no constructor may invoke.
@@ -110,7 +110,7 @@ export class MeshNode {
   readonly busAddress: Address
   readonly datagrams: MeshDatagrams
   readonly members: MeshMembers
-  /** Set only on an edge node: a proxy that stores no data and is not a member. */
+  /** Set only on an edge node. */
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
   readonly otherMeshes: OtherMeshes

@@ -3,8 +3,7 @@
  * slot recovery for new primaries, hinted handoff, quorum reads, read repair, rebalancing, anti-entropy, and the
  * handlers for other owners' requests.
  *
- * Writes are replicated as batches of effects (per-key change records). A tail is the set of uncommitted writes of
- * multi-key commands, which is kept or rolled back as a unit; batches carry marks that describe it.
+ * Writes are replicated as batches of effects. Batches carry marks that describe the tail.
  */
 
 import type { Config, DirectiveName } from '../config/index.ts'

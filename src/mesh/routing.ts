@@ -1,7 +1,6 @@
 /**
  * Wires together the components that decide where requests run: the router, forwarding, parked and blocking requests,
- * and scatter-gather across nodes. A turn is one batch of pipelined requests from a connection. `edge` is set only on a
- * proxy node that stores no data.
+ * and scatter-gather across nodes. `edge` is set only on an edge node.
  */
 import type { Args } from '../../resp/index.ts'
 import { policyRules, shareOf } from '../config/index.ts'

@@ -6,10 +6,7 @@ import { DROP_REASONS } from '../log/dropped-packets.ts'
 import type { StatMetric } from '../session/mesh-interface.ts'
 import { labeledSamples, type Metric, singleSample } from './metric.ts'
 
-/**
- * Listed in output order. Names ending in `_total` are counters, and all others are gauges. Edge nodes are proxies that
- * store no data.
- */
+/** Listed in output order. Names ending in `_total` are counters, and all others are gauges. */
 export const metrics = {
   ready: { help: '1 when this node serves clients.' },
   nodes: { label: 'state', help: 'Nodes of the mesh as this node sees it.' },

@@ -73,7 +73,7 @@ export class Node {
   readonly table: CommandTable
   readonly executor: Executor
   readonly dispatch: Dispatch
-  /** Applies effects (replicated change records) from another node. */
+  /** Applies effects from another node. */
   readonly replay: Replay
   readonly eviction: Eviction
   readonly expiry: ExpiryCycle
@@ -359,9 +359,9 @@ export class Node {
 }
 
 /**
- * Handles the requests of one client connection, and notifies the components involved at the start and end of each turn
- * (the requests processed in one go). It is a class because per-connection object literals would have different V8
- * shapes, which would slow down property access on every request.
+ * Handles the requests of one client connection, and notifies the components involved at the start and end of each
+ * turn. It is a class because per-connection object literals would have different V8 shapes, which would slow down
+ * property access on every request.
  */
 class ClientHandler implements ConnectionHandler {
   readonly #session: Session

@@ -1,7 +1,6 @@
 /**
  * The placement epoch tracks a mesh's switches between single-primary and sharded mode (placement-switch.ts). Its
- * number increases monotonically and cycles through four phases: single-primary (`together`), switching to sharded
- * (`spreading`), sharded (`spread`), and switching back (`gathering`).
+ * number increases monotonically and cycles through the four phases.
  */
 export const PHASES = ['together', 'spreading', 'spread', 'gathering'] as const
 
@@ -25,10 +24,7 @@ export function isSealed({ number }: Epoch): boolean {
   return number % 2 === 1
 }
 
-/**
- * True if all slots share one tail: the uncommitted writes of multi-key commands, which are kept or rolled back as a
- * unit. During a switch, the preceding mode still applies.
- */
+/** True if all slots share one tail. During a switch, the preceding mode still applies. */
 export function hasAllSlotsTail({ number }: Epoch): boolean {
   return number % PHASES.length < PHASES.indexOf('spread')
 }

@@ -1,6 +1,6 @@
 /**
- * Dispatches all `hypercache` subcommands except `start`, `edge` and `exec`, such as starting a local mesh, querying a running mesh,
- * printing help, and generating a secret or an edge key (the credential of a proxy node that stores no data).
+ * Dispatches all `hypercache` subcommands except `start`, `edge` and `exec`, such as starting a local mesh, querying a
+ * running mesh, printing help, and generating a secret or an edge key.
  */
 
 import { CommanderError } from 'commander'

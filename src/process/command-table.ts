@@ -1,7 +1,6 @@
 /**
  * Declares the `hypercache` subcommands and their options. commander derives parsing, help and suggestions from these
- * declarations, and a test checks docs/reference/cli.md against them. An edge key is the credential of an edge node, a
- * proxy that stores no data.
+ * declarations, and a test checks docs/reference/cli.md against them.
  */
 import { findSpelling, suggestion } from '../config/directives.ts'
 import { helpText } from '../config/index.ts'

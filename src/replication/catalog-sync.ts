@@ -1,6 +1,5 @@
 /**
- * Synchronizes one catalog across all nodes. A catalog is a last-writer-wins map of loaded scripts, function libraries,
- * users or configuration directives.
+ * Synchronizes one catalog across all nodes.
  *
  * A node broadcasts its own changes immediately. To cover nodes that join or were offline, and senders that die
  * mid-broadcast, each node also compares digests with every peer that has not acknowledged its latest change. If they

@@ -3,8 +3,7 @@
  * (when the peer was last seen).
  *
  * Each node's gossip metadata announces its client address and whether it is ready. A newly started node stores the
- * writes it receives, but does not become a primary or vote until it has caught up. A member record's `birth` is its
- * process generation, which increases on restart.
+ * writes it receives, but does not become a primary or vote until it has caught up.
  */
 import type { MemberRecord } from '../../gossip/index.ts'
 import { areFingerprints } from '../config/index.ts'

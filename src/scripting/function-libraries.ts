@@ -1,11 +1,10 @@
 /**
  * Manages the libraries installed by FUNCTION LOAD. Methods return error replies as strings.
  *
- * The catalog, a last-writer-wins map replicated to all nodes, stores each library's source, its functions, and the
- * memory it retains after its code has run. A library replicated from another node can therefore be loaded lazily, when
- * one of its functions is called. All libraries together may retain half of `lua-memory-limit`, and a running script
- * gets whatever they do not use. Values that functions add later show up only in the heap size. If the heap grows too
- * much, all libraries are unloaded.
+ * The catalog stores each library's source, its functions, and the memory it retains after its code has run. A library
+ * replicated from another node can therefore be loaded lazily, when one of its functions is called. All libraries
+ * together may retain half of `lua-memory-limit`, and a running script gets whatever they do not use. Values that
+ * functions add later show up only in the heap size. If the heap grows too much, all libraries are unloaded.
  */
 import type { Log } from '../log/log.ts'
 import type { Collection, RegisteredFunction, ScriptLimits } from '../lua/redis/host.ts'

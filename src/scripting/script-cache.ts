@@ -1,10 +1,9 @@
 /**
  * Caches the scripts from EVAL and SCRIPT LOAD, indexed by SHA-1 and by source.
  *
- * Loaded scripts are stored in the catalog, a last-writer-wins map replicated to every node, and are kept until SCRIPT
- * FLUSH. Scripts seen only through EVAL are evictable, as in Redis 7.4, because applications that interpolate values
- * generate an unbounded number of them. A script from another node is compiled on first use. Methods return error
- * replies as strings.
+ * Loaded scripts are stored in the catalog, and are kept until SCRIPT FLUSH. Scripts seen only through EVAL are
+ * evictable, as in Redis 7.4, because applications that interpolate values generate an unbounded number of them. A
+ * script from another node is compiled on first use. Methods return error replies as strings.
  */
 import { createHash } from 'node:crypto'
 import type { Args } from '../../resp/index.ts'

@@ -133,7 +133,7 @@ export interface RepairState {
   }[]
 }
 
-/** A resource that can grow, with its current usage (`now`) and its limit (`most`). The names match the command output. */
+/** A resource that can grow, with its usage and its limit. The names match the command output. */
 export interface ResourceLimit {
   readonly name: string
   readonly now: number
@@ -315,10 +315,7 @@ export interface MeshInterface {
   leave(): string | undefined
   /** CLUSTER RESET. Calls `done` once, possibly synchronously: with an error reply, or when the node has left. */
   reset(done: (error: string | undefined) => void): void
-  /**
-   * Implements MESH PLACEMENT with a mode: `together` (single-primary), `spread` (sharded) or `auto`. May reply
-   * asynchronously, after querying the memory of the other nodes.
-   */
+  /** Implements MESH PLACEMENT with a mode. May reply asynchronously, after querying the memory of the other nodes. */
   setPlacement(session: Session, mode: PlacementMode, isForced: boolean): void
   /** Moves the primary role. Calls `done` once, possibly synchronously, when the target serves or the attempt has failed. */
   failover(request: FailoverRequest, done: (result: FailoverResult) => void): void

@@ -89,10 +89,7 @@ export interface RequestRouter {
   readonly hasWritten: boolean
   /** Stops tracking writes that no reply waits for (expiry, eviction, or an unblocked client that has disconnected). */
   forgetWritten(): void
-  /**
-   * Size of the changes recorded for replication in this turn (the requests that one connection runs before flushing
-   * its replies).
-   */
+  /** Size of the changes recorded for replication in this turn. */
   readonly turnEffectBytes: number
   onTurnStart(): void
   onTurnEnd(session: Session): void

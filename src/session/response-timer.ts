@@ -2,7 +2,7 @@
  * Measures one client's response times. In a pipeline only the last request is timed, since its reply is sent after all
  * the others. While that reply is pending, no other request from this client is timed.
  *
- * A turn is the run of requests that a connection executes in one go. If its last request is GET, SET or DEL:
+ * If its last request is GET, SET or DEL:
  * - with no reply pending, the time is recorded immediately
  * - with a reply pending, it is recorded when that reply is sent
  * - if the request itself is parked, the check is repeated after it has run

@@ -79,7 +79,7 @@ export interface ScriptPeers {
   refuse(script: Script): void
   /** Returns an error if a library change could not reach a majority of the nodes. */
   libraryChangeError(): string | undefined
-  /** Sends local changes to a catalog (the replicated map of scripts or libraries) to all peers. */
+  /** Sends local changes to a catalog to all peers. */
   share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void
   /** Passes a KILL or STATS request to all peers. If a peer runs a script, its reply replaces that of this node. */
   queryRunning(command: string, reply: PendingReply): void

@@ -1,7 +1,6 @@
 /**
  * Implements `MeshInterface` for a standalone node: one member that owns every slot. Values are read from the
- * configuration on each call. The placement is always `together` (single-primary mode), and its hash (`fingerprint`)
- * never changes.
+ * configuration on each call. The placement is always `together`, and its hash never changes.
  */
 import { specificHost } from '../config/bind.ts'
 import type { Config } from '../config/index.ts'

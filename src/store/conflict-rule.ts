@@ -1,9 +1,9 @@
 /**
- * Conflict resolution: decides whether to apply an effect (a replicated change), given the local state of its key. The
- * higher term wins, and within a term the higher version wins. The same rule applies to writes, hints, repair and slot
- * handoff, so arrival order never matters. As in Raft, the term identifies the election (claims.ts) of the primary that
- * created the version. An uncommitted write from a deposed primary therefore never beats a write from its successor,
- * regardless of clocks.
+ * Conflict resolution: decides whether to apply an effect, given the local state of its key. The higher term wins, and
+ * within a term the higher version wins. The same rule applies to writes, hints, repair and slot handoff, so arrival
+ * order never matters. As in Raft, the term identifies the election (claims.ts) of the primary that created the
+ * version. An uncommitted write from a deposed primary therefore never beats a write from its successor, regardless of
+ * clocks.
  *
  * Locally, a key has an entry, a tombstone, or nothing. An effect is older than that state, the same, or newer. A newer
  * effect `fits` if it is based on exactly the local version, and is otherwise a `mismatch`. The table below gives the

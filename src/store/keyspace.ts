@@ -3,9 +3,9 @@
  * access, stamps every change with a version and keeps the slot digests up to date.
  *
  * The caller sets `nowMs` once per command. Every modification must end with exactly one call to `changed`, `remove` or
- * `setExpiry`. These stamp the version and record the transition (`baseVersion` -> `newVersion`) for the effect, the
- * change record sent to replicas. A ref (an entry's address in the arena) is valid until the next call that may move or
- * remove its entry. Set `observer` to be notified of changes.
+ * `setExpiry`. These stamp the version and record the transition (`baseVersion` -> `newVersion`) for the effect. A ref
+ * (an entry's address in the arena) is valid until the next call that may move or remove its entry. Set `observer` to
+ * be notified of changes.
  */
 
 import { copyBytes } from '../../resp/index.ts'

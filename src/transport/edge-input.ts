@@ -1,6 +1,6 @@
 /**
- * Limits the total size of partial frames buffered from edge nodes (proxies that store no data). They are too numerous
- * to allow each a maximum-size frame.
+ * Limits the total size of partial frames buffered from edge nodes. They are too numerous to allow each a maximum-size
+ * frame.
  */
 import type { EdgePolicy } from './link-ports.ts'
 

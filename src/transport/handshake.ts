@@ -13,8 +13,8 @@
  *
  * The key-to-slot settings (`layout`) and the mesh identity are sent with the proofs, so only a peer that knows the
  * secret learns them. That identity is the mesh ID, how far the sender has joined (`stage`), and what it requires of a
- * node from another mesh (`demand`). An edge node (a proxy that stores no data) may use an edge key instead of the
- * secret: a derived key limited to one ACL user.
+ * node from another mesh (`demand`). An edge node may use an edge key instead of the secret: a derived key limited to
+ * one ACL user.
  */
 import { Buffer } from 'node:buffer'
 import { createHmac, timingSafeEqual } from 'node:crypto'

@@ -11,8 +11,8 @@ import { PROTOCOL, verbs } from './verbs.ts'
 
 /**
  * Refusals expected in normal operation. A node dialing its seeds may reach itself or, after a restart, the address of
- * its previous process. A mesh mismatch is logged elsewhere. Edge nodes (proxies that store no data) may dial a
- * restarted node before it can check their credentials (edge keys). A route may break between its offer and its use.
+ * its previous process. A mesh mismatch is logged elsewhere. Edge nodes may dial a restarted node before it can check
+ * their credentials. A route may break between its offer and its use.
  */
 const ROUTINE_REFUSALS = ['identity', 'mesh', 'starting', 'route']
 

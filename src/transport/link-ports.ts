@@ -39,7 +39,7 @@ export interface PeerIdentity {
   readonly linkSerial: number
   /** The peer reads trace contexts (mesh/tracing/). */
   readonly isTracing: boolean
-  /** True for an edge node: a proxy that stores no data. Its address may be unreachable or belong to another node. */
+  /** True for an edge node. Its address may be unreachable or belong to another node. */
   readonly isEdge: boolean
   /**
    * Set if the peer authenticated with an edge key, a credential limited to this ACL user's permissions. Undefined for

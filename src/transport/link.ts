@@ -593,8 +593,8 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /**
-   * Applies the frame size limit and ACL user check for edge nodes (proxies that store no data). Doing this only on
-   * ticks is safe, because handlers apply ACL changes immediately.
+   * Applies the frame size limit and ACL user check for edge nodes. Doing this only on ticks is safe, because handlers
+   * apply ACL changes immediately.
    */
   #applyEdgePolicy(): void {
     const { edgePolicy } = this.context

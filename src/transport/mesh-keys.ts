@@ -5,9 +5,9 @@
  *   secret --scrypt--> root --HKDF--> id | TLS PSK | handshake proof | datagrams | stored secrets
  *                        `---HKDF(user)--> edge key root --HKDF--> TLS PSK | handshake proof
  *
- * An edge key is a credential for an edge node (a proxy that stores no data), limited to one ACL user. Every derivation
- * is one-way: an edge key does not reveal the secret, the datagram keys or another user's key. Data nodes do not store
- * edge keys; they derive them on demand when an edge node connects.
+ * An edge key is a credential for an edge node, limited to one ACL user. Every derivation is one-way: an edge key does
+ * not reveal the secret, the datagram keys or another user's key. Data nodes do not store edge keys; they derive them
+ * on demand when an edge node connects.
  */
 import { Buffer } from 'node:buffer'
 import { createHash, hkdfSync } from 'node:crypto'

@@ -57,7 +57,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   id: string
   address: Address
   isMember: boolean
-  /** An edge node (a proxy that stores no data) is never dialed, and remains a peer only while it has a link. */
+  /** An edge node is never dialed, and remains a peer only while it has a link. */
   isEdge = false
   /**
    * The ACL user that the peer's credential is limited to, if any. Retained after the current link closes, because a

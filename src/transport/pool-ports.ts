@@ -39,7 +39,7 @@ export interface PoolLimits {
   readonly handshakes: ConnectionLimiterLimits
   /**
    * Peers outside the membership: nodes that want to join, and nodes that do not know yet that they were removed. Edge
-   * nodes (proxies that store no data) are limited separately.
+   * nodes are limited separately.
    */
   readonly nonMembersCountMax: number
   readonly edgesCountMax: number

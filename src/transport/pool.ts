@@ -3,8 +3,7 @@
  * Sending to an unreachable peer fails immediately.
  *
  * A node that dials in and completes the handshake also becomes a peer. If it is not a member, it is kept for a limited
- * time so that it can join. Edge nodes (proxies that store no data) are a separate category: they are known only by ID
- * and have their own limit.
+ * time so that it can join. Edge nodes are a separate category: they are known only by ID and have their own limit.
  */
 import type { Buffer } from 'node:buffer'
 import { type MeshIdentity, splitAddress } from '../../gossip/index.ts'

@@ -6,8 +6,8 @@
  * define it with an unused number and call `bind` once. The compiler checks senders and handlers against the same
  * definitions (verb-spec.ts).
  *
- * A `fingerprint` field is a hash of the sender's slot-to-node assignment. An edge node is a proxy that stores no data;
- * `isForEdgeKeys` marks the verbs allowed with its restricted credential.
+ * A `fingerprint` field is a hash of the sender's slot-to-node assignment. `isForEdgeKeys` marks the verbs allowed with
+ * an edge key.
  */
 import { linkVerbs } from './link-verbs.ts'
 import { routeVerbs } from './relay/route.ts'

@@ -1,6 +1,6 @@
 /**
- * This node's view of the mesh-wide ACL users. They are stored in a catalog (a replicated last-writer-wins map), like
- * functions and directives. A user's definition comes from the first of these sources that has it:
+ * This node's view of the mesh-wide ACL users. They are stored in a catalog, like functions and directives. A user's
+ * definition comes from the first of these sources that has it:
  *
  * 1. The user's own catalog entry, written by ACL SETUSER or ACL LOAD, or its tombstone if it was deleted.
  * 2. The catalog entry that holds all users from a file. Every node with users in its files writes this entry at

@@ -1,6 +1,6 @@
 /**
- * The SENTINEL subcommands that clients use to discover the primary. Any ready node serves any key, so each node returns
- * its own address regardless of the requested master name. In single-primary mode ('together'), nodes return the primary
+ * The SENTINEL subcommands that clients use to discover the primary. Any ready node serves any key, so each node
+ * returns its own address regardless of the requested master name. In single-primary mode, nodes return the primary
  * while it is ready, which avoids forwarding. A node that is not ready returns a peer that is. If it has no link to one
  * and cannot serve, it returns no master, and clients try the next address in their list.
  *

@@ -1,6 +1,6 @@
 /**
  * DBSIZE, FLUSHDB, FLUSHALL and SWAPDB. Every node runs them on its own keys. Only a flush or swap inside a transaction
- * or script is replicated, as per-key changes (effects) that the handler records (`effect: 'declared'`).
+ * or script is replicated, as effects that the handler records (`effect: 'declared'`).
  */
 
 import type { Args } from '../../../resp/index.ts'

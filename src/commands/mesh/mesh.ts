@@ -2,11 +2,6 @@
  * The MESH command, for features with no Redis Cluster equivalent: member status, key ownership, hints, limits and
  * per-connection consistency levels. Replies are meant to be human-readable, so they use maps with descriptive field
  * names.
- *
- * Terms in the replies:
- * - Placement is `together` (one primary for all keys; spare nodes are standbys) or `spread` (sharded).
- * - A key group is a pattern that maps related keys to one slot. The ring's fingerprint is a hash of the placement.
- * - In LIMITS, `now` is the usage, `most` the limit, `shed` how often it was hit, and `beyond` what happens then.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { placementText } from '../../log/placement-messages.ts'

@@ -1,6 +1,5 @@
 /**
- * FUNCTION and its subcommands, which manage function libraries across all nodes. Libraries are stored in a catalog: a
- * last-writer-wins map that is replicated to every node.
+ * FUNCTION and its subcommands, which manage function libraries across all nodes. Libraries are stored in a catalog.
  */
 
 import type { ReplyWriter } from '../../../resp/index.ts'

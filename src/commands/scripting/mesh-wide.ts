@@ -1,6 +1,6 @@
 /**
- * The parts of SCRIPT and FUNCTION that involve all nodes: propagating changes to a catalog (the replicated map of
- * scripts or libraries) and finding the node that is executing a long-running script.
+ * The parts of SCRIPT and FUNCTION that involve all nodes: propagating changes to a catalog and finding the node that
+ * is executing a long-running script.
  */
 import type { Catalog, CatalogEntry } from '../../scripting/catalog.ts'
 import type { ScriptKind } from '../../scripting/script.ts'

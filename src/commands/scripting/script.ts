@@ -1,6 +1,6 @@
 /**
  * SCRIPT and its subcommands, which manage the mesh-wide script cache and kill long scripts. Loaded scripts are stored
- * in a catalog: a last-writer-wins map that is replicated to every node.
+ * in a catalog.
  */
 import type { Call } from '../call.ts'
 import { ALLOW_BUSY, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'

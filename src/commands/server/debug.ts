@@ -79,8 +79,8 @@ const UINT32_RANGE = 0x100000000
 
 /**
  * DEBUG LOSE: drops a percentage of this node's keys to simulate missed writes. It leaves no tombstones and notifies no
- * other owner, so that tests can observe repair. Purge marks (tombstone GC watermarks) are disabled, or the missing
- * keys would be treated as deleted.
+ * other owner, so that tests can observe repair. Purge marks are disabled, or the missing keys would be treated as
+ * deleted.
  */
 function lose({ args, node, reply, space }: Call): void {
   const percent = Number(args.text(2))

@@ -213,10 +213,7 @@ function memory({ node }: Call): string[] {
   ]
 }
 
-/**
- * Lua has no heap of its own: the values of a running script count in mem_heap_used. The catalog is the replicated map
- * that stores the function libraries.
- */
+/** Lua has no heap of its own: the values of a running script count in mem_heap_used. */
 function scriptMemory({ cache, libraries }: Scripting): string[] {
   const bytes = cache.bytes + libraries.catalog.bytes
   return [

@@ -1,6 +1,6 @@
 /**
  * Helpers shared by stream write commands. A command modifies the stream, records each change as an edit for
- * replication, and then commits, which combines all its edits to one key into a single effect (replication record).
+ * replication, and then commits, which combines all its edits to one key into a single effect.
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Consumer, ConsumerGroup } from '../../store/streams/consumer-group.ts'

@@ -2,8 +2,8 @@
  * HTTP routes that modify the mesh. Each responds with 202 once the work has started; the overview shows its progress.
  * A command that could lose keys is refused unless forced.
  *
- * A node with `virtualNodes` 0 is an edge node: it stores no data and only forwards requests. The reply 'silent' means
- * that a node did not respond. `pause` is on while a long script runs.
+ * A node with `virtualNodes` 0 is an edge node. The reply 'silent' means that a node did not respond. `pause` is on
+ * while a long script runs.
  */
 
 import { isAddress, splitAddress } from '../../../gossip/index.ts'

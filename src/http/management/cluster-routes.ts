@@ -1,8 +1,6 @@
 /**
  * HTTP routes that report on the whole mesh: members, ring, heartbeats, the overview and its event stream, the last
  * hour's history, hot and large keys, key owners, and diagnostics.
- *
- * In the JSON, `fingerprint` is a hash of the slot assignment, and `answerMs` is a peer's response time.
  */
 import { Buffer } from 'node:buffer'
 import { DATABASE } from '../../mesh/management/agent-requests.ts'

@@ -1,7 +1,6 @@
 /**
- * Decides when the mesh switches between single-primary mode (`together`) and sharded mode (`spread`); the transitions
- * are reported as `spreading` and `gathering`. placement-switch.ts performs the switch by sealing the current epoch,
- * which stops requests under the old placement, and starting the next.
+ * Decides when the mesh switches between single-primary mode and sharded mode. placement-switch.ts performs the switch
+ * by sealing the current epoch, which stops requests under the old placement, and starting the next.
  *
  * The mode is a mesh-wide setting, taken from the bootstrapping node's configuration or from the latest operator
  * command. With `auto`, a mesh starts in single-primary mode and shards once it has more data nodes than its

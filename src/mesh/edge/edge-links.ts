@@ -1,6 +1,6 @@
 /**
- * The data node's side of its links to edge nodes (proxies that store no data, see edge-node.ts). Edge nodes do not
- * gossip, so it sends them the member list, notices that a peer is busy with a long command, and pub/sub messages.
+ * The data node's side of its links to edge nodes (edge-node.ts). Edge nodes do not gossip, so it sends them the member
+ * list, notices that a peer is busy with a long command, and pub/sub messages.
  *
  * An edge node's process may be frozen at any time, so nothing here waits for one, and its state is dropped with its
  * link.

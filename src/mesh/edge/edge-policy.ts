@@ -1,7 +1,6 @@
 /**
- * The limits that a data node applies to edge nodes (proxies that store no data). They run alongside applications, so
- * they are limited like clients. Each authenticates with a key tied to an ACL user, and is refused with `user` if that
- * user is disabled.
+ * The limits that a data node applies to edge nodes. They run alongside applications, so they are limited like clients.
+ * Each authenticates with a key tied to an ACL user, and is refused with `user` if that user is disabled.
  */
 import { shareOf } from '../../config/index.ts'
 import { FETCHED_BYTES_MAX } from '../../routing/internal-commands/fetch-keys.ts'

@@ -1,7 +1,6 @@
 /**
  * Handles management requests about this node, from its own HTTP port or from a peer. The cost of each request is
- * independent of the number of keys. In the JSON replies, `figures` are stats, `troubles` are problems, `marks` are
- * configuration hashes, `fingerprint` is a hash of the slot placement, and `together` means single-primary mode.
+ * independent of the number of keys.
  */
 
 import { Buffer } from 'node:buffer'

@@ -1,7 +1,6 @@
 /**
  * The checks of `hypercache doctor`. Each reports either problems with advice, or a summary of what it verified.
- * Cumulative counters produce only warnings, because their cause may have been resolved. The placement values
- * `together` and `spread` mean single-primary and sharded mode.
+ * Cumulative counters produce only warnings, because their cause may have been resolved.
  */
 
 import { CLOCK_ADVICE, SKEW_MS_MAX } from '../../log/clock-messages.ts'
@@ -206,7 +205,7 @@ function* udp({ examined }: Diagnostics): Iterable<Problem> {
     ]
 }
 
-/** Excludes edge nodes (proxies that store no data), which use neither UDP nor the bootstrap directives. */
+/** Excludes edge nodes, which use neither UDP nor the bootstrap directives. */
 function dataNodesOf(nodes: readonly ExaminedNode[]): ExaminedNode[] {
   return nodes.filter(({ virtualNodes }) => virtualNodes > 0)
 }

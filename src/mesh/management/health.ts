@@ -6,7 +6,7 @@
  *   ok         (green)    all keys are served, and any one node may fail
  *
  * `down` can be determined from local state alone. The nodes' reports add the causes and most `degraded` conditions.
- * They carry stats (`figures`) and hashes of the slot placement (`fingerprint`) and of the configuration (`marks`).
+ * They carry stats and hashes of the slot placement and of the configuration.
  */
 
 import { differingDirectives } from '../../config/index.ts'
@@ -22,7 +22,7 @@ export interface NodeHealthInput extends Pick<NodeOverview, 'name' | 'state' | '
 }
 
 interface Mesh extends LocalMeshView {
-  /** Data nodes only. Edge nodes (proxies that store no data) may be frozen or unreachable at any time. */
+  /** Data nodes only. Edge nodes may be frozen or unreachable at any time. */
   readonly nodes: readonly NodeHealthInput[]
 }
 

@@ -1,7 +1,7 @@
 /**
- * Builds the overview: combines this node's view of the members with their own reports and stats (`figures`) into one
- * state per node and one for the mesh. The summary mentions the placement if some data nodes own no slots (`standbys`),
- * or if the mesh is returning to single-primary mode (`gathering`).
+ * Builds the overview: combines this node's view of the members with their own reports and stats into one state per
+ * node and one for the mesh. The summary mentions the placement if some data nodes own no slots, or if the mesh is
+ * returning to single-primary mode.
  */
 
 import { splitAddress } from '../../../gossip/index.ts'

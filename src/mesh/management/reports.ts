@@ -1,7 +1,6 @@
 /**
  * Schemas of the node and mesh reports used by the web page, the CLI and API clients. Nodes of different versions
- * exchange them, so new fields must be optional. The placement phases `spreading` and `gathering` are the switches to
- * sharded and to single-primary mode.
+ * exchange them, so new fields must be optional.
  */
 import { PHASES } from '../../placement/epoch.ts'
 import { DISK_CONDITIONS } from '../../session/disk.ts'
@@ -74,10 +73,7 @@ const OTHER_MESH = orNull(
 
 const AWAITED = object(NODE_NAME, { isEmpty: flag('It is back, but without its data.') })
 
-/**
- * Node-local inputs to the mesh health check. `fingerprint` and `marks` are hashes of the slot placement and the
- * configuration.
- */
+/** Node-local inputs to the mesh health check. */
 export const NODE_CONDITION = object({
   fingerprint: text("Refers to the node's current placement."),
   isRecovering: flag(),

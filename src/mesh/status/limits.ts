@@ -2,8 +2,7 @@
  * Lists everything in a mesh node that can grow at run time, with its current size, its limit, how often the limit was
  * hit, and what happens then. This is the source of MESH LIMITS, the INFO limits and docs/reference/limits.md.
  *
- * Every entry has a limit. Growable state that is missing here is a bug. Below, effects are replicated change records,
- * tails are the uncommitted writes of multi-key commands, and edge nodes are proxies that store no data.
+ * Every entry has a limit. Growable state that is missing here is a bug.
  */
 import type { Catalog } from '../../scripting/catalog.ts'
 import { REFUSED_COUNT_MAX } from '../../scripting/refused-scripts.ts'

@@ -1,8 +1,4 @@
-/**
- * Builds the operator-facing status of the slots that are moving to or from this node. Computed on demand. Among the
- * slot states, `settling` is a new primary in recovery, `learning` an owner that is still importing the data, `copy` a
- * replica, and `elsewhere` a slot that this node does not own.
- */
+/** Builds the operator-facing status of the slots that are moving to or from this node. Computed on demand. */
 import {
   ELSEWHERE,
   NO_PRIMARY,

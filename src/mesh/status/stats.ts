@@ -1,11 +1,6 @@
 /**
  * Defines the stats of a mesh node. Each entry has its name in INFO and MESH INFO, its value, and the metric that
  * exports it. String values and counters of rare internal steps have no metric.
- *
- * In the published names, `acting` and `unsettled` slots are those that this primary serves or is recovering, `effects`
- * are replicated change records, `tails` are uncommitted multi-key writes, `doubts` are writes not committed in time,
- * `mesh_late_*` counts checks for possibly deleted keys, `edge` nodes store no data, and `fingerprint` hashes the
- * placement.
  */
 import { metrics } from '../../metrics/mesh-metrics.ts'
 import { isUniform } from '../../replication/ownership/columns.ts'

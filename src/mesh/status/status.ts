@@ -1,7 +1,7 @@
 /**
  * Exposes the state of the mesh to commands, computed on demand from the mesh node's components. Only operator commands
- * (such as meet, forget, leave and repair) modify anything. Edge nodes (proxies that store no data) are not members, so
- * they refuse forget and leave.
+ * (such as meet, forget, leave and repair) modify anything. Edge nodes are not members, so they refuse forget and
+ * leave.
  */
 import { joinAddress, splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET, HTTP_OFFSET } from '../../config/ports.ts'

@@ -1,7 +1,6 @@
 /**
- * Tracing spans for replicated writes. The primary's `ReplicaFanout` span lasts from a request's first effect
- * (replicated change record) until every replica has acknowledged, refused or missed the batch. Each replica adds a
- * `ReplicaApply` child span.
+ * Tracing spans for replicated writes. The primary's `ReplicaFanout` span lasts from a request's first effect until
+ * every replica has acknowledged, refused or missed the batch. Each replica adds a `ReplicaApply` child span.
  *
  * While tracing is on, effects are routed through this object so that it can see which batches a request writes to.
  */

@@ -1,7 +1,6 @@
 /**
  * Propagates trace contexts to a peer in a separate frame, sent just before the frame they describe. Frames of
- * forwarded requests and of replicated writes (effects) therefore keep their format, and a lost or malformed context
- * only loses a span.
+ * forwarded requests and of effects therefore keep their format, and a lost or malformed context only loses a span.
  *
  *   field: number of the following frame      body: { u32 request index | traceparent, 55 characters }*
  */

@@ -1,8 +1,7 @@
 /**
  * Implements the long-running commands `hypercache repair`, `drain`, `dissolve` (discard one of two conflicting
- * meshes), `replication-factor` and `placement` (`together` is single-primary, `spread` is sharded). Each sends its
- * request and then polls the mesh overview, with its per-node stats (`figures`), until the work is done. The work runs
- * on the nodes, so it continues if the command is interrupted.
+ * meshes), `replication-factor` and `placement`. Each sends its request and then polls the mesh overview, with its
+ * per-node stats, until the work is done. The work runs on the nodes, so it continues if the command is interrupted.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { formatList, pluralize } from '../../log/operator-log.ts'

@@ -1,7 +1,4 @@
-/**
- * Formats mesh reports as tables and messages for the terminal. The HTTP API calls stats `figures` and problems
- * `troubles`.
- */
+/** Formats mesh reports as tables and messages for the terminal. */
 import { Buffer, isUtf8 } from 'node:buffer'
 import { joinAddress } from '../../../gossip/index.ts'
 import { humanBytes } from '../../commands/server/memory-stats.ts'

@@ -11,7 +11,7 @@
  *            -> { u32 count | { u32 index }* }*: wanted, outdated, possibly deleted | u8 truncated | version list
  *
  * A flush mark is the version of a database's last FLUSHDB. Requests do not modify local state, except by applying the
- * header. They are refused if their `fingerprint`, a hash of the slot-to-owner assignment, differs from ours.
+ * header. They are refused if their placement fingerprint differs from ours.
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'

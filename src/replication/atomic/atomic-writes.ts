@@ -3,9 +3,8 @@
  * in this directory and implements the hooks called by batches, the replica and entry transfers
  * (docs/internals/atomic-writes.md).
  *
- * A tail is a run of uncommitted writes, starting with a multi-key command, that is kept or rolled back as a unit
- * (tails.ts). Its scope is one slot, or all slots in single-primary mode. Marks describe a tail's version range, and
- * late tails are those that arrived after a newer election.
+ * Its scope is one slot, or all slots in single-primary mode. Marks describe a tail's version range, and late tails are
+ * those that arrived after a newer election.
  */
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import { pullKeys } from '../owner-queries/key-pull.ts'

@@ -1,6 +1,5 @@
 /**
- * Buffers tails that an owner receives while importing a slot, after it has voted in a later primary election. A tail
- * is a run of uncommitted writes, starting with a multi-key command, that is kept or rolled back as a unit (tails.ts).
+ * Buffers tails that an owner receives while importing a slot, after it has voted in a later primary election.
  *
  * The owner cannot refuse such a tail: it may hold acknowledged writes, and the next candidate may need this copy. It
  * cannot apply the tail either: a candidate unaware of it may rely on the values it would overwrite, which a rollback

@@ -1,12 +1,11 @@
 /**
- * Switches a running mesh between single-primary mode (`together`) and sharded mode (`spread`).
+ * Switches a running mesh between single-primary mode and sharded mode.
  *
  * Problem: ownership changes are routine, but the two modes keep multi-key writes atomic in different ways
- * (atomic/tails.ts). Uncommitted multi-key writes form a "tail", which a new primary adopts or rolls back as a unit. In
- * single-primary mode, all slots share one tail and are recovered together. In sharded mode, each slot has its own tail
- * and its own recovery. If a tail spanning all slots were recovered slot by slot, half a transaction could survive. The
- * mesh therefore switches only when no adoptable tail is open, and every node can determine whether a tail it still
- * holds predates the switch.
+ * (atomic/tails.ts). A new primary adopts or rolls back the tail as a unit. In single-primary mode, all slots share one
+ * tail and are recovered together. In sharded mode, each slot has its own tail and its own recovery. If a tail spanning
+ * all slots were recovered slot by slot, half a transaction could survive. The mesh therefore switches only when no
+ * adoptable tail is open, and every node can determine whether a tail it still holds predates the switch.
  *
  * Protocol: the state is the epoch, a counter of mode changes (placement/epoch.ts). A link announces a new epoch before
  * any further frame, and a node adopts any higher epoch immediately. The epoch is part of the placement hash

@@ -1,12 +1,11 @@
 /**
- * The primary's side of atomic multi-key writes. A tail is a run of uncommitted writes, starting with a multi-key
- * command, that is kept or rolled back as a unit (tails.ts). Its scope is one slot, or all slots in single-primary
- * mode. This class detects commands that wrote multiple keys in one scope, marks their batches with the tail's version
- * range, and commits a tail once a quorum has acknowledged a marked batch.
+ * The primary's side of atomic multi-key writes. Its scope is one slot, or all slots in single-primary mode. This class
+ * detects commands that wrote multiple keys in one scope, marks their batches with the tail's version range, and
+ * commits a tail once a quorum has acknowledged a marked batch.
  *
  * A replica acknowledges a marked batch only if it has the entire preceding tail, so committing one batch commits all
- * earlier ones. Batches are scanned only while a tail is open or after a command with multiple effects (replicated
- * change records), so other writes incur no overhead.
+ * earlier ones. Batches are scanned only while a tail is open or after a command with multiple effects, so other writes
+ * incur no overhead.
  */
 
 import { assertionFailed } from '../../assertion.ts'

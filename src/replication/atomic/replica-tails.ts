@@ -1,9 +1,7 @@
 /**
- * The replica's side of atomic multi-key writes. A tail is a run of uncommitted writes, starting with a multi-key
- * command, that is kept or rolled back as a unit (tails.ts). A batch of effects (replicated change records) that
- * extends a tail carries a mark with the tail's version range. writes/effect-frames.ts passes marked batches here,
- * along with any batch that arrives behind a queued one. A marked batch is applied atomically, and only on top of the
- * entire preceding tail:
+ * The replica's side of atomic multi-key writes. A batch of effects that extends a tail carries a mark with the tail's
+ * version range. writes/effect-frames.ts passes marked batches here, along with any batch that arrives behind a queued
+ * one. A marked batch is applied atomically, and only on top of the entire preceding tail:
  *
  * - If the tail is present and all effects are applicable, the batch is applied.
  * - If this node has accepted a later term, all its writes are refused.

@@ -1,10 +1,9 @@
 /**
  * Rolls back the writes of a runaway script without restarting the process.
  *
- * A request's effects (replicated change records) are sent only after it finishes, so no other node has seen the
- * script's writes. The primary truncates them from its open batches and drops the affected keys, because it has no copy
- * of their previous values. It then marks its copies of their slots as incomplete and recovers those slots from the
- * other owners.
+ * A request's effects are sent only after it finishes, so no other node has seen the script's writes. The primary
+ * truncates them from its open batches and drops the affected keys, because it has no copy of their previous values. It
+ * then marks its copies of their slots as incomplete and recovers those slots from the other owners.
  *
  * The dropped copy may be one of only two, if a replica lags or an owner is down. No acknowledged write is lost
  * because:
@@ -25,8 +24,8 @@
  * replicated as usual.
  *
  * Earlier writes from the same event loop iteration are still sent. If one of their keys was dropped, the local copy
- * cannot count toward their quorum, so their outcome is reported as unknown. These slots' tails (uncommitted multi-key
- * writes, tails.ts) are dropped entirely, as in a restart.
+ * cannot count toward their quorum, so their outcome is reported as unknown. These slots' tails (tails.ts) are dropped
+ * entirely, as in a restart.
  *
  *   query: { f64 version | u32 term | u32 length | key name }*      version 0: the key had no entry
  */
@@ -204,7 +203,7 @@ export class ScriptRollback implements Rollback {
     const { space } = this.#deps
     space.forget(database, bytes, start, end)
     const slot = space.groups.slotOf(bytes, start, end)
-    // The slot's tombstone GC watermark would make the missing key count as deleted (purge-marks.ts).
+    // The slot's purge mark would make the missing key count as deleted (purge-marks.ts).
     space.tombstones?.purgeMarks.suspend(slot, space.hlc.timeMs(space.nowMs))
     return slot
   }

@@ -1,6 +1,5 @@
 /**
- * Wire format of tails. A tail is a run of uncommitted writes, starting with a multi-key command, that is kept or
- * rolled back as a unit (tails.ts). A mark gives a tail's version range and commit point. A snapshot adds its entries.
+ * Wire format of tails. A mark gives a tail's version range and commit point. A snapshot adds its entries.
  *
  *   mark       u16 slot | u32 term | f64 committed | f64 previous | f64 last
  *   snapshot   u8 SNAPSHOT | mark | u32 length | full entries (entry-transfer.ts)

@@ -1,7 +1,4 @@
-/**
- * Dependencies shared by the classes that manage tails. A tail is a run of uncommitted writes, starting with a
- * multi-key command, that is kept or rolled back as a unit (tails.ts).
- */
+/** Dependencies shared by the classes that manage tails. */
 import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import type { Batches } from '../writes/batches.ts'

@@ -1,11 +1,9 @@
 /**
- * Recovers the tails of former primaries on a new primary. A tail is a run of uncommitted writes, starting with a
- * multi-key command, that is kept or rolled back as a unit (tails.ts). Its scope is one slot, or all slots in
- * single-primary mode. The served term is the latest one in which a primary served that scope. The steps are the two
- * phases of Paxos, with the tail as the value:
+ * Recovers the tails of former primaries on a new primary. Its scope is one slot, or all slots in single-primary mode.
+ * The served term is the latest one in which a primary served that scope. The steps are the two phases of Paxos, with
+ * the tail as the value:
  *
- * - Collect: an owner's reply to the claim (election request) counts only once its tail has arrived. The tail is
- *   buffered, not applied.
+ * - Collect: an owner's reply to the claim counts only once its tail has arrived. The tail is buffered, not applied.
  * - Adopt: the last step of slot recovery applies the tails of the latest served term and discards older ones. The keys
  *   of all tails are rewritten under the new term, so no owner in the quorum has to roll them back.
  *

@@ -1,6 +1,5 @@
 /**
- * Transfers a tail as full entries in a single frame. A tail is a run of uncommitted writes, starting with a multi-key
- * command, that is kept or rolled back as a unit (tails.ts). A mark gives its version range and commit point.
+ * Transfers a tail as full entries in a single frame. A mark gives its version range and commit point.
  *
  * Hints, repair, rebalancing and pulls select individual keys. If a selected key belongs to a tail, the whole tail
  * replaces it in the frame, and the receiver applies all of it or none. An owner can also query the primary about a
@@ -73,10 +72,10 @@ export class TailSnapshots {
   }
 
   /**
-   * Whether this node has granted a claim (voted for a new primary) in a term later than the tail's. The candidate
-   * collects the tail once (tail-recovery.ts) and sends it to all owners on adoption. Nodes that know of the claim
-   * refuse the tail in any other frame unless they are importing (`#canAccept`). Attaching it to every per-slot pull or
-   * push would saturate the link and keep recovery from ever succeeding.
+   * Whether this node has granted a claim in a term later than the tail's. The candidate collects the tail once
+   * (tail-recovery.ts) and sends it to all owners on adoption. Nodes that know of the claim refuse the tail in any
+   * other frame unless they are importing (`#canAccept`). Attaching it to every per-slot pull or push would saturate
+   * the link and keep recovery from ever succeeding.
    */
   #isSuperseded({ committed, last, scope, term }: Tail): boolean {
     return last > committed && term < this.#deps.claims.termOf(scope)

@@ -1,7 +1,6 @@
 /**
- * A tail is a run of uncommitted writes, starting with a multi-key command, that is kept or rolled back as a unit
- * (tails.ts). Its scope is one slot, or all slots in single-primary mode. Nearly every write commits before its key is
- * looked up here, so a tail stores the raw bytes of recent batches and decodes key names lazily.
+ * Its scope is one slot, or all slots in single-primary mode. Nearly every write commits before its key is looked up
+ * here, so a tail stores the raw bytes of recent batches and decodes key names lazily.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
@@ -9,7 +8,7 @@ import { EffectReader } from '../writes/effect-reader.ts'
 /** Larger batches are not copied. Their key names are decoded immediately instead. */
 const COPY_BYTES_MAX = 256 * 1024
 
-/** One batch's effects (replicated change records) in this scope. */
+/** One batch's effects in this scope. */
 export interface Writes {
   /** Must come from `copyIfSmall`. */
   readonly bytes: Buffer

@@ -1,8 +1,7 @@
 /**
- * Exchanges clock reports. Each data node sends its peers its wall time, its mesh time (the cluster-wide clock behind
- * versions), and the slots for which it is the acting primary. A report is sent when a link comes up, when the wall
- * clock steps or the slots change, and every ten seconds. The receiver uses it for three things
- * (docs/internals/clocks.md):
+ * Exchanges clock reports. Each data node sends its peers its wall time, its mesh time, and the slots for which it is
+ * the acting primary. A report is sent when a link comes up, when the wall clock steps or the slots change, and every
+ * ten seconds. The receiver uses it for three things (docs/internals/clocks.md):
  *
  * - Mesh time never lags behind a peer's (mesh-time.ts).
  * - A replica expires keys by their acting primary's clock, and not at all while it knows of no acting primary.
@@ -210,7 +209,7 @@ export class ClockReports implements ExpiryClock {
     const [wallMs, meshTimeMs, ownLeadMs] = fields
     if (peer.isEdge) return
     if (meshTimeMs !== 0) meshTime.observe(Math.min(meshTimeMs, PHYSICAL_MS_MAX))
-    // An edge (forwarding-only) node stores no keys and sends no reports, so it needs only the mesh time.
+    // An edge node stores no keys and sends no reports, so it needs only the mesh time.
     if (!this.#reportedLeads.has(peer.id)) return
     const actingSlots = start === end ? undefined : decodeSlots(new ByteReader(bytes, start, end))
     this.#peers.set(peer.id, { offsetMs: wallMs - clock.monotonicMs(), ownLeadMs, actingSlots })

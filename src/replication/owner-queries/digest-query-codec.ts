@@ -7,9 +7,8 @@
  *             | f64 version, u32 term of the purge mark | unless EMPTY: one summary per slot }*
  *
  * The reply lists the slots in query order, but its runs need not match those of the query. The tail state is twice the
- * served term, plus 1 if the slot has a tail, meaning uncommitted multi-key writes (tail-hooks.ts). The served term is
- * the latest in which a primary served the slot. A claim asks the owner to elect the sender as primary and promise to
- * refuse lower terms. The purge mark is the slot's tombstone GC watermark.
+ * served term, plus 1 if the slot has a tail (tail-hooks.ts). The served term is the latest in which a primary served
+ * the slot. A claim asks the owner to elect the sender as primary and promise to refuse lower terms.
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'

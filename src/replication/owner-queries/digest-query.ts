@@ -153,7 +153,7 @@ export class DigestQuery {
 
   /**
    * Completes synchronously if there is no owner to query. If `retry` is used, `nowMs` must come from the same clock.
-   * `fingerprint` is a hash of the slot-to-owner assignment, which the owners must agree on.
+   * The owners must agree on the placement fingerprint.
    */
   start(fingerprint: number, nowMs = 0): void {
     if (!this.isFinished) assertionFailed('A digest query starts once.')

@@ -3,12 +3,12 @@
  * offered keys this node lacks, and which of their entries have been deleted.
  *
  * A digest query may also claim slots, that is, request a vote to become their primary. After granting a claim, this
- * owner refuses effects (replicated change records) from earlier claimants, so the reply covers everything they can
- * ever commit with its acknowledgment. Effects still waiting for a full entry could yet be acknowledged, so a claim on
- * their slot is granted only after that entry has arrived.
+ * owner refuses effects from earlier claimants, so the reply covers everything they can ever commit with its
+ * acknowledgment. Effects still waiting for a full entry could yet be acknowledged, so a claim on their slot is granted
+ * only after that entry has arrived.
  *
- * Digest replies also carry flush marks (each database's last FLUSHDB version), purge marks (tombstone GC watermarks)
- * and the state of tails (uncommitted multi-key writes). Both nodes must have the same placement hash (`fingerprint`).
+ * Digest replies also carry flush marks (each database's last FLUSHDB version), purge marks and the state of tails.
+ * Both nodes must have the same placement hash (`fingerprint`).
  */
 
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'

@@ -2,9 +2,9 @@
  * Records the primary and term to which this owner has promised each of its slots.
  *
  * A new primary first claims its slots, which amounts to a Raft election per slot. It picks a term above any it has
- * seen and queries the other owners' state. An owner that grants the claim promises to refuse effects (replicated
- * change records) with a lower term. The node it promised is the slot's "holder". Each term is granted to only one
- * claimant, so there are never two primaries in the same term.
+ * seen and queries the other owners' state. An owner that grants the claim promises to refuse effects with a lower
+ * term. The node it promised is the slot's "holder". Each term is granted to only one claimant, so there are never two
+ * primaries in the same term.
  *
  * Every write quorum intersects the quorum of every later claim. A recovered primary therefore has every write that was
  * or will be committed under lower terms, regardless of failure detection (in Paxos terms, the slot is the register and

@@ -45,10 +45,7 @@ export interface MeshContext {
   wake(): void
 }
 
-/**
- * Adds the ownership and election state shared by the replication components. A claim is an election for a slot's
- * primary.
- */
+/** Adds the ownership and election state shared by the replication components. */
 export interface OwnerContext extends MeshContext {
   readonly claims: Claims
   readonly past: PastOwners

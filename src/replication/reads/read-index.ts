@@ -1,6 +1,6 @@
 /**
- * Implements ReadIndex (Raft 6.4) for commands that produce no effects (replicated change records). The primary runs
- * such a command immediately, but holds the reply until three conditions are met:
+ * Implements ReadIndex for commands that produce no effects. The primary runs such a command immediately, but holds the
+ * reply until three conditions are met:
  *
  * 1. A quorum of the slot's owners has every effect that the primary sent earlier.
  * 2. After the command ran, a quorum of owners voted that this node is still the slot's primary in this term.

@@ -340,8 +340,7 @@ export class MigratingSlots {
     // An owner with an incomplete copy is still fetching the slot.
     if (this.#pending.queries[slot] !== query || !reply.isCompleteOwner(position)) return
     const { agreed, behind, own } = this.#handoffs.get(slot)!
-    // A push transfers neither this node's tail (uncommitted multi-key writes, and the committed writes beneath them)
-    // nor its purge mark (tombstone GC watermark). The owner gets those only through its own recovery.
+    // A push transfers neither this node's tail nor its purge mark. The owner gets those only through its own recovery.
     if ((reply.flags[position]! & AWAITS_PAST_OWNERS) !== 0) {
       const { exchange, replica } = this.#deps
       const hasUncommittedTail = replica.tails.stateOf(slot) % 2 === 1

@@ -28,7 +28,7 @@ const ATTEMPTS_COUNTED = 24
 export class PendingSlots {
   readonly phases = new Uint8Array(SLOT_COUNT)
   readonly isClaim = new Uint8Array(SLOT_COUNT)
-  /** Term of this node's claim (its election as the slot's primary), PRE_VOTE, or 0. */
+  /** Term of this node's claim, PRE_VOTE, or 0. */
   readonly terms = new Uint32Array(SLOT_COUNT)
   /** 1 if the current attempt has won its pre-vote (recovery/pre-vote.ts). */
   readonly hasWonPreVote = new Uint8Array(SLOT_COUNT)

@@ -1,5 +1,5 @@
 /**
- * Decides when a claim (an election for a slot) must first win a pre-vote (Raft thesis, 9.6).
+ * Decides when a claim must first win a pre-vote.
  *
  * Problem: a claimant promises the new term to itself before it asks the other owners. An owner that has lost its link
  * to the primary cannot win, because the others still follow that primary, but each attempt would raise its term. When

@@ -8,8 +8,8 @@
  *
  * Before replying to clients, a new primary must:
  * 1. Have every committed write. It sends the other owners a digest query and pulls newer entries. A deletion whose
- *    tombstone was purged cannot be pulled, so it also checks its entries against each owner with a later purge mark
- *    (tombstone GC watermark), drops the deleted ones, and adopts the mark (store/purge-marks.ts).
+ *    tombstone was purged cannot be pulled, so it also checks its entries against each owner with a later purge mark,
+ *    drops the deleted ones, and adopts the mark (store/purge-marks.ts).
  * 2. Fence older primaries. The query carries a claim, which is an election for this slot under a new, higher term. An
  *    owner that grants the claim promises to reject writes with lower terms from then on (claims.ts).
  * 3. Replicate its own copy. The copy may hold uncommitted writes that clients are about to read, so the primary pushes
@@ -49,11 +49,11 @@
  * A replica with an incomplete copy recovers the same way, but without claiming or pushing. After recovery, the push
  * queue repairs complete owners whose digests still differ.
  *
- * Uncommitted multi-key writes ("tails") are adopted atomically in the last step (atomic/tail-recovery.ts). In
- * single-primary mode they span slots, so the primary makes an all-slot claim: one query and one term for all slots,
- * which finish together. This blocks all requests and runs too rarely to be JIT-optimized. Per-slot code therefore
- * avoids closures and iterators, and while all slots are in the same state, each step up to the digest comparison runs
- * only for slot 0 and is copied to the rest.
+ * Tails are adopted atomically in the last step (atomic/tail-recovery.ts). In single-primary mode they span slots, so
+ * the primary makes an all-slot claim: one query and one term for all slots, which finish together. This blocks all
+ * requests and runs too rarely to be JIT-optimized. Per-slot code therefore avoids closures and iterators, and while
+ * all slots are in the same state, each step up to the digest comparison runs only for slot 0 and is copied to the
+ * rest.
  */
 
 import { assertionFailed } from '../../assertion.ts'

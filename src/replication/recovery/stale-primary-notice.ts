@@ -1,9 +1,9 @@
 /**
  * Notifies a primary that this owner has voted for another node as primary of some of its slots, possibly in a higher
- * term. This happens when a fault interrupts a claim (an election) after its pre-vote, and the old primary keeps
- * serving the slots. This owner rejects the stale primary's writes until the primary reclaims the slots. Without
- * a notice, the primary would discover the conflict one slot at a time, delaying a client request each time. The owner
- * therefore sends notices in batches as soon as it knows the primary, which reclaims the slots immediately.
+ * term. This happens when a fault interrupts a claim after its pre-vote, and the old primary keeps serving the slots.
+ * This owner rejects the stale primary's writes until the primary reclaims the slots. Without a notice, the primary
+ * would discover the conflict one slot at a time, delaying a client request each time. The owner therefore sends
+ * notices in batches as soon as it knows the primary, which reclaims the slots immediately.
  *
  * The owner keeps its vote until a claim with a higher term arrives (claims.ts).
  */
@@ -43,7 +43,7 @@ export class StalePrimaryNotices {
     this.#deps = deps
     deps.handlers.bind('stale-primaries', (from, { correlation, bytes, end, fields, start }) => {
       const [fingerprint] = fields
-      // Ignore a notice whose placement hash (`fingerprint`) differs: its sender may have been removed.
+      // Ignore a notice whose placement hash differs: its sender may have been removed.
       if (fingerprint !== this.#deps.fingerprint()) from.fail(correlation, 'placement differs')
       else if (this.#onNotice(new ByteReader(bytes, start, end))) from.reply(correlation, [])
       else from.fail(correlation, 'not a list of terms')

@@ -1,6 +1,6 @@
 /**
- * A batch holds the effects (replicated change records) of one event loop iteration for one set of owners, and counts
- * the peers' acks. Barriers hold back client replies until there are enough acks.
+ * A batch holds the effects of one event loop iteration for one set of owners, and counts the peers' acks. Barriers
+ * hold back client replies until there are enough acks.
  *
  *   open -> sent -> acked by a quorum -> acked by all
  *                   |                    |

@@ -1,5 +1,5 @@
 /**
- * Batches effects (per-key change records) and replicates them to the other owners.
+ * Batches effects and replicates them to the other owners.
  *
  * The effects of one event loop iteration are collected per group (set of owners) and sent to each owner as one frame.
  * Peers acknowledge cumulatively ("all batches up to n") and list what they refused, so an ack costs a few bytes

@@ -1,11 +1,11 @@
 /**
- * Sends and receives the frames that replicate writes as effects (per-key change records).
+ * Sends and receives the frames that replicate writes as effects.
  *
  *   primary   batches.ts -> `effects` -> replica   applies the batch (replica.ts)
  *             batches.ts <- `acknowledge` <-       at the end of the loop iteration, or later if no reply waits
  *
- * Only batches marked as part of a tail (uncommitted multi-key writes that must be applied as a unit), or that arrive
- * behind a queued batch, take the slow path through atomic/replica-tails.ts.
+ * Only batches marked as part of a tail, or that arrive behind a queued batch, take the slow path through
+ * atomic/replica-tails.ts.
  */
 
 import type { Replay } from '../../commands/replay.ts'

@@ -1,7 +1,4 @@
-/**
- * Iterates over encoded effects (replicated change records, effect-log.ts), reading each key and version without
- * applying the effect.
- */
+/** Iterates over encoded effects (effect-log.ts), reading each key and version without applying the effect. */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
 import {

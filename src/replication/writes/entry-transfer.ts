@@ -1,7 +1,7 @@
 /**
- * Encodes full entries and removals for owners that missed effects (replicated change records). Used by pulls, hints,
- * slot recovery and repair. Each is a PUT or REMOVE effect without a base version (effect-log.ts), so replicas apply it
- * under the usual conflict rule. An empty encoding means that the key is unknown.
+ * Encodes full entries and removals for owners that missed effects. Used by pulls, hints, slot recovery and repair.
+ * Each is a PUT or REMOVE effect without a base version (effect-log.ts), so replicas apply it under the usual conflict
+ * rule. An empty encoding means that the key is unknown.
  *
  * Before transferring entries, owners compare version lists, which are paged in the sender's index order:
  *

@@ -1,7 +1,7 @@
 /**
- * Implements hinted handoff for writes that unreachable owners have missed. A hint records the key, not the effect (the
- * replicated change record). When the owner returns, it is sent the key's current entry or tombstone. A hint therefore
- * never resurrects old data, and a key that changes a thousand times needs only one.
+ * Implements hinted handoff for writes that unreachable owners have missed. A hint records the key, not the effect.
+ * When the owner returns, it is sent the key's current entry or tombstone. A hint therefore never resurrects old data,
+ * and a key that changes a thousand times needs only one.
  *
  *   undelivered effects -> deduplicated keys -> owner returns -> replayed one batch at a time
  *

@@ -1,7 +1,6 @@
 /**
- * A replica's acknowledgment state for one sender on one link: the highest batch received, plus every exception
- * (anything waiting, refused or lost), so that the sender never counts an effect (a replicated change) that was not
- * applied.
+ * A replica's acknowledgment state for one sender on one link: the highest batch received, plus every exception, so
+ * that the sender never counts an effect that was not applied.
  *
  * Batch numbers increase but have gaps (a batch goes only to the owners of its slots), so each batch carries its
  * predecessor's number. If the predecessor is missing, batches were lost. Acks can be lost too, so exceptions are

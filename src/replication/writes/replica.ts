@@ -1,6 +1,6 @@
 /**
- * Applies data from other owners: batches of effects (replicated change records) from a primary, and full entries from
- * pulls, hints and repair. Every effect passes the same checks:
+ * Applies data from other owners: batches of effects from a primary, and full entries from pulls, hints and repair.
+ * Every effect passes the same checks:
  *
  *   well-formed? -> sender is the slot's primary? -> version plausible? -> advance the HLC -> Replay
  *

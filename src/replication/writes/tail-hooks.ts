@@ -1,6 +1,6 @@
 /**
  * Hooks for components that transfer individual entries, so that the keys of an uncommitted multi-key write are
- * transferred atomically (atomic/tails.ts). Such keys form their slot's "tail", which is kept or rolled back as a unit.
+ * transferred atomically (atomic/tails.ts). Such keys form their slot's tail.
  */
 import type { ByteWriter } from '../../store/byte-writer.ts'
 

@@ -1,8 +1,8 @@
 /**
  * Sends and receives full entries for owners that missed them. Hints, slot recovery and read repair specify only keys.
  * Each key's entry or tombstone is read when the frame is written, and the receiver applies those newer than its own. A
- * transfer has one frame in flight at a time, and the caller retries failures. Each frame also lists the keys of
- * uncommitted multi-key writes (`tails`), which must be kept or rolled back as a unit.
+ * transfer has one frame in flight at a time, and the caller retries failures. Each frame also lists the keys that
+ * belong to tails.
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'

@@ -53,8 +53,8 @@ export class UncommittedWrites {
   }
 
   /**
-   * Queues a batch of change records (effects) that cannot reach a quorum as sent. `barriers` hold back the clients'
-   * replies, until `deadlineMs` at the latest.
+   * Queues a batch of effects that cannot reach a quorum as sent. `barriers` hold back the clients' replies, until
+   * `deadlineMs` at the latest.
    */
   open(barriers: readonly Barrier[], bytes: Buffer, length: number, deadlineMs: number): void {
     this.counters.opened++

@@ -1,8 +1,8 @@
 /**
  * Detects zombies: incoming values for a locally unknown key that was deleted and whose tombstone has been purged. If
- * the slot's tombstone GC watermark (purge mark) covers the value's version, the key is certainly deleted. Otherwise it
- * is possibly deleted if this node has fully synced the slot and the value is no newer than the latest tombstone purged
- * from any slot. Such a value is accepted only if a quorum of owners holds it (zombie-check.ts).
+ * the slot's purge mark covers the value's version, the key is certainly deleted. Otherwise it is possibly deleted if
+ * this node has fully synced the slot and the value is no newer than the latest tombstone purged from any slot. Such a
+ * value is accepted only if a quorum of owners holds it (zombie-check.ts).
  */
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import type { KeyState } from '../../store/key-state.ts'

@@ -246,10 +246,7 @@ export class LocalWaits {
     }
   }
 
-  /**
-   * Like `onLinkDown`, for an edge node (a non-member that only forwards requests). It may never return, and needs no
-   * notice of the closed link if it does.
-   */
+  /** Like `onLinkDown`, for an edge node. It may never return, and needs no notice of the closed link if it does. */
   forget(peerId: string): void {
     this.onLinkDown(peerId)
     this.#peersToNotify.delete(peerId)

@@ -17,10 +17,7 @@ export interface Tries {
   readonly unresponsiveId: string | undefined
   /** The primary that crashed before this write was replicated to any other node (in-doubt-frames.ts). */
   readonly crashedId?: string
-  /**
-   * How often a primary has refused the write because its permit (deadline and fencing token) was no longer valid
-   * (fencing.ts).
-   */
+  /** How often a primary has refused the write because its permit was no longer valid (fencing.ts). */
   readonly fencedCount?: number
   /** The `order` of the first attempt. Set only on retries. */
   readonly order?: number

@@ -1,7 +1,6 @@
 /**
  * Implements both sides of the peer protocol that carries requests to the primary of their keys and returns the
- * replies. Each frame carries a hash of the slot placement (`fingerprint`) and a write permit: the deadline and fencing
- * token under which its writes may start.
+ * replies. Each frame carries a hash of the slot placement and a write permit.
  *
  * - `forward`: the primary accepts frames in sequence (frame-order.ts) and dispatches each request as a client
  *   connection would (forwarded-requests.ts). Replies may be sent before the commit (early-replies.ts).
@@ -260,10 +259,7 @@ export class ForwardProtocol {
     return inner!
   }
 
-  /**
-   * Runs a parked request in its own turn (an uninterrupted run of one connection's requests). Without the end-of-turn
-   * hooks, a write would never get its reply.
-   */
+  /** Runs a parked request in its own turn. Without the end-of-turn hooks, a write would never get its reply. */
   resume(session: Session, args: Args): void {
     const { connection } = session
     if (

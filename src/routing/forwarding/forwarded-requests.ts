@@ -173,10 +173,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #isWaiting = false
   #isRunning = false
   #isFinished = false
-  /**
-   * Checked once per turn (one uninterrupted run of requests). No other client's request runs in between, so one check
-   * covers all its writes.
-   */
+  /** Checked once per turn. No other client's request runs in between, so one check covers all its writes. */
   #isPermitValid = false
 
   constructor(host: ForwardedHost, nowMs: number, respond: RespondForwarded) {

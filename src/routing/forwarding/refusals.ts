@@ -70,10 +70,7 @@ export const PARTIAL_FAILURE_SUFFIX = ' (other parts of the request were run)'
 
 /** Between nodes only: the node that got the request is not the primary, and has run nothing. */
 export const NOT_PRIMARY = 'NOTPRIMARY this node is not the primary of the slot'
-/**
- * Between nodes only: the write's permit (deadline and fencing token) is no longer valid (fencing.ts), and nothing was
- * run.
- */
+/** Between nodes only: the write's permit is no longer valid (fencing.ts), and nothing was run. */
 export const FENCED = 'NOTPRIMARY the permit of this write is no longer valid'
 export const FENCED_REPLY = errorReply(FENCED)
 

@@ -32,8 +32,8 @@ export class RequestKeys {
   }
 
   /**
-   * Whether any key's slot is determined by a key group (a configured prefix pattern that acts as a hash tag). Clients
-   * cannot compute such slots, so they are not sent -MOVED.
+   * Whether any key's slot is determined by a key group. Clients cannot compute such slots, so they are not sent
+   * -MOVED.
    */
   hasGroupedKey({ bytes, ends, starts }: Args): boolean {
     const { groups } = this.#call.space

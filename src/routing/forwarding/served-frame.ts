@@ -59,7 +59,7 @@ export class ServedFrame {
 
   /**
    * Runs a well-formed frame. If this returns true, call `replyEarly` once this iteration's writes have been sent to
-   * the replicas. The frame's permit is the deadline and fencing token for its writes.
+   * the replicas.
    */
   run(from: PeerChannel, arrival: FrameOf<'forward'>): boolean {
     const { bytes, end, fields, start } = arrival

@@ -1,7 +1,6 @@
 /**
  * Holds back the replies to locally executed requests until a quorum has committed their writes or confirmed that this
- * node is still the primary for their reads (read-index.ts). All such replies in one turn (the requests that a
- * connection serves in one go) share a barrier.
+ * node is still the primary for their reads (read-index.ts). All such replies in one turn share a barrier.
  */
 
 import { type Args, ObjectPool } from '../../../resp/index.ts'

@@ -1,8 +1,7 @@
 /**
  * Makes introspection commands cover the whole mesh. Subscriber counts are maintained continuously
  * (subscriber-counts.ts). CLIENT, SLOWLOG and ACL LOG commands are rare, so they fan out to all connected nodes. An
- * edge node (a non-member that only forwards requests) reaches other edge nodes through the data node that relays its
- * messages.
+ * edge node reaches other edge nodes through the data node that relays its messages.
  */
 
 import { type Args, ReplyWriter, SlabPool, splitReplies } from '../../../resp/index.ts'

@@ -138,10 +138,7 @@ export class MeshPubsub {
     node.channels.slow.whenCaughtUp(() => (isPublisher ? this.relay.queues.whenWritable(done) : done()))
   }
 
-  /**
-   * Edge nodes (non-members that only forward requests) have no links to each other, so a data node relays their
-   * messages.
-   */
+  /** Edge nodes have no links to each other, so a data node relays their messages. */
   #sendToEdges(frame: MessageFrame): void {
     const { bytes, count, length } = frame
     const { edge, edgeLinks, pool } = this.#deps
@@ -207,8 +204,7 @@ const PREFIX = '__system.'
 
 /**
  * Publishes what this node sees of each member to its own subscribers. Each member has a channel,
- * `__system.membership.<mesh>.<id of the member>`, with one heartbeat a second and all events of the member. A
- * message's `birth` is the member's process generation, which increases on restart.
+ * `__system.membership.<mesh>.<id of the member>`, with one heartbeat a second and all events of the member.
  *
  * Every node publishes only its own view, and nothing is sent to other nodes. So subscribers at different nodes may see
  * different events, on purpose. Without subscribers it costs nothing.

@@ -11,7 +11,7 @@
  *
  * Counting incrementally means that a timeout returns the count reached so far, even if a replica hangs. WAITAOF works
  * the same way, except that each node fsyncs before replying and the primary counts as the first copy. A node counts
- * only if it agrees on the slot placement, which is compared by hash (`fingerprint`).
+ * only if it agrees on the slot placement, which is compared by hash.
  */
 
 import type { MeshServices } from '../../membership/services.ts'

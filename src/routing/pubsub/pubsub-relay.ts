@@ -21,7 +21,7 @@ import { type MessageCounts, MessageFrame, type MessageQueuePorts, MessageQueues
 export interface RelayPorts extends MessageQueuePorts {
   /** Other nodes that are alive, reachable or not. */
   peers(): Iterable<string>
-  /** Sends the frame to edge nodes (non-members that only forward requests) as well, without flow control. */
+  /** Sends the frame to edge nodes as well, without flow control. */
   toEdges(frame: MessageFrame): void
   readonly leases: StableWrites
   wake(): void

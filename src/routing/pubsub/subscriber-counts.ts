@@ -6,8 +6,8 @@
  *   frame   { u32 length | key | u32 count }*       a key is a one-letter kind followed by the name
  *
  * A frame carries the current counts of the keys that changed. A peer's counts are discarded when its link closes.
- * After a new link or a lost frame, all counts are resent. Edge nodes (non-members that only forward requests) have no
- * links to each other, so each picks one data node that adds the other edge nodes' counts to its own.
+ * After a new link or a lost frame, all counts are resent. Edge nodes have no links to each other, so each picks one
+ * data node that adds the other edge nodes' counts to its own.
  */
 import type { PeerPort } from '../../replication/peer-port.ts'
 import type { Clock } from '../../scheduling/clock.ts'

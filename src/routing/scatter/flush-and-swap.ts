@@ -53,12 +53,9 @@ import { FlushHolds } from './flush-holds.ts'
 const DEADLINE_MS = 4000
 /** How long a node expects the flush after a drain. Less than DEADLINE_MS, after which the flush may go on without this node. */
 const EXPECTED_MS = 2000
-/**
- * An edge node (a non-member that only forwards requests) abandons a flush that it could not send in this time: it may
- * have been frozen for hours.
- */
+/** An edge node abandons a flush that it could not send in this time: it may have been frozen for hours. */
 const LATE_MS = DEADLINE_MS + 1000
-/** The flush is resent to a node that stayed busy until the request's permit (deadline and fencing token) expired. */
+/** The flush is resent to a node that stayed busy until the request's permit expired. */
 const FLUSH_ATTEMPTS_MAX = 3
 const DECIDING_SLOT = 0
 const UNKNOWN_OUTCOME_ERROR =

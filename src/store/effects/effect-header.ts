@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the fixed-size header of an effect, the replicated record of a change to one key (effect-log.ts).
- * `verb` is one of the EFFECT_* types. The offsets are private to this file.
+ * Encodes and decodes the fixed-size header of an effect (effect-log.ts). `verb` is one of the EFFECT_* types. The
+ * offsets are private to this file.
  *
  *   u8 verb | u8 database | u32 argument count | f64 base | u32 base term | f64 version | u32 term
  */

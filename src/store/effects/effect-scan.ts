@@ -1,6 +1,6 @@
 /**
- * Scans ahead in a frame for the key and following argument of upcoming effects (replicated changes), so that their
- * memory can be prefetched together before any is applied (look-ahead.ts). The scan stops at malformed input.
+ * Scans ahead in a frame for the key and following argument of upcoming effects, so that their memory can be prefetched
+ * together before any is applied (look-ahead.ts). The scan stops at malformed input.
  */
 import type { Buffer } from 'node:buffer'
 import type { ByteReader } from '../byte-writer.ts'

@@ -7,10 +7,7 @@ const COLD_START_STAGES = ['joining', 'member', 'discovering', 'recovering'] as 
 export type ColdStartStage = (typeof COLD_START_STAGES)[number]
 
 const commitReport = tuple<[commitMs: number, localMs: number, isStalled: boolean]>(isCount, isCount, isFlag)
-/**
- * Entries of a catalog, a replicated last-writer-wins map (catalog-sync.ts). Field: version of the catalog's last
- * flush. Reply: the receiver's digest.
- */
+/** Entries of a catalog (catalog-sync.ts). Field: version of the catalog's last flush. Reply: the receiver's digest. */
 const catalog = {
   waitsForDisk: true,
   isMetadata: true,

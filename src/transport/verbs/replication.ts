@@ -27,10 +27,9 @@ export const replicationVerbs = {
     reply: { fields: tuple<[qualifies: boolean]>(isFlag), bodyBytesMax: 0 },
   },
   /**
-   * A batch of effects (replicated changes), followed by tail marks (tail-codec.ts). A tail is the uncommitted writes
-   * of multi-key commands, kept or rolled back as a unit; a mark gives its version range. Fields: batch number,
-   * previous batch on this link, oldest outstanding batch, whether a reply is waiting on it, length of the effects,
-   * last stable batch.
+   * A batch of effects, followed by tail marks (tail-codec.ts). A mark gives a tail's version range. Fields: batch
+   * number, previous batch on this link, oldest outstanding batch, whether a reply is waiting on it, length of the
+   * effects, last stable batch.
    */
   effects: {
     ...long,

@@ -1,6 +1,4 @@
-/**
- * The button and dialog that move the primary role in single-primary mode (`together`).
- */
+/** The button and dialog that move the primary role in single-primary mode. */
 import { adminDialog } from './admin-dialog.js'
 import { byId, make } from './dom.js'
 

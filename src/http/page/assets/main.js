@@ -1,6 +1,6 @@
 /**
  * Entry point of the web page. Switches between views and manages the connection, which is live, waiting for sign-in,
- * or reconnecting. In the overview JSON, `figures` holds a node's stats, or null if it has not reported any.
+ * or reconnecting.
  */
 import { followOverviews, hasToken, keepToken } from './api.js'
 import * as consoleView from './console.js'

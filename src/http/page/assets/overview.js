@@ -1,7 +1,4 @@
-/**
- * Renders the totals, nodes and events of an Overview (src/mesh/management/reports.ts). In that JSON, `troubles` lists
- * the current problems, and `figures` holds a node's stats.
- */
+/** Renders the totals, nodes and events of an Overview (src/mesh/management/reports.ts). */
 import { showCaches } from './caches.js'
 import { byId, fill, setText, showList } from './dom.js'
 import { confirmDrain } from './drain.js'

@@ -23,7 +23,7 @@ export async function refresh() {
   if (overview !== undefined) showTotals(overview)
 }
 
-/** `figures` holds a node's stats. `of` extracts the charted value from a history point; NaN leaves a gap. */
+/** `of` extracts the charted value from a history point; NaN leaves a gap. */
 function totalsOf({ atMs, nodes, keys, opsPerSecond, replicationFactor }) {
   const all = nodes.flatMap(({ figures }) => figures ?? [])
   const owners = nodes.flatMap(({ figures, slotsOwned }) => (figures && slotsOwned > 0 ? figures : []))
