@@ -45,7 +45,9 @@ function areAllUp(members: readonly RunningMembership[]): boolean {
   const selves = members.map(({ membership }) => membership.self)
   return members.every(({ membership }) => {
     const up = membership.snapshot().members.filter(({ status }) => status === 'up')
-    return selves.every((self) => up.some(({ id, birth }) => id === self.id && birth === self.birth))
+    return selves.every((self) =>
+      up.some(({ id, generation }) => id === self.id && generation === self.generation),
+    )
   })
 }
 

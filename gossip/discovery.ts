@@ -114,12 +114,13 @@ export class Discovery {
   }
 
   /** True if this generation is waiting to join a mesh that no longer has any up members. */
-  isMeshDead(generation: Generation): boolean {
-    const { agreement, swim } = generation
-    const generationStatusOf = ({ birth, id }: StateMember): GenerationStatus => {
+  isMeshDead({ agreement, swim }: Generation): boolean {
+    const generationStatusOf = ({ generation, id }: StateMember): GenerationStatus => {
       const view = swim.get(id)
-      if (view !== undefined && view.record.birth > birth) return 'over'
-      return view !== undefined && view.record.birth === birth && isPresent(view) ? 'seen' : 'unseen'
+      if (view !== undefined && view.record.generation > generation) return 'over'
+      return view !== undefined && view.record.generation === generation && isPresent(view)
+        ? 'seen'
+        : 'unseen'
     }
     return this.bootstrap.isOver(this.#ports.monotonicMs(), agreement.state, generationStatusOf)
   }
@@ -290,9 +291,9 @@ export class BootstrapPolicy {
   /** True if this is the abandoned mesh: no member has since joined or changed status, other than to down. */
   hasEnded({ members }: MeshState): boolean {
     if (this.#ended.size === 0) return false
-    return [...members.values()].every(({ birth, id, status }) => {
+    return [...members.values()].every(({ generation, id, status }) => {
       const last = this.#ended.get(id)
-      return status === 'down' || (last?.birth === birth && last.status === status)
+      return status === 'down' || (last?.generation === generation && last.status === status)
     })
   }
 

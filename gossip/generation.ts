@@ -254,21 +254,21 @@ export class Generation {
   #onAgreementEvent(event: AgreementEvent): void {
     // The agreement may down a member before the local suspicion times out. End the suspicion first, so that listeners
     // see `peer_dead` before `member_downed`.
-    if (event.type === 'member_downed') this.#endSuspicion(event.member.id, event.member.birth)
+    if (event.type === 'member_downed') this.#endSuspicion(event.member.id, event.member.generation)
     this.#hooks.emit(event)
     if (event.type === 'self_downed' || event.type === 'self_removed') this.#hooks.onEnded()
-    else if (event.type === 'member_removed') this.#evict(event.member.id, event.member.birth)
+    else if (event.type === 'member_removed') this.#evict(event.member.id, event.member.generation)
   }
 
-  #endSuspicion(id: string, birth: number): void {
-    if (this.swim.get(id)?.record.birth === birth) this.swim.endSuspicion(id)
+  #endSuspicion(id: string, generation: number): void {
+    if (this.swim.get(id)?.record.generation === generation) this.swim.endSuspicion(id)
   }
 
   /** Evicts a removed member from SWIM, unless a newer generation of it is known. */
-  #evict(id: string, birth: number): void {
+  #evict(id: string, generation: number): void {
     const view = this.swim.get(id)
     if (view === undefined) this.#unreachable.delete(id)
-    if (view === undefined || view.record.birth > birth || id === this.swim.self.id) return
+    if (view === undefined || view.record.generation > generation || id === this.swim.self.id) return
     this.swim.evict(id)
     this.#unreachable.delete(id)
     this.#forgetAddress(view.record)

@@ -1,10 +1,10 @@
 /**
  * Defines the member record and how two records of the same member are ordered.
  *
- * `id` identifies a node permanently. `birth` increases on every restart or rejoin. `incarnation` counts the reports of
- * its failure that it has refuted within that generation. Only the member itself increases these two, so the higher
- * pair is always newer. Liveness (whether others can reach it) and status (its lifecycle stage in the agreed state) are
- * tracked separately.
+ * `id` identifies a node permanently. `generation` increases on every restart or rejoin. `incarnation` counts the
+ * reports of its failure that it has refuted within that generation. Only the member itself increases these two, so the
+ * higher pair is always newer. Liveness (whether others can reach it) and status (its lifecycle stage in the agreed
+ * state) are tracked separately.
  */
 import type { Address } from './ports.ts'
 
@@ -16,7 +16,7 @@ export interface MemberRecord {
   /** Stable across restarts, 1 to ID_BYTES_MAX bytes of printable ASCII. */
   readonly id: string
   /** Generation number: the wall-clock start time in milliseconds, raised above every known earlier generation. */
-  readonly birth: number
+  readonly generation: number
   /** Incremented only by the member itself, to refute a report that it is suspect or dead. */
   readonly incarnation: number
   readonly address: Address
@@ -36,15 +36,15 @@ export const META_BYTES_MAX = 512
 /** Identifies one generation of a member. */
 export interface GenerationId {
   readonly id: string
-  readonly birth: number
+  readonly generation: number
 }
 
 /** Negative if `a` is the older of two records with the same id. */
 export function compareRecordVersions(
-  a: { readonly birth: number; readonly incarnation: number },
-  b: { readonly birth: number; readonly incarnation: number },
+  a: { readonly generation: number; readonly incarnation: number },
+  b: { readonly generation: number; readonly incarnation: number },
 ): number {
-  return a.birth - b.birth || a.incarnation - b.incarnation
+  return a.generation - b.generation || a.incarnation - b.incarnation
 }
 
 /** Orders addresses by host, then by port number: `h:900` comes before `h:1000`. */

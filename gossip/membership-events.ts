@@ -21,7 +21,7 @@ export interface SplitBrainEvent {
 
 /** The previous generation ended, and this process continues as a new generation of the same node. */
 export interface NewGenerationEvent {
-  readonly type: 'self_reborn'
+  readonly type: 'self_rejoined'
   readonly record: MemberRecord
 }
 
@@ -52,7 +52,7 @@ export interface LeftEvent {
 /** `reset`: until the node is invited. `forgotten`: for a limited time, unless it is invited earlier. */
 export type Detachment = 'reset' | 'forgotten'
 
-/** An operator has taken this node out of its mesh. It knows no peers until `self_reborn`. */
+/** An operator has taken this node out of its mesh. It knows no peers until `self_rejoined`. */
 export interface DetachedEvent {
   readonly type: 'self_detached'
   readonly detachment: Detachment

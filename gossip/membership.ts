@@ -9,7 +9,7 @@
  * no peers, and it ignores everything except invitations (invitations.ts).
  */
 
-import { EMPTY_STATE, latestBirthOf, limitRemovals, removalTimeMs } from './agreement/merge.ts'
+import { EMPTY_STATE, latestGenerationOf, limitRemovals, removalTimeMs } from './agreement/merge.ts'
 import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_MESSAGE_SPECS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
@@ -166,10 +166,10 @@ export class Membership {
     this.#beacons = this.#makeBeacons()
     this.#invitations = new Invitations(ports, this.messenger)
     const { id, address, roles = [], meta = new Uint8Array(0) } = self
-    const birth = Math.floor(ports.wallMs())
+    const generation = Math.floor(ports.wallMs())
     this.#generation = this.#newGeneration({
       id,
-      birth,
+      generation,
       incarnation: 0,
       address,
       roles: [...new Set(roles)].sort(),
@@ -262,11 +262,12 @@ export class Membership {
   }
 
   /**
-   * Call before `start` if this node was a member of the given mesh, as generation `birth`, before it restarted. The
-   * node will rejoin that mesh and never bootstrap one automatically. `isWritten` means that the mesh has held data.
+   * Call before `start` if this node was a member of the given mesh, in the given generation, before it restarted.
+   * The node will rejoin that mesh and never bootstrap one automatically. `isWritten` means that the mesh has held
+   * data.
    */
   restore(
-    { birth, isWritten, meshId }: { meshId: number; isWritten: boolean; birth: number },
+    { generation, isWritten, meshId }: { meshId: number; isWritten: boolean; generation: number },
     former: Pick<MeshState, 'removals' | 'settings'>,
   ): void {
     if (this.#phase !== 'new') throw new Error('restore must be called before start')
@@ -277,7 +278,8 @@ export class Membership {
     this.#formerState = { ...EMPTY_STATE, ...former }
     this.mayBootstrap = false
     // The wall clock may have moved backward.
-    if (this.self.birth <= birth) this.#generation = this.#newGeneration({ ...this.self, birth: birth + 1 })
+    if (this.self.generation <= generation)
+      this.#generation = this.#newGeneration({ ...this.self, generation: generation + 1 })
   }
 
   /**
@@ -605,7 +607,7 @@ export class Membership {
   #onEnded(generation: Generation): void {
     if (generation !== this.#generation || generation.isOver) return
     const removal = generation.agreement.state.removals.get(this.self.id)
-    const isForgotten = removal?.address === '' && removal.birth === this.self.birth
+    const isForgotten = removal?.address === '' && removal.generation === this.self.generation
     if (this.#resetStage === 'handing-over' && !isForgotten) {
       this.#resetStage = undefined
       this.#phase = 'running'
@@ -687,7 +689,7 @@ export class Membership {
     this.counters.newGenerations++
     this.#replaceGeneration()
     if (cause !== undefined) this.events.emit(cause)
-    this.events.emit({ type: 'self_reborn', record: this.self })
+    this.events.emit({ type: 'self_rejoined', record: this.self })
     this.#begin(undefined, known)
   }
 
@@ -696,9 +698,9 @@ export class Membership {
     if (!former.isOver) assertionFailed('A generation must end before the next one starts.')
     const last = former.swim.self
     // The wall clock may have moved backward since an earlier generation that peers still remember.
-    const latest = Math.max(last.birth, latestBirthOf(former.agreement.state, last.id))
-    const birth = Math.max(Math.floor(this.#ports.wallMs()), latest + 1)
-    this.#generation = this.#newGeneration({ ...last, birth, incarnation: 0 })
+    const latest = Math.max(last.generation, latestGenerationOf(former.agreement.state, last.id))
+    const generation = Math.max(Math.floor(this.#ports.wallMs()), latest + 1)
+    this.#generation = this.#newGeneration({ ...last, generation, incarnation: 0 })
   }
 
   #makeDiscovery(): Discovery {
@@ -747,8 +749,8 @@ export class Membership {
       after: (delayMs: number, run: () => void) => this.#ports.after(delayMs, run),
       random: () => this.#ports.random(),
       beat: (_channel: string, to: readonly MonitorPeer[]) => {
-        const { birth, incarnation } = this.self
-        for (const peer of to) this.messenger.send(peer.endpoint, [BEAT, birth, incarnation])
+        const { generation, incarnation } = this.self
+        for (const peer of to) this.messenger.send(peer.endpoint, [BEAT, generation, incarnation])
       },
       memberOf: (id: string) => this.#generation.swim.get(id)?.record ?? this.self,
       onMissed: (id: string) => options.onHeartbeatMissed?.(id),
@@ -775,15 +777,15 @@ export class Membership {
     const nowMs = this.#ports.monotonicMs()
     if (nowMs - this.#unknownPeerReplyMs < UNKNOWN_PEER_REPLY_GAP_MS) return
     this.#unknownPeerReplyMs = nowMs
-    this.messenger.send(sender.address, [BEAT, this.self.birth, this.self.incarnation])
+    this.messenger.send(sender.address, [BEAT, this.self.generation, this.self.incarnation])
   }
 
-  #onBeat(sender: Sender, [, birth, incarnation]: Beat): void {
+  #onBeat(sender: Sender, [, generation, incarnation]: Beat): void {
     const { heartbeats } = this
     const member = this.#generation.swim.get(sender.id)
     if (heartbeats === undefined) return
     if (member === undefined) this.#onUnknownPeerBeat(sender)
-    else this.#generation.swim.onBeat(sender, birth, incarnation)
+    else this.#generation.swim.onBeat(sender, generation, incarnation)
     heartbeats.onHeartbeat(this.#options.cluster, sender.id, member?.record.address ?? sender.address)
   }
 }

@@ -108,7 +108,7 @@ export class Agreement {
   ) {
     this.counters = newCounters()
     this.#self = self
-    this.#selfKey = generationKey(self.id, self.birth)
+    this.#selfKey = generationKey(self.id, self.generation)
     this.#dc = memberDc(self)
     this.#config = { ...AGREEMENT_DEFAULTS, ...config }
     this.#ports = ports
@@ -156,7 +156,7 @@ export class Agreement {
 
   /** True if the state contains this node's current generation. */
   get isMember(): boolean {
-    return this.state.members.get(this.#self.id)?.birth === this.#self.birth
+    return this.state.members.get(this.#self.id)?.generation === this.#self.generation
   }
 
   get status(): MemberStatus | undefined {
@@ -211,7 +211,7 @@ export class Agreement {
   removeAll(stored: Pick<MeshState, 'removals' | 'settings'>): void {
     const removals = new Map(stored.removals)
     for (const member of this.state.members.values())
-      if (member.birth > (removals.get(member.id)?.birth ?? -1))
+      if (member.generation > (removals.get(member.id)?.generation ?? -1))
         removals.set(member.id, removalOf(member, removalTimeMs(this.#ports)))
     this.#change(mergeContent(this.state, { ...EMPTY_STATE, settings: stored.settings, removals }))
   }
@@ -231,7 +231,7 @@ export class Agreement {
    * mesh.
    */
   resume(state: MeshState): boolean {
-    const containsSelf = state.members.get(this.#self.id)?.birth === this.#self.birth
+    const containsSelf = state.members.get(this.#self.id)?.generation === this.#self.generation
     if (!containsSelf || this.state.members.size > 0 || this.#endReason !== 'none') return false
     this.#history.advance(state, { members: [], removals: [], observers: [] })
     this.#history.seen = SeenSet.of(this.state.members, state.seen).with(this.#self.id)
@@ -381,7 +381,8 @@ export class Agreement {
     const former = this.#hooks.formerState?.()
     if (former === undefined) return false
     const removed = [...members.values()].filter(
-      ({ birth, id, status }) => status === 'up' && birth <= (former.removals.get(id)?.birth ?? -1),
+      ({ generation, id, status }) =>
+        status === 'up' && generation <= (former.removals.get(id)?.generation ?? -1),
     )
     for (const { address } of removed) this.#exchange.sendFormerState(address, former)
     return removed.length > 0
@@ -391,7 +392,7 @@ export class Agreement {
   #change(merged: Merged): void {
     const before = this.state
     const { state } = merged
-    const isStillMember = state.members.get(this.#self.id)?.birth === this.#self.birth
+    const isStillMember = state.members.get(this.#self.id)?.generation === this.#self.generation
     const version = isStillMember ? increment(state.version, this.#selfKey) : state.version
     this.counters.changesMade++
     this.#history.advance({ ...state, version }, merged.touched)
@@ -399,8 +400,8 @@ export class Agreement {
   }
 
   #addSelf(): void {
-    const { id, birth, address, roles } = this.#self
-    const self: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
+    const { id, generation, address, roles } = this.#self
+    const self: StateMember = { id, generation, address, roles, status: 'joining', upNumber: 0 }
     this.#change(withMembers(this.state, [self], []))
   }
 
@@ -488,7 +489,7 @@ export class Agreement {
   /** A member is `terminated` once a later generation of the same node is known. */
   #statusOf(id: string): ReachabilityStatus {
     const next = this.#candidates.byId.get(id)
-    if (next !== undefined && next.birth > (this.state.members.get(id)?.birth ?? next.birth))
+    if (next !== undefined && next.generation > (this.state.members.get(id)?.generation ?? next.generation))
       return 'terminated'
     return this.#hooks.isReachable(id) && !this.#stranded?.has(id) ? 'reachable' : 'unreachable'
   }
@@ -570,8 +571,8 @@ function initialState(
   settings: BootstrapSettings,
   nowWallMs: number,
 ): Merged {
-  const { id, birth, address, roles } = self
-  const first: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
+  const { id, generation, address, roles } = self
+  const first: StateMember = { id, generation, address, roles, status: 'joining', upNumber: 0 }
   // No other node holds this state yet, so it is converged once this node has seen it.
   const markSeen = (state: MeshState): MeshState => ({ ...state, seen: SeenSet.of(state.members, [id]) })
   const applyLeaderActions = (state: MeshState): MeshState =>
@@ -610,7 +611,7 @@ function isAbandoned(
   for (const member of state.members.values()) {
     if (mayBeUnreachable(member.status)) continue
     const next = member.id === self.id ? self : candidates.get(member.id)
-    if (next === undefined || next.birth <= member.birth) return false
+    if (next === undefined || next.generation <= member.generation) return false
   }
   return true
 }

@@ -19,13 +19,13 @@ export class Candidates {
 
   add(record: MemberRecord, state: MeshState): void {
     const known = state.members.get(record.id)
-    if (known !== undefined && known.birth >= record.birth) return
+    if (known !== undefined && known.generation >= record.generation) return
     if (hasGenerationEnded(state, record)) {
       this.#counters.candidatesRemoved++
       return
     }
     const former = this.byId.get(record.id)
-    if (former !== undefined && former.birth > record.birth) return
+    if (former !== undefined && former.generation > record.generation) return
     if (former === undefined && this.byId.size >= this.#countMax) {
       this.#counters.candidatesDropped++
       return
@@ -43,7 +43,7 @@ export class Candidates {
   #pruneOne(id: string, state: MeshState): void {
     const record = this.byId.get(id)
     if (record === undefined) return
-    const isAdmitted = (state.members.get(id)?.birth ?? -1) >= record.birth
+    const isAdmitted = (state.members.get(id)?.generation ?? -1) >= record.generation
     if (isAdmitted || hasGenerationEnded(state, record)) this.byId.delete(id)
   }
 }

@@ -90,7 +90,8 @@ export function memberEvents(
   for (const id of new Set(ids)) {
     const former = before.members.get(id)
     const member = after.members.get(id)
-    const isSameGeneration = former !== undefined && member !== undefined && former.birth === member.birth
+    const isSameGeneration =
+      former !== undefined && member !== undefined && former.generation === member.generation
     if (former !== undefined && !isSameGeneration) {
       emit({ type: 'member_removed', member: former, previous: former.status })
     }

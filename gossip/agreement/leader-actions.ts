@@ -122,10 +122,10 @@ function removeMembers(
 
 /** Removes the member, or clears the address in its removal record. Returns undefined if the node is unknown. */
 export function forgetNode(state: MeshState, id: string, removedWallMs: number): Merged | undefined {
-  const birth = (state.members.get(id) ?? state.removals.get(id))?.birth
-  if (birth === undefined) return undefined
+  const generation = (state.members.get(id) ?? state.removals.get(id))?.generation
+  if (generation === undefined) return undefined
   const { state: rest, touched } = withMembers(state, [], state.members.has(id) ? [id] : [])
-  const removals = new Map(rest.removals).set(id, { birth, removedWallMs, address: '', hasLeft: false })
+  const removals = new Map(rest.removals).set(id, { generation, removedWallMs, address: '', hasLeft: false })
   return { state: { ...rest, removals: limitRemovals(removals) }, touched: { ...touched, removals: [id] } }
 }
 
@@ -170,7 +170,8 @@ export function admit(
 ): Merged | undefined {
   const byAddress = new Map<string, StateMember>()
   for (const member of state.members.values()) byAddress.set(member.address, member)
-  const hasRestarted = (id: string) => (candidates.get(id)?.birth ?? 0) > (state.members.get(id)?.birth ?? 0)
+  const hasRestarted = (id: string) =>
+    (candidates.get(id)?.generation ?? 0) > (state.members.get(id)?.generation ?? 0)
   const mayAdmitByDc = new Map<string, boolean>()
   const isResponsibleFor = (member: { readonly roles: readonly string[] }) => {
     const dc = memberDc(member)
@@ -183,15 +184,15 @@ export function admit(
   for (const record of candidates.values()) {
     const former = state.members.get(record.id) ?? byAddress.get(record.address)
     if (former !== undefined) {
-      const isReplaced = former.birth < record.birth && canTransition(former.status, 'down')
+      const isReplaced = former.generation < record.generation && canTransition(former.status, 'down')
       if (isReplaced && isResponsibleFor(former)) put.push({ ...former, status: 'down' })
     } else if (
       capacity > 0 &&
       !isRemoved(record, state.removals) &&
       shouldAdmit(record.id, isResponsibleFor(record))
     ) {
-      const { id, birth, address, roles } = record
-      const member: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
+      const { id, generation, address, roles } = record
+      const member: StateMember = { id, generation, address, roles, status: 'joining', upNumber: 0 }
       byAddress.set(address, member)
       put.push(member)
       capacity--

@@ -73,18 +73,18 @@ function mergeSettings(a: MeshState['settings'], b: MeshState['settings']): Mesh
 
 /** Keeps only the clock entries of current members. All nodes already have the changes made by ended generations. */
 function pruneClock(version: VectorClock, members: Members): VectorClock {
-  return prune(version, (generation) => members.get(generation.id)?.birth !== generation.birth)
+  return prune(version, (node) => members.get(node.id)?.generation !== node.generation)
 }
 
 /** True if this generation has been removed or superseded by a later one. */
-export function hasGenerationEnded(state: MeshState, generation: GenerationId): boolean {
-  if (isRemoved(generation, state.removals)) return true
-  return (state.members.get(generation.id)?.birth ?? -1) > generation.birth
+export function hasGenerationEnded(state: MeshState, node: GenerationId): boolean {
+  if (isRemoved(node, state.removals)) return true
+  return (state.members.get(node.id)?.generation ?? -1) > node.generation
 }
 
-/** The highest `birth` recorded for `id`, as a member or a removal. A new generation must exceed it. */
-export function latestBirthOf(state: MeshState, id: string): number {
-  return Math.max(state.removals.get(id)?.birth ?? 0, state.members.get(id)?.birth ?? 0)
+/** The highest `generation` recorded for `id`, as a member or a removal. A new generation must exceed it. */
+export function latestGenerationOf(state: MeshState, id: string): number {
+  return Math.max(state.removals.get(id)?.generation ?? 0, state.members.get(id)?.generation ?? 0)
 }
 
 function mergeRemovals(a: Removals, b: Removals, touched: string[]): Removals {
@@ -101,11 +101,11 @@ function mergeRemovals(a: Removals, b: Removals, touched: string[]): Removals {
 
 function compareRemovals(a: Removal, b: Removal): number {
   const isForgotten = (removal: Removal): number => Number(removal.address === '')
-  return a.birth - b.birth || isForgotten(a) - isForgotten(b) || a.removedWallMs - b.removedWallMs
+  return a.generation - b.generation || isForgotten(a) - isForgotten(b) || a.removedWallMs - b.removedWallMs
 }
 
-export function removalOf({ address, birth, status }: StateMember, removedWallMs: number): Removal {
-  return { birth, removedWallMs, address, hasLeft: status === 'exiting' }
+export function removalOf({ address, generation, status }: StateMember, removedWallMs: number): Removal {
+  return { generation, removedWallMs, address, hasLeft: status === 'exiting' }
 }
 
 /** Beyond the limit the oldest removal records are dropped first. */
@@ -168,8 +168,8 @@ function mergeMembers(
   return changeMembers(a.members, put, drop, pool)
 }
 
-export function isRemoved(generation: GenerationId, removals: Removals): boolean {
-  return (removals.get(generation.id)?.birth ?? -1) >= generation.birth
+export function isRemoved(node: GenerationId, removals: Removals): boolean {
+  return (removals.get(node.id)?.generation ?? -1) >= node.generation
 }
 
 /**
@@ -177,14 +177,14 @@ export function isRemoved(generation: GenerationId, removals: Removals): boolean
  * the maximum, so a stale message cannot undo the leader's reassignment of a duplicate up number.
  */
 export function mergeMember(a: StateMember, b: StateMember): StateMember {
-  if (a.birth !== b.birth) return a.birth > b.birth ? a : b
+  if (a.generation !== b.generation) return a.generation > b.generation ? a : b
   const status = statusRank(a.status) >= statusRank(b.status) ? a.status : b.status
   const upNumber = Math.max(a.upNumber, b.upNumber)
   const winner = tieBreakKey(a) >= tieBreakKey(b) ? a : b
   if (a.status === status && a.upNumber === upNumber && winner === a) return a
   if (b.status === status && b.upNumber === upNumber && tieBreakKey(b) >= tieBreakKey(a)) return b
   const { address, roles } = winner
-  return { id: a.id, birth: a.birth, address, roles, status, upNumber }
+  return { id: a.id, generation: a.generation, address, roles, status, upNumber }
 }
 
 /**
@@ -246,7 +246,7 @@ function currentRow(row: Records, from: Members, members: Members): Records {
   if (row.length === 0 || from === members) return row
   const isCurrent = (id: string) => {
     const member = members.get(id)
-    return member !== undefined && member.birth === from.get(id)?.birth
+    return member !== undefined && member.generation === from.get(id)?.generation
   }
   if (!isCurrent(row[0]!.observerId)) return []
   return keepSubjects(row, isCurrent)

@@ -12,7 +12,7 @@ export type MemberStatus = 'joining' | 'weakly-up' | 'up' | 'leaving' | 'exiting
 
 export interface StateMember {
   readonly id: string
-  readonly birth: number
+  readonly generation: number
   readonly address: Address
   readonly roles: readonly string[]
   readonly status: MemberStatus
@@ -35,7 +35,7 @@ export type VectorClock = ReadonlyMap<string, number>
 
 /** Tombstone for a removed member. Prevents stale gossip from resurrecting that generation. */
 export interface Removal {
-  readonly birth: number
+  readonly generation: number
   readonly removedWallMs: number
   /** Empty if an operator has declared that the node will not return. */
   readonly address: Address | ''

@@ -27,11 +27,11 @@ export const ENVELOPE_COUNT_MAX = 16_384
 
 export const SETTINGS_COUNT_MAX = 32
 
-/** Flattened `id, birth, counter` triples, one per member generation. */
+/** Flattened `id, generation, counter` triples, one per member generation. */
 export type WireClock = readonly (string | number)[]
 export type WireMember = readonly [
   id: string,
-  birth: number,
+  generation: number,
   address: string,
   roles: readonly string[],
   rank: number,
@@ -39,7 +39,7 @@ export type WireMember = readonly [
 ]
 export type WireRemoval = readonly [
   id: string,
-  birth: number,
+  generation: number,
   removedWallMs: number,
   address: string,
   hasLeft: boolean,

@@ -51,8 +51,8 @@ export function encodeEnvelope(
 ): EnvelopeMessage {
   const members = Array.from(state.members.values(), encodeMember)
   const removals: WireRemoval[] = []
-  for (const [id, { address, birth, hasLeft, removedWallMs }] of state.removals)
-    removals.push([id, birth, removedWallMs, address, hasLeft])
+  for (const [id, { address, generation, hasLeft, removedWallMs }] of state.removals)
+    removals.push([id, generation, removedWallMs, address, hasLeft])
   const settings = Array.from(state.settings, ([name, { value, version }]) => [name, version, value] as const)
   const rows = encodeRows(state.reachability)
   return [ENVELOPE, base, digest, encodeClock(state.version), members, removals, rows, seen.bits, settings]
@@ -76,17 +76,24 @@ export function decodeEnvelope(message: EnvelopeMessage): Envelope | undefined {
 }
 
 function encodeMember(member: StateMember): WireMember {
-  return [member.id, member.birth, member.address, member.roles, statusRank(member.status), member.upNumber]
+  return [
+    member.id,
+    member.generation,
+    member.address,
+    member.roles,
+    statusRank(member.status),
+    member.upNumber,
+  ]
 }
 
 function decodeMembers(wire: readonly unknown[]): Map<string, StateMember> | undefined {
   const members = new Map<string, StateMember>()
   for (const item of wire) {
     if (!Array.isArray(item) || item.length !== 6) return undefined
-    const [id, birth, address, roles, rank, upNumber] = item as unknown as WireMember
-    if (!isId(id) || !isCount(birth) || !isAddress(address) || !isRoles(roles)) return undefined
+    const [id, generation, address, roles, rank, upNumber] = item as unknown as WireMember
+    if (!isId(id) || !isCount(generation) || !isAddress(address) || !isRoles(roles)) return undefined
     if (!isU32(rank) || rank >= RANK_REMOVED || !isU32(upNumber) || members.has(id)) return undefined
-    members.set(id, { id, birth, address, roles, status: STATUSES[rank]!, upNumber })
+    members.set(id, { id, generation, address, roles, status: STATUSES[rank]!, upNumber })
   }
   return members
 }
@@ -95,10 +102,10 @@ function decodeRemovals(wire: readonly unknown[]): Removals | undefined {
   const removals = new Map<string, Removal>()
   for (const item of wire) {
     if (!Array.isArray(item) || item.length !== 5) return undefined
-    const [id, birth, removedWallMs, address, hasLeft] = item as unknown as WireRemoval
-    if (!isId(id) || !isCount(birth) || !isCount(removedWallMs) || removals.has(id)) return undefined
+    const [id, generation, removedWallMs, address, hasLeft] = item as unknown as WireRemoval
+    if (!isId(id) || !isCount(generation) || !isCount(removedWallMs) || removals.has(id)) return undefined
     if ((address !== '' && !isAddress(address)) || !isFlag(hasLeft)) return undefined
-    removals.set(id, { birth, removedWallMs, address, hasLeft })
+    removals.set(id, { generation, removedWallMs, address, hasLeft })
   }
   return removals
 }
@@ -106,8 +113,8 @@ function decodeRemovals(wire: readonly unknown[]): Removals | undefined {
 export function encodeClock(version: VectorClock): WireClock {
   const wire: (string | number)[] = []
   for (const [key, counter] of version) {
-    const generation = parseGenerationKey(key)
-    wire.push(generation.id, generation.birth, counter)
+    const node = parseGenerationKey(key)
+    wire.push(node.id, node.generation, counter)
   }
   return wire
 }
@@ -117,10 +124,10 @@ export function decodeClock(wire: WireClock): VectorClock | undefined {
   const version = new Map<string, number>()
   for (let at = 0; at < wire.length; at += 3) {
     const id = wire[at]
-    const birth = wire[at + 1]
+    const generation = wire[at + 1]
     const counter = wire[at + 2]
-    if (!isId(id) || !isCount(birth) || !isCounter(counter)) return undefined
-    const key = generationKey(id as string, birth as number)
+    if (!isId(id) || !isCount(generation) || !isCounter(counter)) return undefined
+    const key = generationKey(id as string, generation as number)
     if (version.has(key)) return undefined
     version.set(key, counter as number)
   }

@@ -63,7 +63,7 @@ function clockDigest(clock: VectorClock): number {
 }
 
 export function memberHash(member: StateMember): number {
-  const prefix = 'm ' + member.id + ' ' + member.birth + ' ' + member.status + ' ' + member.upNumber
+  const prefix = 'm ' + member.id + ' ' + member.generation + ' ' + member.status + ' ' + member.upNumber
   return hashText(prefix + ' ' + member.address + ' ' + member.roles.join(' '))
 }
 

@@ -18,13 +18,13 @@ export const CLOCK_COUNT_MAX = 16_384
 export const COUNTER_MAX = 2 ** 48
 
 /** An id contains no spaces. */
-export function generationKey(id: string, birth: number): string {
-  return id + ' ' + birth
+export function generationKey(id: string, generation: number): string {
+  return id + ' ' + generation
 }
 
 export function parseGenerationKey(key: string): GenerationId {
   const split = key.lastIndexOf(' ')
-  return { id: key.slice(0, split), birth: Number(key.slice(split + 1)) }
+  return { id: key.slice(0, split), generation: Number(key.slice(split + 1)) }
 }
 
 export function relation(a: VectorClock, b: VectorClock): ClockRelation {
@@ -56,7 +56,7 @@ export function mergeClocks(a: VectorClock, b: VectorClock): VectorClock {
 }
 
 /** Drops the entries of ended generations, whose changes all nodes already have. */
-export function prune(clock: VectorClock, isGone: (generation: GenerationId) => boolean): VectorClock {
+export function prune(clock: VectorClock, isGone: (node: GenerationId) => boolean): VectorClock {
   let kept: Map<string, number> | undefined
   for (const key of clock.keys()) {
     if (!isGone(parseGenerationKey(key))) continue

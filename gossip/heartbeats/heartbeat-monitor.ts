@@ -28,7 +28,7 @@ const NO_ROLES: HasRoles = { roles: [] }
  */
 export const BEAT = 41
 
-export type Beat = readonly [kind: typeof BEAT, birth: number, incarnation: number]
+export type Beat = readonly [kind: typeof BEAT, generation: number, incarnation: number]
 
 export const HEARTBEAT_MESSAGE_SPECS: readonly MessageSpec[] = [
   { kind: BEAT, name: 'beat', fields: [isCount, isU32] },

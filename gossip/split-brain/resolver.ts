@@ -58,7 +58,7 @@ interface LeaseWait {
   readonly dueAtMs: number
   isRequested: boolean
   /** The generation of each member when the decision was made. */
-  readonly births: ReadonlyMap<string, number>
+  readonly generations: ReadonlyMap<string, number>
 }
 
 export class SplitBrainResolver {
@@ -111,7 +111,7 @@ export class SplitBrainResolver {
    */
   onTick(view: PartitionView, nowMs: number, shouldAct: boolean): Decision | undefined {
     if (this.stability.onView(view, nowMs, this.settings)) this.counters.deadlineRestarts++
-    this.lease?.onTick(nowMs, (id, birth) => this.stability.isMember(id, birth))
+    this.lease?.onTick(nowMs, (id, generation) => this.stability.isMember(id, generation))
     const self = view.members.find((member) => member.id === view.selfId)
     if (self === undefined || self.status === 'down') {
       this.dropLeaseWait()
@@ -199,12 +199,12 @@ export class SplitBrainResolver {
     nowMs: number,
   ): Decision | undefined {
     if (decision.lease === undefined) return this.finalize(view, decision, nowMs)
-    const births = new Map<string, number>()
-    for (const member of view.members) births.set(member.id, member.birth)
+    const generations = new Map<string, number>()
+    for (const member of view.members) generations.set(member.id, member.generation)
     if (this.lease!.heldEpoch(nowMs) !== undefined)
-      return this.finalizeUnderLease(view, decision, births, nowMs)
+      return this.finalizeUnderLease(view, decision, generations, nowMs)
     const { delayMs } = decision.lease
-    this.leaseWait = { decision, dueAtMs: nowMs + delayMs, isRequested: false, births }
+    this.leaseWait = { decision, dueAtMs: nowMs + delayMs, isRequested: false, generations }
     if (delayMs === 0) this.requestLease(this.leaseWait, self, nowMs)
     return undefined
   }
@@ -224,28 +224,28 @@ export class SplitBrainResolver {
     const outcome = this.lease!.outcome(nowMs, this.settings.leaseReplyMsMax)
     if (outcome === 'waiting') return undefined
     this.leaseWait = undefined
-    if (outcome === 'held') return this.finalizeUnderLease(view, wait.decision, wait.births, nowMs)
-    return this.finalize(view, withCurrentMembers(wait.decision.lease!.denied, view, wait.births), nowMs)
+    if (outcome === 'held') return this.finalizeUnderLease(view, wait.decision, wait.generations, nowMs)
+    return this.finalize(view, withCurrentMembers(wait.decision.lease!.denied, view, wait.generations), nowMs)
   }
 
   /** The holder id includes the generation, so a restarted node is a different holder. */
   private requestLease(wait: LeaseWait, self: ViewedMember, nowMs: number): void {
     wait.isRequested = true
-    this.lease!.request(`${self.id}/${self.birth}`, nowMs, this.settings.leaseTtlMs)
+    this.lease!.request(`${self.id}/${self.generation}`, nowMs, this.settings.leaseTtlMs)
   }
 
   private finalizeUnderLease(
     view: PartitionView,
     planned: Decision,
-    births: ReadonlyMap<string, number>,
+    generations: ReadonlyMap<string, number>,
     nowMs: number,
   ): Decision | undefined {
     const { action, reason } = planned
     const epoch = this.lease!.heldEpoch(nowMs)
     if (epoch === undefined) assertionFailed('A decision that needs the lease must be made while it is held.')
-    const { ids } = withCurrentMembers(planned, view, births)
-    const generations = new Map(ids.map((id) => [id, births.get(id)!]))
-    this.lease!.keepFor(generations, this.settings.releaseAfterMs)
+    const { ids } = withCurrentMembers(planned, view, generations)
+    const awaited = new Map(ids.map((id) => [id, generations.get(id)!]))
+    this.lease!.keepFor(awaited, this.settings.releaseAfterMs)
     return this.finalize(view, { action, ids, reason, epoch }, nowMs)
   }
 
@@ -290,11 +290,11 @@ function losesQuorum(decision: Decision, selfId: string, settings: SplitBrainSet
 function withCurrentMembers(
   decision: Decision,
   view: PartitionView,
-  births: ReadonlyMap<string, number>,
+  generations: ReadonlyMap<string, number>,
 ): Decision {
   const present = new Set<string>()
   for (const member of view.members) {
-    if (member.status !== 'down' && births.get(member.id) === member.birth) present.add(member.id)
+    if (member.status !== 'down' && generations.get(member.id) === member.generation) present.add(member.id)
   }
   return { ...decision, ids: decision.ids.filter((id) => present.has(id)) }
 }
@@ -409,19 +409,19 @@ class LeaseHolder {
   /** Holds the lease until `releaseAfterMs` after all of these generations (keyed by id) have been removed. */
   keepFor(generations: ReadonlyMap<string, number>, releaseAfterMs: number): void {
     if (this.holding === undefined) assertionFailed('Only a held lease can be kept.')
-    for (const [id, birth] of generations) this.holding.awaited.set(id, birth)
+    for (const [id, generation] of generations) this.holding.awaited.set(id, generation)
     this.holding.releaseAfterMs = releaseAfterMs
     this.holding.releaseAtMs = undefined
   }
 
-  onTick(nowMs: number, isMember: (id: string, birth: number) => boolean): void {
+  onTick(nowMs: number, isMember: (id: string, generation: number) => boolean): void {
     const { holding } = this
     if (holding === undefined) return
     if (nowMs >= holding.endsMs) {
       this.lose(holding)
       return
     }
-    for (const [id, birth] of holding.awaited) if (!isMember(id, birth)) holding.awaited.delete(id)
+    for (const [id, generation] of holding.awaited) if (!isMember(id, generation)) holding.awaited.delete(id)
     if (holding.awaited.size === 0) {
       holding.releaseAtMs ??= nowMs + holding.releaseAfterMs
       if (nowMs >= holding.releaseAtMs) {

@@ -100,8 +100,8 @@ export class StabilityTracker {
     this.members = undefined
   }
 
-  isMember(id: string, birth: number): boolean {
-    return this.known.some((member) => member.id === id && member.birth === birth)
+  isMember(id: string, generation: number): boolean {
+    return this.known.some((member) => member.id === id && member.generation === generation)
   }
 
   isUnstableTooLong(nowMs: number, settings: SplitBrainSettings): boolean {
@@ -147,7 +147,7 @@ export class StabilityTracker {
       if (!member.isReachable && member.status !== 'down' && member.status !== 'exiting') isRecovered = false
       const last = former.next(member.id)
       if (last === member) continue
-      const before = last?.birth === member.birth ? last : undefined
+      const before = last?.generation === member.generation ? last : undefined
       const isNewStatus = before?.status !== member.status
       if (isNewStatus && (member.status === 'up' || member.status === 'exiting')) hasChanged = true
       if (member === self) continue

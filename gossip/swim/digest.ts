@@ -1,7 +1,7 @@
 /**
  * Summarizes a member list as 64 bucket sums, so that two nodes can compare lists without sending them.
  *
- * Each member that is not dead or left adds a hash of (id, birth, incarnation) to its bucket. The sums are
+ * Each member that is not dead or left adds a hash of (id, generation, incarnation) to its bucket. The sums are
  * order-independent and updated incrementally. Only the records of differing buckets are exchanged. A collision has a
  * probability of about 1 in 4 billion and lasts only until the bucket's next change.
  */
@@ -20,9 +20,9 @@ export function bucketOf(idHash: number): number {
   return idHash >>> BUCKET_SHIFT
 }
 
-export function hashOfVersion(idHash: number, birth: number, incarnation: number): number {
-  const low = birth | 0
-  const high = Math.floor(birth / 4294967296)
+export function hashOfVersion(idHash: number, generation: number, incarnation: number): number {
+  const low = generation | 0
+  const high = Math.floor(generation / 4294967296)
   return mix(mix(mix(idHash ^ low) + high) ^ Math.imul(incarnation, 0x9e3779b1))
 }
 

@@ -12,7 +12,7 @@ import { type Sender, sendVia } from '../messages.ts'
 import type { SwimContext } from './context.ts'
 import type { SelfChange } from './events.ts'
 import { aliveOf, deadOf } from './messages.ts'
-import { BIRTH_MAX, INCARNATION_MAX, isIncarnationJump } from './precedence.ts'
+import { GENERATION_MAX, INCARNATION_MAX, isIncarnationJump } from './precedence.ts'
 
 /** The record fields that a member may change at runtime. */
 export type SelfUpdate = Partial<Pick<MemberRecord, 'roles' | 'meta' | 'address'>>
@@ -58,31 +58,32 @@ export class LocalMember {
    * Called when a peer remembers a later generation of this node, because the wall clock moved backward across a
    * restart.
    */
-  raiseBirthAbove(birth: number): void {
+  raiseGenerationAbove(generation: number): void {
     if (this.isLeaving) return
-    if (birth >= BIRTH_MAX) {
+    if (generation >= GENERATION_MAX) {
       this.#context.counters.jumpsRefused++
       return
     }
     this.isSuperseded = false
     this.#context.counters.newGenerations++
-    this.#change({ ...this.record, birth: birth + 1, incarnation: 0 }, 'new-generation')
+    this.#change({ ...this.record, generation: generation + 1, incarnation: 0 }, 'new-generation')
   }
 
   /** Handles a rumor that we are suspect or dead, and replies directly to its sender. */
-  onAccused(isSuspicion: boolean, birth: number, incarnation: number, sender: Sender | undefined): void {
+  onAccused(isSuspicion: boolean, generation: number, incarnation: number, sender: Sender | undefined): void {
     if (this.isLeaving) return
     const { counters, messenger } = this.#context
     const { record } = this
     // A suspect with a later generation may be a live process using our id. Only its death frees the id.
-    if (birth > record.birth && isSuspicion) return
-    if (isIncarnationJump(birth, incarnation, this.#context.members.self)) {
+    if (generation > record.generation && isSuspicion) return
+    if (isIncarnationJump(generation, incarnation, this.#context.members.self)) {
       counters.jumpsRefused++
       return
     }
-    if (birth > record.birth) this.raiseBirthAbove(birth)
+    if (generation > record.generation) this.raiseGenerationAbove(generation)
     else if (this.isSuperseded) return
-    else if (birth === record.birth && incarnation >= record.incarnation) this.#refuteRumor(incarnation)
+    else if (generation === record.generation && incarnation >= record.incarnation)
+      this.#refuteRumor(incarnation)
     else counters.staleRumors++
     if (sender !== undefined) sendVia(messenger, sender, aliveOf(this.record))
   }
@@ -92,10 +93,10 @@ export class LocalMember {
     if (this.isLeaving) return
     const { record } = this
     const isSameAddress = received.address === record.address
-    if (received.birth > record.birth) {
-      if (isSameAddress) this.raiseBirthAbove(received.birth)
+    if (received.generation > record.generation) {
+      if (isSameAddress) this.raiseGenerationAbove(received.generation)
       else this.#yieldIdTo(received)
-    } else if (received.birth === record.birth) {
+    } else if (received.generation === record.generation) {
       this.#onAliveInSameGeneration(received, isSameAddress)
     } else if (sender !== undefined && !this.isSuperseded && sender.id !== record.id) {
       sendVia(this.#context.messenger, sender, aliveOf(record))
@@ -111,7 +112,7 @@ export class LocalMember {
 
   #onAliveInSameGeneration(received: MemberRecord, isSameAddress: boolean): void {
     const { record } = this
-    if (isIncarnationJump(received.birth, received.incarnation, this.#context.members.self)) {
+    if (isIncarnationJump(received.generation, received.incarnation, this.#context.members.self)) {
       this.#context.counters.jumpsRefused++
     } else if (!isSameAddress && received.incarnation >= record.incarnation) {
       if (compareAddresses(record.address, received.address) > 0) this.#yieldIdTo(received)
@@ -138,17 +139,20 @@ export class LocalMember {
     this.#change({ ...this.record, ...this.#nextVersion(incarnation) }, 'refuted')
   }
 
-  /** Returns the next (birth, incarnation). Incarnations are 32 bits on the wire, and overflow starts a new generation. */
-  #nextVersion(incarnation: number): { birth: number; incarnation: number } {
-    const { birth } = this.record
+  /**
+   * Returns the next (generation, incarnation). Incarnations are 32 bits on the wire, and overflow starts a new
+   * generation.
+   */
+  #nextVersion(incarnation: number): { generation: number; incarnation: number } {
+    const { generation } = this.record
     return incarnation < INCARNATION_MAX
-      ? { birth, incarnation: incarnation + 1 }
-      : { birth: birth + 1, incarnation: 0 }
+      ? { generation, incarnation: incarnation + 1 }
+      : { generation: generation + 1, incarnation: 0 }
   }
 
   #yieldIdTo(rival: MemberRecord): void {
     const { counters, broadcasts, events } = this.#context
-    const name = `${rival.birth} ${rival.address}`
+    const name = `${rival.generation} ${rival.address}`
     if (this.isSuperseded && name === this.#rival) return
     this.#rival = name
     this.isSuperseded = true
@@ -160,8 +164,11 @@ export class LocalMember {
   #change(record: MemberRecord, reason: SelfChange): void {
     const { members, timers, events } = this.#context
     const former = this.record
-    if (record.birth < former.birth)
-      assertionFailed('The local generation must not decrease.', { from: former.birth, to: record.birth })
+    if (record.generation < former.generation)
+      assertionFailed('The local generation must not decrease.', {
+        from: former.generation,
+        to: record.generation,
+      })
     members.change(members.self, record, members.self.liveness, timers.nowMs())
     this.announce()
     events.onSelfChanged(record, former, reason)

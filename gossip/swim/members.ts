@@ -165,7 +165,7 @@ export class Members {
   #updateDigest(record: MemberRecord, sign: 1 | -1): void {
     const idHash = hashOfId(record.id)
     const bucket = bucketOf(idHash)
-    const hash = hashOfVersion(idHash, record.birth, record.incarnation)
+    const hash = hashOfVersion(idHash, record.generation, record.incarnation)
     this.sums[bucket] = (this.sums[bucket]! + sign * hash) >>> 0
   }
 

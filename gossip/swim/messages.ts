@@ -22,7 +22,7 @@ import {
   type Messenger,
 } from '../messages.ts'
 import { BUCKET_COUNT } from './digest.ts'
-import { BIRTH_MAX } from './precedence.ts'
+import { GENERATION_MAX } from './precedence.ts'
 
 export const PING = 1
 export const ACK = 2
@@ -34,8 +34,8 @@ export const DEAD = 7
 export const SYNC = 8
 export const PUSH_PULL = 9
 
-/** `targetBirth` is the generation known to the sender. A restarted target replies with its new one. */
-export type Ping = readonly [kind: typeof PING, sequence: number, targetId: string, targetBirth: number]
+/** `targetGeneration` is the generation known to the sender. A restarted target replies with its new one. */
+export type Ping = readonly [kind: typeof PING, sequence: number, targetId: string, targetGeneration: number]
 export type Ack = readonly [kind: typeof ACK, sequence: number]
 /** SWIM's ping-req: asks the receiver to ping the target and forward the ack with this sequence number. */
 export type Relay = readonly [kind: typeof RELAY, sequence: number, targetId: string]
@@ -60,13 +60,18 @@ export type PushPull = readonly [
 
 export type RecordFields = readonly [
   id: string,
-  birth: number,
+  generation: number,
   incarnation: number,
   address: string,
   roles: readonly string[],
   meta: Uint8Array,
 ]
-export type AccusationFields = readonly [id: string, birth: number, incarnation: number, accuserId: string]
+export type AccusationFields = readonly [
+  id: string,
+  generation: number,
+  incarnation: number,
+  accuserId: string,
+]
 export type Entry = readonly [...RecordFields, livenessRank: number]
 
 export type SwimMessage = Ping | Ack | Relay | Nack | Alive | Suspect | Dead | Sync | PushPull
@@ -79,13 +84,13 @@ export interface PackingMessenger extends Messenger {
 /** A correct node never sends more records in one push/pull. */
 const ENTRIES_MAX = 65_536
 
-const isBirth: FieldCheck = (value) => isCount(value) && (value as number) <= BIRTH_MAX
+const isGeneration: FieldCheck = (value) => isCount(value) && (value as number) <= GENERATION_MAX
 
 const isSortedRoles: FieldCheck = (value) =>
   isRoles(value) && (value as string[]).every((role, at, all) => at === 0 || all[at - 1]! < role)
 
-const RECORD_CHECKS: readonly FieldCheck[] = [isId, isBirth, isU32, isAddress, isSortedRoles, isMeta]
-const ACCUSATION_CHECKS: readonly FieldCheck[] = [isId, isBirth, isU32, isId]
+const RECORD_CHECKS: readonly FieldCheck[] = [isId, isGeneration, isU32, isAddress, isSortedRoles, isMeta]
+const ACCUSATION_CHECKS: readonly FieldCheck[] = [isId, isGeneration, isU32, isId]
 
 const isBucket: FieldCheck = (value) => isU32(value) && (value as number) < BUCKET_COUNT
 
@@ -95,7 +100,7 @@ const isSums: FieldCheck = (value) =>
 const isEntry: FieldCheck = isTupleOf(...RECORD_CHECKS, isOneOf(0, 1, 2, 3))
 
 export const SWIM_MESSAGE_SPECS: readonly MessageSpec[] = [
-  { kind: PING, name: 'ping', fields: [isU32, isId, isBirth] },
+  { kind: PING, name: 'ping', fields: [isU32, isId, isGeneration] },
   { kind: ACK, name: 'ack', fields: [isU32] },
   { kind: RELAY, name: 'relay', fields: [isU32, isId] },
   { kind: NACK, name: 'nack', fields: [isU32] },
@@ -111,16 +116,16 @@ export const SWIM_MESSAGE_SPECS: readonly MessageSpec[] = [
 ]
 
 export function aliveOf(record: MemberRecord): Alive {
-  const { id, birth, incarnation, address, roles, meta } = record
-  return [ALIVE, id, birth, incarnation, address, roles, meta]
+  const { id, generation, incarnation, address, roles, meta } = record
+  return [ALIVE, id, generation, incarnation, address, roles, meta]
 }
 
 export function suspectOf(record: MemberRecord, accuserId: string): Suspect {
-  return [SUSPECT, record.id, record.birth, record.incarnation, accuserId]
+  return [SUSPECT, record.id, record.generation, record.incarnation, accuserId]
 }
 
 export function deadOf(record: MemberRecord, accuserId: string): Dead {
-  return [DEAD, record.id, record.birth, record.incarnation, accuserId]
+  return [DEAD, record.id, record.generation, record.incarnation, accuserId]
 }
 
 /** An upper bound on the MessagePack size of a value. Typed arrays may be overestimated by a few bytes. */

@@ -1,12 +1,13 @@
 /**
  * Decides which of two updates about a member takes precedence (SWIM 4.2).
  *
- * The higher (birth, incarnation) is newer. On a tie the worse liveness wins, since only the member itself can refute
- * it, by raising its incarnation. This is a total order, so members that receive the same updates reach the same view.
+ * The higher (generation, incarnation) is newer. On a tie the worse liveness wins, since only the member itself can
+ * refute it, by raising its incarnation. This is a total order, so members that receive the same updates reach the same
+ * view.
  */
 import type { Liveness } from '../member.ts'
 
-/** Also the wire encoding. For equal (birth, incarnation), the higher rank wins. */
+/** Also the wire encoding. For equal (generation, incarnation), the higher rank wins. */
 export const LIVENESS_RANK: Readonly<Record<Liveness, number>> = { alive: 0, suspect: 1, dead: 2, left: 3 }
 export const LIVENESS_BY_RANK: readonly Liveness[] = ['alive', 'suspect', 'dead', 'left']
 
@@ -17,10 +18,10 @@ export const INCARNATION_JUMP_MAX = 2 ** 20
 export const INCARNATION_MAX = 0xffffffff
 
 /** Upper bound on generation numbers, so that a restart can always use a higher one. */
-export const BIRTH_MAX = 2 ** 52
+export const GENERATION_MAX = 2 ** 52
 
 export interface KnownState {
-  readonly record: { readonly birth: number; readonly incarnation: number }
+  readonly record: { readonly generation: number; readonly incarnation: number }
   readonly liveness: Liveness
 }
 
@@ -28,14 +29,14 @@ export function isGone(liveness: Liveness): boolean {
   return liveness === 'dead' || liveness === 'left'
 }
 
-/** True if `liveness` at (birth, incarnation) overrides the known state. */
+/** True if `liveness` at (generation, incarnation) overrides the known state. */
 export function supersedes(
   liveness: Liveness,
-  birth: number,
+  generation: number,
   incarnation: number,
   known: KnownState,
 ): boolean {
-  const order = birth - known.record.birth || incarnation - known.record.incarnation
+  const order = generation - known.record.generation || incarnation - known.record.incarnation
   if (order < 0) return false
   if (order === 0) return LIVENESS_RANK[liveness] > LIVENESS_RANK[known.liveness]
   // A newer suspicion does not revive a dead member. Either a refutation or another dead message will follow.
@@ -43,6 +44,8 @@ export function supersedes(
 }
 
 /** True if the incarnation is implausibly far ahead within the same generation, which indicates forgery. */
-export function isIncarnationJump(birth: number, incarnation: number, known: KnownState): boolean {
-  return birth === known.record.birth && incarnation - known.record.incarnation > INCARNATION_JUMP_MAX
+export function isIncarnationJump(generation: number, incarnation: number, known: KnownState): boolean {
+  return (
+    generation === known.record.generation && incarnation - known.record.incarnation > INCARNATION_JUMP_MAX
+  )
 }

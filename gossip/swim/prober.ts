@@ -177,8 +177,8 @@ export class Prober {
     this.#probes.delete(probe.sequence)
     counters.probesFailed++
     awareness.add(failedProbeDelta(probe.relayCount, probe.nacksReceived), config.awarenessMax)
-    const { id, birth, incarnation } = probe.target
-    this.#rumors.handleSuspect(id, birth, incarnation, members.self.record.id, true, undefined)
+    const { id, generation, incarnation } = probe.target
+    this.#rumors.handleSuspect(id, generation, incarnation, members.self.record.id, true, undefined)
   }
 
   #onStreamAck(probe: Probe): void {
@@ -197,7 +197,7 @@ export class Prober {
 }
 
 function pingOf(probe: Probe): Ping {
-  return [PING, probe.sequence, probe.target.id, probe.target.birth]
+  return [PING, probe.sequence, probe.target.id, probe.target.generation]
 }
 
 /**

@@ -130,28 +130,29 @@ export class PushPullExchange {
 
   /** Does not allocate for entries that are already known. */
   #merge(entry: Entry, sender: Sender): void {
-    const [id, birth, incarnation, address, roles, meta, rank] = entry
+    const [id, generation, incarnation, address, roles, meta, rank] = entry
     const liveness = LIVENESS_BY_RANK[rank]!
     const { members } = this.#context
     const known = members.get(id)
     const isUpdate =
       known === undefined
         ? !isGone(liveness)
-        : known === members.self || supersedes(liveness, birth, incarnation, known)
+        : known === members.self || supersedes(liveness, generation, incarnation, known)
     if (!isUpdate) return
     if (known !== members.self) this.#hasUpdates = true
     if (liveness === 'left') {
-      this.#rumors.handleDead(id, birth, incarnation, id, undefined)
+      this.#rumors.handleDead(id, generation, incarnation, id, undefined)
       return
     }
     if (liveness === 'dead' && known === members.self) {
-      this.#rumors.handleDead(id, birth, incarnation, sender.id, undefined)
+      this.#rumors.handleDead(id, generation, incarnation, sender.id, undefined)
       return
     }
     if (liveness !== 'dead' && (liveness === 'alive' || known === undefined)) {
-      this.#rumors.handleAlive(id, birth, incarnation, address, roles, meta, undefined)
+      this.#rumors.handleAlive(id, generation, incarnation, address, roles, meta, undefined)
     }
-    if (liveness !== 'alive') this.#rumors.handleSuspect(id, birth, incarnation, sender.id, false, undefined)
+    if (liveness !== 'alive')
+      this.#rumors.handleSuspect(id, generation, incarnation, sender.id, false, undefined)
   }
 
   #sendBuckets(to: Address, wanted: Uint8Array, isJoin: boolean): void {
@@ -207,16 +208,16 @@ export class PushPullExchange {
 }
 
 function entryOf(member: Member): Entry {
-  const { id, birth, incarnation, address, roles, meta } = member.record
-  return [id, birth, incarnation, address, roles, meta, LIVENESS_RANK[member.liveness]]
+  const { id, generation, incarnation, address, roles, meta } = member.record
+  return [id, generation, incarnation, address, roles, meta, LIVENESS_RANK[member.liveness]]
 }
 
 /** A dead or left member is worth sending only if it corrects the other node's list. */
 function isMissing(member: Member, theirs: Entry | undefined): boolean {
   if (theirs === undefined) return !isGone(member.liveness)
   const known = {
-    record: { birth: theirs[1], incarnation: theirs[2] },
+    record: { generation: theirs[1], incarnation: theirs[2] },
     liveness: LIVENESS_BY_RANK[theirs[6]]!,
   }
-  return supersedes(member.liveness, member.record.birth, member.record.incarnation, known)
+  return supersedes(member.liveness, member.record.generation, member.record.incarnation, known)
 }

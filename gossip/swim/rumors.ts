@@ -37,7 +37,7 @@ export class Rumors {
   /** `sender` is known for a single message, and undefined for an entry of a push/pull. */
   handleAlive(
     id: string,
-    birth: number,
+    generation: number,
     incarnation: number,
     address: string,
     roles: readonly string[],
@@ -48,18 +48,21 @@ export class Rumors {
     const known = members.get(id)
     if (known === undefined) {
       this.#onUnknownMember(
-        recordOf(id, birth, incarnation, address, roles, meta, members.self.record),
+        recordOf(id, generation, incarnation, address, roles, meta, members.self.record),
         sender,
       )
     } else if (known === members.self) {
-      this.#localMember.onAlive(recordOf(id, birth, incarnation, address, roles, meta, known.record), sender)
-    } else if (isIncarnationJump(birth, incarnation, known)) {
+      this.#localMember.onAlive(
+        recordOf(id, generation, incarnation, address, roles, meta, known.record),
+        sender,
+      )
+    } else if (isIncarnationJump(generation, incarnation, known)) {
       counters.jumpsRefused++
-    } else if (supersedes('alive', birth, incarnation, known)) {
-      this.#markAlive(known, recordOf(id, birth, incarnation, address, roles, meta, known.record))
+    } else if (supersedes('alive', generation, incarnation, known)) {
+      this.#markAlive(known, recordOf(id, generation, incarnation, address, roles, meta, known.record))
     } else if (known.liveness === 'dead') {
       this.accuse(known, sender?.id === id ? sender : this.#routeTo(id, address))
-    } else if (birth === known.record.birth && incarnation === known.record.incarnation) {
+    } else if (generation === known.record.generation && incarnation === known.record.incarnation) {
       if (address !== known.record.address) counters.idConflicts++
     }
   }
@@ -67,7 +70,7 @@ export class Rumors {
   /** `isIndependent`: the accuser's own probe failed, so it may confirm another member's suspicion. */
   handleSuspect(
     id: string,
-    birth: number,
+    generation: number,
     incarnation: number,
     accuserId: string,
     isIndependent: boolean,
@@ -77,12 +80,16 @@ export class Rumors {
     const known = members.get(id)
     if (known === undefined || accuserId === id) return
     if (known === members.self) {
-      this.#localMember.onAccused(true, birth, incarnation, sender)
-    } else if (isIncarnationJump(birth, incarnation, known)) {
+      this.#localMember.onAccused(true, generation, incarnation, sender)
+    } else if (isIncarnationJump(generation, incarnation, known)) {
       counters.jumpsRefused++
-    } else if (supersedes('suspect', birth, incarnation, known)) {
-      this.#markSuspect(known, birth, incarnation, accuserId)
-    } else if (isIndependent && birth === known.record.birth && incarnation === known.record.incarnation) {
+    } else if (supersedes('suspect', generation, incarnation, known)) {
+      this.#markSuspect(known, generation, incarnation, accuserId)
+    } else if (
+      isIndependent &&
+      generation === known.record.generation &&
+      incarnation === known.record.incarnation
+    ) {
       this.#confirm(known, accuserId)
     }
   }
@@ -90,7 +97,7 @@ export class Rumors {
   /** A member that is its own accuser has left. */
   handleDead(
     id: string,
-    birth: number,
+    generation: number,
     incarnation: number,
     accuserId: string,
     sender: Sender | undefined,
@@ -100,11 +107,11 @@ export class Rumors {
     if (known === undefined) return
     const liveness = accuserId === id ? 'left' : 'dead'
     if (known === members.self) {
-      this.#localMember.onAccused(false, birth, incarnation, sender)
-    } else if (isIncarnationJump(birth, incarnation, known)) {
+      this.#localMember.onAccused(false, generation, incarnation, sender)
+    } else if (isIncarnationJump(generation, incarnation, known)) {
       counters.jumpsRefused++
-    } else if (supersedes(liveness, birth, incarnation, known)) {
-      this.#markGone(known, liveness, birth, incarnation, accuserId)
+    } else if (supersedes(liveness, generation, incarnation, known)) {
+      this.#markGone(known, liveness, generation, incarnation, accuserId)
     }
   }
 
@@ -126,8 +133,8 @@ export class Rumors {
     const { members } = this.#context
     const member = members.get(id)
     if (member?.liveness !== 'suspect') return
-    const { birth, incarnation } = member.record
-    this.#markGone(member, 'dead', birth, incarnation, members.self.record.id)
+    const { generation, incarnation } = member.record
+    this.#markGone(member, 'dead', generation, incarnation, members.self.record.id)
   }
 
   /** Evicts a member permanently. No message about the same generation can bring it back. */
@@ -158,7 +165,7 @@ export class Rumors {
 
   #onUnknownMember(record: MemberRecord, sender: Sender | undefined): void {
     const { counters } = this.#context
-    if (this.departed.refuses(record.id, record.birth, record.incarnation)) {
+    if (this.departed.refuses(record.id, record.generation, record.incarnation)) {
       counters.departedRefused++
       this.#accuseDeparted(record, sender)
     } else if (this.#canAdd(record)) {
@@ -183,12 +190,12 @@ export class Rumors {
 
   #accuseDeparted(record: MemberRecord, sender: Sender | undefined): void {
     const { timers, config, counters, messenger, members } = this.#context
-    const { id, birth } = record
-    const version = this.departed.versionToExceed(id, birth, timers.nowMs(), config.probeIntervalMs)
+    const { id, generation } = record
+    const version = this.departed.versionToExceed(id, generation, timers.nowMs(), config.probeIntervalMs)
     if (version === undefined) return
     counters.accusationsSent++
     const route = sender?.id === id ? sender : this.#routeTo(id, record.address)
-    sendVia(messenger, route, [DEAD, id, version.birth, version.incarnation, members.self.record.id])
+    sendVia(messenger, route, [DEAD, id, version.generation, version.incarnation, members.self.record.id])
   }
 
   /** By stream if datagrams are known not to arrive. */
@@ -203,14 +210,14 @@ export class Rumors {
     members.change(member, record, 'alive', timers.nowMs())
     this.#broadcast(record.id, aliveOf(record))
     if (liveness === 'left') events.onJoined(record)
-    else if (liveness !== 'alive' || record.birth !== former.birth) events.onAlive(record)
+    else if (liveness !== 'alive' || record.generation !== former.generation) events.onAlive(record)
     if (liveness !== 'left' && !hasSameDetails(record, former)) events.onUpdated(record, former)
   }
 
-  #markSuspect(member: Member, birth: number, incarnation: number, accuserId: string): void {
+  #markSuspect(member: Member, generation: number, incarnation: number, accuserId: string): void {
     const { members, timers, events, counters } = this.#context
     const wasAlive = member.liveness === 'alive'
-    const record = withVersion(member.record, birth, incarnation)
+    const record = withVersion(member.record, generation, incarnation)
     counters.suspicions++
     members.change(member, record, 'suspect', timers.nowMs())
     this.suspicions.begin(record.id, accuserId)
@@ -234,13 +241,13 @@ export class Rumors {
   #markGone(
     member: Member,
     liveness: 'dead' | 'left',
-    birth: number,
+    generation: number,
     incarnation: number,
     accuserId: string,
   ): void {
     const { members, timers, events, counters } = this.#context
     const former = member.liveness
-    const record = withVersion(member.record, birth, incarnation)
+    const record = withVersion(member.record, generation, incarnation)
     this.suspicions.end(record.id)
     members.change(member, record, liveness, timers.nowMs())
     this.#broadcast(record.id, deadOf(record, accuserId))
@@ -284,13 +291,13 @@ export class Rumors {
   }
 }
 
-function withVersion(record: MemberRecord, birth: number, incarnation: number): MemberRecord {
-  if (birth === record.birth && incarnation === record.incarnation) return record
-  return { ...record, birth, incarnation }
+function withVersion(record: MemberRecord, generation: number, incarnation: number): MemberRecord {
+  if (generation === record.generation && incarnation === record.incarnation) return record
+  return { ...record, generation, incarnation }
 }
 
 interface EvictedGeneration {
-  readonly birth: number
+  readonly generation: number
   /** Infinity if this generation can never return. */
   readonly incarnation: number
   accusedMs: number
@@ -319,7 +326,11 @@ export class Departed {
         break
       }
     const incarnation = isPermanent ? Number.POSITIVE_INFINITY : record.incarnation
-    this.#departures.set(record.id, { birth: record.birth, incarnation, accusedMs: Number.NEGATIVE_INFINITY })
+    this.#departures.set(record.id, {
+      generation: record.generation,
+      incarnation,
+      accusedMs: Number.NEGATIVE_INFINITY,
+    })
     return !isFull
   }
 
@@ -327,28 +338,28 @@ export class Departed {
     this.#departures.delete(id)
   }
 
-  refuses(id: string, birth: number, incarnation: number): boolean {
+  refuses(id: string, generation: number, incarnation: number): boolean {
     const departure = this.#departures.get(id)
-    return departure !== undefined && compareRecordVersions({ birth, incarnation }, departure) <= 0
+    return departure !== undefined && compareRecordVersions({ generation, incarnation }, departure) <= 0
   }
 
   /**
-   * Returns the (birth, incarnation) that a refused member must exceed to return, or undefined if it cannot return or
-   * was notified within `intervalMs`. A generation below the evicted one may be a new process whose wall clock was set
-   * back.
+   * Returns the (generation, incarnation) that a refused member must exceed to return, or undefined if it cannot return
+   * or was notified within `intervalMs`. A generation below the evicted one may be a new process whose wall clock was
+   * set back.
    */
   versionToExceed(
     id: string,
-    birth: number,
+    generation: number,
     nowMs: number,
     intervalMs: number,
-  ): { birth: number; incarnation: number } | undefined {
+  ): { generation: number; incarnation: number } | undefined {
     const departure = this.#departures.get(id)
     if (departure === undefined || nowMs - departure.accusedMs < intervalMs) return undefined
-    const incarnation = birth < departure.birth ? 0 : departure.incarnation
+    const incarnation = generation < departure.generation ? 0 : departure.incarnation
     if (!Number.isFinite(incarnation)) return undefined
     departure.accusedMs = nowMs
-    return { birth: departure.birth, incarnation }
+    return { generation: departure.generation, incarnation }
   }
 }
 
@@ -360,7 +371,7 @@ const NO_BYTES = new Uint8Array(0)
 /** Reuses the address, roles and metadata of `template` where they are equal. */
 export function recordOf(
   id: string,
-  birth: number,
+  generation: number,
   incarnation: number,
   address: string,
   roles: readonly string[],
@@ -369,7 +380,7 @@ export function recordOf(
 ): MemberRecord {
   return {
     id,
-    birth,
+    generation,
     incarnation,
     address: address === template.address ? template.address : address,
     roles: isSameList(roles, template.roles) ? template.roles : [...roles],

@@ -294,12 +294,13 @@ export class Swim {
    * Handles a heartbeat, which carries the sender's generation and incarnation. Gossip can miss a node, so sync with
    * the sender if our record is older.
    */
-  onBeat(sender: Sender, birth: number, incarnation: number): void {
+  onBeat(sender: Sender, generation: number, incarnation: number): void {
     const member = this.#context.members.get(sender.id)
     if (this.#phase !== 'running' || member === undefined) return
     const { record } = member
-    if (birth === record.birth) member.beatMs = this.#context.timers.nowMs()
-    const isNewer = birth > record.birth || (birth === record.birth && incarnation > record.incarnation)
+    if (generation === record.generation) member.beatMs = this.#context.timers.nowMs()
+    const isNewer =
+      generation > record.generation || (generation === record.generation && incarnation > record.incarnation)
     if (isNewer) this.#pushPull.syncWith(sender.address)
   }
 
@@ -314,16 +315,16 @@ export class Swim {
       case NACK:
         return this.#prober.onNack(sender, message[1])
       case ALIVE: {
-        const [, id, birth, incarnation, address, roles, meta] = message
-        return this.#rumors.handleAlive(id, birth, incarnation, address, roles, meta, sender)
+        const [, id, generation, incarnation, address, roles, meta] = message
+        return this.#rumors.handleAlive(id, generation, incarnation, address, roles, meta, sender)
       }
       case SUSPECT: {
-        const [, id, birth, incarnation, accuserId] = message
-        return this.#rumors.handleSuspect(id, birth, incarnation, accuserId, true, sender)
+        const [, id, generation, incarnation, accuserId] = message
+        return this.#rumors.handleSuspect(id, generation, incarnation, accuserId, true, sender)
       }
       case DEAD: {
-        const [, id, birth, incarnation, accuserId] = message
-        return this.#rumors.handleDead(id, birth, incarnation, accuserId, sender)
+        const [, id, generation, incarnation, accuserId] = message
+        return this.#rumors.handleDead(id, generation, incarnation, accuserId, sender)
       }
       case SYNC:
         return this.#pushPull.onSync(sender, message)
@@ -335,17 +336,17 @@ export class Swim {
   }
 
   /** Acks over the same transport. A sender that knows a different generation of this node also gets our record. */
-  #onPing(sender: Sender, [, sequence, targetId, targetBirth]: Ping): void {
+  #onPing(sender: Sender, [, sequence, targetId, targetGeneration]: Ping): void {
     const { messenger } = this.#context
-    const { id, birth } = this.self
+    const { id, generation } = this.self
     if (targetId !== id) {
       this.counters.pingsMisdirected++
       return
     }
-    if (targetBirth > birth) this.#localMember.raiseBirthAbove(targetBirth)
+    if (targetGeneration > generation) this.#localMember.raiseGenerationAbove(targetGeneration)
     const replies: Message[] = [[ACK, sequence]]
     const isSilent = this.#localMember.isLeaving || this.#localMember.isSuperseded
-    if (targetBirth !== birth && !isSilent) replies.push(aliveOf(this.self))
+    if (targetGeneration !== generation && !isSilent) replies.push(aliveOf(this.self))
     if (sender.isStream) for (const reply of replies) messenger.sendReliably(sender.address, reply)
     else if (replies.length === 1) messenger.send(sender.address, replies[0]!)
     else messenger.sendPacked(sender.address, replies)
@@ -555,7 +556,7 @@ class Relays {
     const sequence = this.#nextSequence()
     const request: RelayedPing = { originAddress: origin.address, originSequence, targetId }
     this.#pings.set(sequence, request)
-    messenger.send(target.record.address, [PING, sequence, targetId, target.record.birth])
+    messenger.send(target.record.address, [PING, sequence, targetId, target.record.generation])
     timers.after(nackAfterMs(config.pingTimeoutMs), () => this.#onPingTimeout(sequence))
   }
 

@@ -95,8 +95,8 @@ export interface HolderPresence {
 }
 
 /** True if the holder has handed off its data, or an operator has abandoned it. */
-export function isReleased({ birth }: Holder, ended: Omit<RemovedMember, 'id'> | undefined): boolean {
-  return ended !== undefined && ended.birth >= birth && (ended.hasLeft || ended.address === '')
+export function isReleased({ generation }: Holder, ended: Omit<RemovedMember, 'id'> | undefined): boolean {
+  return ended !== undefined && ended.generation >= generation && (ended.hasLeft || ended.address === '')
 }
 
 /**
@@ -105,7 +105,7 @@ export function isReleased({ birth }: Holder, ended: Omit<RemovedMember, 'id'> |
  */
 function holderPresenceOf(selfId: string, rosters: ReadonlyMap<string, Roster | null>): HolderPresence {
   const all = [...rosters.values()].filter((roster) => roster !== null)
-  const rank = ({ address, birth }: RemovedMember): number => 2 * birth + Number(address === '')
+  const rank = ({ address, generation }: RemovedMember): number => 2 * generation + Number(address === '')
   const records = all.flatMap((roster) => roster.ended).sort((a, b) => rank(a) - rank(b))
   const ended = new Map(records.map((record) => [record.id, record]))
   const holders = new Map<string, Holder>()
@@ -116,12 +116,12 @@ function holderPresenceOf(selfId: string, rosters: ReadonlyMap<string, Roster | 
     // If other nodes list a later generation of this node, its disk is an old backup and may list nodes that are long
     // gone. Use their lists instead.
     const later = [...rosters].filter(([, other]) =>
-      other?.holders.some((candidate) => candidate.id === id && candidate.birth > roster.birth),
+      other?.holders.some((candidate) => candidate.id === id && candidate.generation > roster.generation),
     )
     for (const [other] of later) visited.add(other)
     for (const holder of later.length > 0 ? [] : roster.holders) {
       if (isReleased(holder, ended.get(holder.id))) continue
-      if (holder.birth >= (holders.get(holder.id)?.birth ?? 0)) holders.set(holder.id, holder)
+      if (holder.generation >= (holders.get(holder.id)?.generation ?? 0)) holders.set(holder.id, holder)
       visited.add(holder.id)
     }
   }
@@ -299,8 +299,8 @@ export class ColdStartRecovery {
   #hasIntactMajority(): boolean {
     const { history, settings, storedRoster } = this.#deps
     const { ended, holders } = storedRoster()!
-    const removedBirths = new Map(ended.map(({ birth, id }) => [id, birth]))
-    const members = holders.filter(({ birth, id }) => birth > (removedBirths.get(id) ?? -1))
+    const removedGenerations = new Map(ended.map(({ generation, id }) => [id, generation]))
+    const members = holders.filter(({ generation, id }) => generation > (removedGenerations.get(id) ?? -1))
     if (!hasMajority(members, ({ id }) => this.hasReplied(id))) return false
     const histories = new Map(Array.from(this.#replies, ([id, reply]) => [id, reply.history]))
     return findWitnesses(histories.set(settings.id, history.current)) !== undefined
@@ -316,10 +316,10 @@ export class ColdStartRecovery {
     const removedWallMs = meshTime.nowMs() ?? clock.wallMs()
     const { ended, holders } = holderPresenceOf(settings.id, rosters)
     const removals = new Map(ended)
-    for (const { address, birth, id } of holders) {
-      const hasRestarted = birth < (membership.generation.swim.get(id)?.record.birth ?? 0)
-      if ((hasRestarted || !rosters.has(id)) && birth > (removals.get(id)?.birth ?? -1))
-        removals.set(id, { id, address, birth, hasLeft: false, removedWallMs })
+    for (const { address, generation, id } of holders) {
+      const hasRestarted = generation < (membership.generation.swim.get(id)?.record.generation ?? 0)
+      if ((hasRestarted || !rosters.has(id)) && generation > (removals.get(id)?.generation ?? -1))
+        removals.set(id, { id, address, generation, hasLeft: false, removedWallMs })
     }
     const localHolders = this.#deps.storedRoster()!.holders
     for (const holder of localHolders)
@@ -328,7 +328,8 @@ export class ColdStartRecovery {
     stored.sort((a, b) => a.version - b.version || (a.value < b.value ? -1 : 1))
     const byAge = holders.toSorted((a, b) => a.upNumber - b.upNumber)
     // Nodes that were still members at shutdown come first, so that they become the owners again.
-    const wasRemoved = ({ birth, id }: Holder): boolean => birth <= (ended.get(id)?.birth ?? -1)
+    const wasRemoved = ({ generation, id }: Holder): boolean =>
+      generation <= (ended.get(id)?.generation ?? -1)
     const oldestFirst = [...byAge.filter((candidate) => !wasRemoved(candidate)), ...byAge.filter(wasRemoved)]
     membership.rebootstrap(
       toGossipState(stored, removals.values()),

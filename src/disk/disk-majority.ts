@@ -86,7 +86,7 @@ export class DiskMajority {
     this.#log = log
     const history = (this.history = new OwnerHistory({
       configuration,
-      birth: () => membership.self.birth,
+      generation: () => membership.self.generation,
       syncsAlways: () => log !== undefined && node.config.text('appendfsync') === 'always',
     }))
     const syncHistory = () => this.#syncHistory()
@@ -101,7 +101,7 @@ export class DiskMajority {
   get #configuration(): Configuration | undefined {
     const view = this.#view
     if (view === undefined || view.placement.isEmpty) return undefined
-    view.configuration ??= configurationOf(view.placement, (id) => view.members.get(id)?.birth ?? 0)
+    view.configuration ??= configurationOf(view.placement, (id) => view.members.get(id)?.generation ?? 0)
     return view.configuration
   }
 
@@ -111,7 +111,7 @@ export class DiskMajority {
     const { agreed, placement } = members
     const view = this.#view
     const hasRestarted = (id: string): boolean =>
-      agreed.get(id)?.status === 'up' && agreed.get(id)!.birth !== view?.members.get(id)?.birth
+      agreed.get(id)?.status === 'up' && agreed.get(id)!.generation !== view?.members.get(id)?.generation
     if (view?.placement !== placement || placement.members.some(hasRestarted)) {
       this.#view = { placement, members: agreed, priorTerm: claims.highestTerm }
       past.clearWitnesses()

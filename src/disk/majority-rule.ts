@@ -54,9 +54,9 @@ function intactHistories(present: ReadonlyMap<string, History | null>): Historie
   const intact = new Map<string, History>()
   for (const [id, history] of present) if (history !== null) intact.set(id, history)
   const records = [...intact.values()].flatMap(({ checkpoint, entries }) => [checkpoint, ...entries])
-  for (const { birth, id } of records.flatMap((record) => record?.configuration.owners ?? [])) {
+  for (const { generation, id } of records.flatMap((record) => record?.configuration.owners ?? [])) {
     const history = intact.get(id)
-    if (history !== undefined && !coversGeneration(history, birth)) intact.delete(id)
+    if (history !== undefined && !coversGeneration(history, generation)) intact.delete(id)
   }
   return intact
 }
@@ -68,11 +68,11 @@ function searchFrom(checkpoint: Configuration, intact: Histories): string[] | un
   for (const configuration of required.values()) {
     if (!hasMajorities(configuration, (id) => intact.has(id))) return undefined
     if (mayHaveUnknownSuccessor(configuration, intact)) return undefined
-    for (const { birth, id } of configuration.owners) {
+    for (const { generation, id } of configuration.owners) {
       const history = intact.get(id)
       if (history === undefined) continue
       witnesses.add(id)
-      for (const next of possibleSuccessors(history, birth, intact)) required.set(next.hash, next)
+      for (const next of possibleSuccessors(history, generation, intact)) required.set(next.hash, next)
     }
   }
   return [...witnesses]
@@ -81,7 +81,8 @@ function searchFrom(checkpoint: Configuration, intact: Histories): string[] | un
 /** Rule 5. */
 function mayHaveUnknownSuccessor({ copies, ownerSets, owners }: Configuration, intact: Histories): boolean {
   const isMissing = ({ id }: Owner): boolean => !intact.has(id)
-  const wasLeaving = ({ birth, id }: Owner): boolean => birth <= (intact.get(id)?.departure?.birth ?? -1)
+  const wasLeaving = ({ generation, id }: Owner): boolean =>
+    generation <= (intact.get(id)?.departure?.generation ?? -1)
   const sets = ownerSets?.map((set) => owners.filter((_, index) => set.includes(index))) ?? [owners]
   return sets.some((set) => {
     const leavingIds = set.filter(wasLeaving).map(({ id }) => id)
@@ -93,17 +94,17 @@ function mayHaveUnknownSuccessor({ copies, ownerSets, owners }: Configuration, i
 }
 
 /**
- * The configurations in a history that may have been used since the node's generation `sinceBirth` began. Skipping
+ * The configurations in a history that may have been used since the node's generation `sinceGeneration` began. Skipping
  * earlier generations keeps a node that has just returned from a long absence from naming owners that are long gone.
  */
-function possibleSuccessors(history: History, sinceBirth: number, intact: Histories): Configuration[] {
+function possibleSuccessors(history: History, sinceGeneration: number, intact: Histories): Configuration[] {
   const { checkpoint, entries } = history
   const used = entries.filter(
     ({ configuration, isUsed, queriedBy }) =>
       isUsed || queriedBy.some((id) => mayHaveUsed(id, configuration, intact)),
   )
   return [...(checkpoint === null ? [] : [checkpoint]), ...used]
-    .filter(({ birth }) => birth >= sinceBirth)
+    .filter(({ generation }) => generation >= sinceGeneration)
     .map(({ configuration }) => configuration)
 }
 

@@ -282,7 +282,7 @@ export class MeshDisk implements OutputGate {
     const roster: Roster = {
       meshId,
       isWritten: stage === 'written',
-      birth: membership.self.birth,
+      generation: membership.self.generation,
       replicationFactor: members.replicationFactor,
       isDamaged: this.#roster?.isDamaged === true,
       holders,
@@ -317,21 +317,27 @@ export class MeshDisk implements OutputGate {
    */
   #unknownFormerMembers({ removals }: MeshState): Holder[] {
     const { names } = this.#deps.eventLog
-    const recorded = new Map(this.#roster?.ended.map(({ birth, id }) => [id, birth]))
+    const recorded = new Map(this.#roster?.ended.map(({ generation, id }) => [id, generation]))
     return [...removals]
-      .filter(([id, { birth }]) => birth > (recorded.get(id) ?? -1))
-      .map(([id, { address, birth }]) => ({ id, name: names.of(id, address), address, birth, upNumber: 0 }))
+      .filter(([id, { generation }]) => generation > (recorded.get(id) ?? -1))
+      .map(([id, { address, generation }]) => ({
+        id,
+        name: names.of(id, address),
+        address,
+        generation,
+        upNumber: 0,
+      }))
   }
 
   #membersOf({ members }: MeshState): Holder[] {
     const { names } = this.#deps.eventLog
     return [...members.values()]
       .filter(({ status, upNumber }) => upNumber > 0 && status !== 'down')
-      .map(({ address, birth, id, upNumber }) => ({
+      .map(({ address, generation, id, upNumber }) => ({
         id,
         name: names.of(id, address),
         address,
-        birth,
+        generation,
         upNumber,
       }))
   }
@@ -363,7 +369,7 @@ export class MeshDisk implements OutputGate {
     this.disk.log.whenSynced(() => {
       this.#isPruningRoster = false
       const isGone = (holder: Holder): boolean =>
-        gone.some(({ birth, id }) => id === holder.id && birth === holder.birth)
+        gone.some(({ generation, id }) => id === holder.id && generation === holder.generation)
       this.#patchRoster((current) => ({
         isDamaged: false,
         holders: current.holders.filter((item) => !isGone(item)),
@@ -381,7 +387,7 @@ export class MeshDisk implements OutputGate {
     if (holder === undefined) return false
     const removal = {
       id,
-      birth: holder.birth,
+      generation: holder.generation,
       removedWallMs: meshTime.nowMs() ?? clock.wallMs(),
       address: '',
       hasLeft: false,

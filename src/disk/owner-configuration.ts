@@ -11,7 +11,7 @@ import { HOLDERS_MAX } from './roster.ts'
 
 export interface Owner {
   readonly id: string
-  readonly birth: number
+  readonly generation: number
 }
 
 export interface Configuration {
@@ -28,18 +28,20 @@ export const OWNER_SETS_MAX = 1024
 
 export function configurationOf(
   table: OwnersTable & { readonly fingerprint: number },
-  birthOf: (id: string) => number,
+  generationOf: (id: string) => number,
 ): Configuration {
   const { copies, fingerprint, members } = table
-  const owners = members.map((id) => ({ id, birth: birthOf(id) }))
+  const owners = members.map((id) => ({ id, generation: generationOf(id) }))
   const sets = new Map<string, number[]>()
   for (const ids of new OwnerLists(table).all) {
     const indexes = ids.map((id) => members.indexOf(id)).sort((a, b) => a - b)
     sets.set(indexes.join(), indexes)
     if (sets.size > OWNER_SETS_MAX) break
   }
+  // The hash is persisted, so its input keeps the field names of disk format 2.
+  const hashedOwners = owners.map(({ generation, id }) => ({ id, birth: generation }))
   return {
-    hash: fingerprintOf(Buffer.from(JSON.stringify([fingerprint, owners]))),
+    hash: fingerprintOf(Buffer.from(JSON.stringify([fingerprint, hashedOwners]))),
     owners,
     copies,
     ownerSets: sets.size > OWNER_SETS_MAX ? null : [...sets.values()],
@@ -63,7 +65,7 @@ const areOwnerSets = isListOf(isListOf(isU32, HOLDERS_MAX), OWNER_SETS_MAX)
 
 export const isConfiguration = hasFields({
   hash: isCount,
-  owners: isListOf(hasFields({ id: isId, birth: isCount }), HOLDERS_MAX),
+  owners: isListOf(hasFields({ id: isId, generation: isCount }), HOLDERS_MAX),
   copies: isU32,
   ownerSets: (value) => value === null || areOwnerSets(value),
 })

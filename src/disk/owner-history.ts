@@ -17,7 +17,7 @@ import { HOLDERS_MAX } from './roster.ts'
 export interface HistoryEntry {
   readonly configuration: Configuration
   /** This node's generation when it recorded the entry. */
-  readonly birth: number
+  readonly generation: number
   /** This node has recovered or handed off a slot under the configuration. */
   isUsed: boolean
   /** The owners whose digest queries this node has answered under it. They may have used it. */
@@ -27,7 +27,7 @@ export interface HistoryEntry {
 /** Synced before a node announces that it leaves the mesh. */
 interface Departure {
   /** The generation that leaves. */
-  readonly birth: number
+  readonly generation: number
   /** The owners of the last configuration that the node recorded while leaving, or null if there is none. */
   readonly successorIds: readonly string[] | null
 }
@@ -37,17 +37,17 @@ export interface History {
    * The last configuration under which all owners were known to have recovered their slots, with this node's
    * generation at that time. Null until the first checkpoint.
    */
-  readonly checkpoint: Pick<HistoryEntry, 'birth' | 'configuration'> | null
+  readonly checkpoint: Pick<HistoryEntry, 'generation' | 'configuration'> | null
   /** The other configurations, and this node's further generations, since the checkpoint. */
   readonly entries: HistoryEntry[]
-  readonly births: number[]
+  readonly generations: number[]
   readonly departure?: Departure
 }
 
 export interface OwnerHistoryDeps {
   /** The current configuration, or undefined while this node knows no owners. */
   configuration(): Configuration | undefined
-  birth(): number
+  generation(): number
   /** Whether `appendfsync` is `always`. */
   syncsAlways(): boolean
 }
@@ -55,7 +55,7 @@ export interface OwnerHistoryDeps {
 /** A history that needs more entries is discarded. */
 export const ENTRIES_MAX = 32
 /** The oldest generation is dropped first. A peer that still refers to it then considers this disk outdated. */
-export const BIRTHS_MAX = 1024
+export const GENERATIONS_MAX = 1024
 
 export class OwnerHistory implements Section, OwnershipJournal {
   readonly name = 'owners'
@@ -77,17 +77,17 @@ export class OwnerHistory implements Section, OwnershipJournal {
   }
 
   get needsCheckpoint(): boolean {
-    const { birth, configuration, syncsAlways } = this.#deps
+    const { generation, configuration, syncsAlways } = this.#deps
     if (!syncsAlways()) return false
     const history = this.#history
     if (!history?.checkpoint || history.entries.length > 0) return true
     const { checkpoint } = history
-    return checkpoint.birth !== birth() || checkpoint.configuration.hash !== configuration()?.hash
+    return checkpoint.generation !== generation() || checkpoint.configuration.hash !== configuration()?.hash
   }
 
   /** Call once this node and all owners have durably recovered their slots under the configuration. */
   checkpoint(configuration: Configuration): void {
-    this.#replace({ ...emptyHistory(), checkpoint: { configuration, birth: this.#deps.birth() } })
+    this.#replace({ ...emptyHistory(), checkpoint: { configuration, generation: this.#deps.generation() } })
   }
 
   /** Call when the node has dropped all its keys. */
@@ -98,10 +98,10 @@ export class OwnerHistory implements Section, OwnershipJournal {
   /** Records the current generation, so that a disk restored from before it can be recognized. */
   noteGeneration(): void {
     const history = this.#history
-    const birth = this.#deps.birth()
-    if (history === null || coversGeneration(history, birth)) return
-    history.births.push(birth)
-    if (history.births.length > BIRTHS_MAX) history.births.shift()
+    const generation = this.#deps.generation()
+    if (history === null || coversGeneration(history, generation)) return
+    history.generations.push(generation)
+    if (history.generations.length > GENERATIONS_MAX) history.generations.shift()
     this.#isDirty = true
   }
 
@@ -128,7 +128,7 @@ export class OwnerHistory implements Section, OwnershipJournal {
 
   /** The node must not announce its departure until this is synced. */
   beginDeparture(): void {
-    if (this.#departure?.birth !== this.#deps.birth()) this.#setDeparture(null)
+    if (this.#departure?.generation !== this.#deps.generation()) this.#setDeparture(null)
   }
 
   /** The other owners stop waiting for a node that leaves, so they may use a configuration without querying it. */
@@ -139,7 +139,7 @@ export class OwnerHistory implements Section, OwnershipJournal {
   }
 
   #setDeparture(successorIds: Departure['successorIds']): void {
-    this.#departure = { birth: this.#deps.birth(), successorIds }
+    this.#departure = { generation: this.#deps.generation(), successorIds }
     this.#replace(this.#history)
   }
 
@@ -152,9 +152,9 @@ export class OwnerHistory implements Section, OwnershipJournal {
     const configuration = this.#deps.configuration()
     if (this.#history === null || configuration === undefined) return undefined
     const { checkpoint, entries } = this.#history
-    const birth = this.#deps.birth()
+    const generation = this.#deps.generation()
     const isCurrent = (item: History['checkpoint']): boolean =>
-      item?.birth === birth && item.configuration.hash === configuration.hash
+      item?.generation === generation && item.configuration.hash === configuration.hash
     if (isCurrent(checkpoint)) return undefined
     const known = entries.find(isCurrent)
     if (known !== undefined) return known
@@ -162,14 +162,14 @@ export class OwnerHistory implements Section, OwnershipJournal {
       this.#replace(null)
       return undefined
     }
-    entries.push({ configuration, birth, isUsed: false, queriedBy: [] })
+    entries.push({ configuration, generation, isUsed: false, queriedBy: [] })
     this.#isDirty = true
     return entries.at(-1)
   }
 
   #replace(history: History | null): void {
     const departure = this.#departure
-    const isLeaving = departure !== undefined && departure.birth === this.#deps.birth()
+    const isLeaving = departure !== undefined && departure.generation === this.#deps.generation()
     this.#history = history !== null && isLeaving ? { ...history, departure } : history
     this.#lastUsed = undefined
     this.#isDirty = true
@@ -203,26 +203,26 @@ export class OwnerHistory implements Section, OwnershipJournal {
 }
 
 function emptyHistory(): History {
-  return { checkpoint: null, entries: [], births: [] }
+  return { checkpoint: null, entries: [], generations: [] }
 }
 
 /** False if the node ran as this generation with other files: the disk has since been wiped or restored from a backup. */
-export function coversGeneration({ births, checkpoint }: History, birth: number): boolean {
-  return birth <= (checkpoint?.birth ?? -1) || births.includes(birth)
+export function coversGeneration({ generations, checkpoint }: History, generation: number): boolean {
+  return generation <= (checkpoint?.generation ?? -1) || generations.includes(generation)
 }
 
 const areIds = isListOf(isId, HOLDERS_MAX)
-const CHECKPOINT_FIELDS = { configuration: isConfiguration, birth: isCount }
+const CHECKPOINT_FIELDS = { configuration: isConfiguration, generation: isCount }
 const isCheckpoint = hasFields(CHECKPOINT_FIELDS)
 const isEntry = hasFields({ ...CHECKPOINT_FIELDS, isUsed: isFlag, queriedBy: areIds })
 const isDeparture = hasFields({
-  birth: isCount,
+  generation: isCount,
   successorIds: (value) => value === null || areIds(value),
 })
 const isHistory = hasFields({
   checkpoint: (value) => value === null || isCheckpoint(value),
   entries: isListOf(isEntry, ENTRIES_MAX),
-  births: isListOf(isCount, BIRTHS_MAX),
+  generations: isListOf(isCount, GENERATIONS_MAX),
   departure: (value) => value === undefined || isDeparture(value),
 })
 

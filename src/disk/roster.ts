@@ -20,7 +20,7 @@ export interface Holder {
   readonly name: string
   readonly address: Address
   /** The last generation in which it was a member. */
-  readonly birth: number
+  readonly generation: number
   /** Its position in join order. */
   readonly upNumber: number
 }
@@ -28,7 +28,7 @@ export interface Holder {
 /** A gossip removal record. */
 export interface RemovedMember {
   readonly id: string
-  readonly birth: number
+  readonly generation: number
   readonly removedWallMs: number
   /** Empty if an operator has declared that the node will not return. */
   readonly address: Address | ''
@@ -40,7 +40,7 @@ export interface Roster {
   /** True once the mesh has accepted a write. */
   readonly isWritten: boolean
   /** The last generation in which this node was a member. */
-  readonly birth: number
+  readonly generation: number
   readonly replicationFactor: number
   /** The node's files were damaged, and it has not refetched its slots yet. */
   readonly isDamaged: boolean
@@ -56,11 +56,17 @@ export const REMOVED_MEMBERS_MAX = 256
 
 const isText: FieldCheck = (value) => typeof value === 'string' && value.length <= 512
 
-const isHolder = hasFields({ id: isId, name: isText, address: isAddress, birth: isCount, upNumber: isU32 })
+const isHolder = hasFields({
+  id: isId,
+  name: isText,
+  address: isAddress,
+  generation: isCount,
+  upNumber: isU32,
+})
 
 const isRemovedMember = hasFields({
   id: isId,
-  birth: isCount,
+  generation: isCount,
   removedWallMs: Number.isFinite,
   address: (value) => value === '' || isAddress(value),
   hasLeft: isFlag,
@@ -69,7 +75,7 @@ const isRemovedMember = hasFields({
 export const isRoster = hasFields({
   meshId: isCount,
   isWritten: isFlag,
-  birth: isCount,
+  generation: isCount,
   replicationFactor: isU32,
   isDamaged: isFlag,
   holders: isListOf(isHolder, HOLDERS_MAX),

@@ -17,7 +17,7 @@ type Change = Exclude<State, 'met'>
 interface Entry {
   readonly id: string
   name: string
-  birth: number
+  generation: number
   state: State
   /** When this state began, in monotonic milliseconds. */
   sinceMs: number
@@ -145,24 +145,31 @@ export class MemberMessages {
     }
     this.#isMember = true
     this.#lostShare = 0
-    for (const { birth, id, name } of readyNodes) {
-      const entry = this.#entryOf(id, name, birth, nowMs)
-      Object.assign(entry, { name, birth, state: 'here', sinceMs: nowMs, next: undefined, removedBy: '' })
+    for (const { generation, id, name } of readyNodes) {
+      const entry = this.#entryOf(id, name, generation, nowMs)
+      Object.assign(entry, {
+        name,
+        generation,
+        state: 'here',
+        sinceMs: nowMs,
+        next: undefined,
+        removedBy: '',
+      })
     }
   }
 
-  #entryOf(id: string, name: string, birth: number, nowMs: number): Entry {
+  #entryOf(id: string, name: string, generation: number, nowMs: number): Entry {
     let entry = this.#entries.get(id)
     if (entry === undefined) {
       const fresh = { next: undefined, nextMs: 0, returnedMs: 0, keysSentBefore: 0, removedBy: '' }
-      entry = { id, name, birth, state: 'met', sinceMs: nowMs, hasServed: false, ...fresh }
+      entry = { id, name, generation, state: 'met', sinceMs: nowMs, hasServed: false, ...fresh }
       this.#entries.set(id, entry)
     }
     return entry
   }
 
-  #observe({ birth, id, name, state }: SeenNode, view: MemberView, nowMs: number): void {
-    const entry = this.#entryOf(id, name, birth, nowMs)
+  #observe({ generation, id, name, state }: SeenNode, view: MemberView, nowMs: number): void {
+    const entry = this.#entryOf(id, name, generation, nowMs)
     entry.name = name
     const isBack = state === 'ready' || state === 'catching-up' || state === 'joining'
     if (!isBack) entry.returnedMs = 0
@@ -170,13 +177,13 @@ export class MemberMessages {
       entry.returnedMs = nowMs
       entry.keysSentBefore = view.keysSent
     }
-    const isRestarted = state === 'ready' && entry.birth !== birth
+    const isRestarted = state === 'ready' && entry.generation !== generation
     if (state === 'ready') entry.hasServed = true
     if (state === 'ready') this.#queueChange(entry, 'here', nowMs, isRestarted)
     else if (state === 'away') this.#queueChange(entry, 'away', nowMs)
     else if (state === 'suspect' && entry.state === 'here') this.#queueChange(entry, 'suspected', nowMs)
     else entry.next = undefined
-    if (isRestarted && entry.state !== 'here') entry.birth = birth
+    if (isRestarted && entry.state !== 'here') entry.generation = generation
   }
 
   /** Handles a node that is no longer in the member list. */
@@ -212,7 +219,7 @@ export class MemberMessages {
       entry.state = kind
       entry.next = undefined
       if (kind === 'here') {
-        entry.birth = view.others.find(({ id }) => id === entry.id)!.birth
+        entry.generation = view.others.find(({ id }) => id === entry.id)!.generation
         entry.removedBy = ''
       }
     }

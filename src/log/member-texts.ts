@@ -18,7 +18,7 @@ export interface SeenNode {
   /** Display name. */
   readonly name: string
   /** Start time of the process: it changes with each restart. */
-  readonly birth: number
+  readonly generation: number
   readonly state: MemberState
 }
 

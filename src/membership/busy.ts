@@ -57,7 +57,7 @@ export class MeshBusy {
   readonly #isEdge: boolean
   /** Unlike the timers of `deps.clock`, these run during a long script. */
   readonly #after: Clock['after']
-  #plan: BusyPlan = { peers: [], birth: 0, limitMs: 0 }
+  #plan: BusyPlan = { peers: [], generation: 0, limitMs: 0 }
   /** How long busy notices were being sent between the last two ticks. */
   #awakeMs = 0
   /** How long the event loop itself has been sending them since the last tick. */
@@ -73,8 +73,8 @@ export class MeshBusy {
     deps.node.pause.onStart = () => this.#notifySoon()
     deps.node.config.onChange('busy-timeout', () => this.onMembers())
     deps.handlers.bind('busy-notice', (_from, { fields }) => {
-      const [id, birth, sentMs] = fields
-      this.#onNotice({ id, generation: birth, sentMs })
+      const [id, generation, sentMs] = fields
+      this.#onNotice({ id, generation, sentMs })
     })
   }
 
@@ -100,13 +100,13 @@ export class MeshBusy {
   #liveGenerationOf(id: string): number | undefined {
     const { membership, peerStatuses } = this.#deps
     // An edge node does not gossip. The data node that relayed the notice checked liveness.
-    if (this.#isEdge) return peerStatuses.get(id)?.record.birth
+    if (this.#isEdge) return peerStatuses.get(id)?.record.generation
     const member = membership.generation.swim.get(id)
-    return member === undefined || isGone(member.liveness) ? undefined : member.record.birth
+    return member === undefined || isGone(member.liveness) ? undefined : member.record.generation
   }
 
   #notifySoon(): void {
-    const { birth, limitMs, peers } = this.#plan
+    const { generation, limitMs, peers } = this.#plan
     const skippedPeers = peers.filter(({ address }) => !this.#notifier.notifies(address))
     if (this.#isNoticeDue || skippedPeers.length === 0) return
     this.#isNoticeDue = true
@@ -117,7 +117,7 @@ export class MeshBusy {
       this.#notifiedMs += NOTICE_INTERVAL_MS
       const notice = encodeBusyNotice({
         id: settings.id,
-        generation: birth,
+        generation,
         sentMs: Math.floor(clock.monotonicMs()),
       })
       for (const { address } of skippedPeers) datagrams.send(address, notice)
@@ -163,8 +163,8 @@ export class MeshBusy {
       .map(({ id, record }) => ({ address: record.address, key: datagrams.keyFor(id) }))
       .filter(({ key }) => key !== undefined || !datagrams.areSealed)
     const limitMs = this.#deps.node.config.number('busy-timeout') * 1000
-    const { birth } = membership.self
-    const plan = { peers, birth, limitMs }
+    const { generation } = membership.self
+    const plan = { peers, generation, limitMs }
     if (JSON.stringify(plan) === JSON.stringify(this.#plan)) return
     this.#plan = plan
     this.#notifier.configure(plan)

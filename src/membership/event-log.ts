@@ -224,16 +224,17 @@ export class MeshEventLog implements OperatorLog {
     const { peerStatuses, settings } = this.#deps
     const members = this.#deps.members.agreed
     const others: SeenNode[] = []
-    for (const { birth, id, status } of members.values()) {
+    for (const { generation, id, status } of members.values()) {
       if (id === settings.id || status === 'down' || JOINING.has(status)) continue
-      others.push({ id, birth, name: this.names.of(id), state: this.#stateOf(id, status) })
+      others.push({ id, generation, name: this.names.of(id), state: this.#stateOf(id, status) })
     }
     // A restarted node (same id, new generation) is briefly not a member although it was not removed, so report it as
     // joining. `mayHold` means that it is reachable and can accept replicated data.
     for (const { id, record } of peerStatuses.all()) {
       const status = members.get(id)?.status ?? 'down'
       const isJoining = (status === 'down' || JOINING.has(status)) && peerStatuses.mayHold(id)
-      if (isJoining) others.push({ id, birth: record.birth, name: this.names.of(id), state: 'joining' })
+      if (isJoining)
+        others.push({ id, generation: record.generation, name: this.names.of(id), state: 'joining' })
     }
     return others
   }
@@ -331,7 +332,7 @@ function gossipText(event: GossipEvent, names: NodeNames): string | undefined {
     case 'self_downed':
     case 'self_removed':
       return 'the mesh has removed this node'
-    case 'self_reborn':
+    case 'self_rejoined':
       return 'this node is rejoining'
     case 'self_detached':
     case 'self_left':

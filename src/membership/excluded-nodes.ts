@@ -16,10 +16,10 @@ export const EXCLUDED_NODES_MAX = 20
 /** A setting cannot be empty. */
 const NONE = '-'
 
-type Process = Pick<StateMember, 'birth' | 'id'>
+type Process = Pick<StateMember, 'generation' | 'id'>
 
-function entryOf({ birth, id }: Process): string {
-  return fingerprintOf(Buffer.from(`${id},${birth}`)).toString(36)
+function entryOf({ generation, id }: Process): string {
+  return fingerprintOf(Buffer.from(`${id},${generation}`)).toString(36)
 }
 
 export function isProcessExcluded(setting: string | undefined, member: Process): boolean {

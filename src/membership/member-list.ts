@@ -44,7 +44,7 @@ export interface MemberList extends PlacementRules {
 
 const CHECKS = {
   id: isId,
-  birth: isCount,
+  generation: isCount,
   incarnation: isCount,
   address: isAddress,
   roles: isRoles,

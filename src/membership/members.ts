@@ -255,7 +255,9 @@ export class MeshMembers {
   /** The preferred primary, as long as the process that it names is a member. */
   get preference(): Preference | undefined {
     const preference = decodePreference(this.setting(PREFERRED_PRIMARY))
-    return preference && this.agreed.get(preference.id)?.birth === preference.birth ? preference : undefined
+    return preference && this.agreed.get(preference.id)?.generation === preference.generation
+      ? preference
+      : undefined
   }
 
   /** The node that ranks first among the owners of all slots, or empty if the placement alone decides. */
@@ -554,7 +556,7 @@ export class MeshMembers {
         return this.onAgreed()
       case 'self_detached':
         return this.#onDetached()
-      case 'self_reborn':
+      case 'self_rejoined':
         this.decommission.onRejoining()
         this.membership.updateSelf({ meta: this.#nodeMeta() })
         return this.onAgreed()
@@ -593,8 +595,12 @@ export class MeshMembers {
     // A leaving member owns no slots: it hands off its data first. A restarted node does not inherit the slots of its
     // previous process generation until it is readmitted. Otherwise both the nodes that removed it and those that
     // missed the removal would count it.
-    const owning = [...this.agreed.values()].filter(({ birth, id, status }) => {
-      return statuses.includes(status) && (id !== self.id || birth === self.birth) && !this.isExcluded(id)
+    const owning = [...this.agreed.values()].filter(({ generation, id, status }) => {
+      return (
+        statuses.includes(status) &&
+        (id !== self.id || generation === self.generation) &&
+        !this.isExcluded(id)
+      )
     })
     const { replicationFactor } = this
     if (isSinglePrimary || ringSize > 0)

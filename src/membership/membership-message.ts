@@ -14,7 +14,7 @@ export interface MembershipMessage {
   /** This node's local view of the member. */
   readonly liveness: Liveness | 'evicted'
   /** Start time of the member's current process (Unix milliseconds), or 0 if no longer known. */
-  readonly birth: number
+  readonly generation: number
   /** When this node observed the event (Unix milliseconds). */
   readonly at: number
 }

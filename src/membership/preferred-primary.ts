@@ -15,14 +15,14 @@ export type FailoverReason = (typeof REASONS)[number]
 export interface Preference {
   readonly id: string
   /** The process generation of the node. */
-  readonly birth: number
+  readonly generation: number
   readonly reason: FailoverReason
   /** The number of consecutive automatic moves up to this one. It determines the cooldown before the next. */
   readonly streak: number
 }
 
-export function encodePreference({ birth, id, reason, streak }: Preference): string {
-  return [id, birth, reason, streak].join()
+export function encodePreference({ generation, id, reason, streak }: Preference): string {
+  return [id, generation, reason, streak].join()
 }
 
 /** Returns undefined if the setting is absent or malformed. */
@@ -30,5 +30,5 @@ export function decodePreference(value: string | undefined): Preference | undefi
   const match = /^(.+),(\d+),(\w+),(\d{1,9})$/.exec(value ?? '')
   const reason = REASONS.find((known) => known === match?.[3])
   if (match === null || reason === undefined) return undefined
-  return { id: match[1]!, birth: Number(match[2]), reason, streak: Number(match[4]) }
+  return { id: match[1]!, generation: Number(match[2]), reason, streak: Number(match[4]) }
 }

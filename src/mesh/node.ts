@@ -597,7 +597,7 @@ export class MeshNode {
       beforePlacement: () => this.placementController.onSettings(),
       onPlacement: (previous, next) => {
         const { past, rebalance } = this.replication
-        for (const { id, record } of this.peerStatuses.all()) past.onGeneration(id, record.birth)
+        for (const { id, record } of this.peerStatuses.all()) past.onGeneration(id, record.generation)
         rebalance.onPlaced(planOf(previous, next))
       },
       onMembers: (canDialChanged) => this.onMembers(canDialChanged),

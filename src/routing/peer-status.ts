@@ -162,7 +162,7 @@ export class PeerStatuses {
       this.#byId.set(record.id, { id: record.id, record, nodeMeta, isAlive, ...initial })
       return
     }
-    if (known.record.birth !== record.birth) {
+    if (known.record.generation !== record.generation) {
       known.isLost = false
       known.firstFailedDialMs = undefined
     }
@@ -232,7 +232,8 @@ export class PeerStatuses {
     if (id === this.#selfId) return this.#isSelfReady()
     if (!this.mayHold(id)) return false
     const { readyRecord, record, nodeMeta } = this.#byId.get(id)!
-    const isRecordOld = readyRecord?.birth === record.birth && record.incarnation <= readyRecord.incarnation
+    const isRecordOld =
+      readyRecord?.generation === record.generation && record.incarnation <= readyRecord.incarnation
     // The report of a node with a bad disk may have been held up on its link, and predate its stepping down.
     const isReportValid =
       isRecordOld && (nodeMeta.disk === undefined || nodeMeta.disk.condition === 'recovering')

@@ -29,7 +29,7 @@ export interface BusyNotice {
 export interface BusyPlan {
   /** Without a key, the notice is sent unauthenticated. */
   readonly peers: readonly { readonly address: Address; readonly key?: Uint8Array | undefined }[]
-  readonly birth: number
+  readonly generation: number
   /** Maximum time to keep sending notices. */
   readonly limitMs: number
 }

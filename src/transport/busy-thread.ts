@@ -196,7 +196,7 @@ function runWatchdog(
   const threads = load('node:worker_threads') as typeof import('node:worker_threads')
   const { cells, diskCalls, id, plans, shared, timing, wallOffsetMs } = threads.workerData as WatchdogData
   const clockLagMs = wallOffsetMs === undefined ? 0 : Date.now() + wallOffsetMs - clockMs()
-  let plan: PostedPlan = { peers: [], birth: 0, limitMs: 0 }
+  let plan: PostedPlan = { peers: [], generation: 0, limitMs: 0 }
   let wokeMs = performance.now()
   let resumedMs = wokeMs
   let diskCall = 0
@@ -238,7 +238,7 @@ function runWatchdog(
     const isBusy = blockedMs >= timing.busyAfterMs && blockedMs <= plan.limitMs
     const isAliveOnly = !isBusy || wokeMs - reportedBusyMs < timing.busyIntervalMs
     if (!isAliveOnly) reportedBusyMs = wokeMs
-    send(encode({ id, generation: plan.birth, sentMs: wokeMs, isAliveOnly }), plan.peers)
+    send(encode({ id, generation: plan.generation, sentMs: wokeMs, isAliveOnly }), plan.peers)
   }
   Atomics.store(shared, cells.isRunning, 1)
   watch()

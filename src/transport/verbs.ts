@@ -19,7 +19,7 @@ import { routingVerbs } from './verbs/routing.ts'
 export type { ColdStartStage, VerbSpec }
 
 /** Peer protocol version. Peers with a different version are refused. */
-export const PROTOCOL = 2
+export const PROTOCOL = 3
 
 export const verbNumberMax = 127
 /** Verbs up to this number are handled by the link itself. */

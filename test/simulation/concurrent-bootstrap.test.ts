@@ -18,12 +18,12 @@ function shuffled(prng: Prng, numbers: readonly number[]): number[] {
 
 /** Counts the meshes that were bootstrapped. Only the first member of a mesh assigns up-number 1. */
 function bootstrapCount(mesh: SimulatedMesh): number {
-  const births = mesh.eventsOf('member_up').flatMap(({ event }) => {
+  const generations = mesh.eventsOf('member_up').flatMap(({ event }) => {
     return 'member' in event && event.member.upNumber === 1
-      ? [`${event.member.id} ${event.member.birth}`]
+      ? [`${event.member.id} ${event.member.generation}`]
       : []
   })
-  return new Set(births).size
+  return new Set(generations).size
 }
 
 test('seed nodes that start within half a second form exactly one mesh within two seconds', () => {

@@ -391,7 +391,7 @@ export class DataMesh {
 type Member = DataNode['mesh']['membership']
 
 function hasRemoved(a: Member, b: Member): boolean {
-  return (a.generation.agreement.state.removals.get(b.self.id)?.birth ?? -1) >= b.self.birth
+  return (a.generation.agreement.state.removals.get(b.self.id)?.generation ?? -1) >= b.self.generation
 }
 
 /** Whether the node sees the `expected` primaries and serves every slot it is the primary of. */

@@ -83,7 +83,7 @@ export class DataNode {
   /** How long the background thread has been sending busy notices since the event loop last ran. */
   #busyNoticeMs = 0
   /** The content of the busy notices. */
-  #plan: BusyPlan = { peers: [], birth: 0, limitMs: 0 }
+  #plan: BusyPlan = { peers: [], generation: 0, limitMs: 0 }
 
   /** Starts a process at the address, which must not be in use. */
   constructor(world: SimulatedWorld, wires: SimulatedWires, options: DataNodeOptions) {
@@ -229,12 +229,12 @@ export class DataNode {
 
   /** Sends the busy notices that busy-thread.ts would send once the event loop has been blocked for `busyMs`. */
   sendBusyNotices(busyMs: number): void {
-    const { birth, limitMs, peers } = this.#plan
+    const { generation, limitMs, peers } = this.#plan
     this.#busyNoticeMs = busyMs
     if (busyMs > limitMs) return
     const notice = encodeBusyNotice({
       id: this.mesh.settings.id,
-      generation: birth,
+      generation,
       sentMs: this.#ports.monotonicMs(),
     })
     for (const { address, key } of peers) {

@@ -437,5 +437,5 @@ test('startup upgrades a format 1 directory, so that 0.1.0 refuses it instead of
   scenario.start()
   runUntilStable(scenario.mesh)
   assert.deepEqual(scenario.call('GET a'), ['"1"'])
-  for (const name of MANIFEST_NAMES) assert.match(String(disk.image.get(name)), /^hypercache 2 /)
+  for (const name of MANIFEST_NAMES) assert.match(String(disk.image.get(name)), /^hypercache 3 /)
 })

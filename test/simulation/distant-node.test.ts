@@ -93,8 +93,8 @@ for (const areDatagramsBlocked of [true, false]) {
     assert.ok(members.isUp)
     assert.equal(members.agreed.size, 4)
     assert.equal(pool.upLink(mesh.nodes[0]!.mesh.settings.id), undefined)
-    const { birth } = members.membership.self
+    const { generation } = members.membership.self
     assert.deepEqual(readFor(mesh, number, 40_000), ['v'])
-    assert.equal(members.membership.self.birth, birth)
+    assert.equal(members.membership.self.generation, generation)
   })
 }

@@ -13,7 +13,7 @@ type NodeSets = Map<string, readonly string[]>
 /** The members that the node has not given up on, each with its generation. */
 function generationsOf({ mesh }: DataNode): string[] {
   const members = [...mesh.members.agreed.values()].filter(({ status }) => status !== 'down')
-  return members.map(({ birth, id }) => `${id} ${birth}`)
+  return members.map(({ generation, id }) => `${id} ${generation}`)
 }
 
 export class MajorityOracle {

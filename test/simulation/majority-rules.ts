@@ -19,7 +19,7 @@ export const MAJORITY_RULES = {
     const checkpoint = history.checkpoint.bind(history)
     history.checkpoint = (latest) => {
       checkpoint(latest)
-      Object.assign(history.current!.checkpoint!, { birth: Number.MAX_SAFE_INTEGER })
+      Object.assign(history.current!.checkpoint!, { generation: Number.MAX_SAFE_INTEGER })
     }
   },
 } satisfies Record<string, (node: DataNode) => void>

@@ -52,7 +52,7 @@ export function others(size: number, except: number): number[] {
 }
 
 export function generationsOf(mesh: SimulatedMesh, side: readonly number[]): number[] {
-  return side.map((index) => mesh.at(index).self.birth)
+  return side.map((index) => mesh.at(index).self.generation)
 }
 
 export function isSideConverged(mesh: SimulatedMesh, side: readonly number[]): boolean {

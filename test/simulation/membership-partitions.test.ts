@@ -30,7 +30,7 @@ function checkPartition(
 ): void {
   const all = sides.flat()
   const given = all.filter((index) => !survivors.includes(index))
-  const [births, givenBirths] = [generationsOf(mesh, survivors), generationsOf(mesh, given)]
+  const [generations, givenGenerations] = [generationsOf(mesh, survivors), generationsOf(mesh, given)]
   mesh.partition(...sides)
   mesh.world.runFor(60_000)
   if (survivors.length > 0)
@@ -40,9 +40,9 @@ function checkPartition(
   }
   mesh.world.heal()
   awaitConverged(mesh, mesh.running.length, 120_000)
-  assert.deepEqual(generationsOf(mesh, survivors), births, 'a survivor was reborn')
-  for (const [at, birth] of generationsOf(mesh, given).entries()) {
-    assert.ok(birth > givenBirths[at]!, `${idOf(given[at]!)} came back as what it was`)
+  assert.deepEqual(generationsOf(mesh, survivors), generations, 'a survivor has rejoined')
+  for (const [at, generation] of generationsOf(mesh, given).entries()) {
+    assert.ok(generation > givenGenerations[at]!, `${idOf(given[at]!)} came back as what it was`)
   }
 }
 
@@ -128,7 +128,7 @@ seeded('lease-majority: exactly one side of an even partition gets the lease', [
 
 seeded('a partition that heals before the deadline downs no member', [1, 2], (seed) => {
   const mesh = preformedMesh(seed, 10)
-  const births = generationsOf(mesh, [0, 3, 5, 9])
+  const generations = generationsOf(mesh, [0, 3, 5, 9])
   mesh.partition([0, 1, 2, 3], [4, 5, 6, 7, 8, 9])
   mesh.world.runFor(10_000)
   assert.ok(count(mesh, 'peer_dead') > 0)
@@ -138,8 +138,8 @@ seeded('a partition that heals before the deadline downs no member', [1, 2], (se
     'all are in reach again',
     () => mesh.isConverged && count(mesh, 'member_reachable') > 0,
   )
-  assert.deepEqual(generationsOf(mesh, [0, 3, 5, 9]), births)
-  assert.equal(count(mesh, 'member_downed', 'self_reborn'), 0)
+  assert.deepEqual(generationsOf(mesh, [0, 3, 5, 9]), generations)
+  assert.equal(count(mesh, 'member_downed', 'self_rejoined'), 0)
 })
 
 seeded(
@@ -161,12 +161,14 @@ seeded(
   [1, 2, 3],
   (seed) => {
     const mesh = preformedMesh(seed, 6)
-    const births = generationsOf(mesh, [0, 1, 2, 3, 4, 5])
+    const generations = generationsOf(mesh, [0, 1, 2, 3, 4, 5])
     for (const index of [0, 1, 2, 3]) mesh.cut(index, 5)
     mesh.world.runFor(60_000)
     mesh.world.heal()
     awaitConverged(mesh, 6)
-    const rejoined = generationsOf(mesh, [0, 1, 2, 3, 4, 5]).filter((birth, index) => birth !== births[index])
+    const rejoined = generationsOf(mesh, [0, 1, 2, 3, 4, 5]).filter(
+      (generation, index) => generation !== generations[index],
+    )
     // The resolver's rule for indirectly connected members downs those that report each other.
     assert.equal(rejoined.length <= 2, true, `${rejoined.length} were given up`)
   },
@@ -204,7 +206,7 @@ seeded('when two meshes without data meet, one joins the other', [1, 2, 3], (see
   mesh.world.runFor(10_000)
   const { members } = mesh.at(0).snapshot()
   assert.equal(new Set(members.map((member) => member.upNumber)).size, 6, 'up-numbers are not distinct')
-  assert.equal(count(mesh, 'self_reborn'), 3)
+  assert.equal(count(mesh, 'self_rejoined'), 3)
 })
 
 seeded(
@@ -288,7 +290,7 @@ seeded('no member is declared dead at 10% packet loss or evicted at 30%', [1, 2,
     mesh.world.runFor(180_000)
     const dead = lossRate < 0.2 ? count(mesh, 'peer_dead') : 0
     assert.deepEqual(
-      [dead, count(mesh, 'member_downed', 'peer_evicted', 'self_reborn')],
+      [dead, count(mesh, 'member_downed', 'peer_evicted', 'self_rejoined')],
       [0, 0],
       `${size} members, ${lossRate * 100} % loss`,
     )
@@ -304,7 +306,7 @@ seeded('a mesh forms, loses a member and readmits it at 20% packet loss', [1, 2]
   awaitConverged(mesh, 9, 120_000)
   mesh.start(4)
   awaitConverged(mesh, 10, 120_000)
-  assert.equal(count(mesh, 'self_reborn'), 0)
+  assert.equal(count(mesh, 'self_rejoined'), 0)
 })
 
 seeded('corrupted, duplicated and delayed encrypted packets change nothing', [1], (seed) => {

@@ -117,7 +117,7 @@ seeded(
     mesh.events.length = 0
     mesh.partition([0, 1, 2, 3], [4, 5, 6, 7])
     mesh.world.runFor(120_000)
-    assert.equal(count(mesh, 'member_downed', 'member_removed', 'self_reborn'), 0)
+    assert.equal(count(mesh, 'member_downed', 'member_removed', 'self_rejoined'), 0)
     // Events inside one of the sides are resolved there meanwhile.
     mesh.crash(7)
     const hasLeft = (index: number): boolean =>
@@ -126,7 +126,7 @@ seeded(
     assert.equal(hasLeft(0), false)
     mesh.world.heal()
     awaitConverged(mesh, 7, 120_000)
-    assert.equal(count(mesh, 'self_reborn'), 0)
+    assert.equal(count(mesh, 'self_rejoined'), 0)
   },
 )
 
@@ -135,14 +135,14 @@ seeded(
   [1],
   (seed) => {
     const mesh = preformedMesh(seed, 8, { rolesOf, seedsOf: () => [addressOf(0), addressOf(4)] })
-    const births = [0, 1, 2, 4, 5, 6, 7].map((index) => mesh.at(index).self.birth)
+    const generations = [0, 1, 2, 4, 5, 6, 7].map((index) => mesh.at(index).self.generation)
     mesh.partition([3], [0, 1, 2, 4, 5, 6, 7])
     awaitCondition(mesh, 'it gives up', () => !mesh.at(3).generation.agreement.isMember, 90_000)
     mesh.world.heal()
     awaitConverged(mesh, 8, 120_000)
     assert.deepEqual(
-      [0, 1, 2, 4, 5, 6, 7].map((index) => mesh.at(index).self.birth),
-      births,
+      [0, 1, 2, 4, 5, 6, 7].map((index) => mesh.at(index).self.generation),
+      generations,
     )
   },
 )

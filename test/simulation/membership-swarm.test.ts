@@ -82,7 +82,7 @@ class Swarm {
 }
 
 function hasBuried(a: Membership, b: Membership): boolean {
-  return (a.generation.agreement.state.removals.get(b.self.id)?.birth ?? -1) >= b.self.birth
+  return (a.generation.agreement.state.removals.get(b.self.id)?.generation ?? -1) >= b.self.generation
 }
 
 function run(seed: number): void {

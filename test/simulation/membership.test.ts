@@ -94,11 +94,11 @@ test('a member that was removed while it was frozen does not win a tie against t
 // Guards `removalsAfter` in gossip/discovery.ts.
 test('a member that was frozen while its mesh was re-bootstrapped must join as a new member', () => {
   const mesh = formMesh(1, 3)
-  const [birth] = generationsOf(mesh, [1])
+  const [generation] = generationsOf(mesh, [1])
   mesh.pause(1)
   const [first, last] = generationsOf(mesh, [0, 2])
   for (const index of [0, 2]) mesh.at(index).generation.agreement.down([0, 1, 2].map(idOf))
-  const isRejoining = (): boolean => mesh.at(0).self.birth > first! && mesh.at(2).self.birth > last!
+  const isRejoining = (): boolean => mesh.at(0).self.generation > first! && mesh.at(2).self.generation > last!
   awaitCondition(
     mesh,
     'the others have founded the mesh again',
@@ -106,7 +106,7 @@ test('a member that was frozen while its mesh was re-bootstrapped must join as a
   )
   mesh.resume(1)
   awaitConverged(mesh, 3)
-  assert.ok(mesh.at(1).self.birth > birth!)
+  assert.ok(mesh.at(1).self.generation > generation!)
 })
 
 seeded(
@@ -233,9 +233,9 @@ seeded(
     for (const size of [3, 10]) {
       const mesh = formMesh(seed, size)
       for (const index of [1, 0]) {
-        const former = mesh.at(index).self.birth
+        const former = mesh.at(index).self.generation
         const restarted = mesh.start(index, [addressOf(0), addressOf(2)])
-        assert.equal(restarted.self.birth > former, true)
+        assert.equal(restarted.self.generation > former, true)
         awaitConverged(mesh, mesh.running.length, 60_000)
         const removed = mesh.eventsOf('member_removed', idOf(index))
         assert.equal(new Set(removed.map((each) => each.by)).size >= size - 1, true)
@@ -247,14 +247,14 @@ seeded(
 
 seeded('a removed node that returns is alive and up again with a higher generation', [1, 2], (seed) => {
   const mesh = formMesh(seed, 5)
-  const { birth } = mesh.at(4).self
+  const { generation } = mesh.at(4).self
   mesh.crash(4)
   awaitConverged(mesh, mesh.running.length, 60_000)
   mesh.start(4)
   awaitConverged(mesh, 5, 30_000)
   for (const one of mesh.running) {
-    assert.equal(one.generation.swim.get(idOf(4))!.record.birth > birth, true)
-    assert.equal(one.generation.agreement.state.members.get(idOf(4))!.birth > birth, true)
+    assert.equal(one.generation.swim.get(idOf(4))!.record.generation > generation, true)
+    assert.equal(one.generation.agreement.state.members.get(idOf(4))!.generation > generation, true)
   }
 })
 
@@ -298,7 +298,7 @@ seeded('suspicion after a five-second pause is refuted, and no member is removed
     mesh.resume(1)
     mesh.world.runFor(30_000)
     assert.equal(mesh.isConverged, true)
-    assert.equal(count(mesh, 'member_downed', 'member_removed', 'peer_evicted', 'self_reborn'), 0)
+    assert.equal(count(mesh, 'member_downed', 'member_removed', 'peer_evicted', 'self_rejoined'), 0)
     assert.ok(mesh.at(1).self.incarnation > 0, 'it has refuted')
     assert.equal(mesh.at(1).generation.swim.counters.pauses, 1)
     for (const one of mesh.running) assert.equal(livenessAt(one, idOf(1)), 'alive')
@@ -307,17 +307,17 @@ seeded('suspicion after a five-second pause is refuted, and no member is removed
 
 seeded('a process that was paused until it was evicted rejoins as a new member', [1, 2], (seed) => {
   const mesh = formMesh(seed, 5)
-  const { birth } = mesh.at(3).self
+  const { generation } = mesh.at(3).self
   mesh.pause(3)
   awaitConverged(mesh, 4, 60_000)
   mesh.world.runFor(60_000)
   mesh.resume(3)
   awaitConverged(mesh, mesh.running.length, 60_000)
-  assert.equal(mesh.at(3).self.birth > birth, true)
+  assert.equal(mesh.at(3).self.generation > generation, true)
   assert.equal(mesh.at(3).counters.newGenerations, 1)
   const own = mesh.events.filter((each) => each.by === idOf(3)).map((each) => each.event.type)
   const ended = own.findIndex((type) => type === 'self_removed' || type === 'self_downed')
-  assert.equal(ended !== -1 && own.indexOf('self_reborn') > ended, true)
+  assert.equal(ended !== -1 && own.indexOf('self_rejoined') > ended, true)
   assert.equal(
     mesh.running.every((one) => one === mesh.at(3) || one.counters.newGenerations === 0),
     true,
@@ -345,10 +345,10 @@ seeded('wall clocks that are minutes apart, drift and jump do not affect members
   mesh.world.stepWallClock(addressOf(2), -7_200_000)
   mesh.world.runFor(30_000)
   // The clock of this member went back by two hours between two of its processes.
-  const former = mesh.at(2).self.birth
+  const former = mesh.at(2).self.generation
   mesh.start(2)
   awaitConverged(mesh, mesh.running.length, 60_000)
-  assert.ok(mesh.at(2).self.birth > former, 'its birth was raised above the one that is remembered')
+  assert.ok(mesh.at(2).self.generation > former, 'its generation was raised above the one that is remembered')
   mesh.crash(4)
   awaitConverged(mesh, mesh.running.length, 60_000)
   mesh.start(4)
@@ -374,7 +374,7 @@ seeded(
     mesh.world.stepWallClock(addressOf(4), 600_000)
     mesh.start(4)
     awaitConverged(mesh, 5)
-    const buried = mesh.at(4).self.birth
+    const buried = mesh.at(4).self.generation
     mesh.crash(4)
     awaitConverged(mesh, 4)
     // SWIM has forgotten that incarnation, and only the removal record remembers it.
@@ -386,7 +386,7 @@ seeded(
     mesh.world.stepWallClock(addressOf(4), -600_000)
     mesh.start(4)
     awaitConverged(mesh, 5)
-    assert.ok(mesh.at(4).self.birth > buried)
+    assert.ok(mesh.at(4).self.generation > buried)
     assert.ok(mesh.at(4).counters.newGenerations <= 1, `${mesh.at(4).counters.newGenerations} newGenerations`)
   },
 )

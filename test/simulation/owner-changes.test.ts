@@ -43,7 +43,7 @@ test('a restarted node owns no slots while the mesh still lists its former proce
   const listed = () => membership.generation.agreement.state.members.get(settings.id)
   runUntil(mesh, 'node 2 knows the members', () => listed() !== undefined, 1)
   assert.equal(listed()!.status, 'up')
-  assert.ok(listed()!.birth < membership.self.birth)
+  assert.ok(listed()!.generation < membership.self.generation)
   assert.equal(ownerCountAt(mesh, 2), 2)
 })
 

@@ -12,7 +12,7 @@ const LOG = 'log.1'
 /** How far to continue into the zero padding after the last record. */
 const PADDING_BYTES = 40
 /** Owner histories are longer than the rest of the log, and one checksum covers all their bytes, so they are sampled. */
-const OWNER_HISTORY = /\{"checkpoint":.*?"births":/g
+const OWNER_HISTORY = /\{"checkpoint":.*?"generations":/g
 const SAMPLE_EVERY = 32
 
 export function* damagedLogsOf(image: DiskImage): Generator<[what: string, image: DiskImage]> {

@@ -14,10 +14,10 @@ function emit(fields: Readonly<Record<string, unknown>>): void {
 
 /** Reduces an event to its type and the member it concerns. */
 function recordOf(event: GossipEvent): Record<string, unknown> {
-  if ('member' in event) return { type: event.type, id: event.member.id, birth: event.member.birth }
+  if ('member' in event) return { type: event.type, id: event.member.id, generation: event.member.generation }
   if ('record' in event && event.record !== undefined) {
-    const { id, birth, incarnation } = event.record
-    return { type: event.type, id, birth, incarnation }
+    const { id, generation, incarnation } = event.record
+    return { type: event.type, id, generation, incarnation }
   }
   return { type: event.type }
 }
@@ -35,7 +35,7 @@ const running = await startMembership({
   onEvent: (event) => emit(recordOf(event)),
 })
 const { self } = running.membership
-emit({ type: 'listening', id, birth: self.birth, address: running.address })
+emit({ type: 'listening', id, generation: self.generation, address: running.address })
 
 process.stdin.on('data', () => void running.leave().then(() => process.exit(0)))
 process.stdin.on('end', () => process.exit(0))

@@ -13,7 +13,7 @@ const DEADLINE_MS = 30_000
 export interface MemberEvent {
   readonly type: string
   readonly id?: string
-  readonly birth?: number
+  readonly generation?: number
   readonly incarnation?: number
   readonly address?: string
 }
@@ -27,7 +27,7 @@ export class GossipProcess {
   readonly id: string
   readonly events: MemberEvent[] = []
   address = ''
-  birth = 0
+  generation = 0
   readonly exited: Promise<number | null>
   readonly #child: ChildProcessWithoutNullStreams
   #listeners: (() => void)[] = []
@@ -50,9 +50,12 @@ export class GossipProcess {
 
   static async start(id: string, seeds: readonly string[]): Promise<GossipProcess> {
     const member = new GossipProcess(id, seeds)
-    const { address, birth } = await member.waitFor((event) => event.type === 'listening', 'that it listens')
+    const { address, generation } = await member.waitFor(
+      (event) => event.type === 'listening',
+      'that it listens',
+    )
     member.address = address!
-    member.birth = birth!
+    member.generation = generation!
     return member
   }
 

@@ -120,7 +120,7 @@ export class SimulatedMesh {
   }
 
   isConvergedAmong(members: readonly Membership[]): boolean {
-    const generations = new Map(members.map(({ self }) => [self.id, self.birth]))
+    const generations = new Map(members.map(({ self }) => [self.id, self.generation]))
     return members.every((member) => isUpWith(member, generations) && member.generation.agreement.isConverged)
   }
 
@@ -194,11 +194,11 @@ export function subjectOf(event: GossipEvent): string | undefined {
 /** Builds the initial state of a fully formed mesh, with all members up. */
 export function preformedState(records: readonly MemberRecord[]): InitialState {
   const members = new Map<string, StateMember>()
-  for (const [at, { id, birth, address, roles }] of records.entries()) {
-    members.set(id, { id, birth, address, roles, status: 'up', upNumber: at + 1 })
+  for (const [at, { id, generation, address, roles }] of records.entries()) {
+    members.set(id, { id, generation, address, roles, status: 'up', upNumber: at + 1 })
   }
   const [first] = records
-  const version = increment(EMPTY_STATE.version, generationKey(first!.id, first!.birth))
+  const version = increment(EMPTY_STATE.version, generationKey(first!.id, first!.generation))
   const state: MeshState = { ...EMPTY_STATE, members, version, seen: new Set(members.keys()) }
   return { records, state }
 }
@@ -206,8 +206,8 @@ export function preformedState(records: readonly MemberRecord[]): InitialState {
 function isUpWith(membership: Membership, generations: ReadonlyMap<string, number>): boolean {
   const { members } = membership.generation.agreement.state
   if (members.size !== generations.size) return false
-  for (const { id, birth, status } of members.values()) {
-    if (status !== 'up' || birth !== generations.get(id)) return false
+  for (const { id, generation, status } of members.values()) {
+    if (status !== 'up' || generation !== generations.get(id)) return false
   }
   return true
 }

@@ -101,10 +101,10 @@ export class AutomaticFailover {
     const { learnedCount } = replication.claims
     if (learnedCount === this.#learnedCountAtReplacement) return
     this.#learnedCountAtReplacement = learnedCount
-    const birth = members.agreed.get(id)?.birth
+    const generation = members.agreed.get(id)?.generation
     // A restarted node looks like the primary again from its first link until gossip reports the new process.
-    if (birth !== peerStatuses.get(id)?.record.birth) return
-    const processKey = `${id} ${birth}`
+    if (generation !== peerStatuses.get(id)?.record.generation) return
+    const processKey = `${id} ${generation}`
     const isRepeated =
       processKey === this.#replaced.processKey && nowMs - this.#replaced.atMs < UNSTABLE_WINDOW_MS
     this.#replaced = { processKey, atMs: nowMs }

@@ -269,7 +269,7 @@ export class Failover {
     const { members, membership, selfId } = this.#deps
     const { agreement } = membership.generation
     const { reason, streak } = takeover
-    const value = encodePreference({ id: selfId, birth: membership.self.birth, reason, streak })
+    const value = encodePreference({ id: selfId, generation: membership.self.generation, reason, streak })
     if (!agreement.set(PREFERRED_PRIMARY, value)) return takeover.done(REFUSALS.notAMember)
     this.counters[reason]++
     for (const { address, id } of members.agreed.values()) if (id !== selfId) agreement.push(address)

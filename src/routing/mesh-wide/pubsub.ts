@@ -241,11 +241,14 @@ export class MeshChannel {
   #onGossip(event: GossipEvent): void {
     if (!this.#deps.channels.hasListeners && this.onEvent === undefined) return
     if ('member' in event) {
-      const { id, birth, status } = event.member
-      this.#publish(event.type, id, { birth, status: event.type === 'member_removed' ? 'removed' : status })
+      const { id, generation, status } = event.member
+      this.#publish(event.type, id, {
+        generation,
+        status: event.type === 'member_removed' ? 'removed' : status,
+      })
     } else if ('record' in event && event.record !== undefined) {
-      const { id, birth, meta } = event.record
-      this.#publish(event.type, id, { birth, name: decodeNodeMeta(meta).name || this.#deps.nameOf(id) })
+      const { id, generation, meta } = event.record
+      this.#publish(event.type, id, { generation, name: decodeNodeMeta(meta).name || this.#deps.nameOf(id) })
     } else if ('id' in event) {
       this.#publish(event.type, event.id)
     } else if (event.type === 'leader_changed') {
@@ -266,7 +269,7 @@ export class MeshChannel {
       name: known.name ?? this.#deps.nameOf(node),
       status: known.status ?? agreed?.status ?? 'removed',
       liveness: event === 'peer_evicted' ? 'evicted' : (localView?.liveness ?? 'evicted'),
-      birth: known.birth ?? localView?.record.birth ?? agreed?.birth ?? 0,
+      generation: known.generation ?? localView?.record.generation ?? agreed?.generation ?? 0,
       at: Math.floor(this.#deps.clock.wallMs()),
     }
     if (event !== 'heartbeat') this.onEvent?.(message)

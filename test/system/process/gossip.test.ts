@@ -17,12 +17,12 @@ function marks(members: readonly GossipProcess[]): Map<GossipProcess, number> {
 }
 
 async function areAllUp(members: readonly GossipProcess[]): Promise<void> {
-  await Promise.all(members.flatMap((one) => members.map((other) => hasUp(one, other.id, other.birth))))
+  await Promise.all(members.flatMap((one) => members.map((other) => hasUp(one, other.id, other.generation))))
 }
 
-function hasUp(one: GossipProcess, id: string, birth: number): Promise<unknown> {
+function hasUp(one: GossipProcess, id: string, generation: number): Promise<unknown> {
   return one.waitFor(
-    (event) => event.type === 'member_up' && event.id === id && event.birth === birth,
+    (event) => event.type === 'member_up' && event.id === id && event.generation === generation,
     `that ${id} is up`,
   )
 }
@@ -88,12 +88,12 @@ test('five processes form a mesh through one seed, tolerate a pause, evict a kil
 
   // On a new port, as after a restart in a container.
   const back = await begin('eve')
-  assert.ok(back.birth > eve.birth)
+  assert.ok(back.generation > eve.generation)
   assert.notEqual(back.address, eve.address)
   await areAllUp([ada, bob, cy, dee, back])
   for (const one of [ada, bob, cy, dee]) {
     const isNewLife = (event: MemberEvent): boolean =>
-      event.type === 'peer_joined' && event.birth === back.birth
+      event.type === 'peer_joined' && event.generation === back.generation
     await one.waitFor(isNewLife, 'that eve lives again')
   }
   areUntouched([ada, bob, cy, dee, back], 'eve', back)

@@ -217,7 +217,7 @@ interface Received {
   readonly name: string
   readonly status: string
   readonly liveness: string
-  readonly birth: number
+  readonly generation: number
   readonly at: number
 }
 
@@ -244,7 +244,7 @@ async function membersAreSeen(mesh: MeshProcesses): Promise<void> {
   for (const one of received.flat()) {
     assert.equal(one.channel, `__system.membership.hypercache.${one.node}`)
     assert.deepEqual([one.status, one.liveness], ['up', 'alive'])
-    assert.ok(one.birth > 0 && one.at >= one.birth && Number.isInteger(one.at))
+    assert.ok(one.generation > 0 && one.at >= one.generation && Number.isInteger(one.at))
   }
   const gone = mesh.at(2)
   await gone.kill()

@@ -33,7 +33,7 @@ const IDS = ['a1', 'a2', 'b1', 'b2', 'c1']
 const RUNS = { numRuns: 400 }
 
 const anyMember = fc.record({
-  birth: fc.integer({ min: 1, max: 3 }),
+  generation: fc.integer({ min: 1, max: 3 }),
   rank: fc.integer({ min: 0, max: 5 }),
   upNumber: fc.integer({ min: 0, max: 3 }),
   port: fc.integer({ min: 1, max: 2 }),
@@ -59,7 +59,7 @@ const anyState: fc.Arbitrary<MeshState> = fc
  */
 function build(
   drawn: readonly ({
-    birth: number
+    generation: number
     rank: number
     upNumber: number
     port: number
@@ -76,12 +76,17 @@ function build(
   IDS.forEach((id, at) => {
     const removal = removed[at]
     if (removal)
-      removals.set(id, { birth: removal[0], removedWallMs: removal[1], address: 'gone:1', hasLeft: false })
+      removals.set(id, {
+        generation: removal[0],
+        removedWallMs: removal[1],
+        address: 'gone:1',
+        hasLeft: false,
+      })
     const one = drawn[at]
-    if (!one || one.birth <= (removal?.[0] ?? 0)) return
-    const { birth, rank, upNumber, port, roles } = one
-    members.set(id, { id, birth, address: `h:${port}`, roles, status: STATUSES[rank]!, upNumber })
-    if (clock[at]! > 0) version.set(generationKey(id, birth), clock[at]!)
+    if (!one || one.generation <= (removal?.[0] ?? 0)) return
+    const { generation, rank, upNumber, port, roles } = one
+    members.set(id, { id, generation, address: `h:${port}`, roles, status: STATUSES[rank]!, upNumber })
+    if (clock[at]! > 0) version.set(generationKey(id, generation), clock[at]!)
   })
   const statuses = new Map<string, Map<string, 'unreachable' | 'terminated'>>()
   const versions = new Map<string, number>()
@@ -187,18 +192,18 @@ test('no member of a merged state has a removal record in it, and no record refe
   fc.assert(
     fc.property(anyState, anyState, (a, b) => {
       const { members, removals, reachability, version } = merge(a, b)
-      for (const one of members.values()) assert.ok((removals.get(one.id)?.birth ?? 0) < one.birth)
+      for (const one of members.values()) assert.ok((removals.get(one.id)?.generation ?? 0) < one.generation)
       for (const one of reachability) assert.ok(members.has(one.observerId) && members.has(one.subjectId))
       for (const key of version.keys())
-        assert.equal(members.get(parseGenerationKey(key).id)?.birth, parseGenerationKey(key).birth)
+        assert.equal(members.get(parseGenerationKey(key).id)?.generation, parseGenerationKey(key).generation)
     }),
     RUNS,
   )
 })
 
 test('a later generation wins outright; within a generation, each field takes the more advanced value', () => {
-  const old = member('a1', 'down', { birth: 1, upNumber: 9 })
-  const young = member('a1', 'joining', { birth: 2 })
+  const old = member('a1', 'down', { generation: 1, upNumber: 9 })
+  const young = member('a1', 'joining', { generation: 2 })
   assert.equal(mergeMember(old, young), young)
   assert.equal(mergeMember(young, old), young)
   const merged = mergeMember(member('a1', 'up', { upNumber: 4 }), member('a1', 'leaving', { upNumber: 2 }))
@@ -226,8 +231,8 @@ test('observations by and about earlier generations are dropped', () => {
   const former = stateOf([member('a1'), member('b1'), member('c1')], {
     unreachable: ['a1>b1', 'b1>c1', 'c1>b1'],
   })
-  const reborn = stateOf([member('a1'), member('b1', 'joining', { birth: 2 }), member('c1')])
-  const merged = merge(former, reborn)
+  const restarted = stateOf([member('a1'), member('b1', 'joining', { generation: 2 }), member('c1')])
+  const merged = merge(former, restarted)
   assert.equal(
     merged.reachability.every((one) => one.status === 'reachable'),
     true,
@@ -249,7 +254,7 @@ test('removal records expire, and above their limit the oldest are removed first
   const removed = new Map(
     Array.from({ length: 5 }, (_, at) => [
       `a${at}`,
-      { birth: 1, removedWallMs: at, address: 'gone:1', hasLeft: false },
+      { generation: 1, removedWallMs: at, address: 'gone:1', hasLeft: false },
     ]),
   )
   assert.deepEqual([...limitRemovals(removed, 2).keys()].sort(), ['a3', 'a4'])
@@ -286,13 +291,10 @@ test('a restarted process has its own clock entry, and entries of ended processe
     [generationKey('a', 2), 1],
     [generationKey('b', 1), 2],
   ])
-  assert.deepEqual(
-    Object.fromEntries(prune(clock, (generation) => generation.id === 'a' && generation.birth === 1)),
-    {
-      'a 2': 1,
-      'b 1': 2,
-    },
-  )
+  assert.deepEqual(Object.fromEntries(prune(clock, (node) => node.id === 'a' && node.generation === 1)), {
+    'a 2': 1,
+    'b 1': 2,
+  })
   assert.equal(
     prune(clock, () => false),
     clock,

@@ -77,8 +77,8 @@ export class AgreementMesh {
     roles = this.nodes.get(id)?.record.roles ?? [],
     address = `${id[0]}:${1000 + Number(id.slice(1))}`,
   ): MeshNode {
-    const birth = Math.max(this.wallMs, (this.nodes.get(id)?.record.birth ?? 0) + 1)
-    const record: MemberRecord = { id, birth, incarnation: 0, address, roles, meta: new Uint8Array(0) }
+    const generation = Math.max(this.wallMs, (this.nodes.get(id)?.record.generation ?? 0) + 1)
+    const record: MemberRecord = { id, generation, incarnation: 0, address, roles, meta: new Uint8Array(0) }
     const events: AgreementEvent[] = []
     const ports = {
       monotonicMs: () => this.nowMs,

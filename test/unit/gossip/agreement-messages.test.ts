@@ -37,7 +37,7 @@ function envelopeOf(state: MeshState, base = 0): EnvelopeMessage {
 /** A state with one of everything. */
 function fullState(): MeshState {
   const members = [
-    member('a1', 'up', { upNumber: 1, roles: ['dc-east', 'x'], birth: 1_700_000_000_000 }),
+    member('a1', 'up', { upNumber: 1, roles: ['dc-east', 'x'], generation: 1_700_000_000_000 }),
     member('b1', 'leaving', { upNumber: 2 }),
     member('c1', 'joining', { address: '[::1]:7' }),
   ]
@@ -45,7 +45,7 @@ function fullState(): MeshState {
     unreachable: ['a1>b1', 'a1>c1!', 'b1>c1'],
     seen: ['a1', 'c1'],
     clock: { a1: 3, c1: 1 },
-    removals: { d1: { birth: 4, removedWallMs: 1_700_000_000_001, address: 'gone:1', hasLeft: false } },
+    removals: { d1: { generation: 4, removedWallMs: 1_700_000_000_001, address: 'gone:1', hasLeft: false } },
   })
 }
 
@@ -180,7 +180,7 @@ test('the seen set belongs to its version, and changes of removal records alone 
   const history = new History(undefined)
   grow(history, 'a1')
   history.seen = history.seen.with('a1')
-  const removals = new Map([['z1', { birth: 1, removedWallMs: 1, address: 'gone:1', hasLeft: false }]])
+  const removals = new Map([['z1', { generation: 1, removedWallMs: 1, address: 'gone:1', hasLeft: false }]])
   const isNews = history.advance(
     { ...history.state, removals },
     { members: [], removals: ['z1'], observers: [] },

@@ -288,10 +288,10 @@ function describeMesh(mesh: AgreementMesh): string {
     const { members, leader, isConverged, digest } = agreement.snapshot()
     const parts = members.map((one) => {
       const silence = one.observedBy.length > 0 ? ` ${one.reachability} by ${one.observedBy.join('+')}` : ''
-      const head = `${one.id}@${one.birth % 1e6} ${one.roles.join()} ${one.status}`
+      const head = `${one.id}@${one.generation % 1e6} ${one.roles.join()} ${one.status}`
       return `${head}${silence}${one.hasSeen ? ' seen' : ''}`
     })
-    const head = `${record.id}@${record.birth % 1e6} ${record.roles.join()}`
+    const head = `${record.id}@${record.generation % 1e6} ${record.roles.join()}`
     return `${head} ${digest} leader ${leader} ${isConverged}: ${parts.join('; ')}`
   })
   return lines.join('\n')

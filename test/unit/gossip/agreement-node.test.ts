@@ -26,7 +26,12 @@ class Harness {
   peers: string[] = []
   onEvent: (event: AgreementEvent) => void = () => {}
 
-  constructor(id = 'a1', config: Partial<AgreementConfig> = {}, birth = 1, roles: readonly string[] = []) {
+  constructor(
+    id = 'a1',
+    config: Partial<AgreementConfig> = {},
+    generation = 1,
+    roles: readonly string[] = [],
+  ) {
     const ports = {
       monotonicMs: () => this.nowMs,
       wallMs: () => 1000 + this.nowMs,
@@ -48,7 +53,7 @@ class Harness {
       hasAbandoned: () => false,
     }
     const messenger = { send, sendReliably: send }
-    this.agreement = new Agreement(recordOf(id, birth, { roles }), config, ports, messenger, hooks)
+    this.agreement = new Agreement(recordOf(id, generation, { roles }), config, ports, messenger, hooks)
   }
 
   tick(count = 1): void {
@@ -129,7 +134,7 @@ test('the leader admits a node that is alive, and moves it up when all members h
   harness.tick()
   assert.equal(harness.statusOf('b1'), 'joining')
   harness.tick()
-  assert.deepEqual(harness.agreement.state.members.get('b1'), up('b1', 2, { birth: 7 }))
+  assert.deepEqual(harness.agreement.state.members.get('b1'), up('b1', 2, { generation: 7 }))
 })
 
 test('a node that becomes unresponsive before admission causes no delay', () => {
@@ -169,7 +174,7 @@ test('a downed member is notified once and has no more influence', () => {
   harness.hear(
     stateOf([up('a1', 1)], {
       clock: { a1: 4 },
-      removals: { b1: { birth: 1, removedWallMs: 1000, address: 'gone:1', hasLeft: false } },
+      removals: { b1: { generation: 1, removedWallMs: 1000, address: 'gone:1', hasLeft: false } },
     }),
   )
   assert.equal(harness.reported().filter((one) => one === 'self_removed').length, 1)
@@ -189,11 +194,11 @@ test('a member that downs itself keeps gossiping its status', () => {
 
 test('downing or removing an earlier generation does not affect the new one', () => {
   const harness = new Harness('b1', {}, 9)
-  harness.hear(stateOf([up('a1', 1), member('b1', 'down', { birth: 5 })], { clock: { a1: 2 } }))
+  harness.hear(stateOf([up('a1', 1), member('b1', 'down', { generation: 5 })], { clock: { a1: 2 } }))
   harness.hear(
     stateOf([up('a1', 1)], {
       clock: { a1: 3 },
-      removals: { b1: { birth: 5, removedWallMs: 1000, address: 'gone:1', hasLeft: false } },
+      removals: { b1: { generation: 5, removedWallMs: 1000, address: 'gone:1', hasLeft: false } },
     }),
   )
   assert.equal(
@@ -204,7 +209,7 @@ test('downing or removing an earlier generation does not affect the new one', ()
 
 test('a later generation with the same id terminates this one', () => {
   const harness = new Harness('b1', {}, 5)
-  harness.hear(stateOf([up('a1', 1), member('b1', 'joining', { birth: 6 })], { clock: { a1: 2 } }))
+  harness.hear(stateOf([up('a1', 1), member('b1', 'joining', { generation: 6 })], { clock: { a1: 2 } }))
   assert.equal(harness.reported().includes('self_removed'), true)
 })
 
@@ -232,8 +237,8 @@ test('a restarted leader is removed and admitted again by the next leader', () =
   assert.equal(harness.agreement.leaderId, 'a1')
   harness.agreement.onAlive(recordOf('a1', 2))
   harness.tick(6)
-  assert.deepEqual(harness.agreement.state.members.get('a1'), up('a1', 3, { birth: 2 }))
-  assert.equal(harness.agreement.state.removals.get('a1')?.birth, 1)
+  assert.deepEqual(harness.agreement.state.members.get('a1'), up('a1', 3, { generation: 2 }))
+  assert.equal(harness.agreement.state.removals.get('a1')?.generation, 1)
 })
 
 test('if all members have restarted, the first live one resumes the mesh', () => {
@@ -257,7 +262,7 @@ test('an unresponsive member may still be alive, so resuming without it requires
   assert.equal(harness.agreement.takeOver(), false)
   harness.agreement.down(['b1'])
   harness.tick(4)
-  assert.deepEqual([...harness.agreement.state.members.values()], [up('a1', 3, { birth: 9 })])
+  assert.deepEqual([...harness.agreement.state.members.values()], [up('a1', 3, { generation: 9 })])
 })
 
 test('a process resumes only from a state that includes it', () => {
@@ -389,7 +394,7 @@ test('a removed process that is still alive is counted and not admitted', () => 
   harness.hear(
     stateOf([up('a1', 1)], {
       clock: { a1: 2 },
-      removals: { b1: { birth: 5, removedWallMs: 1000, address: 'gone:1', hasLeft: false } },
+      removals: { b1: { generation: 5, removedWallMs: 1000, address: 'gone:1', hasLeft: false } },
     }),
   )
   harness.agreement.onAlive(recordOf('b1', 5))
@@ -400,7 +405,7 @@ test('a removed process that is still alive is counted and not admitted', () => 
 
 test('removal records expire after a day, and expired ones are not accepted again', () => {
   const harness = new Harness()
-  const removals = { b1: { birth: 5, removedWallMs: 1000, address: 'gone:1', hasLeft: false } }
+  const removals = { b1: { generation: 5, removedWallMs: 1000, address: 'gone:1', hasLeft: false } }
   harness.hear(stateOf([up('a1', 1)], { clock: { a1: 2 }, removals }))
   assert.equal(harness.agreement.snapshot().removalsCount, 1)
   harness.nowMs = REMOVAL_RETENTION_MS

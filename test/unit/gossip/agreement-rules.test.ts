@@ -207,12 +207,12 @@ test('no member is moved to up until the minimum member count is reached', () =>
 })
 
 test('a downed member is removed with its record, its observations, the reports about it and its clock entry', () => {
-  const members = [member('a1', 'up', { upNumber: 1 }), member('b1', 'down', { birth: 9 }), member('c1')]
+  const members = [member('a1', 'up', { upNumber: 1 }), member('b1', 'down', { generation: 9 }), member('c1')]
   const state = stateOf(members, { unreachable: ['a1>b1', 'b1>c1'], clock: { a1: 2, b1: 4 } })
   const next = act(state, 'a1')!
   assert.deepEqual([...next.members.keys()], ['a1', 'c1'])
   assert.deepEqual(next.removals.get('b1'), {
-    birth: 9,
+    generation: 9,
     removedWallMs: 5000,
     address: 'b:1001',
     hasLeft: false,
@@ -262,7 +262,7 @@ test('a member removed in the same step is not renumbered, which would resurrect
 test('the last member to leave removes itself', () => {
   const next = act(stateOf([member('a1', 'exiting', { upNumber: 1 })]), 'a1')!
   assert.equal(next.members.size, 0)
-  assert.equal(next.removals.get('a1')?.birth, 1)
+  assert.equal(next.removals.get('a1')?.generation, 1)
 })
 
 test('a leader changes only its own data center', () => {
@@ -310,33 +310,33 @@ test('without convergence the leader makes reachable joining members weakly up',
 test('only the leader admits new nodes, as joining', () => {
   const state = stateOf([member('a1'), member('b1')], { seen: ['a1'] })
   const next = admit(state, 'a1', [recordOf('c1', 5)], 10)!.state
-  assert.deepEqual(next.members.get('c1'), member('c1', 'joining', { birth: 5 }))
+  assert.deepEqual(next.members.get('c1'), member('c1', 'joining', { generation: 5 }))
   assert.equal(admit(state, 'b1', [recordOf('c1', 5)], 10), undefined)
 })
 
 test('a removed generation is not admitted, but a later one is', () => {
   const state = stateOf([member('a1')], {
-    removals: { c1: { birth: 5, removedWallMs: 1, address: 'gone:1', hasLeft: false } },
+    removals: { c1: { generation: 5, removedWallMs: 1, address: 'gone:1', hasLeft: false } },
   })
   assert.equal(admit(state, 'a1', [recordOf('c1', 5)], 10), undefined)
   assert.equal(admit(state, 'a1', [recordOf('c1', 4)], 10), undefined)
-  assert.equal(admit(state, 'a1', [recordOf('c1', 6)], 10)?.state.members.get('c1')?.birth, 6)
+  assert.equal(admit(state, 'a1', [recordOf('c1', 6)], 10)?.state.members.get('c1')?.generation, 6)
 })
 
 test('a restarted node waits until its previous generation is down and removed', () => {
-  const state = stateOf([member('a1'), member('b1', 'up', { birth: 5 })])
+  const state = stateOf([member('a1'), member('b1', 'up', { generation: 5 })])
   const next = admit(state, 'a1', [recordOf('b1', 6)], 10)!.state
-  assert.deepEqual(next.members.get('b1'), member('b1', 'down', { birth: 5 }))
+  assert.deepEqual(next.members.get('b1'), member('b1', 'down', { generation: 5 }))
   assert.equal(admit(next, 'a1', [recordOf('b1', 6)], 10), undefined)
 })
 
 test('a new id at a known address waits until the former member there is down and removed', () => {
-  const state = stateOf([member('a1'), member('b1', 'up', { birth: 5 })])
+  const state = stateOf([member('a1'), member('b1', 'up', { generation: 5 })])
   const unknownPeer = recordOf('z9', 6, { address: 'b:1001' })
   const next = admit(state, 'a1', [unknownPeer], 10)!.state
   assert.deepEqual([...next.members.keys()], ['a1', 'b1'])
   assert.equal(next.members.get('b1')?.status, 'down')
-  assert.equal(admit(state, 'a1', [{ ...unknownPeer, birth: 4 }], 10), undefined)
+  assert.equal(admit(state, 'a1', [{ ...unknownPeer, generation: 4 }], 10), undefined)
 })
 
 test('no node is admitted beyond the member limit', () => {
@@ -361,7 +361,7 @@ test('the overall leader manages a data center whose only member has restarted',
   assert.equal(next.members.get('a1')?.status, 'down')
   assert.equal(admit(state, 'c1', [recordOf('a1', 2, west)], 10), undefined)
   const buried = act(next, 'b1', { ...SETTINGS, dc: 'east' })!
-  assert.equal(buried.removals.get('a1')?.birth, 1)
+  assert.equal(buried.removals.get('a1')?.generation, 1)
   assert.equal(admit(buried, 'b1', [recordOf('a1', 2, west)], 10)!.state.members.get('a1')?.status, 'joining')
 })
 
@@ -490,7 +490,7 @@ function eventsBetween(before: MeshState, after: MeshState): string[] {
   const ids = new Set([...before.members.keys(), ...after.members.keys()])
   const reported: string[] = []
   memberEvents(before, after, ids, (event: AgreementEvent) => {
-    if ('member' in event) reported.push(`${event.type} ${event.member.id} ${event.member.birth}`)
+    if ('member' in event) reported.push(`${event.type} ${event.member.id} ${event.member.generation}`)
   })
   return reported
 }
@@ -521,7 +521,7 @@ test('each change of status has its own event', () => {
 
 test('a restarted process is reported as a removal and a new member', () => {
   const before = stateOf([member('a1', 'down')])
-  assert.deepEqual(eventsBetween(before, stateOf([member('a1', 'joining', { birth: 2 })])), [
+  assert.deepEqual(eventsBetween(before, stateOf([member('a1', 'joining', { generation: 2 })])), [
     'member_removed a1 1',
     'member_joined a1 2',
   ])

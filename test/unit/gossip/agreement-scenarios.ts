@@ -36,12 +36,12 @@ export function member(
   status: MemberStatus = 'up',
   overrides: Partial<StateMember> = {},
 ): StateMember {
-  return { id, birth: 1, address: addressOf(id), roles: [], status, upNumber: 0, ...overrides }
+  return { id, generation: 1, address: addressOf(id), roles: [], status, upNumber: 0, ...overrides }
 }
 
-export function recordOf(id: string, birth = 1, overrides: Partial<MemberRecord> = {}): MemberRecord {
+export function recordOf(id: string, generation = 1, overrides: Partial<MemberRecord> = {}): MemberRecord {
   const address = addressOf(id)
-  return { id, birth, incarnation: 0, address, roles: [], meta: new Uint8Array(0), ...overrides }
+  return { id, generation, incarnation: 0, address, roles: [], meta: new Uint8Array(0), ...overrides }
 }
 
 export interface Scenario {
@@ -62,7 +62,7 @@ export function stateOf(members: readonly StateMember[], scenario: Scenario = {}
   }
   const clock = new Map<string, number>()
   for (const [id, counter] of Object.entries(scenario.clock ?? {})) {
-    clock.set(generationKey(id, byId.get(id)?.birth ?? 1), counter)
+    clock.set(generationKey(id, byId.get(id)?.generation ?? 1), counter)
   }
   return {
     ...EMPTY_STATE,

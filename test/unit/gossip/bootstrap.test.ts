@@ -10,7 +10,7 @@ import { MEMBERSHIP_TIMINGS } from '../../../gossip/membership-timings.ts'
 const { abandonedMsMax, soloBootstrapMs, rebootstrapAfterMs, seedsSeenMs, seedTimeoutMs } = MEMBERSHIP_TIMINGS
 
 function member(id: string, changes: Partial<StateMember> = {}): StateMember {
-  return { id, birth: 1, address: `${id}:1`, roles: [], status: 'up', upNumber: 1, ...changes }
+  return { id, generation: 1, address: `${id}:1`, roles: [], status: 'up', upNumber: 1, ...changes }
 }
 
 function stateOf(...members: StateMember[]): MeshState {
@@ -210,6 +210,6 @@ test('a dissolved mesh is not revived by state from waiting nodes, unless it has
   assert.equal(founding.hasEnded(state), true)
   assert.equal(founding.hasEnded(stateOf(...members.slice(0, 2))), true, 'an older version of it')
   assert.equal(founding.hasEnded(stateOf(...members, member('d', { status: 'joining' }))), false)
-  assert.equal(founding.hasEnded(stateOf(...members.slice(0, 2), member('c', { birth: 2 }))), false)
+  assert.equal(founding.hasEnded(stateOf(...members.slice(0, 2), member('c', { generation: 2 }))), false)
   assert.equal(founding.hasEnded(stateOf(...members.slice(0, 2), member('c', { status: 'leaving' }))), false)
 })

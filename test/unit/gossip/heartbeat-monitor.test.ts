@@ -435,10 +435,10 @@ test('two connected nodes find each other by heartbeats; a crashed one is evicte
   assert.deepEqual(a.events.slice(1), ['peer_suspect b', 'peer_dead b', 'peer_evicted b'])
   assert.deepEqual(a.replica.calls.slice(-2), ['b not alive', 'b removed'])
 
-  const reborn = start('b', '10.0.0.2:1')
-  reborn.monitor.registerPeer('a', '10.0.0.1:1')
+  const restarted = start('b', '10.0.0.2:1')
+  restarted.monitor.registerPeer('a', '10.0.0.1:1')
   world.runFor(3000)
   assert.deepEqual(a.events.at(-1), 'peer_joined b')
   assert.equal(a.replica.calls.at(-1), 'b alive')
-  assert.equal(reborn.monitor.peer('a')?.stage, 'alive')
+  assert.equal(restarted.monitor.peer('a')?.stage, 'alive')
 })

@@ -14,13 +14,13 @@ import { SwimHarness } from './swim-harness.ts'
 test('bug 6: a removed member is not resurrected by a peer that missed the removal', () => {
   const stale = stateOf([member('a1'), member('a2'), member('a3')])
   const fresh = stateOf([member('a1'), member('a2')], {
-    removals: { a3: { birth: 1, removedWallMs: 5, address: 'gone:1', hasLeft: false } },
+    removals: { a3: { generation: 1, removedWallMs: 5, address: 'gone:1', hasLeft: false } },
   })
   for (const merged of [merge(fresh, stale), merge(stale, fresh)]) {
     assert.deepEqual([...merged.members.keys()], ['a1', 'a2'])
   }
   // The member's next generation is still admitted.
-  assert.ok(merge(fresh, stateOf([member('a3', 'joining', { birth: 2 })])).members.has('a3'))
+  assert.ok(merge(fresh, stateOf([member('a3', 'joining', { generation: 2 })])).members.has('a3'))
   // The original bug: unknown ids are always added, and removals are not recorded.
   const accepted = new Map([...fresh.members, ...stale.members])
   assert.ok(accepted.has('a3'))
@@ -36,7 +36,7 @@ test("bug 6: a suspicion does not change a member's incarnation, so the member c
   assert.ok(accusations.length > 0)
   for (const word of accusations) assert.equal(word[3], 0, 'its own number')
   const accused = (incarnation: number) => ({
-    record: { birth: 1000, incarnation },
+    record: { generation: 1000, incarnation },
     liveness: 'dead' as const,
   })
   assert.equal(supersedes('alive', 1000, 1, accused(0)), true, 'its first refutation counts')

@@ -109,11 +109,11 @@ test('the holder reacquires the lease with the same epoch, even after crashing',
 }, async () => {
   const key = freshKey()
   const first = await acquire(new EtcdLease({ endpoints: [endpoint], key }), 'a/1', 60_000)
-  const reborn = new EtcdLease({ endpoints: [endpoint], key })
-  assert.deepEqual(await acquire(reborn, 'a/1', 60_000), first)
-  assert.deepEqual(await acquire(reborn, 'a/1', 60_000), first)
-  assert.deepEqual(await renew(reborn, first.epoch), first)
-  assert.equal((await acquire(reborn, 'a/2', 60_000)).isHeld, false)
+  const restarted = new EtcdLease({ endpoints: [endpoint], key })
+  assert.deepEqual(await acquire(restarted, 'a/1', 60_000), first)
+  assert.deepEqual(await acquire(restarted, 'a/1', 60_000), first)
+  assert.deepEqual(await renew(restarted, first.epoch), first)
+  assert.equal((await acquire(restarted, 'a/2', 60_000)).isHeld, false)
 })
 
 test('one of many simultaneous requests is granted', { skip }, async () => {

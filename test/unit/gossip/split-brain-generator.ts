@@ -56,7 +56,7 @@ export function randomPartitionedMesh(prng: Prng): PartitionedMesh {
     if (hasDcs && prng.chance(0.5)) roles.push('dc-east')
     const status = isAllUp ? 'up' : prng.pick(STATUSES)
     const address = `10.0.0.${hosts[index]}:7946`
-    members.push({ id: `n${index}`, birth: 1, address, roles, status, upNumber: ages[index]! + 1 })
+    members.push({ id: `n${index}`, generation: 1, address, roles, status, upNumber: ages[index]! + 1 })
     sides.push(index < sideCount ? index : prng.below(sideCount))
   }
   return { members, sides, sideCount }

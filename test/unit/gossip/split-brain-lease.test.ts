@@ -148,7 +148,7 @@ test('a downed member that has restarted counts as removed', () => {
   node.tick(20_000, 'a b | c')
   node.tick(21_000, 'a b | c')
   const view = viewOfText('a b c')
-  const members = view.members.map((member) => (member.id === 'c' ? { ...member, birth: 2 } : member))
+  const members = view.members.map((member) => (member.id === 'c' ? { ...member, generation: 2 } : member))
   node.resolver.onTick({ ...view, members }, 22_000, true)
   node.resolver.onTick({ ...view, members }, 27_000, true)
   assert.equal(lease.currentHolder(), undefined)

@@ -119,8 +119,8 @@ test('a restarted member that becomes up restarts the deadline', () => {
   const resolver = new SplitBrainResolver(settings)
   const view = viewOfText('a b | c')
   resolver.onTick(view, 0, true)
-  const reborn = view.members.map((member) => (member.id === 'b' ? { ...member, birth: 2 } : member))
-  resolver.onTick({ ...view, members: reborn }, 1000, true)
+  const restarted = view.members.map((member) => (member.id === 'b' ? { ...member, generation: 2 } : member))
+  resolver.onTick({ ...view, members: restarted }, 1000, true)
   assert.equal(resolver.counters.deadlineRestarts, 2)
 })
 

@@ -35,7 +35,7 @@ export function memberOf(text: string, position: number, isReachable: boolean): 
   const roles = rest.filter((token) => token !== status).sort()
   const isNotYetUp = status === 'joining' || status === 'weakly-up'
   const upNumber = number === undefined ? (isNotYetUp ? 0 : position) : Number(number)
-  return { id, birth: 1, address: `${id}:7000`, roles, status, upNumber, isReachable }
+  return { id, generation: 1, address: `${id}:7000`, roles, status, upNumber, isReachable }
 }
 
 /**

@@ -297,7 +297,7 @@ class Clock {
 test('known atomr bug: with equal up-numbers, both sides survive under keep-oldest', () => {
   const prng = new Prng(1)
   const members = ['a', 'b'].map(
-    (id): StateMember => ({ id, birth: 1, address: `${id}:1`, roles: [], status: 'up', upNumber: 0 }),
+    (id): StateMember => ({ id, generation: 1, address: `${id}:1`, roles: [], status: 'up', upNumber: 0 }),
   )
   const outlooks = sideViewsOf({ members, sides: [0, 1], sideCount: 2 }, true, prng)
   const alive = survivorsOf(

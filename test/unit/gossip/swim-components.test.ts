@@ -189,18 +189,18 @@ test('a path is marked blocked after consecutive misses, retried periodically, a
 
 test('an evicted generation is refused permanently, but a forgotten one can refute', () => {
   const departed = new Departed()
-  departed.remember(recordOf('a1', { birth: 5, incarnation: 3 }), true, 10)
+  departed.remember(recordOf('a1', { generation: 5, incarnation: 3 }), true, 10)
   assert.equal(departed.refuses('a1', 5, 1000), true)
   assert.equal(departed.refuses('a1', 6, 0), false)
   assert.equal(departed.versionToExceed('a1', 5, 0, 100), undefined)
   // A new process whose clock was set back is sent the generation it must exceed.
-  assert.deepEqual(departed.versionToExceed('a1', 4, 0, 100), { birth: 5, incarnation: 0 })
-  departed.remember(recordOf('b1', { birth: 5, incarnation: 3 }), false, 10)
+  assert.deepEqual(departed.versionToExceed('a1', 4, 0, 100), { generation: 5, incarnation: 0 })
+  departed.remember(recordOf('b1', { generation: 5, incarnation: 3 }), false, 10)
   assert.equal(departed.refuses('b1', 5, 3), true)
   assert.equal(departed.refuses('b1', 5, 4), false)
-  assert.deepEqual(departed.versionToExceed('b1', 5, 0, 100), { birth: 5, incarnation: 3 })
+  assert.deepEqual(departed.versionToExceed('b1', 5, 0, 100), { generation: 5, incarnation: 3 })
   assert.equal(departed.versionToExceed('b1', 5, 99, 100), undefined)
-  assert.deepEqual(departed.versionToExceed('b1', 5, 100, 100), { birth: 5, incarnation: 3 })
+  assert.deepEqual(departed.versionToExceed('b1', 5, 100, 100), { generation: 5, incarnation: 3 })
   assert.equal(departed.refuses('c1', 5, 0), false)
 })
 

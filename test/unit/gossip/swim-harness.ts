@@ -13,7 +13,7 @@ import { Prng } from '../../support/prng.ts'
 export function recordOf(id: string, overrides: Partial<MemberRecord> = {}): MemberRecord {
   return {
     id,
-    birth: 1000,
+    generation: 1000,
     incarnation: 0,
     address: `10.0.0.1:${7000 + Number(id.replace(/\D/g, ''))}`,
     roles: [],
@@ -31,7 +31,8 @@ export function isWellFormed(message: Message): boolean {
 
 /** Records each event as one line: name, member, and remaining fields. */
 export function eventsInto(lines: string[]): SwimEvents {
-  const formatRecord = (record: MemberRecord): string => `${record.id} ${record.birth}.${record.incarnation}`
+  const formatRecord = (record: MemberRecord): string =>
+    `${record.id} ${record.generation}.${record.incarnation}`
   return {
     onJoined: (record) => lines.push(`joined ${formatRecord(record)}`),
     onAlive: (record) => lines.push(`alive ${formatRecord(record)}`),
@@ -39,12 +40,13 @@ export function eventsInto(lines: string[]): SwimEvents {
     onDead: (record) => lines.push(`dead ${formatRecord(record)}`),
     onLeft: (record) => lines.push(`left ${formatRecord(record)}`),
     onUpdated: (record, previous) =>
-      lines.push(`updated ${formatRecord(record)} from ${previous.birth}.${previous.incarnation}`),
+      lines.push(`updated ${formatRecord(record)} from ${previous.generation}.${previous.incarnation}`),
     onEvicted: (record) => lines.push(`evicted ${formatRecord(record)}`),
     onUdpBlocked: (id) => lines.push(`udp-blocked ${id}`),
     onUdpRestored: (id) => lines.push(`udp-restored ${id}`),
     onIdConflict: (record) => lines.push(`id-conflict ${formatRecord(record)} at ${record.address}`),
-    onSelfChanged: (record, _former, why) => lines.push(`self ${why} ${record.birth}.${record.incarnation}`),
+    onSelfChanged: (record, _former, why) =>
+      lines.push(`self ${why} ${record.generation}.${record.incarnation}`),
     onSelfLeft: () => lines.push('self-left'),
   }
 }
@@ -117,8 +119,8 @@ export class SwimHarness {
   }
 
   receiveAlive(record: MemberRecord, sender: Sender = senderOf(record.id)): void {
-    const { id, birth, incarnation, address, roles, meta } = record
-    this.swim.onMessage(sender, [ALIVE, id, birth, incarnation, address, roles, meta])
+    const { id, generation, incarnation, address, roles, meta } = record
+    this.swim.onMessage(sender, [ALIVE, id, generation, incarnation, address, roles, meta])
   }
 
   /** Advances time, firing each timer when it is due. */

@@ -127,12 +127,12 @@ test('configuration changes are atomic and apply immediately', () => {
 /** Any well-formed message about a few members, with numbers near each other and near the limits. */
 function anyMessage(prng: Prng): Message {
   const id = (): string => `n${prng.below(8)}`
-  const birth = (): number => prng.pick([0, 999, 1000, 1001, 2000, 2 ** 52 - 1, 2 ** 52])
+  const generation = (): number => prng.pick([0, 999, 1000, 1001, 2000, 2 ** 52 - 1, 2 ** 52])
   const incarnation = (): number => prng.pick([0, 1, 2, 3, 2 ** 20, 2 ** 21, 2 ** 32 - 1])
   const sequence = (): number => prng.pick([0, 1, prng.bits(), 2 ** 32 - 1])
   const record = (): unknown[] => [
     id(),
-    birth(),
+    generation(),
     incarnation(),
     prng.pick([recordOf(id()).address, '[::1]:1', 'host.example:65535']),
     prng.pick([[], ['a'], ['a', 'dc-b']]),
@@ -140,7 +140,7 @@ function anyMessage(prng: Prng): Message {
   ]
   switch (prng.between(1, 9)) {
     case PING:
-      return [PING, sequence(), id(), birth()]
+      return [PING, sequence(), id(), generation()]
     case ACK:
       return [ACK, sequence()]
     case RELAY:
@@ -150,9 +150,9 @@ function anyMessage(prng: Prng): Message {
     case 5:
       return [5, ...record()]
     case SUSPECT:
-      return [SUSPECT, id(), birth(), incarnation(), id()]
+      return [SUSPECT, id(), generation(), incarnation(), id()]
     case 7:
-      return [7, id(), birth(), incarnation(), id()]
+      return [7, id(), generation(), incarnation(), id()]
     case SYNC:
       return [SYNC, prng.chance(0.5), Array.from({ length: BUCKET_COUNT }, () => prng.bits())]
     default: {
@@ -171,7 +171,7 @@ test('a hundred thousand hostile messages: nothing throws, all limits hold, and 
     departedMax: 3,
     evictAfterMs: 5000,
   })
-  let birth = 0
+  let generation = 0
   for (let each = 0; each < 100_000; each++) {
     const message = anyMessage(prng)
     assert.ok(isWellFormed(message), JSON.stringify(message))
@@ -186,8 +186,8 @@ test('a hundred thousand hostile messages: nothing throws, all limits hold, and 
     if (harness.packets.length > 1000) harness.clearRecorded()
     const { swim } = harness
     assert.ok(swim.size <= 6 && swim.broadcastsWaiting <= 5 && swim.departedCount <= 3)
-    assert.ok(swim.suspicionCount <= swim.size && swim.self.birth >= birth)
-    birth = swim.self.birth
+    assert.ok(swim.suspicionCount <= swim.size && swim.self.generation >= generation)
+    generation = swim.self.generation
   }
   assert.equal(harness.swim.self.id, 'n0')
   assert.equal(harness.swim.self.address, recordOf('n0').address)

@@ -128,20 +128,22 @@ test('a crashed member is marked alive immediately after restarting', () => {
   const { network, nodes } = Network.converged(17, 5)
   network.crash(nodes[1]!)
   network.run(20_000)
-  const reborn = network.add('n1', [nodes[0]!.address])
+  const restarted = network.add('n1', [nodes[0]!.address])
   const others = nodes.filter((node) => !node.isCrashed)
-  const knowsBirth = (node: Node): boolean => node.swim.get('n1')?.record.birth === reborn.swim.self.birth
+  const knowsGeneration = (node: Node): boolean =>
+    node.swim.get('n1')?.record.generation === restarted.swim.self.generation
   assert.ok(network.runUntil(() => others.every((node) => node.livenessOf('n1') === 'alive'), 2000))
-  assert.ok(others.every(knowsBirth))
+  assert.ok(others.every(knowsGeneration))
 })
 
 test('an unnoticed restart is detected by the next ping, even without a seed', () => {
   const { network, nodes } = Network.converged(18, 5)
   network.crash(nodes[1]!)
-  const reborn = network.add('n1')
+  const restarted = network.add('n1')
   const others = nodes.filter((node) => !node.isCrashed)
-  const knowsBirth = (node: Node): boolean => node.swim.get('n1')?.record.birth === reborn.swim.self.birth
-  assert.ok(network.runUntil(() => others.every(knowsBirth) && reborn.swim.aliveCount === 5, 10_000))
+  const knowsGeneration = (node: Node): boolean =>
+    node.swim.get('n1')?.record.generation === restarted.swim.self.generation
+  assert.ok(network.runUntil(() => others.every(knowsGeneration) && restarted.swim.aliveCount === 5, 10_000))
   assert.ok(nobodyDied(others))
 })
 
@@ -153,10 +155,10 @@ test('after a restart of all but one member at once, with clocks set back, none 
   assert.ok(network.runUntil(() => survivor.swim.aliveCount === 1, 600_000))
   const back = nodes
     .slice(1)
-    .map((node) => network.add(node.id, [survivor.address], { birth: 1_600_000_000_000 }))
+    .map((node) => network.add(node.id, [survivor.address], { generation: 1_600_000_000_000 }))
   const all = [survivor, ...back]
   assert.ok(network.runUntil(() => all.every((node) => node.swim.aliveCount === 20), 15_000))
-  assert.ok(back.every(({ swim }) => swim.self.birth > 1_700_000_000_000))
+  assert.ok(back.every(({ swim }) => swim.self.generation > 1_700_000_000_000))
 })
 
 test('a member that flaps for minutes is alive for all once it stays up', () => {

@@ -73,7 +73,7 @@ export class Network {
 
   /** Starts a node, crashing any previous process at its address. */
   add(id: string, seeds: readonly string[] = [], overrides: Partial<MemberRecord> = {}): Node {
-    const record = recordOf(id, { birth: 1_700_000_000_000 + this.nowMs, ...overrides })
+    const record = recordOf(id, { generation: 1_700_000_000_000 + this.nowMs, ...overrides })
     const previous = this.nodes.get(record.address)
     if (previous !== undefined) previous.isCrashed = true
     const node = new Node(this, record, this.#config)

@@ -252,7 +252,7 @@ test('a ping to our previous generation gets an ack with our current record', ()
     harness.packets[0]!.messages.map((message) => message[0]),
     [ACK, ALIVE],
   )
-  assert.equal(harness.swim.self.birth, 1000)
+  assert.equal(harness.swim.self.generation, 1000)
 })
 
 test('a relay pings for the requesting member and forwards the ack with its sequence number', () => {
@@ -435,7 +435,7 @@ test('a member with regular heartbeats is probed once in ten intervals, and at t
   ])
   const passWithBeats = (seconds: number, beating: readonly string[]): void => {
     for (let second = 0; second < seconds; second++) {
-      for (const id of beating) harness.swim.onBeat(senderOf(id), recordOf(id).birth, 0)
+      for (const id of beating) harness.swim.onBeat(senderOf(id), recordOf(id).generation, 0)
       for (let at = 0; at < 1000; at += 10) {
         harness.packets = []
         harness.advance(10)

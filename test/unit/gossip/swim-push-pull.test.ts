@@ -12,8 +12,8 @@ import { ACK, DEAD, type Entry, PING, PUSH_PULL, SUSPECT, SYNC } from '../../../
 import { recordOf, SwimHarness } from './swim-harness.ts'
 
 function entryOf(record: MemberRecord, rank = 0): Entry {
-  const { id, birth, incarnation, address, roles, meta } = record
-  return [id, birth, incarnation, address, roles, meta, rank]
+  const { id, generation, incarnation, address, roles, meta } = record
+  return [id, generation, incarnation, address, roles, meta, rank]
 }
 
 /** The digest of a list of these members. */
@@ -112,7 +112,7 @@ test('a list that suspects this member gets a refutation', () => {
 test('a list with a later incarnation of this member makes it choose an even later one', () => {
   for (const rank of [0, 2, 3]) {
     const harness = SwimHarness.withPeers(2)
-    harness.receive('n2', reply(entryOf(recordOf('n0', { birth: 5000 }), rank)), true)
+    harness.receive('n2', reply(entryOf(recordOf('n0', { generation: 5000 }), rank)), true)
     assert.deepEqual(harness.events, ['self new-generation 5001.0'])
   }
 })

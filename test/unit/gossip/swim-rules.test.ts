@@ -103,7 +103,7 @@ test('precedence of every pair of liveness states at a lower, equal and higher i
     const replaces = [4, 5, 6].map((incarnation) =>
       order
         .filter((liveness) =>
-          supersedes(word, 7, incarnation, { record: { birth: 7, incarnation: 5 }, liveness }),
+          supersedes(word, 7, incarnation, { record: { generation: 7, incarnation: 5 }, liveness }),
         )
         .join(' '),
     )
@@ -112,14 +112,14 @@ test('precedence of every pair of liveness states at a lower, equal and higher i
 })
 
 test('a later generation always supersedes an earlier one, regardless of incarnation', () => {
-  const known = { record: { birth: 7, incarnation: 5 }, liveness: 'dead' as const }
+  const known = { record: { generation: 7, incarnation: 5 }, liveness: 'dead' as const }
   assert.equal(supersedes('alive', 8, 0, known), true)
   assert.equal(supersedes('dead', 6, 99, known), false)
   assert.equal(supersedes('alive', 6, 99, known), false)
 })
 
 test('incarnation jumps are bounded within a generation, and unbounded in a new one', () => {
-  const known = { record: { birth: 7, incarnation: 5 }, liveness: 'alive' as const }
+  const known = { record: { generation: 7, incarnation: 5 }, liveness: 'alive' as const }
   assert.equal(isIncarnationJump(7, 5 + INCARNATION_JUMP_MAX, known), false)
   assert.equal(isIncarnationJump(7, 6 + INCARNATION_JUMP_MAX, known), true)
   assert.equal(isIncarnationJump(8, 2 ** 31, known), false)
@@ -220,7 +220,7 @@ test('a message with an extra, missing or mistyped field is malformed', () => {
 
 test('the estimated size is never below the encoded size, and close to it', () => {
   const codec = new Codec(SWIM_MESSAGE_SPECS)
-  const record = recordOf('n1', { birth: 1_700_000_000_000, roles: ['dc-east', 'x'.repeat(40)] })
+  const record = recordOf('n1', { generation: 1_700_000_000_000, roles: ['dc-east', 'x'.repeat(40)] })
   const messages: Message[] = [
     [2, 7],
     [1, 4_000_000_000, 'n1', 1_700_000_000_000],

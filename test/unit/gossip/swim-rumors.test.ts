@@ -53,9 +53,9 @@ test('an outdated suspicion causes only a reply to its sender', () => {
 test('a death report about a later incarnation of this member makes it choose an even later one', () => {
   const harness = SwimHarness.withPeers(2)
   harness.receive('n1', [SUSPECT, 'n0', 2000, 3, 'n2'])
-  assert.equal(harness.swim.self.birth, 1000, 'a suspect may be a namesake that still lives')
+  assert.equal(harness.swim.self.generation, 1000, 'a suspect may be a namesake that still lives')
   harness.receive('n1', [DEAD, 'n0', 2000, 3, 'n2'])
-  assert.deepEqual([harness.swim.self.birth, harness.swim.self.incarnation], [2001, 0])
+  assert.deepEqual([harness.swim.self.generation, harness.swim.self.incarnation], [2001, 0])
   assert.deepEqual(harness.events, ['self new-generation 2001.0'])
   assert.equal(harness.swim.counters.newGenerations, 1)
 })
@@ -63,7 +63,7 @@ test('a death report about a later incarnation of this member makes it choose an
 test('a ping to a later generation of this member makes it choose an even later one', () => {
   const harness = SwimHarness.withPeers(1)
   harness.receive('n1', [PING, 7, 'n0', 3000])
-  assert.equal(harness.swim.self.birth, 3001)
+  assert.equal(harness.swim.self.generation, 3001)
   assert.deepEqual(
     harness.packets[0]!.messages.map((message) => message[0]),
     [ACK, ALIVE],
@@ -87,9 +87,9 @@ test('an incarnation that jumps too far is refused, about others and about ourse
 test('a member can still refute when its incarnation or generation has reached the maximum', () => {
   const harness = SwimHarness.withPeers(1, {}, recordOf('n0', { incarnation: 0xffffffff }))
   harness.receive('n1', [SUSPECT, 'n0', 1000, 0xffffffff, 'n1'])
-  assert.deepEqual([harness.swim.self.birth, harness.swim.self.incarnation], [1001, 0])
+  assert.deepEqual([harness.swim.self.generation, harness.swim.self.incarnation], [1001, 0])
   harness.receive('n1', [DEAD, 'n0', 2 ** 52, 0, 'n1'])
-  assert.equal(harness.swim.self.birth, 1001)
+  assert.equal(harness.swim.self.generation, 1001)
   assert.equal(harness.swim.counters.jumpsRefused, 1)
 })
 
@@ -154,7 +154,7 @@ test('a leave is not a death: no suspicion, no contact attempts, and older messa
   harness.receive('n2', [DEAD, 'n1', 1000, 0, 'n2'])
   assert.equal(harness.livenessOf('n1'), 'left')
   assert.equal(harness.swim.aliveCount, 2)
-  harness.receiveAlive(recordOf('n1', { birth: 2000 }))
+  harness.receiveAlive(recordOf('n1', { generation: 2000 }))
   assert.deepEqual(harness.events, ['left n1 1000.0', 'joined n1 2000.0'])
 })
 
@@ -214,10 +214,10 @@ test('a member without peers leaves immediately', () => {
 
 test('a restart of a live member is reported as alive, and other changes as an update', () => {
   const harness = SwimHarness.withPeers(1)
-  harness.receiveAlive(recordOf('n1', { birth: 2000, roles: ['dc-a'] }))
-  harness.receiveAlive(recordOf('n1', { birth: 2000, incarnation: 1, roles: ['dc-a'] }))
+  harness.receiveAlive(recordOf('n1', { generation: 2000, roles: ['dc-a'] }))
+  harness.receiveAlive(recordOf('n1', { generation: 2000, incarnation: 1, roles: ['dc-a'] }))
   harness.receiveAlive(
-    recordOf('n1', { birth: 2000, incarnation: 2, roles: ['dc-a'], address: '10.0.0.9:7001' }),
+    recordOf('n1', { generation: 2000, incarnation: 2, roles: ['dc-a'], address: '10.0.0.9:7001' }),
   )
   assert.deepEqual(harness.events, [
     'alive n1 2000.0',
@@ -257,7 +257,7 @@ test('an evicted process stays evicted: only a restarted one can join', () => {
   assert.equal(harness.livenessOf('n1'), undefined)
   assert.equal(harness.swim.counters.departedRefused, 1)
   assert.deepEqual(harness.packets, [])
-  harness.receiveAlive(recordOf('n1', { birth: 1001 }))
+  harness.receiveAlive(recordOf('n1', { generation: 1001 }))
   assert.deepEqual(harness.events, ['joined n1 1001.0'])
   assert.equal(harness.swim.departedCount, 0)
 })
@@ -314,7 +314,7 @@ test('a suspicion is refuted over the path on which it arrived', () => {
 })
 
 test('when two processes share an id, the later one wins; the other is notified once and stops sending', () => {
-  const rival = recordOf('n0', { birth: 2000, address: '10.0.0.9:7000' })
+  const rival = recordOf('n0', { generation: 2000, address: '10.0.0.9:7000' })
   const loser = SwimHarness.withPeers(1)
   loser.swim.updateSelf({ meta: Uint8Array.of(1) })
   loser.clearRecorded()
@@ -328,7 +328,7 @@ test('when two processes share an id, the later one wins; the other is notified 
   assert.deepEqual(loser.packets, [])
 
   const winner = SwimHarness.withPeers(1)
-  winner.receiveAlive(recordOf('n0', { birth: 500, address: '10.0.0.9:7000' }), senderOf('n1'))
+  winner.receiveAlive(recordOf('n0', { generation: 500, address: '10.0.0.9:7000' }), senderOf('n1'))
   assert.deepEqual(winner.sent(ALIVE)[0]!.message, aliveOf(recordOf('n0')))
   assert.deepEqual(winner.events, [])
 })
@@ -352,7 +352,7 @@ test('packets with our id from another address are counted, and their sender lea
     [['10.0.0.9:7000', ALIVE]],
   )
   harness.clearRecorded()
-  harness.receiveAlive(recordOf('n0', { birth: 500, address: twin.address }), twin)
+  harness.receiveAlive(recordOf('n0', { generation: 500, address: twin.address }), twin)
   assert.deepEqual(harness.packets, [], 'no answer to an answer')
   harness.receive('n0', [PING, 8, 'n0', 1000])
   assert.deepEqual(harness.packets, [], 'our own packet')
@@ -361,9 +361,9 @@ test('packets with our id from another address are counted, and their sender lea
 
 test('a member reclaims its id when the conflicting process dies', () => {
   const harness = SwimHarness.withPeers(1)
-  harness.receiveAlive(recordOf('n0', { birth: 2000, address: '10.0.0.9:7000' }), senderOf('n1'))
+  harness.receiveAlive(recordOf('n0', { generation: 2000, address: '10.0.0.9:7000' }), senderOf('n1'))
   harness.clearRecorded()
   harness.receive('n1', [DEAD, 'n0', 2000, 0, 'n1'])
   assert.deepEqual(harness.events, ['self new-generation 2001.0'])
-  assert.deepEqual(broadcastsOf(harness), [aliveOf(recordOf('n0', { birth: 2001 }))])
+  assert.deepEqual(broadcastsOf(harness), [aliveOf(recordOf('n0', { generation: 2001 }))])
 })

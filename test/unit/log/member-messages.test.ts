@@ -33,13 +33,13 @@ class World {
 
   set(state: MemberState, ...names: readonly string[]): void {
     for (const name of names) {
-      const birth = this.nodes.get(name)?.birth ?? 1
-      this.nodes.set(name, { id: `id of ${name}`, name, birth, state })
+      const generation = this.nodes.get(name)?.generation ?? 1
+      this.nodes.set(name, { id: `id of ${name}`, name, generation, state })
     }
   }
 
   restart(name: string): void {
-    this.nodes.set(name, { id: `id of ${name}`, name, birth: this.nowMs, state: 'ready' })
+    this.nodes.set(name, { id: `id of ${name}`, name, generation: this.nowMs, state: 'ready' })
   }
 
   remove(name: string, by: string): void {

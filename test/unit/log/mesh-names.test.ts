@@ -31,7 +31,7 @@ function recordOf(id: string, name: string): MemberRecord {
   const nodeMeta = { clientPort: 6379, httpPort: 8379, isReady: true, host: '10.0.0.2', name }
   return {
     id,
-    birth: 1,
+    generation: 1,
     incarnation: 0,
     address: '10.0.0.2:16379',
     roles: [],

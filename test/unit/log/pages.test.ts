@@ -37,7 +37,7 @@ const UNKNOWN_PEER = '10.0.0.4'
 /** A mesh in which `gone` of `count` nodes are unresponsive. */
 function lost(count: number, gone: number, lostShare: number): MemberView {
   const others = Array.from({ length: count - 1 }, (_, index): SeenNode => {
-    return { id: `${index}`, name: `${index}`, birth: 1, state: index < gone ? 'away' : 'ready' }
+    return { id: `${index}`, name: `${index}`, generation: 1, state: index < gone ? 'away' : 'ready' }
   })
   return { others, lostShare, missingCount: 1 } as unknown as MemberView
 }

@@ -10,9 +10,9 @@ import {
   OWNER_SETS_MAX,
 } from '../../../src/disk/owner-configuration.ts'
 import {
-  BIRTHS_MAX,
   coversGeneration,
   ENTRIES_MAX,
+  GENERATIONS_MAX,
   type History,
   type HistoryEntry,
   isHistoryOrNull,
@@ -22,33 +22,33 @@ import { Placement } from '../../../src/placement/placement.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 
 /** `text` lists the owner sets, separated by spaces. All generations are 1 unless given. */
-function owners(text: string, births: Record<string, number> = {}): Configuration {
+function owners(text: string, generations: Record<string, number> = {}): Configuration {
   const letters = [...text.replaceAll(' ', '')]
   const ids = [...new Set(letters)].sort()
   const copies = text.split(' ')[0]!.length
   const table = Uint16Array.from({ length: SLOT_COUNT * copies }, (_, at) =>
     ids.indexOf(letters[at % letters.length]!),
   )
-  return configurationOf(new Placement(ids, copies, table), (id) => births[id] ?? 1)
+  return configurationOf(new Placement(ids, copies, table), (id) => generations[id] ?? 1)
 }
 
 function history(checkpoint: Configuration | null, ...entries: HistoryEntry[]): History {
   return {
-    checkpoint: checkpoint && { configuration: checkpoint, birth: 1 },
+    checkpoint: checkpoint && { configuration: checkpoint, generation: 1 },
     entries,
-    births: [1, ...entries.map(({ birth }) => birth)],
+    generations: [1, ...entries.map(({ generation }) => generation)],
   }
 }
 
-const used = (configuration: Configuration, birth = 1): HistoryEntry => ({
+const used = (configuration: Configuration, generation = 1): HistoryEntry => ({
   configuration,
-  birth,
+  generation,
   isUsed: true,
   queriedBy: [],
 })
 const tried = (configuration: Configuration, ...queriedBy: string[]): HistoryEntry => ({
   configuration,
-  birth: 1,
+  generation: 1,
   isUsed: false,
   queriedBy,
 })
@@ -90,8 +90,8 @@ test('a configuration is ignored only if every owner that tried it has recorded 
 
 test('a disk that lacks a generation of its node does not count', () => {
   const A = history(owners('ABC', { B: 2 }))
-  assert.equal(witnessesOf({ A, B: { ...history(ABC), births: [3] } }), undefined)
-  assert.equal(witnessesOf({ A, B: { ...history(ABC), births: [2, 3] } }), 'AB')
+  assert.equal(witnessesOf({ A, B: { ...history(ABC), generations: [3] } }), undefined)
+  assert.equal(witnessesOf({ A, B: { ...history(ABC), generations: [2, 3] } }), 'AB')
 })
 
 test('a node that has just rejoined does not require the owners from before its absence', () => {
@@ -103,7 +103,7 @@ test('a node that has just rejoined does not require the owners from before its 
 test('owners that were all leaving count only if one names a successor without them', () => {
   const leaving = (successor?: Configuration): History => ({
     ...history(ABC, ...(successor ? [used(successor)] : [])),
-    departure: { birth: 1, successorIds: successor?.owners.map(({ id }) => id) ?? null },
+    departure: { generation: 1, successorIds: successor?.owners.map(({ id }) => id) ?? null },
   })
   const [D, E] = [history(null), history(null)]
   assert.equal(witnessesOf({ A: leaving(), B: history(ABC) }), 'AB')
@@ -114,13 +114,17 @@ test('owners that were all leaving count only if one names a successor without t
 })
 
 test('a departure survives checkpoints until the node has rejoined', () => {
-  let birth = 1
-  const own = new OwnerHistory({ configuration: () => ABC, birth: () => birth, syncsAlways: () => true })
+  let generation = 1
+  const own = new OwnerHistory({
+    configuration: () => ABC,
+    generation: () => generation,
+    syncsAlways: () => true,
+  })
   own.onDataDropped()
   own.beginDeparture()
   own.checkpoint(ABC)
-  assert.deepEqual(own.current?.departure, { birth: 1, successorIds: null })
-  birth++
+  assert.deepEqual(own.current?.departure, { generation: 1, successorIds: null })
+  generation++
   own.checkpoint(ABC)
   assert.equal(own.current?.departure, undefined)
 })
@@ -146,7 +150,7 @@ test('a history that overflows or loses data does not count until the next check
   let configuration = ABC
   const own = new OwnerHistory({
     configuration: () => configuration,
-    birth: () => 1,
+    generation: () => 1,
     syncsAlways: () => true,
   })
   for (let hash = 0; hash <= ENTRIES_MAX; hash++) {
@@ -162,11 +166,15 @@ test('a history that overflows or loses data does not count until the next check
 })
 
 test('a history keeps a limited number of generations', () => {
-  let birth = 0
-  const own = new OwnerHistory({ configuration: () => ABC, birth: () => birth, syncsAlways: () => true })
-  for (; birth <= BIRTHS_MAX; birth++) own.noteGeneration()
+  let generation = 0
+  const own = new OwnerHistory({
+    configuration: () => ABC,
+    generation: () => generation,
+    syncsAlways: () => true,
+  })
+  for (; generation <= GENERATIONS_MAX; generation++) own.noteGeneration()
   assert.deepEqual(
-    [0, 1, BIRTHS_MAX].map((each) => coversGeneration(own.current!, each)),
+    [0, 1, GENERATIONS_MAX].map((each) => coversGeneration(own.current!, each)),
     [false, true, true],
   )
 })

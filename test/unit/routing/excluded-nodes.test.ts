@@ -10,8 +10,8 @@ import {
 } from '../../../src/membership/excluded-nodes.ts'
 
 test('the longest list fits in a setting, and does not apply to a restarted node', () => {
-  const members = Array.from({ length: EXCLUDED_NODES_MAX }, (_, at) => ({ id: `node${at}`, birth: 1 }))
-  const restarted = { id: 'node0', birth: 2 }
+  const members = Array.from({ length: EXCLUDED_NODES_MAX }, (_, at) => ({ id: `node${at}`, generation: 1 }))
+  const restarted = { id: 'node0', generation: 2 }
   const setting = encodeExcludedNodes(members)!
   assert.ok(setting.length <= 256)
   assert.ok(members.every((member) => isProcessExcluded(setting, member)))

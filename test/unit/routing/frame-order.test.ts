@@ -11,7 +11,7 @@ import { Forwards } from '../../../src/routing/forwarding.ts'
 import { Clock, rngOf } from '../transport/transport-harness.ts'
 import { COORDINATOR_PORTS } from './forward-ports.ts'
 
-const BIRTH = 1
+const GENERATION = 1
 
 /** One node that forwards requests, and another that refuses a share of the frames and runs the others. */
 function lossyPair(lossShare: number, seed: number) {
@@ -32,13 +32,13 @@ function lossyPair(lossShare: number, seed: number) {
       if (rng() < lossShare)
         return clock.after(2, () => callback({ kind: 'failed', mayHaveRun: false, isOverloaded: true }))
       clock.after(1, () => {
-        if (order.tryAccept('a', BIRTH, previous, frameNumberOf(own))) {
+        if (order.tryAccept('a', GENERATION, previous, frameNumberOf(own))) {
           const numbers = [...own.toString('latin1', rawRequestsOffset(own)).matchAll(/k\r\n\$\d+\r\n(\d+)/g)]
           ran.push(...numbers.map((match) => Number(match[1])))
           const bytes = repliesTo(numbers.length)
           clock.after(1, () => callback({ kind: 'reply', bytes, start: 0, end: bytes.length }))
         } else {
-          const lastTaken = order.lastOf('a', BIRTH)
+          const lastTaken = order.lastOf('a', GENERATION)
           clock.after(1, () => callback({ kind: 'out-of-order', lastAccepted: lastTaken }))
         }
       })
@@ -120,20 +120,20 @@ test('after a link fails with a frame in flight, later frames run once and in or
 
 test('a frame of a closed link does not run after a later frame has arrived', () => {
   const order = new FrameOrder(() => true)
-  assert.ok(order.tryAccept('a', BIRTH, 0, 1))
-  assert.ok(order.tryAccept('a', BIRTH, 1, 3))
-  assert.ok(!order.tryAccept('a', BIRTH, 1, 2))
-  assert.equal(order.lastOf('a', BIRTH), 3)
-  assert.ok(order.tryAccept('a', BIRTH + 1, 0, 1), 'a new life begins anew')
-  assert.ok(!order.tryAccept('a', BIRTH, 3, 4), 'and ends the one before')
+  assert.ok(order.tryAccept('a', GENERATION, 0, 1))
+  assert.ok(order.tryAccept('a', GENERATION, 1, 3))
+  assert.ok(!order.tryAccept('a', GENERATION, 1, 2))
+  assert.equal(order.lastOf('a', GENERATION), 3)
+  assert.ok(order.tryAccept('a', GENERATION + 1, 0, 1), 'a new life begins anew')
+  assert.ok(!order.tryAccept('a', GENERATION, 3, 4), 'and ends the one before')
 })
 
 test('over the limit of tracked peers, the first disconnected one is evicted', () => {
   const order = new FrameOrder((peerId) => peerId === 'a')
   order.limits.peersMax = 2
-  for (const id of ['a', 'b', 'c']) order.tryAccept(id, BIRTH, 0, 7)
+  for (const id of ['a', 'b', 'c']) order.tryAccept(id, GENERATION, 0, 7)
   assert.deepEqual(
-    ['a', 'b', 'c'].map((id) => order.lastOf(id, BIRTH)),
+    ['a', 'b', 'c'].map((id) => order.lastOf(id, GENERATION)),
     [7, 0, 7],
   )
 })

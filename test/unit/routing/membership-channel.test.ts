@@ -13,8 +13,8 @@ const SELF = 'a'.repeat(40)
 const PEER = 'b'.repeat(40)
 const TICK_MS = 50
 const meta = encodeNodeMeta({ clientPort: 1, httpPort: 2, isReady: true, host: 'h', name: 'node-b' })
-const record = { id: PEER, birth: 7, incarnation: 0, address: 'h:1', roles: [], meta }
-const member = { id: PEER, birth: 7, address: 'h:1', roles: [], status: 'up' as const, upNumber: 2 }
+const record = { id: PEER, generation: 7, incarnation: 0, address: 'h:1', roles: [], meta }
+const member = { id: PEER, generation: 7, address: 'h:1', roles: [], status: 'up' as const, upNumber: 2 }
 
 class Harness {
   nowMs = 1000
@@ -74,7 +74,7 @@ test('an event is published on the channel of its member, with its liveness and 
         name: 'node-b',
         status: 'up',
         liveness: 'suspect',
-        birth: 7,
+        generation: 7,
         at: 1234,
       },
     ],

@@ -7,13 +7,13 @@ import { encodeNodeMeta, PeerStatuses } from '../../../src/routing/peer-status.t
 
 const NODE_META = { clientPort: 6379, httpPort: 8379, isReady: true, host: 'b', name: 'b' }
 
-function recordOf(birth: number): MemberRecord {
+function recordOf(generation: number): MemberRecord {
   const record = {
     id: 'b',
     address: 'b:7000',
     roles: [],
     meta: encodeNodeMeta(NODE_META),
-    birth,
+    generation,
     incarnation: 0,
   }
   return record as unknown as MemberRecord

@@ -44,7 +44,7 @@ test('a sealed datagram that was changed or truncated anywhere is ignored', () =
 
 test('a busy notice is valid for a short time, and a replayed one is ignored', () => {
   const peers = new BusyPeers()
-  const { generation: birth, id, sentMs } = NOTICE
+  const { generation, id, sentMs } = NOTICE
   assert.equal(peers.onNotice(NOTICE, 1000), true)
   assert.deepEqual(
     [peers.isBusy(id, 1000), peers.isAnyBusy(1000), peers.isBusy('b', 1000)],
@@ -56,14 +56,14 @@ test('a busy notice is valid for a short time, and a replayed one is ignored', (
   )
   assert.equal(peers.onNotice(NOTICE, 2000), false)
   assert.equal(
-    peers.onNotice({ ...NOTICE, generation: birth - 1, sentMs: sentMs + 9 }, 2000),
+    peers.onNotice({ ...NOTICE, generation: generation - 1, sentMs: sentMs + 9 }, 2000),
     false,
     'a former life',
   )
   assert.equal(peers.isBusy(id, 2000), false)
   assert.equal(peers.onNotice({ ...NOTICE, sentMs: sentMs + 1 }, 2000), true)
   assert.equal(
-    peers.onNotice({ ...NOTICE, generation: birth + 1, sentMs: 1 }, 2000),
+    peers.onNotice({ ...NOTICE, generation: generation + 1, sentMs: 1 }, 2000),
     true,
     'a later life, whatever its clock',
   )
@@ -85,10 +85,10 @@ test('while the event loop is blocked, a thread sends busy notices', async () =>
     onError: (error) => errors.push(error),
   })
   const beating = setInterval(() => thread.beat(20), 20)
-  const birth = 42
+  const generation = 42
   thread.configure({
     peers: [{ address: `127.0.0.1:${socket.address().port}`, key: KEY }],
-    birth,
+    generation,
     limitMs: 60_000,
   })
   try {
@@ -105,7 +105,7 @@ test('while the event loop is blocked, a thread sends busy notices', async () =>
       await new Promise((resolve) => setTimeout(resolve, 50))
     }
     assert.deepEqual(errors, [])
-    for (const notice of notices) assert.deepEqual([notice?.id, notice?.generation], [NOTICE.id, birth])
+    for (const notice of notices) assert.deepEqual([notice?.id, notice?.generation], [NOTICE.id, generation])
   } finally {
     clearInterval(beating)
     thread.close()
@@ -125,7 +125,7 @@ test('an idle node sends few heartbeats, and the thread waits longer before it s
   try {
     thread.configure({
       peers: [{ address: `127.0.0.1:${socket.address().port}`, key: KEY }],
-      birth: 42,
+      generation: 42,
       limitMs: 60_000,
     })
     const startMs = performance.now()

@@ -78,7 +78,7 @@ test('two nodes of one mesh identify each other, with and without a secret', () 
       sides,
     } = runHandshake(
       { ...identityOf('a', { secret }), isEdge: true },
-      { ...identityOf('b', { secret, birth: 7 }), isTracing: true },
+      { ...identityOf('b', { secret, generation: 7 }), isTracing: true },
     )
     assert.equal(step.isDone, true)
     assert.deepEqual(

@@ -21,7 +21,7 @@ export interface NodeOptions {
   secret?: string
   keys?: MeshKeys
   cluster?: string
-  birth?: number
+  generation?: number
   limits?: Partial<PoolLimits>
   linkLimits?: Partial<LinkLimits>
   isBeating?: () => boolean
@@ -87,7 +87,7 @@ export function identityOf(id: string, options: NodeOptions = {}): NodeIdentity 
   return {
     cluster: options.cluster ?? 'test',
     id,
-    generation: options.birth ?? 1,
+    generation: options.generation ?? 1,
     address: `${id}:7000`,
     isEdge: false,
     isTracing: false,
