@@ -103,8 +103,7 @@ const ESSENTIAL_DIRECTIVES: Readonly<Record<string, string>> = {
   dir: 'The data directory for persistence. Each node needs its own.',
   'replication-factor':
     'The number of copies of each key. Three tolerate one node failure, and five tolerate two.',
-  placement:
-    'Selects single-primary mode (`together`) or [sharded mode](../operations/sharding.md) (`spread`).',
+  placement: 'Selects single-primary mode or [sharded mode](../operations/sharding.md).',
   'read-consistency': 'Set it to `quorum` for [linearizable reads](../consistency.md#linearizable-reads).',
 }
 

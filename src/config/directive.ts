@@ -31,6 +31,8 @@ export interface Directive {
   /** Values outside this range are clamped rather than rejected, as Redis does for `hz`. */
   readonly clamp?: readonly [low: number, high: number]
   readonly values?: readonly string[]
+  /** Other accepted spellings of enum values. They are never printed. */
+  readonly valueAliases?: Readonly<Record<string, string>>
   readonly unit?: Unit
   readonly itemsMax?: number
   readonly separator?: ','
@@ -77,3 +79,12 @@ export const INT64_MAX = 9223372036854775807n
 export const UINT32_MAX = 4294967295
 export const UINT64_MAX = 18446744073709551615n
 export const TEXT_LENGTH_MAX = 65536
+
+/** Returns the enum value that the text names, directly or by an alias, ignoring case. */
+export function choiceOf<Choice extends string>(
+  { valueAliases, values }: { values?: readonly Choice[]; valueAliases?: Readonly<Record<string, Choice>> },
+  text: string,
+): Choice | undefined {
+  const name = text.toLowerCase()
+  return values?.find((value) => value.toLowerCase() === name || value === valueAliases?.[name])
+}

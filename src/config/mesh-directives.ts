@@ -2,8 +2,10 @@
  * Directives for node identity, peer addresses, replication, consistency levels and rebalancing. Most do not exist in
  * Redis, and most are fixed at startup.
  */
+
 import { type Directive, INT_MAX } from './directive.ts'
 import { GROUP_PATTERN, PATTERNS_MAX, PRESETS, PRESETS_KEYWORD } from './key-groups.ts'
+import { PLACEMENT_ALIASES, PLACEMENT_MODES } from './placement-mode.ts'
 
 const level = { type: 'enum', values: ['one', 'quorum', 'all'], isMutable: false } as const
 const HOST = /^(|\[[0-9a-fA-F:.]+\]|[0-9a-fA-F:]+|[A-Za-z0-9._-]{1,255})$/
@@ -201,10 +203,11 @@ export const meshDirectives = [
   {
     name: 'placement',
     type: 'enum',
-    values: ['auto', 'together', 'spread'],
+    values: PLACEMENT_MODES,
+    valueAliases: PLACEMENT_ALIASES,
     default: 'auto',
     isMutable: false,
-    doc: 'How keys are assigned to nodes. With `together` (single-primary mode), one node is the primary of all keys, so transactions and scripts may use any keys. With `spread` (sharded mode), slots are divided among the nodes, and the keys of a transaction or script must hash to one slot. With `auto`, the mesh starts in single-primary mode and shards once it has more data nodes than `replication-factor`, unless clients have sent requests that need atomic access to several slots. It switches back if you scale down to `replication-factor` nodes or fewer. This directive applies only at bootstrap. To change a running mesh, use `hypercache placement`.',
+    doc: 'How keys are assigned to nodes. With `single-primary`, one node is the primary of all keys, so transactions and scripts may use any keys. With `sharded`, slots are divided among the nodes, and the keys of a transaction or script must hash to one slot. With `auto`, the mesh starts in single-primary mode and shards once it has more data nodes than `replication-factor`, unless clients have sent requests that need atomic access to several slots. It switches back if you scale down to `replication-factor` nodes or fewer. This directive applies only at bootstrap. To change a running mesh, use `hypercache placement`. The former values `together` and `spread` are accepted as aliases.',
   },
   {
     name: 'spread-after',

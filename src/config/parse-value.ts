@@ -2,7 +2,7 @@
  * Parses a directive's value, returning the same errors as Redis. Errors never quote the input, since it may be a
  * misplaced password.
  */
-import { type Directive, INT_MAX, INT64_MAX, TEXT_LENGTH_MAX } from './directive.ts'
+import { choiceOf, type Directive, INT_MAX, INT64_MAX, TEXT_LENGTH_MAX } from './directive.ts'
 import { formatKeyspaceEvents, parseKeyspaceEvents } from './keyspace-events.ts'
 import { parseMemory } from './memory-units.ts'
 import { accepted, type Parsed, refusal, type Value } from './value.ts'
@@ -34,7 +34,7 @@ function parseByType(directive: Directive, text: string, current: Value | undefi
     case 'bool':
       return parseBoolean(text)
     case 'enum':
-      return parseChoice(directive.values!, text)
+      return parseChoice(directive, text)
     case 'enum-set':
       return parseChoices(directive.values!, text)
     case 'text':
@@ -101,9 +101,10 @@ function invalidChoice(values: readonly string[]): Parsed {
   return refusal(`argument(s) must be one of the following: ${values.join(', ')}`)
 }
 
-function parseChoice(values: readonly string[], text: string): Parsed {
-  const index = values.findIndex((value) => value.toLowerCase() === text.toLowerCase())
-  return index === -1 ? invalidChoice(values) : accepted(values[index]!, index)
+function parseChoice(directive: Directive, text: string): Parsed {
+  const values = directive.values!
+  const choice = choiceOf(directive, text)
+  return choice === undefined ? invalidChoice(values) : accepted(choice, values.indexOf(choice))
 }
 
 /** Parses a set of enum values. The first enum value stands for the empty set. */

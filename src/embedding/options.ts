@@ -19,7 +19,7 @@ interface ValueByType {
 }
 
 type ValueOf<R extends KnownDirective> = R extends { type: 'enum'; values: readonly (infer Word)[] }
-  ? Word
+  ? Word | (R extends { valueAliases: infer Aliases } ? keyof Aliases : never)
   : R['type'] extends keyof ValueByType
     ? ValueByType[R['type']]
     : string | readonly string[]

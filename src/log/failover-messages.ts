@@ -3,7 +3,7 @@
 export const FAILOVER_REFUSALS = {
   notAMember: 'this node is not a member of the mesh: send the request to a data node',
   sharded:
-    'the mesh is sharded (placement spread), so it has no single primary to move: run hypercache placement together first',
+    'the mesh is sharded, so it has no single primary to move: run hypercache placement single-primary first',
   noReplica: 'no other owner is ready to become the primary: see hypercache status',
   inProgress: 'another failover is in progress: try again when it has finished',
   unknown: (name: string) => `${name} is not a member of the mesh: see hypercache status`,

@@ -4,50 +4,51 @@ import { formatDuration, formatList } from './operator-log.ts'
 export interface PlacementFacts {
   /** `auto`, or the placement that an operator has chosen. */
   readonly mode: string
-  readonly phase: 'together' | 'spreading' | 'spread' | 'gathering'
+  readonly phase: 'single-primary' | 'switching-to-sharded' | 'sharded' | 'switching-to-single-primary'
   /** The name of the primary of all keys, or null if there is none. */
   readonly primary: string | null
   /** Data nodes that hold no keys because the mesh is in single-primary mode. */
   readonly standbys: readonly string[]
   /** Time until the automatic switch to sharded mode, or null if none is scheduled. */
-  readonly spreadsInMs: number | null
+  readonly shardingInMs: number | null
   /** Examples of requests that need one primary. */
   readonly requests: readonly string[]
 }
 
 const PHASE_TEXTS = {
-  spread: 'The keys are sharded across all nodes. A transaction or script needs its keys in one slot.',
-  spreading: 'The mesh is switching to sharded mode.',
-  gathering: 'The mesh is switching to single-primary mode.',
+  sharded: 'The keys are sharded across all nodes. A transaction or script needs its keys in one slot.',
+  'switching-to-sharded': 'The mesh is switching to sharded mode.',
+  'switching-to-single-primary': 'The mesh is switching to single-primary mode.',
 }
 
 export function placementText(status: PlacementFacts): { text: string; advice: string } {
-  const { mode, phase, primary, requests, spreadsInMs, standbys } = status
-  if (phase !== 'together') return { text: PHASE_TEXTS[phase], advice: '' }
+  const { mode, phase, primary, requests, shardingInMs, standbys } = status
+  if (phase !== 'single-primary') return { text: PHASE_TEXTS[phase], advice: '' }
   const singlePrimaryText =
     primary === null
       ? 'The mesh is in single-primary mode.'
       : `The mesh is in single-primary mode, and ${primary} is the primary.`
   if (standbys.length === 0) return { text: singlePrimaryText, advice: '' }
   const text = `${singlePrimaryText} ${formatList(standbys)} ${standbys.length === 1 ? 'stands' : 'stand'} by`
-  if (mode === 'together')
+  if (mode === 'single-primary')
     return {
-      text: `${text}, because the placement is set to together.`,
-      advice: 'To use their memory, run hypercache placement spread.',
+      text: `${text}, because the placement is set to single-primary.`,
+      advice: 'To use their memory, run hypercache placement sharded.',
     }
-  if (mode === 'spread')
+  if (mode === 'sharded')
     return { text: `${text} until all members respond. Then the mesh switches to sharded mode.`, advice: '' }
   if (requests.length > 0)
     return {
       text: `${text}, because clients send requests that need a single primary: ${requests.join('; ')}.`,
       advice:
-        'To keep this mode after a restart of all nodes, set the directive placement together. To scale out, give the keys of ' +
-        'each such request a common {tag} or a key-groups rule, and run hypercache placement spread --force.',
+        'To keep this mode after a restart of all nodes, set the directive placement single-primary. To scale out, give the keys of ' +
+        'each such request a common {tag} or a key-groups rule, and run hypercache placement sharded --force.',
     }
-  const when = spreadsInMs === null ? 'some time after its first write' : `in ${formatDuration(spreadsInMs)}`
+  const when =
+    shardingInMs === null ? 'some time after its first write' : `in ${formatDuration(shardingInMs)}`
   return {
     text: `${text}. The mesh will shard its keys across all nodes ${when}, unless a request needs a single primary.`,
-    advice: 'To decide now, run hypercache placement spread, or hypercache placement together.',
+    advice: 'To decide now, run hypercache placement sharded, or hypercache placement single-primary.',
   }
 }
 

@@ -5,6 +5,7 @@
  * on this node's local view of its peers. The placement is either single-primary or sharded, and its epoch advances
  * with each switch between the two.
  */
+
 import {
   type Address,
   type GossipEvent,
@@ -17,6 +18,7 @@ import {
 } from '../../gossip/index.ts'
 import type { OnError } from '../assertion.ts'
 import { differingDirectives } from '../config/index.ts'
+import { type PlacementMode, parsePlacementMode } from '../config/placement-mode.ts'
 import type { Epoch } from '../placement/epoch.ts'
 import { phaseOf } from '../placement/epoch.ts'
 import { Placement } from '../placement/placement.ts'
@@ -28,7 +30,6 @@ import { Decommission, type DecommissionPorts } from '../replication/rebalance/d
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
 import { hostOf, portOf } from '../session/announced-address.ts'
 import type { DiskStatus } from '../session/disk.ts'
-import { PLACEMENT_MODES, type PlacementMode } from '../session/mesh-interface.ts'
 import type { Session } from '../session/session.ts'
 import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { Pool } from '../transport/pool.ts'
@@ -100,7 +101,7 @@ const [FACTOR, TARGET_FACTOR] = ['replication-factor', 'wanted-replication-facto
 /** Mesh-wide settings: the requested placement mode, and the mode at bootstrap. */
 export const [MODE, BOOTSTRAP_MODE] = ['placement', 'founding-placement']
 export const RING_SIZE = 'ring-size'
-/** The placement epoch in which a mesh with `placement auto` returns to `together`. */
+/** The placement epoch in which a mesh with `placement auto` returns to `single-primary`. */
 export const CONSOLIDATION_EPOCH = 'gathering-epoch'
 
 /** Shared by all nodes of one process. */
@@ -222,19 +223,19 @@ export class MeshMembers {
 
   get placementMode(): PlacementMode {
     const modeName = this.#edgeMemberList?.placementMode ?? this.setting(MODE)
-    return PLACEMENT_MODES.find((mode) => mode === modeName) ?? this.#settings.placement
+    return parsePlacementMode(modeName) ?? this.#settings.placement
   }
 
-  /** The placement mode, or `together` while a mesh in `auto` mode is returning to single-primary mode. */
+  /** The placement mode, or `single-primary` while a mesh in `auto` mode is returning to single-primary mode. */
   get targetPlacement(): PlacementMode {
     const mode = this.placementMode
     const { number } = this.#deps.epoch()
-    return mode === 'auto' && this.setting(CONSOLIDATION_EPOCH) === String(number) ? 'together' : mode
+    return mode === 'auto' && this.setting(CONSOLIDATION_EPOCH) === String(number) ? 'single-primary' : mode
   }
 
   /** True if all slots have the same owners. When returning to single-primary mode, this holds before the epoch changes. */
   get #hasUniformOwners(): boolean {
-    return phaseOf(this.#deps.epoch()) !== 'spread' || this.targetPlacement === 'together'
+    return phaseOf(this.#deps.epoch()) !== 'sharded' || this.targetPlacement === 'single-primary'
   }
 
   /** The nodes that would own the slots in single-primary mode. */

@@ -2,7 +2,12 @@
  * The placement epoch tracks a mesh's switches between single-primary and sharded mode (placement-switch.ts). Its
  * number increases monotonically and cycles through the four phases.
  */
-export const PHASES = ['together', 'spreading', 'spread', 'gathering'] as const
+export const PHASES = [
+  'single-primary',
+  'switching-to-sharded',
+  'sharded',
+  'switching-to-single-primary',
+] as const
 
 export type Phase = (typeof PHASES)[number]
 
@@ -13,7 +18,7 @@ export interface Epoch {
 }
 
 export const FIRST_EPOCH: Epoch = { number: 0, term: 0 }
-export const FIRST_SHARDED_EPOCH: Epoch = { number: PHASES.indexOf('spread'), term: 0 }
+export const FIRST_SHARDED_EPOCH: Epoch = { number: PHASES.indexOf('sharded'), term: 0 }
 
 export function phaseOf({ number }: Epoch): Phase {
   return PHASES[number % PHASES.length]!
@@ -26,7 +31,7 @@ export function isSealed({ number }: Epoch): boolean {
 
 /** True if all slots share one tail. During a switch, the preceding mode still applies. */
 export function hasAllSlotsTail({ number }: Epoch): boolean {
-  return number % PHASES.length < PHASES.indexOf('spread')
+  return number % PHASES.length < PHASES.indexOf('sharded')
 }
 
 export function switchCountOf({ number }: Epoch): number {

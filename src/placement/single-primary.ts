@@ -1,5 +1,5 @@
 /**
- * Computes the placement for single-primary mode (`placement together`), where every slot has the same owners in the
+ * Computes the placement for single-primary mode (`placement single-primary`), where every slot has the same owners in the
  * same order.
  *
  * Changing an owner moves all data, so the oldest members are the owners: a node that joins or rejoins neither replaces

@@ -177,7 +177,7 @@ function addManagementCommands(add: AddCommand): void {
   overHttp(add('dissolve', 'Make one of two meshes drop its keys and join the other')).argument('<MESH>')
   overHttp(add('replication-factor', 'Change the number of copies of each key')).argument('<NUMBER>')
   overHttp(add('placement', 'Show or change the placement mode'))
-    .argument('[MODE]', 'auto, together (single primary) or spread (sharded)')
+    .argument('[MODE]', 'auto, single-primary or sharded')
     .option('--force', 'Switch to sharded mode even if clients have sent requests that need a single primary')
 }
 

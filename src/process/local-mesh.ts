@@ -55,7 +55,7 @@ export interface PlannedNode {
   /** Undefined with `--http no`. */
   readonly httpUrl: string | undefined
   readonly argv: readonly string[]
-  /** How many primaries the node sees once the mesh has formed: one, or all nodes in sharded mode (`placement spread`). */
+  /** How many primaries the node sees once the mesh has formed: one, or all nodes in sharded mode (`placement sharded`). */
   readonly primaryCount: number
 }
 
@@ -85,7 +85,7 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
     shared.push('--maxmemory', share)
     if (config.source('memory-cap') === 'default') shared.push('--memory-cap', share)
   }
-  const primaryCount = config.text('placement') === 'spread' ? count : 1
+  const primaryCount = config.text('placement') === 'sharded' ? count : 1
   const socketPath = fromLatin1(config.text('unixsocket'))
   const nodes = buses.map((bus, i): PlannedNode => {
     const name = `${config.text('id') || 'node'}-${i + 1}`

@@ -2,6 +2,7 @@
  * The interface through which commands query and control the mesh (`node.mesh`). On a standalone node it describes a
  * one-node mesh, so the CLUSTER and MESH commands need no special case.
  */
+import type { PlacementMode } from '../config/placement-mode.ts'
 import type { PlacementFacts } from '../log/placement-messages.ts'
 import type { Faults } from '../transport/fault-injection.ts'
 import type { Session } from './session.ts'
@@ -185,10 +186,6 @@ export interface FailoverRequest {
 }
 
 export type FailoverResult = { readonly primaryId: string } | { readonly refusal: string }
-
-export const PLACEMENT_MODES = ['auto', 'together', 'spread'] as const
-
-export type PlacementMode = (typeof PLACEMENT_MODES)[number]
 
 export interface PlacementStatus extends PlacementFacts {
   readonly mode: PlacementMode

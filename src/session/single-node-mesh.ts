@@ -1,6 +1,6 @@
 /**
  * Implements `MeshInterface` for a standalone node: one member that owns every slot. Values are read from the
- * configuration on each call. The placement is always `together`, and its hash never changes.
+ * configuration on each call. The placement is always `single-primary`, and its hash never changes.
  */
 import { specificHost } from '../config/bind.ts'
 import type { Config } from '../config/index.ts'
@@ -71,8 +71,8 @@ export class SingleNodeMesh implements MeshInterface {
   }
 
   placement(): PlacementStatus {
-    const none = { standbys: NOTHING, spreadsInMs: null, requests: NOTHING, lastRequestAtMs: 0 }
-    return { mode: 'together', phase: 'together', primary: this.#name, ...none }
+    const none = { standbys: NOTHING, shardingInMs: null, requests: NOTHING, lastRequestAtMs: 0 }
+    return { mode: 'single-primary', phase: 'single-primary', primary: this.#name, ...none }
   }
 
   nodes(): readonly MeshNode[] {

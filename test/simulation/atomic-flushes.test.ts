@@ -30,7 +30,7 @@ function unitOf(key: string, isScript: boolean): (string | string[])[] {
   return isScript ? [['EVAL', SCRIPT, '2', key, '{a}']] : ['MULTI', `SET ${key} 1`, 'INCR {a}', 'EXEC']
 }
 
-for (const placement of ['together', 'spread'])
+for (const placement of ['single-primary', 'sharded'])
   for (const offsetMs of [0, 700])
     test(`a flush splits no transaction or script: ${placement}, skew of ${offsetMs} ms`, () => {
       const { at, mesh } = setUp(placement, offsetMs)
@@ -52,7 +52,7 @@ for (const placement of ['together', 'spread'])
     })
 
 test('requests resume if the coordinator of a flush freezes', () => {
-  const { at, mesh } = setUp('together')
+  const { at, mesh } = setUp('single-primary')
   const primary = mesh.up.findIndex(({ mesh }) => mesh.roles.primaryId(0) === mesh.settings.id)
   const coordinator = (primary + 1) % 3
   const { pool } = mesh.nodes[coordinator]!.mesh
@@ -92,7 +92,7 @@ for (const hasUnsyncedWrite of [false, true])
   })
 
 test('a coordinator that has just been isolated flushes nothing', () => {
-  const { at, mesh } = setUp('together')
+  const { at, mesh } = setUp('single-primary')
   const client = at(0)
   client.call('SET a 1')
   mesh.isolate(mesh.addresses[0]!, true)
@@ -103,7 +103,7 @@ test('a coordinator that has just been isolated flushes nothing', () => {
 })
 
 test('back-to-back flushes do not starve other requests', () => {
-  const { at, mesh } = setUp('together')
+  const { at, mesh } = setUp('single-primary')
   const primary = mesh.up.findIndex(({ mesh }) => mesh.roles.primaryId(0) === mesh.settings.id)
   const client = at(primary)
   const flushers = Array.from({ length: 20 }, () => at(primary + 1))

@@ -40,7 +40,7 @@ class Scenario {
     t.after(() => Object.assign(Verbs.prototype, { handlerOf }))
     this.bank = new Bank({ isSinglePrimary: isSinglePrimary, hasSmallFrames: true })
     this.accounts = this.bank.branches[1]!
-    const directivesOf = () => ({ ...this.bank.directives, placement: isSinglePrimary ? 'auto' : 'spread' })
+    const directivesOf = () => ({ ...this.bank.directives, placement: isSinglePrimary ? 'auto' : 'sharded' })
     this.mesh = new DataMesh({
       seed: 1,
       size: 3,
@@ -119,8 +119,8 @@ function transferWhileCutOff(scenario: Scenario): string | undefined {
   return scenario.failOver(primary)
 }
 
-for (const placement of ['spread', 'together']) {
-  const isSinglePrimary = placement === 'together'
+for (const placement of ['sharded', 'single-primary']) {
+  const isSinglePrimary = placement === 'single-primary'
 
   test(`no owner exposes a partial transfer, at whichever frame the primary's links are cut: ${placement}`, (t) => {
     const scenario = new Scenario(t, isSinglePrimary)
@@ -322,9 +322,9 @@ function importLateTail(scenario: Scenario): { old: DataNode; claimant: DataNode
   return { old, claimant, importer }
 }
 
-for (const placement of ['spread', 'together']) {
+for (const placement of ['sharded', 'single-primary']) {
   test(`a tail that arrives after a claim loses no committed value, even if the claimant dies: ${placement}`, (t) => {
-    const scenario = new Scenario(t, placement === 'together')
+    const scenario = new Scenario(t, placement === 'single-primary')
     const { accounts, mesh } = scenario
     const { claimant, importer } = importLateTail(scenario)
     // The importer learns of the new term, and can fetch nothing before the claimant dies.

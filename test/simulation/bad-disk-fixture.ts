@@ -84,7 +84,7 @@ export function testOneBadDisk(fault: DiskFault, role: string, appendfsync: stri
     fixture.impair(fault, victim)
     const { world } = fixture.mesh
     const untilMs = world.nowMs + WAIT_MS_MAX
-    if (role === 'replica' && placement === 'together') fixture.assertServes(healthy, 3500)
+    if (role === 'replica' && placement === 'single-primary') fixture.assertServes(healthy, 3500)
     else fixture.load(healthy, 3500)
     assert.ok(world.nowMs < untilMs, 'a client waited too long')
 

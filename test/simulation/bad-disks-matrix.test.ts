@@ -6,8 +6,8 @@ import { testOneBadDisk } from './bad-disk-fixture.ts'
 
 for (const fault of DISK_FAULTS)
   for (const appendfsync of ['always', 'everysec']) {
-    testOneBadDisk(fault, 'primary', appendfsync, 'together')
-    testOneBadDisk(fault, 'replica', appendfsync, 'together')
+    testOneBadDisk(fault, 'primary', appendfsync, 'single-primary')
+    testOneBadDisk(fault, 'replica', appendfsync, 'single-primary')
     // In sharded mode every node has both roles.
-    testOneBadDisk(fault, 'primary', appendfsync, 'spread')
+    testOneBadDisk(fault, 'primary', appendfsync, 'sharded')
   }

@@ -11,8 +11,8 @@ import { runUntil, runUntilStable } from './data-helpers.ts'
 import type { DiskFixtureOptions } from './disk-fixture.ts'
 import { status } from './operator.ts'
 
-testOneBadDisk('very slow', 'primary', 'everysec', 'spread')
-testOneBadDisk('full', 'replica', 'always', 'together')
+testOneBadDisk('very slow', 'primary', 'everysec', 'sharded')
+testOneBadDisk('full', 'replica', 'always', 'single-primary')
 
 /** A new mesh runs anti-entropy, whose frames wait for the disk and so block their links. */
 const NO_REPAIR = { repair: 'no' }
@@ -187,7 +187,7 @@ test('a slow node returns when a quorum needs it', () => {
 
 for (const event of ['fails', 'is drained'])
   test(`a nearly full node provides its copy to a standby when an owner ${event}`, () => {
-    const fixture = new BadDiskFixture({ size: 4, directives: { placement: 'together' } })
+    const fixture = new BadDiskFixture({ size: 4, directives: { placement: 'single-primary' } })
     const { mesh, primary } = fixture
     const [victim, other] = fixture.replicas.filter((number) => mesh.nodes[number]!.mesh.roles.ownsAll)
     fixture.diskOf(victim!).limits.marginBytes = Number.POSITIVE_INFINITY
@@ -204,7 +204,7 @@ for (const event of ['fails', 'is drained'])
   })
 
 test('with two bad disks in a sharded mesh, the slots with two healthy owners are served', () => {
-  const fixture = new BadDiskFixture({ size: 5, directives: { placement: 'spread' } })
+  const fixture = new BadDiskFixture({ size: 5, directives: { placement: 'sharded' } })
   const badIds = [0, 1].map((number) => fixture.mesh.nodes[number]!.mesh.settings.id)
   const keys = Array.from({ length: 24 }, (_, at) => `k${at}`).filter((key) => {
     const owners = fixture.mesh.nodes[2]!.mesh.roles.ownersOf(slotOf(Buffer.from(key), 0, key.length))

@@ -6,7 +6,16 @@ import { Args } from '../../resp/index.ts'
 import { AssertionFailure } from '../../src/assertion.ts'
 import type { Call } from '../../src/commands/call.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { keyAt, repeat, replyOf, runUntil, runUntilStable, SPREAD, send, threeNodes } from './data-helpers.ts'
+import {
+  keyAt,
+  repeat,
+  replyOf,
+  runUntil,
+  runUntilStable,
+  SHARDED,
+  send,
+  threeNodes,
+} from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 
 /** Until the test ends, the command calls `run` first. All nodes of a process share their commands. */
@@ -32,7 +41,7 @@ function reportsOf(mesh: DataMesh): unknown[] {
 }
 
 test('an exception in a forwarded command or in the scratch store fails only that request', (t) => {
-  const mesh = threeNodes(SPREAD)
+  const mesh = threeNodes(SHARDED)
   const reports = reportsOf(mesh)
   const [key, other] = [keyAt(mesh, 1), keyAt(mesh, 2)]
   for (const name of ['STRLEN', 'SUNION', 'SUNIONSTORE']) before(t, mesh, name, runOutOfMemory)
@@ -51,7 +60,7 @@ test('an exception in a forwarded command or in the scratch store fails only tha
 })
 
 test('an exception after waiting for a slot, a pause or an element fails only that request', (t) => {
-  const mesh = threeNodes(SPREAD)
+  const mesh = threeNodes(SHARDED)
   const reports = reportsOf(mesh)
   const key = keyAt(mesh, 1)
   const primary = mesh.nodes[1]!
@@ -76,7 +85,7 @@ test('an exception after waiting for a slot, a pause or an element fails only th
 })
 
 test('a failed assertion in a forwarded command still stops the node', (t) => {
-  const mesh = threeNodes(SPREAD)
+  const mesh = threeNodes(SHARDED)
   const reports = reportsOf(mesh)
   const failure = new AssertionFailure('A test says so.')
   before(t, mesh, 'INCR', () => {
@@ -126,7 +135,7 @@ for (const request of ['EVAL_RO return(1) 1 k', 'SORT_RO k', 'SUNION k {k}2'])
   })
 
 test('a read that has failed over gets no large reply, even as part of a split request', (t) => {
-  const mesh = threeNodes(SPREAD)
+  const mesh = threeNodes(SHARDED)
   send(mesh, 0, 'SETRANGE k 1000000 v')
   const other = [0, 1, 2].map((number) => keyAt(mesh, number)).join(' ')
   assert.deepEqual(sendPoisonRequest(t, mesh, `MGET ${other}${' k'.repeat(140)}`, 1), ['-TIMEOUT', 1])

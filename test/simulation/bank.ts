@@ -50,7 +50,7 @@ export function runBank(options: RunOptions): RunReport {
   const kinds = pick(FAULT_MIXES, () => rng.random())
   const placement = options.placement ?? drawPlacement(options.seed)
   const bank = new Bank({
-    isSinglePrimary: placement !== 'spread',
+    isSinglePrimary: placement !== 'sharded',
     hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE),
   })
   return runData({ ...(kinds && { kinds }), ...options, placement }, bank)
@@ -65,8 +65,8 @@ export function runSwitchingBank(options: RunOptions): RunReport {
     hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE),
   })
   // The first requests open accounts in several slots.
-  if (options.placement === 'spread')
-    throw new Error('The switches simulation cannot begin with --placement spread')
+  if (options.placement === 'sharded')
+    throw new Error('The switches simulation cannot begin with --placement sharded')
   return runData({ kinds, ...options, placement: options.placement ?? drawPlacement(options.seed, 1) }, bank)
 }
 
@@ -124,7 +124,7 @@ export class Bank implements Workload {
   onFaultsHealed(mesh: DataMesh): void {
     if (!this.#options.switches) return
     for (const { placementController: placing } of mesh.up.map((node) => node.mesh))
-      if (placing.status.mode !== 'together') placing.setMode('together')
+      if (placing.status.mode !== 'single-primary') placing.setMode('single-primary')
     mesh.world.at(mesh.world.nowMs + 200, () => this.onFaultsHealed(mesh))
   }
 

@@ -13,7 +13,7 @@ import { PermanentFaults } from './permanent-faults.ts'
 function setUp(placement: string, coordinator: 'first replica' | 'second replica' | 'edge node') {
   const scenario = createClientFixture(() => ({ placement }))
   const { mesh } = scenario
-  const primary = placement === 'spread' ? 0 : scenario.primary
+  const primary = placement === 'sharded' ? 0 : scenario.primary
   const edges = new EdgeNodes(mesh, coordinator === 'edge node' ? 1 : 0)
   runUntil(mesh, 'the edge nodes are ready', () => edges.areStable)
   const node = edges.nodes[0] ?? mesh.nodes[(primary + (coordinator === 'first replica' ? 1 : 2)) % 3]!
@@ -37,7 +37,7 @@ function setUp(placement: string, coordinator: 'first replica' | 'second replica
   }
 }
 
-for (const placement of ['auto', 'spread']) {
+for (const placement of ['auto', 'sharded']) {
   for (const coordinator of ['first replica', 'second replica', 'edge node'] as const) {
     const configuration = `${placement}, at the ${coordinator}`
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { encodeRequest } from '../support/reply.ts'
 import { connect, createClientFixture, type Directives } from './client-fixture.ts'
-import { runUntil, SPREAD } from './data-helpers.ts'
+import { runUntil, SHARDED } from './data-helpers.ts'
 import type { DataNode } from './data-node.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
@@ -79,7 +79,7 @@ test('edge nodes, standbys and replicas cache all data types, and every kind of 
 })
 
 test('in sharded mode, an MGET across primaries is cached, and clients read their own writes and flushes', () => {
-  const { edge, mesh, readerAt, writer } = createScenario(SPREAD)
+  const { edge, mesh, readerAt, writer } = createScenario(SHARDED)
   const keys = Array.from({ length: 12 }, (_, at) => `key:${at}`)
   const mget = `MGET ${keys.join(' ')}`
   for (const write of [...keys.map((key) => `SET ${key} ${key} EX 100`), 'FLUSHALL']) {
@@ -97,7 +97,7 @@ test('in sharded mode, an MGET across primaries is cached, and clients read thei
 })
 
 test('in sharded mode, a READONLY client still reads an MGET from the local copy', () => {
-  const { mesh, readerAt, writer } = createScenario(SPREAD)
+  const { mesh, readerAt, writer } = createScenario(SHARDED)
   const node = mesh.nodes[0]!
   const reader = readerAt(node)
   const mget = 'MGET a b c d'

@@ -128,7 +128,7 @@ test('a mesh started in 1970 or 2200 works before and after its clocks are corre
 })
 
 test('a replica whose clock is a year ahead removes no key and no field', () => {
-  for (const placement of ['auto', 'spread']) {
+  for (const placement of ['auto', 'sharded']) {
     const mesh = meshOf({ placement, ...DISK })
     const [primary, replica, other] = ownersOf(mesh, '{a}')
     assert.equal(send(mesh, primary, 'SET {a}key v EX 3600'), 'OK')

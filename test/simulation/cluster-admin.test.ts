@@ -7,7 +7,7 @@ import test from 'node:test'
 import { splitAddress } from '../../gossip/index.ts'
 import { INVITATIONS_MAX } from '../../gossip/invitations.ts'
 import { connect, createClientFixture } from './client-fixture.ts'
-import { repeat, replyOf, runUntil, runUntilStable, SPREAD, send } from './data-helpers.ts'
+import { repeat, replyOf, runUntil, runUntilStable, SHARDED, send } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { DiskFixture } from './disk-fixture.ts'
 import { post, status } from './operator.ts'
@@ -85,7 +85,7 @@ for (const command of ['RESET', 'FORGET'])
   })
 
 test('RESET hands over the only copy of a key, and the last node with keys refuses it', () => {
-  const { mesh } = createClientFixture(() => SPREAD, 2, 1)
+  const { mesh } = createClientFixture(() => SHARDED, 2, 1)
   for (let i = 0; i < 20; i++) send(mesh, 0, `SET k${i} v`)
   assert.equal(call(mesh, 0, 'CLUSTER RESET HARD'), '+OK')
   assert.equal(send(mesh, 1, 'DBSIZE'), '20')
@@ -299,9 +299,9 @@ test('FAILOVER gives up after its TIMEOUT if the replica is behind, and is visib
 })
 
 test('standbys and sharded meshes refuse a failover with the reason', () => {
-  const together = createClientFixture(() => ({}), 2, 1)
-  assert.match(call(together.mesh, together.replica, 'CLUSTER FAILOVER'), /^-ERR .*standby/)
-  const { mesh } = createClientFixture(() => SPREAD, 2)
+  const singlePrimary = createClientFixture(() => ({}), 2, 1)
+  assert.match(call(singlePrimary.mesh, singlePrimary.replica, 'CLUSTER FAILOVER'), /^-ERR .*standby/)
+  const { mesh } = createClientFixture(() => SHARDED, 2)
   for (const request of ['CLUSTER FAILOVER', 'FAILOVER', 'SENTINEL FAILOVER mymaster'])
     assert.match(call(mesh, 0, request), /^-.*sharded/)
 })

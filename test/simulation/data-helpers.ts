@@ -13,7 +13,7 @@ const LIMIT_MS = 120_000
 const STEP_MS = 100
 
 /** For tests that need several primaries, or slots that move when a node joins. */
-export const SPREAD = { placement: 'spread' }
+export const SHARDED = { placement: 'sharded' }
 
 export function runUntil(mesh: DataMesh, what: string, condition: () => boolean, everyMs = STEP_MS): void {
   if (!mesh.world.runUntil(condition, LIMIT_MS, everyMs))
@@ -62,7 +62,7 @@ export function isPrimary(mesh: DataMesh, number: number, key: string): boolean 
 /** A key whose primary is this node. */
 export function keyAt(mesh: DataMesh, number: number): string {
   const isReplicaOfAll = mesh.nodes[number]!.mesh.roles.isSinglePrimary && !isPrimary(mesh, number, 'k0')
-  assert.ok(!isReplicaOfAll, `node ${number} is the primary of no key: this test needs placement spread`)
+  assert.ok(!isReplicaOfAll, `node ${number} is the primary of no key: this test needs placement sharded`)
   for (let i = 0; ; i++) if (isPrimary(mesh, number, `k${i}`)) return `k${i}`
 }
 

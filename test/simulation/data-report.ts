@@ -43,7 +43,7 @@ export function runToJson(run: RunReport): string {
 
 export interface Summary {
   readonly runs: number
-  readonly spreadRuns: number
+  readonly shardedRuns: number
   readonly persistentRuns: number
   readonly failedSeeds: readonly number[]
   readonly operations: number
@@ -60,7 +60,7 @@ export function summaryOf(runs: readonly RunReport[], elapsedMs: number): Summar
   const operations = sum((run) => run.operations)
   return {
     runs: runs.length,
-    spreadRuns: runs.filter(({ placement }) => placement === 'spread').length,
+    shardedRuns: runs.filter(({ placement }) => placement === 'sharded').length,
     persistentRuns: runs.filter(({ isPersistent }) => isPersistent).length,
     failedSeeds: runs.filter(({ violations }) => violations.length > 0).map(({ seed }) => seed),
     operations,
@@ -80,7 +80,7 @@ export function mergedSummary(parts: readonly Summary[]): Summary {
   const [runs, operations] = [sum((part) => part.runs), sum((part) => part.operations)]
   return {
     runs,
-    spreadRuns: sum(({ spreadRuns }) => spreadRuns),
+    shardedRuns: sum(({ shardedRuns }) => shardedRuns),
     persistentRuns: sum(({ persistentRuns }) => persistentRuns),
     failedSeeds: parts.flatMap(({ failedSeeds }) => failedSeeds).sort((a, b) => a - b),
     operations,
@@ -95,10 +95,10 @@ export function mergedSummary(parts: readonly Summary[]): Summary {
 
 /** Formats a summary as one human-readable line. */
 export function formatSummary(summary: Summary, first: number): string {
-  const { failedSeeds, failedShare, openShare, operations, persistentRuns, runs, spreadRuns } = summary
+  const { failedSeeds, failedShare, openShare, operations, persistentRuns, runs, shardedRuns } = summary
   const outcome = failedSeeds.length === 0 ? 'no violations' : `FAILED: ${failedSeeds.join(' ')}`
   const shares = `${(failedShare * 100).toFixed(1)} % refused, ${(openShare * 100).toFixed(1)} % in doubt`
-  const configurations = `${runs - spreadRuns} together, ${spreadRuns} spread; ${persistentRuns} with persistence`
+  const configurations = `${runs - shardedRuns} single-primary, ${shardedRuns} sharded; ${persistentRuns} with persistence`
   return `seeds ${first} to ${first + runs - 1} (${configurations}): ${operations} operations, ${shares}; ${outcome}`
 }
 

@@ -11,7 +11,7 @@ import {
   ownerCountAt,
   runUntil,
   runUntilStable,
-  SPREAD,
+  SHARDED,
   send,
   threeNodes,
 } from './data-helpers.ts'
@@ -57,7 +57,7 @@ function assertGone(mesh: DataMesh, number: number, key: string): void {
 }
 
 test('a frozen node that returns after tombstones are purged resurrects no deleted key and keeps the live ones', () => {
-  const mesh = threeNodes({ ...SPREAD, ...SHORT_RETENTION })
+  const mesh = threeNodes({ ...SHARDED, ...SHORT_RETENTION })
   const key = keyAt(mesh, 2)
   setOld(mesh, key, `{${key}}kept`)
   mesh.world.pause(mesh.addresses[2]!)
@@ -74,7 +74,7 @@ test('a frozen node that returns after tombstones are purged resurrects no delet
 for (const [state, directives] of Object.entries({ removed: {}, 'still a member': LONG_EVICT_TIMEOUT })) {
   test(`tombstones dropped at the limit resurrect no key from an owner that is ${state}`, () => {
     // Anti-entropy would find the key as well, but mostly too late.
-    const mesh = threeNodes({ ...SPREAD, ...directives, repair: 'no' })
+    const mesh = threeNodes({ ...SHARDED, ...directives, repair: 'no' })
     const key = keyAt(mesh, 2)
     setOld(mesh, key)
     mesh.world.partition([mesh.addresses[2]!])
@@ -118,7 +118,7 @@ test('a replica that missed a committed write does not treat it as deleted, whic
 })
 
 test('a value overwritten by one that expired is not resurrected, even if every other node has restarted since', () => {
-  const mesh = threeNodes(SPREAD)
+  const mesh = threeNodes(SHARDED)
   const key = keyAt(mesh, 2)
   setOld(mesh, key)
   mesh.world.partition([mesh.addresses[2]!])
@@ -147,7 +147,7 @@ test('a value overwritten by one that expired is not resurrected, even if every 
 
 test('a returning node hands off no deleted or expired key with the slots it no longer owns', () => {
   const shape = { seed: 1, size: 4, replicationFactor: 3, areDatagramsBlocked: false }
-  const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...SPREAD, ...SHORT_RETENTION }) })
+  const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...SHARDED, ...SHORT_RETENTION }) })
   runUntilStable(mesh)
   const away = mesh.nodes[3]!
   const isOwned = (key: string): boolean => away.mesh.roles.owns(slotOf(Buffer.from(key), 0, key.length))

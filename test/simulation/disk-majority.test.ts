@@ -62,7 +62,7 @@ function assertWaits(scenario: DiskFixture): void {
   assert.equal(scenario.at(0).call('GET a'), '"new"')
 }
 
-for (const placement of ['together', 'spread']) {
+for (const placement of ['single-primary', 'sharded']) {
   test(`two of three disks resume with the keys, flushes, users and settings that only one has (${placement})`, () => {
     const scenario = createScenario({ placement })
     scenario.at(0).call('SET flushed 1')
@@ -272,7 +272,7 @@ test('a truncated log is reported, and counts again once its node has caught up'
 })
 
 test('new owners that lost power before they stored the membership count as intact', () => {
-  const scenario = createScenario({ placement: 'spread' })
+  const scenario = createScenario({ placement: 'sharded' })
   const { mesh } = scenario
   const added = [mesh.addNode(), mesh.addNode()]
   runUntil(mesh, 'the disks are loaded', () => added.every((number) => !scenario.diskOf(number).isLoading), 1)

@@ -137,7 +137,7 @@ const SCENARIOS: Readonly<Record<keyof typeof DISK_RULES, Scenario>> = {
   },
 
   'members-are-synced-first'(createScenario) {
-    const scenario = createScenario({ size: 1, directives: { placement: 'spread' } })
+    const scenario = createScenario({ size: 1, directives: { placement: 'sharded' } })
     const { mesh } = scenario
     const disk = mesh.disks[0]!
     scenario.call('SET a 1')
@@ -191,7 +191,7 @@ const SCENARIOS: Readonly<Record<keyof typeof DISK_RULES, Scenario>> = {
   },
 
   'all-holders-are-heard'(createScenario) {
-    const scenario = createScenario({ size: 1, directives: { placement: 'spread' } })
+    const scenario = createScenario({ size: 1, directives: { placement: 'sharded' } })
     const { mesh } = scenario
     const keys = Array.from({ length: 50 }, (_, at) => `k${at}`)
     scenario.call(...keys.map((key) => `SET ${key} 1`))

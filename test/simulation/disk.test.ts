@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DiskFailure } from '../../src/disk/data-directory.ts'
+import { parseJson } from '../../src/disk/json-validation.ts'
 import { MANIFEST_NAMES } from '../../src/disk/manifest.ts'
 import { hashBytes } from '../../src/store/xxhash.ts'
 import { withFlippedBit } from '../support/simulated-disk.ts'
@@ -59,10 +60,10 @@ for (const size of [1, 3])
 
 test('a sharded mesh restarts in sharded mode', () => {
   const scenario = new DiskFixture()
-  assert.deepEqual(scenario.call('SET a 1', 'MESH PLACEMENT spread').filter(isError), [])
+  assert.deepEqual(scenario.call('SET a 1', 'MESH PLACEMENT sharded').filter(isError), [])
   runUntil(
     scenario.mesh,
-    'the mesh is spread',
+    'the mesh is sharded',
     () => scenario.mesh.isStable && !scenario.mesh.up[0]!.mesh.roles.isSinglePrimary,
   )
   scenario.restart()
@@ -438,4 +439,40 @@ test('startup upgrades a format 1 directory, so that 0.1.0 refuses it instead of
   runUntilStable(scenario.mesh)
   assert.deepEqual(scenario.call('GET a'), ['"1"'])
   for (const name of MANIFEST_NAMES) assert.match(String(disk.image.get(name)), /^hypercache 3 /)
+})
+
+for (const [placement, storedName] of [
+  ['single-primary', 'together'],
+  ['sharded', 'spread'],
+] as const)
+  test(`a format 2 directory with placement ${storedName} loads as ${placement}`, () => {
+    const directives: Record<string, string> = { placement }
+    const scenario = new DiskFixture({ directives })
+    scenario.call('SET a 1')
+    scenario.runFor(2000)
+    scenario.losePower()
+    for (const disk of scenario.mesh.disks)
+      for (const name of MANIFEST_NAMES) {
+        const json = String(disk.image.get(name))
+          .split('\n')[1]!
+          .replace(/"roll":.*/, (roster) => roster.replaceAll('"generation"', '"birth"'))
+          .replaceAll(`"${placement}"`, `"${storedName}"`)
+        assert.match(json, new RegExp(`"birth".*"${storedName}"`))
+        const manifest = `hypercache 2 ${hashBytes(Buffer.from(json), 2)}\n${json}\n`
+        disk.image = new Map(disk.image).set(name, Buffer.from(manifest))
+      }
+    directives.placement = 'auto'
+    scenario.start()
+    runUntilStable(scenario.mesh)
+    assert.deepEqual(scenario.call('GET a'), ['"1"'])
+    const { mode, phase } = scenario.mesh.up[0]!.mesh.placementController.status
+    assert.deepEqual([mode, phase], [placement, placement])
+  })
+
+test('format 2 field names are translated at any depth, and values are left alone', () => {
+  assert.deepEqual(parseJson('{"births":[1],"checkpoint":null,"entries":[{"birth":2,"id":"birth"}]}'), {
+    generations: [1],
+    checkpoint: null,
+    entries: [{ generation: 2, id: 'birth' }],
+  })
 })

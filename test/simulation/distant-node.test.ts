@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { isPrimary, runUntil, runUntilStable, SPREAD, send, threeNodes } from './data-helpers.ts'
+import { isPrimary, runUntil, runUntilStable, SHARDED, send, threeNodes } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { failOver, moveReasons, primaryOf } from './failover-helpers.ts'
 import { PermanentFaults } from './permanent-faults.ts'
@@ -17,7 +17,7 @@ function createMesh(areDatagramsBlocked = true): DataMesh {
     size: 3,
     replicationFactor: 3,
     areDatagramsBlocked,
-    directivesOf: () => ({ placement: 'together', 'failover-timeout': '2000', 'scrub-interval': '0' }),
+    directivesOf: () => ({ placement: 'single-primary', 'failover-timeout': '2000', 'scrub-interval': '0' }),
   })
   runUntilStable(mesh)
   // Gossip takes a few probes to change over to TCP.
@@ -39,14 +39,14 @@ function readFor(mesh: DataMesh, at: number, durationMs: number): string[] {
 test('a primary that is too distant to finish its switch to sharded mode is replaced', () => {
   const mesh = createMesh()
   new PermanentFaults(mesh).delay(0, 800)
-  mesh.nodes[0]!.mesh.membership.generation.agreement.set('placement', 'spread')
+  mesh.nodes[0]!.mesh.membership.generation.agreement.set('placement', 'sharded')
   runUntil(mesh, 'the mesh is sharded', () => mesh.up.every((node) => !node.mesh.roles.isSinglePrimary))
   assert.deepEqual(moveReasons(mesh), ['stalled'])
   runUntil(mesh, 'the key is served', () => send(mesh, 1, 'GET k') === 'v')
 })
 
 test('slots that move away from a distant node wait only a few seconds for it', () => {
-  const mesh = threeNodes({ ...SPREAD, 'failover-timeout': '2000', 'scrub-interval': '0' })
+  const mesh = threeNodes({ ...SHARDED, 'failover-timeout': '2000', 'scrub-interval': '0' })
   const { members } = mesh.nodes[mesh.addNode()]!.mesh
   for (const { node } of mesh.up) node.state.idleMode.mayBegin = () => false
   new PermanentFaults(mesh).delay(0, 900)
@@ -56,12 +56,12 @@ test('slots that move away from a distant node wait only a few seconds for it', 
   for (const node of mesh.up.slice(1)) assert.equal(node.mesh.roles.recoveringSlot, -1, node.name)
 })
 
-for (const placement of ['together', 'spread']) {
+for (const placement of ['single-primary', 'sharded']) {
   test(`the only neighbor of a primary that is too distant to be relayed stops using it, placement ${placement}`, () => {
     const mesh = threeNodes({ placement, 'failover-timeout': '2000', 'scrub-interval': '0' })
     const neighbor = mesh.addNode()
     runUntilStable(mesh)
-    if (placement === 'together') assert.equal(failOver(mesh, 0, 0), 'OK')
+    if (placement === 'single-primary') assert.equal(failOver(mesh, 0, 0), 'OK')
     // With the neighbor as a replica, the distant node would still have a quorum.
     const { roles } = mesh.nodes[neighbor]!.mesh
     const key = Array.from({ length: 200 }, (_, at) => `k${at}`).find(

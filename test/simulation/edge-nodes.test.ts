@@ -8,7 +8,7 @@ import { decodeMemberList, encodeMembers } from '../../src/membership/member-lis
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
-import { SPREAD, withoutRelays } from './data-helpers.ts'
+import { SHARDED, withoutRelays } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
 import { formatFailure } from './data-report.ts'
@@ -140,7 +140,7 @@ test('an edge node that reaches both sides of a partition follows the majority',
 })
 
 test('an edge node that cannot reach a data node refuses its keys, but causes no node to be suspected', () => {
-  const { atEdge, edge, keyOf, mesh, world } = createScenario(1, 3, SPREAD)
+  const { atEdge, edge, keyOf, mesh, world } = createScenario(1, 3, SHARDED)
   const [lost, kept] = [keyOf(0), keyOf(1)]
   withoutRelays(mesh)
   world.cut(edge.address, mesh.addresses[0]!)
@@ -196,7 +196,7 @@ test('a resumed node discards writes from disconnected clients and flushes reque
 
 test('after NAT mappings are lost, a read is delayed and a write is not sent twice', () => {
   // In single-primary mode, the connection is closed instead of replying -TIMEOUT.
-  const { atEdge, dropMappings } = createScenario(1, 3, SPREAD)
+  const { atEdge, dropMappings } = createScenario(1, 3, SHARDED)
   atEdge.call('INCR n')
   dropMappings()
   atEdge.send('INCR n')
@@ -275,7 +275,7 @@ test('a resumed node catches up on function changes and SWAPDB commands that it 
 })
 
 test('commands over several nodes find their keys after SWAPDB, and after a restart of all data nodes', () => {
-  const { atData, atEdge, edges, keyOf, mesh, until } = createScenario(1, 3, SPREAD)
+  const { atData, atEdge, edges, keyOf, mesh, until } = createScenario(1, 3, SHARDED)
   const rename = () =>
     [`SET ${keyOf(1)} v`, `RENAME ${keyOf(1)} ${keyOf(2)}`, `GETDEL ${keyOf(2)}`].map((args) =>
       atEdge.call(args),
@@ -291,7 +291,7 @@ test('commands over several nodes find their keys after SWAPDB, and after a rest
 })
 
 test('clients of an edge node wait for a busy primary without an error', () => {
-  const { atEdge, keyOf, mesh, world } = createScenario(1, 3, SPREAD)
+  const { atEdge, keyOf, mesh, world } = createScenario(1, 3, SHARDED)
   const busy = mesh.up[0]!
   world.pause(busy.address)
   atEdge.send(`INCR ${keyOf(0)}`)

@@ -47,7 +47,7 @@ function replaceReportHandler(
     number === verbs.edgeReport.number ? (handler as VerbHandler) : handlerOf(number)
 }
 
-for (const placement of ['together', 'spread']) {
+for (const placement of ['single-primary', 'sharded']) {
   test(`every node shows the round trip, hits, memory and freshness of a busy edge node (${placement})`, () => {
     const { far, mesh, near, overviewAt, warnings, world } = scenario({ placement })
     const client = connect(mesh, far)

@@ -10,7 +10,7 @@ import {
   repeat,
   runUntil,
   runUntilStable,
-  SPREAD,
+  SHARDED,
   send,
   threeNodes,
 } from './data-helpers.ts'
@@ -44,7 +44,7 @@ test('a briefly partitioned owner does not resurrect the previous value of an ex
 
 // Guards src/store/purge-marks.ts: the mark takes the place of the tombstone of an expired key.
 test('a node removed from the mesh does not resurrect the previous value of an expired key', () => {
-  const mesh = threeNodes(SPREAD)
+  const mesh = threeNodes(SHARDED)
   const key = keyAt(mesh, 2)
   cutOffWithValue(mesh, key)
   runUntil(mesh, 'node 2 is removed', () => ownerCountAt(mesh, 0) === 2 && ownerCountAt(mesh, 1) === 2)

@@ -58,7 +58,7 @@ function stalledExport(mesh: DataMesh, node: DataNode): SimulatedExport {
 const openCount = (mesh: DataMesh): number => mesh.up.reduce((sum, { node }) => sum + node.snapshots.count, 0)
 
 test('the primary, a replica, a standby and an edge node export at the same time', () => {
-  const { at, mesh, primary } = createClientFixture(() => ({ placement: 'together' }), 4)
+  const { at, mesh, primary } = createClientFixture(() => ({ placement: 'single-primary' }), 4)
   const edges = new EdgeNodes(mesh, 1)
   runUntil(mesh, 'the edge node serves', () => edges.areStable)
   const client = at(primary)
@@ -75,11 +75,11 @@ test('the primary, a replica, a standby and an edge node export at the same time
 })
 
 test('an export survives a switch to sharded mode that moves its slots away, and a later export is per slot', () => {
-  const { at, mesh, primary, replica } = createClientFixture(() => ({ placement: 'together' }), 4, 2)
+  const { at, mesh, primary, replica } = createClientFixture(() => ({ placement: 'single-primary' }), 4, 2)
   at(primary).call(setAll('old'))
   const job = stalledExport(mesh, mesh.nodes[replica]!)
   const { mesh: source, node } = mesh.nodes[primary]!
-  source.placementController.setMode('spread')
+  source.placementController.setMode('sharded')
   runUntil(mesh, 'the primary has dropped keys', () => node.space.totalKeyCount() < KEYS.length)
   runUntilStable(mesh)
   at(replica).call(setAll('new'))

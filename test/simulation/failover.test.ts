@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { connect, createClientFixture } from './client-fixture.ts'
-import { repeat, replyOf, runUntil, runUntilStable, SPREAD } from './data-helpers.ts'
+import { repeat, replyOf, runUntil, runUntilStable, SHARDED } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { EdgeNodes } from './edge-nodes.ts'
@@ -84,7 +84,7 @@ for (const [name, directives, oneWayMs] of [
   ['with disks, quorum reads and a distant node', { appendonly: 'yes', 'read-consistency': 'quorum' }, 40],
 ] as const) {
   test(`pipelined clients at owners, a standby and an edge node do not notice failovers ${name}`, () => {
-    const { mesh } = createClientFixture(() => ({ placement: 'together', ...directives }), 4)
+    const { mesh } = createClientFixture(() => ({ placement: 'single-primary', ...directives }), 4)
     const owners = [0, 1, 2, 3].filter((number) => mesh.nodes[number]!.mesh.roles.ownsAll)
     if (oneWayMs > 0) new PermanentFaults(mesh).delay(owners[1]!, oneWayMs)
     const nodes = withEdgeNode(mesh)
@@ -203,7 +203,7 @@ test('of simultaneous failovers, one wins and the others are refused', () => {
 })
 
 test('a failover that cannot work is refused with the reason, and has no later effect', () => {
-  const { mesh, primary } = createClientFixture(() => ({ placement: 'together' }), 4)
+  const { mesh, primary } = createClientFixture(() => ({ placement: 'single-primary' }), 4)
   const standby = mesh.up.findIndex((node) => !node.mesh.roles.ownsAll)
   const replica = [0, 1, 2].find((number) => number !== primary && number !== standby)!
   assert.match(failOver(mesh, standby, standby), /is a standby .* choose one of n\d, n\d, n\d/)
@@ -221,6 +221,6 @@ test('a failover that cannot work is refused with the reason, and has no later e
   assert.match(failOver(mesh, replica, replica), /still receiving writes/)
   assert.equal(failOver(mesh, replica, replica, true), 'OK')
 
-  assert.match(failOver(createClientFixture(() => SPREAD, 2).mesh, 0), /placement spread/)
+  assert.match(failOver(createClientFixture(() => SHARDED, 2).mesh, 0), /placement sharded/)
   assert.match(failOver(createClientFixture(() => ({}), 1).mesh, 0), /no other owner/)
 })

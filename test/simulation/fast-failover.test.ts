@@ -59,7 +59,7 @@ function assertBetween(valueMs: number, minMs: number, maxMs: number): void {
 
 const CONFIGURATIONS: readonly Directives[] = [
   {},
-  { placement: 'spread' },
+  { placement: 'sharded' },
   { appendonly: 'yes', 'tls-cluster': 'yes' },
 ]
 

@@ -17,16 +17,16 @@ type Client = ReturnType<typeof connect>
 type Rule = keyof typeof FENCING_RULES
 
 const CONFIGURATIONS: Readonly<Record<string, Directives>> = {
-  together: {},
-  'together, persistent': { appendonly: 'yes' },
-  spread: { placement: 'spread' },
+  'single-primary': {},
+  'single-primary, persistent': { appendonly: 'yes' },
+  sharded: { placement: 'sharded' },
 }
 
 /** Creates a stable three-node mesh and a key served by the node `primary`. */
 function setUp(directives: Directives = {}, without?: Rule) {
   const scenario = createClientFixture(() => directives)
   const { mesh } = scenario
-  const primary = directives.placement === 'spread' ? 0 : scenario.primary
+  const primary = directives.placement === 'sharded' ? 0 : scenario.primary
   const [replica, other] = [(primary + 1) % 3, (primary + 2) % 3]
   if (without !== undefined) for (const node of mesh.up) FENCING_RULES[without](node)
   return { ...scenario, primary, replica, other, key: keyAt(mesh, primary) }
@@ -127,7 +127,8 @@ for (const [name, directives] of Object.entries(CONFIGURATIONS)) {
       return [key, second].map((one) => readAtQuorum(at(replica), one))
     }
     assert.deepEqual(valuesAfter(), ['(nil)', '(nil)'])
-    if (name === 'together') assert.deepEqual(valuesAfter('orphans-are-superseded'), ['"orphan"', '"orphan"'])
+    if (name === 'single-primary')
+      assert.deepEqual(valuesAfter('orphans-are-superseded'), ['"orphan"', '"orphan"'])
   })
 }
 
@@ -212,7 +213,7 @@ test('after a link was reset, the same primary confirms the fence on the next li
 })
 
 test('writes whose permits expire while the primary is busy run once, in order and without an error', () => {
-  for (const directives of [CONFIGURATIONS.together!, CONFIGURATIONS.spread!]) {
+  for (const directives of [CONFIGURATIONS['single-primary']!, CONFIGURATIONS.sharded!]) {
     const { at, key, mesh, primary, replica } = setUp(directives)
     const client = at(replica)
     for (let i = 1; i <= 8; i++)
@@ -239,7 +240,7 @@ test('a write gets a longer permit each time, and an error if the primary refuse
 })
 
 test("a deferred write from an abandoned frame is not run by its client's later fetch", () => {
-  const { at, key, mesh, primary, replica } = setUp(CONFIGURATIONS.spread)
+  const { at, key, mesh, primary, replica } = setUp(CONFIGURATIONS.sharded)
   const client = at(replica)
   const long = `{${key}}long`
   client.call(`SET ${long} ${'x'.repeat(300_000)}`)

@@ -63,7 +63,7 @@ function mutateFrame(frame: Buffer, random: Prng): Buffer {
 function fuzz(seed: number): void {
   const random = new Prng(seed)
   const placement = drawPlacement(seed)
-  const bank = new Bank({ isSinglePrimary: placement !== 'spread', hasSmallFrames: false })
+  const bank = new Bank({ isSinglePrimary: placement !== 'sharded', hasSmallFrames: false })
   const shape = { seed, size: 3 + (seed % 2), replicationFactor: 3, areDatagramsBlocked: false }
   const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...bank.directives, placement }) })
   const { addresses, wires, world } = mesh

@@ -76,12 +76,12 @@ for (const [name, splitMs] of [
   ['a partition that evicted the minority', 30_000],
 ] as const) {
   // The minority has two of the three owners, so every node must refuse every key until it is back. Only that time is bounded.
-  seeded(`all nodes serve within two seconds after ${name} heals: together`, [1], (seed) => {
+  seeded(`all nodes serve within two seconds after ${name} heals: single-primary`, [1], (seed) => {
     failedAfterSplit(seed, splitMs, 'auto')
   })
 
-  seeded(`all nodes serve within two seconds after ${name} heals: spread`, [1], (seed) => {
-    const runs = Array.from({ length: RUNS }, (_, run) => failedAfterSplit(seed + run, splitMs, 'spread'))
+  seeded(`all nodes serve within two seconds after ${name} heals: sharded`, [1], (seed) => {
+    const runs = Array.from({ length: RUNS }, (_, run) => failedAfterSplit(seed + run, splitMs, 'sharded'))
     const failed = runs.flatMap((run) => run.failed)
     const count = runs.reduce((sum, run) => sum + run.count, 0)
     const share = failed.length / count

@@ -73,10 +73,10 @@ function assertStayReady(mesh: DataMesh, nodes: readonly DataNode[], forMs: numb
 }
 
 for (const [role, placement, size] of [
-  ['primary', 'together', 3],
-  ['replica', 'together', 3],
-  ['standby', 'together', 4],
-  ['primary', 'spread', 3],
+  ['primary', 'single-primary', 3],
+  ['replica', 'single-primary', 3],
+  ['standby', 'single-primary', 4],
+  ['primary', 'sharded', 3],
 ] as const) {
   test(`${placement}: an idle, isolated ${role} fails all health checks, and recovers without traffic`, () => {
     const { mesh, ...numbers } = createClientFixture(() => ({ placement }), size)
@@ -104,16 +104,18 @@ for (const [role, placement, size] of [
 }
 
 for (const [placement, rank] of [
-  ['together', 'replica'],
-  ['together', 'other'],
-  ['spread', 'replica'],
+  ['single-primary', 'replica'],
+  ['single-primary', 'other'],
+  ['sharded', 'replica'],
 ] as const) {
   test(`${placement}: a node (${rank}) without a route to a primary is unready, and the link is named`, () => {
     const { mesh, primary, ...numbers } = createClientFixture(() => ({ placement }))
     const cutOff = mesh.nodes[numbers[rank]]!
     const bystander = rank === 'replica' ? numbers.other : numbers.replica
     // In sharded mode, both ends of the link are primaries.
-    const healthy = (placement === 'spread' ? [bystander] : [bystander, primary]).map((at) => mesh.nodes[at]!)
+    const healthy = (placement === 'sharded' ? [bystander] : [bystander, primary]).map(
+      (at) => mesh.nodes[at]!,
+    )
     const faults = new PermanentFaults(mesh)
     withoutRelays(mesh)
     runUntilIdle(mesh)
@@ -209,7 +211,7 @@ test('an edge node is ready exactly while it reaches a serving primary', () => {
 })
 
 test('slots that are down for every node change the status, but not readiness', () => {
-  const { mesh } = createClientFixture(() => ({ placement: 'spread' }), 5)
+  const { mesh } = createClientFixture(() => ({ placement: 'sharded' }), 5)
   runUntilIdle(mesh)
   for (const number of [3, 4]) mesh.crash(number, false)
   assertStayReady(mesh, mesh.up, 4000)
@@ -217,7 +219,7 @@ test('slots that are down for every node change the status, but not readiness', 
 })
 
 test('the minority side of a sharded mesh is not ready, although it has a quorum for some slots', () => {
-  const { mesh } = createClientFixture(() => ({ placement: 'spread' }), 5)
+  const { mesh } = createClientFixture(() => ({ placement: 'sharded' }), 5)
   const faults = new PermanentFaults(mesh)
   for (const a of [0, 1, 2]) for (const b of [3, 4]) faults.cut(a, b)
   mesh.world.runFor(DETECTION_MS)

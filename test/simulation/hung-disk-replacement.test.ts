@@ -27,7 +27,7 @@ function afterLongHang(options: DiskFixtureOptions) {
   return { fixture, healthy, victim }
 }
 
-for (const placement of ['together', 'spread']) {
+for (const placement of ['single-primary', 'sharded']) {
   test(`five nodes survive a hung disk and then the loss of another owner (${placement})`, () => {
     const { fixture, healthy, victim } = afterLongHang({ size: 5, directives: { placement } })
     const lost = ownersOf(fixture).findLast((number) => number !== victim)!

@@ -10,8 +10,8 @@ import type { DataNode } from './data-node.ts'
 import { post, status } from './operator.ts'
 
 for (const [placement, count] of [
-  ['together', 1],
-  ['spread', 2],
+  ['single-primary', 1],
+  ['sharded', 2],
 ] as const)
   test(`two intact disks serve after ${count} of them restarted beside a hung disk (${placement})`, () => {
     const fixture = new BadDiskFixture({ directives: { placement } })
@@ -28,7 +28,7 @@ for (const [placement, count] of [
 
 for (const fault of ['hung disk', 'dead node'])
   test(`beside a ${fault}, a node refuses to leave, and the mesh serves after its graceful restart`, () => {
-    const fixture = new BadDiskFixture({ directives: { placement: 'together' } })
+    const fixture = new BadDiskFixture({ directives: { placement: 'single-primary' } })
     const { mesh } = fixture
     fixture.assertServes([0, 1], 1000)
     if (fault === 'hung disk') fixture.impair('hung', 2)
@@ -56,7 +56,7 @@ function besideHungDisk(size: number, placement: string) {
 }
 
 test('a forced drain is refused if the quorum would need a hung disk, whose own node may leave', () => {
-  const { fixture, forceLeave } = besideHungDisk(3, 'together')
+  const { fixture, forceLeave } = besideHungDisk(3, 'single-primary')
   assert.match(forceLeave('n1'), /without n1 there is no quorum, because the disk of n2 is stalled/)
   fixture.assertServes([0, 1], 1000)
   assert.match(forceLeave('n2'), /is handing over its keys/)
@@ -65,7 +65,7 @@ test('a forced drain is refused if the quorum would need a hung disk, whose own 
   fixture.assertNothingLost()
 })
 
-for (const placement of ['together', 'spread'])
+for (const placement of ['single-primary', 'sharded'])
   test(`a forced drain beside a hung disk causes no error if a quorum remains (${placement})`, () => {
     const { fixture, forceLeave } = besideHungDisk(4, placement)
     assert.match(forceLeave('n1'), /is handing over its keys/)
@@ -103,7 +103,7 @@ function interruptHandover(placement: string, prepare = (_node: DataNode): void 
   return fixture
 }
 
-for (const placement of ['together', 'spread'])
+for (const placement of ['single-primary', 'sharded'])
   test(`beside a hung disk, a new owner catches up without the drained node (${placement})`, () => {
     const fixture = interruptHandover(placement)
     fixture.runFor(3000)
@@ -118,7 +118,7 @@ for (const placement of ['together', 'spread'])
 
 test('health names a new owner that the quorum needs, but that cannot acknowledge writes', () => {
   // As if the primary had been elected without the new owner.
-  const fixture = interruptHandover('together', ({ mesh }) => {
+  const fixture = interruptHandover('single-primary', ({ mesh }) => {
     mesh.replication.past.noteVote = () => {}
   })
   const healths = () => [0, 3].map((number) => fixture.mesh.nodes[number]!.mesh.readiness.health)

@@ -55,7 +55,7 @@ test('a node that restarts with different key-groups cannot join, and logs both 
 })
 
 test('in single-primary mode a join moves nothing, a standby replaces an owner, and a returning node ranks last', () => {
-  const mesh = formed({ directivesOf: () => ({ placement: 'together' }) })
+  const mesh = formed({ directivesOf: () => ({ placement: 'single-primary' }) })
   const owners = (): number[] =>
     mesh.up[0]!.mesh.roles.ownersOf(0).map((id) =>
       mesh.nodes.findIndex((node) => node?.mesh.settings.id === id),

@@ -21,7 +21,7 @@ function loneNode(placement: string): DataMesh {
   return mesh
 }
 
-for (const placement of ['together', 'spread']) {
+for (const placement of ['single-primary', 'sharded']) {
   test(`${placement}: the last node acknowledges no write, so nothing is lost when it is killed`, () => {
     const mesh = loneNode(placement)
     mesh.crash(0, false)
@@ -33,14 +33,14 @@ for (const placement of ['together', 'spread']) {
 }
 
 test('the last node serves again when a new node joins it', () => {
-  const mesh = loneNode('together')
+  const mesh = loneNode('single-primary')
   const number = mesh.addNode()
   runUntil(mesh, 'the new node is ready', () => mesh.nodes[number]!.mesh.readiness.isReady)
   assert.equal(send(mesh, number, 'APPEND k !'), '10')
 })
 
 test('the last node reports which node it is waiting for, and serves alone once the operator marks that node as lost', () => {
-  const mesh = loneNode('together')
+  const mesh = loneNode('single-primary')
   const { node, mesh: last } = mesh.nodes[0]!
   const { awaited } = last.readiness
   assert.deepEqual(
@@ -53,7 +53,7 @@ test('the last node reports which node it is waiting for, and serves alone once 
 })
 
 test('after two nodes fail simultaneously, nothing reports that the keys are gone or that the nodes left gracefully', () => {
-  const mesh = threeNodes({ placement: 'together' })
+  const mesh = threeNodes({ placement: 'single-primary' })
   assert.equal(send(mesh, 0, 'SET k confirmed'), 'OK')
   mesh.world.runFor(10_000)
   for (const number of [1, 2]) mesh.crash(number, false)
@@ -67,7 +67,7 @@ test('after two nodes fail simultaneously, nothing reports that the keys are gon
 })
 
 test('the last node does not resume serving merely because a removed node appears to be back', () => {
-  const mesh = loneNode('together')
+  const mesh = loneNode('single-primary')
   const { peerStatuses, readiness } = mesh.nodes[0]!.mesh
   const { id } = readiness.awaited[0]!
   const { mayHold } = peerStatuses
@@ -77,7 +77,7 @@ test('the last node does not resume serving merely because a removed node appear
 })
 
 test('a node serves alone when its last peer leaves gracefully', () => {
-  const mesh = threeNodes({ placement: 'together' })
+  const mesh = threeNodes({ placement: 'single-primary' })
   for (const number of [1, 2]) {
     mesh.leave(number, 60_000)
     runUntil(mesh, `n${number} owns nothing`, () => ownerCountAt(mesh, 0) === 3 - number, 1)
@@ -87,7 +87,7 @@ test('a node serves alone when its last peer leaves gracefully', () => {
 })
 
 test('a former owner keeps a slot with a tail until the owners have recovered it, because a push does not include the tail', (t) => {
-  const mesh = threeNodes({ placement: 'together' })
+  const mesh = threeNodes({ placement: 'single-primary' })
   assert.equal(send(mesh, 0, 'SET k confirmed'), 'OK')
   const { atomic, replication } = mesh.nodes[2]!.mesh
   const { stateOf } = atomic

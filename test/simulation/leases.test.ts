@@ -6,7 +6,7 @@ import test from 'node:test'
 import { LEASE_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { createClientFixture, type Directives } from './client-fixture.ts'
-import { isPrimary, keyAt, runUntil, SPREAD, threeNodes, withoutRelays } from './data-helpers.ts'
+import { isPrimary, keyAt, runUntil, SHARDED, threeNodes, withoutRelays } from './data-helpers.ts'
 import { grantEagerly, runLeases } from './leases.ts'
 
 /** Longer than a client needs for a request and its reply, and shorter than a lease. */
@@ -222,12 +222,12 @@ test('9: an unexpired lease allows no read of a slot that has moved to another p
   const { A, at, awaitLocal, C, keepReading, mesh, nodeOf, P, slow, world } = leased({
     'replica-leases': 'yes',
   })
-  const spread = threeNodes(SPREAD)
-  const [moves, stays] = [keyAt(spread, A), keyAt(spread, P)]
+  const sharded = threeNodes(SHARDED)
+  const [moves, stays] = [keyAt(sharded, A), keyAt(sharded, P)]
   const [writer, reader] = [at(A), at(C)]
   keepReading(C, stays)
   slow(A, C, 30)
-  nodeOf(P).placementController.setMode('spread')
+  nodeOf(P).placementController.setMode('sharded')
   for (const endMs = world.nowMs + 4000; world.nowMs < endMs; world.runFor(10)) {
     const count = writer.call(`INCR ${moves}`).slice(1)
     assert.equal(reader.call(`GET ${moves}`), `"${count}"`)
@@ -363,8 +363,8 @@ test('replica-leases controls whether replicas serve reads: by default only in s
   const cases: [Directives, boolean][] = [
     [{}, true],
     [{ 'replica-leases': 'no' }, false],
-    [{ placement: 'spread' }, false],
-    [{ placement: 'spread', 'replica-leases': 'yes' }, true],
+    [{ placement: 'sharded' }, false],
+    [{ placement: 'sharded', 'replica-leases': 'yes' }, true],
   ]
   for (const [directives, isExpected] of cases) {
     const { keepReading, mesh, world } = scenarioWith(directives)

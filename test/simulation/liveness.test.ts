@@ -11,7 +11,7 @@ import {
   ownerCountAt,
   runUntil,
   runUntilStable,
-  SPREAD,
+  SHARDED,
   send,
   threeNodes,
   withoutRelays,
@@ -25,7 +25,7 @@ const DEFAULTS = {
   seed: 5,
   size: 3,
   replicationFactor: 3,
-  placement: 'together',
+  placement: 'single-primary',
   isPersistent: false,
 } as const
 
@@ -74,13 +74,13 @@ test('a node that restarts behind a TCP firewall keeps no other node from joinin
 })
 
 test('a node of a sharded mesh that keeps stalling stops taking its slots back', () => {
-  assertAvailable({ placement: 'spread' }, 15_000, (faults) => {
+  assertAvailable({ placement: 'sharded' }, 15_000, (faults) => {
     faults.network.throttle(faults.markSlow(0), 2500, 200)
   })
 })
 
 test('a node of a sharded mesh is not a primary while its round trips take 600 ms', () => {
-  const mesh = threeNodes({ ...SPREAD, 'failover-timeout': '2000' })
+  const mesh = threeNodes({ ...SHARDED, 'failover-timeout': '2000' })
   const key = keyAt(mesh, 0)
   const faults = new PermanentFaults(mesh)
   faults.delay(0, 300)
@@ -118,7 +118,7 @@ function shardedMesh(size: number): DataMesh {
     replicationFactor: 3,
     areDatagramsBlocked: false,
     // With the default timeout, a link that suddenly becomes slow would be closed and relayed.
-    directivesOf: () => ({ ...SPREAD, 'failover-timeout': '2000' }),
+    directivesOf: () => ({ ...SHARDED, 'failover-timeout': '2000' }),
   })
   runUntilStable(mesh)
   return mesh
@@ -138,7 +138,7 @@ test('a node of a sharded mesh is not a primary while it cannot copy its slots o
 })
 
 test('a node of a sharded mesh waits twice as long for its rank after each relapse, up to a limit', () => {
-  const mesh = threeNodes(SPREAD)
+  const mesh = threeNodes(SHARDED)
   const faults = new PermanentFaults(mesh)
   const { peerStatuses } = mesh.nodes[0]!.mesh
   const waitsMs = [0, 0, 0, 0, 300_000].map((healthyMs) => {
@@ -162,7 +162,7 @@ test('a flapping replica causes no elections while the other replica is relayed'
 })
 
 test('the return of a slow replica causes no election at a primary whose lease has lapsed', () => {
-  const mesh = threeNodes(SPREAD)
+  const mesh = threeNodes(SHARDED)
   const { peerStatuses, pool, replication, routing } = mesh.nodes[0]!.mesh
   const slowId = mesh.nodes[2]!.mesh.settings.id
   const faults = new PermanentFaults(mesh)

@@ -31,7 +31,7 @@ function moveAway(mesh: DataMesh, address: string): void {
 }
 
 function createFixture() {
-  const mesh = threeNodes({ placement: 'together', 'scrub-interval': '0' })
+  const mesh = threeNodes({ placement: 'single-primary', 'scrub-interval': '0' })
   mesh.world.setLinks({ latencyMsMin: 0.1, latencyMsMax: 0.1 })
   const edges = new EdgeNodes(mesh, 1)
   const edge = edges.nodes[0]!
@@ -114,7 +114,7 @@ test('pipelines at a distant edge node', async (context) => {
 })
 
 test('a distant node that joins imports many slots per round trip', (context) => {
-  const mesh = threeNodes({ placement: 'together', 'scrub-interval': '0' })
+  const mesh = threeNodes({ placement: 'single-primary', 'scrub-interval': '0' })
   const primary = primaryOf(mesh)
   runPipeline(mesh, connect(mesh, mesh.nodes[primary]!), 30_000, (index) => ['SET', `key:${index}`, 'v'])
   const number = (primary + 1) % 3

@@ -182,7 +182,11 @@ class LostMachines {
       if (kind === 'leave') mesh.leave(number, SETTLE_MS)
       else if (kind === 'factor') members.setReplicationFactor(members.replicationFactor === 3 ? 5 : 3)
       else if (kind === 'switch')
-        this.#send(number, 1, () => ['MESH', 'PLACEMENT', roles.isSinglePrimary ? 'spread' : 'together'])
+        this.#send(number, 1, () => [
+          'MESH',
+          'PLACEMENT',
+          roles.isSinglePrimary ? 'sharded' : 'single-primary',
+        ])
       else this.#powerOff([number])
       if (kind === 'replace') this.#join(1)
       if (kind === 'restart') {

@@ -7,7 +7,7 @@ import test from 'node:test'
 import zlib from 'node:zlib'
 import { type VerbSpec, verbs } from '../../src/transport/verbs.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
-import { keyAt, runUntil, runUntilStable, SPREAD, threeNodes } from './data-helpers.ts'
+import { keyAt, runUntil, runUntilStable, SHARDED, threeNodes } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
 import { EdgeNodes } from './edge-nodes.ts'
@@ -129,7 +129,7 @@ test('a link compresses each large value separately in requests, replies, replic
     units.push(bytes.toString())
     return real(bytes)
   })
-  const mesh = threeNodes({ ...SPREAD, 'link-compression': 'all' })
+  const mesh = threeNodes({ ...SHARDED, 'link-compression': 'all' })
   // Values that look like the bytes around them.
   const values = ['a', 'b'].map((letter) => `${letter}\r\n$1500\r\n`.repeat(400))
   const [key, coordinator] = [`{${keyAt(mesh, 1)}}`, mesh.up[0]!]

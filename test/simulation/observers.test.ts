@@ -139,7 +139,7 @@ const namesIn = (list: string): string[] =>
 const scenarios = new Map<string, Scenario>()
 
 function withEitherPlacement(title: string, run: (scenario: Scenario) => void): void {
-  for (const placement of ['together', 'spread']) {
+  for (const placement of ['single-primary', 'sharded']) {
     test(`${title} (${placement})`, () => {
       const scenario = scenarios.get(placement) ?? new Scenario(placement)
       scenarios.delete(placement)
@@ -204,7 +204,7 @@ withEitherPlacement(
 )
 
 test('each evicted key is announced once to every subscriber', () => {
-  const scenario = new Scenario('together', {
+  const scenario = new Scenario('single-primary', {
     'notify-keyspace-events': 'Ee',
     'maxmemory-policy': 'allkeys-random',
   })
@@ -218,7 +218,7 @@ test('each evicted key is announced once to every subscriber', () => {
 })
 
 function assertThawAnnouncesNothing(ttlMs: number): void {
-  const scenario = new Scenario('together', { 'notify-keyspace-events': 'Ex' })
+  const scenario = new Scenario('single-primary', { 'notify-keyspace-events': 'Ex' })
   const listeners = [scenario.replica, scenario.primary].map((node) =>
     scenario.connect(node, 'SUBSCRIBE __keyevent@0__:expired'),
   )
@@ -280,7 +280,7 @@ withEitherPlacement('PUBSUB, PUBLISH and SPUBLISH count the subscribers of all n
 })
 
 test("subscribers are counted until their node dies, and a restarted node receives its peers' counts", () => {
-  const scenario = new Scenario('together')
+  const scenario = new Scenario('single-primary')
   const { mesh } = scenario
   scenario.atEach('SUBSCRIBE news')
   // This node also passes on the counts of the first edge node.
@@ -297,7 +297,7 @@ test("subscribers are counted until their node dies, and a restarted node receiv
 })
 
 test('counts are sent again after a lost frame', (t) => {
-  const scenario = new Scenario('together')
+  const scenario = new Scenario('single-primary')
   const { pool } = scenario.replica.mesh
   const request = pool.request.bind(pool)
   const lossy = t.mock.method(pool, 'request', (...args: Parameters<typeof request>) => {
@@ -313,7 +313,7 @@ test('counts are sent again after a lost frame', (t) => {
 })
 
 test('the counts of other nodes are limited, and keyspace events still reach their subscribers', () => {
-  const scenario = new Scenario('together', { 'notify-keyspace-events': 'KA' })
+  const scenario = new Scenario('single-primary', { 'notify-keyspace-events': 'KA' })
   const { counts } = scenario.primary.mesh.observers
   counts.limits.bytesMax = 200
   const listener = scenario.connect(scenario.replica, 'SUBSCRIBE first', 'SUBSCRIBE __keyspace@0__:k')
@@ -484,7 +484,7 @@ withEitherPlacement('SLOWLOG names the client of requests that have only just ru
 })
 
 test('SLOWLOG does not report a node as the client when the coordinator is unresponsive', () => {
-  const scenario = new Scenario('together')
+  const scenario = new Scenario('single-primary')
   const { slowLog } = scenario.primary.node.state
   const operator = scenario.connect(
     scenario.nodes.find((node) => node !== scenario.primary && node !== scenario.replica)!,
@@ -622,7 +622,7 @@ withEitherPlacement(
 )
 
 test('a frozen node delays one command by at most a second, and never delays counts', () => {
-  const scenario = new Scenario('together')
+  const scenario = new Scenario('single-primary')
   const standby = scenario.mesh.up.find(({ mesh }) => !mesh.roles.owns(0))!
   scenario.atEach('CLIENT SETNAME listener', 'SUBSCRIBE news')
   const client = scenario.connect(scenario.replica)
@@ -645,7 +645,7 @@ test('a frozen node delays one command by at most a second, and never delays cou
 })
 
 test('a peer cannot run other commands through the verb for CLIENT and SLOWLOG queries', () => {
-  const scenario = new Scenario('together')
+  const scenario = new Scenario('single-primary')
   const { pool } = scenario.replica.mesh
   const outcomes: string[] = []
   const requests = ['SLOWLOG LEN', 'CONFIG SET maxmemory 1', 'CLIENT KILL', 'CLIENT SETNAME x', 'SHUTDOWN']

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
-import { isPrimary, replyOf, runUntilStable, SPREAD, threeNodes } from './data-helpers.ts'
+import { isPrimary, replyOf, runUntilStable, SHARDED, threeNodes } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
 
@@ -34,7 +34,7 @@ for (const [where, number] of [
   ['through another node', 0],
 ] as const)
   test(`a pipeline for slots that do not recover is refused within one timeout, ${where}`, (t) => {
-    const mesh = threeNodes(SPREAD)
+    const mesh = threeNodes(SHARDED)
     const { replication, roles, routing } = mesh.nodes[1]!.mesh
     const keys = KEYS.filter((key) => isPrimary(mesh, 1, key))
     const slots = Array.from({ length: SLOT_COUNT }, (_, slot) => slot).filter(

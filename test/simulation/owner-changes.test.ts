@@ -11,7 +11,7 @@ import {
   replyOf,
   runUntil,
   runUntilStable,
-  SPREAD,
+  SHARDED,
   send,
   threeNodes,
 } from './data-helpers.ts'
@@ -20,7 +20,7 @@ import { directivesFor } from './strategies.ts'
 // Guards src/mesh/node.ts: the only owner of all slots bypasses the router only after it has recovered them.
 test('the last remaining node runs no command in a slot that it has not recovered', () => {
   // Node 0 is the referee, so it survives a partition alone.
-  const mesh = threeNodes({ ...SPREAD, ...directivesFor('keep-referee', 3) })
+  const mesh = threeNodes({ ...SHARDED, ...directivesFor('keep-referee', 3) })
   const key = keyAt(mesh, 1)
   mesh.world.partition([mesh.addresses[0]!])
   assert.equal(send(mesh, 1, `INCR ${key}`), '1')
@@ -50,7 +50,7 @@ test('a restarted node owns no slots while the mesh still lists its former proce
 // Guards src/replication/recovery/leadership-transfer.ts: the old primary finishes its writes before the new one claims
 // the slot.
 test('in-flight writes commit when a returning node takes its slot back', () => {
-  const mesh = threeNodes(SPREAD)
+  const mesh = threeNodes(SHARDED)
   const key = keyAt(mesh, 0)
   mesh.crash(0, false)
   runUntil(mesh, 'node 0 is removed', () => ownerCountAt(mesh, 1) === 2 && ownerCountAt(mesh, 2) === 2)

@@ -5,14 +5,14 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { RECOVERING, SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { SPREAD } from './data-helpers.ts'
+import { SHARDED } from './data-helpers.ts'
 import { CacheFixture } from './local-reads/fixture.ts'
 
 const slotOfKey = (key: string): number => slotOf(Buffer.from(key), 0, key.length)
 
 for (const ending of ['ends', 'times out']) {
   test(`a write does not overtake one that is parked behind a recovery that ${ending}`, () => {
-    const fixture = new CacheFixture({ boundMs: 0, directives: SPREAD })
+    const fixture = new CacheFixture({ boundMs: 0, directives: SHARDED })
     const { atEdge, edge, primary, world } = fixture
     const { roles } = primary.mesh.roles
     const keys = [...'abcdefghijklmnopqrstuvwxyz'].filter((key) => roles[slotOfKey(key)] === SERVING)

@@ -77,7 +77,7 @@ test('a cache scales from three nodes to five and back without an operator comma
     status(mesh, 0).summary,
     /n3 and n4 stand by\. The mesh will shard its keys across all nodes in \d+ s/,
   )
-  runUntil(mesh, 'the time is nearly over', () => placementAt(mesh, primaryOf(mesh)).spreadsInMs! < 500)
+  runUntil(mesh, 'the time is nearly over', () => placementAt(mesh, primaryOf(mesh)).shardingInMs! < 500)
   const requests = ['MSET a 1 b 2 c 3 d 4', 'MGET a b c d', 'INCR n', 'DEL x y z']
   const clients = requests.flatMap((request) => [0, 1, 3].map((number) => repeat(mesh, number, request)))
   mesh.world.runFor(1500)
@@ -96,8 +96,8 @@ test('a cache scales from three nodes to five and back without an operator comma
     runUntil(mesh, 'the node has left', () => !mesh.isUp(number))
   }
   runUntilStable(mesh)
-  assert.deepEqual([placementAt(mesh, 0).phase, say(mesh, 1, 'MGET a d')], ['spread', '["1", "4"]'])
-  runUntil(mesh, 'the mesh is together again', () => placementAt(mesh, 1).phase === 'together')
+  assert.deepEqual([placementAt(mesh, 0).phase, say(mesh, 1, 'MGET a d')], ['sharded', '["1", "4"]'])
+  runUntil(mesh, 'the mesh is single-primary again', () => placementAt(mesh, 1).phase === 'single-primary')
   assert.equal(say(mesh, 1, 'MSETNX a 5 d 6'), ':0')
 })
 
@@ -107,16 +107,16 @@ test('a five-node mesh stays single-primary until its first write is old enough,
   assert.match(status(five, 0).summary, /some time after its first write/)
   send(five, 4, 'SET k v')
   five.world.runFor(9000)
-  assert.equal(placementAt(five, 0).phase, 'together')
+  assert.equal(placementAt(five, 0).phase, 'single-primary')
   five.world.runFor(4000)
-  assert.equal(placementAt(five, 0).phase, 'spread')
+  assert.equal(placementAt(five, 0).phase, 'sharded')
 
   const three = meshOf(3, { 'spread-after': '10' })
   send(three, 0, 'SET k v')
   three.crash(2, true)
   three.addNode()
   three.world.runFor(40_000)
-  assert.deepEqual([placementAt(three, 3).phase, placementAt(three, 3).standbys], ['together', []])
+  assert.deepEqual([placementAt(three, 3).phase, placementAt(three, 3).standbys], ['single-primary', []])
 })
 
 const script = (code: string, ...keys: string[]): string[] => ['EVAL', code, String(keys.length), ...keys]
@@ -186,10 +186,10 @@ test('a transaction keeps the mesh in single-primary mode for 35 days, even acro
     status(mesh, 3).summary,
     /n3 stands by, because clients send requests .*: EXEC celery unacked\./,
   )
-  assert.match(say(mesh, 3, 'MESH PLACEMENT SPREAD'), /^-ERR .*EXEC celery unacked.*force/)
+  assert.match(say(mesh, 3, 'MESH PLACEMENT SHARDED'), /^-ERR .*EXEC celery unacked.*force/)
   for (const [days, phase] of [
-    [34, 'together'],
-    [36, 'spread'],
+    [34, 'single-primary'],
+    [36, 'sharded'],
   ] as const) {
     for (const { mesh: node } of mesh.up) node.meshTime.observe(node.clock.wallMs() + days * DAY_MS)
     mesh.world.runFor(10_000)
@@ -201,7 +201,7 @@ test('a sharded mesh refuses cross-slot requests with a specific error, even tho
   const mesh = meshOf(3)
   const waiting = [0, 1, 2].map((number) => begin(mesh, number, 'BLMOVE a b LEFT LEFT 0'))
   mesh.world.runFor(100)
-  switchTo(mesh, 'SPREAD FORCE')
+  switchTo(mesh, 'SHARDED FORCE')
   const keys =
     /CROSSSLOT Keys in request don't hash to the same slot \('a' and 'b'\): give the keys a common \{tag\}/
   for (const client of waiting) assert.match(lastReplyOf(mesh, client), keys)
@@ -228,43 +228,43 @@ test('a sharded mesh refuses cross-slot requests with a specific error, even tho
 })
 
 test('switching back to single-primary mode reports the memory shortfall, and succeeds when the keys fit', () => {
-  const mesh = meshOf(6, { placement: 'spread', maxmemory: '6mb' })
+  const mesh = meshOf(6, { placement: 'sharded', maxmemory: '6mb' })
   const value = 'v'.repeat(20_000)
   say(mesh, 0, ...Array.from({ length: 330 }, (_, at) => `SET k${at} ${value}`))
   assert.match(
-    say(mesh, 0, 'MESH PLACEMENT TOGETHER'),
+    say(mesh, 0, 'MESH PLACEMENT SINGLE-PRIMARY'),
     /^-ERR the whole dataset takes \d+ MB, and n\d lacks \d MB/,
   )
   for (const number of mesh.addresses.keys()) send(mesh, number, 'CONFIG SET maxmemory 20mb')
-  switchTo(mesh, 'TOGETHER')
+  switchTo(mesh, 'SINGLE-PRIMARY')
   assert.equal(say(mesh, 5, transactionOf(['STRLEN k1', 'DBSIZE'])), '[:20000, :330]')
   // The restarted node's own directive is ignored.
   mesh.crash(0, false)
   mesh.start(0)
   runUntilStable(mesh)
-  assert.deepEqual([placementAt(mesh, 0).mode, ownerCountAt(mesh, 0)], ['together', 3])
+  assert.deepEqual([placementAt(mesh, 0).mode, ownerCountAt(mesh, 0)], ['single-primary', 3])
 })
 
 test('the last node of a sharded mesh switches to single-primary mode alone, although its slots have different terms', () => {
-  const mesh = meshOf(2, { placement: 'spread' }, { replicationFactor: 1 })
+  const mesh = meshOf(2, { placement: 'sharded' }, { replicationFactor: 1 })
   mesh.leave(1, 60_000)
   runUntil(mesh, 'the node has left', () => !mesh.isUp(1))
   runUntilStable(mesh)
   const { claims } = mesh.up[0]!.mesh.replication
   claims.learn(7, claims.termOf(7) + 5)
-  switchTo(mesh, 'TOGETHER')
+  switchTo(mesh, 'SINGLE-PRIMARY')
   assert.equal(say(mesh, 0, transactionOf(['SET a 1', 'GET a'])), '[+OK, "1"]')
 })
 
 test('the switch moves no key, and then the standbys get their share one by one', () => {
   const mesh = meshOf(6)
   const ownerCounts = new Set<number>()
-  assert.equal(say(mesh, 5, 'MESH PLACEMENT SPREAD'), '+OK')
+  assert.equal(say(mesh, 5, 'MESH PLACEMENT SHARDED'), '+OK')
   const look = (): boolean => {
     if (!mesh.nodes[5]!.mesh.roles.isSinglePrimary) ownerCounts.add(ownerCountAt(mesh, 5))
-    return placementAt(mesh, 5).phase === 'spread'
+    return placementAt(mesh, 5).phase === 'sharded'
   }
-  runUntil(mesh, 'the mesh has spread', look, 1)
+  runUntil(mesh, 'the mesh has sharded', look, 1)
   assert.deepEqual([...ownerCounts], [3, 4, 5, 6])
 })
 
@@ -315,8 +315,8 @@ test('the successor of a leaving primary claims all slots once, and evaluates th
 })
 
 const DIRECTIONS = [
-  { from: 'together', to: 'spread', keys: ['a', 'b'] },
-  { from: 'spread', to: 'together', keys: ['{a}1', '{a}2'] },
+  { from: 'single-primary', to: 'sharded', keys: ['a', 'b'] },
+  { from: 'sharded', to: 'single-primary', keys: ['{a}1', '{a}2'] },
 ] as const
 
 for (const { from, keys, to } of DIRECTIONS) {
@@ -391,7 +391,7 @@ const phasesOf = (mesh: DataMesh): string[] => [
 function autoShardedMesh(size: number, directives: Record<string, string> = {}): DataMesh {
   const mesh = meshOf(size, { 'spread-after': '10', ...directives })
   begin(mesh, 0, 'SET a 1', 'SET b 2')
-  runUntil(mesh, 'the mesh is spread', () => String(phasesOf(mesh)) === 'spread' && mesh.isStable)
+  runUntil(mesh, 'the mesh is sharded', () => String(phasesOf(mesh)) === 'sharded' && mesh.isStable)
   return mesh
 }
 
@@ -404,7 +404,7 @@ test('planned departures return an auto mesh to single-primary mode, even if the
   const mesh = autoShardedMesh(5, { appendonly: 'yes' })
   drain(mesh, 4)
   mesh.world.runFor(20_000)
-  assert.deepEqual(phasesOf(mesh), ['spread'])
+  assert.deepEqual(phasesOf(mesh), ['sharded'])
   const { leaderId } = mesh.up[0]!.mesh.membership.generation.agreement
   drain(
     mesh,
@@ -414,8 +414,12 @@ test('planned departures return an auto mesh to single-primary mode, even if the
   const rest = [...mesh.nodes.keys()].filter((number) => mesh.isUp(number))
   for (const number of rest) mesh.crash(number, true)
   for (const number of rest) mesh.start(number)
-  runUntil(mesh, 'the mesh is spread', () => mesh.isStable && String(phasesOf(mesh)) === 'spread')
-  runUntil(mesh, 'the mesh is together', () => mesh.isStable && String(phasesOf(mesh)) === 'together')
+  runUntil(mesh, 'the mesh is sharded', () => mesh.isStable && String(phasesOf(mesh)) === 'sharded')
+  runUntil(
+    mesh,
+    'the mesh is single-primary',
+    () => mesh.isStable && String(phasesOf(mesh)) === 'single-primary',
+  )
   assert.equal(placementAt(mesh, rest[0]!).mode, 'auto')
   assert.equal(connect(mesh, mesh.up[1]!).call('MSETNX a 3 b 4'), ':0')
 })
@@ -424,7 +428,7 @@ test('an auto mesh stays sharded during a restart, and while a failed or forgott
   const mesh = autoShardedMesh(4)
   mesh.terminate(0, () => mesh.start(0))
   mesh.world.runFor(30_000)
-  assert.deepEqual(phasesOf(mesh), ['spread'])
+  assert.deepEqual(phasesOf(mesh), ['sharded'])
   assert.equal(mesh.up[0]!.mesh.replication.placementSwitch.epoch.number, 2)
   const { id } = mesh.nodes[3]!.mesh.settings
   mesh.crash(3, false)
@@ -436,10 +440,20 @@ test('an auto mesh stays sharded during a restart, and while a failed or forgott
     mesh.terminate(number, () => mesh.start(number))
     mesh.world.runFor(15_000)
   }
-  assert.deepEqual(phasesOf(mesh), ['spread'])
+  assert.deepEqual(phasesOf(mesh), ['sharded'])
   assert.match(String(warningsOf(mesh, 0, 'placement')), /no more nodes than copies/)
   const replacement = mesh.addNode()
   runUntil(mesh, 'the replacement serves', () => mesh.nodes[replacement]!.mesh.isReady)
   drain(mesh, 0)
-  runUntil(mesh, 'the mesh is together', () => String(phasesOf(mesh)) === 'together')
+  runUntil(mesh, 'the mesh is single-primary', () => String(phasesOf(mesh)) === 'single-primary')
+})
+
+test('the directive and MESH PLACEMENT accept together and spread, and report the current names', () => {
+  const mesh = meshOf(3, { placement: 'Together' })
+  assert.match(say(mesh, 0, 'CONFIG GET placement'), /"single-primary"/)
+  switchTo(mesh, 'SPREAD FORCE')
+  assert.match(say(mesh, 0, 'MESH PLACEMENT'), /"mode", "sharded"/)
+  switchTo(mesh, 'together')
+  assert.match(say(mesh, 0, 'MESH PLACEMENT'), /"mode", "single-primary"/)
+  assert.match(say(mesh, 0, 'MESH PLACEMENT constructor'), /^-ERR syntax/)
 })

@@ -58,13 +58,13 @@ function runRounds(options: RunOptions, rng: SimulatedRandom): RunReport {
 function runSteady(options: RunOptions, rng: SimulatedRandom): RunReport {
   const { chaosMs = CHAOS_MS } = options
   const mix = options.kinds ?? FAULT_MIXES[rng.below(FAULT_MIXES.length)]!
-  const switches = rng.chance(SWITCHES_SHARE) && options.placement !== 'spread'
+  const switches = rng.chance(SWITCHES_SHARE) && options.placement !== 'sharded'
   const placement = options.placement ?? drawPlacement(options.seed, switches ? 1 : undefined)
   const bank = (isSinglePrimary: boolean) =>
     new Bank({ isSinglePrimary, switches, hasSmallFrames: rng.chance(0.5) })
   const workloads = [
-    () => bank(placement !== 'spread'),
-    () => bank(placement !== 'spread'),
+    () => bank(placement !== 'sharded'),
+    () => bank(placement !== 'sharded'),
     () => hotAndDeletedKeys(options.seed),
     () => hotAndDeletedKeys(options.seed),
     () => new ColdKeys([], true, 3),

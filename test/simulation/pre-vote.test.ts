@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { isPrimary, runUntilStable, SPREAD, send, threeNodes } from './data-helpers.ts'
+import { isPrimary, runUntilStable, SHARDED, send, threeNodes } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { PermanentFaults } from './permanent-faults.ts'
 
@@ -30,7 +30,7 @@ test('a replica that was isolated returns without an election', () => {
 })
 
 test('an isolated node of a sharded mesh raises no term', () => {
-  const mesh = threeNodes(SPREAD)
+  const mesh = threeNodes(SHARDED)
   const before = highestTermAt(mesh, 1)
   new PermanentFaults(mesh).isolate(1)
   mesh.world.runFor(ISOLATION_MS)

@@ -75,7 +75,7 @@ export function runHotKey(seed: number, workload: HotKeyWorkload, pipeline: numb
 /** Runs all workloads concurrently, from when three nodes are ready until a fourth has joined and received its slots. */
 export function runJoin(seed: number): ProgressReport {
   // In single-primary mode, a joining node would get no slots.
-  const run = new ProgressRun(seed, 'spread')
+  const run = new ProgressRun(seed, 'sharded')
   const { mesh } = run
   const isReady = ({ mesh }: DataNode): boolean => mesh.isReady && mesh.placement.members.length === SIZE
   run.await('all nodes are ready', () => mesh.up.every(isReady), 1)

@@ -183,7 +183,7 @@ export class RandomFaults {
     const placing = this.#mesh.isPaused(number)
       ? undefined
       : this.#mesh.nodes[number]?.mesh.placementController
-    const mode = placing?.status.mode === 'spread' ? 'together' : 'spread'
+    const mode = placing?.status.mode === 'sharded' ? 'single-primary' : 'sharded'
     if (!placing?.setMode(mode)) return
     this.#logEvent(`placement ${mode} at ${nameOf(number)}`)
     const untilMs = this.#world.nowMs + SEAL_WAIT_MS

@@ -14,7 +14,7 @@ const KEYS = Array.from({ length: 20 }, (_, number) => `key${number}`)
 test('a read level above ONE overrides READONLY, even in a pipeline', () => {
   const setups = [
     { placement: 'auto', 'read-consistency': 'quorum' },
-    { placement: 'spread', 'read-consistency': 'all' },
+    { placement: 'sharded', 'read-consistency': 'all' },
     { placement: 'auto', 'consistency-policy': 'key* READ quorum' },
   ]
   for (const directives of setups) {

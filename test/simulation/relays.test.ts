@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { connect } from './client-fixture.ts'
-import { isPrimary, runUntil, runUntilStable, SPREAD, send, withoutRelays } from './data-helpers.ts'
+import { isPrimary, runUntil, runUntilStable, SHARDED, send, withoutRelays } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import type { PermanentFaults } from './permanent-faults.ts'
 import { RelayFixture } from './relay-fixture.ts'
@@ -94,7 +94,7 @@ test('without relays, a replica that is cut off from the primary serves nothing'
 
 for (const fault of ['is killed', 'loses power', 'freezes']) {
   test(`a link takes the other way around a ring when its relay ${fault}`, () => {
-    const fixture = new RelayFixture(5, { replicationFactor: 5, directivesOf: () => SPREAD })
+    const fixture = new RelayFixture(5, { replicationFactor: 5, directivesOf: () => SHARDED })
     const { faults, mesh } = fixture
     fixture.startClients(200)
     faults.keepOnly(chain(0, 1, 2, 3, 4, 0))

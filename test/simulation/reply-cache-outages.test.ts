@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { cacheReportOf } from '../../src/mesh/status/cache-status.ts'
 import { DOWN } from '../../src/routing/forwarding/refusals.ts'
-import { SPREAD } from './data-helpers.ts'
+import { SHARDED } from './data-helpers.ts'
 import type { DataNode } from './data-node.ts'
 import { CacheFixture, NEW, OLD } from './local-reads/fixture.ts'
 
@@ -17,15 +17,15 @@ for (const [survivorRole, fault, placement] of [
   ['primary', 'killed', {}],
   ['replica', 'frozen', {}],
   ['replica', 'killed', {}],
-  ['replica', 'killed', SPREAD],
+  ['replica', 'killed', SHARDED],
 ] as const) {
-  const mode = placement === SPREAD ? 'sharded' : 'single-primary'
+  const mode = placement === SHARDED ? 'sharded' : 'single-primary'
   test(`hits last for the bound if all data nodes but a ${survivorRole} are ${fault} (${mode})`, () => {
     const directives = { ...placement, 'max-staleness': String(BOUND_MS) }
     const fixture = new CacheFixture({ boundMs: BOUND_MS, directives })
     const { edge, mesh, world } = fixture
     const survivor = fixture[survivorRole]
-    const caching = survivorRole === 'primary' || placement === SPREAD ? [edge] : [edge, survivor]
+    const caching = survivorRole === 'primary' || placement === SHARDED ? [edge] : [edge, survivor]
     const readers = caching.map((node) => fixture.connect(node))
     for (const reader of readers) reader.warm()
     for (const node of mesh.up.filter((node) => node !== survivor)) {
@@ -96,7 +96,7 @@ test('a script that writes at a new primary empties the cache, even if it return
 
 for (const [mode, placement] of [
   ['single-primary', {}],
-  ['sharded', SPREAD],
+  ['sharded', SHARDED],
 ] as const) {
   test(`hits continue after a primary without a quorum has left the mesh (${mode})`, () => {
     const fixture = new CacheFixture({ boundMs: 60_000, directives: placement })

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
-import { keyAt, runUntil, runUntilStable, SPREAD, withoutRelays } from './data-helpers.ts'
+import { keyAt, runUntil, runUntilStable, SHARDED, withoutRelays } from './data-helpers.ts'
 import type { DataNode } from './data-node.ts'
 import { failOver } from './failover-helpers.ts'
 import { setRoundTrip } from './local-reads/distance.ts'
@@ -509,7 +509,7 @@ counterexample('22: a REST client reads its write at another node', {
 
 counterexample("22: a node's own token still covers an earlier write to another primary", {
   rule: 'tokens-inherit',
-  directives: SPREAD,
+  directives: SHARDED,
   run(fixture) {
     const { atEdge, edge, mesh, world } = fixture
     const [first, second] = [keyAt(mesh, 0), keyAt(mesh, 1)]

@@ -5,7 +5,7 @@
  */
 import { SimulatedRandom } from '../support/simulated-random.ts'
 
-const PLACEMENTS = ['auto', 'together', 'spread'] as const
+const PLACEMENTS = ['auto', 'single-primary', 'sharded'] as const
 export type PlacementMode = (typeof PLACEMENTS)[number]
 
 const PLACEMENT_SALT = -30
@@ -24,8 +24,8 @@ export function isPlacementMode(name: string): name is PlacementMode {
 
 export function drawPlacement(seed: number, singlePrimaryShare = SINGLE_PRIMARY_SHARE): PlacementMode {
   const rng = new SimulatedRandom(seed, PLACEMENT_SALT)
-  if (!rng.chance(singlePrimaryShare)) return 'spread'
-  return rng.chance(AUTO_SHARE) ? 'auto' : 'together'
+  if (!rng.chance(singlePrimaryShare)) return 'sharded'
+  return rng.chance(AUTO_SHARE) ? 'auto' : 'single-primary'
 }
 
 export function drawPersistence(seed: number): boolean {

@@ -33,9 +33,9 @@ class Scenario {
   isEnding = false
   moveCount = 0
 
-  constructor({ hasThread = true, placement = 'spread' } = {}) {
+  constructor({ hasThread = true, placement = 'sharded' } = {}) {
     this.mesh = threeNodes({ 'busy-timeout': '1', placement })
-    if (placement === 'together') this.mesh.nodes.sort((a, b) => this.#rankOf(a!) - this.#rankOf(b!))
+    if (placement === 'single-primary') this.mesh.nodes.sort((a, b) => this.#rankOf(a!) - this.#rankOf(b!))
     this.key = `{${keyAt(this.mesh, 0)}}`
     for (const node of this.mesh.up) this.#equip(node, hasThread)
     this.mesh.onStart = (node) => this.#equip(node, hasThread)
@@ -149,7 +149,7 @@ class Scenario {
   }
 }
 
-for (const options of [{}, { placement: 'together' }, { hasThread: false }]) {
+for (const options of [{}, { placement: 'single-primary' }, { hasThread: false }]) {
   test(`a runaway script is rolled back, and every node refuses it: ${JSON.stringify(options)}`, () => {
     const scenario = new Scenario(options)
     const [reply, length] = scenario.say(1, `EVAL ${WRITER} 1 ${scenario.key}`, `LLEN ${scenario.key}`)
@@ -342,7 +342,7 @@ for (const [where, number] of [
   ['a replica', 2],
 ] as const) {
   test(`scripts that have waited for a failover move to the thread, and keep their order: at ${where}`, () => {
-    const scenario = new Scenario({ placement: 'together' })
+    const scenario = new Scenario({ placement: 'single-primary' })
     const { key, mesh } = scenario
     scenario.isEnding = true
     const resume = scenario.stallFailover()
@@ -366,7 +366,7 @@ for (const [where, number] of [
   })
 }
 
-for (const placement of ['together', 'spread'])
+for (const placement of ['single-primary', 'sharded'])
   test(`a transaction or script that exceeds request-memory-limit is rolled back (${placement})`, () => {
     const scenario = new Scenario({ placement })
     const { key } = scenario
@@ -388,7 +388,7 @@ for (const placement of ['together', 'spread'])
   })
 
 test('a transaction over its budget is reported as discarded only if all its changes were undone', () => {
-  const scenario = new Scenario({ placement: 'together' })
+  const scenario = new Scenario({ placement: 'single-primary' })
   const { key } = scenario
   scenario.stepUs = 0
   scenario.say(1, 'CONFIG SET request-memory-limit 1mb')
@@ -406,7 +406,7 @@ test('a transaction over its budget is reported as discarded only if all its cha
 
 /** A client of a replica runs a script that has passed busy-reply-threshold. `clients` use a replica and an edge node. */
 function busyPrimary() {
-  const scenario = new Scenario({ placement: 'together' })
+  const scenario = new Scenario({ placement: 'single-primary' })
   const { mesh } = scenario
   const edges = new EdgeNodes(mesh, 1)
   runUntil(mesh, 'the edge node is linked', () => edges.areStable)

@@ -196,7 +196,7 @@ test('a corrupt byte at a replica does not reach clients after a failover', () =
   }
 })
 
-for (const placement of ['together', 'spread'])
+for (const placement of ['single-primary', 'sharded'])
   for (const appendonly of ['no', 'yes'])
     test(`each type is repaired at a replica and at the primary: ${placement}, appendonly ${appendonly}`, () => {
       const scenario = new ScrubScenario({

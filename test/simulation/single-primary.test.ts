@@ -268,8 +268,8 @@ test('pipelines keep their order when the primary hands over and leaves', () => 
 test('pipelines stay in order across switches to sharded mode and back', () => {
   // With the seeds 3 and 8, requests are deferred while others of their client are parked, or are sent again.
   const cases = [
-    [undefined, 'spread'],
-    ...[undefined, 3, 8].map((seed) => [seed, 'spread', 'together'] as const),
+    [undefined, 'sharded'],
+    ...[undefined, 3, 8].map((seed) => [seed, 'sharded', 'single-primary'] as const),
   ] as const
   for (const [seed, ...named] of cases) {
     const scenario = fourNodes(seed)

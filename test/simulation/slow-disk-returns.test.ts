@@ -8,7 +8,7 @@ import { runUntil } from './data-helpers.ts'
 
 function afterWithdrawal(size: number, placement: string) {
   const fixture = new BadDiskFixture({ size, directives: { placement, repair: 'no' } })
-  const victim = placement === 'spread' ? 0 : fixture.replicas[0]!
+  const victim = placement === 'sharded' ? 0 : fixture.replicas[0]!
   fixture.assertServes(fixture.numbers, 500)
   fixture.impair('slow', victim)
   fixture.load(
@@ -20,7 +20,7 @@ function afterWithdrawal(size: number, placement: string) {
 }
 
 test('after a join, a slow node keeps forwarding, and hands over its slots once its disk recovers', () => {
-  const { fixture, node, victim } = afterWithdrawal(4, 'spread')
+  const { fixture, node, victim } = afterWithdrawal(4, 'sharded')
   const { migrating } = node.replication
   fixture.mesh.addNode()
   fixture.load(fixture.numbers.slice(0, 4), 9000)
@@ -35,14 +35,14 @@ test('after a join, a slow node keeps forwarding, and hands over its slots once 
 })
 
 test('a slow node that is drained does not postpone its handoff', () => {
-  const { fixture, node, victim } = afterWithdrawal(4, 'spread')
+  const { fixture, node, victim } = afterWithdrawal(4, 'sharded')
   fixture.mesh.leave(victim, 30_000)
   runUntil(fixture.mesh, 'the node exits', () => !fixture.mesh.isUp(victim))
   assert.equal(node.members.decommission.abandonedCount, 0)
 })
 
 test('a slow node that a quorum needs reports a failure while its disk makes links time out', () => {
-  const { fixture, node, victim } = afterWithdrawal(3, 'together')
+  const { fixture, node, victim } = afterWithdrawal(3, 'single-primary')
   const { mesh, primary, replicas } = fixture
   const { call } = fixture.at(victim)
   mesh.crash(replicas.find((number) => number !== victim)!, false)

@@ -46,7 +46,7 @@ for (const [isOwner, stallMs] of [
   [false, STALL_MS],
 ] as const) {
   test(`a primary that ${isOwner ? 'becomes a replica' : 'loses its copy'} acknowledges its last write after ${stallMs} ms`, () => {
-    const { mesh } = createClientFixture(() => ({ placement: 'spread', 'failover-timeout': '2000' }), 5, 4)
+    const { mesh } = createClientFixture(() => ({ placement: 'sharded', 'failover-timeout': '2000' }), 5, 4)
     const owns = (key: string) => mesh.nodes[OLD]!.mesh.roles.owns(slotOf(Buffer.from(key), 0, key.length))
     const keys = KEYS.filter((key) => !isPrimary(mesh, OLD, key) && owns(key) === isOwner)
     setFactor(mesh, 5)
@@ -64,7 +64,7 @@ test('a new owner does not wait for a primary that waits for its acknowledgement
       size: 3,
       replicationFactor: 1,
       areDatagramsBlocked: false,
-      directivesOf: () => ({ placement: seed % 2 === 0 ? 'spread' : 'auto' }),
+      directivesOf: () => ({ placement: seed % 2 === 0 ? 'sharded' : 'auto' }),
     })
     runUntilStable(mesh)
     const clients = KEYS.slice(0, 4).map((key) => repeat(mesh, 0, `INCR ${key}`))

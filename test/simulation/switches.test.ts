@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
-import { SPREAD } from './data-helpers.ts'
+import { SHARDED } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
 
@@ -75,7 +75,7 @@ test('with repair disabled, an owner does not regain lost keys until repair is e
 })
 
 test('with rebalance disabled, a joining node gets no slots until it is enabled, and all keys are served', () => {
-  const mesh = stableMesh({ ...SPREAD, rebalance: 'no' })
+  const mesh = stableMesh({ ...SHARDED, rebalance: 'no' })
   request(mesh, 'SET', 'value')
   const number = mesh.addNode()
   mesh.world.runFor(30_000)

@@ -75,7 +75,7 @@ test('a SELECT that is refused only at EXEC does not change the database of the 
 })
 
 test("a request that is split by node is refused as a whole, and a forwarded script carries its user's rules", () => {
-  const { at, mesh } = createClientFixture(() => ({ placement: 'spread' }))
+  const { at, mesh } = createClientFixture(() => ({ placement: 'sharded' }))
   const admin = at(0)
   admin.call('ACL SETUSER u on >p +@all -incr ~a*')
   const client = at(0)

@@ -20,16 +20,16 @@ const POLL_INTERVAL_MS = 20
 export const BROKER_FLAGS: readonly string[] = ['--virtual-nodes', '0']
 /** The bound is long, so that a lost invalidation shows as a wrong reply. */
 export const CACHING_EDGE_FLAGS: readonly string[] = [...BROKER_FLAGS, '--max-staleness', '60000']
-export const SPREAD_FLAGS: readonly string[] = ['--placement', 'spread']
+export const SHARDED_FLAGS: readonly string[] = ['--placement', 'sharded']
 /**
  * For tests that are not about failover and assume that no primary moves. A shared machine can stall one process for
  * longer than the default timeout, and its peers would be right to replace it.
  */
 export const STABLE_FLAGS: readonly string[] = ['--failover-timeout', '2000']
 /** A mesh with no more nodes than its replication factor defaults to single-primary mode. */
-export const PLACEMENT_FLAGS = { together: [], spread: SPREAD_FLAGS } as const
+export const PLACEMENT_FLAGS = { 'single-primary': [], sharded: SHARDED_FLAGS } as const
 export type Placement = keyof typeof PLACEMENT_FLAGS
-export const PLACEMENTS: readonly Placement[] = ['together', 'spread']
+export const PLACEMENTS: readonly Placement[] = ['single-primary', 'sharded']
 const SLOT_COUNT = 16384
 
 /** Where a node runs: its address, and how to launch a command there. */
@@ -275,7 +275,7 @@ export class MeshProcesses {
     }
     const check = async (): Promise<boolean> => {
       views = (await Promise.all(clients.map((client) => client.call('MESH', 'INFO')))).map(parseStats)
-      return isFormed(views, count, owners, this.#flags.includes('spread') ? primaries : [])
+      return isFormed(views, count, owners, this.#flags.includes('sharded') ? primaries : [])
     }
     await eventually(describe, check, deadlineMs)
     for (const client of clients) client.destroy()

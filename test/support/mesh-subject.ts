@@ -14,7 +14,7 @@ import {
   CACHING_EDGE_FLAGS,
   type MeshMember,
   MeshProcesses,
-  SPREAD_FLAGS,
+  SHARDED_FLAGS,
   STABLE_FLAGS,
   until,
 } from './mesh-processes.ts'
@@ -40,12 +40,12 @@ const WARM_UP = Array.from({ length: 200 }, (_, i) => `warm:${i}`)
 
 /** Starts a mesh in which a single remote node owns every key. */
 export function startBrokeredSubject(flags: readonly string[] = []): Promise<Subject> {
-  return startSubjectWith([...SPREAD_FLAGS, '--replication-factor', '1', ...flags], NODES - 1)
+  return startSubjectWith([...SHARDED_FLAGS, '--replication-factor', '1', ...flags], NODES - 1)
 }
 
 /** Starts a mesh in which two remote primaries split the keys, and every write needs both nodes. */
 export function startShardedSubject(flags: readonly string[] = []): Promise<Subject> {
-  return startSubjectWith([...SPREAD_FLAGS, '--replication-factor', '2', ...flags], 1)
+  return startSubjectWith([...SHARDED_FLAGS, '--replication-factor', '2', ...flags], 1)
 }
 
 /** Starts a mesh with the default placement, with clients connecting to a replica. */

@@ -26,7 +26,7 @@ function requestFailover(call: Call, request: FailoverRequest, errorCode = 'ERR'
 /** TAKEOVER equals FORCE. In Redis it skips the election, which can lose acknowledged writes. */
 export function clusterFailover(call: Call, isForced: boolean): void {
   const { mesh } = call.node
-  if (mesh.placement().phase === 'together' && mesh.explainSlot(0).isServedHere)
+  if (mesh.placement().phase === 'single-primary' && mesh.explainSlot(0).isServedHere)
     call.reply.error('ERR You should send CLUSTER FAILOVER to a replica')
   else requestFailover(call, { targetId: mesh.selfId, isForced })
 }
@@ -82,7 +82,7 @@ function parseOptions(call: Call): FailoverOptions | string {
 
 function findReplica({ node: { mesh }, session }: Call, host: string, port: number): MeshNode | undefined {
   if (host === '' || port === 0) return undefined
-  const primaryId = mesh.placement().phase === 'together' ? mesh.explainSlot(0).primaryId : undefined
+  const primaryId = mesh.placement().phase === 'single-primary' ? mesh.explainSlot(0).primaryId : undefined
   return mesh.nodes().find((member) => {
     const hasHost = [member.host, member.hostname, hostOf(member, session)].includes(host)
     return hasHost && (port === member.port || port === member.tlsPort) && member.id !== primaryId

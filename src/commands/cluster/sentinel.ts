@@ -25,7 +25,7 @@ function selfOf({ node }: Call): MeshNode {
 function chooseMaster(call: Call): MeshNode | undefined {
   const { mesh } = call.node
   const nodes = mesh.nodes()
-  const isSinglePrimary = mesh.placement().phase === 'together'
+  const isSinglePrimary = mesh.placement().phase === 'single-primary'
   const primary = isSinglePrimary ? nodes[mesh.ranges()[0]?.owners[0] ?? -1] : undefined
   if (primary !== undefined && isHandoffTarget(primary, call.session)) return primary
   const { isReady, isServing } = mesh.health

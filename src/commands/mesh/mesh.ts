@@ -3,11 +3,13 @@
  * per-connection consistency levels. Replies are meant to be human-readable, so they use maps with descriptive field
  * names.
  */
+
 import type { ReplyWriter } from '../../../resp/index.ts'
+import { PLACEMENT_NAMES, parsePlacementMode } from '../../config/placement-mode.ts'
 import { placementText } from '../../log/placement-messages.ts'
 import { hostOf, portOf } from '../../session/announced-address.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
-import { PLACEMENT_MODES, type SlotStatus } from '../../session/mesh-interface.ts'
+import type { SlotStatus } from '../../session/mesh-interface.ts'
 import { TYPE_NAMES, TYPE_STRING } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { parseTraceparent, TRACEPARENT_LENGTH_MAX } from '../../tracing/traceparent.ts'
@@ -70,7 +72,7 @@ const HELP: readonly string[] = [
   '    Return the id of this node, also before AUTH.',
   'OWNERS <key>',
   '    Return the owners of <key> in order of rank.',
-  'PLACEMENT [AUTO|TOGETHER|SPREAD [FORCE]]',
+  'PLACEMENT [AUTO|SINGLE-PRIMARY|SHARDED [FORCE]]',
   '    Return whether one node is the primary of all keys, or switch the mesh.',
   '    FORCE shards it even if clients have sent requests that need a single primary.',
   ...REBALANCE_HELP,
@@ -140,8 +142,8 @@ function ring(call: Call): void {
 
 function placement({ args, node, reply, session }: Call): void {
   if (args.count > 2) {
-    const mode = PLACEMENT_MODES.find((candidate) => args.is(2, candidate.toUpperCase()))
-    const isForced = mode === 'spread' && args.count === 4 && args.is(3, 'FORCE')
+    const mode = parsePlacementMode(PLACEMENT_NAMES.find((name) => args.is(2, name.toUpperCase())))
+    const isForced = mode === 'sharded' && args.count === 4 && args.is(3, 'FORCE')
     if (mode === undefined || (args.count > 3 && !isForced)) return reply.error(SYNTAX_ERROR)
     return node.mesh.setPlacement(session, mode, isForced)
   }
@@ -152,7 +154,7 @@ function placement({ args, node, reply, session }: Call): void {
   writeValue(reply, 'state', status.phase)
   writeValue(reply, 'primary', status.primary ?? 'none')
   writeStrings(reply, 'standbys', status.standbys)
-  writeValue(reply, 'spreads-in-ms', status.spreadsInMs ?? -1)
+  writeValue(reply, 'sharding-in-ms', status.shardingInMs ?? -1)
   writeStrings(reply, 'requests', status.requests)
   writeValue(reply, 'last-request-at-ms', status.lastRequestAtMs)
   writeValue(reply, 'explanation', `${text} ${advice}`.trimEnd())
@@ -438,7 +440,7 @@ const PER_NODE = 'O(N) where N is the number of nodes'
 const subcommands: readonly Command[] = [
   { ...READ_SPEC, name: 'members', arity: 2, serve: members, complexity: PER_NODE, syntax: '', summary: 'Returns the nodes of the mesh and their health' },
   { ...READ_SPEC, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },
-  { ...READ_SPEC, name: 'placement', arity: -2, flags: ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, serve: placement, complexity: PER_NODE, syntax: '[AUTO|TOGETHER|SPREAD [FORCE]]', summary: 'Returns or sets the placement mode: single-primary (TOGETHER), sharded (SPREAD) or automatic (AUTO)' },
+  { ...READ_SPEC, name: 'placement', arity: -2, flags: ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, serve: placement, complexity: PER_NODE, syntax: '[AUTO|SINGLE-PRIMARY|SHARDED [FORCE]]', summary: 'Returns or sets the placement mode' },
   { ...READ_SPEC, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the `key-groups` prefix patterns, which map related keys to one hash slot' },
   { ...READ_SPEC, name: 'maxlengths', arity: 2, serve: maxLengths, syntax: '', summary: 'Returns the maximum request size and argument size' },
   { ...READ_SPEC, name: 'myid', arity: 2, flags: NO_AUTH | NOSCRIPT | ALLOW_BUSY | LOADING | STALE, serve: myId, syntax: '', summary: 'Returns the id of the node, so that a client can check it before it sends its password' },

@@ -7,6 +7,7 @@
  */
 
 import { isAddress, splitAddress } from '../../../gossip/index.ts'
+import { PLACEMENT_NAMES, parsePlacementMode } from '../../config/placement-mode.ts'
 import {
   AGENT_REQUESTS,
   HANDOVER_SECONDS,
@@ -39,7 +40,7 @@ import {
 } from '../../mesh/management/schema.ts'
 import type { MeshNode } from '../../mesh/node.ts'
 import { REPLICATION_MAX } from '../../placement/ring.ts'
-import { type NamedNode, PLACEMENT_MODES } from '../../session/mesh-interface.ts'
+import type { NamedNode } from '../../session/mesh-interface.ts'
 import { BUSY, badRequest, outcomeUnknown, type Problem, problem } from '../problem.ts'
 import type { HttpContext } from '../route.ts'
 import { type DescribedRoute, operation } from './operation.ts'
@@ -172,12 +173,13 @@ const replicationFactor = operation('POST', '/cluster/replication-factor', 'admi
 const placement = operation('POST', '/cluster/placement', 'admin', {
   summary: 'Switches between single-primary mode and sharded mode without downtime',
   input: object(
-    { mode: oneOf(PLACEMENT_MODES) },
+    { mode: oneOf(PLACEMENT_NAMES, 'together and spread are aliases of single-primary and sharded.') },
     { force: flag('Switch to sharded mode even if clients have sent requests that need a single primary.') },
   ),
   output: MESSAGE,
-  run: ({ mesh }, { force = false, mode }, done) => {
+  run: ({ mesh }, { force = false, mode: name }, done) => {
     if (mesh === undefined) return done(NO_MESH)
+    const mode = parsePlacementMode(name)!
     mesh.placementController.request(mode, force, (refusal) =>
       done(
         refusal === undefined

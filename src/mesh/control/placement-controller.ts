@@ -13,8 +13,10 @@
  * without slots) are then added one at a time, like joining nodes. If they were all added at once, many slots would
  * have to be copied before they could be served, and requests would stall for seconds.
  */
+
 import type { MeshState } from '../../../gossip/index.ts'
 import type { Executor } from '../../commands/execute.ts'
+import { type PlacementMode, parsePlacementMode } from '../../config/placement-mode.ts'
 import { needsOnePrimary, placementText, tooLargeForSinglePrimary } from '../../log/placement-messages.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import {
@@ -28,7 +30,7 @@ import { weightOf } from '../../membership/settings.ts'
 import { FIRST_SHARDED_EPOCH, phaseOf } from '../../placement/epoch.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { type Example, PlacementGuard } from '../../routing/placement-guard.ts'
-import type { NamedNode, PlacementMode, PlacementStatus } from '../../session/mesh-interface.ts'
+import type { NamedNode, PlacementStatus } from '../../session/mesh-interface.ts'
 import { type Management, outputOf, type Replies } from '../management/management.ts'
 
 export interface PlacementDeps
@@ -107,16 +109,16 @@ export class PlacementController {
     return {
       mode,
       phase:
-        phase !== 'spread'
+        phase !== 'sharded'
           ? phase
-          : members.targetPlacement === 'together'
-            ? 'gathering'
+          : members.targetPlacement === 'single-primary'
+            ? 'switching-to-single-primary'
             : members.ringSize > 0
-              ? 'spreading'
+              ? 'switching-to-sharded'
               : phase,
       primary: primaryId === undefined ? null : eventLog.names.of(primaryId),
       standbys: standbyIds.map((id) => eventLog.names.of(id)).sort(),
-      spreadsInMs: dueMs === undefined ? null : Math.max(0, Math.round(dueMs - clock.monotonicMs())),
+      shardingInMs: dueMs === undefined ? null : Math.max(0, Math.round(dueMs - clock.monotonicMs())),
       requests: (this.#detections?.examples ?? []).map((example) => example.join(' ')),
       lastRequestAtMs: this.#detections?.lastMs ?? 0,
     }
@@ -132,9 +134,9 @@ export class PlacementController {
     const applyMode = (): void => done(this.setMode(mode) ? undefined : NOT_A_MEMBER)
     if (settings.isEdge) return done(NOT_A_MEMBER)
     if (!readiness.isReady) return done('this node is not ready: see hypercache status')
-    if (mode === 'spread' && roles.isSinglePrimary && requests.length > 0 && !isForced)
+    if (mode === 'sharded' && roles.isSinglePrimary && requests.length > 0 && !isForced)
       return done(needsOnePrimary(requests))
-    if (mode !== 'together' || roles.isSinglePrimary) return applyMode()
+    if (mode !== 'single-primary' || roles.isSinglePrimary) return applyMode()
     const members = node.mesh.nodes().filter(({ weight }) => weight > 0)
     management.requestAll(members, 'report', {}, (replies) => {
       const refusal = this.#checkConsolidation(members, replies)
@@ -166,8 +168,8 @@ export class PlacementController {
   setMode(mode: PlacementMode): boolean {
     const { members, membership } = this.#deps
     const { agreement } = membership.generation
-    // Cancel any automatic return to `together`, so that it does not resume if the mode is later set to `auto`.
-    if (mode === 'spread' && members.setting(CONSOLIDATION_EPOCH) !== undefined)
+    // Cancel any automatic return to `single-primary`, so that it does not resume if the mode is later set to `auto`.
+    if (mode === 'sharded' && members.setting(CONSOLIDATION_EPOCH) !== undefined)
       agreement.set(CONSOLIDATION_EPOCH, 'none')
     return agreement.set(MODE, mode)
   }
@@ -175,7 +177,8 @@ export class PlacementController {
   /** Called when the mesh-wide settings first become known, and when they change. */
   onSettings(): void {
     const { members, placementSwitch } = this.#deps
-    if (members.setting(BOOTSTRAP_MODE) === 'spread') placementSwitch.learn(FIRST_SHARDED_EPOCH)
+    if (parsePlacementMode(members.setting(BOOTSTRAP_MODE)) === 'sharded')
+      placementSwitch.learn(FIRST_SHARDED_EPOCH)
     this.#updateGuard()
   }
 
@@ -196,15 +199,15 @@ export class PlacementController {
     const phase = phaseOf(placementSwitch.epoch)
     const mode = members.targetPlacement
     const isLeader = membership.generation.agreement.leaderId === settings.id
-    if (isLeader && phase === 'together' && isOutgrown) this.#setRingSize(members.targetFactor)
-    if (isLeader && phase === 'spread' && mode === 'auto') this.#consolidateIfScaledDown(nowMs)
+    if (isLeader && phase === 'single-primary' && isOutgrown) this.#setRingSize(members.targetFactor)
+    if (isLeader && phase === 'sharded' && mode === 'auto') this.#consolidateIfScaledDown(nowMs)
     else this.#scaledDownMs = this.#expected = undefined
-    const isGrowing = phase === 'spread' && mode !== 'together' && members.ringSize > 0
+    const isGrowing = phase === 'sharded' && mode !== 'single-primary' && members.ringSize > 0
     if (isGrowing || this.#shardingDueMs !== undefined) this.#prepareRings(nowMs)
     if (isGrowing && isLeader) this.#growRing(nowMs)
-    if (phase === 'spread' && mode === 'together') this.#sealIfConsolidated(nowMs)
-    const isDue = mode === 'spread' || nowMs >= (this.#shardingDueMs ?? Number.POSITIVE_INFINITY)
-    if (phase === 'together' && isDue && this.#maySeal) placementSwitch.seal()
+    if (phase === 'sharded' && mode === 'single-primary') this.#sealIfConsolidated(nowMs)
+    const isDue = mode === 'sharded' || nowMs >= (this.#shardingDueMs ?? Number.POSITIVE_INFINITY)
+    if (phase === 'single-primary' && isDue && this.#maySeal) placementSwitch.seal()
   }
 
   /** Waits for `spread-after`, because a node without persistence also leaves gracefully when it is only restarting. */
@@ -242,7 +245,7 @@ export class PlacementController {
     const { members, placementSwitch, roles } = this.#deps
     if (!this.#maySeal) return
     this.#ifOwnersRecovered(nowMs, () => {
-      const isWanted = members.targetPlacement === 'together' && !roles.isSinglePrimary
+      const isWanted = members.targetPlacement === 'single-primary' && !roles.isSinglePrimary
       if (isWanted && this.#maySeal) placementSwitch.seal()
     })
   }
@@ -332,7 +335,7 @@ export class PlacementController {
     return { lastMs, examples: examples.map((example) => example.split(',')) }
   }
 
-  /** The guard also runs with `placement together`, because an operator may want to shard the mesh later. */
+  /** The guard also runs with `placement single-primary`, because an operator may want to shard the mesh later. */
   #updateGuard(): void {
     const { clock, node, roles } = this.#deps
     const isCoolingDown = this.#pendingExample !== undefined || clock.monotonicMs() < this.#cooldownUntilMs

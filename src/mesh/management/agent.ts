@@ -200,7 +200,7 @@ export class Agent implements AgentMethods {
         .filter(wasSeenRecently),
       silentSeeds: mesh === undefined || mesh.members.isUp ? [] : mesh.readiness.silentSeeds,
       replicationFactor: this.#node.config.number('replication-factor'),
-      placement: mesh === undefined ? 'together' : this.#node.config.text('placement'),
+      placement: mesh === undefined ? 'single-primary' : this.#node.config.text('placement'),
       unsaved: this.#node.config.unsaved,
       overridden: this.#node.config.overridden,
       returnedAfterForget: mesh?.returnedAfterForget() ?? [],

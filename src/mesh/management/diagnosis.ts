@@ -146,13 +146,13 @@ function* placements(
 ): Iterable<Problem> {
   const { advice, text } = placementText(placement)
   const dataNodes = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
-  if (placement.mode === 'auto' && placement.phase === 'spread' && dataNodes.length <= replicationFactor)
+  if (placement.mode === 'auto' && placement.phase === 'sharded' && dataNodes.length <= replicationFactor)
     yield [
       'warning',
       `The mesh is sharded, although it has no more nodes than copies. ${text}`,
-      'After planned departures it returns to single-primary mode automatically, in spread-after seconds. After a failure, replace the node, or run hypercache placement together.',
+      'After planned departures it returns to single-primary mode automatically, in spread-after seconds. After a failure, replace the node, or run hypercache placement single-primary.',
     ]
-  // Standbys (data nodes without slots) stay unused because recorded requests need a single primary. A full restart
+  // Standbys stay unused because recorded requests need a single primary. A full restart
   // would lose that record.
   if (placement.mode === 'auto' && placement.standbys.length > 0 && placement.requests.length > 0)
     yield ['warning', text, advice]

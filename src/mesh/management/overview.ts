@@ -88,7 +88,8 @@ export function overviewOf(
   )
   const placement = mesh.placement()
   const showsPlacement =
-    meshHealth.state !== 'down' && (placement.standbys.length > 0 || placement.phase === 'gathering')
+    meshHealth.state !== 'down' &&
+    (placement.standbys.length > 0 || placement.phase === 'switching-to-single-primary')
   const sentences = [meshHealth.summary]
   if (showsPlacement) sentences.push(placementText(placement).text)
   if (users.edgeUser !== undefined) sentences.push(EDGE_KEY_NOTE)

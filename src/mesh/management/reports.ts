@@ -2,9 +2,10 @@
  * Schemas of the node and mesh reports used by the web page, the CLI and API clients. Nodes of different versions
  * exchange them, so new fields must be optional.
  */
+import { PLACEMENT_MODES } from '../../config/placement-mode.ts'
 import { PHASES } from '../../placement/epoch.ts'
 import { DISK_CONDITIONS } from '../../session/disk.ts'
-import { PLACEMENT_MODES, PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
+import { PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
 import { CACHE_FIELDS, EDGE_NODES } from './cache-reports.ts'
 import {
   count,
@@ -159,10 +160,10 @@ const NODE_OVERVIEW = object({
 
 const PLACEMENT = object({
   mode: oneOf(PLACEMENT_MODES, 'The value configured at bootstrap, or the last one set by an operator.'),
-  phase: oneOf(PHASES, 'spreading and gathering: a switch is in progress.'),
+  phase: oneOf(PHASES, 'The current mode, or the switch that is in progress.'),
   primary: orNull(text(), 'The primary of all keys.'),
   standbys: listOf(text(), 'Data nodes without keys.'),
-  spreadsInMs: orNull(count(), 'null: no automatic switch to sharded mode is scheduled.'),
+  shardingInMs: orNull(count(), 'null: no automatic switch to sharded mode is scheduled.'),
   requests: listOf(text(), 'Examples of requests that need a single primary.'),
   lastRequestAtMs: count('Time of the last such request, to the hour; 0: none recently.'),
 })

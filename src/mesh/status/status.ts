@@ -3,7 +3,9 @@
  * (such as meet, forget, leave and repair) modify anything. Edge nodes are not members, so they refuse forget and
  * leave.
  */
+
 import { joinAddress, splitAddress } from '../../../gossip/index.ts'
+import type { PlacementMode } from '../../config/placement-mode.ts'
 import { BUS_OFFSET, HTTP_OFFSET } from '../../config/ports.ts'
 import { DEFAULT_VIRTUAL_NODES, weightOf } from '../../membership/settings.ts'
 import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
@@ -19,7 +21,6 @@ import type {
   MeshInterface,
   MeshNode,
   NodeHealth,
-  PlacementMode,
   PlacementStatus,
   RebalanceStatus,
   RepairState,

@@ -3,7 +3,9 @@
  * meshes), `replication-factor` and `placement`. Each sends its request and then polls the mesh overview, with its
  * per-node stats, until the work is done. The work runs on the nodes, so it continues if the command is interrupted.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises'
+import { parsePlacementMode } from '../../config/placement-mode.ts'
 import { formatList, pluralize } from '../../log/operator-log.ts'
 import { placementText } from '../../log/placement-messages.ts'
 import { AGENT_REQUESTS } from '../../mesh/management/agent-requests.ts'
@@ -160,15 +162,17 @@ export async function changeFactor({ api, operand, terminal }: Invocation): Prom
   })
 }
 
-export async function placement({ api, flags, operand: mode, terminal }: Invocation): Promise<Result> {
+export async function placement({ api, flags, operand, terminal }: Invocation): Promise<Result> {
+  // The node rejects an unknown mode.
+  const mode = parsePlacementMode(operand) ?? operand
   if (mode !== '') await api.request('/cluster/placement', MESSAGE, { mode, force: flags.has('force') })
   return pollUntilDone(terminal.err, async () => {
     const json = await api.overview()
     const { advice, text } = placementText(json.placement)
     const { phase, requests } = json.placement
     const slots = importingCountOf(json.nodes)
-    if ((mode === 'spread' || mode === 'together') && (phase !== mode || isMoving(json)))
-      return `the mesh is ${phase}, and the nodes have yet to fetch ${pluralize(slots, 'slot')}`
+    if ((mode === 'sharded' || mode === 'single-primary') && (phase !== mode || isMoving(json)))
+      return `the placement is ${phase}, and the nodes have yet to fetch ${pluralize(slots, 'slot')}`
     if (mode !== '' && isInTransition(json)) return json.summary
     const details =
       advice === '' && requests.length > 0

@@ -117,7 +117,7 @@ export class PlacementSwitch {
   follow(epoch: Epoch): void {
     this.epoch = epoch
     this.#attempt = undefined
-    this.#deps.roles.isSinglePrimary = phaseOf(epoch) !== 'spread'
+    this.#deps.roles.isSinglePrimary = phaseOf(epoch) !== 'sharded'
   }
 
   forgetMesh(): void {

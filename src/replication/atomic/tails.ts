@@ -11,7 +11,7 @@
  *   adopted       the next primary finds it and rewrites it under its own term (tail-recovery.ts)
  *   rolled back   a later primary has served without it, so this node drops and refetches the keys
  *
- * The scope of a tail is one slot. With `placement together`, all slots form a single scope, numbered 0.
+ * The scope of a tail is one slot. With `placement single-primary`, all slots form a single scope, numbered 0.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'

@@ -69,7 +69,7 @@ export class SlotRoles {
     recoveries: 0,
   }
   /**
-   * Single-primary mode (`placement together`): a transaction may use any slots, so the primary serves all of them or
+   * Single-primary mode (`placement single-primary`): a transaction may use any slots, so the primary serves all of them or
    * none.
    */
   isSinglePrimary: boolean

@@ -2,7 +2,7 @@
  * Error replies for requests that the mesh does not run or whose outcome is unknown.
  *
  * Clients act on the error code. After -TRYAGAIN or -CLUSTERDOWN, nothing was run and the request can be retried. After
- * -TIMEOUT, a write may have run and may still be lost. In the advice texts, `placement together` selects
+ * -TIMEOUT, a write may have run and may still be lost. In the advice texts, `placement single-primary` selects
  * single-primary mode, and a `key-groups` rule maps keys with a common prefix to one slot.
  */
 
@@ -23,7 +23,7 @@ export const WAS_FORGOTTEN =
   'CLUSTERDOWN this node was removed by CLUSTER FORGET: it rejoins after 60 seconds, or on CLUSTER MEET'
 export const UNREACHABLE = errorReply('CLUSTERDOWN the primary of the slot does not respond')
 
-export const SINGLE_PRIMARY_ADVICE = 'run hypercache placement together'
+export const SINGLE_PRIMARY_ADVICE = 'run hypercache placement single-primary'
 export const SINGLE_SLOT_ADVICE = `give the keys a common {tag} or a key-groups rule, or ${SINGLE_PRIMARY_ADVICE}`
 const SHOWN_BYTES_MAX = 64
 

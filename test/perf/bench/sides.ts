@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import { MALLOC_ENVIRONMENT } from '../../../src/tuning/malloc.ts'
 import { ChildServer, freePort, freePorts } from '../../support/child-server.ts'
-import { MeshProcesses, type NodeLocation, parseStats, SPREAD_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses, type NodeLocation, parseStats, SHARDED_FLAGS } from '../../support/mesh-processes.ts'
 import { nodeCommand } from '../../support/our-node.ts'
 import { startRealRedis } from '../../support/real-redis.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
@@ -76,14 +76,14 @@ export function standaloneSide(server: ChildServer): Side {
   return sideOf('node', [server], [server.port], async () => {})
 }
 
-/** Starts a mesh with `placement spread` (three processes by default). */
+/** Starts a mesh with `placement sharded` (three processes by default). */
 export function startShardedMesh(
   flags: readonly string[] = [],
   firstFlags: readonly string[] = [],
   program = OUR_PROGRAM,
   count = COPIES,
 ): Promise<Side> {
-  return startProcesses([...SPREAD_FLAGS, ...flags], firstFlags, program, count)
+  return startProcesses([...SHARDED_FLAGS, ...flags], firstFlags, program, count)
 }
 
 async function startProcesses(
@@ -194,7 +194,7 @@ export async function startShardedInProcess(): Promise<Side> {
   const server = await ChildServer.start(
     'in-process mesh',
     process.execPath,
-    (port) => [script, 'spread', ...[port, ...others].map(String)],
+    (port) => [script, 'sharded', ...[port, ...others].map(String)],
     { ...process.env, ...MALLOC_ENVIRONMENT },
   )
   const ports = [server.port, ...others]

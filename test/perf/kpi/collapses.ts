@@ -107,7 +107,7 @@ export const rows: readonly Kpi[] = [
     question:
       'Large values, long commands, full memory on a healthy mesh: errors that redis-server does not give, and latency for other clients',
     target: '0; <= 2x',
-    placements: ['spread'],
+    placements: ['sharded'],
     measure,
   },
 ]

@@ -27,7 +27,7 @@ async function measure({ isQuick, placement, log, seed }: Task): Promise<KpiResu
     for (let kill = 0; kill < kills; kill++) {
       const startMs = performance.now()
       // In sharded mode, every node is a primary.
-      const victim = placement === 'spread' ? mesh.at(kill % 3) : (await mesh.primaryAndReplicas())[0]
+      const victim = placement === 'sharded' ? mesh.at(kill % 3) : (await mesh.primaryAndReplicas())[0]
       await victim.kill()
       await mesh.restart(victim)
       await mesh.formed(3, RECOVERY_TIMEOUT_MS)

@@ -18,7 +18,7 @@ export const rows: readonly Kpi[] = [
     name: 'lost-machine',
     question: 'Two of three persistent nodes remain after an outage: time from their start until they serve',
     target: `at most ${TARGET_SECONDS} s`,
-    placements: ['together', 'spread'],
+    placements: ['single-primary', 'sharded'],
     measure,
   },
 ]

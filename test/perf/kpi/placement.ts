@@ -88,7 +88,7 @@ async function leave({ server }: MeshMember): Promise<void> {
   await server.waitForExit()
 }
 
-async function untilPlacement(member: MeshMember, state: 'spread' | 'together'): Promise<void> {
+async function untilPlacement(member: MeshMember, state: 'sharded' | 'single-primary'): Promise<void> {
   const isReached = async (): Promise<boolean> => {
     await pause(POLL_INTERVAL_MS)
     return (await meshStats(member, 'PLACEMENT')).get('state') === state
@@ -101,14 +101,14 @@ async function growth(cache: Cache): Promise<KpiResult> {
   const first = [...mesh.members]
   const growMs = await cache.waitDuring(first, async () => {
     await Promise.all([mesh.add(), mesh.add()])
-    await untilPlacement(mesh.at(4), 'spread')
+    await untilPlacement(mesh.at(4), 'sharded')
     await cache.settled()
   })
   const imbalance = await imbalanceOf(mesh)
   const shrinkMs = await cache.waitDuring(first, async () => {
     for (const member of mesh.members.slice(first.length)) await leave(member)
     // A mesh that is scaled down to three nodes returns to a single primary, so balance no longer applies.
-    await untilPlacement(mesh.at(0), 'together')
+    await untilPlacement(mesh.at(0), 'single-primary')
     await cache.settled()
   })
   const { failed, wrongNils } = cache
@@ -250,7 +250,7 @@ export const rows: readonly Kpi[] = [
     name: 'growth',
     question: 'A cache of 1 M keys under load grows from 3 nodes to 5 and back, with automatic placement',
     target: '0 failed, 0 wrong nils, wait < 1 s, balance <= 2 %',
-    placements: ['together'],
+    placements: ['single-primary'],
     measure: (task) => withCache(task, 3, task.isQuick ? ['--spread-after', '1'] : [], growth),
   },
   {
@@ -258,28 +258,28 @@ export const rows: readonly Kpi[] = [
     question:
       'Maximum latency with 1 M keys under load when the primary dies, in a rolling restart, and for a successor that has missed a tenth of the keys',
     target: '< 300 ms, < 300 ms, < 1.5 s',
-    placements: ['together'],
+    placements: ['single-primary'],
     measure: (task) => withCache(task, 3, [], failovers),
   },
   {
     name: 'second-node',
     question: 'Maximum latency when a second node joins a loaded node with 1 M keys',
     target: '< 300 ms, 0 failed',
-    placements: ['together'],
+    placements: ['single-primary'],
     measure: (task) => withCache(task, 1, [], secondNode),
   },
   {
     name: 'frozen-holder',
     question: 'Maximum write latency when a replica with a lease freezes, and how many writes wait',
     target: '<= 110 ms, once',
-    placements: ['together'],
+    placements: ['single-primary'],
     measure: frozenLeaseHolder,
   },
   {
     name: 'full-mesh',
     question: 'Errors and elections at maxmemory while 1 M new keys evict the old ones',
     target: '0 failed, 0 claimed',
-    placements: ['together'],
+    placements: ['single-primary'],
     measure: (task) => {
       const maxmemory = String(keyCountOf(task.isQuick) * 160)
       return withCache(task, 3, ['--maxmemory', maxmemory, '--maxmemory-policy', 'allkeys-lru'], full)

@@ -64,14 +64,14 @@ export const rows: readonly Kpi[] = [
     name: 'manual-failover',
     question: 'Longest wait of 12 clients at three nodes during 20 manual failovers',
     target: '0.3 s, no error',
-    placements: ['together'],
+    placements: ['single-primary'],
     measure: measureManual,
   },
   {
     name: 'far-primary',
     question: 'Time until a primary that is 80 ms from both replicas is replaced',
     target: '15 s, no error',
-    placements: ['together'],
+    placements: ['single-primary'],
     measure: measureFar,
   },
 ]

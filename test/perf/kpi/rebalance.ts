@@ -7,7 +7,7 @@
  */
 
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
-import { MeshProcesses, SPREAD_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses, SHARDED_FLAGS } from '../../support/mesh-processes.ts'
 import { Prng } from '../../support/prng.ts'
 import { loadKeys } from '../bench/load.ts'
 import { pause } from '../soak/workload.ts'
@@ -70,7 +70,7 @@ async function joinNode(mesh: MeshProcesses): Promise<ReadonlyMap<string, string
 
 async function measureJoin({ isQuick, log, seed }: Task, clientCount: number): Promise<Join> {
   const keys = keyCountOf(isQuick)
-  const mesh = await MeshProcesses.start(3, SPREAD_FLAGS)
+  const mesh = await MeshProcesses.start(3, SHARDED_FLAGS)
   const clients: CacheClient[] = []
   try {
     log(`${keys} keys in ${(await loadKeys(mesh.at(0).port, keys, VALUE_BYTES)).toFixed(1)} s`)
@@ -118,7 +118,7 @@ export const rows = [
     name: 'join',
     question: 'Client impact when a fourth node joins, with 1 M keys under load',
     target: '0 failed, 0 wrong nils',
-    placements: ['spread'],
+    placements: ['sharded'],
     async measure(task: Task) {
       const { before, during, failed, wrongNils } = await joinOf(task)
       const values = {
@@ -136,7 +136,7 @@ export const rows = [
     question:
       'Rebalancing throughput for 100-byte values, idle and under load, and its effect on client latency',
     target: '>= 200,000 keys/s, p99 < 3x',
-    placements: ['spread'],
+    placements: ['sharded'],
     async measure(task: Task) {
       const { before, during, keysPerSecond } = await joinOf(task)
       const idle = await measureJoin(task, 0)
@@ -158,7 +158,7 @@ export const rows = [
     name: 'join-balance',
     question: 'Primary balance after a join, and copies moved relative to the minimum',
     target: '<= 2 %, <= 1.15x',
-    placements: ['spread'],
+    placements: ['sharded'],
     async measure(task: Task) {
       const { imbalance, movedRatio } = await joinOf(task)
       const values = { 'imbalance, %': imbalance, 'moved / minimum': movedRatio }

@@ -10,7 +10,7 @@ import {
   type MeshMember,
   type MeshProcesses,
   parseStats,
-  SPREAD_FLAGS,
+  SHARDED_FLAGS,
   withMesh,
 } from '../../support/mesh-processes.ts'
 import { show } from '../../support/reply.ts'
@@ -95,7 +95,7 @@ async function withEqualOwners(
 ): Promise<KpiResult> {
   const keys = isQuick ? KEYS_QUICK : KEYS
   const results: KpiResult[] = []
-  await withMesh(2, [...SPREAD_FLAGS, ...FLAGS], async (mesh) => {
+  await withMesh(2, [...SHARDED_FLAGS, ...FLAGS], async (mesh) => {
     await loadKeys(mesh.at(0).port, keys, VALUE_BYTES)
     const client = await mesh.at(0).connect()
     await untilClean(client)
@@ -163,14 +163,14 @@ export const rows: readonly Kpi[] = [
     name: 'repair-diverged',
     question: 'Repair time with 1 % of 1 M keys diverged; keys transferred per diverged key',
     target: '< 30 s (the sync interval); <= 1.2',
-    placements: ['spread'],
+    placements: ['sharded'],
     measure: diverged,
   },
   {
     name: 'repair-clean',
     question: 'Cost of an anti-entropy cycle between two identical replicas with 1 M keys',
     target: '< 5 ms CPU, < 1 KiB on the wire',
-    placements: ['spread'],
+    placements: ['sharded'],
     measure: clean,
   },
 ]

@@ -10,7 +10,7 @@ import { allKpis } from './table.ts'
 
 const EMPTY = 'before\n<!-- kpi -->\n<!-- /kpi -->\nafter\n'
 
-function row(name: string, placements: Kpi['placements'] = ['together', 'spread']): Kpi {
+function row(name: string, placements: Kpi['placements'] = ['single-primary', 'sharded']): Kpi {
   return {
     name,
     question: `How is ${name}?`,
@@ -25,20 +25,20 @@ function found(value: number, holds = true): KpiResult {
 }
 
 test('the report keeps results for KPIs and placements that were not remeasured', () => {
-  const [first, second] = [row('first'), row('second', ['spread'])]
+  const [first, second] = [row('first'), row('second', ['sharded'])]
   const once = pageWith(
     EMPTY,
     [first, second],
-    [{ row: first, placement: 'spread', result: found(1.234), seconds: 1 }],
+    [{ row: first, placement: 'sharded', result: found(1.234), seconds: 1 }],
   )
   assert.match(once, /^before\n/)
-  assert.match(once, /\| target \| together \| spread \|\n/)
+  assert.match(once, /\| target \| single-primary \| sharded \|\n/)
   assert.match(once, /\| `first` \| How is first\? \| < 2 \| not measured yet \| wait: 1\.23 s \|\n/)
   assert.match(once, /\| `second` \| How is second\? \| < 2 \| - \| not measured yet \|\n/)
   const twice = pageWith(
     once,
     [first, second],
-    [{ row: first, placement: 'together', result: found(5, false), seconds: 1 }],
+    [{ row: first, placement: 'single-primary', result: found(5, false), seconds: 1 }],
   )
   assert.match(twice, /\| < 2 \| \*\*Missed\.\*\* wait: 5 s \| wait: 1\.23 s \|\n/)
   assert.match(twice, /after\n$/)
@@ -47,15 +47,15 @@ test('the report keeps results for KPIs and placements that were not remeasured'
 test('a line has the placement, the result, the target, and whether it is met', () => {
   const finding: KpiResult = { values: { lost: 0, kills: 20 }, holds: true, note: 'seed 1' }
   assert.equal(
-    lineOf({ row: row('kills'), placement: 'spread', result: finding, seconds: 9.6 }),
-    'holds  kills (spread): lost: 0; kills: 20; target < 2; 10 s (seed 1)',
+    lineOf({ row: row('kills'), placement: 'sharded', result: finding, seconds: 9.6 }),
+    'holds  kills (sharded): lost: 0; kills: 20; target < 2; 10 s (seed 1)',
   )
 })
 
 test('a missed speed target is reported as a miss, and does not hide a failure', () => {
   const slow = (holds: boolean): Measured => ({
     row: row('gap'),
-    placement: 'together',
+    placement: 'single-primary',
     result: { ...found(5, holds), isFastEnough: false },
     seconds: 1,
   })

@@ -1,7 +1,7 @@
 /**
  * Checks whether the mesh meets its KPI targets on this machine.
  *
- *   npm run kpi [-- --only name,...] [--except name,...] [--placement together|spread|both]
+ *   npm run kpi [-- --only name,...] [--except name,...] [--placement single-primary|sharded|both]
  *               [--quick] [--allow-slow] [--seed n] [--list] [--write]
  *
  * Without --placement, each KPI uses the default placement if it supports it. Prints one line per KPI, then a table,
@@ -43,7 +43,7 @@ if (unknownNames.length > 0) {
 }
 
 if (flags.placement !== undefined && ![...PLACEMENTS, 'both'].includes(flags.placement)) {
-  console.error(`--placement must be together, spread or both, not ${flags.placement}`)
+  console.error(`--placement must be single-primary, sharded or both, not ${flags.placement}`)
   process.exit(2)
 }
 

@@ -45,7 +45,7 @@ export const rows: readonly Kpi[] = [
     question:
       'Three nodes started at the same moment: writes refused or with an unknown outcome after the first "ready"',
     target: '0',
-    placements: ['together'],
+    placements: ['single-primary'],
     measure,
   },
 ]

@@ -1,7 +1,7 @@
 /*
  * Soak test that runs BullMQ 5 and 6 on three nodes while each node in turn is killed and restarted empty.
  *
- *   npm run soak:bullmq -- [--minutes 10] [--placement spread] [--rate 60] [--logs]
+ *   npm run soak:bullmq -- [--minutes 10] [--placement sharded] [--rate 60] [--logs]
  *
  * The rate is in jobs per second. `--logs` prints the node logs. Exits with 1 if a job shows one of the anomalies in
  * job-ledger.ts, or if too few jobs were acknowledged.
@@ -190,7 +190,7 @@ async function report(
 
 async function soak(mesh: MeshProcesses): Promise<void> {
   // In sharded mode, flows across queues are refused and only the default prefix is a key group.
-  const isSharded = flags.placement === 'spread'
+  const isSharded = flags.placement === 'sharded'
   const nodesFrom = (first: number) => range(3).map((step) => addressOf(mesh.at((first + step) % 3)))
   const queues = range(QUEUE_COUNT).map((i) => {
     const prefix = isSharded || i < 2 ? 'bull' : 'shop'

@@ -10,7 +10,7 @@ const NOTHING = { resident: {}, anonymous: {}, heap: {}, external: {}, store: {}
 
 const GOOD: SoakReport = {
   ...{ minutes: 30, seed: 1, faults: { kill: 3 }, wanted: 1000, done: 900, refused: 20, open: 30 },
-  placement: 'together',
+  placement: 'single-primary',
   sending: { sent: 950, unsentNoLine: 50, unsentNoKey: 0, unsentLate: 0 },
   ...{ wantedPerSecond: 5000, donePerSecond: 4500, failedShare: 0.05, clientCpuShare: 0.2 },
   ...{ failures: {}, failuresAtTheEnd: {}, phases: { calm: { seconds: 2, figures: { done: 900 } } } },
@@ -24,7 +24,7 @@ test('a soak passes if all replies were correct, the target load was reached, an
   assert.ok(hasPassed(GOOD))
   assert.match(
     formatReport(GOOD),
-    /^holds; 30 min, placement together.*calm 450.*hints 10 of 100, 2 turned away/,
+    /^holds; 30 min, placement single-primary.*calm 450.*hints 10 of 100, 2 turned away/,
   )
 })
 

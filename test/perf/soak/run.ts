@@ -2,12 +2,13 @@
  * Command-line entry point of the soak test.
  *
  *   npm run soak -- --minutes n [--rate 5000] [--seed s] [--faults kill,freeze,...] [--tls] [--disk]
- *                   [--placement together|spread]
+ *                   [--placement single-primary|sharded]
  *
  * Prints a one-line summary and a line of JSON. Exits with 1 if a write was lost, a deleted key reappeared or memory
  * grew.
  */
 import { parseArgs } from 'node:util'
+import { parsePlacementMode } from '../../../src/config/placement-mode.ts'
 import { PLACEMENTS } from '../../support/mesh-processes.ts'
 import { seedOfRun } from '../../support/prng.ts'
 import { ALL_FAULTS } from './faults.ts'
@@ -20,15 +21,16 @@ const { values: flags } = parseArgs({
     rate: { type: 'string', default: '5000' },
     seed: { type: 'string', default: String(seedOfRun()) },
     faults: { type: 'string', default: ALL_FAULTS.join(',') },
-    placement: { type: 'string', default: 'together' },
+    placement: { type: 'string', default: 'single-primary' },
     tls: { type: 'boolean', default: false },
     disk: { type: 'boolean', default: false },
   },
 })
 process.env.HYPERCACHE_NODE ??= 'dist'
 
-const placement = PLACEMENTS.find((name) => name === flags.placement)
-if (placement === undefined) throw new Error(`--placement must be together or spread, not ${flags.placement}`)
+const placement = PLACEMENTS.find((name) => name === parsePlacementMode(flags.placement))
+if (placement === undefined)
+  throw new Error(`--placement must be single-primary or sharded, not ${flags.placement}`)
 const wanted = flags.faults.split(',')
 const report = await soak({
   minutes: Number(flags.minutes),

@@ -7,11 +7,11 @@ import { unpack } from 'msgpackr'
 import { type ClientOptions, createClient } from '../../../src/client/index.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
-import { MeshProcesses, SPREAD_FLAGS, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses, SHARDED_FLAGS, STABLE_FLAGS } from '../../support/mesh-processes.ts'
 import { clientOf, keysOf, total } from './clients.ts'
 
 const mesh = await MeshProcesses.start(3, [
-  ...SPREAD_FLAGS,
+  ...SHARDED_FLAGS,
   ...STABLE_FLAGS,
   '--key-groups',
   'cart:* presets',

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CacheClient, CacheError, Outcome, RequestOptions } from '../../../src/client/index.ts'
 import { eventually } from '../../support/eventually.ts'
-import { MeshProcesses, SPREAD_FLAGS, withMesh } from '../../support/mesh-processes.ts'
+import { MeshProcesses, SHARDED_FLAGS, withMesh } from '../../support/mesh-processes.ts'
 import { clientOf, keysOf, total } from './clients.ts'
 import { Relay } from './relay.ts'
 
@@ -101,7 +101,7 @@ test('while nodes are killed, acknowledged writes apply once, failed writes neve
   }))
 
 test('draining the only seed causes no errors, and the client discovers a node that joins later', (t) =>
-  withMesh(3, SPREAD_FLAGS, async (mesh) => {
+  withMesh(3, SHARDED_FLAGS, async (mesh) => {
     const cache = await clientOf(t, mesh.at(0), { refreshMs: 200 })
     const queues = keysOf('queue', 30)
     const pops = Promise.all(queues.map((key) => cache.call(['BLPOP', key, 0])))
@@ -144,7 +144,7 @@ test('reads route around a frozen node, even in a mesh that redirects', (t) =>
 test('all requests go through the seed if announced addresses are unreachable or belong to another mesh', (t) =>
   withMesh(1, [], async (unknownPeer) => {
     const announced = [1, unknownPeer.at(0).port].map((port) => ['--cluster-announce-port', String(port)])
-    const mesh = await MeshProcesses.start(2, SPREAD_FLAGS, announced)
+    const mesh = await MeshProcesses.start(2, SHARDED_FLAGS, announced)
     t.after(() => mesh.kill())
     const errors: unknown[] = []
     const cache = await clientOf(t, mesh.at(0), { onError: (error) => errors.push(error) })
@@ -160,7 +160,7 @@ test('all requests go through the seed if announced addresses are unreachable or
 
 test('a seed address reused by another mesh gets no requests while a member is reachable', (t) =>
   withMesh(1, [], async (unknownPeer) => {
-    const mesh = await MeshProcesses.start(2, SPREAD_FLAGS, [[], ['--cluster-announce-port', '1']])
+    const mesh = await MeshProcesses.start(2, SHARDED_FLAGS, [[], ['--cluster-announce-port', '1']])
     t.after(() => mesh.kill())
     const seed = await Relay.to(t, mesh.at(0))
     const cache = await clientOf(t, seed)

@@ -18,7 +18,7 @@ import type { RespSocket } from '../../support/resp-socket.ts'
 import { type Action, actionOf, type Case, MAIN } from './script.ts'
 
 /** How requests are sent: one by one, one byte per write, or all in one write. */
-type Delivery = 'stepwise' | 'bytewise' | 'together'
+type Delivery = 'stepwise' | 'bytewise' | 'single-primary'
 
 /** The result of one case on one server: a reply for each action, then all other output of each connection. */
 interface Transcript {
@@ -138,9 +138,11 @@ function deliveriesOf(index: number, actions: readonly Action[], isBrief: boolea
   const names = actions.map((action) => String(action.argv[0] ?? ''))
   if (!isSingleClient || names.some((name) => NOT_PIPELINED.test(name))) return ['stepwise']
   if (index % SAMPLE_EVERY !== 0) return ['stepwise']
-  if (isBrief) return ['stepwise', 'together']
+  if (isBrief) return ['stepwise', 'single-primary']
   const bytes = actions.reduce((sum, action) => sum + encodeRequest(action.argv).length, 0)
-  return bytes <= BYTEWISE_BYTES_MAX ? ['stepwise', 'bytewise', 'together'] : ['stepwise', 'together']
+  return bytes <= BYTEWISE_BYTES_MAX
+    ? ['stepwise', 'bytewise', 'single-primary']
+    : ['stepwise', 'single-primary']
 }
 
 /** The servers run a case one after the other, so times in their replies differ by up to the duration of both runs. */
@@ -257,7 +259,7 @@ async function transcriptOf(
   const harness = await Harness.open(server, one, actions, protocol)
   try {
     const replies =
-      delivery === 'together'
+      delivery === 'single-primary'
         ? await harness.runPipelined(actions)
         : await harness.run(actions, delivery, stopError)
     const hasEnded = replies.some((reply) => reply?.type === 'error' && stopError?.test(String(reply.value)))

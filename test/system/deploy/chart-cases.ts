@@ -186,7 +186,7 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
     })
   },
 
-  async 'the chart keeps all writes of a spread mesh with TLS and zones, and restores its backup to new volumes'(
+  async 'the chart keeps all writes of a sharded mesh with TLS and zones, and restores its backup to new volumes'(
     cluster,
   ) {
     const application = new Application(cluster)
@@ -195,7 +195,7 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
     cluster.zones = ['a', 'b', 'c', 'a', 'a']
     await cluster.apply({
       replicas: 5,
-      config: { placement: 'spread' },
+      config: { placement: 'sharded' },
       existingSecret: 'own',
       tls: { existingSecret: 'certificate', authClients: true },
       backup: { existingClaim: 'backups', keep: 2 },

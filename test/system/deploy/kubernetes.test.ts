@@ -18,7 +18,7 @@ const EDGE = { replicas: 2, existingSecret: 'edge', config: { 'max-staleness': 5
 /** All but the ServiceMonitor, whose type belongs to the Prometheus Operator. */
 const ALL_FEATURES = {
   replicas: 5,
-  config: { placement: 'spread' },
+  config: { placement: 'sharded' },
   tls: { existingSecret: 'certificate', authClients: true },
   backup: { existingClaim: 'backups' },
   busService: { enabled: true, sourceRanges: ['10.8.0.0/16'] },

@@ -51,7 +51,7 @@ const ENTRIES: readonly (readonly [where: string, prototype: object, method: str
 for (const [where, prototype, method, trigger] of ENTRIES) {
   test(`an assertion that fails in ${where} closes one embedded node, which reports the error`, async (t) => {
     const lines: string[] = []
-    const mesh = await startMesh({ placement: 'together', log: (line) => void lines.push(line) })
+    const mesh = await startMesh({ placement: 'single-primary', log: (line) => void lines.push(line) })
     t.after(() => mesh.close())
     assert.equal(await call(mesh.nodes[0], 'SET', 'confirmed', 'yes'), 'OK')
     const [primary] = await byRank(mesh.nodes)
@@ -83,7 +83,7 @@ test('an assertion that fails in the gossip library closes its node', async (t) 
 })
 
 test('other exceptions in a forwarded request do not stop any node', async (t) => {
-  const mesh = await startMesh({ nodes: 3, placement: 'together' })
+  const mesh = await startMesh({ nodes: 3, placement: 'single-primary' })
   t.after(() => mesh.close())
   const [, replica] = await byRank(mesh.nodes)
   t.mock.method(Router.prototype, 'onUnchanged', () => assert.fail('The test wants this.'), { times: 1 })

@@ -22,7 +22,7 @@ export interface Library {
   readonly flows: Readonly<Record<string, Flow>>
   /** Set if the library has a short internal timeout that it would hit while other flows keep this process busy. */
   readonly runsAlone?: boolean
-  /** Flows that use unrelated keys in one script or transaction: `placement spread` refuses them. */
+  /** Flows that use unrelated keys in one script or transaction: `placement sharded` refuses them. */
   readonly crossSlotFlows?: Readonly<Record<string, Flow>>
   /** Flows that need a mesh. Nothing else runs at the same time, so they may kill and restart a node. */
   readonly meshFlows?: Readonly<Record<string, (fixture: FlowFixture, mesh: MeshProcesses) => Promise<void>>>

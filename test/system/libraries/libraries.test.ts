@@ -15,7 +15,7 @@ import { LIBRARIES, Outcomes, type Setup, versionOf } from './libraries.ts'
 
 const PAGE = new URL('../../../docs/clients/libraries.md', import.meta.url)
 const TABLE = /^\| Library \|.*\n(?:\|.*\n)*/m
-const REFUSAL = /CROSSSLOT Keys in request don't hash to the same slot.*placement together/
+const REFUSAL = /CROSSSLOT Keys in request don't hash to the same slot.*placement single-primary/
 const WANTED = new RegExp(process.env.FLOWS ?? '')
 const SIDE_BY_SIDE = { concurrency: 24 }
 
@@ -36,7 +36,7 @@ async function runFlow({ context, setup, entry, other }: Round, library: Library
   const title = `${library.title} ${versionOf(library)}: ${name} (${setup}, at ${entry.name})`
   if (!WANTED.test(title)) return
   const site = new FlowFixture(`app${runCount++}`, entry, other)
-  const isRefused = setup === 'spread' && library.crossSlotFlows?.[name] !== undefined
+  const isRefused = setup === 'sharded' && library.crossSlotFlows?.[name] !== undefined
   let hasPassed = false
   await context.test(
     isRefused ? `${title} is refused` : title,
@@ -73,7 +73,7 @@ test('libraries work on one node', SIDE_BY_SIDE, async (context) => {
 
 for (const [setup, size] of [
   ['auto', sized(3, 5)],
-  ['spread', 3],
+  ['sharded', 3],
 ] as const) {
   test(
     `libraries work through every node of a ${size}-node mesh with placement ${setup}`,

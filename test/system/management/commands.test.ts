@@ -34,7 +34,7 @@ disableSlowNodeDemotion()
 preferCurrentBuild()
 
 test('status, members, explain and repair inspect and repair a mesh', async () => {
-  await using mesh = await startMesh({ placement: 'spread', httpItems: true, repair: false, ...NO_EVICTION })
+  await using mesh = await startMesh({ placement: 'sharded', httpItems: true, repair: false, ...NO_EVICTION })
   const [a, b, c] = mesh.nodes
   await send(
     a,
@@ -120,7 +120,7 @@ test('a drained node that keeps running closes the connections of its clients, a
 })
 
 test('drain shows progress, and fails if the handover times out', async () => {
-  await using mesh = await startMesh({ nodes: 3, placement: 'spread', replicationFactor: 2 })
+  await using mesh = await startMesh({ nodes: 3, placement: 'sharded', replicationFactor: 2 })
   const [a, b] = mesh.nodes
   await fill(a, 2000)
   await callApi(a, 'POST /cluster/rebalance', { paused: true })
@@ -134,7 +134,7 @@ test('drain shows progress, and fails if the handover times out', async () => {
 })
 
 test('drain fails if the node dies during handover, and events do not report a graceful leave', async () => {
-  await using mesh = await startMesh({ placement: 'spread', replicationFactor: 1, deadTimeout: 2000 })
+  await using mesh = await startMesh({ placement: 'sharded', replicationFactor: 1, deadTimeout: 2000 })
   const [a, b] = mesh.nodes
   const eventWith = async (args: RegExp): Promise<string> => {
     const find = ({ events }: Overview) => events.find(({ text }) => args.test(text))?.text
@@ -299,4 +299,16 @@ test('the help separates each command and flag from its description', () => {
   const rows = helpTexts.flatMap((text) => text.split('\n')).filter((line) => /^ {2}\S/.test(line))
   assert.ok(rows.length > 20)
   for (const row of rows) assert.match(row, /^ {2}\S.* {2}\S/)
+})
+
+test('startMesh, the CLI and the HTTP API accept the placement aliases', async () => {
+  await using mesh = await startMesh({ placement: 'together', ...NO_EVICTION })
+  const [node] = mesh.nodes
+  assert.match((await hypercache(node, 'placement')).out, /^The placement is single-primary\./)
+  assert.match(
+    (await hypercache(node, 'placement spread')).out,
+    /^The placement is sharded\. The keys are sharded/,
+  )
+  await callApi(node, 'POST /cluster/placement', { mode: 'together' })
+  await overviewWhen(node, ({ placement }) => placement.mode === 'single-primary')
 })

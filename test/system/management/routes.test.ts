@@ -42,7 +42,7 @@ test('a mesh is ok as soon as all nodes are serving, before gossip has propagate
 })
 
 test('one node reports for a whole mesh', async (context) => {
-  await using mesh = await startMesh({ nodes: 4, placement: 'spread', maxmemory: '64mb', ...NO_EVICTION })
+  await using mesh = await startMesh({ nodes: 4, placement: 'sharded', maxmemory: '64mb', ...NO_EVICTION })
   const [a, b, , d] = mesh.nodes
   await fill(b, 300)
 
@@ -215,7 +215,7 @@ test('invalid requests get a clear error and change nothing', async () => {
 })
 
 test('both nodes report the one running a long script as slow, not its peer', async () => {
-  await using mesh = await startMesh({ nodes: 2, placement: 'spread', busyReplyThreshold: 100 })
+  await using mesh = await startMesh({ nodes: 2, placement: 'sharded', busyReplyThreshold: 100 })
   const [a, b] = mesh.nodes
   // A node that is still joining cannot finish while the script runs.
   for (const node of mesh.nodes) await settled(node, 2)

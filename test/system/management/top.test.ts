@@ -21,7 +21,7 @@ test('a prefix ends at the first colon, or at the second if the segment between 
   )
 })
 
-for (const placement of ['together', 'spread'] as const)
+for (const placement of ['single-primary', 'sharded'] as const)
   test(`top and the history count each key once, with placement ${placement}`, async () => {
     await using mesh = await startMesh({ placement })
     const [a, b, c] = mesh.nodes

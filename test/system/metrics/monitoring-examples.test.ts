@@ -38,7 +38,7 @@ async function scrapeAfterFaults(): Promise<string[]> {
   const tls = { tlsPort: 0, tlsCertFile: cert, tlsKeyFile: key, tlsCaCertFile: ca }
   const dir = mkdtempSync(join(tmpdir(), 'hypercache-scrape-'))
   process.once('exit', () => rmSync(dir, { recursive: true }))
-  await using mesh = await startMesh({ nodes: 2, placement: 'together', ...tls, appendonly: true, dir })
+  await using mesh = await startMesh({ nodes: 2, placement: 'single-primary', ...tls, appendonly: true, dir })
   const [primary, replica] = await byRank(mesh.nodes)
   const client = await RespSocket.connect(primary.port)
   const provoke = (code: string): Promise<void> =>

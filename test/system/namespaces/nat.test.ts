@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Cluster } from 'ioredis'
 import { createClient, createCluster } from 'redis'
-import { MeshProcesses, SPREAD_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses, SHARDED_FLAGS } from '../../support/mesh-processes.ts'
 import { namespacesFor } from './namespaces.ts'
 
 const NODES = 3
@@ -27,7 +27,7 @@ test('cluster clients and handed-off clients find nodes behind mapped ports', {
   })
   const flags = ['--mesh-secret', PASSWORD, '--protected-mode', 'no']
   try {
-    const mesh = await MeshProcesses.start(NODES, [...SPREAD_FLAGS, ...flags], ownFlags, {}, (index) =>
+    const mesh = await MeshProcesses.start(NODES, [...SHARDED_FLAGS, ...flags], ownFlags, {}, (index) =>
       namespaces.place(index),
     )
     try {

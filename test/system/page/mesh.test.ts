@@ -6,7 +6,7 @@ import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { HTTP_OFFSET } from '../../../src/config/ports.ts'
 import { browserFor, lookUp, openPage, openView, signIn } from '../../support/browser.ts'
-import { type MeshMember, MeshProcesses, SPREAD_FLAGS } from '../../support/mesh-processes.ts'
+import { type MeshMember, MeshProcesses, SHARDED_FLAGS } from '../../support/mesh-processes.ts'
 import { assertAccessible, DESKTOP, focused, PHONE, rowOf, screenshot, shows, tabTo } from './checks.ts'
 
 const READ_TOKEN = 'a-token-that-only-reads'
@@ -59,7 +59,7 @@ test('the overview of a default mesh shows one primary and two replicas, and mov
 test('web UI on a sharded mesh', { timeout: 600_000 }, async (context) => {
   const browser = await browserFor(context)
   if (browser === undefined) return
-  const mesh = await MeshProcesses.start(3, [...SPREAD_FLAGS, ...FLAGS])
+  const mesh = await MeshProcesses.start(3, [...SHARDED_FLAGS, ...FLAGS])
   context.after(() => mesh.kill())
   const page = await openPage(browser, urlOf(mesh.at(0)), { viewport: DESKTOP })
   const { keyboard } = page

@@ -7,10 +7,10 @@ import { until } from '../../support/mesh-processes.ts'
 import { assertSurvives, withFaultyDisks } from './bad-disk.ts'
 
 for (const [fault, appendfsync, placement] of [
-  ['frozen', 'always', 'together'],
-  ['slow', 'always', 'together'],
-  ['hung', 'everysec', 'spread'],
-  ['full', 'always', 'spread'],
+  ['frozen', 'always', 'single-primary'],
+  ['slow', 'always', 'single-primary'],
+  ['hung', 'everysec', 'sharded'],
+  ['full', 'always', 'sharded'],
 ] as const)
   test(`writes continue while a primary's disk is ${fault} (${appendfsync}, ${placement})`, () =>
     withFaultyDisks(['--appendfsync', appendfsync, '--placement', placement], true, (faulty) =>

@@ -14,7 +14,7 @@ import { eventually } from '../../support/eventually.ts'
 import {
   type MeshMember,
   type MeshProcesses,
-  SPREAD_FLAGS,
+  SHARDED_FLAGS,
   STABLE_FLAGS,
   until,
   withMesh,
@@ -129,7 +129,7 @@ async function clientsOfAllKindsWait({ members }: MeshProcesses): Promise<void> 
 }
 
 test('clients can block at any node on keys of any other', { timeout: 90_000 }, async (context) => {
-  await withMesh(3, [...SPREAD_FLAGS, ...STABLE_FLAGS], async (mesh) => {
+  await withMesh(3, [...SHARDED_FLAGS, ...STABLE_FLAGS], async (mesh) => {
     await context.test(
       'waiter, primary and pusher are at three nodes, and the first waiter is served first',
       () => threeNodesTakePart(mesh),

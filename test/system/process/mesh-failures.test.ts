@@ -13,7 +13,7 @@ import {
   PLACEMENT_FLAGS,
   PLACEMENTS,
   parseStats,
-  SPREAD_FLAGS,
+  SHARDED_FLAGS,
   until,
   withMesh,
 } from '../../support/mesh-processes.ts'
@@ -205,7 +205,7 @@ test('after SIGTERM a node leaves and exits with 0, and the others continue', {
 })
 
 test('a fourth node joins under load and serves', { timeout: 120_000 }, async () => {
-  await withMesh(3, SPREAD_FLAGS, async (mesh) => {
+  await withMesh(3, SHARDED_FLAGS, async (mesh) => {
     const first = mesh.at(0)
     const client = await first.connect()
     await fill(client, 'key')
@@ -242,7 +242,7 @@ test('a mesh whose nodes all died forms again when they restart', { timeout: 120
 test('the node with the lowest replica-priority is the primary of all keys, and the next one takes over when it fails', {
   timeout: 120_000,
 }, async () => {
-  const mesh = await MeshProcesses.start(3, SPREAD_FLAGS, [
+  const mesh = await MeshProcesses.start(3, SHARDED_FLAGS, [
     ['--replica-priority', '1'],
     ['--replica-priority', '2'],
   ])

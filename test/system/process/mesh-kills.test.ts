@@ -22,7 +22,7 @@ const DOWN_MS = 1000
  * The freeze alone blocks that node's keys for 2 s out of about 30 s: all keys in single-primary mode, a third in
  * sharded mode.
  */
-const FAILED_SHARE_MAX = { together: 0.2, spread: 0.1 }
+const FAILED_SHARE_MAX = { 'single-primary': 0.2, sharded: 0.1 }
 
 type Accident = (mesh: MeshProcesses) => Promise<void>
 

@@ -10,7 +10,7 @@ import { eventually } from '../../support/eventually.ts'
 import {
   type MeshProcesses,
   parseStats,
-  SPREAD_FLAGS,
+  SHARDED_FLAGS,
   STABLE_FLAGS,
   until,
   withMesh,
@@ -265,7 +265,7 @@ async function membersAreSeen(mesh: MeshProcesses): Promise<void> {
 test('a message published at any of three nodes reaches subscribers at every node', {
   timeout: 150_000,
 }, async (context) => {
-  await withMesh(3, [...SPREAD_FLAGS, ...STABLE_FLAGS], async (mesh) => {
+  await withMesh(3, [...SHARDED_FLAGS, ...STABLE_FLAGS], async (mesh) => {
     await context.test('PUBLISH: once, in order, by channel and by pattern', () =>
       everyListenerHearsEveryPublisher(mesh),
     )
@@ -283,7 +283,7 @@ test('a message published at any of three nodes reaches subscribers at every nod
 test('with --redirect moved clients find shard channels by following -MOVED', {
   timeout: 90_000,
 }, async () => {
-  await withMesh(2, [...SPREAD_FLAGS, '--redirect', 'moved'], async (mesh) => {
+  await withMesh(2, [...SHARDED_FLAGS, '--redirect', 'moved'], async (mesh) => {
     await until(mesh.at(0), ['CLUSTER', 'INFO'], ({ value }) => /cluster_state:ok/.test(String(value)))
     const client = await mesh.at(0).connect()
     const replies = new Map<string, string>()

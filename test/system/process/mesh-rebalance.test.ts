@@ -8,7 +8,7 @@ import {
   type MeshMember,
   type MeshProcesses,
   parseStats,
-  SPREAD_FLAGS,
+  SHARDED_FLAGS,
   until,
   withMesh,
 } from '../../support/mesh-processes.ts'
@@ -103,7 +103,7 @@ async function leave(member: MeshMember): Promise<void> {
 const UNKNOWN_OUTCOME_ERROR = /^SET .*TIMEOUT/
 
 test('a fourth node joins under load: no request is refused, no key is missing, and former owners drop their copies', async () => {
-  await withMesh(3, SPREAD_FLAGS, async (mesh) => {
+  await withMesh(3, SHARDED_FLAGS, async (mesh) => {
     await fill(mesh.at(0))
     const first = [...mesh.members]
     let fourth: MeshMember | undefined
@@ -135,7 +135,7 @@ test('a fourth node joins under load: no request is refused, no key is missing, 
 })
 
 test('with two copies, three of five nodes leave one after the other under load, and no key is lost', async () => {
-  await withMesh(5, [...SPREAD_FLAGS, '--replication-factor', '2'], async (mesh) => {
+  await withMesh(5, [...SHARDED_FLAGS, '--replication-factor', '2'], async (mesh) => {
     await fill(mesh.at(0))
     const staying = [mesh.at(0), mesh.at(1)]
     const leaveAll = async (): Promise<void> => {
@@ -154,7 +154,7 @@ test('with two copies, three of five nodes leave one after the other under load,
 })
 
 test('with one copy, a leaving node first hands over all its keys', async () => {
-  await withMesh(3, [...SPREAD_FLAGS, '--replication-factor', '1'], async (mesh) => {
+  await withMesh(3, [...SHARDED_FLAGS, '--replication-factor', '1'], async (mesh) => {
     await fill(mesh.at(0))
     await leave(mesh.at(2))
     await mesh.formed(2)

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { HTTP_OFFSET } from '../../../src/config/ports.ts'
 import { shaOf } from '../../../src/scripting/script-cache.ts'
-import { type MeshProcesses, SPREAD_FLAGS, until, withMesh } from '../../support/mesh-processes.ts'
+import { type MeshProcesses, SHARDED_FLAGS, until, withMesh } from '../../support/mesh-processes.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
 import { ENDLESS, plain, TEST_TIMEOUT, text, untilBusy, untilBusyReplies } from './long-scripts.ts'
 import { primariesOf } from './primaries.ts'
@@ -31,7 +31,7 @@ async function connectWithTags(
 }
 
 test('scripts and functions reach all nodes, including one that was down or joins later', TEST_TIMEOUT, () =>
-  withMesh(3, SPREAD_FLAGS, async (mesh) => {
+  withMesh(3, SHARDED_FLAGS, async (mesh) => {
     const { clients, tags } = await connectWithTags(mesh)
     const [a, b] = clients
     await a.call('SCRIPT', 'LOAD', INCR)
@@ -75,7 +75,7 @@ test('scripts and functions reach all nodes, including one that was down or join
 )
 
 test('a long script can be killed from any node, and no owner exposes its partial writes', TEST_TIMEOUT, () =>
-  withMesh(3, [...SPREAD_FLAGS, '--lua-time-limit', '10'], async (mesh) => {
+  withMesh(3, [...SHARDED_FLAGS, '--lua-time-limit', '10'], async (mesh) => {
     const { clients, tags } = await connectWithTags(mesh)
     const [a, primary, c] = clients
     const [x, y] = [`${tags[1]}x`, `${tags[1]}y`]
@@ -122,7 +122,7 @@ test(
   'after busy-timeout, a read-only script is killed, and a runaway write script is rolled back and refused',
   TEST_TIMEOUT,
   () =>
-    withMesh(3, [...SPREAD_FLAGS, '--lua-time-limit', '10', '--busy-timeout', '2'], async (mesh) => {
+    withMesh(3, [...SHARDED_FLAGS, '--lua-time-limit', '10', '--busy-timeout', '2'], async (mesh) => {
       const { clients, tags } = await connectWithTags(mesh)
       const [a, primary] = clients
       const key = tags[1]

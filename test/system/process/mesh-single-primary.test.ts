@@ -49,7 +49,7 @@ test(
   'in single-primary mode, cross-slot transactions keep working while nodes join, crash and leave',
   { timeout: 180_000 },
   (t) =>
-    withMesh(3, ['--placement', 'together'], async (mesh) => {
+    withMesh(3, ['--placement', 'single-primary'], async (mesh) => {
       const standby = await mesh.add()
       await mesh.formed(4)
       const client = new Redis(standby.port, standby.host)

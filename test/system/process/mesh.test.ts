@@ -16,7 +16,7 @@ import { eventually } from '../../support/eventually.ts'
 import {
   knownNodes,
   type MeshProcesses,
-  SPREAD_FLAGS,
+  SHARDED_FLAGS,
   STABLE_FLAGS,
   until,
   withMesh,
@@ -157,7 +157,7 @@ function hangsUp(port: number, bytes: Buffer): Promise<void> {
 test('three nodes with one seed form a mesh, and each serves all keys', {
   timeout: 60_000,
 }, async (context) => {
-  await withMesh(3, [...SPREAD_FLAGS, ...STABLE_FLAGS], async (mesh) => {
+  await withMesh(3, [...SHARDED_FLAGS, ...STABLE_FLAGS], async (mesh) => {
     await context.test('SET, GET, INCR and DEL at any node', () => anyNodeAnswers(mesh, 'n'))
     await context.test('consistency levels can be set per connection', () => levelsCanBeChosen(mesh))
     if (hasRealRedis()) {
@@ -175,7 +175,7 @@ test('nodes without data and nodes with the only copy both serve all keys', {
 }, async () => {
   const broker = await startBrokeredSubject()
   await broker.kill()
-  await withMesh(3, [...SPREAD_FLAGS, '--replication-factor', '1'], (mesh) => anyNodeAnswers(mesh, 'only'))
+  await withMesh(3, [...SHARDED_FLAGS, '--replication-factor', '1'], (mesh) => anyNodeAnswers(mesh, 'only'))
 })
 
 const SECRET = 'the right one of two'
@@ -256,7 +256,7 @@ test('hypercache mesh runs three nodes, restarts a killed one, and stops all on 
     await eventually('it is back', () => pidOf(launched, 'node-2') !== killed, 20_000)
     assert.match(launched.stderr, /node-2 stopped unexpectedly \(SIGKILL\)/)
     const back = await launched.connect(port + 1)
-    await eventually('all are together', async () => {
+    await eventually('all are single-primary', async () => {
       return clusterInfoSays(3)(await back.call('CLUSTER', 'INFO'))
     })
     assert.equal(show(await clients[2]!.call('GET', 'k')), '"v"')

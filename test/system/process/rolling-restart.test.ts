@@ -19,7 +19,7 @@ import { compileCommit, lastRelease, peerProtocolOf, releaseCommit } from '../..
 import {
   MeshProcesses,
   type NodeLocation,
-  SPREAD_FLAGS,
+  SHARDED_FLAGS,
   until as untilReply,
   withMesh,
 } from '../../support/mesh-processes.ts'
@@ -239,7 +239,7 @@ test(
   'the replication factor goes from 3 to 5 and back under load, and survives a rolling restart',
   { timeout: 400_000 },
   () =>
-    withMesh(5, [...SPREAD_FLAGS, '--replication-factor', '3'], (mesh) =>
+    withMesh(5, [...SHARDED_FLAGS, '--replication-factor', '3'], (mesh) =>
       underLoad(mesh, async () => {
         const asked = { httpUrl: `http://127.0.0.1:${mesh.at(1).port + HTTP_OFFSET}` }
         const change = async (factor: number): Promise<void> => {

@@ -45,7 +45,11 @@ function optionsOf({ ca, cert, key }: CertificateFiles) {
 }
 
 before(async () => {
-  mesh = await startMesh({ ...optionsOf(nodeFiles), placement: 'together', log: (line) => lines.push(line) })
+  mesh = await startMesh({
+    ...optionsOf(nodeFiles),
+    placement: 'single-primary',
+    log: (line) => lines.push(line),
+  })
   ;[primary, entry] = await byRank(mesh.nodes)
 })
 after(() => mesh.close())
@@ -126,7 +130,11 @@ test('cluster and Sentinel replies give TLS or plaintext ports to match the clie
 })
 
 test('MOVING and +switch-master give TLS or plaintext ports to match the client', async (t) => {
-  const own = await startMesh({ ...optionsOf(nodeFiles), placement: 'together', sentinelMasterNames: ['m'] })
+  const own = await startMesh({
+    ...optionsOf(nodeFiles),
+    placement: 'single-primary',
+    sentinelMasterNames: ['m'],
+  })
   t.after(() => own.close())
   const [leaving, ...staying] = await byRank(own.nodes)
   const moving = await secure(t, leaving)

@@ -8,7 +8,7 @@ import { Log } from '../../../src/log/log.ts'
 import { OpenTelemetryTracer } from '../../../src/process/opentelemetry.ts'
 import { OPEN_SPANS_MAX } from '../../../src/tracing/spans.ts'
 import { DataClient } from '../../simulation/data-client.ts'
-import { keyAt, SPREAD } from '../../simulation/data-helpers.ts'
+import { keyAt, SHARDED } from '../../simulation/data-helpers.ts'
 import { DataMesh } from '../../simulation/data-mesh.ts'
 import { CLIENTS_PORT } from '../../simulation/data-node.ts'
 import type { Operation } from '../../simulation/history.ts'
@@ -96,7 +96,7 @@ test('MerkleSync shows the keys that a comparison has repaired', () => {
 })
 
 test('Rebalance shows the slots and keys that a new node has fetched', () => {
-  const mesh = stableMesh(() => SPREAD)
+  const mesh = stableMesh(() => SHARDED)
   send(
     mesh,
     Array.from({ length: 100 }, (_, i) => `SET k${i} v`),
@@ -112,7 +112,7 @@ test('Rebalance shows the slots and keys that a new node has fetched', () => {
 })
 
 test('at a node that is cut off, the spans end with the errors that the client gets', () => {
-  const mesh = stableMesh(() => SPREAD)
+  const mesh = stableMesh(() => SHARDED)
   const [here, there] = [keyAt(mesh, 0), keyAt(mesh, 1)]
   const [early, late] = [new Trace(), new Trace()]
   mesh.world.partition(mesh.addresses.slice(1))
@@ -130,7 +130,7 @@ test('at a node that is cut off, the spans end with the errors that the client g
 })
 
 test('a read that outlives its primary has a Forward for each attempt', () => {
-  const mesh = stableMesh(() => SPREAD)
+  const mesh = stableMesh(() => SHARDED)
   const trace = new Trace()
   mesh.world.pause(mesh.addresses[1]!)
   assert.deepEqual(send(mesh, [`GET ${keyAt(mesh, 1)}`], trace), ['$-1'])
@@ -153,7 +153,7 @@ test('above the limit of open spans, requests are served without spans', () => {
 })
 
 test('a peer without tracing is sent no context', () => {
-  const mesh = stableMesh((number) => ({ ...SPREAD, tracing: number === 1 ? 'no' : 'yes' }))
+  const mesh = stableMesh((number) => ({ ...SHARDED, tracing: number === 1 ? 'no' : 'yes' }))
   const trace = new Trace()
   assert.deepEqual(send(mesh, [`SET ${keyAt(mesh, 0)} v`, `INCR ${keyAt(mesh, 1)}`], trace), ['+OK', ':1'])
   settle(mesh)
@@ -168,7 +168,7 @@ test('a peer without tracing is sent no context', () => {
 })
 
 test('a malformed context from a peer loses only its span', () => {
-  const mesh = stableMesh(() => SPREAD)
+  const mesh = stableMesh(() => SHARDED)
   const link = mesh.up[0]!.mesh.pool.to(mesh.up[1]!.mesh.settings.id)!
   const sendFrame = link.send.bind(link)
   const damages: ((body: Buffer) => Buffer)[] = [

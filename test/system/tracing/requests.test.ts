@@ -21,7 +21,7 @@ const options = {
   ...({ tracing: true, tracingSampleEvery: 0, loglevel: 'debug', logFormat: 'json' } as const),
   log: (line: string) => void lines.push(line),
 }
-const mesh = await startMesh({ ...options, nodes: 3, httpItems: true, placement: 'spread' })
+const mesh = await startMesh({ ...options, nodes: 3, httpItems: true, placement: 'sharded' })
 after(() => mesh.close())
 const first = mesh.nodes[0]!
 

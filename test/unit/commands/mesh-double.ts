@@ -102,7 +102,7 @@ export function meshOf(
     state: 'ok',
     health: HEALTHY,
     localView: () => new SingleNodeMesh(new Config(), '', () => 0).localView(),
-    placement: () => ({ ...new SingleNodeMesh(new Config(), '', () => 0).placement(), phase: 'spread' }),
+    placement: () => ({ ...new SingleNodeMesh(new Config(), '', () => 0).placement(), phase: 'sharded' }),
     setPlacement: ({ writer }) => writer.ok(),
     slotsServed: 16384,
     slotsSuspect: 0,

@@ -30,7 +30,7 @@ function repliesOver(harness: MeshHarness, a: string, b: string): string[] {
 
 test('in sharded mode, keys in two slots are refused even if they have the same primary', () => {
   for (const reply of repliesOver(new MeshHarness(3), keyOf(1, 'a'), keyOf(1, 'b')))
-    assert.match(reply, /^-CROSSSLOT .*placement together/m)
+    assert.match(reply, /^-CROSSSLOT .*placement single-primary/m)
 })
 
 test('a read of two slots at QUORUM is served with every placement, because REST reads at that level', () => {
@@ -49,7 +49,7 @@ test('a read of two slots at QUORUM is served with every placement, because REST
 for (const [when, make, a, b] of [
   ['over the keys of one group', () => new MeshHarness(3), 'bull:mail:wait', 'bull:mail:17'],
   ['over any keys on one node alone', () => new MeshHarness(1), 'a', 'b'],
-  ['over any keys with together', singlePrimaryHarness, 'a', 'b'],
+  ['over any keys with single-primary', singlePrimaryHarness, 'a', 'b'],
 ] as const) {
   test(`transactions, MSETNX and blocking commands run ${when}`, () => {
     for (const reply of repliesOver(make(), a, b)) assert.doesNotMatch(reply, /-/)

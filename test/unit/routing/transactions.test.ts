@@ -13,7 +13,7 @@ import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
 const B2 = `{${B}}other`
-const CURE = 'give the keys a common {tag} or a key-groups rule, or run hypercache placement together'
+const CURE = 'give the keys a common {tag} or a key-groups rule, or run hypercache placement single-primary'
 const cross = (other: string): string =>
   `CROSSSLOT Keys in request don't hash to the same slot ('${A}' and '${other}'): ${CURE}\r\n`
 const aborted = (other: string): string =>

@@ -110,5 +110,5 @@ test('key-groups takes presets, patterns or nothing, refuses bad patterns, and c
   for (const text of ['*:a', 'a**', '{a}*', 'é*', 'a'.repeat(65), 'a '.repeat(33)])
     assert.match(load(text).errors.join(), /key-groups/, text)
   assert.match(load('').config.set('key-groups', 'a:*')!, /immutable/)
-  assert.match(load('').config.set('placement', 'together')!, /immutable/)
+  assert.match(load('').config.set('placement', 'single-primary')!, /immutable/)
 })

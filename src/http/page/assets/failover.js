@@ -7,7 +7,7 @@ const open = adminDialog('failover', () => ({ node: byId('failover-node').value 
 
 export function showFailover({ nodes, placement }) {
   replicas = nodes.filter(({ slotsOwned, slotsServed }) => slotsOwned > 0 && slotsServed === 0)
-  byId('failover-open').hidden = placement.phase !== 'together' || replicas.length === 0
+  byId('failover-open').hidden = placement.phase !== 'single-primary' || replicas.length === 0
 }
 
 byId('failover-open').addEventListener('click', () => {

@@ -3,7 +3,7 @@
  * (../sdk.ts), the hop that direct routing saves costs almost nothing.
  */
 import { createClient } from '../../../../src/client/index.ts'
-import { type MeshMember, SPREAD_FLAGS } from '../../../support/mesh-processes.ts'
+import { type MeshMember, SHARDED_FLAGS } from '../../../support/mesh-processes.ts'
 import { measureAlternating } from '../measures.ts'
 import { DIRECT_TARGET } from '../sdk.ts'
 import { DATA_NODES, startMesh, withNetwork } from './regions.ts'
@@ -26,7 +26,7 @@ const VALUE = 'x'.repeat(100)
 export function measureDirectRouting(scale: number): Promise<string> {
   return withNetwork(async (network) => {
     await network.delayPackets([0, 0, 0, 0], 0, ROUND_TRIP_MS)
-    const mesh = await startMesh(network, SPREAD_FLAGS, [])
+    const mesh = await startMesh(network, SHARDED_FLAGS, [])
     const rows = [
       ...(await compare('One of 3 data nodes', mesh.at(0), scale)),
       ...(await compare('An edge node without a cache', mesh.at(DATA_NODES), scale)),
