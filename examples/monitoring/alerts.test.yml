@@ -61,7 +61,7 @@ tests:
   - name: HyperCacheSlotsNotServed
     interval: 1m
     input_series:
-      - { series: 'hypercache_dist_slots{state="unsettled"}', values: 0x10 100x30 }
+      - { series: 'hypercache_dist_slots{state="recovering"}', values: 0x10 100x30 }
     promql_expr_test:
       - expr: count(ALERTS{alertname="HyperCacheSlotsNotServed"})
         eval_time: 10m
@@ -96,7 +96,7 @@ tests:
     interval: 1m
     input_series:
       - { series: 'hypercache_dist_memory_bytes{kind="used"}', values: 79x10 81x30 }
-      - { series: 'hypercache_dist_memory_most_bytes', values: 100x10 100x30 }
+      - { series: 'hypercache_dist_memory_max_bytes', values: 100x10 100x30 }
       - { series: 'hypercache_dist_evicted_keys_total', values: 0x10 0x30 }
     promql_expr_test:
       - expr: count(ALERTS{alertname="HyperCacheMemoryNearlyFull"})
@@ -143,8 +143,8 @@ tests:
   - name: HyperCacheLimitReached
     interval: 1m
     input_series:
-      - { series: 'hypercache_dist_limit_shed_total{limit="forwards"}', values: 0x10 5+5x30 }
-      - { series: 'hypercache_dist_limit_shed_total{limit="open-spans"}', values: 0+5x41 }
+      - { series: 'hypercache_dist_limit_exceeded_total{limit="forwards"}', values: 0x10 5+5x30 }
+      - { series: 'hypercache_dist_limit_exceeded_total{limit="open-spans"}', values: 0+5x41 }
     promql_expr_test:
       - expr: count(ALERTS{alertname="HyperCacheLimitReached"})
         eval_time: 10m
@@ -155,7 +155,7 @@ tests:
   - name: HyperCacheTombstonesDropped
     interval: 1m
     input_series:
-      - { series: 'hypercache_dist_tombstones_gone_total{result="dropped"}', values: 0x10 5+5x30 }
+      - { series: 'hypercache_dist_tombstones_purged_total{result="dropped"}', values: 0x10 5+5x30 }
     promql_expr_test:
       - expr: count(ALERTS{alertname="HyperCacheTombstonesDropped"})
         eval_time: 10m
@@ -200,7 +200,7 @@ tests:
     interval: 1m
     input_series:
       - { series: 'hypercache_dist_memory_bytes{kind="used"}', values: 99x30 }
-      - { series: 'hypercache_dist_memory_most_bytes', values: 100x30 }
+      - { series: 'hypercache_dist_memory_max_bytes', values: 100x30 }
       - { series: 'hypercache_dist_evicted_keys_total', values: 0+5x30 }
     promql_expr_test:
       - expr: count(ALERTS{alertname="HyperCacheMemoryNearlyFull"})
@@ -210,7 +210,7 @@ tests:
     interval: 1m
     input_series:
       - { series: 'hypercache_dist_memory_bytes{kind="used"}', values: 99x30 }
-      - { series: 'hypercache_dist_memory_most_bytes', values: 0x30 }
+      - { series: 'hypercache_dist_memory_max_bytes', values: 0x30 }
     promql_expr_test:
       - expr: count(ALERTS{alertname="HyperCacheMemoryNearlyFull"})
         eval_time: 20m
@@ -226,15 +226,15 @@ tests:
       - expr: count(ALERTS{alertname="HyperCacheClockSkew", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 1 }]
-  - name: HyperCacheDiskTrouble
+  - name: HyperCacheDiskProblem
     interval: 1m
     input_series:
-      - { series: 'hypercache_dist_disk_trouble{kind="full"}', values: 0x10 1x30 }
+      - { series: 'hypercache_dist_disk_problem{kind="full"}', values: 0x10 1x30 }
     promql_expr_test:
-      - expr: count(ALERTS{alertname="HyperCacheDiskTrouble"})
+      - expr: count(ALERTS{alertname="HyperCacheDiskProblem"})
         eval_time: 10m
         exp_samples: []
-      - expr: count(ALERTS{alertname="HyperCacheDiskTrouble", alertstate="firing"})
+      - expr: count(ALERTS{alertname="HyperCacheDiskProblem", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 1 }]
   - name: HyperCacheDiskSlow

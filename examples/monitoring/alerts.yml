@@ -38,7 +38,7 @@ groups:
           summary: The mesh has fewer nodes than the replication factor.
           runbook: docs/troubleshooting/node-removed.md
       - alert: HyperCacheSlotsNotServed
-        expr: hypercache_dist_slots{state="unsettled"} > 0
+        expr: hypercache_dist_slots{state="recovering"} > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -65,7 +65,7 @@ groups:
           runbook: docs/troubleshooting/tryagain-and-timeout.md
       - alert: HyperCacheMemoryNearlyFull
         expr: |
-          hypercache_dist_memory_bytes{kind="used"} / ignoring (kind) (hypercache_dist_memory_most_bytes > 0) > 0.8
+          hypercache_dist_memory_bytes{kind="used"} / ignoring (kind) (hypercache_dist_memory_max_bytes > 0) > 0.8
           unless increase(hypercache_dist_evicted_keys_total[1h]) > 0
         for: 5m
         labels: { severity: warning }
@@ -94,14 +94,14 @@ groups:
           summary: The node is overloaded.
           runbook: docs/troubleshooting/high-latency.md
       - alert: HyperCacheLimitReached
-        expr: rate(hypercache_dist_limit_shed_total{limit!~"evaluated-scripts|open-spans"}[2m]) > 0
+        expr: rate(hypercache_dist_limit_exceeded_total{limit!~"evaluated-scripts|open-spans"}[2m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: Work is delayed, refused or dropped because a resource limit was reached.
           runbook: docs/reference/limits.md
       - alert: HyperCacheTombstonesDropped
-        expr: increase(hypercache_dist_tombstones_gone_total{result="dropped"}[10m]) > 0
+        expr: increase(hypercache_dist_tombstones_purged_total{result="dropped"}[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: Tombstones were purged early because too many keys were deleted.
@@ -132,8 +132,8 @@ groups:
         annotations:
           summary: The new certificate cannot be used, so the old one is still in use.
           runbook: docs/operations/tls.md
-      - alert: HyperCacheDiskTrouble
-        expr: hypercache_dist_disk_trouble == 1
+      - alert: HyperCacheDiskProblem
+        expr: hypercache_dist_disk_problem == 1
         for: 1m
         labels: { severity: critical }
         annotations:

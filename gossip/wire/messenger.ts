@@ -297,9 +297,9 @@ export class WireMessenger implements Messenger {
     const fault = headerFault(packet, this.#label, isStream)
     if (fault !== undefined) return this.#drop(fault)
     const senderId = senderIdOf(packet)
-    if (senderId === this.#selfId) return this.#drop('own')
+    if (senderId === this.#selfId) return this.#drop('self')
     const isSealed = isSealedPacket(packet)
-    if (!isSealed && this.#requiresAuth) return this.#drop('plain')
+    if (!isSealed && this.#requiresAuth) return this.#drop('unencrypted')
     const sender = { id: senderId, address: from, isStream }
     if (isSealed) return this.#openSealed(sender, packet)
     const isUnverifiedRequest = !isKnown && !isStream
@@ -316,7 +316,7 @@ export class WireMessenger implements Messenger {
       sender.id,
       isReceiverBound(packet) ? this.#selfId : '',
     )
-    if (opened === undefined) return this.#drop('sealed')
+    if (opened === undefined) return this.#drop('undecryptable')
     if (isHandshake(opened)) return this.#onHandshake(sender, opened)
     const sealed = { ...opened, sender, identity: identityOf(packet) }
     if (this.#acceptIfProven(sealed)) return

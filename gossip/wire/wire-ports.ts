@@ -57,9 +57,9 @@ export type DropReason =
   | 'budget'
   | 'label'
   | 'header'
-  | 'own'
-  | 'plain'
-  | 'sealed'
+  | 'self'
+  | 'unencrypted'
+  | 'undecryptable'
   | 'stale'
   | 'replayed'
   | 'decode'
@@ -106,9 +106,9 @@ export function newMessengerCounters(): MessengerCounters {
       budget: 0,
       label: 0,
       header: 0,
-      own: 0,
-      plain: 0,
-      sealed: 0,
+      self: 0,
+      unencrypted: 0,
+      undecryptable: 0,
       stale: 0,
       replayed: 0,
       decode: 0,

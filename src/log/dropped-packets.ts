@@ -10,9 +10,9 @@ export type DropCounts = Readonly<Record<string, number>>
 const REPORT_INTERVAL_MS = 60_000
 
 const REASONS: Readonly<Record<string, string>> = {
-  stranger: 'from other machines, and this node has no mesh-secret',
-  sealed: 'encrypted with a different mesh-secret, or corrupt',
-  plain: 'unencrypted, so from a node without a mesh-secret',
+  disallowed: 'from other machines, and this node has no mesh-secret',
+  undecryptable: 'encrypted with a different mesh-secret, or corrupt',
+  unencrypted: 'unencrypted, so from a node without a mesh-secret',
   label: 'from a mesh with a different name, placement or key-groups',
   replayed: 'duplicates: repeated by the network, or replayed by an attacker',
   stale: 'too old: delayed, or replayed',
@@ -23,10 +23,10 @@ const REASONS: Readonly<Record<string, string>> = {
   oversize: 'too long',
 }
 /**
- * Expected even in a healthy mesh: packets that a node sent to itself ('own'), and excess packets in a burst
+ * Expected even in a healthy mesh: packets that a node sent to itself ('self'), and excess packets in a burst
  * ('budget'), whose content later gossip repeats.
  */
-const ROUTINE: ReadonlySet<string> = new Set(['own', 'budget'])
+const ROUTINE: ReadonlySet<string> = new Set(['self', 'budget'])
 
 export const DROP_REASONS: readonly string[] = [...Object.keys(REASONS), ...ROUTINE]
 

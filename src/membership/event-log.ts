@@ -125,9 +125,9 @@ export class MeshEventLog implements OperatorLog {
     })
   }
 
-  /** Gossip packets that this node dropped, by reason. `stranger` counts those from disallowed hosts. */
+  /** Gossip packets that this node dropped, by reason. */
   get dropCounts(): DropCounts {
-    return { ...this.#deps.membership.messenger.counters.dropped, stranger: this.disallowedDatagramCount }
+    return { ...this.#deps.membership.messenger.counters.dropped, disallowed: this.disallowedDatagramCount }
   }
 
   onTick(nowMs: number): void {

@@ -81,7 +81,7 @@ export class FailureDetection implements DetectorPorts {
     const { clock, membership, pool, settings } = this.#deps
     if (probe.receiverId !== settings.id) {
       // Gossip counts its misdirected packets in the same way.
-      membership.messenger.counters.dropped.sealed++
+      membership.messenger.counters.dropped.undecryptable++
       return true
     }
     const link = pool.upLink(probe.senderId)

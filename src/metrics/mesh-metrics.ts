@@ -16,7 +16,7 @@ export const metrics = {
   replication_factor: { help: 'Number of copies of each key.' },
   slots: {
     label: 'state',
-    help: 'Hash slots by state: this node is their primary (`acting`), is catching up before serving them as primary (`unsettled`), is importing them (`missing`), or is migrating them to other nodes (`handing_over`).',
+    help: 'Hash slots by state: this node is their primary (`serving`), is catching up before serving them as primary (`recovering`), is importing them (`importing`), or is migrating them to other nodes (`migrating`).',
   },
   clock_skew_seconds: { help: "Offset of this node's wall clock from the median clock of all data nodes." },
   heartbeats_total: {
@@ -29,7 +29,7 @@ export const metrics = {
     help: 'Gossip packets dropped because they came from unknown nodes, were corrupt or duplicated, or exceeded the rate limit.',
   },
   member_failures_total: {
-    label: 'became',
+    label: 'state',
     help: 'How often this node suspected another node or declared it dead, and how many nodes were removed from the mesh.',
   },
   primary_moves_total: {
@@ -96,9 +96,9 @@ export const metrics = {
     help: 'Read leases that this primary granted, refused or revoked, and occasions when a lease holder delayed writes for too long.',
   },
   requests_parked: { help: 'Requests queued until a primary is available for their keys.' },
-  waits: {
-    label: 'where',
-    help: 'Clients of this node that are blocked on keys of other nodes, and clients of other nodes that are blocked on keys of this one.',
+  blocked_requests: {
+    label: 'direction',
+    help: 'Clients of this node that are blocked on keys of other nodes (`outgoing`), and clients of other nodes that are blocked on keys of this one (`incoming`).',
   },
   messages_total: { label: 'result', help: 'Published messages sent between nodes.' },
   evictions_requested_total: {
@@ -111,7 +111,7 @@ export const metrics = {
     help: 'Peers whose circuit breaker is open, so that requests to them are suspended after repeated timeouts.',
   },
   circuits_opened_total: { help: 'How often a circuit breaker opened.' },
-  links_silent_total: { help: 'Links closed because the other node was unresponsive.' },
+  links_timed_out_total: { help: 'Links closed because the other node was unresponsive.' },
   links_relayed: { help: 'Links of this node that other nodes relay, because the direct path is broken.' },
   relay_bytes_total: { help: 'Bytes that this node has relayed between other nodes.' },
   rebalance_keys_total: {
@@ -132,9 +132,9 @@ export const metrics = {
   },
   rebalance_seconds_total: { scale: 0.001, help: 'Total duration of completed rebalances.' },
   rebalance_last_seconds: { scale: 0.001, help: 'Duration of the last rebalance.' },
-  rebalance_places_total: { label: 'place', help: 'Slots assigned to or taken from this node.' },
+  rebalance_copies_total: { label: 'change', help: 'Slots assigned to or taken from this node.' },
   rebalance_waited_milliseconds_total: {
-    label: 'why',
+    label: 'reason',
     help: 'Time for which rebalancing paused: at the rate limit, or to yield to clients.',
   },
   repair_cycles_total: { label: 'result', help: 'Comparisons with another owner (anti-entropy), by result.' },
@@ -158,11 +158,11 @@ export const metrics = {
     help: 'Keys with differing copies that the scrub could not repair. They require operator action.',
   },
   tombstones: { help: 'Tombstones kept for deleted keys.' },
-  tombstones_gone_total: {
+  tombstones_purged_total: {
     label: 'result',
     help: 'Tombstones purged: at their age limit, or early because there were too many.',
   },
-  awareness: { help: 'Local health score of the failure detector (Lifeguard); 0 is healthy.' },
+  local_health_score: { help: 'Local health score of the failure detector (Lifeguard); 0 is healthy.' },
 } satisfies Record<string, StatMetric>
 
 function metricFromStats([name, metric]: [string, StatMetric]): Metric {
@@ -177,7 +177,7 @@ function metricFromStats([name, metric]: [string, StatMetric]): Metric {
   return { name, labelNames, kind: name.endsWith('_total') ? 'counter' : 'gauge', help, read }
 }
 
-function limitSamples(pick: 'now' | 'most' | 'shed'): Metric['read'] {
+function limitSamples(pick: 'used' | 'max' | 'exceeded'): Metric['read'] {
   return ({ node }) =>
     labeledSamples(
       'limit',
@@ -212,24 +212,24 @@ export const meshMetrics: readonly Metric[] = [
     read: hintsByOwner('bytes'),
   },
   {
-    name: 'limit_now',
+    name: 'limit_used',
     kind: 'gauge',
     labelNames: ['limit'],
     help: 'Current size of each bounded resource (docs/reference/limits.md).',
-    read: limitSamples('now'),
+    read: limitSamples('used'),
   },
   {
-    name: 'limit_most',
+    name: 'limit_max',
     kind: 'gauge',
     labelNames: ['limit'],
     help: 'Limit of each bounded resource.',
-    read: limitSamples('most'),
+    read: limitSamples('max'),
   },
   {
-    name: 'limit_shed_total',
+    name: 'limit_exceeded_total',
     kind: 'counter',
     labelNames: ['limit'],
     help: 'How often work was refused or dropped at the limit of each bounded resource.',
-    read: limitSamples('shed'),
+    read: limitSamples('exceeded'),
   },
 ]

@@ -208,7 +208,7 @@ export const nodeMetrics: readonly Metric[] = [
     read: memoryKinds,
   },
   {
-    name: 'memory_most_bytes',
+    name: 'memory_max_bytes',
     kind: 'gauge',
     help: 'The `maxmemory` setting, or 0 if there is no limit.',
     read: ({ node }) => singleSample(node.config.number('maxmemory')),
@@ -317,7 +317,7 @@ export const diskMetrics: readonly Metric[] = [
     ),
   },
   {
-    name: 'disk_trouble',
+    name: 'disk_problem',
     kind: 'gauge',
     labelNames: ['kind'],
     help: '1 while the disk is nearly full or slow, the node has withdrawn from replication, corrupt files are quarantined, or the last snapshot has failed.',

@@ -17,7 +17,7 @@ const LAG_MS_MAX = 1000
 const SHARE_MIN = 1 / 16
 
 export class Pressure {
-  readonly counters = { lateCycles: 0, budgetsCut: 0 }
+  readonly counters = { lateCycles: 0, throttledCycles: 0 }
   /** The worst lag since startup, unclamped. */
   lagMsMax = 0
   /** Called with every lag sample, however small. */
@@ -43,7 +43,7 @@ export class Pressure {
   /** Scales a budget by `share`. The result is at least 1, so that work always makes progress. */
   of(budget: number): number {
     if (!this.isHigh) return budget
-    this.counters.budgetsCut++
+    this.counters.throttledCycles++
     return Math.max(1, Math.floor(budget * this.share))
   }
 

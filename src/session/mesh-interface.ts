@@ -43,7 +43,7 @@ export interface MeshNode {
   /** Circuit breaker for requests to the node: `open` when the node is alive but does not reply. */
   readonly circuit: 'closed' | 'open' | 'probing' | 'none'
   /** Moving average of the node's reply time. */
-  readonly answerMs: number
+  readonly responseTimeMs: number
   /** Number of points on the hash ring. 0 if the node stores no data. */
   readonly weight: number
   /** Rank by join order, where 1 is the oldest node. Shown in place of the Redis config epoch. */
@@ -87,15 +87,15 @@ export const SLOT_STATES = [
   /** Primary, recovered: serves clients. */
   'serving',
   /** Primary, recovering: compares the slot with the other owners while requests wait. */
-  'settling',
+  'recovering',
   /** Replica with all of the slot's data. */
-  'copy',
+  'replica',
   /** Importing: a new owner that is fetching its copy. */
-  'learning',
+  'importing',
   /** Migrating: no longer an owner, but keeps its copy until the new owners have theirs. */
-  'handing-over',
+  'migrating',
   /** Not an owner, and no copy to hand over. */
-  'elsewhere',
+  'not-owned',
   /** No owner can serve the slot. */
   'failed',
 ] as const
@@ -137,12 +137,12 @@ export interface RepairState {
 /** A resource that can grow, with its usage and its limit. The names match the command output. */
 export interface ResourceLimit {
   readonly name: string
-  readonly now: number
-  readonly most: number
+  readonly used: number
+  readonly max: number
   /** How often the limit was hit. */
-  readonly shed: number
+  readonly exceeded: number
   /** What happens above the limit. */
-  readonly beyond: string
+  readonly whenExceeded: string
 }
 
 /** A MESH INFO line, with the metric that exports it and its label value. */

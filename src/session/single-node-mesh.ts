@@ -203,7 +203,7 @@ export class SingleNodeMesh implements MeshInterface {
       isSelf: true,
       isLinkUp: true,
       circuit: 'none',
-      answerMs: 0,
+      responseTimeMs: 0,
       weight: config.number('virtual-nodes'),
       upNumber: 1,
       pingSentMs: 0,

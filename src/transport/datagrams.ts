@@ -24,7 +24,7 @@ import { verbs } from './verbs.ts'
 export interface DatagramCallbacks {
   /** Receives a gossip datagram that arrived over a link. */
   onTunneled(from: Address, bytes: Uint8Array): void
-  onDropped(reason: 'plain' | 'sealed'): void
+  onDropped(reason: 'unencrypted' | 'undecryptable'): void
   /** Called when `keyFor` has changed. */
   onDatagramKeys(): void
 }
@@ -106,7 +106,7 @@ export class MeshDatagrams {
   open(bytes: Uint8Array): Uint8Array | undefined {
     const isSealed = isSealedDatagram(bytes)
     const content = this.areSealed || isSealed ? openDatagram(bytes, this.#keys) : bytes
-    if (content === undefined) this.#deps.onDropped(isSealed ? 'sealed' : 'plain')
+    if (content === undefined) this.#deps.onDropped(isSealed ? 'undecryptable' : 'unencrypted')
     return content
   }
 

@@ -53,7 +53,7 @@ const RETRANSMIT_MS = [20, 200, 400, 800, 1600]
 
 /** A node's fault settings, keyed by peer listen address. */
 export class Faults {
-  readonly counters = { stalls: 0, wiresBroken: 0, writesHeld: 0 }
+  readonly counters = { stalls: 0, connectionsBroken: 0, writesHeld: 0 }
   readonly ports: FaultPorts
   isOn: boolean
   readonly wires: Set<FaultyWire>
@@ -187,7 +187,7 @@ class FaultyWire implements Wire, WireEvents {
     if (this.#isClosing) return true
     const fault = faults.of(this.#address)
     if (fault.breakShare > 0 && faults.ports.random() < fault.breakShare) {
-      faults.counters.wiresBroken++
+      faults.counters.connectionsBroken++
       this.#isBroken = true
       this.#isClosing = true
       this.inner.close()

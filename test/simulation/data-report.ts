@@ -29,7 +29,7 @@ export function formatRun(run: RunReport): string {
 export function formatFailure(run: RunReport): string {
   const keys = new Set(run.violations.map((violation) => violation.split(':', 1)[0]!))
   const title = `seed ${run.seed}, placement ${run.placement}, appendonly ${run.isPersistent ? 'yes' : 'no'}`
-  const parts = [title, ...run.violations, '', 'troubles', ...run.faults]
+  const parts = [title, ...run.violations, '', 'problems', ...run.faults]
   for (const key of keys) {
     const history = run.history.filter((operation) => operation.key === key)
     if (history.length > 0) parts.push('', `history of ${key}`, ...history.map(formatOperation))

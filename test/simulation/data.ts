@@ -240,7 +240,7 @@ class DataRun {
     this.#world.at(healedMs + STABILIZE_TIMEOUT_MS / 2, () => {
       if (!this.mesh.isStable) this.mesh.forgetUncleanDepartures()
     })
-    const isStable = this.#waitFor('calm after the troubles', STABILIZE_TIMEOUT_MS, () => {
+    const isStable = this.#waitFor('calm after the problems', STABILIZE_TIMEOUT_MS, () => {
       // Membership decisions may still be in flight, so the mesh must stay stable for a while.
       if (!this.mesh.isStable || !this.mesh.isFullyConnected || !this.#edges.areStable)
         stableSinceMs = Number.NaN

@@ -316,7 +316,7 @@ seeded('corrupted, duplicated and delayed encrypted packets change nothing', [1]
   assert.equal(count(mesh, 'peer_dead', 'member_downed', 'peer_updated', 'id_conflict'), 0)
   assert.equal(mesh.isConverged, true)
   const { dropped } = mesh.at(0).messenger.counters
-  assert.ok(dropped.sealed > 0 && dropped.replayed > 0, JSON.stringify(dropped))
+  assert.ok(dropped.undecryptable > 0 && dropped.replayed > 0, JSON.stringify(dropped))
 })
 
 seeded(

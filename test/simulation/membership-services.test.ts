@@ -74,7 +74,7 @@ seeded('key rotation (install, use, remove) causes no member to be suspected', [
       one.keyring.list().map(({ id, isPrimary }) => [id, isPrimary]),
       [[nextId, true]],
     )
-    assert.equal(one.messenger.counters.dropped.sealed, 0)
+    assert.equal(one.messenger.counters.dropped.undecryptable, 0)
   }
 })
 

@@ -117,7 +117,7 @@ test('with tls-cluster, datagram keys are exchanged over links, even after a res
   assert.ok(restarted!.mesh.busy.isBusy(first!.mesh.settings.id))
   restarted!.mesh.onDatagram(first!.address, Buffer.from(`probe from ${first!.mesh.settings.id}`))
   assert.deepEqual(
-    [restarted!.mesh.udpProbes.seenSince(-Infinity), restarted!.mesh.eventLog.dropCounts.plain],
+    [restarted!.mesh.udpProbes.seenSince(-Infinity), restarted!.mesh.eventLog.dropCounts.unencrypted],
     [[], 1],
   )
 })

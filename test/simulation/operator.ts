@@ -107,7 +107,7 @@ export class Operator {
     this.#isOver = true
     this.#isActing = false
     while (this.#undo.size > 0) for (const undo of [...this.#undo]) undo()
-    this.#logEvent('the end of all troubles')
+    this.#logEvent('the end of all problems')
   }
 
   #logEvent(text: string): void {
@@ -167,7 +167,7 @@ export class Operator {
   }
 
   #onHealth(queried: DataNode, overview: Overview): void {
-    const { nodes, state, troubles: faults } = overview
+    const { nodes, state, problems: faults } = overview
     if (state === 'down') return this.#onRed(queried, overview)
     this.#redSinceMs = undefined
     // A mesh that grew from a single node is permanently yellow, because that node has no seeds.

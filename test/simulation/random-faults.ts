@@ -134,7 +134,7 @@ export class RandomFaults {
     for (const { chaos } of this.#mesh.up) chaos.heal()
     const isSkewKept = this.#hasShiftedClocks && this.#world.rng.chance(LASTING_SKEW_SHARE)
     if (!isSkewKept) this.#setClocks(this.#mesh.addresses, 0, 0)
-    this.#logEvent(`the end of all troubles${isSkewKept ? ', except wrong clocks' : ''}`)
+    this.#logEvent(`the end of all problems${isSkewKept ? ', except wrong clocks' : ''}`)
   }
 
   #logEvent(text: string): void {

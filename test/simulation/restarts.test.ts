@@ -174,7 +174,7 @@ for (const asked of [0, 1]) {
       ],
     )
     const younger = status(mesh, 0).meshId
-    assert.ok(status(mesh, asked).troubles[0]!.advice.endsWith(`hypercache dissolve ${younger}`))
+    assert.ok(status(mesh, asked).problems[0]!.advice.endsWith(`hypercache dissolve ${younger}`))
     mesh.nodes[asked]!.mesh.management.requestAll(
       stateAt(mesh, asked).nodes(),
       'dissolve',
@@ -321,7 +321,7 @@ test('health is yellow for a full node, unequal limits, or a setting that differ
   config.set('notify-keyspace-events', 'Ex')
   config.set('maxmemory', '1')
   mesh.world.runFor(2000)
-  const { state, troubles: faults } = status(mesh, 0)
+  const { state, problems: faults } = status(mesh, 0)
   assert.equal(state, 'degraded')
   assert.deepEqual(
     faults.map(({ text }) => text),

@@ -266,6 +266,6 @@ export class ScriptedFaults {
       mesh.world.setSkew(address, { offsetMs: 0, driftPpm: 0 })
       for (const other of mesh.addresses) if (other !== address) mesh.world.clearLink(address, other)
     }
-    this.log.push(`${mesh.world.nowMs.toFixed(0)} the end of all troubles`)
+    this.log.push(`${mesh.world.nowMs.toFixed(0)} the end of all problems`)
   }
 }

@@ -34,8 +34,8 @@ test('packets recorded on their way to one node are refused by others, whatever 
   for (const bytes of recorded) other!.onDatagram('10.9.9.9:1', bytes)
   assert.equal(counters.packetsOpened, packetsOpened)
   // These include packets that this node has sent itself.
-  assert.ok(counters.dropped.sealed > 0)
-  assert.equal(counters.dropped.sealed + counters.dropped.own, recorded.length)
+  assert.ok(counters.dropped.undecryptable > 0)
+  assert.equal(counters.dropped.undecryptable + counters.dropped.self, recorded.length)
   assert.equal(counters.datagramsSent, datagramsSent, 'and nobody was answered')
 })
 
@@ -94,9 +94,9 @@ for (const directives of [SECRET, CERTIFICATES, { ...SECRET, ...CERTIFICATES }])
     }
     receiver.settings.keys.replace([newKey])
     nextDatagram()
-    assert.equal(counters.dropped.sealed, 0)
+    assert.equal(counters.dropped.undecryptable, 0)
     sender.settings.keys.replace([oldKey])
     mesh.world.runFor(1500)
-    assert.ok(counters.dropped.sealed > 0)
+    assert.ok(counters.dropped.undecryptable > 0)
   })
 }

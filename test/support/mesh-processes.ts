@@ -320,9 +320,10 @@ function isFormed(
   const areOk = owners.every((i) => {
     const view = views[i]!
     const isReady = view.get('mesh_state') === 'ok' && view.get('mesh_ready') === '1'
-    return isReady && view.get('mesh_slots_unsettled') === '0'
+    // The upgrade test also runs 0.2.0 and earlier, which use the second name.
+    return isReady && (view.get('mesh_slots_recovering') ?? view.get('mesh_slots_unsettled')) === '0'
   })
-  const slotCounts = views.map((view) => Number(view.get('mesh_slots_acting')))
+  const slotCounts = views.map((view) => Number(view.get('mesh_slots_serving')))
   const sum = slotCounts.reduce((total, item) => total + item, 0)
   const areSlotsCovered = primaries.every((i) => slotCounts[i]! > 0) && sum === SLOT_COUNT
   return fingerprintsMatch && seeAllMembers && areOk && areSlotsCovered

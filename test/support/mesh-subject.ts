@@ -115,7 +115,7 @@ async function findRemoteKeys(mesh: MeshProcesses): Promise<string[]> {
   for (let i = 0; keys.size < NODES && i < 100; i++) {
     const reply = await client.call('MESH', 'EXPLAIN', `far:${i}`)
     const flat = (reply.value as readonly Reply[]).map(({ value }) => String(value))
-    const primary = flat[flat.indexOf('acting-primary') + 1]!
+    const primary = flat[flat.indexOf('primary') + 1]!
     if (!keys.has(primary)) keys.set(primary, `far:${i}`)
   }
   client.destroy()

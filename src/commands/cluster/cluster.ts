@@ -291,7 +291,7 @@ function infoText(mesh: MeshInterface): string {
 function rebalanceLines(mesh: MeshInterface): string[] {
   const { stats, state } = mesh.rebalanceStatus()
   if (state === 'idle') return []
-  const shown = ['slots-planned', 'slots-done', 'keys', 'keys-per-second', 'eta-ms', 'slots-handing-over']
+  const shown = ['slots-planned', 'slots-done', 'keys', 'keys-per-second', 'eta-ms', 'slots-migrating']
   const lines = stats.filter(([name]) => shown.includes(name))
   return [
     `cluster_rebalance_state:${state}`,

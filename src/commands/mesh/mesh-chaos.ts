@@ -34,7 +34,7 @@ const SUBCOMMANDS: ReadonlyMap<string, Subcommand> = new Map<string, Subcommand>
 ])
 
 export const CHAOS_SYNTAX =
-  'DROP percent [node [node ...]]|DELAY least-ms most-ms [node [node ...]]|PARTITION node [node ...]|' +
+  'DROP percent [node [node ...]]|DELAY min-ms max-ms [node [node ...]]|PARTITION node [node ...]|' +
   'DEAFEN node [node ...]|MUTE node [node ...]|PAUSE|CLEAR|STATUS'
 
 export const CHAOS_HELP: readonly string[] = [
@@ -43,7 +43,7 @@ export const CHAOS_HELP: readonly string[] = [
   'CHAOS DEAFEN|MUTE|PARTITION <node> [<node> ...]',
   '    Receive nothing from these nodes, send nothing to them, or both.',
   '    Other nodes relay the traffic if they can. To isolate this node, name all others.',
-  'CHAOS DELAY <least-ms> <most-ms> [<node> ...]',
+  'CHAOS DELAY <min-ms> <max-ms> [<node> ...]',
   '    Delay everything sent to these nodes, or to all.',
   'CHAOS DROP <percent> [<node> ...]',
   '    Drop that percentage of the packets to these nodes, or to all. Datagrams are lost, and links stall.',
@@ -125,12 +125,12 @@ function status(call: Call, faults: Faults): void {
   const nodes = node.mesh.nodes()
   const nameOf = (address: Address): string =>
     nodes.find(({ busPort, host }) => joinAddress(host, busPort) === address)?.name ?? address
-  const { stalls, wiresBroken, writesHeld } = faults.counters
+  const { stalls, connectionsBroken, writesHeld } = faults.counters
   const entries = faults.list()
   reply.map(5)
   reply.bulkText('on')
   reply.bulkText(faults.isOn ? 'yes' : 'no')
-  for (const [name, count] of Object.entries({ stalls, wiresBroken, writesHeld })) {
+  for (const [name, count] of Object.entries({ stalls, connectionsBroken, writesHeld })) {
     reply.bulkText(name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`))
     reply.integer(count)
   }
@@ -141,8 +141,8 @@ function status(call: Call, faults: Faults): void {
       ['node', address === anyAddress ? anyAddress : nameOf(address)],
       ['drop-percent', String(dropShare * 100)],
       ['delay-ms', `${delayMsMin}-${delayMsMax}`],
-      ['hears', isCutIn ? 'no' : 'yes'],
-      ['is-heard', isCutOut ? 'no' : 'yes'],
+      ['receives', isCutIn ? 'no' : 'yes'],
+      ['sends', isCutOut ? 'no' : 'yes'],
     ] as const
     reply.map(fields.length)
     for (const [name, value] of fields) {

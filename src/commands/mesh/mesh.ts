@@ -111,7 +111,7 @@ function members(call: Call): void {
     writeValue(reply, 'health', member.health)
     writeValue(reply, 'link', member.isSelf || member.isLinkUp ? 'connected' : 'disconnected')
     writeValue(reply, 'circuit', member.circuit)
-    writeValue(reply, 'answer-ms', member.answerMs.toFixed(1))
+    writeValue(reply, 'response-time-ms', member.responseTimeMs.toFixed(1))
     writeValue(reply, 'weight', member.weight)
     writeValue(reply, 'primary-slots', slotCount)
   }
@@ -190,7 +190,7 @@ function owners(call: Call): void {
     writeValue(reply, 'name', name)
     writeValue(reply, 'id', id)
     writeValue(reply, 'health', health)
-    writeValue(reply, 'acts-as', id === status.primaryId ? 'primary' : 'replica')
+    writeValue(reply, 'role', id === status.primaryId ? 'primary' : 'replica')
   }
 }
 
@@ -212,7 +212,7 @@ function explain(call: Call): void {
     'owners',
     status.owners.map((owner) => owner.name),
   )
-  writeValue(reply, 'acting-primary', primary?.name ?? status.primaryId ?? 'none')
+  writeValue(reply, 'primary', primary?.name ?? status.primaryId ?? 'none')
   writeValue(reply, 'served-here', status.isServedHere ? 'yes' : 'no')
   writeValue(reply, 'explanation', status.explanation)
 }
@@ -236,13 +236,13 @@ function limits(call: Call): void {
   const { node, reply } = call
   const bounds = node.mesh.limits()
   reply.array(bounds.length)
-  for (const { beyond, most, name, now, shed } of bounds) {
+  for (const { whenExceeded, max, name, used, exceeded } of bounds) {
     reply.map(5)
     writeValue(reply, 'name', name)
-    writeValue(reply, 'now', now)
-    writeValue(reply, 'most', most)
-    writeValue(reply, 'shed', shed)
-    writeValue(reply, 'beyond', beyond)
+    writeValue(reply, 'used', used)
+    writeValue(reply, 'max', max)
+    writeValue(reply, 'exceeded', exceeded)
+    writeValue(reply, 'when-exceeded', whenExceeded)
   }
 }
 

@@ -104,8 +104,8 @@ const heartbeat = operation('GET', '/cluster/heartbeat', 'read', {
         ...NODE_NAME,
         health: HEALTH,
         isLinkUp: flag(),
-        answerMs: number('Moving average.'),
-        heardAtMs: orNull(count(), 'null: never.'),
+        responseTimeMs: number('Moving average.'),
+        lastSeenAtMs: orNull(count(), 'null: never.'),
       }),
     ),
   }),
@@ -120,8 +120,8 @@ const heartbeat = operation('GET', '/cluster/heartbeat', 'read', {
     done({
       heartbeats: { sent: peerHeartbeatsSent, received: heartbeatsReceived, missed: heartbeatsMissed },
       members: { suspected, dead, removed },
-      peers: peers.map(({ answerMs, health, id, isLinkUp, name, pongReceivedMs }) => {
-        return { id, name, health, isLinkUp, answerMs, heardAtMs: pongReceivedMs || null }
+      peers: peers.map(({ responseTimeMs, health, id, isLinkUp, name, pongReceivedMs }) => {
+        return { id, name, health, isLinkUp, responseTimeMs, lastSeenAtMs: pongReceivedMs || null }
       }),
     })
   },

@@ -59,7 +59,7 @@ export class ForgottenNodes {
       this.#pending.delete(id)
       if (reply === 'silent') return
       this.#forgottenMs.delete(id)
-      if (1000 * (outputOf(reply)?.figures.uptimeSeconds ?? 0) <= elapsedMs) return
+      if (1000 * (outputOf(reply)?.stats.uptimeSeconds ?? 0) <= elapsedMs) return
       const name = eventLog.names.of(id)
       this.returned = [...this.returned.filter((other) => other !== name), name].slice(-FORGOTTEN_MAX)
       const { advice, text } = returnedAfterForget(name)

@@ -148,19 +148,18 @@ export class PlacementController {
   /** Checks that each future owner has enough memory for all keys. Returns an error message if not. */
   #checkConsolidation(nodes: readonly NamedNode[], replies: Replies<'report'>): string | undefined {
     const { members } = this.#deps
-    const reports = nodes.map(({ id, name }) => ({ id, name, figures: outputOf(replies.get(id))?.figures }))
-    const unresponsive = reports.find(({ figures: stats }) => stats === undefined)
+    const reports = nodes.map(({ id, name }) => ({ id, name, stats: outputOf(replies.get(id))?.stats }))
+    const unresponsive = reports.find(({ stats }) => stats === undefined)
     if (unresponsive !== undefined) return `${unresponsive.name} does not respond: wait until the mesh is ok`
-    const bytes =
-      reports.reduce((sum, { figures: stats }) => sum + stats!.usedBytes, 0) / members.placement.copies
+    const bytes = reports.reduce((sum, { stats }) => sum + stats!.usedBytes, 0) / members.placement.copies
     const ownerIds = members.singlePrimaryOwnerIds
     const undersized = reports.filter(
-      ({ figures: stats, id }) => ownerIds.includes(id) && stats!.maxBytes > 0 && stats!.maxBytes < bytes,
+      ({ stats, id }) => ownerIds.includes(id) && stats!.maxBytes > 0 && stats!.maxBytes < bytes,
     )
     if (undersized.length === 0) return undefined
     return tooLargeForSinglePrimary(
       bytes,
-      undersized.map(({ figures: stats, name }) => ({ name, missingBytes: bytes - stats!.maxBytes })),
+      undersized.map(({ stats, name }) => ({ name, missingBytes: bytes - stats!.maxBytes })),
     )
   }
 

@@ -16,20 +16,20 @@ const DEPARTURE = object({ from: text(), timeoutSeconds: HANDOVER_TIMEOUT })
 const SLOT_SCOPE = object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') })
 const HANDOVER = object({ timeoutSeconds: number() })
 
-/** Request kinds: `admin` changes state, `data` reads keys, and `figures` reads only stats. */
+/** Request kinds: `admin` changes state, `data` reads keys, and `stats` reads only stats. */
 export const AGENT_REQUESTS = {
   report: {
-    kind: 'figures',
+    kind: 'stats',
     input: EMPTY,
     output: object({
       state: oneOf(['ready', 'not ready', 'busy', 'draining', 'left']),
-      figures: NODE_STATS,
+      stats: NODE_STATS,
       condition: NODE_CONDITION,
     }),
   },
   copy: { kind: 'data', input: object({ key: text('latin1'), database: DATABASE }), output: KEY_COPY },
   top: { kind: 'data', input: EMPTY, output: object({ hot: HOT_KEYS, sizes: KEY_SIZES }) },
-  history: { kind: 'figures', input: object({ sinceMs: count() }), output: HISTORY },
+  history: { kind: 'stats', input: object({ sinceMs: count() }), output: HISTORY },
   drain: { kind: 'admin', input: DEPARTURE, output: HANDOVER },
   leave: { kind: 'admin', input: DEPARTURE, output: HANDOVER },
   forget: { kind: 'admin', input: object({ id: text() }), output: EMPTY },
@@ -57,9 +57,9 @@ export const AGENT_REQUESTS = {
     output: object({ slotsImporting: count() }),
   },
   /** Sends a UDP probe and a frame to each of these nodes, and reads the clock. */
-  probe: { kind: 'figures', input: object({ ids: listOf(text()) }), output: object({ wallMs: number() }) },
+  probe: { kind: 'stats', input: object({ ids: listOf(text()) }), output: object({ wallMs: number() }) },
   facts: {
-    kind: 'figures',
+    kind: 'stats',
     input: object({ withinMs: number('The age of the diagnostic check.') }),
     output: object({
       version: text(),
@@ -78,7 +78,7 @@ export const AGENT_REQUESTS = {
       certificate: orNull(
         object({
           expiresMs: number(),
-          troubles: listOf(object({ level: oneOf(['warning', 'problem']), text: text(), advice: text() })),
+          problems: listOf(object({ level: oneOf(['warning', 'problem']), text: text(), advice: text() })),
         }),
         'null: the node uses none.',
       ),

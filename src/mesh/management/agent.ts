@@ -60,7 +60,7 @@ export class Agent implements AgentMethods {
   }
 
   report(): OutputOf<'report'> {
-    return { state: this.#state, figures: this.#stats(), condition: this.#condition() }
+    return { state: this.#state, stats: this.#stats(), condition: this.#condition() }
   }
 
   top(): OutputOf<'top'> {
@@ -110,7 +110,7 @@ export class Agent implements AgentMethods {
       clockSkewMs: mesh?.clockReports.skewMs ?? 0,
       relayedLinks: mesh?.relayedLinks.list() ?? [],
       hasSeeds: mesh?.membership.hasSeeds !== false,
-      marks: meshWideFingerprints(this.#node.config),
+      configHashes: meshWideFingerprints(this.#node.config),
       otherMesh: mesh?.otherMeshes.first ?? null,
     }
   }
@@ -190,7 +190,7 @@ export class Agent implements AgentMethods {
     const wasSeenRecently = (id: string): boolean =>
       (mesh?.pool.to(id)?.lastReceivedAtMs ?? Number.NEGATIVE_INFINITY) >= sinceMs
     const { refusals, turnedAway = 0 } = mesh?.pool.context.counters ?? {}
-    const { label = 0, plain = 0, sealed = 0, stranger = 0 } = mesh?.eventLog.dropCounts ?? {}
+    const { label = 0, unencrypted = 0, undecryptable = 0, disallowed = 0 } = mesh?.eventLog.dropCounts ?? {}
     return {
       version: VERSION,
       probedBy: mesh?.udpProbes.seenSince(sinceMs) ?? [],
@@ -207,7 +207,8 @@ export class Agent implements AgentMethods {
       weaknesses: weaknessesOf(this.#node.config, this.#node.users.summary),
       certificate: this.#certificate(),
       keyIds: mesh?.pool.context.identity.keys.ids ?? [],
-      otherSecrets: (refusals?.secret ?? 0) + (refusals?.certificate ?? 0) + plain + sealed + stranger,
+      otherSecrets:
+        (refusals?.secret ?? 0) + (refusals?.certificate ?? 0) + unencrypted + undecryptable + disallowed,
       otherVersions: refusals?.version ?? 0,
       otherMeshes: (refusals?.cluster ?? 0) + (refusals?.layout ?? 0) + label,
       turnedAway,
@@ -222,7 +223,7 @@ export class Agent implements AgentMethods {
     const announced = tlsPort === 0 ? [] : [hostname, host]
     return {
       expiresMs: current.expiresMs,
-      troubles: certificateProblems(current, problem, announced, ports.wallMs()),
+      problems: certificateProblems(current, problem, announced, ports.wallMs()),
     }
   }
 
@@ -266,7 +267,7 @@ export class Agent implements AgentMethods {
       isSlow: stalledMs > SLOW_SYNC_MS || disk.condition === 'slow' || disk.condition === 'stalled',
       condition: disk.condition,
       isWithdrawn: disk.isWithdrawn,
-      hasDamaged: damagedFiles().length > 0,
+      hasCorruptFiles: damagedFiles().length > 0,
     }
   }
 

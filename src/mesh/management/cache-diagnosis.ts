@@ -51,7 +51,7 @@ const CAUSES: readonly Cause[] = [
 
 /** The members that have a reply cache, followed by all edge nodes. */
 export function cacheNodesOf({ edgeNodes, nodes }: Nodes): (EdgeOverview & { isEdge: boolean })[] {
-  const members = nodes.flatMap(({ figures: stats, id, name, virtualNodes }) => {
+  const members = nodes.flatMap(({ stats, id, name, virtualNodes }) => {
     if (virtualNodes === 0 || !stats?.replyCache) return []
     const { replyCache, roundTripMs } = stats
     return { id, name, isEdge: false, isResponding: true, roundTripMs, replyCache }

@@ -18,7 +18,7 @@ type Problem = readonly [level: 'warning' | 'problem', text: string, advice: str
 
 interface Check {
   readonly check: Finding['check']
-  /** Finds problems beyond those that the mesh health check lists in `overview.troubles`. */
+  /** Finds problems beyond those that the mesh health check lists in `overview.problems`. */
   readonly problems: (diagnostics: Diagnostics, overview: Overview) => Iterable<Problem>
   /** The message if there are no problems. Empty if there was nothing to check. */
   readonly okText: (nodes: readonly ExaminedNode[], overview: Overview) => string
@@ -91,7 +91,7 @@ const LOCAL_CHECKS = CHECKS.filter(({ check }) => ['keys', 'certificates', 'edge
 export function diagnose(diagnostics: Diagnostics, overview: Overview): Finding[] {
   const checks = diagnostics.hasEdgeKey ? LOCAL_CHECKS : CHECKS
   return checks.flatMap(({ check, okText, problems }): Finding[] => {
-    const healthProblems = overview.troubles.filter((item) => item.check === check)
+    const healthProblems = overview.problems.filter((item) => item.check === check)
     const all = [
       ...healthProblems.map(({ advice, level, text }) => [level, text, advice] as const),
       ...problems(diagnostics, overview),
@@ -124,8 +124,8 @@ function* absentNodes({ examined }: Diagnostics, { nodes, state: health }: Overv
 }
 
 function* damagedDisks(_diagnostics: Diagnostics, { nodes }: Overview): Iterable<Problem> {
-  for (const { figures: stats, name } of nodes)
-    if (stats?.disk?.hasDamaged)
+  for (const { stats, name } of nodes)
+    if (stats?.disk?.hasCorruptFiles)
       yield [
         'warning',
         `${name} has found corrupt files and quarantined them.`,
@@ -134,7 +134,7 @@ function* damagedDisks(_diagnostics: Diagnostics, { nodes }: Overview): Iterable
 }
 
 function disks(_nodes: readonly ExaminedNode[], { nodes }: Overview): string {
-  const count = nodes.filter(({ figures: stats }) => stats?.disk).length
+  const count = nodes.filter(({ stats }) => stats?.disk).length
   return count === 0
     ? ''
     : `The disks of ${pluralize(count, 'node')} have free space, and no corruption was found.`
@@ -214,7 +214,7 @@ function dataNodesOf(nodes: readonly ExaminedNode[]): ExaminedNode[] {
  * Compares clocks with the median, so a wrong one is identified even if it belongs to the queried node. Unlike the mesh
  * health check, this covers edge nodes. Nodes already reported there are skipped.
  */
-function* clocks({ examined }: Diagnostics, { troubles: problems }: Overview): Iterable<Problem> {
+function* clocks({ examined }: Diagnostics, { problems }: Overview): Iterable<Problem> {
   const reported = problems.find(({ check }) => check === 'clocks')?.text ?? ''
   const median = [...examined].sort((a, b) => a.clock.offsetMs - b.clock.offsetMs)[examined.length >> 1]!
   for (const { clock, name } of examined) {
@@ -311,7 +311,7 @@ function* secrets({ examined }: Diagnostics): Iterable<Problem> {
 
 function* certificates({ examined }: Diagnostics): Iterable<Problem> {
   for (const { facts, name } of examined) {
-    for (const { advice, level, text } of facts.certificate?.troubles ?? [])
+    for (const { advice, level, text } of facts.certificate?.problems ?? [])
       yield [level, `${name}: ${text}`, advice]
   }
   const plain = dataNodesOf(examined).filter(({ tlsPort }) => tlsPort === 0)

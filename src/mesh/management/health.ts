@@ -17,7 +17,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { diskProblem } from './disk-problems.ts'
 import type { HealthProblem, NodeCondition, NodeOverview, Overview } from './reports.ts'
 
-export interface NodeHealthInput extends Pick<NodeOverview, 'name' | 'state' | 'virtualNodes' | 'figures'> {
+export interface NodeHealthInput extends Pick<NodeOverview, 'name' | 'state' | 'virtualNodes' | 'stats'> {
   readonly condition: NodeCondition | undefined
 }
 
@@ -66,7 +66,7 @@ const LIMITS_RATIO_MAX = 1.25
 export function meshHealthOf(
   localView: LocalMeshView,
   present: readonly NodeHealthInput[],
-): Pick<Overview, 'state' | 'summary' | 'troubles' | 'awaited' | 'otherMesh'> {
+): Pick<Overview, 'state' | 'summary' | 'problems' | 'awaited' | 'otherMesh'> {
   const nodes = present.filter(({ virtualNodes }) => virtualNodes > 0)
   const reported = nodes.flatMap(({ condition }) => condition?.awaited ?? [])
   const awaited = [...new Map([...reported, ...localView.awaited].map((node) => [node.id, node])).values()]
@@ -85,7 +85,7 @@ export function meshHealthOf(
     // The reason for the outage may quote another problem, such as a bad disk.
     const distinct = texts.filter((text, at) => at === 0 || !texts[0]!.includes(text))
     const summary = [...distinct, ...(states === '' ? [] : [`${states}.`])].join(' ')
-    return { state: 'down', summary, troubles: problems, awaited, otherMesh }
+    return { state: 'down', summary, problems, awaited, otherMesh }
   }
   const isSlow = present.some(({ state }) => state === 'slow')
   const prefix =
@@ -96,7 +96,7 @@ export function meshHealthOf(
   return {
     state: isOk ? 'ok' : 'degraded',
     summary: [prefix, ...texts].join(' '),
-    troubles: problems,
+    problems,
     awaited: [],
     otherMesh,
   }
@@ -125,7 +125,7 @@ function unserved({ awaited, nodes, discovery, problem, unservedSlots }: Mesh): 
   if (unservedSlots === 0) return undefined
   if (problem?.cause === 'link') return { text: problem.text, advice: problem.advice }
   const prefix = `${unservedSlots === SLOT_COUNT ? 'No keys are' : 'Not all keys are'} served`
-  const loading = nodes.filter(({ figures }) => (figures?.disk?.loadedPercent ?? 100) < 100)
+  const loading = nodes.filter(({ stats }) => (stats?.disk?.loadedPercent ?? 100) < 100)
   if (loading.length > 0)
     return { text: `${prefix}: ${namesOf(loading)} is loading its disk.`, advice: 'Wait.' }
   if (awaited.length > 0) return waitingFor(awaited, prefix)
@@ -190,7 +190,7 @@ export function discoveryText(
 
 function underReplicated({ copies, isOn, nodes, replicationFactor, spareOwners }: Mesh): Text | undefined {
   if (!isOn || spareOwners > 0) return undefined
-  const withdrawn = nodes.filter(({ figures }) => figures?.disk?.isWithdrawn)
+  const withdrawn = nodes.filter(({ stats }) => stats?.disk?.isWithdrawn)
   let advice = 'Start the missing node, or another one.'
   if (replicationFactor < 3) advice = 'Run hypercache replication-factor 3.'
   else if (withdrawn.length > 0) advice = `Fix the disk of ${namesOf(withdrawn)}.`
@@ -239,7 +239,7 @@ function full({ nodes }: Mesh): Text | undefined {
 
 function withdrawnDisks({ nodes }: Mesh): Text | undefined {
   const problems = nodes.flatMap((node) => {
-    const { condition = 'ok', isFull, isWithdrawn } = node.figures?.disk ?? {}
+    const { condition = 'ok', isFull, isWithdrawn } = node.stats?.disk ?? {}
     if (!isWithdrawn) return []
     return diskProblem(namesOf([node]), { condition: isFull ? 'full' : condition, isWithdrawn }) ?? []
   })
@@ -248,7 +248,7 @@ function withdrawnDisks({ nodes }: Mesh): Text | undefined {
 }
 
 function fullDisks({ nodes }: Mesh): Text | undefined {
-  const affected = nodes.filter(({ figures }) => figures?.disk?.isFull && !figures.disk.isWithdrawn)
+  const affected = nodes.filter(({ stats }) => stats?.disk?.isFull && !stats.disk.isWithdrawn)
   if (affected.length === 0) return undefined
   return {
     text: `The disk of ${namesOf(affected)} is nearly full, so writes that need space get -OOM.`,
@@ -257,7 +257,7 @@ function fullDisks({ nodes }: Mesh): Text | undefined {
 }
 
 function slowDisks({ nodes }: Mesh): Text | undefined {
-  const affected = nodes.filter(({ figures }) => figures?.disk?.isSlow && !figures.disk.isWithdrawn)
+  const affected = nodes.filter(({ stats }) => stats?.disk?.isSlow && !stats.disk.isWithdrawn)
   if (affected.length === 0) return undefined
   return {
     text: `The disk of ${namesOf(affected)} takes more than a second for a sync, so writes may wait.`,
@@ -267,9 +267,9 @@ function slowDisks({ nodes }: Mesh): Text | undefined {
 
 /** Every key is replicated on several nodes, so the node with the least memory per virtual node limits the whole mesh. */
 function unequalLimits({ nodes }: Mesh): Text | undefined {
-  const capacityOf = ({ figures, virtualNodes }: NodeHealthInput): number =>
-    figures!.maxBytes / virtualNodes || Number.MAX_SAFE_INTEGER
-  const sorted = nodes.filter(({ figures }) => figures !== null).sort((a, b) => capacityOf(a) - capacityOf(b))
+  const capacityOf = ({ stats, virtualNodes }: NodeHealthInput): number =>
+    stats!.maxBytes / virtualNodes || Number.MAX_SAFE_INTEGER
+  const sorted = nodes.filter(({ stats }) => stats !== null).sort((a, b) => capacityOf(a) - capacityOf(b))
   const [smallest, largest] = [sorted[0], sorted.at(-1)]
   if (smallest === undefined || capacityOf(largest!) <= capacityOf(smallest) * LIMITS_RATIO_MAX)
     return undefined
@@ -282,7 +282,7 @@ function unequalLimits({ nodes }: Mesh): Text | undefined {
 function unequalSettings({ nodes }: Mesh): Text | undefined {
   const [first, ...others] = nodes.filter(({ condition }) => condition !== undefined)
   for (const { condition, name } of others) {
-    const directives = differingDirectives(first!.condition!.marks, condition!.marks)
+    const directives = differingDirectives(first!.condition!.configHashes, condition!.configHashes)
     if (directives.length > 0)
       return {
         text: `${first!.name} and ${name} differ in ${directives.join(', ')}.`,

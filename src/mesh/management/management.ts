@@ -1,7 +1,7 @@
 /**
  * Sends management requests to any node's agent, locally or over the bus, so an operator needs to reach only one node.
  * A slow node delays only one query: further read-only requests skip it until that one completes. While a long script
- * runs (`pause.isOn`), a node serves only stats requests (kind `figures`).
+ * runs (`pause.isOn`), a node serves only stats requests (kind `stats`).
  */
 import { Buffer } from 'node:buffer'
 import type { Clock } from '../../scheduling/clock.ts'
@@ -129,7 +129,7 @@ export class Management {
 
   #serve<Name extends RequestName>(name: Name, input: InputOf<Name>): OutputOf<Name> | 'silent' {
     const { kind } = AGENT_REQUESTS[name]
-    if (kind !== 'figures' && this.node.pause.isOn) return 'silent'
+    if (kind !== 'stats' && this.node.pause.isOn) return 'silent'
     if (kind === 'admin') this.node.idleMode.end()
     return this.#agent[name](input)
   }

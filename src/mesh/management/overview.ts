@@ -73,7 +73,7 @@ export function overviewOf(
 ): Overview {
   const nodes = membersOf(mesh).map((member) => {
     const report = reports.get(member.id)
-    return { ...member, state: stateOf(member, report), figures: outputOf(report)?.figures ?? null }
+    return { ...member, state: stateOf(member, report), stats: outputOf(report)?.stats ?? null }
   })
   const localView = mesh.localView()
   const nodesWithCondition = nodes.map((node) => ({
@@ -101,8 +101,8 @@ export function overviewOf(
     summary: sentences.join(' '),
     placement,
     replicationFactor: localView.replicationFactor,
-    keys: nodes.reduce((sum, { figures }) => sum + (figures?.keysServed ?? 0), 0),
-    opsPerSecond: nodes.reduce((sum, { figures }) => sum + (figures?.opsPerSecond ?? 0), 0),
+    keys: nodes.reduce((sum, { stats }) => sum + (stats?.keysServed ?? 0), 0),
+    opsPerSecond: nodes.reduce((sum, { stats }) => sum + (stats?.opsPerSecond ?? 0), 0),
     nodes: [...nodes, ...localView.lost.map(lostNode)],
     edgeNodes,
     events: mesh
@@ -129,7 +129,7 @@ function stateOf({ health, status }: Member, report: Reply<'report'> | undefined
 function lostNode({ address, id, name }: LocalMeshView['lost'][number]): NodeOverview {
   const { host, port: busPort } = splitAddress(address)
   const ports = { port: Math.max(0, busPort - BUS_OFFSET), busPort, httpPort: 0, tlsPort: 0, httpsPort: 0 }
-  const emptyFields = { roles: [], virtualNodes: 0, slotsServed: 0, slotsOwned: 0, figures: null }
+  const emptyFields = { roles: [], virtualNodes: 0, slotsServed: 0, slotsOwned: 0, stats: null }
   return {
     id,
     name,
@@ -152,10 +152,10 @@ export function riskOfLeaving(
   if (virtualNodes === 0) return undefined
   const others = nodes.filter((node) => node.id !== id && node.virtualNodes > 0)
   if (others.length === 0) return `${name} is the last node that stores data: its keys would be lost`
-  for (const { figures, name: other, state } of others) {
+  for (const { stats, name: other, state } of others) {
     if (state !== 'serving') return `${other} is not serving (${state}): wait until the mesh is ok`
-    if (figures?.isRebalancePaused) return `${other} would not fetch the keys: rebalancing is paused there`
-    if (figures?.slotsImporting) return `${other} is still fetching slots: wait until it has them`
+    if (stats?.isRebalancePaused) return `${other} would not fetch the keys: rebalancing is paused there`
+    if (stats?.slotsImporting) return `${other} is still fetching slots: wait until it has them`
   }
   const pair = pairWithoutPath(others, reports)
   if (pair === undefined) return undefined
@@ -183,7 +183,7 @@ export function quorumLossOnLeaving(
   { nodes, replicationFactor }: Overview,
   target: NodeOverview,
 ): string | undefined {
-  const isStalled = ({ figures }: NodeOverview): boolean => figures?.disk?.condition === 'stalled'
+  const isStalled = ({ stats }: NodeOverview): boolean => stats?.disk?.condition === 'stalled'
   const isLeaving = ({ state }: NodeOverview): boolean => state === 'draining' || state === 'left'
   // A node with a stalled disk may keep its slots while it is draining.
   const staying = nodes.filter((node) => node.virtualNodes > 0 && (isStalled(node) || !isLeaving(node)))
@@ -204,10 +204,10 @@ export function riskOfFactor(
   if (state === 'down') return 'not all keys are served: see hypercache status'
   const owners = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
   const growth = Math.min(factor, owners.length) / Math.min(replicationFactor, owners.length)
-  for (const { figures, name, state: nodeState } of owners) {
-    if (nodeState !== 'serving' || figures === null)
+  for (const { stats, name, state: nodeState } of owners) {
+    if (nodeState !== 'serving' || stats === null)
       return `${name} is not serving (${nodeState}): wait until it is`
-    if (growth > 1 && figures.maxBytes > 0 && figures.usedBytes * growth > figures.maxBytes)
+    if (growth > 1 && stats.maxBytes > 0 && stats.usedBytes * growth > stats.maxBytes)
       return `${name} has no capacity for more copies: raise maxmemory, or add nodes`
   }
   return undefined

@@ -46,7 +46,7 @@ export const NODE_STATS = object({
         loadedPercent: count('100 when the node has loaded its files.'),
         isFull: flag('The disk is nearly full.'),
         isSlow: flag('Syncs take more than a second.'),
-        hasDamaged: flag('Corrupt files are quarantined.'),
+        hasCorruptFiles: flag('Corrupt files are quarantined.'),
       },
       {
         condition: oneOf(DISK_CONDITIONS, 'As announced to the other nodes.'),
@@ -93,7 +93,7 @@ export const NODE_CONDITION = object({
     'Nodes that it reaches only through others.',
   ),
   hasSeeds: flag(),
-  marks: text('The mesh-wide directives.'),
+  configHashes: text('Hashes of the mesh-wide directives.'),
   otherMesh: OTHER_MESH,
 })
 
@@ -155,7 +155,7 @@ const NODE_OVERVIEW = object({
     ],
     'lost: the mesh has removed it.',
   ),
-  figures: orNull(NODE_STATS, 'null: the node has sent no report in time.'),
+  stats: orNull(NODE_STATS, 'null: the node has sent no report in time.'),
 })
 
 const PLACEMENT = object({
@@ -175,7 +175,7 @@ export const OVERVIEW = object({
   atMs: number(),
   state: oneOf(['ok', 'degraded', 'down'], 'ok: any one node may fail. down: some keys are not served.'),
   summary: text('A human-readable summary of the state.'),
-  troubles: listOf(HEALTH_PROBLEM, 'Why the state is not ok, apart from the node states.'),
+  problems: listOf(HEALTH_PROBLEM, 'Why the state is not ok, apart from the node states.'),
   awaited: listOf(AWAITED, 'Absent nodes without which some keys are not served.'),
   replicationFactor: count(),
   placement: PLACEMENT,
@@ -260,7 +260,7 @@ export const KEY_SIZES = object(SIZES)
 export const TOP = object({
   hot: HOT_KEYS,
   ...SIZES,
-  silent: listOf(text(), 'Nodes that have not reported.'),
+  unresponsive: listOf(text(), 'Nodes that have not reported.'),
 })
 
 export const NEW_PRIMARY = object({ id: text(), name: text(), message: text() })

@@ -27,7 +27,7 @@ export const SCRUB_STATUS = object({
     object({
       id: SCRUB_RUN_ID,
       isDone: flag(),
-      isDisturbed: flag('Primaries have changed during the run, so keys may have been skipped.'),
+      isInterrupted: flag('Primaries have changed during the run, so keys may have been skipped.'),
       slots: count('Slots that the node has covered as their primary.'),
       bytes: count('The work so far. A key counts as at least 1 KiB.'),
       equal: count('Keys whose values are equal on all owners, repaired keys included.'),
@@ -49,11 +49,11 @@ export function runIdOf(node: NodeState, run: DeepRun): string {
 }
 
 export function runReportOf(node: NodeState, run: DeepRun): ScrubRunReport {
-  const { counts, isDisturbed, mismatches, pass, walk } = run
+  const { counts, isInterrupted, mismatches, pass, walk } = run
   return {
     id: runIdOf(node, run),
     isDone: pass.isDone,
-    isDisturbed,
+    isInterrupted,
     slots: walk.slotCount,
     bytes: pass.costBytes,
     equal: counts.equal,

@@ -54,7 +54,7 @@ export function topOf(members: readonly Member[], replies: Replies<'top'>): Top 
     prefixes: highest(prefixes, bytesOf),
     keyCount: sizes.reduce((sum, { keyCount }) => sum + keyCount, 0),
     keysVisited: sizes.reduce((sum, { keysVisited }) => sum + keysVisited, 0),
-    silent: members.flatMap(({ id, name }) => (outputOf(replies.get(id)) === undefined ? name : [])),
+    unresponsive: members.flatMap(({ id, name }) => (outputOf(replies.get(id)) === undefined ? name : [])),
   }
 }
 

@@ -12,12 +12,12 @@ import { OPEN_SPANS_MAX } from '../../tracing/spans.ts'
 import type { MeshNode } from '../node.ts'
 
 /** Current size, limit, and number of refusals, under the names that INFO reports. */
-type Reading = readonly [now: number, most: number, shed: number]
+type Reading = readonly [used: number, max: number, exceeded: number]
 
 interface LimitDefinition {
   readonly name: string
   /** What happens beyond the limit. */
-  readonly beyond: string
+  readonly whenExceeded: string
   read(mesh: MeshNode): Reading
 }
 
@@ -25,7 +25,7 @@ function maxOverLinks(
   mesh: MeshNode,
   measure: (link: { queuedBytes: number; waitingCount: number }) => number,
 ): number {
-  return mesh.pool.describe().reduce((most, link) => Math.max(most, measure(link)), 0)
+  return mesh.pool.describe().reduce((max, link) => Math.max(max, measure(link)), 0)
 }
 
 function readCatalog({ bytes, bytesMax, refusedCount }: Catalog): Reading {
@@ -35,32 +35,34 @@ function readCatalog({ bytes, bytesMax, refusedCount }: Catalog): Reading {
 const LIMITS: readonly LimitDefinition[] = [
   {
     name: 'parked-requests',
-    beyond: 'new requests are refused with -TRYAGAIN before anything is run',
+    whenExceeded: 'new requests are refused with -TRYAGAIN before anything is run',
     read: ({ routing: { parking } }) => [parking.count, parking.limits.countMax, parking.counters.refused],
   },
   {
     name: 'parked-bytes',
-    beyond: 'new requests are refused with -TRYAGAIN before anything is run',
+    whenExceeded: 'new requests are refused with -TRYAGAIN before anything is run',
     read: ({ routing: { parking } }) => [parking.bytes, parking.limits.bytesMax, parking.counters.refused],
   },
   {
     name: 'forwards',
-    beyond: 'new requests wait for a few seconds, and are then refused with -TRYAGAIN before anything is run',
+    whenExceeded:
+      'new requests wait for a few seconds, and are then refused with -TRYAGAIN before anything is run',
     read: ({ forwards }) => [forwards.count, forwards.limits.countMax, forwards.counters.delayed],
   },
   {
     name: 'forward-bytes',
-    beyond: 'new requests wait for a few seconds, and are then refused with -TRYAGAIN before anything is run',
+    whenExceeded:
+      'new requests wait for a few seconds, and are then refused with -TRYAGAIN before anything is run',
     read: ({ forwards }) => [forwards.bytes, forwards.limits.bytesMax, forwards.counters.delayed],
   },
   {
-    name: 'forward-long-bytes',
-    beyond: 'large requests wait; a client with many of them in flight is throttled before the limit',
+    name: 'forward-large-bytes',
+    whenExceeded: 'large requests wait; a client with many of them in flight is throttled before the limit',
     read: ({ forwards }) => [forwards.flow.bytes, forwards.flow.limits.totalBytes, forwards.counters.delayed],
   },
   {
     name: 'deferred-replies-bytes',
-    beyond: 'further reads are postponed until the forwarding node requests their replies',
+    whenExceeded: 'further reads are postponed until the forwarding node requests their replies',
     read: ({ routing }) => {
       const { counters, heldBytes, limits } = routing.requests.backlog
       return [heldBytes, limits.heldBytes, counters.takenBack]
@@ -68,7 +70,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'fetched-replies-bytes',
-    beyond:
+    whenExceeded:
       'further large replies stay on their primaries; a client that then reads nothing for 10 s is disconnected',
     read: ({ forwards: { fetcher } }) => [
       fetcher.budget.bytes,
@@ -78,7 +80,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'reply-cache-bytes',
-    beyond: 'cached replies that were not used recently are evicted',
+    whenExceeded: 'cached replies that were not used recently are evicted',
     read: ({ routing }) => {
       const { bytes, counters, limits } = routing.replyCache.table
       return [bytes, limits.bytesMax, counters.evictions]
@@ -86,7 +88,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'cache-subscriptions',
-    beyond: 'the caching node that has been inactive longest must empty its reply cache',
+    whenExceeded: 'the caching node that has been inactive longest must empty its reply cache',
     read: ({ routing }) => {
       const { count, counters, limits } = routing.cacheSubscribers
       return [count, limits.countMax, counters.evicted]
@@ -94,7 +96,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'cache-tracking-bytes',
-    beyond: 'the oldest keys are invalidated in the reply caches of other nodes',
+    whenExceeded: 'the oldest keys are invalidated in the reply caches of other nodes',
     read: ({ routing }) => {
       const { bytes, counters, limits } = routing.cacheSubscribers.keys
       return [bytes, limits.bytesMax, counters.evicted]
@@ -102,7 +104,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'cache-invalidations-bytes',
-    beyond: 'a caching node with more than its share, or more than 1 MB, must empty its reply cache',
+    whenExceeded: 'a caching node with more than its share, or more than 1 MB, must empty its reply cache',
     read: ({ routing }) => {
       const { counters, limits, queuedBytes } = routing.cacheSubscribers
       return [queuedBytes, limits.queuesBytes, counters.overflows]
@@ -110,7 +112,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'snapshots',
-    beyond: 'another export waits for up to 30 s, and then fails',
+    whenExceeded: 'another export waits for up to 30 s, and then fails',
     read: ({ node: { snapshots } }) => [
       snapshots.count,
       snapshots.limits.countMax,
@@ -119,7 +121,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'snapshot-bytes',
-    beyond: 'an export that falls too far behind the writers fails; writers never wait',
+    whenExceeded: 'an export that falls too far behind the writers fails; writers never wait',
     read: ({ node: { snapshots } }) => [
       snapshots.heldBytes,
       snapshots.limits.bytesMax,
@@ -128,7 +130,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'evaluated-scripts',
-    beyond: 'scripts that were not used recently are evicted',
+    whenExceeded: 'scripts that were not used recently are evicted',
     read: ({ node }) => {
       const { cache } = node.state.scripting
       return [cache.evictableCount, EVICTABLE_COUNT_MAX, cache.evictedCount]
@@ -136,17 +138,17 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'loaded-scripts-bytes',
-    beyond: 'SCRIPT LOAD is refused with -OOM',
+    whenExceeded: 'SCRIPT LOAD is refused with -OOM',
     read: ({ node }) => readCatalog(node.state.scripting.cache.catalog),
   },
   {
     name: 'function-libraries-bytes',
-    beyond: 'FUNCTION LOAD is refused with -OOM',
+    whenExceeded: 'FUNCTION LOAD is refused with -OOM',
     read: ({ node }) => readCatalog(node.state.scripting.libraries.catalog),
   },
   {
     name: 'long-script-held-bytes',
-    beyond: 'the node stops reading from its peers until the script has finished',
+    whenExceeded: 'the node stops reading from its peers until the script has finished',
     read: ({ node }) => {
       const { pause } = node.state
       return [pause.bytes, pause.bytesMax, pause.overflowCount]
@@ -154,23 +156,23 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'refused-scripts',
-    beyond: 'the oldest blocklisted script is allowed to run again',
+    whenExceeded: 'the oldest blocklisted script is allowed to run again',
     read: ({ node }) => {
       const { refused } = node.state.scripting
       return [refused.list().length, REFUSED_COUNT_MAX, refused.droppedCount]
     },
   },
   {
-    name: 'waits-elsewhere',
-    beyond: 'further blocking commands fail instead of blocking',
+    name: 'blocked-requests-outgoing',
+    whenExceeded: 'further blocking commands fail instead of blocking',
     read: ({ routing: { waits } }) => {
       const { remote } = waits
       return [remote.count, remote.limits.countMax, remote.counters.refused]
     },
   },
   {
-    name: 'waits-served-per-peer',
-    beyond: 'further blocking commands fail instead of blocking',
+    name: 'blocked-requests-incoming-per-peer',
+    whenExceeded: 'further blocking commands fail instead of blocking',
     read: ({ routing: { waits } }) => {
       const { served } = waits
       return [served.countOfBusiest, served.limits.perPeerMax, served.counters.refused]
@@ -178,7 +180,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'undelivered-pop-bytes',
-    beyond: 'further popped elements are not kept, so they are lost if their reply is lost',
+    whenExceeded: 'further popped elements are not kept, so they are lost if their reply is lost',
     read: ({ routing: { waits } }) => {
       const { undelivered } = waits
       return [undelivered.byteCount, undelivered.limits.bytesMax, undelivered.counters.refused]
@@ -186,13 +188,13 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'uncommitted-keys',
-    beyond:
+    whenExceeded:
       'the keys of a transaction or script are repaired one by one: if its primary fails at that moment, it may be partially applied',
     read: ({ atomic: { tails } }) => [tails.keyCount, tails.limits.keysMax, tails.counters.givenUp],
   },
   {
     name: 'waiting-batch-bytes',
-    beyond: 'further writes are dropped, and their primary stores hints for them',
+    whenExceeded: 'further writes are dropped, and their primary stores hints for them',
     read: ({ atomic: { incoming } }) => [
       incoming.waitingBytes,
       incoming.limits.waitingBytesMax,
@@ -201,7 +203,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'link-output-bytes',
-    beyond:
+    whenExceeded:
       'replicated writes are stored as hints, Pub/Sub messages are dropped, and requests fail with -TRYAGAIN',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
@@ -214,7 +216,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'message-bytes-per-peer',
-    beyond: 'messages for this peer are dropped; fast publishers are throttled before the limit',
+    whenExceeded: 'messages for this peer are dropped; fast publishers are throttled before the limit',
     read: ({ pubsub: { relay } }) => [
       relay.queues.queuedBytes,
       relay.queues.limits.queueBytes,
@@ -223,13 +225,13 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'remote-subscriptions-bytes',
-    beyond:
+    whenExceeded:
       'PUBLISH and PUBSUB omit further remote subscriptions from their counts, but messages are still delivered',
     read: ({ observers: { counts } }) => [counts.bytes, counts.limits.bytesMax, counts.refusedCount],
   },
   {
-    name: 'link-asks',
-    beyond: 'further forwarded requests fail with -TRYAGAIN without running, and repair pauses',
+    name: 'link-pending-requests',
+    whenExceeded: 'further forwarded requests fail with -TRYAGAIN without running, and repair pauses',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
       return [
@@ -241,12 +243,12 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'links',
-    beyond: 'new connections are refused',
+    whenExceeded: 'new connections are refused',
     read: ({ pool }) => [pool.linksCount, pool.limits.linksCountMax, pool.counters.rejected],
   },
   {
     name: 'relayed-links',
-    beyond: 'the two nodes look for another relay',
+    whenExceeded: 'the two nodes look for another relay',
     read: ({ pool: { relays } }) => [
       relays.splicesCount,
       relays.limits.splicesCountMax,
@@ -254,8 +256,8 @@ const LIMITS: readonly LimitDefinition[] = [
     ],
   },
   {
-    name: 'strangers',
-    beyond: 'new connections are refused',
+    name: 'non-member-links',
+    whenExceeded: 'new connections are refused',
     read: ({ pool }) => [
       pool.nonMembersCount,
       pool.limits.nonMembersCountMax,
@@ -264,12 +266,13 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'edge-nodes',
-    beyond: 'new connections are refused',
+    whenExceeded: 'new connections are refused',
     read: ({ edgeLinks, pool }) => [edgeLinks.count, pool.limits.edgesCountMax, pool.counters.edgesRefused],
   },
   {
     name: 'sync-tokens',
-    beyond: 'the oldest token is forgotten, and its REST client misses the reply cache for one round trip',
+    whenExceeded:
+      'the oldest token is forgotten, and its REST client misses the reply cache for one round trip',
     read: ({ node }) => {
       const { evictedCount, limits, seenCount } = node.state.syncTokens
       return [seenCount, limits.seenCount, evictedCount]
@@ -277,7 +280,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'edge-input-bytes',
-    beyond: 'the connection with the largest incomplete message is closed',
+    whenExceeded: 'the connection with the largest incomplete message is closed',
     read: ({ pool: { context } }) => [
       context.edgeInput.bytes,
       context.edgePolicy.inputBytesMax(),
@@ -286,7 +289,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'unconfirmed-bytes-per-peer',
-    beyond: 'further writes for that replica are stored as hints',
+    whenExceeded: 'further writes for that replica are stored as hints',
     read: ({ batches }) => [
       batches.unconfirmedBytes,
       batches.limits.unconfirmedBytesMax,
@@ -295,27 +298,27 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'hints',
-    beyond: 'further hints are dropped; anti-entropy repairs the node when it returns',
+    whenExceeded: 'further hints are dropped; anti-entropy repairs the node when it returns',
     read: ({ replication: { hints } }) => [hints.count, hints.limits.countMax, hints.counters.hintedDropped],
   },
   {
     name: 'hint-bytes',
-    beyond: 'further hints are dropped; anti-entropy repairs the node when it returns',
+    whenExceeded: 'further hints are dropped; anti-entropy repairs the node when it returns',
     read: ({ replication: { hints } }) => [hints.bytes, hints.limits.bytesMax, hints.counters.hintedDropped],
   },
   {
     name: 'pulls',
-    beyond: 'the replica refuses the write, and the primary stores a hint',
+    whenExceeded: 'the replica refuses the write, and the primary stores a hint',
     read: ({ replica: { pulls } }) => [pulls.size, pulls.limits.pullsMax, pulls.counters.refused],
   },
   {
     name: 'effects-waiting-for-pulls',
-    beyond: 'the replica refuses the write, and the primary stores a hint',
+    whenExceeded: 'the replica refuses the write, and the primary stores a hint',
     read: ({ replica: { pulls } }) => [pulls.waitCount, pulls.limits.waitsMax, pulls.counters.refused],
   },
   {
     name: 'replies-waiting-for-read-index',
-    beyond: 'further quorum reads and no-op writes fail with -TRYAGAIN',
+    whenExceeded: 'further quorum reads and no-op writes fail with -TRYAGAIN',
     read: ({ replication: { readIndex } }) => [
       readIndex.waiting,
       readIndex.limits.waitingMax,
@@ -324,7 +327,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'keys-in-doubt',
-    beyond: 'the write fails with -TIMEOUT, and its outcome is unknown',
+    whenExceeded: 'the write fails with -TIMEOUT, and its outcome is unknown',
     read: ({ replication: { uncommitted: unconfirmed } }) => [
       unconfirmed.size,
       unconfirmed.limits.keysMax,
@@ -333,7 +336,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'repair-queue',
-    beyond: 'the repair is left to the next anti-entropy run',
+    whenExceeded: 'the repair is left to the next anti-entropy run',
     read: ({ replication: { repairs } }) => [
       repairs.queuedCount,
       repairs.limits.queuedMax,
@@ -342,7 +345,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'scrub-unresolved',
-    beyond: 'further keys are only counted, and are found again by the next corruption scan',
+    whenExceeded: 'further keys are only counted, and are found again by the next corruption scan',
     read: ({ replication: { scrub } }) => [
       scrub.unresolvedCount,
       scrub.limits.unresolvedMax,
@@ -351,12 +354,12 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'tombstones',
-    beyond: 'the oldest are dropped and counted',
+    whenExceeded: 'the oldest are dropped and counted',
     read: ({ tombstones }) => [tombstones.count, tombstones.limits.countMax, tombstones.counters.dropped],
   },
   {
     name: 'tombstone-bytes',
-    beyond: 'the oldest are dropped and counted',
+    whenExceeded: 'the oldest are dropped and counted',
     read: ({ tombstones }) => [
       tombstones.usedBytes(),
       tombstones.limits.bytesMax,
@@ -365,7 +368,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'open-spans',
-    beyond: 'requests are served without a span',
+    whenExceeded: 'requests are served without a span',
     read: ({ node: { state } }) => [
       state.spans?.openCount ?? 0,
       OPEN_SPANS_MAX,
@@ -374,15 +377,15 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'gossip-members',
-    beyond: 'unknown nodes are refused',
+    whenExceeded: 'unknown nodes are refused',
     read: ({ membership }) => {
       const { config, counters, size } = membership.generation.swim
       return [size, config.membersMax, counters.membersRefused]
     },
   },
   {
-    name: 'gossip-rumours',
-    beyond: 'the update that has been sent most often is dropped',
+    name: 'gossip-broadcasts',
+    whenExceeded: 'the update that has been sent most often is dropped',
     read: ({ membership }) => {
       const { broadcastsWaiting, config, counters } = membership.generation.swim
       return [broadcastsWaiting, config.broadcastsMax, counters.broadcastsDropped]
@@ -391,8 +394,8 @@ const LIMITS: readonly LimitDefinition[] = [
 ]
 
 export function limitsOf(mesh: MeshNode): readonly ResourceLimit[] {
-  return LIMITS.map(({ beyond, name, read }) => {
-    const [now, most, shed] = read(mesh)
-    return { name, now, most, shed, beyond }
+  return LIMITS.map(({ whenExceeded, name, read }) => {
+    const [used, max, exceeded] = read(mesh)
+    return { name, used, max, exceeded, whenExceeded }
   })
 }

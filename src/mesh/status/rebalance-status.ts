@@ -17,11 +17,11 @@ export function slotStateOf(
 ): SlotState {
   const role = roles.roles[slot]!
   if (role === SERVING) return 'serving'
-  if (role === RECOVERING) return 'settling'
-  if (roles.owns(slot) && !recovery.isComplete(slot)) return 'learning'
-  if (migrating.holds(slot)) return 'handing-over'
+  if (role === RECOVERING) return 'recovering'
+  if (roles.owns(slot) && !recovery.isComplete(slot)) return 'importing'
+  if (migrating.holds(slot)) return 'migrating'
   if (role === NO_PRIMARY) return 'failed'
-  return role === ELSEWHERE && roles.owns(slot) ? 'copy' : 'elsewhere'
+  return role === ELSEWHERE && roles.owns(slot) ? 'replica' : 'not-owned'
 }
 
 export function rebalanceStatusOf(
@@ -61,7 +61,7 @@ function queueStats({ importing, migrating, recovery }: MeshReplication): [name:
   const { counters } = importing
   return [
     ['queued', importing.queuedCount],
-    ['under-way', importing.inFlightCount],
+    ['in-flight', importing.inFlightCount],
     ['succeeded', counters.succeeded],
     ['failed', counters.failed],
     ['retries', recovery.counters.retries],
@@ -69,10 +69,10 @@ function queueStats({ importing, migrating, recovery }: MeshReplication): [name:
     ['rate-limit', importing.throttle.bytesPerSecond],
     ['throttled-ms', Math.round(importing.throttle.waitedMs)],
     ['yielded-ms', Math.round(importing.yieldedMs)],
-    ['slots-handing-over', migrating.pendingCount],
+    ['slots-migrating', migrating.pendingCount],
     ['slots-dropping', migrating.droppingCount],
     ['slots-dropped', migrating.counters.dropped],
     ['keys-dropped', migrating.counters.keysDropped],
-    ['hand-over-retries', migrating.counters.retries],
+    ['migration-retries', migrating.counters.retries],
   ]
 }

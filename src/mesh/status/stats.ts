@@ -30,8 +30,8 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ['mesh_epoch', status.epoch, metrics.membership_epoch],
     ['mesh_fingerprint', status.fingerprint],
     ['mesh_replication_factor', members.replicationFactor, metrics.replication_factor],
-    ['mesh_slots_acting', countSlotsWithRole(roles.roles, SERVING), metrics.slots, 'acting'],
-    ['mesh_slots_unsettled', status.slotsSuspect, metrics.slots, 'unsettled'],
+    ['mesh_slots_serving', countSlotsWithRole(roles.roles, SERVING), metrics.slots, 'serving'],
+    ['mesh_slots_recovering', status.slotsSuspect, metrics.slots, 'recovering'],
     ...writeStats(mesh),
     ...failureStats(mesh),
     ...failoverStats(mesh),
@@ -43,17 +43,17 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ...status
       .limits()
       .map(
-        ({ most, name, now, shed }): Stat => [
+        ({ max, name, used, exceeded }): Stat => [
           `mesh_limit_${name.replaceAll('-', '_')}`,
-          `now=${now},most=${most},shed=${shed}`,
+          `used=${used},max=${max},exceeded=${exceeded}`,
         ],
       ),
-    ['mesh_awareness', snapshot.awarenessScore, metrics.awareness],
+    ['mesh_local_health_score', snapshot.awarenessScore, metrics.local_health_score],
     ['mesh_clock_skew_seconds', mesh.clockReports.skewMs / 1000, metrics.clock_skew_seconds],
     ['loop_lag_ms', Math.round(pressure.lagMs)],
     ['loop_lag_ms_max', Math.round(pressure.lagMsMax)],
     ['loop_late_cycles', pressure.counters.lateCycles],
-    ['background_budgets_cut', pressure.counters.budgetsCut],
+    ['background_throttled_cycles', pressure.counters.throttledCycles],
   ]
 }
 
@@ -129,9 +129,9 @@ function rebalanceStats({ replication }: MeshNode): Stat[] {
     ['mesh_rebalance_completed', completed, metrics.rebalances_total],
     ['mesh_rebalance_completed_ms', completedMs, metrics.rebalance_seconds_total],
     ['mesh_rebalance_last_ms', lastMs, metrics.rebalance_last_seconds],
-    ['mesh_rebalance_places_gained', copiesGained, metrics.rebalance_places_total, 'gained'],
-    ['mesh_rebalance_places_lost', copiesLost, metrics.rebalance_places_total, 'lost'],
-    ['mesh_rebalance_slots_missing', recovery.missingCount, metrics.slots, 'missing'],
+    ['mesh_rebalance_copies_gained', copiesGained, metrics.rebalance_copies_total, 'gained'],
+    ['mesh_rebalance_copies_lost', copiesLost, metrics.rebalance_copies_total, 'lost'],
+    ['mesh_slots_importing', recovery.missingCount, metrics.slots, 'importing'],
     ['mesh_rebalance_keys_in', keysPulled, metrics.rebalance_keys_total, 'in'],
     ['mesh_rebalance_bytes_in', bytesPulled, metrics.rebalance_bytes_total, 'in'],
     ['mesh_rebalance_keys_pushed', keysPushed, metrics.rebalance_keys_total, 'pushed'],
@@ -144,7 +144,7 @@ function rebalanceStats({ replication }: MeshNode): Stat[] {
     ['mesh_rebalance_throttled_ms', throttledMs, metrics.rebalance_waited_milliseconds_total, 'throttle'],
     ['mesh_rebalance_yielded_ms', yieldedMs, metrics.rebalance_waited_milliseconds_total, 'clients'],
     ['mesh_slots_recovered', recovery.counters.recovered],
-    ['mesh_slots_handing_over', migrating.pendingCount, metrics.slots, 'handing_over'],
+    ['mesh_slots_migrating', migrating.pendingCount, metrics.slots, 'migrating'],
     ['mesh_slots_dropped', migrating.counters.dropped],
     ['mesh_keys_dropped', migrating.counters.keysDropped],
     ['mesh_entries_oversized', oversized, metrics.entries_oversized_total],
@@ -168,8 +168,8 @@ function requestStats({ eviction, forwards, pool, pubsub, replication, routing }
     ['mesh_lease_revocations', leases.counters.revoked, metrics.lease_events_total, 'revoked'],
     ['mesh_lease_penalties', leases.counters.late, metrics.lease_events_total, 'late'],
     ['mesh_requests_parked', routing.parking.count, metrics.requests_parked],
-    ['mesh_waits_elsewhere', routing.waits.remote.count, metrics.waits, 'elsewhere'],
-    ['mesh_waits_served', routing.waits.served.count, metrics.waits, 'here'],
+    ['mesh_blocked_requests_outgoing', routing.waits.remote.count, metrics.blocked_requests, 'outgoing'],
+    ['mesh_blocked_requests_incoming', routing.waits.served.count, metrics.blocked_requests, 'incoming'],
     ['mesh_evictions_requested', eviction.counters.requested, metrics.evictions_requested_total],
     ['mesh_nodes_full', eviction.fullCount, metrics.nodes_full],
     ['mesh_messages_sent', messages.sent + messages.shardSent, metrics.messages_total, 'sent'],
@@ -182,7 +182,7 @@ function requestStats({ eviction, forwards, pool, pubsub, replication, routing }
     ['mesh_messages_dropped', messages.dropped, metrics.messages_total, 'dropped'],
     ['mesh_circuits_open', pool.openCircuitsCount, metrics.circuits_open],
     ['mesh_circuits_opened', circuitsOpened, metrics.circuits_opened_total],
-    ['mesh_links_silent', silentLinks, metrics.links_silent_total],
+    ['mesh_links_timed_out', silentLinks, metrics.links_timed_out_total],
     ['mesh_links_relayed', pool.describe().filter(({ via }) => via.length > 0).length, metrics.links_relayed],
     ['mesh_relay_bytes', pool.relays.counters.bytesCopied, metrics.relay_bytes_total],
   ]
@@ -213,10 +213,15 @@ function repairStats({ node, replication }: MeshNode): Stat[] {
     [
       'mesh_tombstones_collected',
       tombstones?.counters.collected ?? 0,
-      metrics.tombstones_gone_total,
+      metrics.tombstones_purged_total,
       'collected',
     ],
-    ['mesh_tombstones_dropped', tombstones?.counters.dropped ?? 0, metrics.tombstones_gone_total, 'dropped'],
+    [
+      'mesh_tombstones_dropped',
+      tombstones?.counters.dropped ?? 0,
+      metrics.tombstones_purged_total,
+      'dropped',
+    ],
   ]
 }
 

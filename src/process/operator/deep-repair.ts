@@ -72,7 +72,7 @@ function resultOf(runs: readonly ScrubRunReport[], missed: readonly string[], sl
     )
   if (missed.length > 0) problems.push(`No result from ${formatList(missed)}. Repeat the repair.`)
   else if (runs.length === 0) problems.push('Each key has only one copy, so there is nothing to compare.')
-  else if (runs.some((run) => run.isDisturbed) || sumOf(runs, (run) => run.slots) !== slotCount)
+  else if (runs.some((run) => run.isInterrupted) || sumOf(runs, (run) => run.slots) !== slotCount)
     problems.push('Some slots had no primary, or changed it during the repair. Repeat the repair.')
 
   const isOk = problems.length === 0

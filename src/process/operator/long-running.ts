@@ -49,7 +49,7 @@ export async function pollUntilDone(err: Output, poll: () => Promise<string | Re
 
 export async function repair({ api, flags, terminal }: Invocation): Promise<Result> {
   const input = { slot: numberOrText(flags.get('slot')) }
-  const first = new Map((await api.overview()).nodes.map(({ figures: stats, id }) => [id, stats?.repair]))
+  const first = new Map((await api.overview()).nodes.map(({ stats, id }) => [id, stats?.repair]))
   const { nodes } = await api.request('/cluster/repair', perNodeResults(AGENT_REQUESTS.repair.output), input)
   const comparisons = sumOf(nodes, ({ result }) => result?.comparisons)
   const missed = nodes.filter(({ result }) => result === null).map(({ name }) => name)
@@ -60,7 +60,7 @@ export async function repair({ api, flags, terminal }: Invocation): Promise<Resu
   return pollUntilDone(terminal.err, async () => {
     const overview = await api.overview()
     for (const node of working) {
-      const { figures: stats, state = 'unreachable' } = overview.nodes.find(({ id }) => id === node.id) ?? {}
+      const { stats, state = 'unreachable' } = overview.nodes.find(({ id }) => id === node.id) ?? {}
       if (state === 'unreachable') missed.push(node.name)
       if (state === 'unreachable' || stats?.repair.pending === 0) working.delete(node)
       if (!stats) continue
@@ -137,7 +137,7 @@ export async function dissolve({ api, operand, terminal }: Invocation): Promise<
 
 /** The result of `dissolve`, or what it is waiting for. */
 export function dissolveProgress(json: Overview, dissolvedId: string): string | Result {
-  const { awaited, meshId, nodes, otherMesh, state, summary, troubles: problems } = json
+  const { awaited, meshId, nodes, otherMesh, state, summary, problems } = json
   if (meshId === dissolvedId || otherMesh !== null)
     return `the nodes of mesh ${dissolvedId} have yet to leave it`
   const diagnosis = [summary, ...problems.map(({ advice }) => advice)].join(' ')
@@ -202,7 +202,7 @@ function handoverOutcomeOf(
   id: string,
   isPastDeadline: boolean,
 ): HandoverOutcome {
-  const { figures: stats, health, state } = nodes.find((node) => node.id === id) ?? {}
+  const { stats, health, state } = nodes.find((node) => node.id === id) ?? {}
   if (stats && state === 'draining')
     return isPastDeadline ? { what: 'timed out', slots: stats.slotsMigrating } : COMPLETE
   const slots = importingCountOf(nodes)
@@ -226,8 +226,8 @@ function drainProgress(overview: Overview, id: string): string | undefined {
   const { nodes, summary } = overview
   const node = nodes.find((candidate) => candidate.id === id)
   const importing = importingCountOf(nodes)
-  if (node?.figures?.slotsMigrating)
-    return `${node.name} has yet to hand over ${pluralize(node.figures.slotsMigrating, 'slot')}`
+  if (node?.stats?.slotsMigrating)
+    return `${node.name} has yet to hand over ${pluralize(node.stats.slotsMigrating, 'slot')}`
   if (importing > 0) return `the nodes have yet to fetch ${pluralize(importing, 'slot')}`
   if (node !== undefined && node.state !== 'serving' && node.state !== 'lost')
     return `${node.name} is ${node.state}`
@@ -235,10 +235,10 @@ function drainProgress(overview: Overview, id: string): string | undefined {
 }
 
 function importingCountOf(nodes: Overview['nodes']): number {
-  return sumOf(nodes, ({ figures: stats }) => stats?.slotsImporting)
+  return sumOf(nodes, ({ stats }) => stats?.slotsImporting)
 }
 
-function isMoving({ nodes, troubles: problems }: Overview): boolean {
+function isMoving({ nodes, problems }: Overview): boolean {
   return importingCountOf(nodes) > 0 || problems.some(({ text }) => text === MOVING)
 }
 

@@ -76,7 +76,7 @@ async function top({ api, flags }: Invocation): Promise<Result> {
     await sleep(1000)
     json = await api.request('/cluster/top', TOP)
   }
-  return { json, text: topText(json), isOk: json.silent.length === 0 }
+  return { json, text: topText(json), isOk: json.unresponsive.length === 0 }
 }
 
 async function explain({ api, flags, operand }: Invocation): Promise<Result> {

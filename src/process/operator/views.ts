@@ -36,25 +36,25 @@ export function statusText({
   placement,
   state,
   summary,
-  troubles: problems,
+  problems,
 }: Overview): string {
   const table = tableOf(nodes, {
     NODE: (node) => node.name,
     STATE: (node) => node.state,
     SERVES: (node) => node.slotsServed,
     OWNS: (node) => node.slotsOwned,
-    KEYS: ({ figures: stats }) => stats?.keys,
-    MEMORY: ({ figures: stats }) => stats && memoryText(stats),
-    ...(nodes.some(({ figures: stats }) => stats?.disk) && {
-      DISK: ({ figures: stats }: NodeOverview) => diskText(stats?.disk),
+    KEYS: ({ stats }) => stats?.keys,
+    MEMORY: ({ stats }) => stats && memoryText(stats),
+    ...(nodes.some(({ stats }) => stats?.disk) && {
+      DISK: ({ stats }: NodeOverview) => diskText(stats?.disk),
     }),
-    CLIENTS: ({ figures: stats }) => stats?.clients,
-    'OPS/S': ({ figures: stats }) => stats?.opsPerSecond,
-    'P99 MS': ({ figures: stats }) => stats?.latency?.p99Ms.toFixed(2),
+    CLIENTS: ({ stats }) => stats?.clients,
+    'OPS/S': ({ stats }) => stats?.opsPerSecond,
+    'P99 MS': ({ stats }) => stats?.latency?.p99Ms.toFixed(2),
   })
   // Keys are counted by their primaries. Without those, or without their reports, the keys would look lost.
   const areKeysCounted =
-    state !== 'down' && nodes.some((node) => node.virtualNodes > 0 && node.figures !== null)
+    state !== 'down' && nodes.some((node) => node.virtualNodes > 0 && node.stats !== null)
   return paragraphs(
     [
       `Mesh ${name} is ${state}. ${summary}`,
@@ -104,7 +104,7 @@ function diskText(disk: NodeStats['disk'] | undefined): string | undefined {
   return `${humanBytes(disk.usedBytes)} (${humanBytes(disk.freeBytes)} free)`
 }
 
-function pendingWorkLines({ figures: stats, name }: NodeOverview): string[] {
+function pendingWorkLines({ stats, name }: NodeOverview): string[] {
   const lines: string[] = []
   if (stats?.slotsImporting)
     lines.push(`${name} has yet to fetch ${pluralize(stats.slotsImporting, 'slot')}.`)
@@ -129,7 +129,7 @@ export function membersText(members: readonly Member[], hostOf: (member: Member)
   )
 }
 
-export function topText({ hot, keyCount, keysVisited, largest, prefixes, silent }: Top): string {
+export function topText({ hot, keyCount, keysVisited, largest, prefixes, unresponsive }: Top): string {
   const topTable = <Row>(rows: readonly Row[], emptyText: string, columns: Columns<Row>): string[] =>
     rows.length === 0 ? [emptyText] : tableOf(rows.slice(0, TOP_SHOWN), columns)
   const visited = `${Math.floor((100 * keysVisited) / keyCount)}% of ${pluralize(keyCount, 'key')}`
@@ -142,7 +142,9 @@ export function topText({ hot, keyCount, keysVisited, largest, prefixes, silent 
     }),
     topTable(
       largest,
-      keysVisited < keyCount || silent.length > 0 ? 'No key has been measured yet.' : 'There are no keys.',
+      keysVisited < keyCount || unresponsive.length > 0
+        ? 'No key has been measured yet.'
+        : 'There are no keys.',
       {
         'LARGE KEY': keyText,
         MEMORY: ({ bytes }) => humanBytes(bytes),
@@ -155,7 +157,7 @@ export function topText({ hot, keyCount, keysVisited, largest, prefixes, silent 
       KEYS: ({ keys }) => keys,
     }),
     keysVisited < keyCount ? [`The sizes come from ${visited}. With --watch the nodes scan them all.`] : [],
-    silent.length > 0 ? [`No response from ${formatList(silent)}.`] : [],
+    unresponsive.length > 0 ? [`No response from ${formatList(unresponsive)}.`] : [],
   )
 }
 

@@ -26,7 +26,7 @@ export interface DeepRun {
   /** The first `limits.listedMax` mismatches. */
   readonly mismatches: Mismatch[]
   /** This node has gained or lost slots during the run, so some keys may have been left out. */
-  isDisturbed: boolean
+  isInterrupted: boolean
 }
 
 const FOLLOW_UP_DELAY_MS = 60_000
@@ -78,7 +78,8 @@ export class Scrubber {
   /** Starts a deep repair of one slot, or of all slots (-1). Reuses a running repair with the same scope. */
   startDeep(slot: number): DeepRun {
     this.#followRoles(this.#context.clock.monotonicMs())
-    if (this.isDeepRunning && this.deepRun!.slot === slot && !this.deepRun!.isDisturbed) return this.deepRun!
+    if (this.isDeepRunning && this.deepRun!.slot === slot && !this.deepRun!.isInterrupted)
+      return this.deepRun!
     this.deepRun?.pass.cancel()
     const walk = slot === -1 ? new ServedKeys(this.#context, 0) : new ServedKeys(this.#context, slot, 1)
     const counts = { equal: 0, skipped: 0, ...zeroMismatchCounts() }
@@ -98,7 +99,7 @@ export class Scrubber {
       onDone: () => this.#followRoles(this.#context.clock.monotonicMs(), this.deepRun),
     })
     const number = (this.deepRun?.number ?? 0) + 1
-    this.deepRun = { number, slot, pass, walk, counts, mismatches, isDisturbed: false }
+    this.deepRun = { number, slot, pass, walk, counts, mismatches, isInterrupted: false }
     return this.deepRun
   }
 
@@ -128,7 +129,7 @@ export class Scrubber {
     const { primariesGained, primariesLost } = this.#context.roles.counters
     const hasGained = primariesGained !== this.#primariesGained
     if (hasGained) this.#gainedMs ??= nowMs
-    if (run !== undefined && (hasGained || primariesLost !== this.#primariesLost)) run.isDisturbed = true
+    if (run !== undefined && (hasGained || primariesLost !== this.#primariesLost)) run.isInterrupted = true
     this.#primariesGained = primariesGained
     this.#primariesLost = primariesLost
   }

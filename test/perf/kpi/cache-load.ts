@@ -74,7 +74,7 @@ export async function statPerNode(mesh: MeshProcesses, name: string): Promise<nu
 
 /** The largest deviation of a node from an equal share of primary slots, in percent. */
 export async function imbalanceOf(mesh: MeshProcesses): Promise<number> {
-  const slotCounts = await statPerNode(mesh, 'mesh_slots_acting')
+  const slotCounts = await statPerNode(mesh, 'mesh_slots_serving')
   const share = SLOT_COUNT / slotCounts.length
   return (Math.max(...slotCounts.map((count) => Math.abs(count - share))) / share) * 100
 }

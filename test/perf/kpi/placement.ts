@@ -59,8 +59,8 @@ class Cache {
         (view) =>
           view.get('mesh_nodes') === String(views.length) &&
           view.get('mesh_ready') === '1' &&
-          view.get('mesh_rebalance_slots_missing') === '0' &&
-          view.get('mesh_slots_handing_over') === '0',
+          view.get('mesh_slots_importing') === '0' &&
+          view.get('mesh_slots_migrating') === '0',
       )
     }
     await eventually('all nodes have their keys', isDone, MOVE_MS)

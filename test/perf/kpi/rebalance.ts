@@ -81,11 +81,11 @@ async function measureJoin({ isQuick, log, seed }: Task, clientCount: number): P
     // Wait even without clients: for a few seconds, the nodes still throttle in favor of the client that loaded the
     // keys.
     const before = await measureClients(clients, pause(BASELINE_MS))
-    const gainedBefore = await statPerNode(mesh, 'mesh_rebalance_places_gained')
+    const gainedBefore = await statPerNode(mesh, 'mesh_rebalance_copies_gained')
     const joining = joinNode(mesh)
     const during = await measureClients(clients, joining)
     const status = await joining
-    const gained = await statPerNode(mesh, 'mesh_rebalance_places_gained')
+    const gained = await statPerNode(mesh, 'mesh_rebalance_copies_gained')
     const moved = gained.reduce((sum, count, i) => sum + count - (gainedBefore[i] ?? 0), 0)
     for (const client of clients) await client.stop()
     for (const { errors } of clients) for (const error of errors) log(error)

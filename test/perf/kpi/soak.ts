@@ -28,7 +28,7 @@ async function measure({ isQuick, placement, log, seed }: Task): Promise<KpiResu
       'done, requests/s': report.donePerSecond,
       'failed, %': report.failedShare * 100,
       'queues left over': report.leftOver.length,
-      'limits reached': Object.values(report.limits).filter(({ most, now }) => now >= most).length,
+      'limits reached': Object.values(report.limits).filter(({ max, used }) => used >= max).length,
       lost: report.lost,
       resurrected: report.resurrected,
       unread: report.unread,

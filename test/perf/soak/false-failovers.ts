@@ -65,7 +65,7 @@ async function soak(mesh: MeshProcesses, seed: number, rate: number, disturb: ()
   const readCounters = async () => ({
     failovers: (await sumOf('mesh_slots_recovered', replicas)) / SLOT_COUNT,
     reelections: (await sumOf('mesh_slots_recovered', [primary])) / SLOT_COUNT,
-    linkTimeouts: await sumOf('mesh_links_silent', mesh.members),
+    linkTimeouts: await sumOf('mesh_links_timed_out', mesh.members),
   })
   const before = await readCounters()
   const ledger = new Ledger(new Prng(seed), KEYS)

@@ -15,7 +15,7 @@ test('each phase is attributed the growth in stats during that phase', () => {
   Object.assign(stats, { requests: 31, sent: 16 })
   phases.enter('over', 4500)
   assert.deepEqual(phases.all(), {
-    calm: { seconds: 2.5, figures: { requests: 11, sent: 11 } },
-    kill: { seconds: 1, figures: { requests: 10, sent: 0 } },
+    calm: { seconds: 2.5, stats: { requests: 11, sent: 11 } },
+    kill: { seconds: 1, stats: { requests: 10, sent: 0 } },
   })
 })

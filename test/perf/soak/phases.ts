@@ -8,7 +8,7 @@ export type Counters = Readonly<Record<string, number>>
 
 export interface Phase {
   readonly seconds: number
-  readonly figures: Counters
+  readonly stats: Counters
 }
 
 export class Phases {
@@ -28,12 +28,12 @@ export class Phases {
   /** Ends the current phase and starts the named one. */
   enter(name: string, nowMs: number): void {
     const stats = { ...this.#readCounters() }
-    const { figures: soFar, seconds } = this.#phases.get(this.#name) ?? { figures: {}, seconds: 0 }
+    const { stats: soFar, seconds } = this.#phases.get(this.#name) ?? { stats: {}, seconds: 0 }
     const totals = Object.entries(stats).map(([counter, value]) => {
       return [counter, (soFar[counter] ?? 0) + value - (this.#before[counter] ?? 0)] as const
     })
     const totalSeconds = seconds + (nowMs - this.#sinceMs) / 1000
-    this.#phases.set(this.#name, { figures: Object.fromEntries(totals), seconds: totalSeconds })
+    this.#phases.set(this.#name, { stats: Object.fromEntries(totals), seconds: totalSeconds })
     this.#name = name
     this.#sinceMs = nowMs
     this.#before = stats

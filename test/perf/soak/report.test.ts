@@ -13,11 +13,11 @@ const GOOD: SoakReport = {
   placement: 'single-primary',
   sending: { sent: 950, unsentNoLine: 50, unsentNoKey: 0, unsentLate: 0 },
   ...{ wantedPerSecond: 5000, donePerSecond: 4500, failedShare: 0.05, clientCpuShare: 0.2 },
-  ...{ failures: {}, failuresAtTheEnd: {}, phases: { calm: { seconds: 2, figures: { done: 900 } } } },
+  ...{ failures: {}, failuresAtTheEnd: {}, phases: { calm: { seconds: 2, stats: { done: 900 } } } },
   ...{ lost: 0, resurrected: 0, unread: 0, violations: [], leftOver: [], largest: {} },
   megabytes: NOTHING,
   growth: residentGrowth(0.09),
-  ...{ residentMegabytesMax: 150, limits: { hints: { now: 10, most: 100, shed: 2 } } },
+  ...{ residentMegabytesMax: 150, limits: { hints: { used: 10, max: 100, exceeded: 2 } } },
 }
 
 test('a soak passes if all replies were correct, the target load was reached, and nothing grows', () => {
@@ -36,7 +36,7 @@ test('a soak fails for each single violation', () => {
     { growth: residentGrowth(0.11) },
     { growth: residentGrowth(Number.NaN) },
     { sending: { sent: 700, unsentNoLine: 0, unsentNoKey: 0, unsentLate: 300 } },
-    { limits: { hints: { now: 100, most: 100, shed: 0 } } },
+    { limits: { hints: { used: 100, max: 100, exceeded: 0 } } },
   ]
   for (const one of bad) assert.ok(!hasPassed({ ...GOOD, ...one }), JSON.stringify(one))
 })

@@ -58,7 +58,7 @@ export interface SoakReport {
 
 export function hasPassed(report: SoakReport): boolean {
   const isLoaded = report.sending.sent >= report.wanted * SENT_SHARE_MIN
-  const isBounded = Object.values(report.limits).every(({ most, now }) => now < most)
+  const isBounded = Object.values(report.limits).every(({ max, used }) => used < max)
   const isSteady = report.minutes < GROWTH_MINUTES_MIN || report.growth.resident <= RESIDENT_GROWTH_MAX
   const isCorrect = report.violations.length === 0 && report.unread === 0
   return isCorrect && report.leftOver.length === 0 && isLoaded && isBounded && isSteady
@@ -66,7 +66,7 @@ export function hasPassed(report: SoakReport): boolean {
 
 export function formatReport(report: SoakReport): string {
   const { sending } = report
-  const phases = Object.entries(report.phases).map(([name, { figures: stats, seconds }]) => {
+  const phases = Object.entries(report.phases).map(([name, { stats, seconds }]) => {
     return `${name} ${(stats.done! / seconds).toFixed(0)} (${seconds.toFixed(0)} s)`
   })
   const queues = Object.entries(report.largest).map(([name, value]) => `${name} ${value}`)
@@ -74,9 +74,10 @@ export function formatReport(report: SoakReport): string {
     (memoryKind) => `${memoryKind} ${(report.growth[memoryKind] * 100).toFixed(1)} %`,
   )
   const limits = Object.entries(report.limits)
-    .filter(({ 1: { now, shed } }) => now > 0 || shed > 0)
+    .filter(({ 1: { used, exceeded } }) => used > 0 || exceeded > 0)
     .map(
-      ([name, { most, now, shed }]) => `${name} ${now} of ${most}${shed > 0 ? `, ${shed} turned away` : ''}`,
+      ([name, { max, used, exceeded }]) =>
+        `${name} ${used} of ${max}${exceeded > 0 ? `, ${exceeded} turned away` : ''}`,
     )
   const faults = Object.entries(report.faults).map(([kind, count]) => `${count} ${kind}`)
   return [

@@ -24,7 +24,7 @@ const QUEUE_FIELDS = [
 ]
 const GAUGE = new RegExp(`^(${QUEUE_FIELDS.join('|')}):(\\d+)\\r?$`, 'gm')
 /** Matches the INFO lines that report resource limits. */
-const LIMITED = /^mesh_limit_(\w+):now=(\d+),most=(\d+),shed=(\d+)\r?$/gm
+const LIMITED = /^mesh_limit_(\w+):used=(\d+),max=(\d+),exceeded=(\d+)\r?$/gm
 
 /** Returns undefined if the node does not reply in time. With `isAfterGc`, forces a GC first. */
 export async function sampleNode(member: MeshMember, isAfterGc = false): Promise<Sample | undefined> {
@@ -46,8 +46,8 @@ export async function sampleNode(member: MeshMember, isAfterGc = false): Promise
     gauges.set('link_bytes_queued', sumOf(links, 'send-buffer-used'))
     gauges.set('hinted_keys', sumOf(hints, 'count'))
     const limits = new Map(
-      [...text.matchAll(LIMITED)].map(([_, name, now, most, shed]) => {
-        return [name!, { now: Number(now), most: Number(most), shed: Number(shed) }] as const
+      [...text.matchAll(LIMITED)].map(([_, name, used, max, exceeded]) => {
+        return [name!, { used: Number(used), max: Number(max), exceeded: Number(exceeded) }] as const
       }),
     )
     const handles = readdirSync(`/proc/${server.pid}/fd`).length

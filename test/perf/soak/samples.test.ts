@@ -18,7 +18,7 @@ function processSamples(generation: string, fromMs: number, megabytes: (minute: 
     },
     isAfterGc: true,
     bytes: bytesOf(megabytes(minute)),
-    limits: new Map([['queue', { now: minute, most: 50, shed: minute }]]),
+    limits: new Map([['queue', { used: minute, max: 50, exceeded: minute }]]),
   }))
 }
 
@@ -48,7 +48,7 @@ test('limits are reported with the highest value of any node, and with the refus
     ...processSamples('first', 0, () => 1),
     ...processSamples('second', 0, () => 1).slice(0, 4),
   ]
-  assert.deepEqual([...peaksOf(samples)], [['queue', { now: 19, most: 50, shed: 22 }]])
+  assert.deepEqual([...peaksOf(samples)], [['queue', { used: 19, max: 50, exceeded: 22 }]])
 })
 
 test('a process is plotted minute by minute', () => {

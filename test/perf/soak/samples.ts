@@ -11,9 +11,9 @@ export type MemoryKind = (typeof MEMORY_KINDS)[number]
 
 /** A limited resource: its current usage, its limit and the number of rejections. */
 export interface LimitUsage {
-  readonly now: number
-  readonly most: number
-  readonly shed: number
+  readonly used: number
+  readonly max: number
+  readonly exceeded: number
 }
 
 export interface Sample {
@@ -65,14 +65,14 @@ export function largestOf(samples: readonly Sample[]): Map<string, number> {
 export function peaksOf(samples: readonly Sample[]): Map<string, LimitUsage> {
   const peaks = new Map<string, LimitUsage>()
   for (const { limits } of samples) {
-    for (const [name, { most, now }] of limits) {
-      peaks.set(name, { now: Math.max(now, peaks.get(name)?.now ?? 0), most, shed: 0 })
+    for (const [name, { max, used }] of limits) {
+      peaks.set(name, { used: Math.max(used, peaks.get(name)?.used ?? 0), max, exceeded: 0 })
     }
   }
   for (const series of groupByProcess(samples).values()) {
-    for (const [name, { shed }] of series.at(-1)!.limits) {
+    for (const [name, { exceeded }] of series.at(-1)!.limits) {
       const peak = peaks.get(name)!
-      peaks.set(name, { ...peak, shed: peak.shed + shed })
+      peaks.set(name, { ...peak, exceeded: peak.exceeded + exceeded })
     }
   }
   return peaks

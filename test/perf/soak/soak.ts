@@ -197,10 +197,10 @@ function leftOver(first: readonly Sample[], last: readonly Sample[]): string[] {
   const left = first.length === last.length ? [] : [`${first.length - last.length} nodes do not answer`]
   const before = new Map([
     ...largestOf(first),
-    ...[...peaksOf(first)].map(([name, { now }]) => [name, now] as const),
+    ...[...peaksOf(first)].map(([name, { used }]) => [name, used] as const),
   ])
   for (const { gauges, handles, processId, limits } of last) {
-    const bounded = [...limits].map(([name, { now }]) => [name, now] as const)
+    const bounded = [...limits].map(([name, { used }]) => [name, used] as const)
     for (const [name, value] of [...gauges, ...bounded, ['handles', handles] as const]) {
       const slack = name.includes('bytes') ? SLACK_BYTES : SLACK
       const baseline = before.get(name) ?? 0

@@ -195,7 +195,7 @@ test("a lease survives the failure of its key's primary", async (t) => {
   const held = cache.wrap('failover', work.run, LONG)
   await work.begun()
   const explained = await cache.call<Record<string, string>>(['MESH', 'EXPLAIN', 'failover'])
-  await mesh.members.find(({ name }) => name === explained['acting-primary'])!.kill()
+  await mesh.members.find(({ name }) => name === explained.primary)!.kill()
   const waiting = other.wrap('failover', never, LONG)
   work.end('once')
   assert.deepEqual(await Promise.all([held, waiting]), ['once', 'once'])

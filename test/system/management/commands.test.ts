@@ -158,7 +158,7 @@ test('status and doctor name the node the mesh is waiting for, and forget procee
   await using mesh = await startMesh()
   const [a, b, c] = mesh.nodes
   const keys = await fill(a, 100)
-  await overviewWhen(a, ({ nodes }) => nodes.every(({ figures: stats }) => stats?.keys === keys.length))
+  await overviewWhen(a, ({ nodes }) => nodes.every(({ stats }) => stats?.keys === keys.length))
   assert.match(
     (await hypercache(a, 'forget node-2')).err,
     /node-2 is still responding: stop it with hypercache drain/,

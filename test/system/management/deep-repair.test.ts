@@ -36,7 +36,7 @@ test('repair --deep replaces outvoted copies, saves the value of a primary, and 
   assert.match(failed.out, /^key c: .* no value has a majority/m)
   assert.match(failed.out, /incomplete: .*\nThe copies of 1 key still differ\.\n4 keys could not be compared/)
   assert.equal(failed.code, 1)
-  await overviewWhen(primary, ({ troubles: faults }) =>
+  await overviewWhen(primary, ({ problems: faults }) =>
     faults.some(({ text }) => /copies of 1 key/.test(text)),
   )
   assert.match((await hypercache(primary, 'doctor')).out, /The copies of 1 key have different values/)

@@ -8,12 +8,12 @@ import type { Invocation } from '../../../src/process/operator/invocation.ts'
 import { changeFactor } from '../../../src/process/operator/long-running.ts'
 
 test('a replication factor change completes only when all nodes report it done and all keys are served', async () => {
-  const serving = { state: 'serving', figures: { slotsImporting: 0 } }
-  const done = { replicationFactor: 2, state: 'degraded', summary: 'Done.', troubles: [], nodes: [serving] }
+  const serving = { state: 'serving', stats: { slotsImporting: 0 } }
+  const done = { replicationFactor: 2, state: 'degraded', summary: 'Done.', problems: [], nodes: [serving] }
   const overviews = [
-    { ...done, summary: 'Slow.', nodes: [serving, { state: 'slow', figures: null }] },
+    { ...done, summary: 'Slow.', nodes: [serving, { state: 'slow', stats: null }] },
     { ...done, summary: 'Down.', state: 'down' },
-    { ...done, summary: 'Moving.', troubles: [{ text: MOVING }] },
+    { ...done, summary: 'Moving.', problems: [{ text: MOVING }] },
     done,
   ]
   const api = { request: async () => ({}), overview: async () => overviews.shift() }

@@ -122,7 +122,7 @@ export function settled(node: Target, count: number): Promise<Overview> {
       state !== 'down' &&
       !summary.includes('being rebalanced') &&
       nodes.length === count &&
-      nodes.every((one) => one.state === 'serving' && one.figures?.slotsImporting === 0),
+      nodes.every((one) => one.state === 'serving' && one.stats?.slotsImporting === 0),
   )
 }
 

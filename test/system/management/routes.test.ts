@@ -50,16 +50,16 @@ test('one node reports for a whole mesh', async (context) => {
     const total = (numbers: number[]): number => numbers.reduce((sum, number) => sum + number)
     const { keys, nodes } = await overviewWhen(
       a,
-      (one) => total(one.nodes.map(({ figures: stats }) => stats?.keys ?? 0)) === 900,
+      (one) => total(one.nodes.map(({ stats }) => stats?.keys ?? 0)) === 900,
     )
     assert.equal(keys, 300)
     assert.equal(total(nodes.map(({ slotsServed }) => slotsServed)), 16384)
     assert.equal(total(nodes.map(({ slotsOwned }) => slotsOwned)), 3 * 16384)
     assert.deepEqual(
-      nodes.map(({ figures: stats }) => stats!.latency !== null),
+      nodes.map(({ stats }) => stats!.latency !== null),
       [false, true, false, false],
     )
-    assert.equal(nodes[3]!.figures!.maxBytes, 64 * 2 ** 20)
+    assert.equal(nodes[3]!.stats!.maxBytes, 64 * 2 ** 20)
   })
 
   await context.test('the stream keeps sending overviews', async () => {
@@ -120,7 +120,7 @@ test('one node reports for a whole mesh', async (context) => {
             'All keys are served, but node-4 is unreachable. Some or all keys have only 2 copies',
           ) && /node-4/.test(events[0]?.text ?? ''),
       )
-      assert.deepEqual([state, nodes[3]!.figures], ['degraded', null])
+      assert.deepEqual([state, nodes[3]!.stats], ['degraded', null])
       await fill(a, 100)
       await until(
         () => get(a, '/dist/hints'),

@@ -109,7 +109,11 @@ async function serve(one: MeshMember, other: MeshMember): Promise<void> {
   } while (cursor !== '0')
   assert.deepEqual(keys.sort(), ['a', 'b', 'd'])
   const popped = call(listener, 'BLPOP jobs 0')
-  await until(other, ['MESH', 'INFO'], (reply) => parseStats(reply).get('mesh_waits_elsewhere') === '1')
+  await until(
+    other,
+    ['MESH', 'INFO'],
+    (reply) => parseStats(reply).get('mesh_blocked_requests_outgoing') === '1',
+  )
   await call(client, 'RPUSH jobs one')
   assert.match(await popped, /"one"/)
   await call(listener, 'SUBSCRIBE news')

@@ -75,7 +75,7 @@ class Machines {
       const client = await this.nodes[index]!.connect()
       const { value } = await client.call('INFO', 'mesh')
       client.destroy()
-      return ['ready:1', 'nodes:3', 'slots_unsettled:0'].every((line) =>
+      return ['ready:1', 'nodes:3', 'slots_recovering:0'].every((line) =>
         String(value).includes(`mesh_${line}\r`),
       )
     }

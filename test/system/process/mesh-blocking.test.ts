@@ -31,7 +31,7 @@ async function keyWithPrimary(actor: MeshMember, prefix: string): Promise<string
     for (let i = 0; ; i++) {
       const reply = await client.call('MESH', 'EXPLAIN', `${prefix}:${i}`)
       const flat = (reply.value as readonly Reply[]).map(({ value }) => String(value))
-      if (flat[flat.indexOf('acting-primary') + 1] === actor.name) return `${prefix}:${i}`
+      if (flat[flat.indexOf('primary') + 1] === actor.name) return `${prefix}:${i}`
     }
   } finally {
     client.destroy()

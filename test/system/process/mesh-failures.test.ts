@@ -219,7 +219,7 @@ test('a fourth node joins under load and serves', { timeout: 120_000 }, async ()
     for (const member of mesh.members) await counting.assertAllCounted(member)
     const reader = await newcomer.connect()
     await assertValues(reader)
-    assert.ok((await infoNumber(reader, 'mesh_slots_acting')) > 0, 'the node is the primary of some slots')
+    assert.ok((await infoNumber(reader, 'mesh_slots_serving')) > 0, 'the node is the primary of some slots')
     await write(reader, KEY_COUNT, (i) => ['SET', `key:${i}`, 'anew'])
     await assertValues(client, () => 'anew')
   })
@@ -251,7 +251,7 @@ test('the node with the lowest replica-priority is the primary of all keys, and 
       until(
         mesh.at(index),
         ['MESH', 'INFO'],
-        (reply) => parseStats(reply).get('mesh_slots_acting') === '16384',
+        (reply) => parseStats(reply).get('mesh_slots_serving') === '16384',
       )
     await actsForAll(0)
     const client = await mesh.at(2).connect()

@@ -90,7 +90,7 @@ async function underLoad(
 }
 
 async function handedOver(member: MeshMember): Promise<void> {
-  await until(member, ['MESH', 'INFO'], (reply) => parseStats(reply).get('mesh_slots_handing_over') === '0')
+  await until(member, ['MESH', 'INFO'], (reply) => parseStats(reply).get('mesh_slots_migrating') === '0')
 }
 
 /** Stops the node with SIGTERM and waits for its exit. */
@@ -124,7 +124,7 @@ test('a fourth node joins under load: no request is refused, no key is missing, 
     let dropped = 0
     for (const member of first) {
       await handedOver(member)
-      await until(member, ['MESH', 'SLOTS'], (reply) => parseStats(reply).get('handing-over') === '0')
+      await until(member, ['MESH', 'SLOTS'], (reply) => parseStats(reply).get('migrating') === '0')
       const client = await member.connect()
       dropped += Number(parseStats(await client.call('MESH', 'INFO')).get('mesh_keys_dropped'))
       client.destroy()

@@ -29,7 +29,7 @@ async function isStable(mesh: MeshProcesses): Promise<boolean> {
     const status = parseStats(await client.call('MESH', 'REBALANCE', 'STATUS'))
     const info = parseStats(await client.call('MESH', 'INFO'))
     client.destroy()
-    if (status.get('state') !== 'idle' || info.get('mesh_slots_handing_over') !== '0') return false
+    if (status.get('state') !== 'idle' || info.get('mesh_slots_migrating') !== '0') return false
   }
   return (await digests(mesh)).size === 1
 }

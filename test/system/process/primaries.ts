@@ -11,7 +11,7 @@ export async function primariesOf(member: MeshMember, keys: readonly string[]): 
   for (const key of keys) {
     const reply = await client.call('MESH', 'EXPLAIN', key)
     const flat = (reply.value as readonly Reply[]).map(({ value }) => String(value))
-    names.push(flat[flat.indexOf('acting-primary') + 1]!)
+    names.push(flat[flat.indexOf('primary') + 1]!)
   }
   client.destroy()
   return names

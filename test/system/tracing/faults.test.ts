@@ -145,11 +145,11 @@ test('above the limit of open spans, requests are served without spans', () => {
   mesh.world.setLinks({ latencyMsMin: 100, latencyMsMax: 100 })
   for (let ms = 0; ms < 1000; ms += 20)
     mesh.world.at(mesh.world.nowMs + ms, () => {
-      openMax = Math.max(openMax, limit().now)
+      openMax = Math.max(openMax, limit().used)
     })
   assert.deepEqual(new Set(send(mesh, writes(OPEN_SPANS_MAX, keyAt(mesh, 0)))), new Set(['+OK']))
   settle(mesh)
-  assert.deepEqual([openMax, limit().now, limit().shed > 0], [OPEN_SPANS_MAX, 0, true])
+  assert.deepEqual([openMax, limit().used, limit().exceeded > 0], [OPEN_SPANS_MAX, 0, true])
 })
 
 test('a peer without tracing is sent no context', () => {

@@ -44,7 +44,7 @@ let keyCount = 0
 async function keyAt(client: RespSocket, primary: string): Promise<string> {
   for (;;) {
     const key = `private-key-${++keyCount}`
-    if (parseStats(await client.call('MESH', 'EXPLAIN', key)).get('acting-primary') === primary) return key
+    if (parseStats(await client.call('MESH', 'EXPLAIN', key)).get('primary') === primary) return key
   }
 }
 

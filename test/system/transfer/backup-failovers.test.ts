@@ -17,7 +17,7 @@ async function primaryOf(mesh: MeshProcesses): Promise<MeshMember> {
   for (const member of mesh.members) {
     const client = await member.connect()
     const stats = parseStats(await client.call('MESH', 'INFO').finally(() => client.destroy()))
-    if (stats.get('mesh_slots_acting') !== '0') return member
+    if (stats.get('mesh_slots_serving') !== '0') return member
   }
   return assert.fail('the mesh has no primary')
 }
@@ -26,7 +26,7 @@ async function primaryOf(mesh: MeshProcesses): Promise<MeshMember> {
 async function killDuring(command: Launched, primary: MeshMember): Promise<boolean> {
   const client = await primary.connect()
   const isOpen = async (): Promise<boolean> =>
-    /"snapshots", "now", :[1-9]/.test(show(await client.call('MESH', 'LIMITS'), 100_000))
+    /"snapshots", "used", :[1-9]/.test(show(await client.call('MESH', 'LIMITS'), 100_000))
   await eventually('a snapshot is open', async () => command.hasExited || (await isOpen()), DEADLINE_MS)
   client.destroy()
   if (command.hasExited) return false

@@ -81,7 +81,7 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
     'unit/routing/forwards',
     'the bytes of forwarded requests are also counted, including while they await a retry',
   ],
-  'forward-long-bytes': [
+  'forward-large-bytes': [
     'unit/routing/deferred-replies',
     'backpressure applies to a client that forwards heavily, and to other clients once capacity runs out',
   ],
@@ -93,11 +93,11 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
     'unit/routing/deferred-replies',
     'large replies wait for buffer space at the coordinator, and small ones do not',
   ],
-  'waits-elsewhere': [
+  'blocked-requests-outgoing': [
     'unit/routing/blocking-requests',
     "blocking requests above the limits are refused, at the client's node and at the primary",
   ],
-  'waits-served-per-peer': [
+  'blocked-requests-incoming-per-peer': [
     'unit/routing/blocking-requests',
     "blocking requests above the limits are refused, at the client's node and at the primary",
   ],
@@ -119,13 +119,13 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
     'simulation/observers',
     'the counts of other nodes are limited, and keyspace events still reach their subscribers',
   ],
-  'link-asks': ['unit/transport/link', 'pending requests are limited in count and bytes'],
+  'link-pending-requests': ['unit/transport/link', 'pending requests are limited in count and bytes'],
   links: ['unit/transport/pool', 'the numbers of unknown nodes and of links are limited'],
   'relayed-links': [
     'unit/transport/relays',
     'relayed links are limited per origin and in total, and non-members get only half',
   ],
-  strangers: ['unit/transport/pool', 'the numbers of unknown nodes and of links are limited'],
+  'non-member-links': ['unit/transport/pool', 'the numbers of unknown nodes and of links are limited'],
   'unconfirmed-bytes-per-peer': [
     'unit/replication/batches',
     'a replica that acks nothing gets hints instead of more data',
@@ -175,7 +175,10 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
     'forged tokens evict the oldest one, which then requires a newer proof',
   ],
   'edge-input-bytes': ['simulation/edge-keys', 'incomplete frames from all edge nodes share one limit'],
-  'gossip-rumours': ['unit/gossip/swim-limits', 'the broadcast queue is bounded and counts dropped entries'],
+  'gossip-broadcasts': [
+    'unit/gossip/swim-limits',
+    'the broadcast queue is bounded and counts dropped entries',
+  ],
 }
 
 const CONNECTION = defaultConnectionLimits()
@@ -185,250 +188,254 @@ const DISCOVERY_LIMITS_TEST: TestReference = [
 ]
 
 /** Limits that apply to every node, in addition to those in MESH LIMITS. */
-const OTHERS: readonly (readonly [name: string, most: number | string, beyond: string, ...TestReference])[] =
+const OTHERS: readonly (readonly [
+  name: string,
+  max: number | string,
+  whenExceeded: string,
+  ...TestReference,
+])[] = [
   [
-    [
-      'client connections',
-      '`maxclients`',
-      'the new connection receives an error and is closed',
-      'unit/resp/server',
-      'a client above the limit gets an error, and one after a disconnect is accepted',
-    ],
-    [
-      'output buffer per client',
-      '`client-output-buffer-limit`',
-      'the connection is closed',
-      'unit/resp/server',
-      'clients that never read cost no more than the output limit',
-    ],
-    [
-      'buffered output bytes per client before backpressure',
-      CONNECTION.outputPauseBytes,
-      'request processing pauses for that client',
-      'unit/resp/connection',
-      'a connection whose output is not read stops, and continues when the output drains',
-    ],
-    [
-      'minutes that a client can leave a large output buffer unread',
-      CONNECTION.stuckOutputMs / 60_000,
-      'the connection is closed',
-      'unit/resp/connection',
-      'a client that leaves a large backlog unread for a minute is disconnected, but a slow reader is not',
-    ],
-    [
-      'reply size of a read-only command',
-      '`proto-max-reply-len`',
-      'the command is aborted with an error',
-      'unit/routing/long-requests',
-      'a read command is stopped when its reply grows too long, on any node; a pop is not',
-    ],
-    [
-      'memory that a command, transaction or script allocates',
-      '`request-memory-limit`',
-      'refused; a mesh rolls back the earlier writes of a transaction or script',
-      'unit/commands/request-budget',
-      'no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated',
-    ],
-    [
-      'replication data (counted twice) or replies produced by one batch of forwarded requests',
-      '`request-memory-limit`',
-      'the remaining writes in the batch are refused with -TRYAGAIN',
-      'unit/routing/long-requests',
-      'writes of a forwarded pipeline are refused once the earlier ones have used up the budget',
-    ],
-    [
-      'size of a collection',
-      '`collection-size-limit`',
-      'refused',
-      'unit/commands/collection-limit',
-      'every way to grow a collection is refused before its encoding is too long for a frame',
-    ],
-    [
-      'subscriptions per client',
-      SUBSCRIPTIONS_MAX,
-      'refused',
-      'unit/session/pub-sub',
-      'the subscriptions of one client are limited',
-    ],
-    [
-      'queued bytes per transaction',
-      '`client-query-buffer-limit`',
-      'the command is refused, and EXEC fails',
-      'unit/session/transaction',
-      'a transaction above the size limit is refused, with an error at EXEC',
-    ],
-    [
-      'keys tracked for client-side caching',
-      '`tracking-table-max-keys`',
-      'the oldest is invalidated',
-      'simulation/tracking',
-      'a full table invalidates its oldest key',
-    ],
-    [
-      'tracked prefixes per client',
-      PREFIXES_MAX,
-      'refused',
-      'simulation/tracking',
-      'the number and the length of prefixes are limited',
-    ],
-    [
-      'bytes of unread invalidations',
-      UNREAD_BYTES_MAX,
-      'the connection is closed',
-      'system/client/near-cache',
-      'a client that never reads its invalidations is disconnected, and the writer is unaffected',
-    ],
-    [
-      'bytes of a JSON document',
-      JSON_BYTES_MAX,
-      'refused',
-      'unit/commands/json',
-      'a document that is too deep or too large is refused, and changes nothing',
-    ],
-    [
-      'bytes waiting to be written to disk',
-      BACKLOG_BYTES_MAX,
-      'refused with -MISCONF',
-      'simulation/disk',
-      'writes are refused while too many changes wait for the disk',
-    ],
-    [
-      'slow log entries',
-      new SlowLog().entriesMax,
-      'the oldest is dropped',
-      'unit/stats/slow-log',
-      'a smaller limit applies with the next entry',
-    ],
-    [
-      'data points in the metrics history',
-      POINTS_MAX,
-      'the oldest is dropped',
-      'unit/stats/history',
-      'the history keeps one hour',
-    ],
-    [
-      'hot keys tracked by `hypercache top`',
-      HOT_KEYS_MAX,
-      'the less frequently used half is dropped',
-      'unit/stats/hot-keys',
-      'above the limit the colder half of the keys is dropped',
-    ],
-    [
-      'key prefixes tracked by `hypercache top`',
-      SIZED_PREFIXES_MAX,
-      'the rest are aggregated',
-      'system/management/top',
-      'prefixes beyond the limit are aggregated',
-    ],
-    [
-      'latency event types',
-      64,
-      'not recorded',
-      'unit/stats/latency-monitor',
-      'the number of events is limited',
-    ],
-    [
-      'error types with their own counter',
-      128,
-      'the rest are aggregated',
-      'unit/stats/statistics',
-      'the number of error types with separate counters is limited',
-    ],
-    [
-      'bytes in the large-buffer pool',
-      pooledBytesMax,
-      'extra buffers are garbage-collected',
-      'unit/resp/large-buffers',
-      'the pool has a byte limit and does not retain small buffers',
-    ],
-    [
-      'buffers in the large-buffer pool',
-      pooledCountMax,
-      'extra buffers are garbage-collected',
-      'unit/resp/large-buffers',
-      'the pool has a limit on the number of buffers',
-    ],
-    [
-      'keys pending read repair',
-      4096,
-      'repair is deferred to the next read',
-      'unit/replication/read-repair',
-      'keys above the limit are repaired at the next read',
-    ],
-    [
-      'hints per node',
-      1_000_000,
-      'dropped; anti-entropy repairs the node when it returns',
-      'unit/replication/hinted-handoff',
-      'hints over the per-owner limits are dropped and counted, and a repair replaces them',
-    ],
-    [
-      'unapplied writes that a replica reports individually to one primary',
-      1024,
-      'reported as larger ranges, never omitted',
-      'unit/replication/replica',
-      'acknowledgment exceptions over the limit are merged into larger ranges, never omitted',
-    ],
-    [
-      'pending incoming requests per peer',
-      8192,
-      'refused without being executed',
-      'unit/transport/link',
-      'requests over the pending reply limit fail, as do replies that the peer does not read',
-    ],
-    [
-      'peers tracked to keep forwarded requests in order',
-      new FrameOrder(() => true).limits.peersMax,
-      'the first disconnected peer is dropped',
-      'unit/routing/frame-order',
-      'over the limit of tracked peers, the first disconnected one is evicted',
-    ],
-    [
-      'peer connections with an incomplete handshake',
-      defaultPoolLimits().handshakes.countMax,
-      'the longest-idle connection is closed',
-      'unit/transport/tcp',
-      'silent connections never keep a node out, however many there are',
-    ],
-    [
-      'records of departed members',
-      LAN_CONFIG.departedMax,
-      'the oldest is dropped',
-      'unit/gossip/swim-limits',
-      'the evicted member history is bounded and counts dropped entries',
-    ],
-    [
-      'probes in flight',
-      LAN_CONFIG.probesMax,
-      'the probe is skipped',
-      'unit/gossip/swim-limits',
-      'probes in flight are limited',
-    ],
-    [
-      'indirect probes relayed for peers',
-      LAN_CONFIG.relaysMax,
-      'refused',
-      'unit/gossip/swim-limits',
-      'indirect pings are limited, and completed ones free capacity',
-    ],
-    ['seeds', SEEDS_MAX, 'ignored', 'unit/gossip/swim-limits', 'seeds are limited'],
-    ['addresses of missing nodes to contact', BEACON_TARGETS_MAX, 'not contacted', ...DISCOVERY_LIMITS_TEST],
-    ['known nodes of other meshes', FOREIGN_NODES_MAX, 'not listed', ...DISCOVERY_LIMITS_TEST],
-    [
-      'nodes removed with `hypercache forget` that trigger a warning if they return',
-      FORGOTTEN_MAX,
-      'the oldest is dropped',
-      'simulation/bootstrap',
-      'only the most recently forgotten nodes are tracked',
-    ],
-    [
-      'former members whose configuration is remembered, per directive',
-      FORMER_RECORDS_MAX,
-      'the oldest is dropped',
-      'simulation/config-precedence',
-      'the records of nodes that are no longer members are limited',
-    ],
-  ]
+    'client connections',
+    '`maxclients`',
+    'the new connection receives an error and is closed',
+    'unit/resp/server',
+    'a client above the limit gets an error, and one after a disconnect is accepted',
+  ],
+  [
+    'output buffer per client',
+    '`client-output-buffer-limit`',
+    'the connection is closed',
+    'unit/resp/server',
+    'clients that never read cost no more than the output limit',
+  ],
+  [
+    'buffered output bytes per client before backpressure',
+    CONNECTION.outputPauseBytes,
+    'request processing pauses for that client',
+    'unit/resp/connection',
+    'a connection whose output is not read stops, and continues when the output drains',
+  ],
+  [
+    'minutes that a client can leave a large output buffer unread',
+    CONNECTION.stuckOutputMs / 60_000,
+    'the connection is closed',
+    'unit/resp/connection',
+    'a client that leaves a large backlog unread for a minute is disconnected, but a slow reader is not',
+  ],
+  [
+    'reply size of a read-only command',
+    '`proto-max-reply-len`',
+    'the command is aborted with an error',
+    'unit/routing/long-requests',
+    'a read command is stopped when its reply grows too long, on any node; a pop is not',
+  ],
+  [
+    'memory that a command, transaction or script allocates',
+    '`request-memory-limit`',
+    'refused; a mesh rolls back the earlier writes of a transaction or script',
+    'unit/commands/request-budget',
+    'no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated',
+  ],
+  [
+    'replication data (counted twice) or replies produced by one batch of forwarded requests',
+    '`request-memory-limit`',
+    'the remaining writes in the batch are refused with -TRYAGAIN',
+    'unit/routing/long-requests',
+    'writes of a forwarded pipeline are refused once the earlier ones have used up the budget',
+  ],
+  [
+    'size of a collection',
+    '`collection-size-limit`',
+    'refused',
+    'unit/commands/collection-limit',
+    'every way to grow a collection is refused before its encoding is too long for a frame',
+  ],
+  [
+    'subscriptions per client',
+    SUBSCRIPTIONS_MAX,
+    'refused',
+    'unit/session/pub-sub',
+    'the subscriptions of one client are limited',
+  ],
+  [
+    'queued bytes per transaction',
+    '`client-query-buffer-limit`',
+    'the command is refused, and EXEC fails',
+    'unit/session/transaction',
+    'a transaction above the size limit is refused, with an error at EXEC',
+  ],
+  [
+    'keys tracked for client-side caching',
+    '`tracking-table-max-keys`',
+    'the oldest is invalidated',
+    'simulation/tracking',
+    'a full table invalidates its oldest key',
+  ],
+  [
+    'tracked prefixes per client',
+    PREFIXES_MAX,
+    'refused',
+    'simulation/tracking',
+    'the number and the length of prefixes are limited',
+  ],
+  [
+    'bytes of unread invalidations',
+    UNREAD_BYTES_MAX,
+    'the connection is closed',
+    'system/client/near-cache',
+    'a client that never reads its invalidations is disconnected, and the writer is unaffected',
+  ],
+  [
+    'bytes of a JSON document',
+    JSON_BYTES_MAX,
+    'refused',
+    'unit/commands/json',
+    'a document that is too deep or too large is refused, and changes nothing',
+  ],
+  [
+    'bytes waiting to be written to disk',
+    BACKLOG_BYTES_MAX,
+    'refused with -MISCONF',
+    'simulation/disk',
+    'writes are refused while too many changes wait for the disk',
+  ],
+  [
+    'slow log entries',
+    new SlowLog().entriesMax,
+    'the oldest is dropped',
+    'unit/stats/slow-log',
+    'a smaller limit applies with the next entry',
+  ],
+  [
+    'data points in the metrics history',
+    POINTS_MAX,
+    'the oldest is dropped',
+    'unit/stats/history',
+    'the history keeps one hour',
+  ],
+  [
+    'hot keys tracked by `hypercache top`',
+    HOT_KEYS_MAX,
+    'the less frequently used half is dropped',
+    'unit/stats/hot-keys',
+    'above the limit the colder half of the keys is dropped',
+  ],
+  [
+    'key prefixes tracked by `hypercache top`',
+    SIZED_PREFIXES_MAX,
+    'the rest are aggregated',
+    'system/management/top',
+    'prefixes beyond the limit are aggregated',
+  ],
+  [
+    'latency event types',
+    64,
+    'not recorded',
+    'unit/stats/latency-monitor',
+    'the number of events is limited',
+  ],
+  [
+    'error types with their own counter',
+    128,
+    'the rest are aggregated',
+    'unit/stats/statistics',
+    'the number of error types with separate counters is limited',
+  ],
+  [
+    'bytes in the large-buffer pool',
+    pooledBytesMax,
+    'extra buffers are garbage-collected',
+    'unit/resp/large-buffers',
+    'the pool has a byte limit and does not retain small buffers',
+  ],
+  [
+    'buffers in the large-buffer pool',
+    pooledCountMax,
+    'extra buffers are garbage-collected',
+    'unit/resp/large-buffers',
+    'the pool has a limit on the number of buffers',
+  ],
+  [
+    'keys pending read repair',
+    4096,
+    'repair is deferred to the next read',
+    'unit/replication/read-repair',
+    'keys above the limit are repaired at the next read',
+  ],
+  [
+    'hints per node',
+    1_000_000,
+    'dropped; anti-entropy repairs the node when it returns',
+    'unit/replication/hinted-handoff',
+    'hints over the per-owner limits are dropped and counted, and a repair replaces them',
+  ],
+  [
+    'unapplied writes that a replica reports individually to one primary',
+    1024,
+    'reported as larger ranges, never omitted',
+    'unit/replication/replica',
+    'acknowledgment exceptions over the limit are merged into larger ranges, never omitted',
+  ],
+  [
+    'pending incoming requests per peer',
+    8192,
+    'refused without being executed',
+    'unit/transport/link',
+    'requests over the pending reply limit fail, as do replies that the peer does not read',
+  ],
+  [
+    'peers tracked to keep forwarded requests in order',
+    new FrameOrder(() => true).limits.peersMax,
+    'the first disconnected peer is dropped',
+    'unit/routing/frame-order',
+    'over the limit of tracked peers, the first disconnected one is evicted',
+  ],
+  [
+    'peer connections with an incomplete handshake',
+    defaultPoolLimits().handshakes.countMax,
+    'the longest-idle connection is closed',
+    'unit/transport/tcp',
+    'silent connections never keep a node out, however many there are',
+  ],
+  [
+    'records of departed members',
+    LAN_CONFIG.departedMax,
+    'the oldest is dropped',
+    'unit/gossip/swim-limits',
+    'the evicted member history is bounded and counts dropped entries',
+  ],
+  [
+    'probes in flight',
+    LAN_CONFIG.probesMax,
+    'the probe is skipped',
+    'unit/gossip/swim-limits',
+    'probes in flight are limited',
+  ],
+  [
+    'indirect probes relayed for peers',
+    LAN_CONFIG.relaysMax,
+    'refused',
+    'unit/gossip/swim-limits',
+    'indirect pings are limited, and completed ones free capacity',
+  ],
+  ['seeds', SEEDS_MAX, 'ignored', 'unit/gossip/swim-limits', 'seeds are limited'],
+  ['addresses of missing nodes to contact', BEACON_TARGETS_MAX, 'not contacted', ...DISCOVERY_LIMITS_TEST],
+  ['known nodes of other meshes', FOREIGN_NODES_MAX, 'not listed', ...DISCOVERY_LIMITS_TEST],
+  [
+    'nodes removed with `hypercache forget` that trigger a warning if they return',
+    FORGOTTEN_MAX,
+    'the oldest is dropped',
+    'simulation/bootstrap',
+    'only the most recently forgotten nodes are tracked',
+  ],
+  [
+    'former members whose configuration is remembered, per directive',
+    FORMER_RECORDS_MAX,
+    'the oldest is dropped',
+    'simulation/config-precedence',
+    'the records of nodes that are no longer members are limited',
+  ],
+]
 
 function rowOf(name: string, limit: number | string, whenExceeded: string): string {
   return `| ${name} | ${limit.toLocaleString('en-US')} | ${whenExceeded} |`
@@ -440,10 +447,10 @@ function table(): string {
   assert.deepEqual(bounds.map(({ name }) => name).sort(), Object.keys(MESH_LIMIT_TESTS).sort())
   assert.deepEqual(Object.keys(LIMIT_DESCRIPTIONS).sort(), Object.keys(MESH_LIMIT_TESTS).sort())
   const rows = [
-    ...bounds.map(({ beyond, most, name }) =>
-      rowOf(`\`${name}\`: ${LIMIT_DESCRIPTIONS[name]}`, most, beyond),
+    ...bounds.map(({ whenExceeded, max, name }) =>
+      rowOf(`\`${name}\`: ${LIMIT_DESCRIPTIONS[name]}`, max, whenExceeded),
     ),
-    ...OTHERS.map(([name, most, beyond]) => rowOf(name, most, beyond)),
+    ...OTHERS.map(([name, max, whenExceeded]) => rowOf(name, max, whenExceeded)),
   ]
   return `| Resource | Limit | When exceeded |\n|---|---|---|\n${rows.join('\n')}`
 }
@@ -472,7 +479,7 @@ test('the test named for each limit exists', () => {
 
 test('an idle node is within all limits and has rejected nothing', () => {
   const { nodes } = new DataMesh({ seed: 1, size: 1, replicationFactor: 3, areDatagramsBlocked: false })
-  for (const { most, name, now, shed } of limitsOf(nodes[0]!.mesh)) {
-    assert.ok(now >= 0 && now <= most && Number.isSafeInteger(most) && shed === 0, name)
+  for (const { max, name, used, exceeded } of limitsOf(nodes[0]!.mesh)) {
+    assert.ok(used >= 0 && used <= max && Number.isSafeInteger(max) && exceeded === 0, name)
   }
 })

@@ -59,9 +59,9 @@ test('MESH CHAOS STATUS returns the faults that are set', () => {
   const { harness } = createHarness()
   harness.run('MESH CHAOS DELAY 5 20')
   harness.run('MESH CHAOS MUTE node-c')
-  const rest = ['hears', 'yes', 'is-heard'] as const
+  const rest = ['receives', 'yes', 'sends'] as const
   assert.deepEqual(plain(harness.run('MESH CHAOS STATUS')), [
-    ...['on', 'yes', 'stalls', 0, 'wires-broken', 0, 'writes-held', 0, 'faults'],
+    ...['on', 'yes', 'stalls', 0, 'connections-broken', 0, 'writes-held', 0, 'faults'],
     [
       ['node', '*', 'drop-percent', '0', 'delay-ms', '5-20', ...rest, 'yes'],
       ['node', 'node-c', 'drop-percent', '0', 'delay-ms', '5-20', ...rest, 'no'],

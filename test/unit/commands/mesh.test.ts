@@ -35,7 +35,7 @@ test('MESH MEMBERS returns the nodes and their health', () => {
   assert.deepEqual(a, [
     'name', 'node-a', 'id', idOf('a'), 'self', 'yes', 'host', '10.0.0.1', 'port', 7000, 'bus-port', 17000,
     'http-port', 9000, 'roles', ['dc-north'], 'status', 'up', 'health', 'online', 'link', 'connected', 'circuit', 'none',
-    'answer-ms', '0.3', 'weight', 64, 'primary-slots', 8192,
+    'response-time-ms', '0.3', 'weight', 64, 'primary-slots', 8192,
   ])
   assert.deepEqual(b!.slice(18, 22), ['health', 'suspect', 'link', 'disconnected'])
 })
@@ -61,12 +61,12 @@ test('MESH RING returns the owners of all slots in order of rank', () => {
 test('MESH OWNERS and EXPLAIN return the owners of a key, and which node serves it and why', () => {
   const harness = createHarness()
   assert.deepEqual(plain(harness.run('MESH OWNERS foo')), [
-    ['name', 'node-b', 'id', idOf('b'), 'health', 'suspect', 'acts-as', 'replica'],
-    ['name', 'node-a', 'id', idOf('a'), 'health', 'online', 'acts-as', 'primary'],
+    ['name', 'node-b', 'id', idOf('b'), 'health', 'suspect', 'role', 'replica'],
+    ['name', 'node-a', 'id', idOf('a'), 'health', 'online', 'role', 'primary'],
   ])
   // biome-ignore format: names beside their values
   assert.deepEqual(plain(harness.run('MESH EXPLAIN {foo}x')), [
-    'slot', 12182, 'state', 'elsewhere', 'owners', ['node-b', 'node-a'], 'acting-primary', 'node-a', 'served-here', 'yes',
+    'slot', 12182, 'state', 'not-owned', 'owners', ['node-b', 'node-a'], 'primary', 'node-a', 'served-here', 'yes',
     'explanation', 'node-b is suspected',
   ])
   const unserved = createHarness({ explainSlot: (slot) => ({ ...status(slot), primaryId: undefined }) })

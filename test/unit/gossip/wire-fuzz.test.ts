@@ -120,7 +120,7 @@ test('junk, truncated, altered, replayed and wrong-key packets are all dropped a
   assert.equal(counters.datagramsReceived, fedCount)
   assert.equal(counters.packetsOpened, honestCount)
   assert.equal(droppedCount(counters) + counters.packetsOpened + counters.handshakesReceived, fedCount)
-  for (const reason of ['oversize', 'magic', 'label', 'header', 'plain', 'sealed', 'replayed'])
+  for (const reason of ['oversize', 'magic', 'label', 'header', 'unencrypted', 'undecryptable', 'replayed'])
     assert.ok((dropsOf(receiver)[reason] ?? 0) > 0, reason)
   assert.deepEqual(receiver.sent(), [])
   t.diagnostic(JSON.stringify(dropsOf(receiver)))

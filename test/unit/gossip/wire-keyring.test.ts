@@ -148,7 +148,7 @@ test('keys are rotated among three messengers without losing a packet between an
   assert.equal(exchanged, 60)
   const straggler = new WireHarness('d', { keys: [keyOf(1)] })
   desks[0]!.deliver('d:1', straggler.packetOf([NOTE, 'd', 0]))
-  assert.deepEqual(dropsOf(desks[0]!), { sealed: 1 })
+  assert.deepEqual(dropsOf(desks[0]!), { undecryptable: 1 })
 })
 
 test('encryption can be enabled on a running mesh in two rolling steps', () => {
@@ -177,7 +177,7 @@ test('encryption can be enabled on a running mesh in two rolling steps', () => {
   }
   for (const harness of desks) assert.deepEqual(dropsOf(harness), {})
   desks[0]!.deliver('x:1', new WireHarness('x').packetOf([NOTE, 'x', 0]))
-  assert.deepEqual(dropsOf(desks[0]!), { plain: 1 })
+  assert.deepEqual(dropsOf(desks[0]!), { unencrypted: 1 })
   assert.deepEqual(desks[0]!.messenger.verification, changes[2])
 })
 
@@ -185,26 +185,26 @@ test('decryption fails for a different key, mesh, sender or path', () => {
   const receiver = new WireHarness('b', { keys: [keyOf(1)] })
   const sender = new WireHarness('a', { keys: [keyOf(1)] })
   receiver.deliver('x:1', new WireHarness('x', { keys: [keyOf(3)] }).packetOf([NOTE, 'x', 1]))
-  assert.deepEqual(dropsOf(receiver), { sealed: 1 })
+  assert.deepEqual(dropsOf(receiver), { undecryptable: 1 })
 
   const otherMesh = new WireHarness('a', { keys: [keyOf(1)], label: 'other' })
   const strayed = otherMesh.packetOf([NOTE, 'x', 1])
   receiver.deliver('a:1', strayed)
-  assert.deepEqual(dropsOf(receiver), { sealed: 1, label: 1 })
+  assert.deepEqual(dropsOf(receiver), { undecryptable: 1, label: 1 })
   const relabelled = strayed.bytes.slice()
   relabelled.set(sender.packetOf([NOTE, 'x', 1]).bytes.subarray(4, 12), 4)
   receiver.deliver('a:1', { ...strayed, bytes: relabelled })
-  assert.deepEqual(dropsOf(receiver), { sealed: 2, label: 1 })
+  assert.deepEqual(dropsOf(receiver), { undecryptable: 2, label: 1 })
 
   const spoofed = sender.packetOf([NOTE, 'x', 1])
   spoofed.bytes[22] = 'c'.charCodeAt(0)
   receiver.deliver('c:1', spoofed)
-  assert.deepEqual(dropsOf(receiver), { sealed: 3, label: 1 })
+  assert.deepEqual(dropsOf(receiver), { undecryptable: 3, label: 1 })
 
   const captured = sender.packetOf([NOTE, 'x', 1])
   captured.bytes[2]! |= 2
   receiver.deliver('a:1', { ...captured, isStream: true })
-  assert.deepEqual(dropsOf(receiver), { sealed: 4, label: 1 })
+  assert.deepEqual(dropsOf(receiver), { undecryptable: 4, label: 1 })
   assert.deepEqual(receiver.received, [])
 })
 
@@ -360,11 +360,11 @@ test('only the recipient can decrypt a packet encrypted for it, and older builds
   a.messenger.send('older:1', [QUERY, 3, 'b'])
   const [datagram, stream, forOlder] = a.sent()
   for (const packet of [datagram!, stream!]) c.deliver('x:1', packet)
-  assert.deepEqual([c.messages(), dropsOf(c)], [[], { sealed: 2 }])
+  assert.deepEqual([c.messages(), dropsOf(c)], [[], { undecryptable: 2 }])
   const unmarked = datagram!.bytes.slice()
   unmarked[2]! &= ~FLAG_RECEIVER_BOUND
   c.messenger.onDatagram('x:1', unmarked)
-  assert.deepEqual(dropsOf(c), { sealed: 3 })
+  assert.deepEqual(dropsOf(c), { undecryptable: 3 })
   for (const packet of [datagram!, stream!, forOlder!]) b.deliver('a:1', packet)
   assert.deepEqual(
     b.messages().map(([, number]) => number),

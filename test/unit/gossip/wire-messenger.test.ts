@@ -151,9 +151,9 @@ test('each kind of invalid packet is dropped with its own reason and never deliv
     ['header', altered((bytes) => void (bytes[21] = 65))],
     ['header', altered((bytes) => void (bytes[22] = 0x20))],
     ['header', altered((bytes) => void (bytes[22] = 0xff))],
-    ['own', new WireHarness('b').packetOf([QUERY, 1, 'b']).bytes],
-    ['sealed', new WireHarness('a', { keys: [keyOf(1)] }).packetOf([QUERY, 1, 'b']).bytes],
-    ['sealed', altered((bytes) => void (bytes[2] = 1))],
+    ['self', new WireHarness('b').packetOf([QUERY, 1, 'b']).bytes],
+    ['undecryptable', new WireHarness('a', { keys: [keyOf(1)] }).packetOf([QUERY, 1, 'b']).bytes],
+    ['undecryptable', altered((bytes) => void (bytes[2] = 1))],
     ['decode', good.slice(0, -1)],
     ['decode', altered((bytes) => void (bytes[25] = 99))],
   ]

@@ -21,7 +21,7 @@ test('a packet that waits for a handshake survives the reuse of its receive buff
 test('unstamped and truncated packets are dropped', () => {
   const b = new WireHarness('b', SECURE)
   b.deliver('c:1', new WireHarness('c').packetOf([NOTE, 'hello', 1]))
-  assert.deepEqual(dropsOf(b), { plain: 1 })
+  assert.deepEqual(dropsOf(b), { unencrypted: 1 })
   const packet = new WireHarness('a', SECURE).packetOf([NOTE, 'hello', 1])
   for (let length = 0; length < packet.bytes.length; length++)
     b.deliver('a:1', { ...packet, bytes: packet.bytes.subarray(0, length) })
@@ -33,6 +33,6 @@ test('a member with keys, or without a secure transport, refuses packets that ar
   for (const options of [{}, { keys: [keyOf(1)] }, { ...SECURE, keys: [keyOf(1)] }]) {
     const b = new WireHarness('b', options)
     b.deliver('a:1', packet)
-    assert.deepEqual(dropsOf(b), { sealed: 1 })
+    assert.deepEqual(dropsOf(b), { undecryptable: 1 })
   }
 })

@@ -8,20 +8,20 @@ import { DroppedPackets } from '../../../src/log/dropped-packets.ts'
 test('dropped packets are logged once a minute by reason, and routine drops are not', () => {
   const lines: string[] = []
   const dropped = new DroppedPackets({ report: (_level, _event, message) => lines.push(message) })
-  const counts = { ...newMessengerCounters().dropped, stranger: 0 }
+  const counts = { ...newMessengerCounters().dropped, disallowed: 0 }
   const pass = (fromMs: number, toMs: number): void => {
     for (let nowMs = fromMs; nowMs < toMs; nowMs += 50) dropped.onTick(() => counts, nowMs)
   }
   pass(0, 200_000)
-  counts.own = 7
+  counts.self = 7
   counts.budget = 9
   pass(200_000, 300_000)
   assert.deepEqual(lines, [])
-  counts.sealed = 120
+  counts.undecryptable = 120
   counts.magic = 2
   counts.decode = 1
   pass(300_000, 500_000)
-  counts.stranger = 1
+  counts.disallowed = 1
   pass(500_000, 700_000)
   assert.deepEqual(lines, [
     '123 packets of gossip dropped in the last minute: 120 encrypted with a different mesh-secret, or corrupt; 3 not gossip packets',

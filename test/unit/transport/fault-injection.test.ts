@@ -140,7 +140,7 @@ test('a broken connection is opened again', () => {
   }
   a.faults.heal()
   world.run(3000)
-  assert.ok(a.faults.counters.wiresBroken > 3)
+  assert.ok(a.faults.counters.connectionsBroken > 3)
   assert.ok(a.pool.isUp('b'))
   assert.ok(a.events.includes('down b lost'))
   const sorted = [...got.b!].sort((x, y) => x - y)

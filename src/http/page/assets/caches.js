@@ -9,8 +9,8 @@ const TONES = { fresh: 'good', expired: 'bad', bypassed: 'warn', 'no report': 'w
 
 export function showCaches({ edgeNodes, nodes }) {
   const members = nodes
-    .filter(({ figures, virtualNodes }) => virtualNodes > 0 && figures?.replyCache)
-    .map(({ figures, id, name }) => ({ ...figures, id, name, kind: 'data node', isResponding: true }))
+    .filter(({ stats, virtualNodes }) => virtualNodes > 0 && stats?.replyCache)
+    .map(({ stats, id, name }) => ({ ...stats, id, name, kind: 'data node', isResponding: true }))
   const rows = [...members, ...edgeNodes.map((node) => ({ ...node, kind: 'edge node' }))]
   byId('caches-card').hidden = rows.length === 0
   showList(byId('caches'), 'cache', rows.slice(0, ROWS_SHOWN), showCache)

@@ -108,7 +108,7 @@ function showLost(error) {
   showConnection('bad', 'Not connected', 'not connected')
   if (!byId('lost').hidden) return
   const others =
-    latest?.nodes.filter((node) => !node.isSelf && node.figures && (node.httpPort || node.httpsPort)) ?? []
+    latest?.nodes.filter((node) => !node.isSelf && node.stats && (node.httpPort || node.httpsPort)) ?? []
   byId('lost').replaceChildren(
     make(
       'b',

@@ -27,7 +27,7 @@ let colors = new Map()
 
 export function showOverview(overview) {
   byId('summary').dataset.tone = TONES[overview.state] ?? 'warn'
-  setText(byId('summary'), [overview.summary, ...overview.troubles.map(({ advice }) => advice)].join(' '))
+  setText(byId('summary'), [overview.summary, ...overview.problems.map(({ advice }) => advice)].join(' '))
   showTotals(overview)
   assignColors(overview.nodes)
   showShares(overview.nodes)
@@ -90,7 +90,7 @@ function textsOf(stats) {
 }
 
 function showNode(row, node) {
-  const { name, state, figures: stats, host } = node
+  const { name, state, stats, host } = node
   fill(row, {
     ...textsOf(stats),
     name,

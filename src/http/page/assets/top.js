@@ -38,16 +38,18 @@ const LARGEST = {
 }
 
 export async function refresh() {
-  const { hot, keyCount, keysVisited, largest, prefixes, silent, streams } = await request('cluster/top')
+  const { hot, keyCount, keysVisited, largest, prefixes, unresponsive, streams } =
+    await request('cluster/top')
   const allBytes = prefixes.reduce((sum, prefix) => sum + prefix.bytes, 0)
   const visited = `${Math.floor((100 * keysVisited) / keyCount)} % of ${counted(keyCount, 'key')}`
   const isWalking = keysVisited < keyCount
   const source = isWalking ? `${visited} so far` : `all ${counted(keyCount, 'key')}`
   const notes = [
     ...(keysVisited > 0 ? [`The sizes come from ${source}.`] : []),
-    ...silent.map((name) => `${name} has not responded.`),
+    ...unresponsive.map((name) => `${name} has not responded.`),
   ]
-  const emptyText = isWalking || silent.length > 0 ? 'No key has been measured yet.' : 'There are no keys.'
+  const emptyText =
+    isWalking || unresponsive.length > 0 ? 'No key has been measured yet.' : 'There are no keys.'
   setText(byId('top-note'), notes.join(' '))
   showTable(byId('hot'), hot.slice(0, ROWS).map(withId), HOT, 'No hot or slow keys.')
   showTable(byId('largest'), largest.slice(0, ROWS).map(withId), LARGEST, emptyText)
