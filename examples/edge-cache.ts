@@ -14,7 +14,7 @@ const READS = 25
 const inboxes = new Map<string, TransportInbox>()
 
 const mesh = await startMesh({ transport: network(0) })
-const distantEdge = { virtualNodes: 0, transport: network(ROUND_TRIP_MS) }
+const distantEdge = { edge: true, transport: network(ROUND_TRIP_MS) }
 const plainNode = await mesh.add(distantEdge)
 const cachingNode = await mesh.add({ ...distantEdge, maxStaleness: 2000 })
 

@@ -75,7 +75,7 @@ export function constraintViolations(config: DirectiveValues, isClient = false):
   if (!isClient && !config.is('appendonly') && config.get(['save'])[1] !== '')
     problems.push('save: snapshot-only persistence is not supported. Set appendonly yes, or use save ""')
   if (config.is('appendonly') && config.number('virtual-nodes') === 0)
-    problems.push('appendonly: a node with virtual-nodes 0 has no data to keep. Use appendonly no')
+    problems.push('appendonly: an edge node has no data to keep. Use appendonly no')
   if (isSocketOnly(config) && config.is('mesh'))
     problems.push('port: 0 with unixsocket disables TCP, which a mesh needs. Set mesh no, or choose a port')
   if (problems.length > 0) return problems

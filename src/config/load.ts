@@ -21,7 +21,7 @@ export interface Sources {
   readonly readFile: ReadFile
   /** Flags specific to the CLI command rather than directives. Their values are returned in `own`. */
   readonly ownFlags?: readonly string[]
-  /** True for `hypercache edge`, which implies `virtual-nodes 0` and requires seeds. */
+  /** True for `hypercache edge` and `edge: true`, which imply `virtual-nodes 0` and require seeds. */
   readonly isEdge?: boolean
   /** True for a command that connects to a node instead of starting one. */
   readonly isClient?: boolean
@@ -82,7 +82,7 @@ export function loadConfig(sources: Sources): Loaded {
 /** Overrides `virtual-nodes` from a file or the environment, which may be shared with data nodes. Returns errors. */
 function configureEdge(config: Config): string[] {
   if (config.source('virtual-nodes') === 'flag' && config.number('virtual-nodes') > 0)
-    return ['--virtual-nodes: an edge node stores no data. Remove the flag, or use hypercache start']
+    return ['--virtual-nodes: an edge node stores no data. Remove this setting, or start a data node']
   if (!config.is('mesh')) return ['mesh: an edge node forwards requests to a mesh. Use mesh yes']
   if (config.list('seeds').length === 0)
     return [

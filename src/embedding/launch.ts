@@ -51,14 +51,18 @@ export async function launch(request: LaunchRequest, attemptsLeft = PORT_ATTEMPT
 
 export function loadOptions({
   authenticate,
+  edge,
   log,
   transport,
   startTimeoutMs = START_TIMEOUT_MS,
   ...directives
 }: NodeOptions): Loaded {
   const readFile = (path: string): string => readFileSync(path, 'latin1')
-  const loaded = loadConfig({ argv: flagsOf(directives), environment: {}, readFile })
+  const loaded = loadConfig({ argv: flagsOf(directives), environment: {}, readFile, isEdge: edge === true })
   const errors = loaded.errors.map(toOptionsError)
+  if (edge !== undefined && typeof edge !== 'boolean') errors.push('edge: argument must be true or false')
+  if (edge === false && loaded.config.number('virtual-nodes') === 0)
+    errors.push('edge: false contradicts virtualNodes: 0, which starts an edge node')
   if (log !== undefined && typeof log !== 'function') errors.push('log: argument must be a function')
   if (authenticate !== undefined && typeof authenticate !== 'function')
     errors.push('authenticate: argument must be a function')

@@ -39,6 +39,8 @@ export type Authenticator = (credentials: {
 }) => string | undefined | PromiseLike<string | undefined>
 
 export interface NodeOptions extends DirectiveOptions {
+  /** Starts an edge node, like `hypercache edge`. It needs `seeds`, unless it is added to a mesh. Default: false. */
+  readonly edge?: boolean | undefined
   /** Receives each log line, as JSON unless `logFormat` is `pretty`. Default: the node prints nothing. */
   readonly log?: ((line: string) => void) | undefined
   /** A custom transport for peer links and gossip. The node then opens no bus port. Default: TCP and UDP. */
@@ -53,7 +55,7 @@ export interface NodeOptions extends DirectiveOptions {
  * `port`, `busPort` and `httpPort` apply to the first node and are incremented for the others. `id` is the prefix of
  * the node names.
  */
-export interface MeshOptions<Count extends number = number> extends Omit<NodeOptions, 'mesh'> {
+export interface MeshOptions<Count extends number = number> extends Omit<NodeOptions, 'edge' | 'mesh'> {
   /** Number of nodes. Default: 3. */
   readonly nodes?: Count | undefined
 }

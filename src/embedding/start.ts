@@ -33,6 +33,8 @@ export async function startMesh(meshOptions: MeshOptions): Promise<EmbeddedMesh<
   const { nodes: count = 3, ...given } = meshOptions
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX)
     throw new TypeError(`nodes: argument must be a number from 1 to ${NODES_MAX}`)
+  if ((given as NodeOptions).edge)
+    throw new TypeError('edge: startMesh starts data nodes. Use mesh.add({ edge: true }) or startNode')
   const joins = (given.seeds ?? []).length > 0
   // A unique name also keeps meshes separate when one reuses the port of another's dead node.
   const isNewMesh = given.meshName === undefined && !joins
@@ -198,11 +200,13 @@ class MeshHandle implements EmbeddedMesh<number> {
     if (this.#closing !== undefined || seeds.length === 0) throw new Error('the mesh is closed')
     if (this.#alive.some(({ name }) => name === own.id)) throw new TypeError(`id: ${own.id} is still running`)
     const index = this.#nextIndex++
+    // An edge node inherits the options of the mesh, except those for storing data.
+    const inherited = own.edge
+      ? { ...this.#options, appendonly: undefined, virtualNodes: undefined }
+      : this.#options
     const added = launch({
       count: 1,
-      plan: (freePort) => [
-        withAddresses({ ...optionsForNode(this.#options, index), seeds, ...own }, freePort),
-      ],
+      plan: (freePort) => [withAddresses({ ...optionsForNode(inherited, index), seeds, ...own }, freePort)],
       isCancelled: () => this.#closing !== undefined,
     }).then(([running]) => {
       this.nodes.push(new NodeHandle(running!))

@@ -10,7 +10,7 @@ const rest = Upstash.fromEnv()
 const ioredis = new Redis(CACHE_URL!)
 const sdk = await createClient({ seeds: [CACHE_URL!] })
 const node = await startNode({
-  virtualNodes: 0,
+  edge: true,
   seeds: MESH_SEEDS!,
   meshName: MESH_NAME!,
   meshSecret: MESH_SECRET!,

@@ -55,7 +55,7 @@ test('REST with a reply cache', { timeout: 120_000 }, async (context) => {
   const inputs: PassThrough[] = []
   await using mesh = await startMesh({ nodes: 1, transport: inMemory([]) })
   const [home] = mesh.nodes
-  const edge = await mesh.add({ virtualNodes: 0, maxStaleness: 60_000, transport: inMemory(inputs) })
+  const edge = await mesh.add({ edge: true, maxStaleness: 60_000, transport: inMemory(inputs) })
   const balancer = balanceFetch(context, home)
   const bystander = new Redis(optionsFor(edge))
   const untilCached = (key: string, client = bystander) =>

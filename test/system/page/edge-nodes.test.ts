@@ -12,8 +12,8 @@ test('the overview lists edge nodes while they are connected', { timeout: 120_00
   if (browser === undefined) return
   await using mesh = await startMesh({ nodes: 1 })
   const [home] = mesh.nodes
-  const caching = await mesh.add({ id: 'storefront', virtualNodes: 0, maxStaleness: 60_000 })
-  const plain = await mesh.add({ id: 'worker', virtualNodes: 0 })
+  const caching = await mesh.add({ id: 'storefront', edge: true, maxStaleness: 60_000 })
+  const plain = await mesh.add({ id: 'worker', edge: true })
   const reads = Array.from({ length: 500 }, (_, i) => ['GET', `product:${i}`])
   for (let round = 0; round < 20; round++) await send(caching, ...reads)
   // This also validates the edge nodes' reports against the OpenAPI document.

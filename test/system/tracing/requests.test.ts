@@ -273,7 +273,7 @@ test('a span processor that throws does not disturb a write', async (context) =>
 })
 
 test('a trace propagates from an edge node to the primary and the replicas', async (context) => {
-  const [client, trace] = await connect(context, await mesh.add({ id: 'edge', virtualNodes: 0 }))
+  const [client, trace] = await connect(context, await mesh.add({ id: 'edge', edge: true }))
   await client.call('SET', await keyAt(client, 'node-2'), 'v')
   assert.deepEqual(await trace.finishedTree(), ['Set edge', '  Forward edge', ...FORWARDED_WRITE.slice(1)])
 })

@@ -257,7 +257,7 @@ test('hypercache edge implies virtual-nodes 0, requires seeds, and refuses the s
   const { config, errors } = loadEdge('--seeds=a:1')
   assert.deepEqual([config.number('virtual-nodes'), errors], [0, []])
   assert.match(loadEdge().errors.join(), /needs --seeds HOST:PORT/)
-  assert.match(loadEdge('--seeds=a:1', '--virtual-nodes=8').errors.join(), /use hypercache start/)
+  assert.match(loadEdge('--seeds=a:1', '--virtual-nodes=8').errors.join(), /start a data node/)
   assert.match(loadEdge('--seeds=a:1', '--mesh=no').errors.join(), /Use mesh yes/)
   assert.match(loadEdge('--seeds=a:1', '--appendonly').errors.join(), /Use appendonly no/)
 })
