@@ -2,6 +2,7 @@
  * What operators see of edge nodes and reply caches, and what frozen or compromised edge nodes can do to that view.
  */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import test from 'node:test'
 import { cacheProblems, cacheSummary } from '../../src/mesh/management/cache-diagnosis.ts'
 import { discoveryText } from '../../src/mesh/management/health.ts'
@@ -62,6 +63,8 @@ for (const placement of ['single-primary', 'sharded']) {
       assert.match(text, /^edge1 +edge +\S+ +idle +- +0 /m)
       assert.equal(text.match(/ data .* idle /g)?.length, 3)
     }
+    assert.match(statusText(overviewAt(near)), /^edge\d +serving +edge /m)
+    assertHasColumnsOfWebUi(statusText(overviewAt()))
     assert.match(client.call('INFO mesh'), /mesh_primary_round_trip_ms:8\d.*mesh_reply_cache_hits:1\d/s)
     assert.equal(warnings(), '')
     world.runFor(65_000)
@@ -164,3 +167,11 @@ test('a node with an edge key is listed, but cannot list other edge nodes', () =
   assert.deepEqual([namesAt(), namesAt(restricted)], [['edge0', 'edge1', 'edge2'], ['edge2']])
   assert.equal(isOpenToEdgeKeys(verbs.edgeList), false)
 })
+
+function assertHasColumnsOfWebUi(status: string): void {
+  const html = readFileSync(new URL('../../src/http/page/assets/index.html', import.meta.url), 'utf8')
+  const headers = status.match(/^NODE .*/gm)!.map((line) => line.split(/ {2,}/))
+  for (const [index, row] of html.match(/<th>Node<.*/g)!.entries())
+    for (const [, title] of row.matchAll(/<th>(.*?)</g))
+      assert.ok(headers[index]!.includes(title!.toUpperCase()), title)
+}

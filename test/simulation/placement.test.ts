@@ -73,6 +73,9 @@ test('a cache scales from three nodes to five and back without an operator comma
   const late = [mesh.addNode(), mesh.addNode()]
   runUntil(mesh, 'all are ready', () => mesh.isStable && status(mesh, 0).state === 'ok')
   assert.deepEqual(placementAt(mesh, 3).standbys, ['n3', 'n4'])
+  const roles = status(mesh, 0).nodes.map(({ role }) => role)
+  assert.equal(roles.indexOf('primary'), primaryOf(mesh))
+  assert.deepEqual(roles.sort(), ['primary', 'replica', 'replica', 'standby', 'standby'])
   assert.match(
     status(mesh, 0).summary,
     /n3 and n4 stand by\. The mesh will shard its keys across all nodes in \d+ s/,

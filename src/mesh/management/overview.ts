@@ -71,9 +71,15 @@ export function overviewOf(
   reports: Replies<'report'>,
   edgeNodes: Overview['edgeNodes'] = [],
 ): Overview {
+  const placement = mesh.placement()
   const nodes = membersOf(mesh).map((member) => {
     const report = reports.get(member.id)
-    return { ...member, state: stateOf(member, report), stats: outputOf(report)?.stats ?? null }
+    return {
+      ...member,
+      state: stateOf(member, report),
+      role: roleOf(member, placement.standbys),
+      stats: outputOf(report)?.stats ?? null,
+    }
   })
   const localView = mesh.localView()
   const nodesWithCondition = nodes.map((node) => ({
@@ -86,7 +92,6 @@ export function overviewOf(
     { ...localView, awaited: [...localView.awaited, ...awaitedByPeers] },
     nodesWithCondition,
   )
-  const placement = mesh.placement()
   const showsPlacement =
     meshHealth.state !== 'down' &&
     (placement.standbys.length > 0 || placement.phase === 'switching-to-single-primary')
@@ -110,6 +115,13 @@ export function overviewOf(
       .flatMap(({ atMs, isVerbose, text }) => (isVerbose ? [] : { atMs, text }))
       .slice(0, EVENTS_SHOWN),
   }
+}
+
+function roleOf(member: Member, standbys: readonly string[]): NodeOverview['role'] {
+  if (member.slotsServed > 0) return 'primary'
+  if (member.slotsOwned > 0) return 'replica'
+  if (standbys.includes(member.name)) return 'standby'
+  return member.isSelf && member.virtualNodes === 0 ? 'edge' : null
 }
 
 function stateOf({ health, status }: Member, report: Reply<'report'> | undefined): NodeOverview['state'] {
@@ -140,6 +152,7 @@ function lostNode({ address, id, name }: LocalMeshView['lost'][number]): NodeOve
     status: 'removed',
     health: 'failed',
     state: 'lost',
+    role: null,
   }
 }
 

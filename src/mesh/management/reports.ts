@@ -155,6 +155,10 @@ const NODE_OVERVIEW = object({
     ],
     'lost: the mesh has removed it.',
   ),
+  role: orNull(
+    oneOf(['primary', 'replica', 'standby', 'edge']),
+    'primary: of at least one slot. null: it has no role, for example while it joins.',
+  ),
   stats: orNull(NODE_STATS, 'null: the node has sent no report in time.'),
 })
 

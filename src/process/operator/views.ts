@@ -41,8 +41,9 @@ export function statusText({
   const table = tableOf(nodes, {
     NODE: (node) => node.name,
     STATE: (node) => node.state,
-    SERVES: (node) => node.slotsServed,
-    OWNS: (node) => node.slotsOwned,
+    ROLE: (node) => node.role,
+    'PRIMARY SLOTS': (node) => node.slotsServed,
+    'TOTAL SLOTS': (node) => node.slotsOwned,
     KEYS: ({ stats }) => stats?.keys,
     MEMORY: ({ stats }) => stats && memoryText(stats),
     ...(nodes.some(({ stats }) => stats?.disk) && {
@@ -84,7 +85,7 @@ function cacheLines(overview: Pick<Overview, 'edgeNodes' | 'nodes'>): string[] {
     ENTRIES: ({ replyCache }) => replyCache?.entries,
     MEMORY: ({ replyCache }) => replyCache && memoryText(replyCache),
     'PROOF AGE MS': ({ isResponding, replyCache }) => (isResponding ? replyCache?.proofAgeMs : null),
-    'MAX MS': ({ replyCache }) => replyCache?.maxStalenessMs,
+    'MAX STALENESS MS': ({ replyCache }) => replyCache?.maxStalenessMs,
   })
   if (nodes.length <= CACHES_SHOWN) return table
   return [...table, `And ${pluralize(nodes.length - CACHES_SHOWN, 'more node')}: --json lists all.`]
@@ -179,7 +180,7 @@ export function ownersText({ key, owners, slot, summary }: KeyOwners): string {
   const table = tableOf(owners, {
     OWNER: ({ name }) => name,
     ROLE: ({ role }) => role,
-    HAS: ({ copy }) => (copy?.state === 'present' ? copy.type : (copy?.state ?? 'no response')),
+    TYPE: ({ copy }) => (copy?.state === 'present' ? copy.type : (copy?.state ?? 'no response')),
     TERM: ({ copy }) => (copy?.version ? copy.term : null),
     VERSION: ({ copy }) => copy?.version || null,
     WRITTEN: ({ copy }) => timeText(copy?.writtenAtMs),

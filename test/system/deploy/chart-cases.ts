@@ -210,7 +210,7 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
     await application.upgrade({ replicas: 4 })
     const status = await cluster.pods.get(0)!.exec(['hypercache', 'status'])
     assert.equal(
-      status.match(/-[12] +serving +\d+ +16384 /g)?.length,
+      status.match(/-[12] +serving +\w+ +\d+ +16384 /g)?.length,
       2,
       `each zone has all slots: ${status}`,
     )

@@ -46,7 +46,7 @@ test('status, members, explain and repair inspect and repair a mesh', async () =
     () => hypercache(a, 'status'),
     ({ code }) => code === 0,
   )
-  assert.match(status.out, /is ok\. 3 nodes.*\n1 key,[\s\S]*^node-3 +serving +5\d{3} +16384 +1 /m)
+  assert.match(status.out, /is ok\. 3 nodes.*\n1 key,[\s\S]*^node-3 +serving +primary +5\d{3} +16384 +1 /m)
   assert.match(
     (await hypercache(a, 'members')).out,
     new RegExp(`^node-2 +up +online +127.0.0.1:${b.port} `, 'm'),

@@ -20,7 +20,7 @@ test('the overview lists edge nodes while they are connected', { timeout: 120_00
   assert.equal((await get(home, '/cluster/overview')).edgeNodes.length, 2)
 
   const page = await openPage(browser, home.httpUrl, { viewport: DESKTOP })
-  await shows(page, '#caches tr', /storefront.*fresh.* ms\s+\d\d %of 10,000 reads.*KB.*limit 60,000 ms/s)
+  await shows(page, '#caches tr', /storefront.*fresh\s+[\d.,]+\s+\d\d %of 10,000 reads.*KB.*limit 60,000 ms/s)
   await shows(page, '#caches tr', /worker.*off/s)
   await assertAccessible(page)
   const card = page.locator('#caches-card')

@@ -37,9 +37,9 @@ test('the overview of a default mesh shows one primary and two replicas, and mov
   const clients = mesh.members.map((member) => use(member, load.signal))
   try {
     const [primary, ...replicas] = await mesh.byRank()
-    await shows(page, rowOf(primary!.name), /1,000 keys100 % of slots\s+1,000 keys100 % of slots/)
+    await shows(page, rowOf(primary!.name), /primary\s+16,384\s*1,000 keys\s+16,384\s*1,000 keys/)
     for (const { name } of replicas)
-      await shows(page, rowOf(name), /keys0 % of slots\s+1,000 keys100 % of slots/)
+      await shows(page, rowOf(name), /replica\s+0\s*0 keys\s+16,384\s*1,000 keys/)
     // Let the charts fill before taking the README's screenshot.
     if (process.env.UPDATE_DOCS) await sleep(60_000)
     await screenshot(page, 'page', true)
@@ -49,7 +49,7 @@ test('the overview of a default mesh shows one primary and two replicas, and mov
     await assertAccessible(page)
     await page.getByRole('button', { name: 'Fail over' }).click()
     await shows(page, '#failover-result', `The primary is now ${name}.`)
-    await shows(page, rowOf(name), /1,000 keys100 % of slots\s+1,000 keys100 % of slots/)
+    await shows(page, rowOf(name), /primary\s+16,384\s*1,000 keys\s+16,384\s*1,000 keys/)
   } finally {
     load.abort()
     await Promise.all(clients)
@@ -85,7 +85,7 @@ test('web UI on a sharded mesh', { timeout: 600_000 }, async (context) => {
     async ({ signal }) => {
       for (const member of mesh.members) void use(member, signal)
       const stats =
-        /serving.*3\d\d keys3\d % of slots\s+1,000 keys100 % of slots.*% of 256 MB\s+[1-9][\d,]* \/ s.*p99 [\d.,]+ ms/s
+        /serving.*primary\s+5,\d{3}\s*3\d\d keys\s+16,384\s*1,000 keys.*% of 256 MB\s+[1-9][\d,]* clients?\s+[\d.,]+median [\d.,]+/s
       for (const { name } of mesh.members) await shows(page, rowOf(name), stats)
       await shows(page, '#totals', /100\.0 %.*per second.*\d ms.*1,000.*of 768 MB/s)
       const { text, value } = await lookUp(page, 'user:42')
@@ -111,7 +111,7 @@ test('web UI on a sharded mesh', { timeout: 600_000 }, async (context) => {
       await mesh.at(1).kill()
       await shows(page, rowOf('node-2'), 'unreachable')
       await shows(page, '#summary', 'node-2 is unreachable')
-      await shows(page, rowOf('node-1'), /[45]\d\d keys(?:49|50|51) % of slots/)
+      await shows(page, rowOf('node-1'), /[78],\d{3}\s*[45]\d\d keys/)
       await shows(page, '#totals', '1,000')
       await screenshot(page, 'page-phone')
       await shows(page, '#events', /node-2 (?:does not respond|is unreachable)/)

@@ -2,7 +2,7 @@
  * Renders the edge nodes of an Overview, and its members that have a reply cache (src/mesh/management/cache-reports.ts).
  */
 import { byId, fill, setText, showList } from './dom.js'
-import { bytes, counted, milliseconds, NONE, number, percent } from './format.js'
+import { bytes, counted, NONE, number, percent, rounded } from './format.js'
 
 const ROWS_SHOWN = 100
 const TONES = { fresh: 'good', expired: 'bad', bypassed: 'warn', 'no report': 'warn' }
@@ -26,8 +26,8 @@ function showCache(row, { isResponding, kind, name, replyCache, roundTripMs }) {
     name,
     kind,
     state,
-    roundTrip: roundTripMs === null ? NONE : milliseconds(roundTripMs),
-    proofAge: typeof proofAgeMs === 'number' ? milliseconds(proofAgeMs) : NONE,
+    roundTrip: roundTripMs === null ? NONE : rounded(roundTripMs),
+    proofAge: typeof proofAgeMs === 'number' ? rounded(proofAgeMs) : NONE,
   })
   row.dataset.tone = TONES[state] ?? ''
 }

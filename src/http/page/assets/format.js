@@ -7,7 +7,8 @@ export const number = (value) => value.toLocaleString('en')
 export const counted = (count, singular, plural = `${singular}s`) =>
   `${number(count)} ${count === 1 ? singular : plural}`
 export const percent = (part, whole) => `${Math.round((100 * part) / whole)} %`
-export const milliseconds = (ms) => `${number(Number(ms.toPrecision(2)))} ms`
+export const rounded = (value) => number(Number(value.toPrecision(2)))
+export const milliseconds = (ms) => `${rounded(ms)} ms`
 export const sentence = (text) => (text.endsWith('.') ? text : `${text}.`)
 /** An empty host means the host that served the page. */
 export const hostnameOf = (host) => (host.includes(':') ? `[${host}]` : host || location.hostname)

@@ -3,7 +3,7 @@ import { showCaches } from './caches.js'
 import { byId, fill, setText, showList } from './dom.js'
 import { confirmDrain } from './drain.js'
 import { showFailover } from './failover.js'
-import { bytes, counted, duration, hostnameOf, milliseconds, NONE, number, percent, time } from './format.js'
+import { bytes, counted, duration, hostnameOf, NONE, number, percent, rounded, time } from './format.js'
 import { showTotals, sum } from './totals.js'
 
 const SLOTS = 16_384
@@ -72,8 +72,7 @@ function activityOf({ disk, slotsImporting, slotsMigrating, hints, uptimeSeconds
 }
 
 function textsOf(stats) {
-  if (stats === null)
-    return { work: 'no report', keysServed: NONE, keys: NONE, memory: NONE, operations: NONE, median: NONE }
+  if (stats === null) return { work: 'no report', memory: NONE, operations: NONE, p99: NONE }
   const { disk, usedBytes, maxBytes, latency } = stats
   return {
     work: activityOf(stats),
@@ -82,10 +81,10 @@ function textsOf(stats) {
     memory: bytes(usedBytes),
     limit: maxBytes > 0 ? `${percent(usedBytes, maxBytes)} of ${bytes(maxBytes)}` : 'no limit',
     disk: disk ? `${bytes(disk.usedBytes)} on disk` : '',
-    operations: `${number(stats.opsPerSecond)} / s`,
+    operations: number(stats.opsPerSecond),
     clients: counted(stats.clients, 'client'),
-    median: latency ? milliseconds(latency.p50Ms) : NONE,
-    p99: latency ? `p99 ${milliseconds(latency.p99Ms)}` : '',
+    median: latency ? `median ${rounded(latency.p50Ms)}` : '',
+    p99: latency ? rounded(latency.p99Ms) : NONE,
   }
 }
 
@@ -95,9 +94,10 @@ function showNode(row, node) {
     ...textsOf(stats),
     name,
     state,
+    role: node.role ?? NONE,
     address: `${hostnameOf(host)}:${node.port || node.tlsPort}`,
-    slotsServed: `${percent(node.slotsServed, SLOTS)} of slots`,
-    slotsOwned: `${percent(node.slotsOwned, SLOTS)} of slots`,
+    slotsServed: number(node.slotsServed),
+    slotsOwned: number(node.slotsOwned),
   })
   row.dataset.tone = TONES[state] ?? 'warn'
   row.style.setProperty('--color', colors.get(node.id))
