@@ -61,7 +61,7 @@ export class MeshAntiEntropy {
 
   state(): RepairState {
     const { counters, durations, isRunning, queuedCount } = this.antiEntropy
-    const stats = Object.entries({ running: isRunning ? 1 : 0, ordered: queuedCount, ...counters })
+    const stats = Object.entries({ running: isRunning ? 1 : 0, queued: queuedCount, ...counters })
     return {
       stats: stats.map(([name, value]) => [toKebabCase(name), value] as const),
       cycleTimes: durations.steps(),

@@ -320,10 +320,12 @@ function isFormed(
   const areOk = owners.every((i) => {
     const view = views[i]!
     const isReady = view.get('mesh_state') === 'ok' && view.get('mesh_ready') === '1'
-    // The upgrade test also runs 0.2.0 and earlier, which use the second name.
+    // The upgrade test also runs 0.2.0 and earlier, which have other names for the slot counts.
     return isReady && (view.get('mesh_slots_recovering') ?? view.get('mesh_slots_unsettled')) === '0'
   })
-  const slotCounts = views.map((view) => Number(view.get('mesh_slots_serving')))
+  const slotCounts = views.map((view) =>
+    Number(view.get('mesh_slots_serving') ?? view.get('mesh_slots_acting')),
+  )
   const sum = slotCounts.reduce((total, item) => total + item, 0)
   const areSlotsCovered = primaries.every((i) => slotCounts[i]! > 0) && sum === SLOT_COUNT
   return fingerprintsMatch && seeAllMembers && areOk && areSlotsCovered

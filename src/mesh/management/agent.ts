@@ -285,11 +285,11 @@ export class Agent implements AgentMethods {
   #repairStats(): NodeStats['repair'] {
     const schedule = this.#mesh?.replication.repair.antiEntropy
     if (schedule === undefined) return { pending: 0, slotsLeft: 0, failed: 0, keysRepaired: 0 }
-    const { failed, keysPulled, keysPushed, ordersDropped } = schedule.counters
+    const { failed, keysPulled, keysPushed, requestsDropped } = schedule.counters
     return {
       pending: schedule.queuedCount + Number(schedule.isRunning),
       slotsLeft: schedule.statuses().reduce((sum, { slotsLeft }) => sum + slotsLeft, 0),
-      failed: failed + ordersDropped,
+      failed: failed + requestsDropped,
       keysRepaired: keysPulled + keysPushed,
     }
   }

@@ -102,7 +102,7 @@ export class AntiEntropy {
     moving: 0,
     dirty: 0,
     failed: 0,
-    ordersDropped: 0,
+    requestsDropped: 0,
     ticksLagged: 0,
     slotsCompared: 0,
     slotsDiffering: 0,
@@ -231,7 +231,7 @@ export class AntiEntropy {
       const job = this.#jobs.shift()
       if (job === undefined) break
       if (this.#deps.isPeerAlive(job.peerId)) return this.#start(job, nowMs)
-      this.counters.ordersDropped++
+      this.counters.requestsDropped++
       job.done?.(false)
     }
     if (!mayStart || this.#deps.intervalMs() === 0) return
