@@ -1,8 +1,7 @@
 /**
  * Hooks, limits and counters for the messenger. Every received packet increments exactly one of `packetsOpened`,
  * `handshakesReceived` or a drop counter, so the totals add up, except for packets waiting for a handshake. The less
- * obvious drop reasons are `budget` (out of time), `label` (wrong mesh name), `own` (sent by this node), `plain` (not
- * encrypted), `sealed` (decryption failed) and `stale` (not provably recent).
+ * obvious drop reasons are `budget` (out of time), `label` (wrong mesh name) and `stale` (not provably recent).
  */
 import type { MeshIdentity } from '../mesh-identity.ts'
 import type { Message, Sender } from '../messages.ts'

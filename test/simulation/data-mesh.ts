@@ -382,7 +382,7 @@ export class DataMesh {
       for (const role of roles.roles) counts[role]!++
       const { missingCount, pendingCount } = replication.recovery
       const state = `${isReady ? 'ready' : 'not ready'} of ${placement.members.length}`
-      return `${nameOf(number)} ${state} serves ${counts[1]} unsettled ${counts[2]} nobody ${counts[3]} missing ${missingCount} pending ${pendingCount}${roles.hasQuorumLoss ? ' lapsed' : ''}`
+      return `${nameOf(number)} ${state} serves ${counts[1]} recovering ${counts[2]} nobody ${counts[3]} missing ${missingCount} pending ${pendingCount}${roles.hasQuorumLoss ? ' lapsed' : ''}`
     })
     return `${summaries.join('; ')}; promised away ${this.up.length === 0 ? 0 : this.staleTermCount}`
   }

@@ -18,7 +18,7 @@ const PAGE_RELEASE_MS = 300
 const QUEUE_FIELDS = [
   // mesh_hints_queued is a cumulative counter. The length of the hint queue is hinted_keys.
   'mesh_(?!hints_)\\w*_(?:parked|queued|pending|in_flight|held)',
-  'mesh_waits_\\w+',
+  'mesh_blocked_requests_\\w+',
   'blocked_clients',
   'connected_clients',
 ]
