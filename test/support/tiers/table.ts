@@ -116,7 +116,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       ],
       soak: ['test/perf/soak/run.ts', `--minutes=${sized(5, 30)}`],
       'soak:tls-disk': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--tls', '--disk'],
-      'soak:spread': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--placement=spread'],
+      'soak:sharded': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--placement=sharded'],
       'soak:saturation': [
         'test/perf/soak/false-failovers.ts',
         '--mode=saturation',
