@@ -4,39 +4,19 @@
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import {
-  appendFileSync,
-  cpSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  utimesSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { appendFileSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
+import { copyOfTree } from '../namespaces/page-runner.ts'
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-const COPIED = ['src', 'resp', 'gossip', 'package.json', 'package-lock.json', 'tsconfig.json']
 const READY = /the mesh is ready/
 /** Only a guard against hangs. */
 const DEADLINE_MS = 60_000
 
-function copyOfSources(): string {
-  const directory = mkdtempSync(join(tmpdir(), 'hypercache-start-'))
-  for (const name of COPIED) cpSync(join(ROOT, name), join(directory, name), { recursive: true })
-  symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'), 'junction')
-  return directory
-}
-
 test('npm start compiles when a file is added, changed or deleted, but not when only its mtime changes', () => {
-  const directory = copyOfSources()
+  const directory = copyOfTree()
   const at = (name: string): string => join(directory, name)
   const hasCompiled = (): boolean => {
     const args = ['src/packaging/start.mjs', '--version']
@@ -97,7 +77,7 @@ function assertDrained(output: string): void {
 }
 
 test('the nodes run as long as npm does', async (suite) => {
-  const directory = copyOfSources()
+  const directory = copyOfTree()
   suite.after(() => rmSync(directory, { recursive: true }))
 
   for (const signal of ['SIGTERM', 'SIGHUP', 'SIGKILL'] as const)
