@@ -74,10 +74,11 @@ export function overviewOf(
   const placement = mesh.placement()
   const nodes = membersOf(mesh).map((member) => {
     const report = reports.get(member.id)
+    const state = stateOf(member, report)
     return {
       ...member,
-      state: stateOf(member, report),
-      role: roleOf(member, placement.standbys),
+      state,
+      role: roleOf(member, state, placement.standbys),
       stats: outputOf(report)?.stats ?? null,
     }
   })
@@ -117,8 +118,13 @@ export function overviewOf(
   }
 }
 
-function roleOf(member: Member, standbys: readonly string[]): NodeOverview['role'] {
-  if (member.slotsServed > 0) return 'primary'
+function roleOf(
+  member: Member,
+  state: NodeOverview['state'],
+  standbys: readonly string[],
+): NodeOverview['role'] {
+  // An isolated node ranks itself first for all of its slots, but cannot be elected.
+  if (member.slotsServed > 0) return state === 'no quorum' ? null : 'primary'
   if (member.slotsOwned > 0) return 'replica'
   if (standbys.includes(member.name)) return 'standby'
   return member.isSelf && member.virtualNodes === 0 ? 'edge' : null

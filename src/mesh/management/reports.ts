@@ -157,7 +157,7 @@ const NODE_OVERVIEW = object({
   ),
   role: orNull(
     oneOf(['primary', 'replica', 'standby', 'edge']),
-    'primary: of at least one slot. null: it has no role, for example while it joins.',
+    'primary: of at least one slot. null: it has no role, for example while it joins or cannot be elected.',
   ),
   stats: orNull(NODE_STATS, 'null: the node has sent no report in time.'),
 })

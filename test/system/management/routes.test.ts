@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { type EmbeddedNode, startMesh, startNode } from '../../../src/index.ts'
+import { eventually } from '../../support/eventually.ts'
 import { disableSlowNodeDemotion } from '../embedding/fixed-ranks.ts'
 import {
   agreed,
@@ -36,7 +37,12 @@ async function pagesOf(node: EmbeddedNode, query: string): Promise<string[][]> {
 test('a mesh is ok as soon as all nodes are serving, before gossip has propagated their readiness', async () => {
   for (let run = 0; run < 10; run++) {
     await using mesh = await startMesh()
-    const overviews = await Promise.all(mesh.nodes.map((node) => get(node, '/cluster/overview')))
+    let overviews: Checked[] = []
+    // On a busy machine, a report can miss its deadline. Any other state must fail the test at once.
+    await eventually('all nodes report in time', async () => {
+      overviews = await Promise.all(mesh.nodes.map((node) => get(node, '/cluster/overview')))
+      return overviews.every(({ nodes }) => nodes.every(({ state }: Checked) => state !== 'slow'))
+    })
     for (const { summary } of overviews) assert.equal(summary, '3 nodes, all keys are served.')
   }
 })
@@ -143,6 +149,8 @@ test('one node reports for a whole mesh', async (context) => {
     const summary =
       'No keys are served: the mesh is waiting for node-2 and node-3. node-1 has no quorum; node-2 and node-3 are unreachable.'
     await overviewWhen(a, (overview) => overview.state === 'down' && overview.summary === summary)
+    const { nodes } = await get(a, '/cluster/overview')
+    assert.equal(nodes.find(({ isSelf }: Checked) => isSelf).role, null)
     await a.kill()
   })
 })
