@@ -10,10 +10,10 @@ export interface Duration {
   readonly cpuSeconds: number
 }
 
-const FILE = 'test/support/tiers/durations.json'
+export const DURATIONS_FILE = 'test/support/tiers/durations.json'
 
 /** By job name. */
-export const DURATIONS: Readonly<Record<string, Duration>> = JSON.parse(readText(FILE))
+export const DURATIONS: Readonly<Record<string, Duration>> = JSON.parse(readText(DURATIONS_FILE))
 
 /** Replaces the durations of the measured jobs, and drops those of jobs that no longer exist. */
 export function recordDurations(measured: ReadonlyMap<string, Duration>, jobNames: readonly string[]): void {
@@ -22,6 +22,6 @@ export function recordDurations(measured: ReadonlyMap<string, Duration>, jobName
     if (duration === undefined) return []
     return `  "${name}": { "wallSeconds": ${Math.ceil(duration.wallSeconds)}, "cpuSeconds": ${Math.ceil(duration.cpuSeconds)} }`
   })
-  writeFileSync(ROOT + FILE, `{\n${lines.join(',\n')}\n}\n`)
-  console.log(`Recorded ${measured.size} durations in ${FILE}.`)
+  writeFileSync(ROOT + DURATIONS_FILE, `{\n${lines.join(',\n')}\n}\n`)
+  console.log(`Recorded ${measured.size} durations in ${DURATIONS_FILE}.`)
 }

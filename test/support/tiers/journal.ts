@@ -8,7 +8,7 @@ import { createHash, randomInt, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { filesBelow, git, ROOT, readText } from '../repository.ts'
-import type { Duration } from './durations.ts'
+import { DURATIONS_FILE, type Duration } from './durations.ts'
 
 /** Everything that the results depend on, keyed by a description for error messages. */
 export type Inputs = Readonly<Record<string, string | undefined>>
@@ -29,16 +29,24 @@ const IGNORED_VARIABLES = ['PATH', 'LC_ALL', 'CORES']
 
 const digestOf = (data: string | Buffer): string => createHash('sha256').update(data).digest('hex')
 
-export function currentInputs(environment = process.env): Inputs {
+/** The commit and the uncommitted files. Durations only affect scheduling, and `--record` changes them. */
+export function sourceInputs(): Inputs {
   // Without git, changes cannot be detected, so no two runs count as having the same commit.
-  const inputs: Record<string, string | undefined> = {
-    'the commit': git('rev-parse', 'HEAD') ?? randomUUID(),
-    'the version of Node.js': process.version,
-  }
-  const changes = git('status', '--porcelain', '-z', '--no-renames', '--untracked-files=all') ?? ''
+  const inputs: Record<string, string> = { 'the commit': git('rev-parse', 'HEAD') ?? randomUUID() }
+  const changes =
+    git('--no-optional-locks', 'status', '--porcelain', '-z', '--no-renames', '--untracked-files=all') ?? ''
   for (const [, file] of changes.matchAll(/.. ([^\0]+)\0/g)) {
+    if (file === DURATIONS_FILE) continue
     const isFile = statSync(ROOT + file, { throwIfNoEntry: false })?.isFile()
     inputs[file!] = isFile ? digestOf(readFileSync(ROOT + file)) : 'no file'
+  }
+  return inputs
+}
+
+export function currentInputs(environment = process.env): Inputs {
+  const inputs: Record<string, string | undefined> = {
+    ...sourceInputs(),
+    'the version of Node.js': process.version,
   }
   const readByTests = new Set(
     filesBelow('test', '.ts').flatMap((file) => readText(file).match(/(?<=process\.env\.)\w+/g) ?? []),

@@ -4,12 +4,13 @@
  */
 import { execFileSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'
+import { isDeepStrictEqual } from 'node:util'
 import { Command, Option } from 'commander'
 import { ROOT } from '../repository.ts'
 import { fullRunJobs, gateJobs, SHARE_COUNT, shareOfCommit, stagesOf } from './ci.ts'
 import { type Duration, recordDurations } from './durations.ts'
 import { type Job, jobsOf, selectionError } from './jobs.ts'
-import { currentInputs, Journal, journalFileOf } from './journal.ts'
+import { currentInputs, Journal, journalFileOf, sourceInputs } from './journal.ts'
 import { runStages } from './runner.ts'
 import { TIERS, type TierName } from './table.ts'
 
@@ -102,12 +103,24 @@ async function run(plan: Plan, selection: readonly string[], options: Options): 
     ? Journal.resume(file, currentInputs())
     : Journal.create(file, currentInputs())
   if (typeof journal === 'string') fail(journal)
+  const sources = sourceInputs()
+  let isEdited = false
+  const wereSourcesEdited = (): boolean => (isEdited ||= !isDeepStrictEqual(sourceInputs(), sources))
   // `npm start` rebuilds if any source has changed, so tests never run a stale bundle.
   execFileSync(process.execPath, ['src/packaging/start.mjs', '--version'], { stdio: 'inherit' })
   const stages = plan.stages(journal.seed)
   console.log(`${title}: ${stages.flat().length} jobs`)
   const isVerbose = (job: Job): boolean => !job.isSetup && (job.isScript || selection.length > 0)
-  const hasPassed = await runStages(stages, { title, journal, cores, isVerbose, print: console.log })
+  const hasPassed = await runStages(stages, {
+    title,
+    journal,
+    cores,
+    isVerbose,
+    wereSourcesEdited,
+    print: console.log,
+  })
+  if (isEdited)
+    console.log('The sources changed during the run. --resume and --record ignore the later passes.')
   if (options.record) record(stages.flat(), journal)
   return hasPassed
 }

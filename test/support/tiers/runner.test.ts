@@ -13,7 +13,7 @@ import { runStages } from './runner.ts'
 
 const INPUTS = { 'the commit': 'a' }
 
-function fixture(context: TestContext) {
+function fixture(context: TestContext, wereSourcesEdited = () => false) {
   const directory = mkdtempSync(join(tmpdir(), 'hypercache-runner-'))
   context.after(() => rmSync(directory, { recursive: true }))
   const file = join(directory, 'journal.json')
@@ -42,6 +42,7 @@ function fixture(context: TestContext) {
       title: 'run',
       journal,
       cores: 1,
+      wereSourcesEdited,
       isVerbose: () => false,
       print: () => {},
     })
@@ -82,6 +83,12 @@ test('a resumed run repeats the installation, and jobs that skipped tests', asyn
   ]
   await run('create', jobs)
   assert.equal((await run('resume', jobs)).ran, 'install b')
+})
+
+test('a resumed run repeats a job that passed after the sources were edited', async (context) => {
+  const { job, run } = fixture(context, () => true)
+  await run('create', [job('a')])
+  assert.equal((await run('resume', [job('a')])).ran, 'a')
 })
 
 test('a resumed long run simulates the same seeds', (context) => {

@@ -12,6 +12,8 @@ export interface RunOptions {
   readonly title: string
   readonly journal: Journal
   readonly cores: number
+  /** True once the sources have been edited. A later pass proves nothing about those that the journal names. */
+  readonly wereSourcesEdited: () => boolean
   /** Also print the output of jobs that pass. */
   readonly isVerbose: (job: Job) => boolean
   readonly print: (text: string) => void
@@ -30,7 +32,7 @@ const formatTotals = ({ tests, failed, skipped }: Totals): string =>
 async function runJob(
   job: Job,
   isStarved: () => boolean,
-  { isVerbose, journal, print }: RunOptions,
+  { isVerbose, journal, print, wereSourcesEdited }: RunOptions,
 ): Promise<Result> {
   if (job.isScript && job.scheduling !== 'background')
     print(`start  ${job.name}: the output goes to ${logFileOf(job)}`)
@@ -38,7 +40,7 @@ async function runJob(
   const report = reportOf(job, output, exitError)
   const hasPassed = report.error === undefined
   // A resumed run repeats a job that skipped tests, because their tool may have been installed since.
-  if (hasPassed && report.skips.length === 0 && !job.isSetup)
+  if (!wereSourcesEdited() && hasPassed && report.skips.length === 0 && !job.isSetup)
     journal.addPass(job.name, { ...duration, tests: report.tests })
   if (isVerbose(job)) print(output.trimEnd())
   else if (!hasPassed) print(output.replace(/^\s*✔ .*\n/gm, '').trimEnd())
