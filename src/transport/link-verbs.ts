@@ -56,7 +56,7 @@ const introduction = tuple<Introduction>(
   isCount, // sender's serial number for this link
   isText(8), // ID of the dialer's key; empty without a secret
   isText(64), // ACL user that the key is limited to; empty if unrestricted
-  isFlag, // whether it is an edge node (a proxy that stores no data)
+  isFlag, // whether it is an edge node
   isFlag, // whether it reads trace contexts
   isFlag, // whether this link replaces one that still works
   isText(80), // compression offer (compression.ts)
