@@ -221,6 +221,6 @@ test('a failover that cannot work is refused with the reason, and has no later e
   assert.match(failOver(mesh, replica, replica), /still receiving writes/)
   assert.equal(failOver(mesh, replica, replica, true), 'OK')
 
-  assert.match(failOver(createClientFixture(() => SHARDED, 2).mesh, 0), /placement sharded/)
+  assert.match(failOver(createClientFixture(() => SHARDED, 2).mesh, 0), /the mesh is sharded/)
   assert.match(failOver(createClientFixture(() => ({}), 1).mesh, 0), /no other owner/)
 })
