@@ -3,9 +3,11 @@
  *
  * Redis and HyperCache are managed by the same code, so that a test cannot treat them differently.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import net from 'node:net'
+import { cpuSecondsOf } from './procfs.ts'
 import { RespSocket } from './resp-socket.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -113,9 +115,7 @@ export class ChildServer {
 
   /** The user and system time that the process has used (Linux counts in hundredths of a second). */
   get cpuSeconds(): number {
-    const stat = readFileSync(`/proc/${this.pid}/stat`, 'latin1')
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-    return (Number(fields[11]) + Number(fields[12])) / 100
+    return cpuSecondsOf(this.pid).own
   }
 
   get residentBytes(): number {

@@ -2,11 +2,10 @@
  * Repository hygiene that no linter covers. Rules for code are in biome.json, knip.jsonc and .dependency-cruiser.cjs.
  */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { existsSync, statSync } from 'node:fs'
 import path from 'node:path'
 import test from 'node:test'
-import { filesBelow, ROOT, readText } from '../support/repository.ts'
+import { filesBelow, git, ROOT, readText } from '../support/repository.ts'
 
 const TOP_LEVEL = [
   '.ci',
@@ -51,7 +50,7 @@ function textFiles(): string[] {
 test('git tracks only the listed files and directories at the top level', {
   skip: !existsSync(path.join(ROOT, '.git')) && 'this copy of the sources is not a git clone',
 }, () => {
-  const tracked = execFileSync('git', ['ls-files', '-z'], { cwd: ROOT, encoding: 'utf8' })
+  const tracked = git('ls-files', '-z')!
   const names = new Set(tracked.match(/(?<=^|\0)[^/\0]+/g))
   assert.deepEqual([...names].sort(), TOP_LEVEL.toSorted())
 })

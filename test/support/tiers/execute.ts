@@ -4,6 +4,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { cpuSecondsOf, killTree } from '../procfs.ts'
 import type { Duration } from './durations.ts'
 import type { Job } from './jobs.ts'
 import { environmentWithTools } from './tools.ts'
@@ -55,12 +56,7 @@ let accountedCpuSeconds = 0
  */
 export function takeChildCpuSeconds(): number | undefined {
   if (process.platform !== 'linux') return undefined
-  const stat = readFileSync('/proc/self/stat', 'latin1')
-  const [cutime, cstime] = stat
-    .slice(stat.lastIndexOf(')') + 2)
-    .split(' ')
-    .slice(13)
-  const seconds = (Number(cutime) + Number(cstime)) / 100 - accountedCpuSeconds
+  const seconds = cpuSecondsOf(process.pid).children - accountedCpuSeconds
   accountedCpuSeconds += seconds
   return seconds
 }
@@ -86,7 +82,7 @@ export async function execute(job: Job, isStarved: () => boolean): Promise<Execu
   let killReason: string | undefined
   const watchdog = startWatchdog(job, isStarved, (reason) => {
     killReason = reason
-    child.kill('SIGKILL')
+    killTree(child.pid!, 'SIGKILL')
   })
   const [code, signal] = await once(child, 'exit').finally(() => clearInterval(watchdog))
   const wallSeconds = (performance.now() - startMs) / 1000

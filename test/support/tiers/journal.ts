@@ -7,6 +7,7 @@
 import { createHash, randomInt, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
+import { parseJson } from '../../../src/disk/json-validation.ts'
 import { filesBelow, git, ROOT, readText } from '../repository.ts'
 import { DURATIONS_FILE, type Duration } from './durations.ts'
 
@@ -83,7 +84,9 @@ export class Journal {
   static resume(file: string, inputs: Inputs): Journal | string {
     if (!existsSync(file))
       return 'Cannot resume: no earlier run had these arguments. Repeat them, or omit --resume.'
-    const state: State = JSON.parse(readFileSync(file, 'utf8'))
+    const state = parseJson(readFileSync(file, 'utf8')) as State | undefined
+    if (!state?.inputs || !state.passes)
+      return `Cannot resume: ${file} is damaged. Omit --resume to start over.`
     const changed = Object.keys({ ...state.inputs, ...inputs }).filter(
       (name) => state.inputs[name] !== inputs[name],
     )

@@ -6,6 +6,7 @@ import { execFileSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { isDeepStrictEqual } from 'node:util'
 import { Command, Option } from 'commander'
+import { childrenOf, killTree } from '../procfs.ts'
 import { ROOT } from '../repository.ts'
 import { fullRunJobs, gateJobs, SHARE_COUNT, shareOfCommit, stagesOf } from './ci.ts'
 import { type Duration, recordDurations } from './durations.ts'
@@ -94,6 +95,16 @@ function record(jobs: readonly Job[], journal: Journal): void {
   )
 }
 
+/** Only a terminal signals the whole process group. Jobs that outlived the runner would disturb a resumed run. */
+function forwardSignals(): void {
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+    process.once(signal, () => {
+      for (const child of childrenOf(process.pid)) killTree(child, signal)
+      console.error('Interrupted. To continue, repeat the command with --resume.')
+      process.kill(process.pid, signal)
+    })
+}
+
 async function run(plan: Plan, selection: readonly string[], options: Options): Promise<boolean> {
   const { title } = plan
   const cores = Number(process.env.CORES || availableParallelism())
@@ -108,6 +119,7 @@ async function run(plan: Plan, selection: readonly string[], options: Options): 
   const wereSourcesEdited = (): boolean => (isEdited ||= !isDeepStrictEqual(sourceInputs(), sources))
   // `npm start` rebuilds if any source has changed, so tests never run a stale bundle.
   execFileSync(process.execPath, ['src/packaging/start.mjs', '--version'], { stdio: 'inherit' })
+  forwardSignals()
   const stages = plan.stages(journal.seed)
   console.log(`${title}: ${stages.flat().length} jobs`)
   const isVerbose = (job: Job): boolean => !job.isSetup && (job.isScript || selection.length > 0)
@@ -132,5 +144,6 @@ const options = command.opts<Options>()
 if (options.thorough) process.env.THOROUGH = '1'
 const plan = mode === 'ci' ? ciPlan(command.args, options) : tierPlan(mode, command.args)
 if (options.list) {
+  console.error(`${plan.title}:`)
   for (const { isSetup, name } of plan.stages(0).flat()) if (!isSetup) console.log(name)
 } else if (!(await run(plan, command.args, options))) process.exitCode = 1

@@ -99,9 +99,13 @@ test('a resumed long run simulates the same seeds', (context) => {
   assert.notDeepEqual(commandOf(seed + 1), commandOf(seed))
 })
 
-test('resuming is refused without an earlier run, and after a change of the inputs', (context) => {
+test('resuming is refused without an intact journal, and after a change of the inputs', (context) => {
   const { file } = fixture(context)
   assert.match(String(Journal.resume(file, INPUTS)), /no earlier run/)
+  for (const content of ['', '{}']) {
+    writeFileSync(file, content)
+    assert.match(String(Journal.resume(file, INPUTS)), /is damaged/)
+  }
   Journal.create(file, { ...INPUTS, 'src/main.ts': 'edited' })
   assert.match(String(Journal.resume(file, { 'the commit': 'b' })), /the commit, src\/main\.ts changed/)
 })

@@ -2,13 +2,13 @@
  * Checks that a command starts a working mesh, including the parts that are loaded on first use.
  */
 import assert from 'node:assert/strict'
+import { HTTP_OFFSET } from '../../../src/config/ports.ts'
 import { freePorts } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { show } from '../../support/reply.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
 import { Launched } from '../process/launched.ts'
 
-const HTTP_PORT_OFFSET = 2000
 /** Includes the time to compile the sources. */
 const START_DEADLINE_MS = 120_000
 
@@ -38,7 +38,7 @@ export async function smokeTest(
       await call(port + 2, 'EVAL', "return redis.call('GET', KEYS[1])", '1', 'greeting'),
       '"hello"',
     )
-    const metrics = await fetch(`http://127.0.0.1:${port + HTTP_PORT_OFFSET}/metrics`)
+    const metrics = await fetch(`http://127.0.0.1:${port + HTTP_OFFSET}/metrics`)
     assert.equal(metrics.status, 200, await metrics.text())
   } finally {
     mesh.signal('SIGTERM')
