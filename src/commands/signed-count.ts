@@ -9,8 +9,7 @@ import type { Call } from './call.ts'
 export function readSignedCount(call: Call, i: number): number {
   const count = call.integer(i)
   if (count !== count) call.reply.error(NOT_AN_INTEGER)
-  // A log written by 0.1.0 may contain an LREM with this count.
-  else if (count === -(2 ** 63) && call.bigInteger(i) === INT64_MIN && !call.isReplay) {
+  else if (count === -(2 ** 63) && call.bigInteger(i) === INT64_MIN) {
     call.reply.error(`${OUT_OF_RANGE}, value must between -9223372036854775807 and 9223372036854775807`)
     return Number.NaN
   }

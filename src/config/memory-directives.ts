@@ -71,7 +71,7 @@ export const memoryDirectives = [
     type: 'int',
     default: '5',
     min: 1,
-    max: INT_MAX,
+    max: 64,
     isMutable: true,
     doc: 'How many keys are sampled per eviction. Higher values are more accurate and use more CPU; 10 comes close to true LRU.',
   },

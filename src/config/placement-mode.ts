@@ -5,7 +5,7 @@ export const PLACEMENT_MODES = ['auto', 'single-primary', 'sharded'] as const
 
 export type PlacementMode = (typeof PLACEMENT_MODES)[number]
 
-/** The names that 0.2.0 used, also in its data directories. */
+/** The names that 0.2.0 used. */
 export const PLACEMENT_ALIASES = { together: 'single-primary', spread: 'sharded' } as const
 
 /** Every accepted spelling. */

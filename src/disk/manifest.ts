@@ -9,13 +9,10 @@
  */
 import { hashBytes } from '../store/xxhash.ts'
 import { type DataDirectory, DiskFailure, unlessOutOfDescriptors } from './data-directory.ts'
-import { parseJson } from './json-validation.ts'
 import type { Roster } from './roster.ts'
 
 /** Format version of all files in the directory, including the encoding of effects and full entries. */
 const FORMAT = 3
-/** The format of 0.1.0. Startup saves the manifest before appending any record, which upgrades the directory. */
-const FORMAT_MIN = 1
 export const MANIFEST_NAMES = ['manifest.1', 'manifest.2'] as const
 /** File name prefix of quarantined files. */
 export const DAMAGED_PREFIX = 'damaged.'
@@ -93,9 +90,9 @@ function readCopy(directory: DataDirectory, name: string): Manifest | undefined 
   const [, format, hash, json] = /^hypercache (\d{1,9}) (\d+)\n([^\n]*)\n/.exec(bytes.toString()) ?? []
   if (!isRead || json === undefined) return undefined
   if (hashBytes(Buffer.from(json), Number(format)) !== Number(hash)) return undefined
-  if (Number(format) >= FORMAT_MIN && Number(format) <= FORMAT) return parseJson(json) as Manifest
+  if (Number(format) === FORMAT) return JSON.parse(json) as Manifest
   throw new DiskFailure(
-    `the files in ${directory.path} have format ${format}, and this version reads formats ${FORMAT_MIN} to ${FORMAT}: start the version that wrote them`,
+    `the files in ${directory.path} have format ${format}, and this version reads only format ${FORMAT}: start the version that wrote them and run 'hypercache export', then start this version with an empty directory and run 'hypercache import'`,
   )
 }
 

@@ -38,10 +38,8 @@ export function configurationOf(
     sets.set(indexes.join(), indexes)
     if (sets.size > OWNER_SETS_MAX) break
   }
-  // The hash is persisted, so its input keeps the field names of disk format 2.
-  const hashedOwners = owners.map(({ generation, id }) => ({ id, birth: generation }))
   return {
-    hash: fingerprintOf(Buffer.from(JSON.stringify([fingerprint, hashedOwners]))),
+    hash: fingerprintOf(Buffer.from(JSON.stringify([fingerprint, owners]))),
     owners,
     copies,
     ownerSets: sets.size > OWNER_SETS_MAX ? null : [...sets.values()],

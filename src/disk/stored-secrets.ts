@@ -4,8 +4,7 @@
  *
  * A hash would not do, because signed HTTP requests need the token itself. So a secret is encrypted with a key that is
  * derived from the mesh-secret, or without one from the password with which the node was started. A node that has
- * neither stores only the fact that there was a value. Files of 0.1.0 have plain secrets: they load, and a snapshot
- * then replaces them.
+ * neither stores only the fact that there was a value.
  */
 import { findDirective } from '../config/directives.ts'
 import type { Log } from '../log/log.ts'
@@ -18,7 +17,7 @@ export interface StoredSecretsPorts {
   readonly keys: MeshKeys
   readonly log: Log
   secret32(): number
-  /** Called when the files contain a secret in plain text, or encrypted with a key that is being retired. */
+  /** Called when the files contain a secret that is encrypted with a key that is being retired. */
   requestSnapshot(): void
 }
 
@@ -56,13 +55,11 @@ export class StoredSecrets implements CatalogCodec {
   onRead(entry: CatalogEntry): void {
     if (!isSecret(entry) || entry.source === SEALED) return
     this.#hasSecrets = true
-    const isCurrent =
-      entry.source.startsWith(SEALED) && unseal(entry.source, this.#keys.slice(0, 1)) !== undefined
-    if (!isCurrent) this.#ports.requestSnapshot()
+    if (unseal(entry.source, this.#keys.slice(0, 1)) === undefined) this.#ports.requestSnapshot()
   }
 
   decode(entry: CatalogEntry): CatalogEntry | undefined {
-    if (!isSecret(entry) || !entry.source.startsWith(SEALED)) return entry
+    if (!isSecret(entry)) return entry
     const source = unseal(entry.source, this.#keys)
     if (source !== undefined) return { ...entry, source }
     this.#ports.log.warning(

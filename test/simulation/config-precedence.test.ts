@@ -6,7 +6,6 @@ import test from 'node:test'
 import { FORMER_RECORDS_MAX } from '../../src/catalogs/directives.ts'
 import { type Directive, isReplicatedDirective } from '../../src/config/directive.ts'
 import { directives as ROWS } from '../../src/config/directives.ts'
-import { StoredSecrets } from '../../src/disk/stored-secrets.ts'
 import { meshKeyOf } from '../../src/transport/mesh-keys.ts'
 import { connect, type Directives } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
@@ -156,24 +155,6 @@ test('a mesh without an encryption key does not store a secret, and reports that
   assert.deepEqual(scenario.mesh.up[0]!.node.state.config.get(['http-token']), ['http-token', ''])
   assert.equal(valuesOf(scenario, 'timeout'), '50 50 50')
   assert.match(scenario.lines.join(), /a secret set by CONFIG SET cannot be restored/)
-})
-
-test('plaintext secrets in 0.1.0 files load, and a snapshot removes them', (t) => {
-  const scenario = new DiskFixture({ directives: { ...MESH_SECRET, requirepass: 'configured' } })
-  // As 0.1.0 wrote it: the value in plain text, and no records.
-  const encode = t.mock.method(StoredSecrets.prototype, 'encode', (entry: unknown) => entry)
-  for (const { mesh } of scenario.mesh.up)
-    mesh.directives.catalog.merge({ name: 'requirepass', source: 'top-secret', version: 5 })
-  scenario.runFor(1000)
-  scenario.losePower()
-  encode.mock.restore()
-  assert.equal(isOnAnyDisk(scenario, 'top-secret'), true)
-  scenario.restart()
-  scenario.runFor(2000)
-  assert.equal(isOnAnyDisk(scenario, 'top-secret'), false)
-  scenario.restart()
-  assert.equal(scenario.at(0).call('AUTH top-secret'), '+OK')
-  assert.match(String(warningsOf(scenario.mesh, 0)), /CONFIG SET overrides the requirepass/)
 })
 
 test('the records of nodes that are no longer members are limited', () => {

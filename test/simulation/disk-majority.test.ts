@@ -195,16 +195,16 @@ test('no write is acknowledged without a sync until the log records the switch t
   assert.equal(client.take(), '+OK')
 })
 
-test('directories without an owner history, as 0.1.0 wrote them, need every node', () => {
-  let isOldRelease = true
+test('directories without an owner history need every node', () => {
+  let omitsHistory = true
   const scenario = new DiskFixture({
     onNode({ mesh }) {
       const { sections } = mesh.disk!.disk
-      if (isOldRelease) sections.splice(sections.indexOf(mesh.diskMajority.history), 1)
+      if (omitsHistory) sections.splice(sections.indexOf(mesh.diskMajority.history), 1)
     },
   })
   crashWhileLagging(scenario, 0, [0, 1, 2])
-  isOldRelease = false
+  omitsHistory = false
   scenario.start([0, 1])
   assertWaits(scenario)
 })

@@ -6,7 +6,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DiskFailure } from '../../src/disk/data-directory.ts'
-import { parseJson } from '../../src/disk/json-validation.ts'
 import { MANIFEST_NAMES } from '../../src/disk/manifest.ts'
 import { hashBytes } from '../../src/store/xxhash.ts'
 import { withFlippedBit } from '../support/simulated-disk.ts'
@@ -424,55 +423,19 @@ test('expiries beyond their limit are not logged', () => {
   assert.match(scenario.call('DBSIZE')[0]!, /^\D*1$/)
 })
 
-test('startup upgrades a format 1 directory, so that 0.1.0 refuses it instead of misreading it', () => {
-  const scenario = new DiskFixture({ size: 1 })
-  const disk = scenario.mesh.disks[0]!
-  scenario.call('SET a 1')
-  scenario.runFor(1000)
-  scenario.losePower()
-  for (const name of MANIFEST_NAMES) {
-    const json = String(disk.image.get(name)).split('\n')[1]!
-    const manifest = `hypercache 1 ${hashBytes(Buffer.from(json), 1)}\n${json}\n`
-    disk.image = new Map(disk.image).set(name, Buffer.from(manifest))
-  }
-  scenario.start()
-  runUntilStable(scenario.mesh)
-  assert.deepEqual(scenario.call('GET a'), ['"1"'])
-  for (const name of MANIFEST_NAMES) assert.match(String(disk.image.get(name)), /^hypercache 3 /)
-})
-
-for (const [placement, storedName] of [
-  ['single-primary', 'together'],
-  ['sharded', 'spread'],
-] as const)
-  test(`a format 2 directory with placement ${storedName} loads as ${placement}`, () => {
-    const directives: Record<string, string> = { placement }
-    const scenario = new DiskFixture({ directives })
+for (const format of [1, 2, 99])
+  test(`a directory of format ${format} is refused and left intact`, () => {
+    const scenario = new DiskFixture()
+    const disk = scenario.mesh.disks[0]!
     scenario.call('SET a 1')
-    scenario.runFor(2000)
+    scenario.runFor(1000)
     scenario.losePower()
-    for (const disk of scenario.mesh.disks)
-      for (const name of MANIFEST_NAMES) {
-        const json = String(disk.image.get(name))
-          .split('\n')[1]!
-          .replace(/"roll":.*/, (roster) => roster.replaceAll('"generation"', '"birth"'))
-          .replaceAll(`"${placement}"`, `"${storedName}"`)
-        assert.match(json, new RegExp(`"birth".*"${storedName}"`))
-        const manifest = `hypercache 2 ${hashBytes(Buffer.from(json), 2)}\n${json}\n`
-        disk.image = new Map(disk.image).set(name, Buffer.from(manifest))
-      }
-    directives.placement = 'auto'
-    scenario.start()
-    runUntilStable(scenario.mesh)
-    assert.deepEqual(scenario.call('GET a'), ['"1"'])
-    const { mode, phase } = scenario.mesh.up[0]!.mesh.placementController.status
-    assert.deepEqual([mode, phase], [placement, placement])
+    for (const name of MANIFEST_NAMES) {
+      const json = String(disk.image.get(name)).split('\n')[1]!
+      const manifest = `hypercache ${format} ${hashBytes(Buffer.from(json), format)}\n${json}\n`
+      disk.image = new Map(disk.image).set(name, Buffer.from(manifest))
+    }
+    const before = disk.image
+    assert.throws(() => scenario.start([0]), new RegExp(`have format ${format}, .*hypercache export`))
+    assert.deepEqual(disk.image, before)
   })
-
-test('format 2 field names are translated at any depth, and values are left alone', () => {
-  assert.deepEqual(parseJson('{"births":[1],"checkpoint":null,"entries":[{"birth":2,"id":"birth"}]}'), {
-    generations: [1],
-    checkpoint: null,
-    entries: [{ generation: 2, id: 'birth' }],
-  })
-})

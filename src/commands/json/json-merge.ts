@@ -52,15 +52,6 @@ export function mergeAll(
   }
 }
 
-/** Takes matches in document order. */
-export function outermostOf(matches: readonly Match[]): Match[] {
-  const outermost: Match[] = []
-  for (const match of matches) {
-    if (match.start >= (outermost.at(-1)?.end ?? 0)) outermost.push(match)
-  }
-  return outermost
-}
-
 /** A location is a member name or an array index. */
 function childrenByLocation(document: JsonDocument, parent: Match): Map<string | number, Match> {
   const isArray = document.typeOf(parent) === 'array'

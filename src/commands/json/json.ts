@@ -18,7 +18,7 @@ import { abortReply, replyBytesMax } from '../reply-limit.ts'
 import { JsonDocument, type Match, unquoted } from './json-document.ts'
 import { joinWithCommas, jsonEditCommands, NULL, PATH, WRITE_DENYOOM } from './json-edits.ts'
 import { type Expansion, expand, numberOf, parseFormat } from './json-format.ts'
-import { applyMergePatch, mergeAll, outermostOf } from './json-merge.ts'
+import { applyMergePatch, mergeAll } from './json-merge.ts'
 import { JsonError, type JsonPath } from './json-path.ts'
 import { type JsonRequest, jsonCommand, noSuchPath, type Result } from './json-request.ts'
 
@@ -116,23 +116,20 @@ function merge(request: JsonRequest): Result {
       isRemoval && document
         ? undefined
         : withValue(document, path, { ...json, bytes: applyMergePatch(patch, patch.root) })
-    if (text !== undefined) storeMerged(request, text, false)
+    if (text !== undefined) storeMerged(request, text)
     return text === undefined && !isRemoval ? null : 'OK'
   }
   const ordered = matches.toSorted((a, b) => a.start - b.start)
-  const outermost = outermostOf(ordered)
-  const hasNestedMatches = outermost.length < matches.length
   if (isRemoval) for (const match of matches) document.remove(match)
-  else mergeAll(document, request.call.isReplay ? outermost : ordered, json, request.work)
-  storeMerged(request, document.result(), hasNestedMatches)
+  else mergeAll(document, ordered, json, request.work)
+  storeMerged(request, document.result())
   return 'OK'
 }
 
-/** A replay skips nested matches, as the logs of version 0.1.0 require. Such a merge is therefore replicated by value. */
-function storeMerged(request: JsonRequest, text: Buffer, hasNestedMatches: boolean): void {
+function storeMerged(request: JsonRequest, text: Buffer): void {
   const { args, database, effects } = request.call
   const ref = request.store(text)
-  if (hasNestedMatches || request.work.isExpensiveFor(text.length)) effects.put(ref)
+  if (request.work.isExpensiveFor(text.length)) effects.put(ref)
   else if (effects.isOn) effects.run(database, 'JSON.MERGE', args, 1, args.copy(2), args.copy(3))
 }
 

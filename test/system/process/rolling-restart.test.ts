@@ -3,7 +3,7 @@
  * counts its acknowledged increments, and the counter must match.
  */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,7 +12,6 @@ import { promisify } from 'node:util'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { HTTP_OFFSET } from '../../../src/config/ports.ts'
-import { isDataFile } from '../../../src/disk/manifest.ts'
 import { PROTOCOL } from '../../../src/transport/verbs.ts'
 import { eventually } from '../../support/eventually.ts'
 import { compileCommit, lastRelease, peerProtocolOf, releaseCommit } from '../../support/last-release.ts'
@@ -79,8 +78,6 @@ test(
   () => withMesh(3, [], (mesh) => underLoad(mesh, () => restartAll(mesh))),
 )
 
-const TOKEN = 'a-token-that-no-file-may-show'
-
 /** A write and a read command for each kind of state that a node persists. */
 const KEPT: readonly (readonly [write: string, read: string])[] = [
   ['SET|string|v|EX|100000', 'PEXPIRETIME|string'],
@@ -93,7 +90,7 @@ const KEPT: readonly (readonly [write: string, read: string])[] = [
   ['JSON.SET|json|$|{"a":[1]}', 'JSON.GET|json'],
   ['ACL|SETUSER|reader|on|>password|~*|+get', 'ACL|LIST'],
   ['CONFIG|SET|slowlog-max-len|77', 'CONFIG|GET|slowlog-max-len'],
-  [`CONFIG|SET|http-read-token|${TOKEN}`, 'CONFIG|GET|http-read-token'],
+  ['CONFIG|SET|http-read-token|a-token-that-is-stored-encrypted', 'CONFIG|GET|http-read-token'],
   ['FUNCTION|LOAD|#!lua name=l\nredis.register_function("f", function() return 7 end)', 'FCALL|f|0'],
 ]
 
@@ -105,34 +102,31 @@ async function sendKept(mesh: MeshProcesses, column: 0 | 1, rows = KEPT): Promis
   )
 }
 
-function hasPlainToken(dir: string): boolean {
+function filesIn(dir: string): Map<string, Buffer> {
   const directory = join(dir, 'appendonlydir')
-  const names = readdirSync(directory).filter(isDataFile)
-  try {
-    return names.some((name) => readFileSync(join(directory, name)).includes(TOKEN))
-  } catch (error) {
-    // A snapshot has just removed one of the files.
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true
-    throw error
-  }
+  const entries = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile())
+  return new Map(entries.map(({ name }) => [name, readFileSync(join(directory, name))]))
 }
 
-async function stopAllAndStart(mesh: MeshProcesses): Promise<void> {
-  const { members } = mesh
-  assert.deepEqual(await Promise.all(members.map(({ server }) => server.stop())), [0, 0, 0])
-  const seeds = members.map(({ bus }) => bus)
-  await Promise.all(members.map((member) => member.start(seeds)))
-  await mesh.formed(members.length)
+function assertOldDirectoryIsRefused(dir: string, port: number): void {
+  const before = filesIn(dir)
+  const argv = [...nodeCommand(), 'start', `--port=${port}`, '--appendonly=yes', `--dir=${dir}`]
+  const { status, stderr, stdout } = spawnSync(process.execPath, argv, {
+    encoding: 'utf8',
+    timeout: REJOIN_MS,
+  })
+  assert.match(stdout + stderr, /have format 2, .*hypercache export/)
+  assert.equal(status, 1)
+  assert.deepEqual(filesIn(dir), before)
 }
 
-/** Starts one more node, which runs the first release. Both sides must log why it cannot join. */
+/** Starts one more node, which runs an old release. Both sides must log why it cannot join. */
 async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProtocol: number): Promise<void> {
   const peer = await mesh.add(['--dir', dir])
   const logs = (): string => mesh.members.map(({ server }) => server.output).join('\n')
   const reason = `speaks version ${oldProtocol} of the peer protocol, this node version ${PROTOCOL}`
   await eventually(logs, () => logs().includes(`${reason}. Upgrade that node.`))
-  // This is the wording of the old release.
-  await eventually(logs, () => /speaks (another )?version.* of the protocol/.test(peer.server.output))
+  await eventually(logs, () => /speaks version \d+ of the peer protocol/.test(peer.server.output))
   await peer.kill()
   await mesh.formed(3)
 }
@@ -148,8 +142,6 @@ function startPersistent(paths: readonly string[], program: () => string[]): Pro
   return MeshProcesses.start(paths.length, flags, disks, {}, () => place)
 }
 
-/** The current build still converts the data directories of this release, after a full stop. */
-const FIRST_RELEASE = '0.1.0'
 /** Only export and import are promised from this release. Later ones promise a rolling upgrade. */
 const MIGRATED_RELEASE = '0.2.0'
 
@@ -170,33 +162,20 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
   await untilReply(mesh.at(0), ['SET', 'logged', 'after the snapshot'], ({ value }) => value === 'OK')
 
   startsOldProgram = false
-  const isRolling = release !== FIRST_RELEASE
-  if (isRolling) await underLoad(mesh, () => restartAll(mesh))
-  else await stopAllAndStart(mesh)
-  // Like Redis 7.0, version 0.1.0 omits this default flag from ACL LIST.
-  const comparable = (replies: unknown[]): string =>
-    JSON.stringify(replies).replaceAll(' sanitize-payload', '')
-  assert.equal(comparable(await sendKept(mesh, 1)), comparable(kept))
+  await underLoad(mesh, () => restartAll(mesh))
+  assert.deepEqual(await sendKept(mesh, 1), kept)
   await untilReply(mesh.at(0), ['GET', 'logged'], ({ value }) => value === 'after the snapshot')
   // A node that cannot read its files refills from the others, which would hide a change of the format.
   for (const { server } of mesh.members) assert.match(server.output, /data loaded from disk.*"keys":[1-9]/)
   for (const path of paths) assert.doesNotMatch(readdirSync(join(path, 'appendonlydir')).join(), /damaged/)
-  await eventually('no file has the token in plain text', () => !paths.some(hasPlainToken))
-  if (isRolling) return
-
-  await underLoad(mesh, () => restartAll(mesh))
-  startsOldProgram = true
-  await assertOldPeerIsRefused(mesh, join(directory, '4'), oldProtocol)
-  assert.equal(comparable(await sendKept(mesh, 1)), comparable(kept))
 }
 
-for (const release of new Set([FIRST_RELEASE, lastRelease()]))
-  if (release !== MIGRATED_RELEASE)
-    test(`a persistent mesh is upgraded from ${release}`, { timeout: 400_000 }, (context) =>
-      upgradeFrom(release, context),
-    )
+if (lastRelease() !== MIGRATED_RELEASE)
+  test(`a persistent mesh is upgraded from ${lastRelease()}`, { timeout: 400_000 }, (context) =>
+    upgradeFrom(lastRelease(), context),
+  )
 
-test(`an export of ${MIGRATED_RELEASE} is imported, and survives a rolling restart`, {
+test(`an export of ${MIGRATED_RELEASE} survives an import and a rolling restart, and its files and nodes are refused`, {
   timeout: 400_000,
 }, async (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'hypercache-migration-'))
@@ -205,9 +184,12 @@ test(`an export of ${MIGRATED_RELEASE} is imported, and survives a rolling resta
     await Promise.all(meshes.map((mesh) => mesh.kill()))
     rmSync(directory, { recursive: true })
   })
-  const start = async (name: string, program: string[]): Promise<MeshProcesses> => {
+  const commit = releaseCommit(MIGRATED_RELEASE)
+  const oldProgram = [compileCommit(commit, join(directory, 'release'))]
+  let nextProgram = oldProgram
+  const start = async (name: string): Promise<MeshProcesses> => {
     const paths = [1, 2, 3].map((node) => join(directory, `${name}-${node}`))
-    const mesh = await startPersistent(paths, () => program)
+    const mesh = await startPersistent(paths, () => nextProgram)
     meshes.push(mesh)
     return mesh
   }
@@ -215,14 +197,15 @@ test(`an export of ${MIGRATED_RELEASE} is imported, and survives a rolling resta
   const transfer = (program: string[], command: string, mesh: MeshProcesses) =>
     promisify(execFile)(process.execPath, [...program, command, file, `--port=${mesh.at(0).port}`])
 
-  const oldProgram = [compileCommit(releaseCommit(MIGRATED_RELEASE), join(directory, 'release'))]
-  const oldMesh = await start('old', oldProgram)
+  const oldMesh = await start('old')
   await sendKept(oldMesh, 0)
   const kept = await sendKept(oldMesh, 1)
   await transfer(oldProgram, 'export', oldMesh)
   await oldMesh.kill()
+  assertOldDirectoryIsRefused(join(directory, 'old-1'), oldMesh.at(0).port)
 
-  const mesh = await start('new', nodeCommand())
+  nextProgram = nodeCommand()
+  const mesh = await start('new')
   // An export has no users or settings, so the guide tells the operator to apply them again.
   await sendKept(
     mesh,
@@ -232,6 +215,8 @@ test(`an export of ${MIGRATED_RELEASE} is imported, and survives a rolling resta
   await transfer(nodeCommand(), 'import', mesh)
   assert.deepEqual(await sendKept(mesh, 1), kept)
   await underLoad(mesh, () => restartAll(mesh))
+  nextProgram = oldProgram
+  await assertOldPeerIsRefused(mesh, join(directory, 'old-4'), peerProtocolOf(commit))
   assert.deepEqual(await sendKept(mesh, 1), kept)
 })
 

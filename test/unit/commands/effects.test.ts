@@ -386,7 +386,7 @@ test('an owner without the source key, or with another version of it, requests t
   }
 })
 
-test('a JSON.MERGE with nested matches replays as the version that logged it has run it', () => {
+test('a JSON.MERGE with nested matches changes all of them on the replica', () => {
   const pair = new EffectPair(1)
   const onReplica = (): string => {
     pair.replay(pair.takeEffects())
@@ -394,12 +394,6 @@ test('a JSON.MERGE with nested matches replays as the version that logged it has
   }
   pair.run('JSON.SET', 'j', '$', '{"a":{"a":{}}}')
   pair.replay(pair.takeEffects())
-  // Version 0.1.0 logged the command, and changed only the outer match.
-  pair.run('JSON.MERGE', 'j', '$[*]', '{"x":1}')
-  const logged = pair.takeEffects()
-  logged.write('$..*', logged.indexOf('$[*]'))
-  pair.replay(logged)
-  assert.equal(onReplica(), '{"a":{"a":{},"x":1}}')
   pair.run('JSON.MERGE', 'j', '$..a', '{"y":2}')
-  assert.equal(onReplica(), '{"a":{"a":{"y":2},"x":1,"y":2}}')
+  assert.equal(onReplica(), '{"a":{"a":{"y":2},"y":2}}')
 })

@@ -38,7 +38,6 @@ const OUR_CHANGES: Readonly<Record<string, string>> = {
   'repl-backlog-size': 'accepted without effect; the oracle rounds up to what it allocates',
   'locale-collate': 'accepted without effect; the oracle knows only the locales of its machine',
   'cluster-announce-human-nodename': 'accepted without effect, so any name will do',
-  'maxmemory-samples': 'not limited to 64, because data directories of 0.1.0 may hold a higher value',
   'maxmemory-clients': 'the oracle takes 2^63 bytes for a percentage',
 }
 
