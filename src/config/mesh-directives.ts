@@ -210,7 +210,8 @@ export const meshDirectives = [
     doc: 'How keys are assigned to nodes. With `single-primary`, one node is the primary of all keys, so transactions and scripts may use any keys. With `sharded`, slots are divided among the nodes, and the keys of a transaction or script must hash to one slot. With `auto`, the mesh starts in single-primary mode and shards once it has more data nodes than `replication-factor`, unless clients have sent requests that need atomic access to several slots. It switches back if you scale down to `replication-factor` nodes or fewer. This directive applies only at bootstrap. To change a running mesh, use `hypercache placement`. The former values `together` and `spread` are accepted as aliases.',
   },
   {
-    name: 'spread-after',
+    name: 'shard-after',
+    aliases: ['spread-after'],
     type: 'int',
     default: '60',
     min: 1,

@@ -86,7 +86,7 @@ export class MemberMessages {
   /** An operator has taken this node out of its mesh. It may join another one, so it starts over like a new node. */
   onDetached(cause: keyof typeof messages.SELF_DETACHED): void {
     const level = cause === 'reset' ? 'notice' : 'warning'
-    this.#operatorLog.report(level, 'detached-here', messages.SELF_DETACHED[cause])
+    this.#operatorLog.report(level, 'self-detached', messages.SELF_DETACHED[cause])
     this.#entries.clear()
     this.#isMember = undefined
     this.#contactMs = 0
@@ -115,7 +115,7 @@ export class MemberMessages {
       this.#isMember = false
       this.#excludedSinceMs = this.#lostShare > 0 ? this.#quorumLostAtMs : nowMs
       // Redundant if all keys were already reported as unavailable.
-      if (this.#lostShare < 1) this.#operatorLog.report('warning', 'removed-here', messages.selfRemoved())
+      if (this.#lostShare < 1) this.#operatorLog.report('warning', 'self-removed', messages.selfRemoved())
       this.#contactMs = 0
       this.#quorumChangedMs = Number.POSITIVE_INFINITY
       for (const entry of this.#entries.values()) entry.next = undefined
@@ -139,9 +139,14 @@ export class MemberMessages {
       // gracefully.
       for (const entry of this.#entries.values()) if (entry.state === 'away') entry.removedBy ||= 'the mesh'
       const awayMs = nowMs - this.#excludedSinceMs
-      this.#operatorLog.report('warning', 'back-here', messages.selfRejoined(names, awayMs, caughtUp), fields)
+      this.#operatorLog.report(
+        'warning',
+        'self-rejoined',
+        messages.selfRejoined(names, awayMs, caughtUp),
+        fields,
+      )
     } else if (readyNodes.length > 0) {
-      this.#operatorLog.report('notice', 'joined-here', messages.selfJoined(names, caughtUp), fields)
+      this.#operatorLog.report('notice', 'self-joined', messages.selfJoined(names, caughtUp), fields)
     }
     this.#isMember = true
     this.#lostShare = 0

@@ -184,7 +184,7 @@ export class MeshEventLog implements OperatorLog {
       this.report('notice', 'mesh-left', message, fields)
     }
     if (this.#deps.membership.identity.stage !== 'joining')
-      this.report('notice', 'mesh-founded', messages.bootstrapped(fields.mesh), fields)
+      this.report('notice', 'mesh-bootstrapped', messages.bootstrapped(fields.mesh), fields)
   }
 
   /** Detects forced removals that skip the `down` status: a forgotten member, or an exiting member that died. */

@@ -47,7 +47,7 @@ export const metrics = {
     label: 'result',
     help: 'Read repair: keys compared with all owners after a read, and older values replaced at an owner.',
   },
-  bus_connections_displaced_total: {
+  bus_connections_evicted_total: {
     help: 'Connections to the bus port that sent nothing and were closed to make room for others.',
   },
   batches_sent_total: { help: 'Batches of writes sent to other owners.' },

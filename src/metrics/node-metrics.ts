@@ -253,7 +253,7 @@ export const nodeMetrics: readonly Metric[] = [
     labelNames: ['result'],
     help: 'Idle HTTP connections closed to admit new ones, or refused at the connection limit.',
     read: ({ node }) =>
-      labeledSamples('result', Object.entries(node.httpAdmissionStats ?? { displaced: 0, refused: 0 })),
+      labeledSamples('result', Object.entries(node.httpAdmissionStats ?? { evicted: 0, refused: 0 })),
   },
   {
     name: 'http_responses_total',

@@ -162,7 +162,7 @@ export interface NodeState {
   /** Counters of the listener's connections. */
   readonly connectionStats: ConnectionStats
   /** HTTP connection limit counters: idle connections evicted, and new ones refused. Null if the port is closed. */
-  httpAdmissionStats: { readonly displaced: number; readonly refused: number } | null
+  httpAdmissionStats: { readonly evicted: number; readonly refused: number } | null
   /** The number of HTTP responses by status. */
   httpResponses: ReadonlyMap<number, number>
   readonly expiry: ExpiryCycle

@@ -12,7 +12,7 @@ export interface ConnectionLimiterLimits {
 
 export class ConnectionLimiter<Connection> {
   /** Idle connections evicted, and new connections refused because none was idle. */
-  readonly counters = { displaced: 0, refused: 0 }
+  readonly counters = { evicted: 0, refused: 0 }
   readonly limits: ConnectionLimiterLimits
   readonly #isIdle: (connection: Connection) => boolean
   readonly #close: (connection: Connection) => void
@@ -46,7 +46,7 @@ export class ConnectionLimiter<Connection> {
       this.counters.refused++
       return false
     }
-    this.counters.displaced++
+    this.counters.evicted++
     this.remove(idle)
     this.#close(idle)
     return true

@@ -39,7 +39,7 @@ function startTwoEmpty(later: Directives): DiskFixture {
 }
 
 function forgetAwaited(mesh: DataMesh, number: number): void {
-  for (const { id } of status(mesh, number).awaited)
+  for (const { id } of status(mesh, number).missingNodes)
     mesh.nodes[number]!.mesh.management.forgetEverywhere(id, () => {})
 }
 

@@ -124,8 +124,8 @@ for (const [placement, rank] of [
     assert.ok(healthy.includes(masterNamedBy(mesh, cutOff)!))
     const link = new RegExp(`${cutOff.name} has no link to n${primary},`)
     for (const number of [bystander, numbers[rank]]) {
-      const { awaited, state, summary } = status(mesh, number)
-      assert.deepEqual([state, awaited], [number === bystander ? 'degraded' : 'down', []])
+      const { missingNodes, state, summary } = status(mesh, number)
+      assert.deepEqual([state, missingNodes], [number === bystander ? 'degraded' : 'down', []])
       assert.match(summary, link)
     }
     assert.match(warningsOf(mesh, bystander, 'keys').join(), link)

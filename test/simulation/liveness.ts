@@ -24,7 +24,7 @@ const SERVE_WITHIN_MS = 45_000
 const GRAPH_SERVE_WITHIN_MS = 5000
 const CLIENT_OPTIONS = { thinkMsMax: 1500, unknownWritesMax: 4 }
 /** The defaults would only lengthen each run. The scrub starts after healing, so that nodes can become idle. */
-const DIRECTIVES = { 'busy-timeout': '8', 'spread-after': '10', 'scrub-interval': '0' }
+const DIRECTIVES = { 'busy-timeout': '8', 'shard-after': '10', 'scrub-interval': '0' }
 
 interface Graph {
   readonly size: number

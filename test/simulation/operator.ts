@@ -188,7 +188,7 @@ export class Operator {
     }
   }
 
-  #onRed(queried: DataNode, { awaited, meshId, otherMesh }: Overview): void {
+  #onRed(queried: DataNode, { missingNodes, meshId, otherMesh }: Overview): void {
     const { nowMs } = this.#world
     this.#redSinceMs ??= nowMs
     if (
@@ -205,7 +205,7 @@ export class Operator {
       management.requestAll(queried.node.state.mesh.nodes(), 'dissolve', { meshId: younger }, () => {})
       return
     }
-    for (const { id, name } of awaited) {
+    for (const { id, name } of missingNodes) {
       if (this.#mesh.up.some(({ mesh }) => mesh.settings.id === id)) continue
       this.#logEvent(`forget ${name} at ${queried.name}`)
       management.forgetEverywhere(id, () => {})

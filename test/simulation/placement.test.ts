@@ -105,7 +105,7 @@ test('a cache scales from three nodes to five and back without an operator comma
 })
 
 test('a five-node mesh stays single-primary until its first write is old enough, and a replacement is not an additional node', () => {
-  const five = meshOf(5, { 'spread-after': '10' })
+  const five = meshOf(5, { 'shard-after': '10' })
   five.world.runFor(30_000)
   assert.match(status(five, 0).summary, /some time after its first write/)
   send(five, 4, 'SET k v')
@@ -114,7 +114,7 @@ test('a five-node mesh stays single-primary until its first write is old enough,
   five.world.runFor(4000)
   assert.equal(placementAt(five, 0).phase, 'sharded')
 
-  const three = meshOf(3, { 'spread-after': '10' })
+  const three = meshOf(3, { 'shard-after': '10' })
   send(three, 0, 'SET k v')
   three.crash(2, true)
   three.addNode()
@@ -175,7 +175,7 @@ for (const size of [1, 3]) {
 }
 
 test('a transaction keeps the mesh in single-primary mode for 35 days, even across a rolling restart', () => {
-  const mesh = meshOf(3, { 'spread-after': '5' })
+  const mesh = meshOf(3, { 'shard-after': '5' })
   say(mesh, 1, transactionOf(['LPUSH celery 1', 'HSET unacked f 1']))
   mesh.world.runFor(1000)
   for (const number of [0, 1, 2]) {
@@ -392,7 +392,7 @@ const phasesOf = (mesh: DataMesh): string[] => [
 
 /** Creates a mesh that has switched to sharded mode automatically. */
 function autoShardedMesh(size: number, directives: Record<string, string> = {}): DataMesh {
-  const mesh = meshOf(size, { 'spread-after': '10', ...directives })
+  const mesh = meshOf(size, { 'shard-after': '10', ...directives })
   begin(mesh, 0, 'SET a 1', 'SET b 2')
   runUntil(mesh, 'the mesh is sharded', () => String(phasesOf(mesh)) === 'sharded' && mesh.isStable)
   return mesh

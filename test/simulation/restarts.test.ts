@@ -87,7 +87,7 @@ test('after a long wait for DNS, pods still take turns, so only one bootstraps a
     }
     let foundings = 0
     const onLine = (_name: string, line: string): void =>
-      void (foundings += Number(line.includes('mesh-founded')))
+      void (foundings += Number(line.includes('mesh-bootstrapped')))
     const mesh = new DataMesh({
       seed,
       size: 3,
@@ -237,7 +237,7 @@ for (const awayMs of [2000, 30_000]) {
       assert.deepEqual([state, stateAt(mesh, number).health.isReady], ['down', false])
       assert.match(summary, /the mesh is waiting for 10\.0\.0\.[23]:\d+ and 10\.0\.0\.[23]:\d+/)
     }
-    for (const { id } of status(mesh, 2).awaited)
+    for (const { id } of status(mesh, 2).missingNodes)
       mesh.nodes[2]!.mesh.management.forgetEverywhere(id, () => {})
     runUntilStable(mesh)
     assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])

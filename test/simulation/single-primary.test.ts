@@ -66,7 +66,7 @@ class Client {
 function fourNodes(seed = Number(process.env.SEED ?? 1)) {
   const mesh = new DataMesh({
     ...{ seed, size: 4, replicationFactor: 3, areDatagramsBlocked: false },
-    directivesOf: () => ({ placement: 'auto', 'spread-after': '3600' }),
+    directivesOf: () => ({ placement: 'auto', 'shard-after': '3600' }),
   })
   runUntilStable(mesh)
   return rolesIn(mesh)

@@ -112,7 +112,7 @@ function members(call: Call): void {
     writeValue(reply, 'link', member.isSelf || member.isLinkUp ? 'connected' : 'disconnected')
     writeValue(reply, 'circuit', member.circuit)
     writeValue(reply, 'response-time-ms', member.responseTimeMs.toFixed(1))
-    writeValue(reply, 'weight', member.weight)
+    writeValue(reply, 'virtual-nodes', member.weight)
     writeValue(reply, 'primary-slots', slotCount)
   }
 }
@@ -151,7 +151,7 @@ function placement({ args, node, reply, session }: Call): void {
   const { advice, text } = placementText(status)
   reply.map(8)
   writeValue(reply, 'mode', status.mode)
-  writeValue(reply, 'state', status.phase)
+  writeValue(reply, 'phase', status.phase)
   writeValue(reply, 'primary', status.primary ?? 'none')
   writeStrings(reply, 'standbys', status.standbys)
   writeValue(reply, 'sharding-in-ms', status.shardingInMs ?? -1)
@@ -394,10 +394,10 @@ function status({ node, reply }: Call): void {
   }
   reply.bulkText('owners')
   reply.array(owners.length)
-  for (const { nodeId, state, outcome: verdict, ...rest } of owners) {
+  for (const { nodeId, state, outcome: result, ...rest } of owners) {
     const numbers = Object.entries(rest)
     reply.map(3 + numbers.length)
-    for (const [name, text] of Object.entries({ name: names.get(nodeId) ?? nodeId, state, verdict })) {
+    for (const [name, text] of Object.entries({ name: names.get(nodeId) ?? nodeId, state, result })) {
       reply.bulkText(name)
       reply.bulkUtf8(text)
     }

@@ -93,11 +93,11 @@ const leave = operation('POST', '/cluster/leave', 'admin', {
 })
 
 /** Describes what `forget` may lose while the mesh is waiting for the node. */
-function possibleLossWithout(name: string, awaitedCount: number, mesh: MeshNode): string {
+function possibleLossWithout(name: string, missingNodesCount: number, mesh: MeshNode): string {
   const { coldStart, diskMajority, members } = mesh
   if (coldStart.hasMajority)
     return `A majority of the disks is intact, so nothing will be lost. The mesh is about to resume without ${name}, even without this command.`
-  if (coldStart.isActive && awaitedCount === 1 && members.replicationFactor > 1)
+  if (coldStart.isActive && missingNodesCount === 1 && members.replicationFactor > 1)
     return `If all nodes stopped at the same time and their disks are intact, nothing will be lost. If ${name} ran longer than the others, the writes from that period may be lost.`
   const loss = `Writes that only ${name} and other absent or wiped nodes had acknowledged will be lost. Such keys may have an older value, or reappear after deletion.`
   if (diskMajority.history.current === null) return loss
@@ -110,19 +110,19 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
   output: MESSAGE,
   run: ({ management, mesh, overviews }, { dryRun = false, node: nameOrId }, done) => {
     if (mesh === undefined) return done(NO_MESH)
-    overviews.next(({ awaited, nodes }) => {
+    overviews.next(({ missingNodes, nodes }) => {
       const isNamed = ({ id, name }: NamedNode): boolean => nameOrId === name || nameOrId === id
       const listed = nodes.find(isNamed)
-      const { id, name } = awaited.find(isNamed) ?? listed ?? {}
+      const { id, name } = missingNodes.find(isNamed) ?? listed ?? {}
       if (id === undefined || name === undefined) return done(unknownNode(nameOrId))
-      const isEmpty = awaited.find(isNamed)?.isEmpty === true
+      const isEmpty = missingNodes.find(isNamed)?.isEmpty === true
       if (!isEmpty && listed !== undefined && listed.state !== 'unreachable' && listed.state !== 'lost')
         return done(problem(409, 'UNSAFE', `${name} is still responding: stop it with hypercache drain`))
-      const loss = possibleLossWithout(name, awaited.length, mesh)
+      const loss = possibleLossWithout(name, missingNodes.length, mesh)
       const partitionWarning = isEmpty
         ? ''
         : ` Make sure that ${name} is powered off. If it is only cut off, both sides of the partition may accept writes, and those of one side are lost when they reconnect.`
-      const risk = awaited.some(isNamed)
+      const risk = missingNodes.some(isNamed)
         ? loss + partitionWarning
         : `No key depends on ${name}, so nothing will be lost.`
       if (dryRun) done({ message: risk })

@@ -209,7 +209,7 @@ export class PlacementController {
     if (phase === 'single-primary' && isDue && this.#maySeal) placementSwitch.seal()
   }
 
-  /** Waits for `spread-after`, because a node without persistence also leaves gracefully when it is only restarting. */
+  /** Waits for `shard-after`, because a node without persistence also leaves gracefully when it is only restarting. */
   #consolidateIfScaledDown(nowMs: number): void {
     const { members, membership, node, placementSwitch } = this.#deps
     const { agreement } = membership.generation
@@ -226,7 +226,7 @@ export class PlacementController {
     const isScaledDown =
       hasShrunk && ids.length <= members.targetFactor && ids.length === this.#dataNodeIds.length
     this.#scaledDownMs = isScaledDown ? (this.#scaledDownMs ?? nowMs) : undefined
-    if (nowMs - (this.#scaledDownMs ?? nowMs) >= 1000 * node.config.number('spread-after'))
+    if (nowMs - (this.#scaledDownMs ?? nowMs) >= 1000 * node.config.number('shard-after'))
       agreement.set(CONSOLIDATION_EPOCH, String(epoch))
   }
 
@@ -314,7 +314,7 @@ export class PlacementController {
       this.#detections !== undefined
     )
       return undefined
-    return Math.max(this.#hasDataSinceMs, this.#outgrownSinceMs) + 1000 * node.config.number('spread-after')
+    return Math.max(this.#hasDataSinceMs, this.#outgrownSinceMs) + 1000 * node.config.number('shard-after')
   }
 
   /** Excludes unreachable and leaving nodes, so that adding a replacement does not count as growth. */

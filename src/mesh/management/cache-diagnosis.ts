@@ -5,7 +5,7 @@
 import { pluralize } from '../../log/operator-log.ts'
 import type { EdgeOverview, ReplyCacheReport } from './cache-reports.ts'
 import { namesOf } from './health.ts'
-import type { Overview } from './reports.ts'
+import type { NodeOverview, Overview } from './reports.ts'
 
 type Nodes = Pick<Overview, 'edgeNodes' | 'nodes'>
 
@@ -50,13 +50,13 @@ const CAUSES: readonly Cause[] = [
 ]
 
 /** The members that have a reply cache, followed by all edge nodes. */
-export function cacheNodesOf({ edgeNodes, nodes }: Nodes): (EdgeOverview & { isEdge: boolean })[] {
-  const members = nodes.flatMap(({ stats, id, name, virtualNodes }) => {
+export function cacheNodesOf({ edgeNodes, nodes }: Nodes): (EdgeOverview & Pick<NodeOverview, 'role'>)[] {
+  const members = nodes.flatMap(({ stats, id, name, role, virtualNodes }) => {
     if (virtualNodes === 0 || !stats?.replyCache) return []
     const { replyCache, roundTripMs } = stats
-    return { id, name, isEdge: false, isResponding: true, roundTripMs, replyCache }
+    return { id, name, role, isResponding: true, roundTripMs, replyCache }
   })
-  return [...members, ...edgeNodes.map((node) => ({ ...node, isEdge: true }))]
+  return [...members, ...edgeNodes.map((node) => ({ ...node, role: 'edge' as const }))]
 }
 
 export function* cacheProblems(overview: Nodes): Iterable<readonly ['warning', string, string]> {
@@ -78,7 +78,7 @@ function causeOf({ isResponding, replyCache, roundTripMs }: EdgeOverview): Cause
 export function cacheSummary(overview: Nodes): string {
   const nodes = cacheNodesOf(overview)
   if (nodes.length === 0) return ''
-  const edges = nodes.filter(({ isEdge }) => isEdge)
+  const edges = nodes.filter(({ role }) => role === 'edge')
   const caching = nodes.filter(({ replyCache }) => replyCache !== null)
   const silent = nodes.filter(({ isResponding }) => !isResponding)
   const distant = nodes.filter(

@@ -150,7 +150,7 @@ function* placements(
     yield [
       'warning',
       `The mesh is sharded, although it has no more nodes than copies. ${text}`,
-      'After planned departures it returns to single-primary mode automatically, in spread-after seconds. After a failure, replace the node, or run hypercache placement single-primary.',
+      'After planned departures it returns to single-primary mode automatically, in shard-after seconds. After a failure, replace the node, or run hypercache placement single-primary.',
     ]
   // Standbys stay unused because recorded requests need a single primary. A full restart
   // would lose that record.

@@ -66,7 +66,7 @@ const LIMITS_RATIO_MAX = 1.25
 export function meshHealthOf(
   localView: LocalMeshView,
   present: readonly NodeHealthInput[],
-): Pick<Overview, 'state' | 'summary' | 'problems' | 'awaited' | 'otherMesh'> {
+): Pick<Overview, 'state' | 'summary' | 'problems' | 'missingNodes' | 'otherMesh'> {
   const nodes = present.filter(({ virtualNodes }) => virtualNodes > 0)
   const reported = nodes.flatMap(({ condition }) => condition?.awaited ?? [])
   const awaited = [...new Map([...reported, ...localView.awaited].map((node) => [node.id, node])).values()]
@@ -85,7 +85,7 @@ export function meshHealthOf(
     // The reason for the outage may quote another problem, such as a bad disk.
     const distinct = texts.filter((text, at) => at === 0 || !texts[0]!.includes(text))
     const summary = [...distinct, ...(states === '' ? [] : [`${states}.`])].join(' ')
-    return { state: 'down', summary, problems, awaited, otherMesh }
+    return { state: 'down', summary, problems, missingNodes: awaited, otherMesh }
   }
   const isSlow = present.some(({ state }) => state === 'slow')
   const prefix =
@@ -97,7 +97,7 @@ export function meshHealthOf(
     state: isOk ? 'ok' : 'degraded',
     summary: [prefix, ...texts].join(' '),
     problems,
-    awaited: [],
+    missingNodes: [],
     otherMesh,
   }
 }

@@ -63,18 +63,21 @@ function namesBehind(owners: Owners, expected: KeyCopy | undefined): string[] {
   return owners.filter(({ copy }) => copy !== null && isBehind(copy)).map(({ name }) => name)
 }
 
-function diagnose(owners: Owners, expected: KeyCopy | undefined): Pick<KeyOwners, 'isAgreed' | 'summary'> {
+function diagnose(
+  owners: Owners,
+  expected: KeyCopy | undefined,
+): Pick<KeyOwners, 'isConsistent' | 'summary'> {
   const newest = newestCopy(owners)
-  if (newest === undefined) return { isAgreed: false, summary: 'No owner has responded.' }
+  if (newest === undefined) return { isConsistent: false, summary: 'No owner has responded.' }
   const exists = newest.state === 'present'
   const behind = namesBehind(owners, expected)
   const unresponsive = owners.filter(({ copy }) => copy === null).map(({ name }) => name)
-  const isAgreed = behind.length + unresponsive.length === 0
+  const isConsistent = behind.length + unresponsive.length === 0
   const messages = [exists ? 'The key exists.' : 'The key does not exist.']
-  if (isAgreed) messages.push('All owners agree.')
+  if (isConsistent) messages.push('All owners agree.')
   if (behind.length > 0) messages.push(`The last write has not reached ${formatList(behind)}.`)
   if (unresponsive.length > 0) messages.push(`No response from ${formatList(unresponsive)}.`)
-  return { isAgreed, summary: messages.join(' ') }
+  return { isConsistent, summary: messages.join(' ') }
 }
 
 function isNewer(copy: KeyCopy, other: KeyCopy): boolean {

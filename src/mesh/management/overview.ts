@@ -31,8 +31,8 @@ export function membersOf(mesh: MeshInterface): Member[] {
   const members = mesh.nodes().map(memberOf)
   for (const { first, last, owners } of mesh.ranges()) {
     for (const [rank, owner] of owners.entries()) {
-      members[owner]!.slotsOwned += last - first + 1
-      if (rank === 0) members[owner]!.slotsServed += last - first + 1
+      members[owner]!.totalSlots += last - first + 1
+      if (rank === 0) members[owner]!.primarySlots += last - first + 1
     }
   }
   return members.sort((a, b) => compareNames(a.name, b.name))
@@ -61,8 +61,8 @@ function memberOf({
     health,
     roles,
     virtualNodes: Math.round(weight),
-    slotsServed: 0,
-    slotsOwned: 0,
+    primarySlots: 0,
+    totalSlots: 0,
   }
 }
 
@@ -124,8 +124,8 @@ function roleOf(
   standbys: readonly string[],
 ): NodeOverview['role'] {
   // An isolated node ranks itself first for all of its slots, but cannot be elected.
-  if (member.slotsServed > 0) return state === 'no quorum' ? null : 'primary'
-  if (member.slotsOwned > 0) return 'replica'
+  if (member.primarySlots > 0) return state === 'no quorum' ? null : 'primary'
+  if (member.totalSlots > 0) return 'replica'
   if (standbys.includes(member.name)) return 'standby'
   return member.isSelf && member.virtualNodes === 0 ? 'edge' : null
 }
@@ -147,7 +147,7 @@ function stateOf({ health, status }: Member, report: Reply<'report'> | undefined
 function lostNode({ address, id, name }: LocalMeshView['lost'][number]): NodeOverview {
   const { host, port: busPort } = splitAddress(address)
   const ports = { port: Math.max(0, busPort - BUS_OFFSET), busPort, httpPort: 0, tlsPort: 0, httpsPort: 0 }
-  const emptyFields = { roles: [], virtualNodes: 0, slotsServed: 0, slotsOwned: 0, stats: null }
+  const emptyFields = { roles: [], virtualNodes: 0, primarySlots: 0, totalSlots: 0, stats: null }
   return {
     id,
     name,

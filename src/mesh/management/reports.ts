@@ -72,7 +72,7 @@ const OTHER_MESH = orNull(
   'A mesh of the same name that was bootstrapped separately, and has data too.',
 )
 
-const AWAITED = object(NODE_NAME, { isEmpty: flag('It is back, but without its data.') })
+const MISSING_NODE = object(NODE_NAME, { isEmpty: flag('It is back, but without its data.') })
 
 /** Node-local inputs to the mesh health check. */
 export const NODE_CONDITION = object({
@@ -82,7 +82,7 @@ export const NODE_CONDITION = object({
     object({ cause: oneOf(PROBLEM_CAUSES), text: text(), advice: text() }),
     'Why it is not ready.',
   ),
-  awaited: listOf(AWAITED),
+  awaited: listOf(MISSING_NODE),
   isFull: flag(),
   isImporting: flag('hypercache import has suspended expiry and eviction.'),
   missingBytes: count('Approximate amount by which its maxmemory falls short of its share of the keys.'),
@@ -132,8 +132,8 @@ const MEMBER = {
   health: HEALTH,
   roles: listOf(text()),
   virtualNodes: count('0: the node stores no data.'),
-  slotsServed: count('Slots of which the node is the primary.'),
-  slotsOwned: count('Slots of which the node keeps a copy.'),
+  primarySlots: count('Slots of which the node is the primary.'),
+  totalSlots: count('Slots of which the node keeps a copy.'),
 }
 
 export const MEMBERS = object({ replicationFactor: count(), members: listOf(object(MEMBER), 'By name.') })
@@ -180,7 +180,7 @@ export const OVERVIEW = object({
   state: oneOf(['ok', 'degraded', 'down'], 'ok: any one node may fail. down: some keys are not served.'),
   summary: text('A human-readable summary of the state.'),
   problems: listOf(HEALTH_PROBLEM, 'Why the state is not ok, apart from the node states.'),
-  awaited: listOf(AWAITED, 'Absent nodes without which some keys are not served.'),
+  missingNodes: listOf(MISSING_NODE, 'Absent nodes without which some keys are not served.'),
   replicationFactor: count(),
   placement: PLACEMENT,
   keys: count('Totals over the nodes that have reported; each key counts once.'),
@@ -204,7 +204,7 @@ export const KEY_OWNERS = object({
   keyEncoding: oneOf(['utf8', 'base64']),
   slot: count(),
   explanation: text('What the queried node does with requests for the key.'),
-  isAgreed: flag('All owners have responded, and none is behind.'),
+  isConsistent: flag('All owners have responded, and none is behind.'),
   summary: text('Whether the owners agree, in human-readable form.'),
   owners: listOf(
     object({

@@ -60,8 +60,8 @@ export function topOf(members: readonly Member[], replies: Replies<'top'>): Top 
 
 /** A restarted node has no old points, so the key count is extrapolated from the slots of the nodes that do. */
 export function historyOf(members: readonly Member[], replies: Replies<'history'>): HistoryPoint[] {
-  const all = members.flatMap(({ id, slotsOwned }) =>
-    (outputOf(replies.get(id))?.points ?? []).map((point) => ({ ...point, slotsOwned })),
+  const all = members.flatMap(({ id, totalSlots }) =>
+    (outputOf(replies.get(id))?.points ?? []).map((point) => ({ ...point, totalSlots })),
   )
   const slowestFirst = all.sort((a, b) => b.p99Ms - a.p99Ms)
   return sumById(slowestFirst, ({ atMs }) => atMs, [
@@ -69,10 +69,10 @@ export function historyOf(members: readonly Member[], replies: Replies<'history'
     'keys',
     'clients',
     'usedBytes',
-    'slotsOwned',
+    'totalSlots',
   ])
-    .map(({ keys, slotsOwned, ...point }) => {
-      return { ...point, keys: Math.round((keys * SLOT_COUNT) / (slotsOwned || SLOT_COUNT)) }
+    .map(({ keys, totalSlots, ...point }) => {
+      return { ...point, keys: Math.round((keys * SLOT_COUNT) / (totalSlots || SLOT_COUNT)) }
     })
     .sort((a, b) => a.atMs - b.atMs)
 }

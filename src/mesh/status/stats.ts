@@ -96,11 +96,7 @@ function failureStats({ eventLog, members, membership, pool, replication }: Mesh
     ['mesh_read_repairs_compared', compared, metrics.read_repairs_total, 'compared'],
     ['mesh_read_repairs_repaired', repaired, metrics.read_repairs_total, 'repaired'],
     ...statsByReason('mesh_packets_dropped', eventLog.dropCounts, metrics.gossip_packets_dropped_total),
-    [
-      'mesh_connections_displaced',
-      pool.handshakes.counters.displaced,
-      metrics.bus_connections_displaced_total,
-    ],
+    ['mesh_connections_evicted', pool.handshakes.counters.evicted, metrics.bus_connections_evicted_total],
   ]
 }
 
@@ -195,7 +191,7 @@ function repairStats({ node, replication }: MeshNode): Stat[] {
   return [
     ['mesh_repair_cycles', counters.cycles],
     ['mesh_repair_cycles_clean', counters.clean, metrics.repair_cycles_total, 'clean'],
-    ['mesh_repair_cycles_moving', counters.moving, metrics.repair_cycles_total, 'moving'],
+    ['mesh_repair_cycles_transient', counters.transient, metrics.repair_cycles_total, 'transient'],
     ['mesh_repair_cycles_dirty', counters.dirty, metrics.repair_cycles_total, 'dirty'],
     ['mesh_repair_cycles_failed', counters.failed, metrics.repair_cycles_total, 'failed'],
     ['mesh_repair_slots_compared', counters.slotsCompared],

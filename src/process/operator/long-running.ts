@@ -137,12 +137,12 @@ export async function dissolve({ api, operand, terminal }: Invocation): Promise<
 
 /** The result of `dissolve`, or what it is waiting for. */
 export function dissolveProgress(json: Overview, dissolvedId: string): string | Result {
-  const { awaited, meshId, nodes, otherMesh, state, summary, problems } = json
+  const { missingNodes, meshId, nodes, otherMesh, state, summary, problems } = json
   if (meshId === dissolvedId || otherMesh !== null)
     return `the nodes of mesh ${dissolvedId} have yet to leave it`
   const diagnosis = [summary, ...problems.map(({ advice }) => advice)].join(' ')
   // The nodes came back without data. Only the operator knows whether their old disks still exist.
-  if (awaited.length > 0 && awaited.every(({ isEmpty }) => isEmpty))
+  if (missingNodes.length > 0 && missingNodes.every(({ isEmpty }) => isEmpty))
     return { json, text: `There is one mesh, but it needs a decision. ${diagnosis}`, isOk: false }
   if (state === 'down') return diagnosis
   if (nodes.some((node) => node.state === 'joining' || node.state === 'catching up')) return summary

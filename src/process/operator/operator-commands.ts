@@ -83,7 +83,7 @@ async function explain({ api, flags, operand }: Invocation): Promise<Result> {
   const database = flags.get('database') ?? String(parseRedisUrl(flags.get('url'))?.database ?? 0)
   const query = new URLSearchParams({ key: operand, database })
   const json = await api.request(`/dist/owners?${query}`, KEY_OWNERS)
-  return { json, text: ownersText(json), isOk: json.isAgreed }
+  return { json, text: ownersText(json), isOk: json.isConsistent }
 }
 
 async function failover({ api, flags, operand }: Invocation): Promise<Result> {

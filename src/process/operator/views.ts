@@ -42,8 +42,8 @@ export function statusText({
     NODE: (node) => node.name,
     STATE: (node) => node.state,
     ROLE: (node) => node.role,
-    'PRIMARY SLOTS': (node) => node.slotsServed,
-    'TOTAL SLOTS': (node) => node.slotsOwned,
+    'PRIMARY SLOTS': (node) => node.primarySlots,
+    'TOTAL SLOTS': (node) => node.totalSlots,
     KEYS: ({ stats }) => stats?.keys,
     MEMORY: ({ stats }) => stats && memoryText(stats),
     ...(nodes.some(({ stats }) => stats?.disk) && {
@@ -78,7 +78,7 @@ function cacheLines(overview: Pick<Overview, 'edgeNodes' | 'nodes'>): string[] {
   if (nodes.length === 0) return []
   const table = tableOf(nodes.slice(0, CACHES_SHOWN), {
     NODE: ({ name }) => name,
-    KIND: ({ isEdge }) => (isEdge ? 'edge' : 'data'),
+    ROLE: ({ role }) => role,
     'RTT MS': ({ roundTripMs }) => roundTripMs?.toFixed(1),
     CACHE: ({ isResponding, replyCache }) => (isResponding ? (replyCache?.state ?? 'off') : 'no report'),
     HITS: ({ replyCache }) => replyCache && hitRatioText(replyCache),

@@ -53,8 +53,8 @@ export interface ComparisonStatus {
   readonly dueInMs: number
   /** Time since the last comparison ended, or -1 if there was none. */
   readonly comparedMsAgo: number
-  /** `clean`: no differences. `moving`: only just-written or expiring entries differed. `dirty`: keys were repaired. */
-  readonly outcome: 'none' | 'clean' | 'moving' | 'dirty' | 'failed'
+  /** `clean`: no differences. `transient`: only just-written or expiring entries differed. `dirty`: keys were repaired. */
+  readonly outcome: 'none' | 'clean' | 'transient' | 'dirty' | 'failed'
   readonly slotsLeft: number
 }
 
@@ -99,11 +99,11 @@ export class AntiEntropy {
   readonly counters = {
     cycles: 0,
     clean: 0,
-    moving: 0,
+    transient: 0,
     dirty: 0,
     failed: 0,
     requestsDropped: 0,
-    ticksLagged: 0,
+    ticksSkipped: 0,
     slotsCompared: 0,
     slotsDiffering: 0,
     keysListed: 0,
@@ -192,7 +192,7 @@ export class AntiEntropy {
     const { bytesPerTick } = this.limits
     this.#bytesLeft = Math.min(bytesPerTick, this.#bytesLeft + bytesPerTick)
     if (this.#isLagging) {
-      this.counters.ticksLagged++
+      this.counters.ticksSkipped++
       return
     }
     if (this.#deps.intervalMs() !== this.#intervalMs) this.#scheduleAllSoon()
@@ -320,7 +320,7 @@ export class AntiEntropy {
 function outcomeOf(result: ComparisonResult): ComparisonStatus['outcome'] & keyof AntiEntropy['counters'] {
   if (!result.isDone) return 'failed'
   if (result.keysPulled + result.keysPushed > 0) return 'dirty'
-  return result.slotsInFlux > 0 ? 'moving' : 'clean'
+  return result.slotsInFlux > 0 ? 'transient' : 'clean'
 }
 
 function newSchedule(peerId: string): PeerSchedule {

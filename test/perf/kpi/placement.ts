@@ -88,12 +88,12 @@ async function leave({ server }: MeshMember): Promise<void> {
   await server.waitForExit()
 }
 
-async function untilPlacement(member: MeshMember, state: 'sharded' | 'single-primary'): Promise<void> {
+async function untilPlacement(member: MeshMember, phase: 'sharded' | 'single-primary'): Promise<void> {
   const isReached = async (): Promise<boolean> => {
     await pause(POLL_INTERVAL_MS)
-    return (await meshStats(member, 'PLACEMENT')).get('state') === state
+    return (await meshStats(member, 'PLACEMENT')).get('phase') === phase
   }
-  await eventually(`the placement is ${state}`, isReached, MOVE_MS)
+  await eventually(`the placement is ${phase}`, isReached, MOVE_MS)
 }
 
 async function growth(cache: Cache): Promise<KpiResult> {
@@ -251,7 +251,7 @@ export const rows: readonly Kpi[] = [
     question: 'A cache of 1 M keys under load grows from 3 nodes to 5 and back, with automatic placement',
     target: '0 failed, 0 wrong nils, wait < 1 s, balance <= 2 %',
     placements: ['single-primary'],
-    measure: (task) => withCache(task, 3, task.isQuick ? ['--spread-after', '1'] : [], growth),
+    measure: (task) => withCache(task, 3, task.isQuick ? ['--shard-after', '1'] : [], growth),
   },
   {
     name: 'failovers',

@@ -158,7 +158,9 @@ test('only the first node bootstraps a new mesh, even if discovery on another no
   })
   const lines: string[] = []
   await using mesh = await startMesh({ nodes: 2, log: (line) => lines.push(line) })
-  const founders = lines.filter((line) => line.includes('mesh-founded')).map((line) => JSON.parse(line).node)
+  const founders = lines
+    .filter((line) => line.includes('mesh-bootstrapped'))
+    .map((line) => JSON.parse(line).node)
   assert.deepEqual(founders, [mesh.nodes[0].name])
 })
 

@@ -15,7 +15,7 @@ import { fill, hypercache, overviewWhen, send, settled, until } from './operator
 test('hypercache failover moves the primary to the named node or to any replica', async () => {
   await using mesh = await startMesh()
   const [a] = mesh.nodes
-  const { name } = (await settled(a, 3)).nodes.find(({ slotsServed }) => slotsServed === 0)!
+  const { name } = (await settled(a, 3)).nodes.find(({ primarySlots }) => primarySlots === 0)!
   const named = await hypercache(a, `failover ${name}`)
   assert.deepEqual([named.code, named.out], [0, `The primary is now ${name}.\n`], named.err)
   await overviewWhen(a, ({ placement }) => placement.primary === name)

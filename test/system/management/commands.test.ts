@@ -165,7 +165,7 @@ test('status and doctor name the node the mesh is waiting for, and forget procee
   )
   await Promise.all([b.kill(), c.kill()])
   const restarting = mesh.add({ id: 'node-2' })
-  await overviewWhen(a, ({ awaited }) => awaited.map(({ name }) => name).join() === 'node-3')
+  await overviewWhen(a, ({ missingNodes }) => missingNodes.map(({ name }) => name).join() === 'node-3')
   for (const line of ['status', 'doctor']) {
     const { code, out } = await hypercache(a, line)
     assert.match(out, /waiting for node-3[\s\S]*hypercache forget node-3/, line)

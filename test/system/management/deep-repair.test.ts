@@ -9,7 +9,7 @@ import { agreed, hypercache, NO_EVICTION, overviewWhen, send, settled } from './
 test('repair --deep replaces outvoted copies, saves the value of a primary, and fails without a majority', async () => {
   await using mesh = await startMesh({ enableDebugCommand: 'local', scrubInterval: 0, ...NO_EVICTION })
   const { nodes } = await settled(mesh.nodes[0], 3)
-  const primaryName = nodes.find(({ slotsServed }) => slotsServed > 0)!.name
+  const primaryName = nodes.find(({ primarySlots }) => primarySlots > 0)!.name
   const primary = mesh.nodes.find(({ name }) => name === primaryName)!
   const [replica, other] = mesh.nodes.filter((node) => node !== primary)
   await send(primary, ['SET', 'a', '100'], ['SET', 'b', '100'], ['SET', 'c', '100'])

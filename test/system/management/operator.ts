@@ -129,7 +129,7 @@ export function settled(node: Target, count: number): Promise<Overview> {
 export function agreed(node: Target, key: string): Promise<KeyOwners> {
   return until<KeyOwners>(
     () => get(node, `/cluster/owners/${key}`),
-    ({ isAgreed }) => isAgreed,
+    ({ isConsistent }) => isConsistent,
   )
 }
 

@@ -59,8 +59,8 @@ test('one node reports for a whole mesh', async (context) => {
       (one) => total(one.nodes.map(({ stats }) => stats?.keys ?? 0)) === 900,
     )
     assert.equal(keys, 300)
-    assert.equal(total(nodes.map(({ slotsServed }) => slotsServed)), 16384)
-    assert.equal(total(nodes.map(({ slotsOwned }) => slotsOwned)), 3 * 16384)
+    assert.equal(total(nodes.map(({ primarySlots }) => primarySlots)), 16384)
+    assert.equal(total(nodes.map(({ totalSlots }) => totalSlots)), 3 * 16384)
     assert.deepEqual(
       nodes.map(({ stats }) => stats!.latency !== null),
       [false, true, false, false],

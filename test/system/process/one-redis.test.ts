@@ -22,7 +22,7 @@ let mesh: MeshProcesses
 let entries: MeshMember[]
 
 before(async () => {
-  const flags = ['--spread-after', '86400', '--busy-reply-threshold', '10']
+  const flags = ['--shard-after', '86400', '--busy-reply-threshold', '10']
   mesh = await MeshProcesses.start(3, [...STABLE_FLAGS, ...flags])
   await mesh.add()
   await mesh.formed(4)

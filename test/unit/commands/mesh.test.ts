@@ -35,7 +35,7 @@ test('MESH MEMBERS returns the nodes and their health', () => {
   assert.deepEqual(a, [
     'name', 'node-a', 'id', idOf('a'), 'self', 'yes', 'host', '10.0.0.1', 'port', 7000, 'bus-port', 17000,
     'http-port', 9000, 'roles', ['dc-north'], 'status', 'up', 'health', 'online', 'link', 'connected', 'circuit', 'none',
-    'response-time-ms', '0.3', 'weight', 64, 'primary-slots', 8192,
+    'response-time-ms', '0.3', 'virtual-nodes', 64, 'primary-slots', 8192,
   ])
   assert.deepEqual(b!.slice(18, 22), ['health', 'suspect', 'link', 'disconnected'])
 })
@@ -185,7 +185,7 @@ test('MESH REPAIR starts comparisons of all slots or of one, and returns their r
     ...['cycles', 2, 'cycles-by-ms', [8, 2], 'owners'],
     // biome-ignore format: names beside their values
     [[
-      'name', 'node-b', 'state', 'waiting', 'verdict', 'clean', 'interval-ms', 30_000, 'due-in-ms', 5,
+      'name', 'node-b', 'state', 'waiting', 'result', 'clean', 'interval-ms', 30_000, 'due-in-ms', 5,
       'compared-ms-ago', -1, 'slots-left', 0,
     ]],
   ])

@@ -32,7 +32,7 @@ test("at the per-address limit, that address's oldest idle connection is closed"
   assert.deepEqual(listener.closed, ['a2'])
   for (const guest of ['a3', 'a4', 'a5']) listener.busy.add(guest)
   assert.ok(!listener.connect('a6'))
-  assert.deepEqual({ ...listener.places.counters }, { displaced: 1, refused: 1 })
+  assert.deepEqual({ ...listener.places.counters }, { evicted: 1, refused: 1 })
 })
 
 test('above the total limit the address with the most idle connections loses one', () => {

@@ -178,7 +178,7 @@ test('recent versions are not compared, because their effects are still in fligh
   first.repair.antiEntropy.enqueue(-1)
   world.run(500)
   assert.deepEqual(
-    [first.repair.antiEntropy.counters.cycles, first.repair.antiEntropy.counters.moving],
+    [first.repair.antiEntropy.counters.cycles, first.repair.antiEntropy.counters.transient],
     [1, 1],
   )
   assert.deepEqual(repaired(world).pushed, 0)

@@ -6,7 +6,7 @@ let replicas = []
 const open = adminDialog('failover', () => ({ node: byId('failover-node').value }))
 
 export function showFailover({ nodes, placement }) {
-  replicas = nodes.filter(({ slotsOwned, slotsServed }) => slotsOwned > 0 && slotsServed === 0)
+  replicas = nodes.filter(({ totalSlots, primarySlots }) => totalSlots > 0 && primarySlots === 0)
   byId('failover-open').hidden = placement.phase !== 'single-primary' || replicas.length === 0
 }
 

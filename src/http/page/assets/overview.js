@@ -55,11 +55,11 @@ function assignColors(nodes) {
 }
 
 function showShares(nodes) {
-  const unserved = { id: '', name: 'not served', slotsServed: SLOTS - sum(nodes, 'slotsServed') }
-  const shares = [...nodes, unserved].filter(({ slotsServed }) => slotsServed > 0)
+  const unserved = { id: '', name: 'not served', primarySlots: SLOTS - sum(nodes, 'primarySlots') }
+  const shares = [...nodes, unserved].filter(({ primarySlots }) => primarySlots > 0)
   showList(byId('shares'), 'share', shares, (bar, share) => {
     fill(bar, share)
-    bar.style.flexGrow = share.slotsServed
+    bar.style.flexGrow = share.primarySlots
     bar.style.setProperty('--color', colors.get(share.id) ?? '#b92323')
   })
 }
@@ -96,8 +96,8 @@ function showNode(row, node) {
     state,
     role: node.role ?? NONE,
     address: `${hostnameOf(host)}:${node.port || node.tlsPort}`,
-    slotsServed: number(node.slotsServed),
-    slotsOwned: number(node.slotsOwned),
+    primarySlots: number(node.primarySlots),
+    totalSlots: number(node.totalSlots),
   })
   row.dataset.tone = TONES[state] ?? 'warn'
   row.style.setProperty('--color', colors.get(node.id))

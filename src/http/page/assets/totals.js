@@ -26,7 +26,7 @@ export async function refresh() {
 /** `of` extracts the charted value from a history point; NaN leaves a gap. */
 function totalsOf({ atMs, nodes, keys, opsPerSecond, replicationFactor }) {
   const all = nodes.flatMap(({ stats }) => stats ?? [])
-  const owners = nodes.flatMap(({ stats, slotsOwned }) => (stats && slotsOwned > 0 ? stats : []))
+  const owners = nodes.flatMap(({ stats, totalSlots }) => (stats && totalSlots > 0 ? stats : []))
   const copies = counted(Math.min(replicationFactor, owners.length), 'copy', 'copies')
   const limit = owners.every(({ maxBytes }) => maxBytes > 0) ? sum(owners, 'maxBytes') : 0
   const p99 = Math.max(0, ...all.map(({ latency }) => latency?.p99Ms ?? 0))
