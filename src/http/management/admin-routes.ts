@@ -7,7 +7,7 @@
  */
 
 import { isAddress, splitAddress } from '../../../gossip/index.ts'
-import { PLACEMENT_NAMES, parsePlacementMode } from '../../config/placement-mode.ts'
+import { PLACEMENT_ALIASES, PLACEMENT_MODES, parsePlacementMode } from '../../config/placement-mode.ts'
 import {
   AGENT_REQUESTS,
   HANDOVER_SECONDS,
@@ -37,6 +37,7 @@ import {
   type Schema,
   text,
   type ValueOf,
+  withAliases,
 } from '../../mesh/management/schema.ts'
 import type { MeshNode } from '../../mesh/node.ts'
 import { REPLICATION_MAX } from '../../placement/ring.ts'
@@ -173,7 +174,13 @@ const replicationFactor = operation('POST', '/cluster/replication-factor', 'admi
 const placement = operation('POST', '/cluster/placement', 'admin', {
   summary: 'Switches between single-primary mode and sharded mode without downtime',
   input: object(
-    { mode: oneOf(PLACEMENT_NAMES, 'together and spread are aliases of single-primary and sharded.') },
+    {
+      mode: withAliases(
+        oneOf(PLACEMENT_MODES),
+        Object.keys(PLACEMENT_ALIASES),
+        'The former names of single-primary and sharded.',
+      ),
+    },
     { force: flag('Switch to sharded mode even if clients have sent requests that need a single primary.') },
   ),
   output: MESSAGE,

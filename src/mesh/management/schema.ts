@@ -41,6 +41,15 @@ export function oneOf<const Literal extends string>(
   return described({ type: 'string', enum: values }, description)
 }
 
+/** Also accepts the aliases, but does not list them in validation errors. */
+export function withAliases(
+  schema: Schema<string>,
+  aliases: readonly string[],
+  description: string,
+): Schema<string> {
+  return { anyOf: [schema, oneOf(aliases, description)] }
+}
+
 export function listOf<Item>(items: Schema<Item>, description?: string): Schema<readonly Item[]> {
   return described({ type: 'array', items }, description)
 }

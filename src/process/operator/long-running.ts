@@ -172,7 +172,7 @@ export async function placement({ api, flags, operand, terminal }: Invocation): 
     const { phase, requests } = json.placement
     const slots = importingCountOf(json.nodes)
     if ((mode === 'sharded' || mode === 'single-primary') && (phase !== mode || isMoving(json)))
-      return `the placement is ${phase}, and the nodes have yet to fetch ${pluralize(slots, 'slot')}`
+      return `the mesh is switching to ${mode} mode, and the nodes have yet to fetch ${pluralize(slots, 'slot')}`
     if (mode !== '' && isInTransition(json)) return json.summary
     const details =
       advice === '' && requests.length > 0

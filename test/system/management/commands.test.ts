@@ -309,6 +309,10 @@ test('startMesh, the CLI and the HTTP API accept the placement aliases', async (
     (await hypercache(node, 'placement spread')).out,
     /^The placement is sharded\. The keys are sharded/,
   )
+  assert.match(
+    (await hypercache(node, 'placement nonsense')).err,
+    /must be auto or single-primary or sharded(?! or)/,
+  )
   await callApi(node, 'POST /cluster/placement', { mode: 'together' })
   await overviewWhen(node, ({ placement }) => placement.mode === 'single-primary')
 })
