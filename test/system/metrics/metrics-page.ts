@@ -20,7 +20,7 @@ The alerts and metrics on this page use these terms:
 - A **hint** records a write that an unreachable owner missed, so that it can be delivered later.
 - The **scrub** is a background scan that compares the values of all copies to detect corruption.
 - A **lease** lets a replica serve reads locally for a short time.
-- An **edge node** is a proxy that stores no data. All other nodes are **data nodes**.
+- A **data node** is any node that is not an [edge node](edge-nodes.md).
 - A [**reply cache**](edge-nodes.md#reply-cache) serves repeated reads on a node that is far from the primary.
 
 ## Health checks
