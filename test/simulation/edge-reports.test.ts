@@ -61,7 +61,7 @@ for (const placement of ['single-primary', 'sharded']) {
       assert.match(text, / 3 nodes, all keys are served/)
       assert.match(text, /^edge0 +edge +8\d\.\d +fresh +9\d\.0% +1 +\S+ \(0%\) +\d{2,3} +1000$/m)
       assert.match(text, /^edge1 +edge +\S+ +idle +- +0 /m)
-      assert.equal(text.match(/ data .* idle /g)?.length, 3)
+      assert.equal(text.match(/ (primary|replica) .* idle /g)?.length, 3)
     }
     assert.match(statusText(overviewAt(near)), /^edge\d +serving +edge /m)
     assertHasColumnsOfWebUi(statusText(overviewAt()))

@@ -103,6 +103,21 @@ for (const [role, placement, size] of [
   })
 }
 
+for (const placement of ['single-primary', 'sharded']) {
+  test(`${placement}: an isolated node shows no roles and no primary slots`, () => {
+    const { mesh, replica } = createClientFixture(() => ({ placement }))
+    const others = mesh.up.filter((node) => node !== mesh.nodes[replica])
+    new PermanentFaults(mesh).isolate(replica)
+    // Before and after the majority has removed the node.
+    for (const waitMs of [DETECTION_MS, 60_000]) {
+      assertStayReady(mesh, others, waitMs)
+      const overview = status(mesh, replica)
+      for (const { primarySlots, role } of overview.nodes) assert.deepEqual([role, primarySlots], [null, 0])
+      assert.equal(overview.placement.primary, null)
+    }
+  })
+}
+
 for (const [placement, rank] of [
   ['single-primary', 'replica'],
   ['single-primary', 'other'],

@@ -12,6 +12,7 @@ import { placementText } from '../../log/placement-messages.ts'
 import { majorityOf } from '../../placement/majority.ts'
 import type { LocalMeshView, MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { meshHealthOf } from './health.ts'
 import { outputOf, type Replies, type Reply } from './management.ts'
 import type { Member, NodeOverview, Overview } from './reports.ts'
@@ -29,13 +30,19 @@ const STATE_OF_STATUS: Readonly<Record<string, NodeOverview['state']>> = {
 /** Returns the members in natural name order (node-2 before node-10). */
 export function membersOf(mesh: MeshInterface): Member[] {
   const members = mesh.nodes().map(memberOf)
+  const hasPrimaries = knowsPrimaries(mesh.localView())
   for (const { first, last, owners } of mesh.ranges()) {
     for (const [rank, owner] of owners.entries()) {
       members[owner]!.totalSlots += last - first + 1
-      if (rank === 0) members[owner]!.primarySlots += last - first + 1
+      if (rank === 0 && hasPrimaries) members[owner]!.primarySlots += last - first + 1
     }
   }
   return members.sort((a, b) => compareNames(a.name, b.name))
+}
+
+/** A node without any quorum ranks the owners that it reaches first, but cannot know which ones were elected. */
+function knowsPrimaries({ problem, unservedSlots }: LocalMeshView): boolean {
+  return problem?.cause !== 'quorum' || unservedSlots < SLOT_COUNT
 }
 
 function memberOf({
@@ -72,17 +79,17 @@ export function overviewOf(
   edgeNodes: Overview['edgeNodes'] = [],
 ): Overview {
   const placement = mesh.placement()
+  const localView = mesh.localView()
   const nodes = membersOf(mesh).map((member) => {
     const report = reports.get(member.id)
     const state = stateOf(member, report)
     return {
       ...member,
       state,
-      role: roleOf(member, state, placement.standbys),
+      role: roleOf(member, state, placement.standbys, localView),
       stats: outputOf(report)?.stats ?? null,
     }
   })
-  const localView = mesh.localView()
   const nodesWithCondition = nodes.map((node) => ({
     ...node,
     condition: outputOf(reports.get(node.id))?.condition,
@@ -105,7 +112,7 @@ export function overviewOf(
     atMs: ports.wallMs(),
     ...meshHealth,
     summary: sentences.join(' '),
-    placement,
+    placement: knowsPrimaries(localView) ? placement : { ...placement, primary: null },
     replicationFactor: localView.replicationFactor,
     keys: nodes.reduce((sum, { stats }) => sum + (stats?.keysServed ?? 0), 0),
     opsPerSecond: nodes.reduce((sum, { stats }) => sum + (stats?.opsPerSecond ?? 0), 0),
@@ -122,8 +129,10 @@ function roleOf(
   member: Member,
   state: NodeOverview['state'],
   standbys: readonly string[],
+  localView: LocalMeshView,
 ): NodeOverview['role'] {
-  // An isolated node ranks itself first for all of its slots, but cannot be elected.
+  if (member.virtualNodes > 0 && !knowsPrimaries(localView)) return null
+  // A node may rank first for slots for which it cannot be elected.
   if (member.primarySlots > 0) return state === 'no quorum' ? null : 'primary'
   if (member.totalSlots > 0) return 'replica'
   if (standbys.includes(member.name)) return 'standby'

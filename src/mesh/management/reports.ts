@@ -132,7 +132,7 @@ const MEMBER = {
   health: HEALTH,
   roles: listOf(text()),
   virtualNodes: count('0: the node stores no data.'),
-  primarySlots: count('Slots of which the node is the primary.'),
+  primarySlots: count('Slots of which the node is the primary. 0 if the queried node has no quorum.'),
   totalSlots: count('Slots of which the node keeps a copy.'),
 }
 
@@ -157,7 +157,7 @@ const NODE_OVERVIEW = object({
   ),
   role: orNull(
     oneOf(['primary', 'replica', 'standby', 'edge']),
-    'primary: of at least one slot. null: it has no role, for example while it joins or cannot be elected.',
+    'primary: of at least one slot. null: it has no role, for example while it joins, or the queried node has no quorum.',
   ),
   stats: orNull(NODE_STATS, 'null: the node has sent no report in time.'),
 })

@@ -6,7 +6,7 @@ let replicas = []
 const open = adminDialog('failover', () => ({ node: byId('failover-node').value }))
 
 export function showFailover({ nodes, placement }) {
-  replicas = nodes.filter(({ totalSlots, primarySlots }) => totalSlots > 0 && primarySlots === 0)
+  replicas = nodes.filter(({ role }) => role === 'replica')
   byId('failover-open').hidden = placement.phase !== 'single-primary' || replicas.length === 0
 }
 
