@@ -126,7 +126,7 @@ async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProto
   const logs = (): string => mesh.members.map(({ server }) => server.output).join('\n')
   const reason = `speaks version ${oldProtocol} of the peer protocol, this node version ${PROTOCOL}`
   await eventually(logs, () => logs().includes(`${reason}. Upgrade that node.`))
-  await eventually(logs, () => /speaks version \d+ of the peer protocol/.test(peer.server.output))
+  await eventually(logs, () => /different version of the peer protocol/.test(peer.server.output))
   await peer.kill()
   await mesh.formed(3)
 }
