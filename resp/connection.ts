@@ -8,6 +8,14 @@
 import type { Buffer } from 'node:buffer'
 import type { Args } from './args.ts'
 import {
+  type AccountOwner,
+  type ClientMemory,
+  largeRequestBytes,
+  type MemoryAccount,
+  MemoryMeter,
+  type PermitWaiter,
+} from './client-memory.ts'
+import {
   type ConnectionLimits,
   type ConnectionStats,
   counterByCloseReason,
@@ -18,6 +26,7 @@ import { longReplyBytesMin, PendingReplies } from './pending-replies.ts'
 import { ReplyWriter } from './reply-writer.ts'
 import { FAILED, READY, RequestParser } from './request-parser.ts'
 import type { RequestScan } from './request-scan.ts'
+import { RequestsInProgress } from './requests-in-progress.ts'
 import { type SlabPool, slabBytes } from './slab-pool.ts'
 
 const BLOCKED = 1
@@ -26,6 +35,7 @@ const TURN_EXHAUSTED = 4
 const PENDING_FULL = 8
 const CLOSING = 16
 const HELD = 32
+const AWAITING_MEMORY = 64
 /** The clock is checked once per this many requests. */
 const REQUESTS_PER_CLOCK_CHECK = 16
 
@@ -47,6 +57,8 @@ export interface Endpoints {
 
 /** The socket operations that a connection uses. */
 export interface Sink extends Endpoints {
+  /** Set if the requests come from another connection, which is charged for them and decides when its permit ends. */
+  readonly account?: MemoryAccount | undefined
   /** Sends the first `length` bytes. Returns the number of bytes still queued for the kernel. */
   write(bytes: Buffer, length: number): number
   pauseReading(): void
@@ -59,6 +71,14 @@ export interface Sink extends Endpoints {
 /** Processes the requests of a connection. */
 export interface ConnectionHandler {
   readonly isAuthenticated: boolean
+  /** The size of the requests that are queued in an open transaction. */
+  readonly transactionBytes?: number
+  /** Other memory that is kept for this client, such as its subscriptions. */
+  readonly stateBytes?: number
+  /** The client must not be disconnected to free memory. */
+  readonly isNoEvict?: boolean
+  /** Called only while memory is short. Must have no side effects, because the request may have to wait. */
+  estimateReplyBytes?(args: Args): number
   /** Called before each batch of requests. They all use `nowMs` as the current time. */
   onTurnStart?(nowMs: number): void
   onTurnEnd?(): void
@@ -107,11 +127,12 @@ export interface ConnectionContext {
   readonly slabs: SlabPool
   readonly limits: ConnectionLimits
   readonly stats: ConnectionStats
+  readonly memory: ClientMemory
   readonly turns: TurnScheduler
   readonly clock: { nowMs(): number }
 }
 
-export class Connection {
+export class Connection implements AccountOwner, PermitWaiter {
   readonly id: number
   readonly writer: ReplyWriter
   readonly handler: ConnectionHandler
@@ -137,6 +158,8 @@ export class Connection {
   readonly #sink: Sink
   readonly #parser: RequestParser
   readonly #pending: PendingReplies
+  readonly #meter: MemoryMeter
+  readonly #inProgress = new RequestsInProgress()
   readonly #outputLimiter = new OutputLimiter()
   readonly #slowRequestDetector = new SlowRequestDetector()
   #nowMs: number
@@ -174,6 +197,15 @@ export class Connection {
     this.#nowMs = nowMs
     this.outputProgressMs = nowMs
     this.handler = createHandler(this)
+    this.#meter = new MemoryMeter(context.memory, sink.account ?? context.memory.open(this))
+  }
+
+  get remoteAddress(): string {
+    return this.ends.remote
+  }
+
+  get isEvictable(): boolean {
+    return this.handler.isNoEvict !== true
   }
 
   get isBlocked(): boolean {
@@ -217,9 +249,11 @@ export class Connection {
     this.#context.stats.bytesIn += length
     if (this.isClosed || (this.#pauseFlags & CLOSING) !== 0) return
     this.#parser.feed(chunk, 0, length)
+    this.#inProgress.onReceived(length)
     if (this.#pauseFlags === 0) this.#run()
     else {
       this.#parser.endOfChunk()
+      this.#measureMemory()
       this.#updateReading()
     }
   }
@@ -227,9 +261,22 @@ export class Connection {
   onTurn(nowMs: number): void {
     this.#nowMs = nowMs
     this.#isScheduled = false
-    this.#pauseFlags &= ~TURN_EXHAUSTED
-    if (this.#pauseFlags === 0) this.#run()
-    else this.#updateReading()
+    const wasWaiting = this.#awaitsMemory
+    this.#pauseFlags &= ~(TURN_EXHAUSTED | AWAITING_MEMORY)
+    try {
+      if (this.#pauseFlags === 0) this.#run()
+      else this.#updateReading()
+    } finally {
+      if (wasWaiting && !this.#awaitsMemory) this.#context.memory.cancelWait(this.#meter.account)
+    }
+  }
+
+  onPermitAvailable(): void {
+    this.#schedule()
+  }
+
+  evict(): void {
+    this.destroy('killed')
   }
 
   /** The socket has sent output; `stillQueued` bytes remain. */
@@ -261,6 +308,11 @@ export class Connection {
       if (nowMs - this.outputProgressMs > timeoutMs) this.destroy(this.#closeReason)
       return
     }
+    if (this.#awaitsMemory) {
+      // The server is not reading, so the client is neither idle nor slow.
+      this.lastActiveMs = nowMs
+      this.#slowRequestDetector.reset()
+    }
     const isRequestTooSlow = this.#pauseFlags === 0 && this.#slowRequestDetector.isTooSlow(limits, nowMs)
     const reason = isRequestTooSlow ? 'slow-request' : timeoutReason(this, limits, nowMs)
     if (reason === undefined) return
@@ -285,6 +337,7 @@ export class Connection {
     if (!this.isClosed) this.#closeReason = this.isClosing ? this.#closeReason : reason
     this.isClosed = true
     this.#pauseFlags |= CLOSING
+    this.#releaseMemory()
     this.writer.reset(true)
     this.#pending.output.reset(true)
     this.handler.onClose(this.#closeReason)
@@ -367,6 +420,7 @@ export class Connection {
     this.isClosed = true
     this.#pauseFlags |= CLOSING
     this.#closeReason = reason
+    this.#releaseMemory()
     this.#sink.destroy()
   }
 
@@ -377,6 +431,7 @@ export class Connection {
     const output = isOrdered ? this.#pending.release() : this.writer
     if (this.#sinkBytes === 0 || output.length >= slabBytes || this.isClosing) this.#send(output)
     if (this.#sinkBytes > 0 || isOrdered || this.#pauseFlags !== 0) this.#afterFlush()
+    this.#measureMemory()
   }
 
   /** Sends a long reply without copying it, after the output that is ready. */
@@ -422,7 +477,7 @@ export class Connection {
 
   /** Runs requests until the connection is paused, the turn's budget is spent or no complete request remains. */
   #run(): void {
-    const { args, clock, limits, scan, stats } = this.#context
+    const { args, clock, limits, memory, scan, stats } = this.#context
     const parser = this.#parser
     const { handler, requests: requestsBefore, writer } = this
     let budget = limits.commandsPerTurnMax
@@ -439,14 +494,17 @@ export class Connection {
       const result = parser.next(args, handler.isAuthenticated)
       if (result !== READY) {
         if (result === FAILED) this.#onParseError()
+        else if (memory.isThrottling) this.#admitPartialRequest()
         break
       }
+      if (memory.isThrottling && !this.#admitRequest(args)) break
       this.requests++
       this.#replyStart = writer.length
       this.isReplying = true
       handler.onRequest(args)
       this.isReplying = false
       if (this.#afterReply !== null) this.#endReply(this.#afterReply)
+      if (this.#meter.account.permit !== null) this.#onPermitUsed()
       if (writer.length > limits.flushBytes) this.flush()
       if (this.#pending.count >= limits.pendingMax) this.#pauseFlags |= PENDING_FULL
     }
@@ -455,6 +513,7 @@ export class Connection {
     args.clear()
     scan.clear()
     parser.endOfChunk()
+    this.#measureMemory()
     stats.requests += this.requests - requestsBefore
     this.#slowRequestDetector.recordProgress(
       limits,
@@ -468,6 +527,68 @@ export class Connection {
     if (this.#pauseFlags === 0 && this.#sinkBytes === 0) this.markDirty()
     else this.flush()
     this.#updateReading()
+  }
+
+  get #awaitsMemory(): boolean {
+    return (this.#pauseFlags & AWAITING_MEMORY) !== 0
+  }
+
+  /** A header alone does not get a permit, or a few bytes could keep other clients waiting. */
+  #admitPartialRequest(): void {
+    const { expectedBytes, pendingBytes } = this.#parser
+    if (
+      pendingBytes >= largeRequestBytes / 2 &&
+      expectedBytes >= largeRequestBytes &&
+      this.handler.isAuthenticated
+    )
+      this.#acquireMemory(expectedBytes)
+  }
+
+  /** Returns false if the request must wait. It is then parsed again later. */
+  #admitRequest(args: Args): boolean {
+    // Unauthenticated clients have low limits of their own, and must not be able to hold a permit.
+    if (!this.handler.isAuthenticated) return true
+    const replyBytes = this.handler.estimateReplyBytes?.(args) ?? 0
+    if (this.#acquireMemory(args.requestEnd - args.requestStart + replyBytes)) return true
+    this.#parser.unread(args)
+    return false
+  }
+
+  #acquireMemory(requestBytes: number): boolean {
+    const { limits, memory } = this.#context
+    // A transaction is one request, whose size is not announced.
+    const isLargeTransaction = (this.handler.transactionBytes ?? 0) >= largeRequestBytes
+    const bytes = isLargeTransaction ? limits.parser.queryBytesMax : requestBytes
+    if (memory.acquire(this.#meter.account, bytes, this)) return true
+    this.#pauseFlags |= AWAITING_MEMORY
+    return false
+  }
+
+  #onPermitUsed(): void {
+    this.#measureMemory()
+    const { account } = this.#meter
+    const isPermitOfTransaction = account.permit?.expectedBytes === this.#context.limits.parser.queryBytesMax
+    const isUnfinished = isPermitOfTransaction && (this.handler.transactionBytes ?? 0) > 0
+    if (account.owner === this && !isUnfinished) this.#context.memory.onRequestDone(account)
+  }
+
+  #measureMemory(): void {
+    if (this.isClosed) return
+    const { stateBytes = 0, transactionBytes = 0 } = this.handler
+    const { pendingBytes } = this.#parser
+    // Until the turn ends, it is not known which of its replies must wait.
+    const pendingCount = Math.max(this.#pending.count, this.isBlocked || this.isRunning ? 1 : 0)
+    this.#inProgress.update(pendingBytes, transactionBytes, pendingCount)
+    this.#meter.set(pendingBytes + transactionBytes + stateBytes, this.#inProgress.bytes + this.queuedBytes)
+  }
+
+  #releaseMemory(): void {
+    const { memory } = this.#context
+    const { account } = this.#meter
+    if (account.owner === this) return memory.close(account)
+    if (this.#awaitsMemory) memory.cancelWait(account)
+    this.#pauseFlags &= ~AWAITING_MEMORY
+    this.#meter.set(0, 0)
   }
 
   #endReply(messages: readonly Buffer[]): void {
@@ -514,7 +635,7 @@ export class Connection {
     const pauseFlags = this.#pauseFlags
     const shouldPause =
       (pauseFlags & CLOSING) === 0 &&
-      ((pauseFlags & (OUTPUT_FULL | TURN_EXHAUSTED | PENDING_FULL | HELD)) !== 0 ||
+      ((pauseFlags & (OUTPUT_FULL | TURN_EXHAUSTED | PENDING_FULL | HELD | AWAITING_MEMORY)) !== 0 ||
         ((pauseFlags & BLOCKED) !== 0 && this.#parser.pendingBytes > this.#context.limits.inputPauseBytes))
     if (shouldPause === this.#isReadingPaused) return
     this.#isReadingPaused = shouldPause
@@ -574,6 +695,10 @@ class SlowRequestDetector {
     if (!isNew && this.#sinceMs >= 0 && grown < limits.partialRequestBytes) return
     this.#sinceMs = nowMs
     this.#sinceBytes = bytesIn
+  }
+
+  reset(): void {
+    this.#sinceMs = -1
   }
 
   isTooSlow(limits: ConnectionLimits, nowMs: number): boolean {

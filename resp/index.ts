@@ -20,6 +20,13 @@ export {
 export type { Argument, ByteRange, EncodedRequests, Reply } from './client.ts'
 export { Client, connect, encodeRequests, ReplyError } from './client.ts'
 export {
+  ClientMemory,
+  type ClientMemoryPorts,
+  largeRequestBytes,
+  type MemoryAccount,
+  MemoryMeter,
+} from './client-memory.ts'
+export {
   type CloseReason,
   Connection,
   type ConnectionHandler,
@@ -32,6 +39,7 @@ export {
   dropIdleLarge,
   emptyLargePool,
   largeBytesMin,
+  largePoolBytes,
   limitLargePool,
   pooledBytesMax,
   pooledCountMax,

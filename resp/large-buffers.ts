@@ -29,9 +29,14 @@ let pool: PooledBuffer[] = []
 let pooledBytes = 0
 let limitBytes = pooledBytesMax
 
-/** Lowers the limit for a process with little memory. Buffers already pooled are released once idle. */
+/** Lowers the limit for a process with little memory. */
 export function limitLargePool(bytes: number): void {
   limitBytes = bytes
+  while (pooledBytes > limitBytes) pooledBytes -= pool.shift()!.buffer.length
+}
+
+export function largePoolBytes(): number {
+  return pooledBytes
 }
 
 /** Returns an uninitialized buffer of at least `bytes` bytes. */

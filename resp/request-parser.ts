@@ -87,6 +87,22 @@ export class RequestParser {
     return this.#input.ownBytes
   }
 
+  /** Estimates the final size of the partial request, assuming that its remaining arguments are like those so far. */
+  get expectedBytes(): number {
+    if (this.#remaining === 0) return this.pendingBytes
+    const knownBytes = this.#at - this.#input.start + Math.max(0, this.#bulkLength)
+    const knownCount = this.#partial!.count + 1
+    const bytes = Math.ceil((knownBytes * (knownCount + this.#remaining - 1)) / knownCount)
+    return Math.min(bytes, this.#limits.queryBytesMax)
+  }
+
+  /** Puts back the request that `next` has just returned. */
+  unread(args: Args): void {
+    this.#at -= args.requestEnd - args.requestStart
+    this.#searched = this.#at
+    this.#input.start = this.#at
+  }
+
   feed(chunk: Buffer, start = 0, end = chunk.length): void {
     // The total length is known only during the last argument; before that the buffer doubles.
     const wanted =

@@ -13,6 +13,7 @@ import { unlinkSync } from 'node:fs'
 import net from 'node:net'
 import { Args } from './args.ts'
 import { withView } from './bytes.ts'
+import { ClientMemory } from './client-memory.ts'
 import { type CloseReason, Connection, type ConnectionContext, type ConnectionHandler } from './connection.ts'
 import { type ConnectionLimits, type ConnectionStats, defaultConnectionLimits } from './limits.ts'
 import { RequestScan } from './request-scan.ts'
@@ -39,6 +40,8 @@ export interface ServerOptions {
   port: number
   limits: ServerLimits
   stats: ConnectionStats
+  /** Limits the memory of all clients together. By default, there is no limit. */
+  memory?: ClientMemory
   clock: { nowMs(): number }
   socketIo?: SocketIo
   onConnection(connection: Connection): ConnectionHandler
@@ -162,6 +165,7 @@ class Listener implements RunningServer {
       slabs: slabsForClients(),
       limits: options.limits,
       stats: options.stats,
+      memory: options.memory ?? new ClientMemory(),
       turns: this.#turns,
       clock: options.clock,
     }

@@ -24,6 +24,7 @@ import type { CommandTable } from './command-table.ts'
 import { endCaching, trackForwarded } from './connection/client-tracking.ts'
 import type { Executor } from './execute.ts'
 import { printable } from './printable.ts'
+import { estimateReplyBytes } from './request-size.ts'
 import { needsWriteQuorum } from './scripting/script-lookup.ts'
 import { hasLongerArgument, STRING_TOO_LONG } from './strings/string-limit.ts'
 import { runQueue } from './transactions/transactions.ts'
@@ -64,6 +65,11 @@ export class Dispatch {
   onRequest(session: Session, args: Args): void {
     if (session.tracer === null) this.#serve(session, args)
     else this.#serveTraced(session.tracer, session, args)
+  }
+
+  estimateReplyBytes(session: Session, args: Args): number {
+    const spec = this.#table.find(args)
+    return spec === undefined ? 0 : estimateReplyBytes(this.#executor.call, session, spec, args)
   }
 
   #serveTraced(tracer: SessionTracer, session: Session, args: Args): void {

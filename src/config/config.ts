@@ -8,7 +8,7 @@
 
 import { takesMultipleArgs } from './assignment.ts'
 import { constraintViolations, isConstrained } from './constraints.ts'
-import { maxmemoryWithin, nodeMemory, shareOf } from './container-memory.ts'
+import { budgetWithin, maxmemoryWithin, memoryShortfall, nodeMemory, shareOf } from './container-memory.ts'
 import { supportLevel } from './describe.ts'
 import { type Directive, isReplicatedDirective } from './directive.ts'
 import {
@@ -88,9 +88,25 @@ export class Config {
     this.updateMemoryDefaults()
   }
 
-  /** The node's total memory budget, or Infinity if unlimited. Depends on `maxmemory`. */
+  /** The node's memory limit, or Infinity if unlimited. Depends on `maxmemory`. */
   get memoryBytes(): number {
     return nodeMemory(this.number('maxmemory'), this.containerBytes)
+  }
+
+  /** The part of `memoryBytes` that is neither data nor the runtime. */
+  get memoryBudgetBytes(): number {
+    return budgetWithin(this.memoryBytes, this.dataBytesMax)
+  }
+
+  /** By how much the container is too small for `maxmemory`, or 0. */
+  get memoryShortfallBytes(): number {
+    return memoryShortfall(this.memoryBytes, this.dataBytesMax)
+  }
+
+  /** Without `maxmemory`, the data is assumed to take half of the container. */
+  private get dataBytesMax(): number {
+    if (this.number('virtual-nodes') === 0) return 0
+    return this.number('maxmemory') || (this.containerBytes ?? 0) / 2
   }
 
   number(name: NumberName): number {

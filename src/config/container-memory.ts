@@ -20,6 +20,11 @@ const RESIDENT_PER_DATA_BYTE = 2
 const DATA_SHARE_MIN = 1 / 16
 /** Limits derived from less memory than this would reject ordinary requests. */
 const MEMORY_BYTES_MIN = 128 * MEBIBYTE
+/** Node.js itself, the V8 heap and garbage that has not been collected yet. */
+const RUNTIME_BYTES = 128 * MEBIBYTE
+const BUDGET_BYTES_MIN = 64 * MEBIBYTE
+/** Above this share of its memory limit, a process reclaims memory even if that slows it down. */
+export const NEAR_LIMIT_SHARE = 3 / 4
 
 /** For cgroup v2 and v1: the /proc/self/cgroup line that holds the group's path, and the location of its limit file. */
 const HIERARCHIES = [
@@ -60,10 +65,20 @@ export function maxmemoryWithin(limitBytes: number, nodeCount: number): string {
   return `${Math.ceil(bytes / MEBIBYTE)}mb`
 }
 
-/** Returns a node's total memory budget: the inverse of `maxmemoryWithin`, capped at the container limit. */
+/** Returns a node's memory limit: the inverse of `maxmemoryWithin`, capped at the container limit. */
 export function nodeMemory(maxmemoryBytes: number, containerBytes = Number.POSITIVE_INFINITY): number {
   if (maxmemoryBytes === 0) return containerBytes
   return Math.min(containerBytes, PROCESS_BYTES + maxmemoryBytes * RESIDENT_PER_DATA_BYTE)
+}
+
+/** Returns the part of a node's memory that is left for buffers, queues and tables (session/memory-budget.ts). */
+export function budgetWithin(memoryBytes: number, dataBytes: number): number {
+  return Math.max(memoryBytes - dataBytes - RUNTIME_BYTES, BUDGET_BYTES_MIN)
+}
+
+/** Returns how much more memory a node needs to stay within its limit under load, or 0. */
+export function memoryShortfall(memoryBytes: number, dataBytes: number): number {
+  return Math.max(0, dataBytes + PROCESS_BYTES - memoryBytes)
 }
 
 /** Returns a fraction of the node's memory, rounded down to whole MiB and capped at `bytesMax`. */
@@ -77,5 +92,9 @@ export function shareOf(memoryBytes: number, share: number, bytesMax: number): n
 export function containerNotice(limitBytes: number, nodeCount: number): string {
   const each = nodeCount > 1 ? ` for each of ${nodeCount} nodes` : ''
   const limit = `the memory limit of the container is ${Math.round(limitBytes / MEBIBYTE)} MB`
-  return `maxmemory is ${maxmemoryWithin(limitBytes, nodeCount)}${each}, because ${limit}`
+  // Each node sees only the whole container, so it cannot warn about this itself.
+  const isCrowded =
+    nodeCount > 1 && memoryShortfall(limitBytes / nodeCount, (limitBytes / nodeCount) * DATA_SHARE_MIN) > 0
+  const warning = isCrowded ? '. Under load, the nodes can exceed it: raise it, or start fewer nodes' : ''
+  return `maxmemory is ${maxmemoryWithin(limitBytes, nodeCount)}${each}, because ${limit}${warning}`
 }

@@ -167,7 +167,7 @@ const TERMS = [
   '- The **owners** of a key or hash slot are the nodes that store it: one primary and its replicas. A **quorum** is a majority of them.',
   '- In **single-primary mode**, one node is the primary of all keys. In **sharded mode**, the slots are divided among the nodes.',
   '- A **hint** records a write that an unreachable owner missed. **Anti-entropy repair** finds missed writes by comparing the owners.',
-  "- A node's **[memory budget](../operations/deployment.md#memory)** is 256 MB plus twice `maxmemory`, capped by its container's limit.",
+  "- A node's **[memory limit](../operations/memory.md)** is 256 MB plus twice `maxmemory`, capped by its container's limit.",
 ]
 
 /** The text of docs/reference/configuration.md. */

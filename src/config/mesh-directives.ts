@@ -189,7 +189,7 @@ export const meshDirectives = [
     max: 2 ** 30,
     isMutable: true,
     isPerNode: true,
-    doc: "The maximum size of the reply cache (see `max-staleness`), in addition to `maxmemory`. Replies that were not used recently are evicted. The default is capped at 1/8 of the node's memory budget.",
+    doc: "The maximum size of the reply cache (see `max-staleness`), in addition to `maxmemory`. Replies that were not used recently are evicted. The default is capped at 1/8 of the node's memory limit.",
   },
   {
     name: 'replication-factor',

@@ -46,7 +46,7 @@ export const repairDirectives = [
     ...bytes,
     name: 'hints-max-bytes',
     default: '268435456',
-    doc: 'Memory limit for all hints. Not counted toward `maxmemory`.',
+    doc: 'Memory limit for all hints. Not counted toward `maxmemory`. Hints also get at most 1/16 of the memory budget.',
   },
   {
     name: 'tombstones-min-age',

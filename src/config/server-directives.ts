@@ -84,7 +84,7 @@ export const serverDirectives = [
     type: 'bytes-or-percent',
     default: '0',
     isMutable: true,
-    doc: 'The memory limit for all client buffers combined, in bytes or as a percentage of `maxmemory`. Above it, the clients that use the most memory are disconnected, except those with CLIENT NO-EVICT. It is checked `hz` times per second. `0` means no limit.',
+    doc: 'The memory limit for all client buffers combined, in bytes or as a percentage of `maxmemory`. Above it, the clients that use the most memory are disconnected, except those with CLIENT NO-EVICT. It is checked `hz` times per second. With `0`, only the memory budget of the node applies.',
   },
   {
     name: 'client-query-buffer-limit',
@@ -95,7 +95,7 @@ export const serverDirectives = [
     min: 1048576,
     max: INT64_MAX,
     isMutable: true,
-    doc: "The maximum size of one client's input buffer. A client that exceeds it is disconnected, so it must be larger than the largest value that you store. The default is capped at 3/64 of the node's memory budget.",
+    doc: "The maximum size of one client's input buffer. A client that exceeds it is disconnected, so it must be larger than the largest value that you store. The default is capped at 3/64 of the node's memory limit.",
   },
   {
     name: 'client-output-buffer-limit',
@@ -112,7 +112,7 @@ export const serverDirectives = [
     min: 1048576,
     max: INT64_MAX,
     isMutable: true,
-    doc: "The maximum size of a request argument, and therefore of a string value. The default is capped at 1/32 of the node's memory budget.",
+    doc: "The maximum size of a request argument, and therefore of a string value. The default is capped at 1/32 of the node's memory limit.",
   },
   {
     name: 'collection-size-limit',
@@ -123,7 +123,7 @@ export const serverDirectives = [
     // A collection must fit in a single frame to be sent to another node.
     max: 600 * 2 ** 20,
     isMutable: true,
-    doc: "The maximum size of a list, set, sorted set, hash or stream. Writes that would exceed it are refused, because snapshots and transfers between nodes copy each key whole. The default is capped at 1/8 of the node's memory budget.",
+    doc: "The maximum size of a list, set, sorted set, hash or stream. Writes that would exceed it are refused, because snapshots and transfers between nodes copy each key whole. The default is capped at 1/8 of the node's memory limit.",
   },
   {
     name: 'request-memory-limit',
@@ -133,7 +133,7 @@ export const serverDirectives = [
     min: 0,
     max: INT64_MAX,
     isMutable: true,
-    doc: 'How much memory one command, transaction or script may allocate for new values and intermediate results before it fails. `0` means no limit. On a node with a memory budget, the default is 1/16 of that budget.',
+    doc: 'How much memory one command, transaction or script may allocate for new values and intermediate results before it fails. `0` means no limit. On a node with a memory limit, the default is 1/16 of that limit.',
   },
   {
     name: 'proto-max-reply-len',
@@ -143,7 +143,7 @@ export const serverDirectives = [
     min: 1048576,
     max: INT64_MAX,
     isMutable: true,
-    doc: "The maximum reply size for a read-only command. A command that would exceed it fails, but a single value can always be read. The default is capped at 1/16 of the node's memory budget.",
+    doc: "The maximum reply size for a read-only command. A command that would exceed it fails, but a single value can always be read. The default is capped at 1/16 of the node's memory limit.",
   },
   {
     name: 'protected-mode',
@@ -245,16 +245,17 @@ export const serverDirectives = [
     min: 2 ** 20,
     max: 2 ** 30,
     isMutable: true,
-    doc: "How much memory a running script may use before it fails. The default is capped at 1/8 of the node's memory budget.",
+    doc: "How much memory a running script may use before it fails. The default is capped at 1/8 of the node's memory limit.",
   },
   {
     name: 'script-cache-limit',
     type: 'bytes',
     default: String(128 * 2 ** 20),
+    memoryShare: 1 / 32,
     min: 2 ** 16,
     max: 2 ** 29,
     isMutable: true,
-    doc: 'The memory limit for scripts loaded with SCRIPT LOAD. Function libraries have a separate limit of the same size. At the limit, loading is refused.',
+    doc: "The memory limit for scripts loaded with SCRIPT LOAD. Function libraries have a separate limit of the same size. At the limit, loading is refused. The default is capped at 1/32 of the node's memory limit.",
   },
   {
     name: 'notify-keyspace-events',

@@ -116,7 +116,7 @@ export class Disk implements NodeDisk {
   }
 
   constructor(node: StoredNode, ports: DiskPorts) {
-    const { config, pause, scripting, space, users } = node.state
+    const { config, memory, pause, scripting, space, users } = node.state
     this.#node = node
     this.#ports = ports
     this.directory = ports.directory
@@ -124,6 +124,8 @@ export class Disk implements NodeDisk {
     const reclaimSpace = (): boolean => this.#dropReserve()
     const { limits, sections } = this
     this.log = new WriteAheadLog({ ...ports, space, pause, sections, limits, reclaimSpace })
+    memory.register('disk', () => this.log.backlogBytes)
+    memory.scale(limits, 'backlogBytesMax', 1 / 4)
     this.sections.push(databasesSection(space))
     // On a full disk, expiries must not use up the space for deletions or block reads on a record that cannot be
     // written.

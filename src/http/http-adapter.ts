@@ -61,10 +61,11 @@ export class HttpAdapter {
   ) {
     this.#timers = timers
     this.#context = context
-    const { log, ports } = context.node.state
+    const { log, memory, ports } = context.node.state
     this.#onRefused = tlsRefusals(log, 'http-port', () => ports.wallMs())
     this.#batch = new CommandBatch(context.node.table)
     this.#held = new HeldReplies(limits.repliesBytesMax)
+    memory.scale(this.#held, 'bytesMax', 1 / 4)
     this.limiter = new ConnectionLimiter(
       limits.connections,
       (connection) => !connection.isServing,
@@ -73,6 +74,7 @@ export class HttpAdapter {
     const compression = new Compression(context.node.state.config, timers.guard)
     this.connectionContext = {
       limits,
+      memory: memory.clients,
       responses: new Map(),
       date: '',
       isDraining: false,
@@ -154,6 +156,7 @@ export class HttpAdapter {
       { remoteAddress, isFromThisMachine, certificateName: sink.certificateName ?? '', lacksCertificate },
       router,
     )
+    rest.account = connection.account
     if (this.#connections.size === 0) {
       this.#onTick()
       const tick = guard(() => this.#onTick())

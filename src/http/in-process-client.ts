@@ -10,6 +10,7 @@ import {
   Args,
   Connection,
   type Endpoints,
+  type MemoryAccount,
   RequestScan,
   type Sink,
   slabsForClients,
@@ -27,6 +28,8 @@ export interface InProcessClientPorts extends Pick<Clock, 'wallMs' | 'after'> {
 }
 
 export interface ReplyListener {
+  /** The HTTP client that is charged for the connection's memory. */
+  readonly account?: MemoryAccount | undefined
   /** Receives a chunk of reply bytes, valid only during the call. */
   onBytes(bytes: Buffer): void
   /** The node has closed the connection. */
@@ -70,6 +73,7 @@ export class InProcessClient {
       slabs: slabsForClients(),
       limits: node.serverLimits,
       stats: node.state.connectionStats,
+      memory: node.state.memory.clients,
       turns: this.#turns,
       clock: { nowMs: () => ports.wallMs() },
     }
@@ -105,6 +109,7 @@ export class InProcessClient {
       local,
       isTls,
       certificateName,
+      account: listener.account,
       write,
       close: onClosed,
       destroy: onClosed,

@@ -16,6 +16,15 @@ export interface MemorySettings {
   readonly policy: string
 }
 
+export const formatMegabytes = (bytes: number): string => `${Math.ceil(bytes / MEBIBYTE)} MB`
+
+export function containerTooSmall(subject: string, shortfallBytes: number): { text: string; advice: string } {
+  return {
+    text: `${subject} can exceed the memory limit of its container under load.`,
+    advice: `Raise the limit or lower maxmemory by at least ${formatMegabytes(shortfallBytes)}.`,
+  }
+}
+
 export class MemoryMessages {
   readonly #operatorLog: OperatorLog
   #hasLoggedFull = false

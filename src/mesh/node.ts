@@ -83,6 +83,7 @@ import { linkEvents, makePool } from './links.ts'
 import type { CacheReport } from './management/cache-reports.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
+import { registerMeshMemoryConsumers } from './memory-consumers.ts'
 import { MeshReplication } from './replication.ts'
 import { MeshRouting } from './routing.ts'
 import { cacheReportOf } from './status/cache-status.ts'
@@ -260,6 +261,7 @@ export class MeshNode {
       this.#scheduleTick(TICK_MS)
     })
     this.#attachDetection()
+    registerMeshMemoryConsumers(state, this)
     pressure.onLag = (lagMs) => {
       this.membership.onLoopLag(lagMs)
       this.eventLog.onLag(lagMs)

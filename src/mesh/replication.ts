@@ -68,8 +68,7 @@ const DEADLINE_MS = 1500
 const WATCHED_DIRECTIVES = [
   ...(['rebalance', 'rebalance-rate', 'rebalance-concurrency', 'rebalance-yield'] as const),
   ...(['read-repair', 'hinted-handoff', 'hints-max-age'] as const),
-  ...(['hints-max-count', 'hints-max-bytes'] as const),
-  ...(['hints-max-count-per-node', 'hints-max-bytes-per-node'] as const),
+  ...(['hints-max-count', 'hints-max-count-per-node', 'hints-max-bytes-per-node'] as const),
 ] satisfies readonly DirectiveName[]
 
 export class MeshReplication {
@@ -304,7 +303,6 @@ export class MeshReplication {
       hints.limits.isOn = config.is('hinted-handoff')
       hints.limits.ttlMs = config.number('hints-max-age') * 1000
       hints.limits.countMax = config.number('hints-max-count')
-      hints.limits.bytesMax = config.number('hints-max-bytes')
       hints.limits.countPerPeerMax = config.number('hints-max-count-per-node')
       hints.limits.bytesPerPeerMax = config.number('hints-max-bytes-per-node')
     }

@@ -3,7 +3,7 @@
  * and scatter-gather across nodes. `edge` is set only on an edge node.
  */
 import type { Args } from '../../resp/index.ts'
-import { policyRules, shareOf } from '../config/index.ts'
+import { policyRules } from '../config/index.ts'
 import type { MeshMembers } from '../membership/members.ts'
 import { type LeaseDeps, ReadLease } from '../replication/leases/read-lease.ts'
 import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
@@ -147,8 +147,6 @@ export class MeshRouting {
     this.cacheSubscribers = new CacheSubscribers(deps)
     const { lease, replyCache, scatterGather, waits } = this
     this.router = new Router({ ...deps, linkContext: pool.context, lease, replyCache, scatterGather, waits })
-    this.#applyMemoryLimits(node.config.memoryBytes)
-    node.config.onChange('maxmemory', () => this.#applyMemoryLimits(node.config.memoryBytes))
   }
 
   #requestListeners(): RequestListeners {
@@ -189,15 +187,6 @@ export class MeshRouting {
         this.release([NO_OWNERS])
       }),
     )
-  }
-
-  #applyMemoryLimits(bytes: number): void {
-    const { backlog, forwards } = this.requests
-    this.parking.limits.bytesMax = shareOf(bytes, 1 / 8, 256 * 2 ** 20)
-    forwards.limits.bytesMax = shareOf(bytes, 1 / 8, 256 * 2 ** 20)
-    forwards.flow.limits.totalBytes = shareOf(bytes, 1 / 16, 32 * 2 ** 20)
-    forwards.fetcher.limits.heldBytes = shareOf(bytes, 1 / 16, 256 * 2 ** 20)
-    backlog.limits.heldBytes = shareOf(bytes, 1 / 32, 64 * 2 ** 20)
   }
 
   /** The slots whose recovery a client waits for. */

@@ -214,6 +214,31 @@ export const nodeMetrics: readonly Metric[] = [
     read: ({ node }) => singleSample(node.config.number('maxmemory')),
   },
   {
+    name: 'memory_budget_bytes',
+    kind: 'gauge',
+    help: 'The memory budget for everything outside `maxmemory`, or 0 if there is no limit.',
+    read: ({ node: { memory } }) => singleSample(memory.isLimited ? memory.totalBytes : 0),
+  },
+  {
+    name: 'memory_budget_used_bytes',
+    kind: 'gauge',
+    labelNames: ['consumer'],
+    help: 'Usage of the memory budget by consumer.',
+    read: ({ node }) => labeledSamples('consumer', node.memory.usage()),
+  },
+  {
+    name: 'memory_delayed_requests_total',
+    kind: 'counter',
+    help: 'Requests that had to wait for memory.',
+    read: ({ node }) => singleSample(node.memory.clients.delayedCount),
+  },
+  {
+    name: 'evicted_clients_total',
+    kind: 'counter',
+    help: 'Clients that were disconnected to free memory.',
+    read: ({ node }) => singleSample(node.connectionStats.evictedClients),
+  },
+  {
     name: 'cpu_seconds_total',
     kind: 'counter',
     labelNames: ['mode'],

@@ -47,8 +47,10 @@ import { hashSecret } from '../store/index/hash-slot.ts'
 import type { LookAhead } from '../store/index/look-ahead.ts'
 import { Keyspace } from '../store/keyspace.ts'
 import { DEFRAGMENTATION_MS, Defragmentation } from '../store/memory/defragmentation.ts'
-import { dropIdleSegments, reservedBytes } from '../store/memory/held-memory.ts'
+import { dropEmptySegments, dropIdleSegments, reservedBytes } from '../store/memory/held-memory.ts'
 import { IdleMemory } from './idle-memory.ts'
+import { registerMemoryConsumers } from './memory-consumers.ts'
+import { MemoryReclaimer } from './memory-reclaimer.ts'
 import { applySettings } from './settings.ts'
 import { type SnapshotSource, Snapshots } from './snapshots.ts'
 import { TracedConnection } from './traced-connection.ts'
@@ -148,6 +150,7 @@ export class Node {
     this.space.expiryTimer = this.state.latency.timerOf('expire-del', ports)
     this.#observeKeys()
     applySettings(this)
+    registerMemoryConsumers(this.state, this.snapshots)
     this.#startBackgroundSteps(ports)
   }
 
@@ -213,7 +216,27 @@ export class Node {
         intervalMs: () => (defragmentation.effortPercent === 0 ? this.#cycleDelayMs : DEFRAGMENTATION_MS),
         run: () => defragmentation.run(),
       },
+      this.#reclaimStep(),
     ]
+  }
+
+  #reclaimStep(): BackgroundStep {
+    const { config, idleMode, memory, ports } = this.state
+    const reclaimer = new MemoryReclaimer({
+      limitBytes: () => config.memoryBytes,
+      residentBytes: () => ports.readProcess().residentBytes,
+      dropEmptySegments: () => dropEmptySegments(this.space),
+      collectGarbage: (done) => ports.collectGarbage(done),
+    })
+    return {
+      intervalMs: () =>
+        idleMode.isOn ? this.#cycleDelayMs : Math.min(this.#cycleDelayMs, reclaimer.intervalMs),
+      run: () => {
+        if (memory.isLimited) memory.rebalance()
+        reclaimer.check()
+        if (reclaimer.isNearLimit) this.defragmentation.runUrgently()
+      },
+    }
   }
 
   /** Periodic work, done `hz` times a second even without requests; less often while idle. */
@@ -245,6 +268,7 @@ export class Node {
     if (state.waiters.readyCount !== 0) this.dispatch.serveWaiters()
     if (state.tracking.isOn) state.tracking.flush()
     this.#evictClients()
+    state.memory.clients.onTick(this.#cycleDelayMs)
     this.snapshots.closeIdle()
     state.log.onTick()
     state.channels.slow.onTick(state.ports.monotonicUs() / 1000)
@@ -389,6 +413,23 @@ class ClientHandler implements ConnectionHandler {
 
   get isAuthenticated(): boolean {
     return this.#session.isAuthenticated
+  }
+
+  get transactionBytes(): number {
+    return this.#session.transaction?.queuedBytes ?? 0
+  }
+
+  get stateBytes(): number {
+    const { subscriptions, watches } = this.#session
+    return (subscriptions?.nameBytes ?? 0) + (watches?.bytes ?? 0)
+  }
+
+  get isNoEvict(): boolean {
+    return this.#session.isNoEvict
+  }
+
+  estimateReplyBytes(args: Args): number {
+    return this.#dispatch.estimateReplyBytes(this.#session, args)
   }
 
   onTurnStart(nowMs: number): void {

@@ -2,8 +2,8 @@
  * Maps directives to the components that use them. Values are applied at startup and after each CONFIG SET, so hot
  * paths never read the configuration.
  */
-import { limitLargePool, type OutputLimits, pooledBytesMax, type ServerLimits } from '../../resp/index.ts'
-import { shareOf } from '../config/container-memory.ts'
+import type { OutputLimits, ServerLimits } from '../../resp/index.ts'
+import { findDirective } from '../config/directives.ts'
 import type { Config, DirectiveName } from '../config/index.ts'
 import type { LogThreshold } from '../log/log.ts'
 import type { NodeState } from '../session/node-state.ts'
@@ -130,8 +130,8 @@ const SETTINGS: readonly Setting[] = [
     },
   },
   {
-    directives: ['maxmemory'],
-    apply: (_node, config) => limitLargePool(shareOf(config.memoryBytes, 1 / 8, pooledBytesMax)),
+    directives: ['maxmemory', 'client-query-buffer-limit', 'proto-max-reply-len', 'hints-max-bytes'],
+    apply: ({ state }, config) => state.memory.configure(config.memoryBudgetBytes),
   },
   {
     directives: ['proto-max-reply-len'],
@@ -144,8 +144,11 @@ const SETTINGS: readonly Setting[] = [
     apply: ({ state: { scripting } }, config) => {
       scripting.busyAfterMs = config.number('busy-reply-threshold') || Number.POSITIVE_INFINITY
       scripting.limits.memoryBytesMax = config.number('lua-memory-limit')
-      scripting.cache.catalog.bytesMax = config.number('script-cache-limit')
-      scripting.libraries.catalog.bytesMax = config.number('script-cache-limit')
+      const isScaled = config.source('script-cache-limit') === 'default'
+      for (const { catalog } of [scripting.cache, scripting.libraries]) {
+        catalog.bytesMax = config.number('script-cache-limit')
+        catalog.peerBytesMax = isScaled ? Number(findDirective('script-cache-limit')!.default) : 0
+      }
     },
   },
   {

@@ -1,8 +1,3 @@
-/**
- * Manages the point-in-time snapshots open on this node and enforces their limits. The keyspace only calls the snapshot
- * hooks while one is open, so writes have no overhead otherwise.
- */
-import { shareOf } from '../config/index.ts'
 import { KeyspaceSnapshot, OVERFLOW, type SnapshotChunk } from '../rdb/keyspace-snapshot.ts'
 import { FOOTER_BYTES } from '../rdb/rdb-bytes.ts'
 import { encodeFunctionDump } from '../scripting/function-dump.ts'
@@ -52,7 +47,7 @@ const UNKNOWN =
 
 export class Snapshots implements SnapshotHooks, SnapshotSource {
   /** `bytesMax` is shared equally by the open snapshots. `idleMs` is longer than the time for which a client may stall. */
-  readonly limits = { countMax: COUNT_MAX, bytesMax: 0, idleMs: 90_000 }
+  readonly limits = { countMax: COUNT_MAX, bytesMax: 256 * 2 ** 20, idleMs: 90_000 }
   readonly counters = { refused: 0, overflowed: 0 }
   readonly #node: NodeState
   readonly #open = new Map<number, OpenSnapshot>()
@@ -63,7 +58,6 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
     // Ids differ between runs, so that a reader from before a restart cannot resume with an unrelated snapshot.
     this.#lastId = Number.parseInt(node.runId.slice(0, 8), 16)
     const applyMemoryLimits = (): void => {
-      this.limits.bytesMax = shareOf(node.config.memoryBytes, 1 / 8, 256 * 2 ** 20)
       const count = Math.floor(node.config.memoryBytes / NODE_BYTES_PER_SNAPSHOT)
       this.limits.countMax = Math.max(1, Math.min(COUNT_MAX, count))
     }

@@ -18,6 +18,7 @@ import { DiskFailure } from '../disk/data-directory.ts'
 import { Disk } from '../disk/disk.ts'
 import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
+import { containerTooSmall } from '../log/memory-messages.ts'
 import { TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../log/tls-refusals.ts'
 import { meshSettings } from '../membership/settings.ts'
 import {
@@ -213,7 +214,7 @@ export class RunningNode {
     if (this.#disk !== undefined && !(await this.#load(this.#disk))) return
     await this.mesh?.start()
     for (const notice of notices) log.notice(notice)
-    for (const { advice, text } of publishedSecrets(this.node.state.config)) log.warning(`${text} ${advice}`)
+    for (const { advice, text } of startupWarnings(this.node.state.config)) log.warning(`${text} ${advice}`)
     logHttpAddress(this.node, this.#hosts, 'http', this.http?.port ?? 0)
     logHttpAddress(this.node, this.#hosts, 'https', this.httpsPort)
     const unixsocket = fromLatin1(config.text('unixsocket')) || undefined
@@ -431,6 +432,7 @@ function listen(
     port: config.number('port'),
     limits: node.serverLimits,
     stats: node.state.connectionStats,
+    memory: node.state.memory.clients,
     clock: { nowMs: () => Date.now() },
     onConnection: (connection) => node.acceptClient(connection),
     nextId: () => node.state.clients.nextId,
@@ -456,4 +458,9 @@ function rethrowWithAdvice(advice: string): (error: PortError) => never {
     if (isPortTaken(error)) error.message = `port in use: ${port ?? error.message} (${advice})`
     throw error
   }
+}
+
+function startupWarnings(config: Config): { text: string; advice: string }[] {
+  const bytes = config.memoryShortfallBytes
+  return [...publishedSecrets(config), ...(bytes > 0 ? [containerTooSmall('this node', bytes)] : [])]
 }

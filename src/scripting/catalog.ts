@@ -39,6 +39,8 @@ export function memoryOf(source: string): number {
 
 export class Catalog {
   bytesMax = Number.POSITIVE_INFINITY
+  /** The limit of a node with more memory, if that is higher. What it has accepted must not be lost here. */
+  peerBytesMax = 0
   tombstonesMax = TOMBSTONES_MAX
   bytes = 0
   /** Number of sources refused because of the memory limit. */
@@ -101,7 +103,8 @@ export class Catalog {
   merge(entry: CatalogEntry): boolean {
     const known = this.#entries.get(entry.name)
     if (!this.isNewer(entry)) return true
-    if (!this.tryReserve(bytesOf(entry) - bytesOf(known), 2 * this.bytesMax)) return false
+    if (!this.tryReserve(bytesOf(entry) - bytesOf(known), 2 * Math.max(this.bytesMax, this.peerBytesMax)))
+      return false
     this.#clock.observe(entry.version)
     this.#store(entry)
     return true

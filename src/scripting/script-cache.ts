@@ -39,6 +39,7 @@ export class ScriptCache {
     },
   })
   evictedCount = 0
+  evictableBytesMax = EVICTABLE_BYTES_MAX
   readonly #lua: LuaPorts
   readonly #bySha = new Map<string, CachedScript>()
   readonly #bySource = new Map<string, CachedScript>()
@@ -118,7 +119,8 @@ export class ScriptCache {
   #evictFor(bytes: number): void {
     const evictable = this.#evictable
     for (const script of evictable) {
-      if (evictable.size < EVICTABLE_COUNT_MAX && this.#evictableBytes + bytes <= EVICTABLE_BYTES_MAX) return
+      if (evictable.size < EVICTABLE_COUNT_MAX && this.#evictableBytes + bytes <= this.evictableBytesMax)
+        return
       if (script.useCount > 1) {
         script.useCount = 1
         evictable.delete(script)

@@ -3,6 +3,7 @@
  */
 
 import type { ConnectionStats } from '../../resp/index.ts'
+import { NEAR_LIMIT_SHARE } from '../config/container-memory.ts'
 import type { Config } from '../config/index.ts'
 import type { Log } from '../log/log.ts'
 import { IdleMode } from '../scheduling/idle-mode.ts'
@@ -27,6 +28,7 @@ import { ClientHandoff } from './client-handoff.ts'
 import { Clients } from './clients.ts'
 import { publishKeyspaceEvent } from './keyspace-events.ts'
 import { revalidateSessions } from './logins.ts'
+import { MemoryBudget } from './memory-budget.ts'
 import { Monitors } from './monitors.ts'
 import type { NodePorts, NodeState } from './node-state.ts'
 import { defaultRequestLimits } from './request-limits.ts'
@@ -81,6 +83,7 @@ export function createNodeState(
     spans: createSpans(config, log, ports, runId),
     channels,
     clients,
+    memory: createMemoryBudget(config, log, ports, connectionStats),
     users: new Users(config, commands, (path) => ports.readFile(path)),
     handoff: new ClientHandoff(clients, () => state.mesh, ports),
     waiters: new Waiters(space, ports),
@@ -112,6 +115,24 @@ export function createNodeState(
   }
   watchUserChanges(state)
   return state
+}
+
+function createMemoryBudget(
+  config: Config,
+  log: Log,
+  ports: NodePorts,
+  stats: ConnectionStats,
+): MemoryBudget {
+  return new MemoryBudget({
+    isProcessNearLimit: () => ports.readProcess().residentBytes >= config.memoryBytes * NEAR_LIMIT_SHARE,
+    onEvicted(count, largest) {
+      stats.evictedClients += count
+      log.warning(
+        'closing the clients that hold the most memory, because the memory budget is spent: look for clients that do not read their replies, or add memory',
+        { count, largest },
+      )
+    },
+  })
 }
 
 function watchUserChanges(state: NodeState): void {

@@ -28,6 +28,7 @@ import type { ClientHandoff } from './client-handoff.ts'
 import type { Clients } from './clients.ts'
 import type { NodeDisk } from './disk.ts'
 import type { KeyTransfers } from './key-transfers.ts'
+import type { MemoryBudget } from './memory-budget.ts'
 import type { MeshInterface } from './mesh-interface.ts'
 import type { Monitors } from './monitors.ts'
 import type { OtherNodes } from './other-nodes.ts'
@@ -133,6 +134,7 @@ export interface NodeState {
   readonly space: Keyspace
   readonly channels: Channels
   readonly clients: Clients
+  readonly memory: MemoryBudget
   readonly users: Users
   /** Null on a node without a mesh. */
   userPeers: UserPeers | null

@@ -21,6 +21,7 @@ import type { Keyspace } from '../store/keyspace.ts'
 import { mayReadKey } from '../users/user.ts'
 import type { Channels } from './channels.ts'
 import type { Clients } from './clients.ts'
+import { MEMORY_SHARES } from './memory-budget.ts'
 import type { RoutedCommand } from './request-router.ts'
 import { type Session, Tracker } from './session.ts'
 
@@ -54,8 +55,6 @@ export interface ReplyCaches {
 /** Key names, or null for all keys. */
 export type Invalidation = readonly string[] | null
 
-/** Applies in addition to tracking-table-max-keys, because names can be long and each can have many readers. */
-const TABLE_BYTES_MAX = 128 * 2 ** 20
 /** A client with more unread invalidation bytes than this is disconnected, which makes it drop its cache. */
 export const UNREAD_BYTES_MAX = 32 * 2 ** 20
 const KEY_BYTES = 80
@@ -66,7 +65,8 @@ export class Tracking {
   /** Whether a local client or another node is tracking changes. */
   isOn = false
   #keysMax = 0
-  bytesMax = TABLE_BYTES_MAX
+  /** Applies in addition to tracking-table-max-keys, because names can be long and each can have many readers. */
+  bytesMax: number = MEMORY_SHARES.client_tracking.bytesMax
   /** The client whose command is running. */
   writer: Session | null = null
   peers: TrackingPeers | null = null
@@ -99,6 +99,10 @@ export class Tracking {
     this.#space = space
     this.#clients = clients
     this.#channels = channels
+  }
+
+  get bytes(): number {
+    return this.#bytes
   }
 
   /** Enables tracking for the session and returns its tracker, creating one if needed. */

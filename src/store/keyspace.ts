@@ -130,6 +130,15 @@ export class Keyspace {
     return ref
   }
 
+  /** Finds an entry even if it has expired, and changes nothing. */
+  findStored(database: number, key: Uint8Array, start: number, end: number): number {
+    const { ignoresExpiry } = this
+    this.ignoresExpiry = true
+    const ref = this.#lookup(database, key, start, end)
+    this.ignoresExpiry = ignoresExpiry
+    return ref
+  }
+
   #lookup(database: number, key: Uint8Array, start: number, end: number): number {
     let ref = this.#foundRef
     // Scripts, replays and hot keys repeat lookups. Comparing the key is cheaper than hashing it, unless the hash was

@@ -246,6 +246,11 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.output.queuedBytes
   }
 
+  /** Unsent output and the incomplete frame of the input. */
+  get bufferedBytes(): number {
+    return this.queuedBytes + this.#reader.pendingBytes
+  }
+
   get allocatedBytes(): number {
     return this.#exchange.output.allocatedBytes
   }

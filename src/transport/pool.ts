@@ -415,6 +415,12 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     return descriptions
   }
 
+  get bufferedBytes(): number {
+    let bytes = 0
+    for (const link of this.#links) bytes += link.bufferedBytes
+    return bytes
+  }
+
   // LinkOwner implementation, for incoming links that have not completed their handshake.
 
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {

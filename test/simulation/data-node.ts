@@ -253,6 +253,7 @@ export class DataNode {
       slabs: this.#slabs,
       limits: node.serverLimits,
       stats: node.state.connectionStats,
+      memory: node.state.memory.clients,
       turns: this.#turns,
       clock: { nowMs },
     }

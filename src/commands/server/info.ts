@@ -207,9 +207,21 @@ function memory({ node }: Call): string[] {
     `mem_heap_used:${usage.heapUsedBytes}`,
     `mem_heap_total:${usage.heapTotalBytes}`,
     `mem_external:${usage.externalBytes}`,
+    ...budgetMemory(node),
     `active_defrag_running:${Math.ceil(node.defragmentation.effortPercent)}`,
     `lazyfree_pending_objects:${node.space.entries.large.lazyFree.waitingCount}`,
     `lazyfreed_objects:${node.space.entries.large.lazyFree.freedCount}`,
+  ]
+}
+
+/** As with maxmemory, 0 means no limit. */
+function budgetMemory({ config, memory }: Call['node']): string[] {
+  return [
+    `mem_limit:${memory.isLimited ? config.memoryBytes : 0}`,
+    `mem_budget:${memory.isLimited ? memory.totalBytes : 0}`,
+    ...memory.usage().map(([name, bytes]) => `mem_budget_${name}:${bytes}`),
+    `mem_waiting_clients:${memory.clients.waitingCount}`,
+    `mem_delayed_requests:${memory.clients.delayedCount}`,
   ]
 }
 

@@ -4,7 +4,7 @@
 import { emptyLargePool } from '../../../resp/index.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { DATABASE_COUNT, HEADER_BYTES } from '../../store/entry.ts'
-import { dropIdleSegments } from '../../store/memory/held-memory.ts'
+import { dropEmptySegments } from '../../store/memory/held-memory.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, READONLY, STALE } from '../command.ts'
@@ -173,8 +173,7 @@ function noop(): void {}
  * collection.
  */
 function purge({ mayBlock, node, reply, session, space }: Call): void {
-  // The first call finds idle segments, the second one releases them.
-  for (let pass = 0; pass < 2; pass++) dropIdleSegments(space)
+  dropEmptySegments(space)
   emptyLargePool()
   if (!mayBlock || session.isProxied) {
     node.ports.collectGarbage(noop)

@@ -7,7 +7,14 @@
  * Timeouts count ticks rather than wall time, so a stall in the node does not time out its clients.
  */
 import { Buffer } from 'node:buffer'
-import { InputBuffer, type Sink } from '../../../resp/index.ts'
+import {
+  type ClientMemory,
+  InputBuffer,
+  largeRequestBytes,
+  type MemoryAccount,
+  MemoryMeter,
+  type Sink,
+} from '../../../resp/index.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { overloaded, type Problem, problem } from '../problem.ts'
 import {
@@ -42,6 +49,7 @@ export interface HttpRequestProcessor {
 /** Shared by all connections of a port. */
 export interface HttpConnectionContext {
   readonly limits: HttpLimits
+  readonly memory: ClientMemory
   /** The number of responses by status. */
   readonly responses: Map<number, number>
   /** For the Date header. */
@@ -76,6 +84,9 @@ const LETTER_Z = 90
 export class HttpConnection {
   /** Output that the kernel has not accepted yet. */
   unreadBytes = 0
+  readonly account: MemoryAccount
+  readonly isEvictable = true
+  readonly #meter: MemoryMeter
   readonly #context: HttpConnectionContext
   readonly #sink: Sink
   readonly #origin: Origin
@@ -94,6 +105,7 @@ export class HttpConnection {
   /** Events buffered until the event loop iteration ends or the socket drains, then sent in one write. */
   #events = ''
   #onStreamEnd: (() => void) | undefined
+  #awaitsMemory = false
   #isPaused = false
   #hasEnded = false
 
@@ -102,6 +114,20 @@ export class HttpConnection {
     this.#sink = sink
     this.#origin = origin
     this.#processor = processor
+    this.account = context.memory.open(this)
+    this.#meter = new MemoryMeter(context.memory, this.account)
+  }
+
+  get remoteAddress(): string {
+    return this.#sink.remote
+  }
+
+  evict(): void {
+    this.destroy()
+  }
+
+  onPermitAvailable(): void {
+    this.#context.soon(this.#advance)
   }
 
   get isServing(): boolean {
@@ -155,7 +181,7 @@ export class HttpConnection {
       if (this.#unreadMs > limits.unreadMs) this.destroy()
       return
     }
-    this.#stateMs += tickMs
+    if (!this.#awaitsMemory) this.#stateMs += tickMs
     const hasTimedOut = (state: State, limitMs: number): boolean =>
       this.#state === state && this.#stateMs > limitMs
     if (hasTimedOut('head', limits.headMs) || hasTimedOut('body', limits.bodyMs)) this.#refuse(TOO_SLOW)
@@ -187,6 +213,7 @@ export class HttpConnection {
 
   destroy(): void {
     this.#enter('closed')
+    this.#context.memory.close(this.account)
     this.#events = ''
     this.#sinkBytes = 0
     this.#countOutput()
@@ -206,7 +233,7 @@ export class HttpConnection {
     try {
       if (this.#awaitsHead && this.#sinkBytes === 0) this.#readHead()
       if (this.#state === 'routing' && this.#routed !== undefined) this.#onRouted(this.#routed)
-      if (this.#state === 'body') this.#readBody()
+      if (this.#state === 'body' && this.#admitBody()) this.#readBody()
     } catch (error) {
       this.#context.onError(error)
       if (this.#state === 'streaming' || this.#isClosingOrClosed) this.destroy()
@@ -215,6 +242,7 @@ export class HttpConnection {
     if (this.#hasEnded) this.#finish(input.start !== start)
     if (this.#isClosingOrClosed || this.#state === 'streaming') input.start = input.end
     input.settle()
+    this.#measureMemory()
     const shouldPause = input.end - input.start > this.#context.limits.headBytesMax
     if (shouldPause === this.#isPaused) return
     this.#isPaused = shouldPause
@@ -224,7 +252,7 @@ export class HttpConnection {
 
   /** Handles a half-close by the client. Fully received requests still get responses. */
   #finish(hasAdvanced: boolean): void {
-    if (this.#state === 'routing') return
+    if (this.#state === 'routing' || this.#awaitsMemory) return
     if (this.#state === 'serving') this.#processor.onEnd()
     else if (hasAdvanced) this.#context.soon(this.#advance)
     else if (this.#sinkBytes === 0) this.#close()
@@ -282,6 +310,17 @@ export class HttpConnection {
     if (head.headers.has('expect')) this.#write(Buffer.from(CONTINUE))
   }
 
+  /** Returns false if the rest of the body must wait for memory. A header alone does not get a permit. */
+  #admitBody(): boolean {
+    const { limits, memory } = this.#context
+    const { bodyLength } = this.#head!
+    const hasBegun = this.#bodyBytes + this.#input.end - this.#input.start >= largeRequestBytes / 2
+    const bytes = bodyLength === 'chunked' ? limits.bodyBytesMax : bodyLength
+    this.#awaitsMemory = hasBegun && !memory.acquire(this.account, bytes, this)
+    if (!this.#awaitsMemory) memory.cancelWait(this.account)
+    return !this.#awaitsMemory
+  }
+
   #readBody(): void {
     const { body, handler } = this.#upload!
     body.read(this.#input)
@@ -335,6 +374,7 @@ export class HttpConnection {
     this.#countBody(0)
     this.#enter('idle')
     this.#write(responseBytes(response, context.date, isKeptAlive, hasBody))
+    context.memory.onRequestDone(this.account)
     if (this.#isClosingOrClosed) return
     if (response.events !== undefined && hasBody) {
       this.#enter('streaming')
@@ -381,6 +421,11 @@ export class HttpConnection {
     this.unreadBytes += growth
     context.unreadBytes += growth
     if (growth > 0 && context.unreadBytes > context.limits.unreadBytesMax) context.onOutputFull()
+    this.#measureMemory()
+  }
+
+  #measureMemory(): void {
+    this.#meter.set(this.#bodyBytes + this.#input.end - this.#input.start, this.unreadBytes)
   }
 
   #countBody(bytes: number): void {

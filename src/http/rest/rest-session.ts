@@ -7,7 +7,7 @@
  * level and relies on the token (session/sync-tokens.ts).
  */
 import { Buffer } from 'node:buffer'
-import { type Endpoints, replyEnd } from '../../../resp/index.ts'
+import { type Endpoints, type MemoryAccount, replyEnd } from '../../../resp/index.ts'
 import { commandDeniedText } from '../../commands/acl/permissions.ts'
 import { isSelectable } from '../../commands/connection/connection.ts'
 import { SHORT_REPLY_BYTES_MAX } from '../../commands/reply-limit.ts'
@@ -62,6 +62,7 @@ interface InFlightRequest {
 }
 
 export class RestSession implements ReplyListener, ReplyHolder {
+  account: MemoryAccount | undefined
   readonly #context: HttpContext
   readonly #endpoints: Endpoints
   readonly #batch: CommandBatch
@@ -280,12 +281,12 @@ interface ReplyHolder {
  * indefinitely. Above the limit, the largest request is aborted, so small ones are unaffected.
  */
 export class HeldReplies {
-  readonly #bytesMax: number
+  bytesMax: number
   readonly #bytesOf = new Map<ReplyHolder, number>()
   #bytes = 0
 
   constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax
+    this.bytesMax = bytesMax
   }
 
   /** `bytes` is the holder's new total. */
@@ -293,7 +294,7 @@ export class HeldReplies {
     this.release(holder)
     this.#bytesOf.set(holder, bytes)
     this.#bytes += bytes
-    if (this.#bytes <= this.#bytesMax) return
+    if (this.#bytes <= this.bytesMax) return
     // Aborting one is enough: the largest holds at least as many bytes as were just added.
     const [largest] = [...this.#bytesOf].reduce((a, b) => (b[1] > a[1] ? b : a))
     this.release(largest)

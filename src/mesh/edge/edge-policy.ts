@@ -1,8 +1,3 @@
-/**
- * The limits that a data node applies to edge nodes. They run alongside applications, so they are limited like clients.
- * Each authenticates with a key tied to an ACL user, and is refused with `user` if that user is disabled.
- */
-import { shareOf } from '../../config/index.ts'
 import { FETCHED_BYTES_MAX } from '../../routing/internal-commands/fetch-keys.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { frameBytesMax } from '../../transport/frame.ts'
@@ -25,7 +20,10 @@ export function edgePolicyOf({ config, users }: NodeState): EdgePolicy {
       return Math.min(frameBytesMax, requestBytes + OVERHEAD_BYTES)
     },
     inputBytesMax() {
-      return Math.max(this.frameBytesMax(), shareOf(config.memoryBytes, 1 / 4, INPUT_BYTES_MAX))
+      return Math.max(
+        this.frameBytesMax(),
+        Math.min(Math.floor(config.memoryBudgetBytes / 4), INPUT_BYTES_MAX),
+      )
     },
   }
 }

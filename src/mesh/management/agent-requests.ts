@@ -4,6 +4,7 @@
  */
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { MEMORY_REPORT } from './memory-diagnosis.ts'
 import { HISTORY, HOT_KEYS, KEY_COPY, KEY_SIZES, NODE_CONDITION, NODE_STATS } from './reports.ts'
 import { between, count, flag, listOf, number, object, oneOf, orNull, text, type ValueOf } from './schema.ts'
 import { SCRUB_RUN_ID, SCRUB_STATUS } from './scrub-reports.ts'
@@ -65,6 +66,7 @@ export const AGENT_REQUESTS = {
       version: text(),
       probedBy: listOf(text(), 'Nodes whose UDP probes have arrived in that time.'),
       linkedTo: listOf(text(), 'Nodes whose frames have arrived in that time.'),
+      memory: MEMORY_REPORT,
       silentSeeds: listOf(text(), 'Empty once the node is a member.'),
       replicationFactor: count('The configured value.'),
       placement: text('The configured value.'),

@@ -23,6 +23,7 @@ import type { EdgeReportsDeps } from '../edge/edge-reports.ts'
 import type { MeshReplication } from '../replication.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
 import { KeySizeWalk, LISTED_MAX } from './key-sizes.ts'
+import { memoryReportOf } from './memory-diagnosis.ts'
 import type { KeyCopy, NodeCondition, NodeStats } from './reports.ts'
 import { logMismatch, runIdOf, runReportOf } from './scrub-reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
@@ -198,6 +199,7 @@ export class Agent implements AgentMethods {
         .links()
         .map(({ nodeId }) => nodeId)
         .filter(wasSeenRecently),
+      memory: memoryReportOf(this.#node),
       silentSeeds: mesh === undefined || mesh.members.isUp ? [] : mesh.readiness.silentSeeds,
       replicationFactor: this.#node.config.number('replication-factor'),
       placement: mesh === undefined ? 'single-primary' : this.#node.config.text('placement'),

@@ -11,6 +11,7 @@ import type { OutputOf } from './agent-requests.ts'
 import { cacheProblems, cacheSummary } from './cache-diagnosis.ts'
 import { namesOf } from './health.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
+import { memoryProblems, memorySummary } from './memory-diagnosis.ts'
 import { membersOf } from './overview.ts'
 import type { Finding, Member, Overview } from './reports.ts'
 
@@ -39,8 +40,8 @@ const CHECKS: readonly Check[] = [
   },
   {
     check: 'memory',
-    problems: () => [],
-    okText: () => "No node is full, and the limits match each node's share of the keys.",
+    problems: ({ examined }) => memoryProblems(examined),
+    okText: memorySummary,
   },
   { check: 'disk', problems: damagedDisks, okText: disks },
   {

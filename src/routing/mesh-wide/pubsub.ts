@@ -4,7 +4,6 @@
  */
 
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../../gossip/index.ts'
-import { shareOf } from '../../config/index.ts'
 import type { MembershipMessage } from '../../membership/membership-message.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
@@ -16,12 +15,7 @@ import { verbs } from '../../transport/verbs.ts'
 import { mayAccessChannel } from '../../users/user.ts'
 import { decodeNodeMeta } from '../peer-status.ts'
 import { HeldMessages } from '../pubsub/held-messages.ts'
-import {
-  type DeliveryStatus,
-  type MessageCounts,
-  type MessageFrame,
-  QUEUE_BYTES_MAX,
-} from '../pubsub/message-queues.ts'
+import type { DeliveryStatus, MessageCounts, MessageFrame } from '../pubsub/message-queues.ts'
 import { countsOf, filterMessages, PubsubRelay } from '../pubsub/pubsub-relay.ts'
 
 export interface MeshPubsubDeps
@@ -72,12 +66,6 @@ export class MeshPubsub {
       toEdges: (frame) => this.#sendToEdges(frame),
       wake: deps.wake,
     })
-    const { config } = deps.node
-    const applyMemoryLimit = (): void => {
-      this.relay.queues.limits.queueBytes = shareOf(config.memoryBytes, 1 / 8, QUEUE_BYTES_MAX)
-    }
-    applyMemoryLimit()
-    config.onChange('maxmemory', applyMemoryLimit)
     this.channel = new MeshChannel({
       cluster: settings.cluster,
       selfId: settings.id,

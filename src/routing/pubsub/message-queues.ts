@@ -9,7 +9,7 @@
 import type { Session } from '../../session/session.ts'
 
 /** On a node with a memory limit, the limit of a queue is a share of that memory. */
-export const QUEUE_BYTES_MAX = 256 * 2 ** 20
+const QUEUE_BYTES_MAX = 256 * 2 ** 20
 
 export class MessageQueues {
   limits: MessageQueueLimits = { windowBytes: 2 ** 20, queueBytes: QUEUE_BYTES_MAX, timeoutMs: 2000 }

@@ -11,7 +11,6 @@ import { type Args, ERROR_PREFIX } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
-import { shareOf } from '../../config/index.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import { ELSEWHERE } from '../../replication/ownership/slot-roles.ts'
 import { KeyNames } from '../../replication/peer-port.ts'
@@ -38,7 +37,6 @@ export interface CacheSubscribersDeps extends MeshContext, ProofRoundsDeps {
 
 /** How long invalidations wait for another frame to accompany. It limits the extra frames to 50 a second per node. */
 const SEND_DELAY_MS = 20
-const TRACKED_BYTES_MAX = 128 * 2 ** 20
 const QUEUES_BYTES_MAX = 32 * 2 ** 20
 /** Memory of a queued name besides its characters. It exceeds the overhead in a frame. */
 const NAME_BYTES = 32
@@ -83,18 +81,12 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   #isTimerSet = false
 
   constructor(deps: CacheSubscribersDeps) {
-    const { call, handlers, node, space } = deps
+    const { call, handlers, space } = deps
     this.#deps = deps
     this.#cacheable = new CacheableReads(commandTableOf(call).byNumber)
     this.keys = new TrackedKeys(space.secret, (subscriber, name) => this.#queue(subscriber, name))
     this.proofs = new ProofRounds(deps)
     handlers.bind('freshness-proof', (from, frame) => this.#onProofRequest(from, frame))
-    const applyMemoryLimits = (): void => {
-      this.keys.limits.bytesMax = shareOf(node.config.memoryBytes, 1 / 16, TRACKED_BYTES_MAX)
-      this.limits.queuesBytes = shareOf(node.config.memoryBytes, 1 / 32, QUEUES_BYTES_MAX)
-    }
-    applyMemoryLimits()
-    node.config.onChange('maxmemory', applyMemoryLimits)
   }
 
   get count(): number {

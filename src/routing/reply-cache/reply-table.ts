@@ -75,7 +75,8 @@ export class Entry {
 }
 
 export class ReplyTable {
-  readonly limits = { bytesMax: 0 }
+  /** The configured size, and what the node's memory budget currently allows. */
+  readonly limits = { bytesMax: 0, budgetBytes: Number.POSITIVE_INFINITY }
   readonly counters = { evictions: 0, invalidations: 0 }
   bytes = 0
   filledCount = 0
@@ -182,7 +183,7 @@ export class ReplyTable {
 
   evictExcess(): void {
     let chances = SECOND_CHANCES_MAX
-    while (this.bytes > this.limits.bytesMax || this.#isFragmented) {
+    while (this.bytes > Math.min(this.limits.bytesMax, this.limits.budgetBytes) || this.#isFragmented) {
       const entry = this.#byRequest.get(this.#byRequest.nextToEvict())!
       if (entry.wasHit && chances-- > 0) {
         entry.wasHit = false

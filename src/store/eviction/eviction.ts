@@ -18,6 +18,8 @@ const VOLATILE_TRIES = 16
 export const CEILING_RATIO = 1.25
 /** Above this multiple of maxmemory, a write evicts local keys immediately instead of waiting for other primaries. */
 const URGENT_RATIO = 1.1
+/** Usage may exceed a small maxmemory by this much before eviction blocks clients. */
+const OVERSHOOT_BYTES_MIN = 8 * 2 ** 20
 /** After sampling this many slots whose primaries cannot evict, fall back to local eviction. */
 const DRAWS_MAX = 16
 /** Caps the work per remote eviction request, which blocks clients. The requester retries if it needs more. */
@@ -69,6 +71,9 @@ export class Eviction {
   /** Restricts eviction to the slots of the requesting owner. Null if unrestricted. */
   #slotMask: Uint8Array | null = null
   /** Wall time at which to search again after finding nothing to evict. */
+  /** The limit at the last `refresh`, and the usage after the last `#stopOvershoot`. */
+  #maxmemoryBytes = 0
+  #toleratedBytes = Number.POSITIVE_INFINITY
   #backoffUntilMs = 0
   /** The parsed policy: its ranking criterion, and whether it evicts only entries with an expiry. */
   #policy = ''
@@ -100,6 +105,9 @@ export class Eviction {
     space.accessClock = lruClock(nowMs)
     const { policy, lfuDecayMinutes, lfuLogFactor } = this.settings
     if (policy !== this.#policy) this.#applyPolicy(policy)
+    if (this.settings.maxmemoryBytes !== this.#maxmemoryBytes || !this.#mayEvict())
+      this.#toleratedBytes = Number.POSITIVE_INFINITY
+    this.#maxmemoryBytes = this.settings.maxmemoryBytes
     if (!policy.endsWith('lfu')) space.nextLfuState = null
     else if (space.nextLfuState === null) {
       space.nextLfuState = (access) =>
@@ -152,6 +160,7 @@ export class Eviction {
    */
   reclaimMemory(evictionsMax = EVICTIONS_PER_CALL_MAX): boolean {
     if (!this.#mayEvict()) return this.#freeDeleted()
+    this.#stopOvershoot()
     if (this.remote !== null && this.#isOver(URGENT_RATIO)) this.relievePressure()
     for (let done = 0; done < evictionsMax; done++) {
       const excessBytes = this.#excessBytes()
@@ -161,6 +170,20 @@ export class Eviction {
       if (!this.#evictAnywhere(excessBytes)) return false
     }
     return true
+  }
+
+  /**
+   * One large value displaces thousands of small keys, so a fixed number of evictions per write cannot keep up. Well above
+   * the limit, all growth since the last call is therefore evicted at once. An excess that results from a change of the
+   * settings is still worked off in the background.
+   */
+  #stopOvershoot(): void {
+    const space = this.#space
+    const limit = this.settings.maxmemoryBytes
+    if (limit === 0) return
+    const bytesMax = Math.max(limit * URGENT_RATIO, limit + OVERSHOOT_BYTES_MIN, this.#toleratedBytes)
+    while (space.usedBytes() > bytesMax && (space.entries.large.lazyFree.step() || this.#evictOne()));
+    this.#toleratedBytes = space.usedBytes()
   }
 
   /**

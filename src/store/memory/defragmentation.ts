@@ -33,6 +33,7 @@ const CATCH_UP_US_MAX = 20_000
 /** Pause after a round. Doubles after each round that frees nothing, up to COOLDOWN_US_MAX. */
 const COOLDOWN_US = 1_000_000
 const COOLDOWN_US_MAX = 16 * COOLDOWN_US
+const URGENT_SLICE_US = 10_000
 /** Index tables checked between clock reads. */
 const TABLES_PER_STEP = 16
 
@@ -59,6 +60,8 @@ export class Defragmentation {
   #cooldownUntilUs = 0
   /** Pages emptied before this round. */
   #pagesBefore = 0
+  /** The waste that the last round left. */
+  #remainingWasteBytes = 0
 
   constructor(space: Keyspace, monotonicUs: () => number) {
     this.#space = space
@@ -96,8 +99,20 @@ export class Defragmentation {
     const sinceUs = Math.min(nowUs - this.#lastRunUs, CATCH_UP_US_MAX)
     this.#lastRunUs = nowUs
     this.#updateEffort(nowUs)
-    if (this.effortPercent === 0) return
-    const untilUs = nowUs + (sinceUs * this.effortPercent) / 100
+    if (this.effortPercent !== 0) this.#evacuate(nowUs, nowUs + (sinceUs * this.effortPercent) / 100)
+  }
+
+  /** Runs for a whole slice regardless of the duty cycle, because the process is about to run out of memory. */
+  runUrgently(): void {
+    const nowUs = this.#monotonicUs()
+    // More can be gained than at the end of the last round.
+    if (this.wasteBytes - this.#remainingWasteBytes >= this.settings.ignoreBytes) this.#cooldownUntilUs = 0
+    this.#lastRunUs = nowUs
+    this.#updateEffort(nowUs)
+    if (this.effortPercent !== 0) this.#evacuate(nowUs, nowUs + URGENT_SLICE_US)
+  }
+
+  #evacuate(nowUs: number, untilUs: number): void {
     this.#evacuations[this.#current]!.resume()
     do {
       if (this.#evacuations[this.#current]!.step()) continue
@@ -139,6 +154,7 @@ export class Defragmentation {
     const freedNothing = this.stats.pages <= this.#pagesBefore
     this.#cooldownUs = freedNothing ? Math.min(this.#cooldownUs * 2, COOLDOWN_US_MAX) : COOLDOWN_US
     this.#cooldownUntilUs = nowUs + this.#cooldownUs
+    this.#remainingWasteBytes = this.wasteBytes
     this.effortPercent = 0
   }
 }

@@ -43,6 +43,12 @@ export function dropIdleSegments(space: Keyspace): void {
   for (const pages of pagesOf(space)) pages.dropIdle()
 }
 
+/** Releases all empty segments now. Call only between commands. */
+export function dropEmptySegments(space: Keyspace): void {
+  // The first call finds idle segments, the second one releases them.
+  for (let pass = 0; pass < 2; pass++) dropIdleSegments(space)
+}
+
 function arenasOf({ arena, index, tombstones }: Keyspace): readonly Arena[] {
   return tombstones === null ? [arena, index.arena] : [arena, index.arena, tombstones.arena]
 }

@@ -7,6 +7,7 @@ import { Duplex } from 'node:stream'
 import test from 'node:test'
 import { setImmediate as nextRound } from 'node:timers/promises'
 import fc from 'fast-check'
+import { ClientMemory } from '../../../resp/index.ts'
 import { HttpConnection, type HttpConnectionContext } from '../../../src/http/protocol/http-connection.ts'
 import { defaultHttpLimits } from '../../../src/http/protocol/limits.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -32,6 +33,7 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
       responses: new Map(),
       date: '',
       isDraining: false,
+      memory: new ClientMemory(),
       bodiesBytes: 0,
       unreadBytes: 0,
     },

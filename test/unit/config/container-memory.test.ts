@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { containerLimit, maxmemoryWithin } from '../../../src/config/container-memory.ts'
+import { containerLimit, containerNotice, maxmemoryWithin } from '../../../src/config/container-memory.ts'
 import { Config, loadConfig } from '../../../src/config/index.ts'
 import { OWN_FLAGS, planLocalMesh } from '../../../src/process/local-mesh.ts'
 import { readText } from '../../support/repository.ts'
@@ -104,12 +104,16 @@ test('nodes of a local mesh share the cgroup limit, but an explicit maxmemory ap
 
 test('the limits table in the documentation is correct', () => {
   const rows = [
-    ...readText('docs/operations/deployment.md').matchAll(/^\| (\d+) MB \| `(\w+)` \| `(\w+)` \|$/gm),
+    ...readText('docs/operations/deployment.md').matchAll(/^\| (\d+) MB \| `(\w+)` \| `?([\w ]+)`? \|$/gm),
   ]
   assert.ok(rows.length >= 3)
   for (const [, limit, ...shown] of rows)
     assert.deepEqual(
       shown,
-      [1, 3].map((count) => maxmemoryWithin(Number(limit) * MB, count)),
+      [1, 3].map((count) =>
+        containerNotice(Number(limit) * MB, count).includes('can exceed')
+          ? 'not supported'
+          : maxmemoryWithin(Number(limit) * MB, count),
+      ),
     )
 })

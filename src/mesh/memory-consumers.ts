@@ -1,0 +1,97 @@
+/**
+ * Connects the queues and tables of a mesh node to its memory budget (session/memory-budget.ts).
+ */
+
+import type { MeshObservers } from '../routing/mesh-wide/observers.ts'
+import type { MeshPubsub } from '../routing/mesh-wide/pubsub.ts'
+import type { MemoryBudget } from '../session/memory-budget.ts'
+import type { NodeState } from '../session/node-state.ts'
+import type { Tombstones } from '../store/tombstones.ts'
+import type { Pool } from '../transport/pool.ts'
+import type { EdgeLinks } from './edge/edge-links.ts'
+import type { MeshReplication } from './replication.ts'
+import type { MeshRouting } from './routing.ts'
+
+interface MeshComponents {
+  readonly settings: { readonly isEdge: boolean }
+  readonly edgeLinks: EdgeLinks
+  readonly observers: MeshObservers
+  readonly pool: Pool
+  readonly pubsub: MeshPubsub
+  readonly replication: MeshReplication
+  readonly routing: MeshRouting
+  readonly tombstones: Tombstones
+}
+
+export function registerMeshMemoryConsumers(node: NodeState, mesh: MeshComponents): void {
+  const { memory, pause } = node
+  const { edgeLinks, observers, pool, pubsub, routing } = mesh
+  memory.register('links', () => pool.bufferedBytes + pause.bytes + routing.cacheSubscribers.queuedBytes)
+  memory.scale(pool.context.limits, 'outputBytesMax', 1 / 4)
+  memory.scale(pool.context.limits, 'replyBytesMax', 1 / 2)
+  memory.scale(pause, 'bytesMax', 1 / 8)
+  memory.scale(edgeLinks.limits, 'messageBytes', 1 / 8)
+  memory.scale(routing.cacheSubscribers.limits, 'queuesBytes', 1 / 16)
+
+  memory.register('pubsub', () => pubsub.relay.queues.queuedBytes + observers.counts.bytes)
+  memory.scale(pubsub.relay.queues.limits, 'queueBytes', 1 / 4)
+  memory.scale(observers.counts.limits, 'bytesMax', 1 / 8)
+
+  registerRouting(memory, routing)
+  // An edge node stores no data, so these reservations are left to its reply cache and its clients.
+  if (!mesh.settings.isEdge) registerReplication(node, mesh)
+}
+
+function registerRouting(memory: MemoryBudget, { parking, replyCache, requests, waits }: MeshRouting): void {
+  const { backlog, forwards } = requests
+  memory.register(
+    'forwarding',
+    () =>
+      parking.bytes +
+      forwards.bytes +
+      forwards.fetcher.budget.bytes +
+      backlog.heldBytes +
+      waits.undelivered.byteCount,
+  )
+  memory.scale(parking.limits, 'bytesMax', 1 / 4)
+  memory.scale(forwards.limits, 'bytesMax', 1 / 4)
+  memory.scale(forwards.flow.limits, 'totalBytes', 1 / 8)
+  memory.scale(forwards.fetcher.limits, 'heldBytes', 1 / 8)
+  memory.scale(backlog.limits, 'heldBytes', 1 / 16)
+  memory.scale(waits.undelivered.limits, 'bytesMax', 1 / 4)
+  memory.register(
+    'reply_cache',
+    () => replyCache.table.bytes,
+    (bytes) => (replyCache.table.limits.budgetBytes = bytes),
+  )
+}
+
+function registerReplication({ config, memory }: NodeState, mesh: MeshComponents): void {
+  const { replication, routing, tombstones } = mesh
+  const { atomic, hints, scrub, writes } = replication
+  const { keys } = routing.cacheSubscribers
+  memory.register(
+    'tombstones',
+    () => tombstones.usedBytes(),
+    (bytes) => (tombstones.limits.bytesMax = bytes),
+  )
+  memory.register(
+    'hints',
+    () => hints.bytes,
+    (bytes) => (hints.limits.bytesMax = Math.min(bytes, config.number('hints-max-bytes'))),
+  )
+  memory.register(
+    'replication',
+    () => writes.batches.unconfirmedBytes + atomic.incoming.waitingBytes,
+    (bytes) => {
+      writes.batches.limits.unconfirmedBytesMax = bytes
+      atomic.incoming.limits.waitingBytesMax = bytes
+    },
+  )
+  memory.scale(scrub.limits, 'savedBytesMax', 1 / 4)
+  memory.register(
+    'cache_tracking',
+    () => keys.bytes,
+    (bytes) => (keys.limits.bytesMax = bytes),
+  )
+}

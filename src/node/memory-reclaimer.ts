@@ -1,0 +1,60 @@
+/**
+ * Returns unused memory to the operating system before the process reaches its limit.
+ *
+ * The memory budget bounds what is in use. But a freed buffer stays resident until V8 collects it, and V8 does not know
+ * the limit. So, like Go's soft memory limit, this forces collections more often as resident memory approaches it.
+ * idle-memory.ts does the same for a node that is idle, whatever its size.
+ */
+import { NEAR_LIMIT_SHARE } from '../config/container-memory.ts'
+
+/** An upper bound on how fast a process can fault in new pages. It determines when the next check is due. */
+const GROWTH_BYTES_PER_MS = 2 * 2 ** 20
+const INTERVAL_MS_MIN = 5
+/** As a share of the limit. Keeps a node whose memory is all in use from collecting constantly. */
+const GROWTH_SHARE_MIN = 1 / 32
+
+export interface MemoryReclaimerPorts {
+  limitBytes(): number
+  residentBytes(): number
+  /** Releases the store's empty segments. */
+  dropEmptySegments(): void
+  collectGarbage(done: () => void): void
+}
+
+export class MemoryReclaimer {
+  /** When `check` should be called again. */
+  intervalMs = Number.POSITIVE_INFINITY
+  isNearLimit = false
+  readonly #ports: MemoryReclaimerPorts
+  /** The lowest resident size since the last collection. */
+  #liveBytes = 0
+
+  constructor(ports: MemoryReclaimerPorts) {
+    this.#ports = ports
+  }
+
+  /** Call only between commands. */
+  check(): void {
+    const limitBytes = this.#ports.limitBytes()
+    this.intervalMs = Number.POSITIVE_INFINITY
+    this.isNearLimit = false
+    if (!Number.isFinite(limitBytes)) return
+    const residentBytes = this.#ports.residentBytes()
+    this.#liveBytes = Math.min(this.#liveBytes, residentBytes)
+    // The limit is evidently not enforced, as in a large application that embeds a small node.
+    if (this.#liveBytes > limitBytes) return
+    const nearLimitBytes = limitBytes * NEAR_LIMIT_SHARE
+    const growthBytes = Math.max((limitBytes - this.#liveBytes) / 4, limitBytes * GROWTH_SHARE_MIN)
+    const collectAtBytes = Math.max(nearLimitBytes, this.#liveBytes + growthBytes)
+    this.isNearLimit = residentBytes >= nearLimitBytes
+    this.intervalMs = Math.max(
+      INTERVAL_MS_MIN,
+      Math.floor((collectAtBytes - residentBytes) / GROWTH_BYTES_PER_MS),
+    )
+    if (residentBytes < collectAtBytes) return
+    this.#ports.dropEmptySegments()
+    this.#ports.collectGarbage(() => {
+      this.#liveBytes = this.#ports.residentBytes()
+    })
+  }
+}
