@@ -20,7 +20,6 @@ import { CommandTable } from '../commands/command-table.ts'
 import { Dispatch } from '../commands/dispatch.ts'
 import { Executor } from '../commands/execute.ts'
 import { families } from '../commands/families.ts'
-import { RANGES_PER_STEP, removeExpiredFields } from '../commands/hashes/expired-fields.ts'
 import { isServed } from '../commands/keys/served-slots.ts'
 import { Replay } from '../commands/replay.ts'
 import { ScriptRunner } from '../commands/scripting/script-runner.ts'
@@ -48,6 +47,7 @@ import type { LookAhead } from '../store/index/look-ahead.ts'
 import { Keyspace } from '../store/keyspace.ts'
 import { DEFRAGMENTATION_MS, Defragmentation } from '../store/memory/defragmentation.ts'
 import { dropEmptySegments, dropIdleSegments, reservedBytes } from '../store/memory/held-memory.ts'
+import { ActiveExpiry, EXPIRY_PAUSE_MS } from './active-expiry.ts'
 import { IdleMemory } from './idle-memory.ts'
 import { registerMemoryConsumers } from './memory-consumers.ts'
 import { MemoryReclaimer } from './memory-reclaimer.ts'
@@ -55,8 +55,6 @@ import { applySettings } from './settings.ts'
 import { type SnapshotSource, Snapshots } from './snapshots.ts'
 import { TracedConnection } from './traced-connection.ts'
 
-/** Share of a cycle that active expiry may take, and what each step of `active-expire-effort` adds, as in Redis. */
-const [EXPIRE_SHARE, EXPIRE_SHARE_STEP] = [0.25, 0.02]
 /** Lower bound for `maxmemory-clients`, as in Redis. A smaller limit would disconnect the operator trying to raise it. */
 const CLIENTS_BYTES_MIN = 128 * 1024
 /** Interval between lazy-free steps while deleted collections are waiting to be freed. */
@@ -79,7 +77,7 @@ export class Node {
   readonly replay: Replay
   readonly eviction: Eviction
   readonly expiry: ExpiryCycle
-  readonly #fieldExpiry: ExpiryCycle
+  readonly #activeExpiry: ActiveExpiry
   readonly defragmentation: Defragmentation
   readonly idleMemory: IdleMemory
   readonly snapshots: Snapshots
@@ -102,10 +100,6 @@ export class Node {
     this.table = commandTable
     this.eviction = new Eviction(this.space, this.effects, ports.random32, () => this.state.servedSlots)
     this.expiry = new ExpiryCycle(this.space, ports.monotonicUs)
-    this.#fieldExpiry = new ExpiryCycle(this.space, ports.monotonicUs, {
-      bounds: () => this.space.fieldExpiries,
-      expire: (ref) => removeExpiredFields(this.executor.call, ref, RANGES_PER_STEP),
-    })
     this.defragmentation = new Defragmentation(this.space, ports.monotonicUs)
     this.state = createNodeState(
       config,
@@ -138,6 +132,7 @@ export class Node {
       state.requestLimits,
     )
     this.executor = new Executor(this.state, call)
+    this.#activeExpiry = new ActiveExpiry(this.state, this.executor)
     this.dispatch = new Dispatch(this.state, this.table, this.executor, this.eviction)
     this.replay = new Replay(this.state, this.table)
     this.snapshotSource = this.snapshots = new Snapshots(this.state)
@@ -200,6 +195,10 @@ export class Node {
     return [
       { intervalMs: () => this.#cycleDelayMs, run: () => this.onCycle() },
       {
+        intervalMs: () => (this.#activeExpiry.hasBacklog ? EXPIRY_PAUSE_MS : this.#cycleDelayMs),
+        run: () => this.#activeExpiry.resume(),
+      },
+      {
         intervalMs: () => (lazyFree.waitingCount === 0 ? this.#cycleDelayMs : LAZY_FREE_INTERVAL_MS),
         run: () => void lazyFree.step(),
       },
@@ -249,15 +248,7 @@ export class Node {
     this.executor.beginTurn(nowMs)
     this.eviction.refresh(nowMs)
     if (space.isExpirySuspended) this.updateImportMode(nowMs)
-    // As in Redis, the dataset must not change during CLIENT PAUSE.
-    if (state.isActiveExpireOn && state.pausedUntilMs <= monotonicMs) {
-      const startUs = state.ports.monotonicUs()
-      const share = EXPIRE_SHARE + EXPIRE_SHARE_STEP * (state.config.number('active-expire-effort') - 1)
-      const budgetUs = pressure.of(this.cycleMs * 1000 * share)
-      this.expiry.run(nowMs, budgetUs)
-      if (this.#fieldExpiry.run(nowMs, budgetUs) > 0) state.router?.forgetWritten()
-      state.latency.sample('expire-cycle', (state.ports.monotonicUs() - startUs) / 1000, nowMs)
-    }
+    this.#activeExpiry.beginCycle(nowMs)
     state.statistics.sample(nowMs, state.connectionStats.bytesIn, state.connectionStats.bytesOut)
     state.statistics.notePeak(space.usedBytes())
     state.history.onCycle(nowMs)

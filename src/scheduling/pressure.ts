@@ -1,5 +1,5 @@
 /**
- * Measures event loop lag and throttles background work accordingly: repair, rebalancing, expiry and defragmentation. A
+ * Measures event loop lag and throttles background work accordingly, such as repair and rebalancing. A
  * late cycle indicates that the event loop or the machine stalled. The lag estimate jumps to the worst value and halves
  * with each on-time cycle.
  *
@@ -40,19 +40,13 @@ export class Pressure {
     return this.isHigh ? Math.max(SHARE_MIN, NORMAL_LAG_MS / this.#lagMs) : 1
   }
 
-  /** Scales a budget by `share`. The result is at least 1, so that work always makes progress. */
-  of(budget: number): number {
-    if (!this.isHigh) return budget
-    this.counters.throttledCycles++
-    return Math.max(1, Math.floor(budget * this.share))
-  }
-
   /** Call at the start of each cycle. */
   onCycle(nowMs: number): void {
     const lagMs = Math.max(0, nowMs - this.#dueMs)
     if (lagMs > this.lagMsMax) this.lagMsMax = lagMs
     if (lagMs > NORMAL_LAG_MS) this.counters.lateCycles++
     this.#lagMs = Math.max(Math.min(lagMs, LAG_MS_MAX), this.#lagMs / 2)
+    if (this.isHigh) this.counters.throttledCycles++
     this.onLag?.(lagMs)
   }
 

@@ -15,6 +15,7 @@ import { Entries } from './entries.ts'
 import * as E from './entry.ts'
 import { DATABASE_COUNT } from './entry.ts'
 import { Hlc } from './hybrid-logical-clock.ts'
+import { ExpiryIndex } from './index/expiry-index.ts'
 import { HashIndex } from './index/hash-index.ts'
 import { type HashSecret, SLOT_COUNT } from './index/hash-slot.ts'
 import { KeyGroups } from './index/key-groups.ts'
@@ -27,8 +28,8 @@ import { SlotDigest } from './slot-digest.ts'
 import type { SnapshotHooks } from './snapshot-hooks.ts'
 import type { Tombstones } from './tombstones.ts'
 
-/** Size of the per-slot arrays: table heads (doubled for growth), digest, expiry count and bound, term. */
-const FIXED_BYTES = SLOT_COUNT * (2 * 16 + 8 + 4 + 8 + 4)
+/** Size of the per-slot arrays: table heads (doubled for growth), digest, expiry count, bound and cell, term. */
+const FIXED_BYTES = SLOT_COUNT * (2 * 16 + 8 + 4 + 8 + 4 + 4)
 
 /** In a mesh: the clock by which this node may remove the expired keys of a slot (clocks/clock-reports.ts). */
 export interface ExpiryClock {
@@ -48,8 +49,8 @@ export class Keyspace {
   readonly hlc = new Hlc()
   readonly stats = createKeyspaceStats()
   readonly keyCount = new Float64Array(DATABASE_COUNT)
-  readonly expiries = new SlotExpiries(DATABASE_COUNT)
-  /** Expiry bounds for hash fields. Null until a field gets an expiry. */
+  readonly expiries: SlotExpiries
+  /** Finds hashes by their first field expiry. Null until a field gets an expiry. */
   fieldExpiries: ExpiryBounds | null = null
   readonly lookAhead: LookAhead
   /** Logical database (SELECT) -> physical database (stored in entries). SWAPDB changes only this. */
@@ -110,6 +111,7 @@ export class Keyspace {
     this.secret = secret
     this.entries = new Entries(this.arena)
     this.index = new HashIndex(new Arena(), SLOT_COUNT)
+    this.expiries = new SlotExpiries(this.index)
     this.lookAhead = new LookAhead(this.index, this.entries, secret, this.groups)
   }
 
@@ -368,9 +370,24 @@ export class Keyspace {
   setExpiryUnstamped(ref: number, expiryMs: number): void {
     const f64 = this.arena.f64[ref >>> SEGMENT_SHIFT]!
     const at = ((ref & SEGMENT_MASK) << 1) + 1
-    const slot = ref === this.#foundRef ? this.#foundSlot : this.slotOfRef(ref)
-    this.expiries.onChanged(slot, this.entries.databaseOf(ref), f64[at]!, expiryMs)
+    const beforeMs = f64[at]!
     f64[at] = expiryMs
+    const isIndexCurrent = beforeMs !== 0 ? expiryMs >= beforeMs : expiryMs === 0
+    if (isIndexCurrent) return
+    this.#find(ref)
+    this.expiries.onChanged(
+      this.#foundSlot,
+      this.#foundHash,
+      this.entries.databaseOf(ref),
+      beforeMs,
+      expiryMs,
+    )
+  }
+
+  /** A lower bound on the expiry times of a hash's fields. 0 if there are none, or if the entry is not a hash. */
+  fieldExpiryBoundOf(ref: number): number {
+    if ((this.entries.flagsOf(ref) & E.FLAG_FIELD_EXPIRY) === 0) return 0
+    return this.entries.objectOf(ref).firstExpiryMs!
   }
 
   /** Moves the entry in this cell to another cell and changes nothing else; false if the cell holds no entry. */
@@ -440,7 +457,13 @@ export class Keyspace {
     if (toRemove.length === 0) return
     for (const ref of toRemove) this.#discard(slot, ref, reason)
     this.index.clear(slot)
-    for (let i = 0; i < kept.length; i += 2) this.index.insert(slot, kept[i]!, kept[i + 1]!)
+    for (let i = 0; i < kept.length; i += 2) this.#reinsert(slot, kept[i]!, kept[i + 1]!)
+  }
+
+  #reinsert(slot: number, hash: number, ref: number): void {
+    this.index.insert(slot, hash, ref)
+    this.expiries.noteExpiry(slot, hash, this.entries.expiryOf(ref))
+    this.fieldExpiries?.noteExpiry(slot, hash, this.fieldExpiryBoundOf(ref))
   }
 
   swapDatabases(a: number, b: number): void {
@@ -467,12 +490,14 @@ export class Keyspace {
     const hash = this.entries.objectOf(ref)
     const firstMs = hash.firstExpiryMs!
     this.entries.large.countFieldExpiry(hash, firstMs === 0 ? undefined : this.entries.databaseOf(ref))
-    this.fieldExpiries ??= new ExpiryBounds()
-    if (firstMs !== 0) this.fieldExpiries.noteExpiry(this.newSlot, firstMs)
+    this.fieldExpiries ??= new ExpiryBounds(this.index)
+    this.#find(ref)
+    this.fieldExpiries.noteExpiry(this.#foundSlot, this.#foundHash, firstMs)
   }
 
   #reset(): void {
     this.snapshots?.beforeClear()
+    if (this.fieldExpiries !== null) this.index.removeObserver(this.fieldExpiries.index)
     this.fieldExpiries = null
     this.entries.reset()
     this.index.reset()
@@ -584,47 +609,42 @@ export function createKeyspaceStats(): KeyspaceStats {
   return { hits: 0, misses: 0, expired: 0, expiredFields: 0, evicted: 0 }
 }
 
-/** A lower bound of each slot's next expiry, so that the expiry cycle visits only slots where something may be due. */
+/** An expiry index, with a lower bound over all slots so that nothing is visited while nothing is due. */
 export class ExpiryBounds {
-  readonly nextMs = new Float64Array(SLOT_COUNT).fill(Number.POSITIVE_INFINITY)
-  /** A lower bound of `nextMs` over all slots. */
+  readonly index: ExpiryIndex
   earliestMs = Number.POSITIVE_INFINITY
 
-  noteExpiry(slot: number, expiryMs: number): void {
-    if (expiryMs < this.nextMs[slot]!) this.nextMs[slot] = expiryMs
-    if (expiryMs < this.earliestMs) this.earliestMs = expiryMs
+  constructor(tables: HashIndex) {
+    this.index = new ExpiryIndex(tables)
   }
 
-  /** Resets the slot's bound at the start of a scan. Visited entries and concurrent writes lower it again. */
-  beginVisit(slot: number): void {
-    this.nextMs[slot] = Number.POSITIVE_INFINITY
+  /** Does nothing if `expiryMs` is 0. */
+  noteExpiry(slot: number, hash: number, expiryMs: number): void {
+    if (expiryMs === 0) return
+    this.index.add(slot, hash, expiryMs)
+    if (expiryMs < this.earliestMs) this.earliestMs = expiryMs
   }
 
   /** Recomputes `earliestMs` after a cycle has visited every slot. */
   raiseEarliest(): void {
     let earliestMs = Number.POSITIVE_INFINITY
-    const { nextMs } = this
-    // Indexed loop, because an iterator would box every float64.
-    for (let slot = 0; slot < nextMs.length; slot++)
-      if (nextMs[slot]! < earliestMs) earliestMs = nextMs[slot]!
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      const boundMs = this.index.boundOf(slot)
+      if (boundMs < earliestMs) earliestMs = boundMs
+    }
     this.earliestMs = earliestMs
   }
 }
 
 /** Expiry bounds plus counts of entries with an expiry, per database and per slot. */
 class SlotExpiries extends ExpiryBounds {
-  readonly perDatabase: Float64Array
+  readonly perDatabase = new Float64Array(DATABASE_COUNT)
   readonly perSlot = new Uint32Array(SLOT_COUNT)
   /** Per slot, when an expired entry was last removed. */
   readonly lastExpiredMs = new Float64Array(SLOT_COUNT)
 
-  constructor(databaseCount: number) {
-    super()
-    this.perDatabase = new Float64Array(databaseCount)
-  }
-
   /** The expiry of an entry changed; 0 = no expiry. */
-  onChanged(slot: number, database: number, before: number, after: number): void {
+  onChanged(slot: number, hash: number, database: number, before: number, after: number): void {
     if (before !== 0 && after === 0) {
       this.perSlot[slot]!--
       this.perDatabase[database]!--
@@ -632,13 +652,13 @@ class SlotExpiries extends ExpiryBounds {
       this.perSlot[slot]!++
       this.perDatabase[database]!++
     }
-    if (after !== 0) this.noteExpiry(slot, after)
+    this.noteExpiry(slot, hash, after)
   }
 
   /** An entry with an expiry was removed. */
   onRemoved(slot: number, database: number): void {
     this.perDatabase[database]!--
-    if (--this.perSlot[slot]! === 0) this.nextMs[slot] = Number.POSITIVE_INFINITY
+    this.perSlot[slot]!--
   }
 
   reset(): void {
@@ -646,6 +666,5 @@ class SlotExpiries extends ExpiryBounds {
     this.earliestMs = Number.POSITIVE_INFINITY
     this.perDatabase.fill(0)
     this.perSlot.fill(0)
-    this.nextMs.fill(Number.POSITIVE_INFINITY)
   }
 }

@@ -24,7 +24,9 @@ export interface PlainStrings {
   readonly entries: Entries
   readonly index: HashIndex
   readonly digest: SlotDigest
-  readonly expiries: { onChanged(slot: number, database: number, before: number, after: number): void }
+  readonly expiries: {
+    onChanged(slot: number, hash: number, database: number, before: number, after: number): void
+  }
   readonly hlc: Hlc
   readonly stats: { hits: number }
   readonly keyCount: Float64Array
@@ -111,7 +113,7 @@ function replaceExpiry(space: PlainStrings, ref: number, database: number, { exp
   doubles[at] = expiryMs
   // The expiry index keeps a lower bound on the earliest expiry, so extending a TTL (the common case) needs no update.
   const isIndexCurrent = before !== 0 ? expiryMs >= before : expiryMs === 0
-  if (!isIndexCurrent) expiries.onChanged(lookAhead.slot, database, before, expiryMs)
+  if (!isIndexCurrent) expiries.onChanged(lookAhead.slot, lookAhead.hash, database, before, expiryMs)
 }
 
 /**
@@ -243,11 +245,11 @@ function createPlain(
   const words = entries.arena.u32[segment]!
   const word = (ref & SEGMENT_MASK) << 2
   copyBytes(bytes, valueStart, valueEnd, entries.valueBuffer(ref), entries.valueStart(ref))
-  replaceExpiry(space, ref, database, put)
   entries.arena.f64[segment]![word >> 1] = version
   words[word + 4] = term
   words[word + 5] = space.nextLfuState === null ? space.accessClock : space.nextLfuState(-1)
   space.index.insert(slot, hash, ref)
+  replaceExpiry(space, ref, database, put)
   space.keyCount[database]!++
   space.digest.add(slot, words, word)
   space.baseVersion = 0

@@ -13,7 +13,8 @@
 import { Args } from '../../../resp/index.ts'
 import { EVENT_EXPIRED } from '../../config/keyspace-events.ts'
 import { largeTableOf } from '../../store/collections/large-table.ts'
-import { firstFieldExpiry, hasFieldExpiry } from '../../store/hashes/field-expiry.ts'
+import type { ExpiryTarget } from '../../store/eviction/expiry.ts'
+import { firstFieldExpiry } from '../../store/hashes/field-expiry.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_HASH } from '../call.ts'
 import type { CommandSpec } from '../command-spec.ts'
 import { isServed } from '../keys/served-slots.ts'
@@ -21,7 +22,7 @@ import { isServed } from '../keys/served-slots.ts'
 /** Approximate number of fields per effect, that is, per HDEL sent to the replicas. */
 const FIELDS_PER_EFFECT = 1024
 /** Fields are indexed for expiry in ranges. One step of the expiry cycle examines this many. */
-export const RANGES_PER_STEP = 128
+const RANGES_PER_STEP = 16
 /** Redis publishes field expiry in the hash event class, Valkey in the expired class. */
 const EVENT_CLASSES = NOTIFY_HASH | EVENT_EXPIRED
 
@@ -45,20 +46,35 @@ export function removeExpiredFieldsOf(call: Call, spec: CommandSpec, args: Args)
   for (let at = 0; at < positions.length; at++) {
     const i = positions[at]!
     const ref = space.peek(database, args.bytes, args.starts[i]!, args.ends[i]!)
-    if (ref !== 0) removeExpiredFields(call, ref, Number.POSITIVE_INFINITY)
+    const isDue = ref !== 0 && space.isPast(space.fieldExpiryBoundOf(ref))
+    if (isDue && isPrimaryOf(call, ref)) removeExpiredFields(call, ref, Number.POSITIVE_INFINITY)
   }
 }
 
-/**
- * Removes expired fields from up to `rangesMax` field ranges. Returns a lower bound on the entry's next field expiry,
- * or 0 if there is none. Refs to other entries stay valid.
- */
-export function removeExpiredFields(call: Call, ref: number, rangesMax: number): number {
+/** The expiry cycle's view of hashes. A replica only refreshes its bounds, and stops at a field that has expired. */
+export function expiringFields(call: Call): ExpiryTarget {
+  const { space } = call
+  return {
+    source: { expiryOf: (ref) => space.fieldExpiryBoundOf(ref) },
+    bounds: () => space.fieldExpiries,
+    expire(ref) {
+      // The cycle follows the primary's clock, which may be ahead of this node's.
+      if (!space.isPast(space.fieldExpiryBoundOf(ref))) return false
+      if (!isPrimaryOf(call, ref)) return !space.isPast(largeTableOf(space, ref).expiries!.scanEarliest())
+      removeExpiredFields(call, ref, RANGES_PER_STEP)
+      return true
+    },
+  }
+}
+
+function isPrimaryOf({ node, space }: Call, ref: number): boolean {
+  return isServed(node.servedSlots, space.slotOfRef(ref))
+}
+
+/** Removes expired fields from up to `rangesMax` ranges of a hash that is due. Refs to other entries stay valid. */
+function removeExpiredFields(call: Call, ref: number, rangesMax: number): void {
   const { effects, node, space } = call
-  if (!hasFieldExpiry(space, ref)) return 0
   const large = largeTableOf(space, ref)
-  if (!space.isPast(large.firstExpiryMs)) return large.firstExpiryMs
-  if (!isServed(node.servedSlots, space.slotOfRef(ref))) return firstFieldExpiry(space, ref)
   space.snapshots?.beforeChange(ref)
   const { entries, stats } = space
   const database = entries.databaseOf(ref)
@@ -76,10 +92,8 @@ export function removeExpiredFields(call: Call, ref: number, rangesMax: number):
   }
   const classes = node.notifyFlags & EVENT_CLASSES
   if (classes !== 0 && count > 0) node.notifyKeyspace(classes, 'hexpired', database, key, 0, key.length)
-  if (!isEmptied) return large.firstExpiryMs
-  if ((node.notifyFlags & NOTIFY_GENERIC) !== 0)
+  if (isEmptied && (node.notifyFlags & NOTIFY_GENERIC) !== 0)
     node.notifyKeyspace(NOTIFY_GENERIC, 'del', database, key, 0, key.length)
-  return 0
 }
 
 /** Returns true if all remaining fields have expired, in which case the caller removes the key. */
@@ -94,7 +108,7 @@ function removeExpiredRanges({ effects, space }: Call, ref: number, key: Buffer,
   }
   for (let remaining = rangesMax; remaining > 0 && space.isPast(large.firstExpiryMs); remaining--) {
     const expired: number[] = []
-    large.expiries!.readEarliest(space.nowMs, expired)
+    large.expiries!.scanEarliest(space.nowMs, expired)
     if (expired.length === table.count) return true
     for (const element of expired) {
       hdelArgs.push(

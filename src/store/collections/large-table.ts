@@ -4,21 +4,23 @@
  */
 import type { Keyspace } from '../keyspace.ts'
 import { ElementExpiries } from './element-expiries.ts'
-import { ElementTable, type NameLookup } from './element-table.ts'
+import { ElementTable } from './element-table.ts'
 import type { LargeValue } from './large-value.ts'
 
 /** Heap cost of this object, its element table and their maps. */
 const OBJECT_BYTES = 512
+/** Heap cost of `ElementExpiries`, plus the table's row in the expiry index. */
+const EXPIRIES_BYTES = 128
 
 export class LargeTable implements LargeValue {
   readonly table: ElementTable
   /** Null while no element has an expiry. */
   expiries: ElementExpiries | null = null
   countedDatabase: number | undefined = undefined
-  readonly #names: NameLookup
+  readonly #space: Keyspace
 
   constructor(space: Keyspace) {
-    this.#names = space.lookAhead
+    this.#space = space
     this.table = new ElementTable(space.arena, space.index, space.lookAhead)
   }
 
@@ -27,7 +29,7 @@ export class LargeTable implements LargeValue {
   }
 
   get bytes(): number {
-    return OBJECT_BYTES + this.table.outOfLineBytes + (this.expiries?.bytes ?? 0)
+    return OBJECT_BYTES + this.table.outOfLineBytes + (this.expiries === null ? 0 : EXPIRIES_BYTES)
   }
 
   get arenaBytes(): number {
@@ -42,7 +44,7 @@ export class LargeTable implements LargeValue {
   /** An `expiryMs` of 0 removes the expiry. */
   setExpiry(element: number, expiryMs: number): void {
     if (this.expiries === null && expiryMs === 0) return
-    this.expiries ??= new ElementExpiries(this.table, this.#names)
+    this.expiries ??= new ElementExpiries(this.table, this.#space.lookAhead, this.#space.expiries.index)
     this.expiries.set(element, expiryMs)
     if (this.expiries.count === 0) this.expiries = null
   }

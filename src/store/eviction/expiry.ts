@@ -1,46 +1,50 @@
 /**
- * Active expiry: removes expired keys and hash fields even if no client accesses them. Each slot has a lower bound on
- * its next expiry, so a cycle visits only slots that may contain expired entries. Large slots are scanned in batches.
- * When the time budget runs out, the remaining work is left to the next cycle (commands never see expired data anyway).
+ * Active expiry: removes expired keys and hash fields even if no client accesses them. A cycle is one pass over the
+ * slots' bounds, and scans only the ranges that are due (index/expiry-index.ts). When its time budget runs out, it stops
+ * and can be resumed. Commands never see expired data in the meantime.
  *
  * In a mesh, each slot expires by the clock of its acting primary (`Keyspace.expiryTimeIn`).
  */
+import type { ExpirySource } from '../index/expiry-index.ts'
 import { SLOT_COUNT } from '../index/hash-slot.ts'
 import type { ExpiryBounds, Keyspace } from '../keyspace.ts'
 
-const WALK_COUNT = 1024
+/** Weight of the latest cycle in `stalePercent`, as in Redis. */
+const STALE_WEIGHT = 0.05
 
 /** What a cycle expires: keys or hash fields. */
 export interface ExpiryTarget {
+  readonly source: ExpirySource
   /** Null while nothing has an expiry. */
   bounds(): ExpiryBounds | null
-  /** Removes the entry's expired data, possibly only part of it. Returns the entry's next expiry, or 0 if it has none. */
-  expire(ref: number, untilMs: number): number
+  /** Does a limited amount of work on an entry that is due. Returns false if the entry must wait for a later cycle. */
+  expire(ref: number): boolean
 }
 
 function expiringKeys(space: Keyspace): ExpiryTarget {
   return {
+    source: space.entries,
     bounds: () => space.expiries,
-    expire(ref, untilMs) {
-      const expiryMs = space.entries.expiryOf(ref)
-      if (expiryMs === 0 || expiryMs > untilMs) return expiryMs
+    expire(ref) {
       space.removeUnstamped(ref, 'expired')
-      return 0
+      return true
     },
   }
 }
 
 export class ExpiryCycle {
-  /** Cycles that ran out of time with expired entries left. */
+  /** Cycles that were still unfinished when the next one began. */
   timeLimitReached = 0
-  /** Estimated percentage of visited entries that had expired (INFO expired_stale_perc). */
+  /** Moving average of the percentage of keys with a TTL that a cycle removes (INFO expired_stale_perc). */
   stalePercent = 0
   readonly #space: Keyspace
   readonly #monotonicUs: () => number
   readonly #target: ExpiryTarget
   #slot = 0
-  #hash = 0
-  readonly #refs: number[] = []
+  #slotsLeft = 0
+  #removedKeyCount = 0
+  #deadlineUs = 0
+  readonly #expired: number[] = []
 
   constructor(space: Keyspace, monotonicUs: () => number, target = expiringKeys(space)) {
     this.#space = space
@@ -48,57 +52,77 @@ export class ExpiryCycle {
     this.#target = target
   }
 
-  /** Runs for at most `budgetUs` and returns the number of keys and fields removed. */
+  get isUnfinished(): boolean {
+    return this.#slotsLeft > 0
+  }
+
+  /** Begins a cycle, runs it for about `budgetUs` at most, and returns the number of keys and fields removed. */
   run(nowMs: number, budgetUs: number): number {
-    const bounds = this.#target.bounds()
-    this.#space.nowMs = nowMs
-    if (bounds === null || this.#space.isExpirySuspended) return 0
-    const latestMs = this.#space.expiryClock?.latestMs(nowMs) ?? nowMs
-    if (this.#hash === 0 && latestMs < bounds.earliestMs) return 0
-    const startUs = this.#monotonicUs()
-    let removed = 0
-    for (let visited = 0; visited <= SLOT_COUNT; ) {
-      const slot = this.#slot
-      const mayBeDue = this.#hash !== 0 || bounds.nextMs[slot]! <= latestMs
-      const untilMs = mayBeDue ? this.#space.expiryTimeIn(slot) : latestMs
-      if (this.#hash !== 0 || bounds.nextMs[slot]! <= untilMs) {
-        const count = this.#visit(bounds, untilMs)
-        removed += count
-        const isOverBudget = this.#monotonicUs() - startUs > budgetUs
-        // Stay on this slot while it has more to remove.
-        if (this.#hash === 0 && (isOverBudget || count === 0 || bounds.nextMs[slot]! > untilMs))
-          this.#advance()
-        if (this.#slot !== slot) visited++
-        if (!isOverBudget) continue
-        this.timeLimitReached++
-        return removed
-      }
+    if (this.isUnfinished) {
+      this.timeLimitReached++
+      // A slot with a large backlog must not starve the others.
       this.#advance()
-      visited++
     }
-    bounds.raiseEarliest()
-    return removed
+    this.#slotsLeft = SLOT_COUNT
+    this.#updateStalePercent()
+    return this.resume(nowMs, budgetUs)
+  }
+
+  /** Like `run`, but only continues an unfinished cycle. */
+  resume(nowMs: number, budgetUs: number): number {
+    const space = this.#space
+    const bounds = this.#target.bounds()
+    space.nowMs = nowMs
+    const latestMs = space.expiryClock?.latestMs(nowMs) ?? nowMs
+    if (bounds === null || !this.isUnfinished || space.isExpirySuspended || latestMs < bounds.earliestMs) {
+      this.#slotsLeft = 0
+      return 0
+    }
+    const { expired, expiredFields } = space.stats
+    this.#deadlineUs = this.#monotonicUs() + budgetUs
+    while (this.isUnfinished) {
+      const mayBeDue = bounds.index.boundOf(this.#slot) <= latestMs
+      if (!mayBeDue || this.#visitSlot(bounds)) this.#advance()
+      if (mayBeDue && this.#isOverBudget()) break
+    }
+    if (!this.isUnfinished) bounds.raiseEarliest()
+    this.#removedKeyCount += space.stats.expired - expired
+    return space.stats.expired - expired + space.stats.expiredFields - expiredFields
+  }
+
+  /** Returns false if the time ran out before this cycle was done with the current slot. */
+  #visitSlot({ index }: ExpiryBounds): boolean {
+    const slot = this.#slot
+    const expired = this.#expired
+    const untilMs = this.#space.expiryTimeIn(slot)
+    while (index.boundOf(slot) <= untilMs) {
+      // Refs that an earlier visit left behind may be invalid by now.
+      if (expired.length > 0) expired.length = 0
+      index.scanEarliest(slot, this.#target.source, untilMs, expired)
+      while (expired.length > 0) {
+        const ref = expired.pop()!
+        const isLarge = this.#space.entries.isLarge(ref)
+        if (!this.#target.expire(ref)) return true
+        if (isLarge && this.#isOverBudget()) return false
+      }
+      if (this.#isOverBudget()) return false
+    }
+    return true
+  }
+
+  #isOverBudget(): boolean {
+    return this.#monotonicUs() > this.#deadlineUs
   }
 
   #advance(): void {
     this.#slot = (this.#slot + 1) & (SLOT_COUNT - 1)
+    this.#slotsLeft--
   }
 
-  /** Scans one batch of the current slot. */
-  #visit(bounds: ExpiryBounds, untilMs: number): number {
-    const { index, stats } = this.#space
-    const slot = this.#slot
-    if (this.#hash === 0) bounds.beginVisit(slot)
-    const refs = this.#refs
-    refs.length = 0
-    this.#hash = index.walk(slot, this.#hash, WALK_COUNT, refs)
-    const before = stats.expired + stats.expiredFields
-    for (const ref of refs) {
-      const nextMs = this.#target.expire(ref, untilMs)
-      if (nextMs !== 0) bounds.noteExpiry(slot, nextMs)
-    }
-    const removed = stats.expired + stats.expiredFields - before
-    if (refs.length > 0) this.stalePercent += ((removed * 100) / refs.length - this.stalePercent) * 0.05
-    return removed
+  #updateStalePercent(): void {
+    const removed = this.#removedKeyCount
+    const total = this.#space.expiries.perDatabase.reduce((sum, count) => sum + count, removed)
+    this.stalePercent += ((100 * removed) / Math.max(total, 1) - this.stalePercent) * STALE_WEIGHT
+    this.#removedKeyCount = 0
   }
 }

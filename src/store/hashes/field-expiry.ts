@@ -22,7 +22,7 @@ export function hasFieldExpiry(space: Keyspace, ref: number): boolean {
 export function firstFieldExpiry(space: Keyspace, ref: number): number {
   const expiries = hasFieldExpiry(space, ref) ? largeTableOf(space, ref).expiries : null
   while (expiries !== null && space.isPast(expiries.earliestMs))
-    if (space.isPast(expiries.readEarliest())) break
+    if (space.isPast(expiries.scanEarliest())) break
   return expiries?.earliestMs ?? 0
 }
 

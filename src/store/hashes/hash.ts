@@ -110,13 +110,14 @@ export function hashPut(
     }
     ref = convertToTable(space, ref)
   }
-  const table = tableOf(space, ref)
+  const { expiries, table } = largeTableOf(space, ref)
   const element = table.find(field, fieldStart, fieldEnd)
   outcome.isNew = element === 0
   outcome.element =
     element === 0
       ? table.insert(field, fieldStart, fieldEnd, value, valueStart, valueEnd, 0)
       : table.setValue(element, value, valueStart, valueEnd)
+  if (element === 0) expiries?.onInserted(outcome.element)
   return ref
 }
 

@@ -15,7 +15,7 @@
  */
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 import { growTypedArray } from '../memory/grow-typed-array.ts'
-import { bitsFor, drainPairs, insertPair, REGION_BITS_MIN, removePair } from './region.ts'
+import { bitsFor, drainPairs, insertPair, RANGE_BITS, REGION_BITS_MIN, removePair } from './region.ts'
 import { REGION_BITS_MAX, Regions } from './regions.ts'
 
 /** Maximum directory depth. A child whose hashes share this many bits (crafted keys) grows instead of splitting. */
@@ -27,6 +27,20 @@ const DIRECTORY = 255
 /** The initial tables are also counted in blocks of 2^BLOCK_BITS, so that a search can skip a block at a time. */
 const BLOCK_BITS = 6
 
+/** Keeps data about the ranges of tables (region.ts) in the index's arena. */
+export interface TableObserver {
+  /**
+   * `into` has received pairs of `from`. If both are the same table, it has a new region or its directory has changed.
+   * That is reported before the table receives pairs of another.
+   */
+  onRehashed(from: number, into: number): void
+  onCleared(table: number): void
+  /** The arena has been reset. */
+  onReset(): void
+  /** Moves the table's data if its page is being evacuated. */
+  vacate(table: number): void
+}
+
 export class HashIndex {
   readonly arena: Arena
   /** Two adjacent words per table, in one cache line: the region ref (or directory index) and the size in bits. */
@@ -37,6 +51,7 @@ export class HashIndex {
   readonly #freeDirectories: number[] = []
   readonly #freeTables: number[] = []
   readonly #regions: Regions
+  #observers: readonly TableObserver[] = []
   readonly #initialTableCount: number
   #tablesTotal: number
   // Position of the last seek: the requested table, the (child) table that holds the pair, and the bucket index.
@@ -54,6 +69,14 @@ export class HashIndex {
     this.#blockCounts = new Uint32Array(Math.ceil(tableCount / 2 ** BLOCK_BITS))
     this.#initialTableCount = tableCount
     this.#tablesTotal = tableCount
+  }
+
+  addObserver(observer: TableObserver): void {
+    this.#observers = [...this.#observers, observer]
+  }
+
+  removeObserver(observer: TableObserver): void {
+    this.#observers = this.#observers.filter((other) => other !== observer)
   }
 
   countOf(table: number): number {
@@ -106,11 +129,13 @@ export class HashIndex {
     this.#heads[table * 2 + 1] = 0
     this.#addToBlock(table, -this.#count[table]!)
     this.#count[table] = 0
+    this.#onCleared(table)
   }
 
   /** Removes every pair of every table, and every table made by `createTable`. */
   reset(): void {
     this.arena.reset()
+    for (const observer of this.#observers) observer.onReset()
     // An empty table has no region, so empty blocks are zero already.
     for (let block = 0; block < this.#blockCounts.length; block++)
       if (this.#blockCounts[block] !== 0) this.#zeroTables(block << BLOCK_BITS, (block + 1) << BLOCK_BITS)
@@ -135,6 +160,21 @@ export class HashIndex {
   /** The table that holds a hash: `root` itself, or the child in its directory. */
   tableOf(root: number, hash: number): number {
     return this.#heads[root * 2 + 1] === DIRECTORY ? this.#directoryOf(root).childOf(hash) : root
+  }
+
+  findDirectory(root: number): Directory | undefined {
+    return this.#heads[root * 2 + 1] === DIRECTORY ? this.#directoryOf(root) : undefined
+  }
+
+  /** The number of ranges in the table's region, or 1 if it has no region. */
+  rangeCountOf(table: number): number {
+    const bits = this.#heads[table * 2 + 1]!
+    return bits <= RANGE_BITS || bits === DIRECTORY ? 1 : 1 << (Math.min(bits, REGION_BITS_MAX) - RANGE_BITS)
+  }
+
+  /** See `Regions.listRange`. The table must have a region. */
+  listRange(table: number, range: number, into: number[]): number {
+    return this.#regions.listRange(this.#heads[table * 2]!, this.#heads[table * 2 + 1]!, range, into)
   }
 
   /** The first ref stored under `hash`, or 0. */
@@ -259,6 +299,7 @@ export class HashIndex {
     const base = this.#heads[table * 2]!
     const bits = this.#heads[table * 2 + 1]!
     if (base !== 0 && bits !== DIRECTORY && this.arena.needsRelocation(base)) this.#resize(table, bits)
+    for (const observer of this.#observers) observer.vacate(table)
     return table < this.#tablesTotal
   }
 
@@ -356,6 +397,15 @@ export class HashIndex {
     const oldBits = this.#heads[table * 2 + 1]!
     this.#allocateRegion(table, bits)
     this.#rehashAndFree(base, oldBits, table)
+    this.#onRehashed(table, table)
+  }
+
+  #onRehashed(from: number, into: number): void {
+    for (const observer of this.#observers) observer.onRehashed(from, into)
+  }
+
+  #onCleared(table: number): void {
+    for (const observer of this.#observers) observer.onCleared(table)
   }
 
   /** Gives the table an empty region; the caller empties and frees the old one. */
@@ -405,6 +455,9 @@ export class HashIndex {
     this.#rehash(base, bits, child, bit, 0)
     this.#rehash(base, bits, sibling, bit, bit)
     this.#regions.free(base, bits)
+    this.#onRehashed(child, sibling)
+    this.#onRehashed(child, child)
+    this.#onRehashed(root, root)
     return directory.childOf(hash)
   }
 
@@ -417,6 +470,8 @@ export class HashIndex {
     this.#directories[number] = new Directory(child)
     this.#heads[root * 2] = number
     this.#heads[root * 2 + 1] = DIRECTORY
+    this.#onRehashed(root, child)
+    this.#onRehashed(root, root)
     return child
   }
 
@@ -434,6 +489,7 @@ export class HashIndex {
       this.#regions.free(this.#heads[table * 2]!, bits)
       this.#heads[table * 2] = 0
       this.#heads[table * 2 + 1] = 0
+      this.#onCleared(table)
     }
   }
 
@@ -452,10 +508,13 @@ export class HashIndex {
       this.#allocateRegion(kept, bitsFor(count))
       this.#rehashAndFree(base, bits, kept)
       this.#rehashAndFree(this.#heads[other * 2]!, this.#heads[other * 2 + 1]!, kept)
+      this.#onRehashed(kept, kept)
+      this.#onRehashed(other, kept)
       this.#heads[other * 2] = 0
       this.dropTable(other)
       this.#count[kept] = count
       directory.merge(hash)
+      this.#onRehashed(root, root)
       isMerged = true
     }
     if (directory.depthOf(hash) === 0) this.#collapseDirectory(root, directory.childOf(hash))
@@ -467,6 +526,8 @@ export class HashIndex {
     this.#dropDirectory(root)
     this.#heads[root * 2] = this.#heads[child * 2]!
     this.#heads[root * 2 + 1] = this.#heads[child * 2 + 1]!
+    this.#onCleared(root)
+    this.#onRehashed(child, root)
     this.#heads[child * 2] = 0
     this.dropTable(child)
   }
@@ -489,7 +550,7 @@ export class HashIndex {
  * Splitting a child that has only one position doubles the directory. Merging halves it once no child needs the last
  * bit. The caller moves the pairs when it splits or merges children.
  */
-class Directory {
+export class Directory {
   #bits = 1
   #shift = 31
   #children: Uint32Array
@@ -556,6 +617,10 @@ class Directory {
   }
   childAt(at: number): number {
     return this.#children[at]!
+  }
+  /** The first position of this hash's child. */
+  firstPositionOf(hash: number): number {
+    return (hash & ~(-1 >>> this.depthOf(hash))) >>> this.#shift
   }
   nextPosition(at: number): number {
     return at + (1 << (this.#bits - this.#depths[at]!))

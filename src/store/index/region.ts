@@ -7,6 +7,8 @@
  * count.
  */
 export const REGION_BITS_MIN = 3
+/** A range is the set of pairs whose home is among 2^RANGE_BITS consecutive buckets, wherever probing has put them. */
+export const RANGE_BITS = 4
 const SAMPLE_TRIES = 64
 
 /** Bits of the smallest region that holds one more than `count` pairs and stays at most three quarters full. */

@@ -4,7 +4,7 @@
  * in the index.
  */
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
-import { countWithBit, rehashPairs, samplePair } from './region.ts'
+import { countWithBit, RANGE_BITS, rehashPairs, samplePair } from './region.ts'
 
 /** Larger regions, used by tables that cannot be split, get a run of pages instead of a cell. */
 export const REGION_BITS_MAX = 12
@@ -52,6 +52,25 @@ export class Regions {
     const start = startOf(base)
     const end = start + (2 << bits)
     for (let at = start; at < end; at += 2) if (words[at] !== 0) visit(words[at]!, words[at + 1]!)
+  }
+
+  /** Writes the refs of a range to the start of `into`, and returns their number. */
+  listRange(base: number, bits: number, range: number, into: number[]): number {
+    const words = this.#wordsOf(base)
+    const start = startOf(base)
+    const mask = (1 << bits) - 1
+    let count = 0
+    // An oversized region has no more ranges than the largest regular one, so they repeat.
+    for (let first = range << RANGE_BITS; first <= mask; first += 1 << REGION_BITS_MAX) {
+      for (let step = 0; step <= mask; step++) {
+        const at = start + ((first + step) & mask) * 2
+        const hash = words[at]! | 0
+        if (hash === 0 && step >= 1 << RANGE_BITS) break
+        if (hash !== 0 && (hash & mask) >>> RANGE_BITS === first >>> RANGE_BITS)
+          into[count++] = words[at + 1]!
+      }
+    }
+    return count
   }
 
   /**

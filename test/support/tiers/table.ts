@@ -215,6 +215,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/unit/commands/request-budget.test.ts',
       'test/unit/gossip/swim-network.test.ts',
       'test/unit/log/simulated-meshes.test.ts',
+      'test/unit/node/active-expiry.test.ts',
       'test/unit/placement/ring.test.ts',
       'test/unit/replication/hand-off.test.ts',
       'test/unit/replication/schedule.test.ts',

@@ -23,6 +23,8 @@ export class NodeHarness {
   stepUs = 1
   sleptMs = 0
   collections = 0
+  /** The timer of the node's background steps. It fires only when a test runs it. */
+  timer = { delayMs: (): number => 0, run: (): void => {} }
 
   constructor(
     settings: Readonly<Record<string, string>> = {},
@@ -64,7 +66,10 @@ export class NodeHarness {
       monotonicUs: () => (this.monotonicUs += this.stepUs) - this.stepUs,
       random32: () => (state = Math.imul(state, 1664525) + 1013904223) | 0,
       secret32: () => 4711,
-      every: () => () => {},
+      every: (delayMs, run) => {
+        this.timer = { delayMs, run }
+        return () => {}
+      },
       readCpuTime: () => ({ cpuUserSeconds: 1.5, cpuSystemSeconds: 0.25 }),
       readProcess: () => ({
         residentBytes: 2 ** 26,

@@ -20,19 +20,18 @@ function runLaggingCycles(pressure: Pressure, ...lagsMs: number[]): void {
 test('background work gets its full budget from the first cycle on if the event loop is on time', () => {
   const pressure = new Pressure()
   pressure.onCycle(123_456)
-  assert.equal(pressure.of(1000), 1000)
+  assert.equal(pressure.share, 1)
   runLaggingCycles(pressure, 0, 1, 4)
-  assert.deepEqual([pressure.of(1000), pressure.isHigh, pressure.counters.lateCycles], [1000, false, 0])
+  assert.deepEqual([pressure.share, pressure.isHigh, pressure.counters.lateCycles], [1, false, 0])
 })
 
 test('the background budget shrinks as event loop lag grows, but never to zero', () => {
   const pressure = new Pressure()
   const shares = [6, 10, 50, 90, 9000].map((lagMs) => {
     runLaggingCycles(pressure, lagMs)
-    return pressure.of(1000)
+    return Math.floor(1000 * pressure.share)
   })
   assert.deepEqual(shares, [833, 500, 100, 62, 62])
-  assert.equal(pressure.of(1), 1)
   assert.deepEqual([pressure.counters.lateCycles, pressure.lagMsMax], [5, 9000])
 })
 
@@ -42,7 +41,7 @@ test('after a pause of an hour background work is reduced for about a second, no
   assert.equal(pressure.isHigh, true)
   runLaggingCycles(pressure, ...new Array<number>(8).fill(0))
   assert.equal(pressure.isHigh, false)
-  assert.equal(pressure.of(1000), 1000)
+  assert.equal(pressure.share, 1)
 })
 
 test('the duration of a cycle does not count as lag, and listeners get each lag unchanged', () => {

@@ -56,23 +56,23 @@ test('a cycle stops when its time budget runs out, and later cycles finish the w
   while (world.space.keyCount[0] !== 0) {
     const readingsBefore = world.readings
     world.cycle.run(START_MS + 20, 5000)
-    assert.ok(world.readings - readingsBefore <= 53, 'one reading per slot, none after the budget')
+    assert.ok(world.readings - readingsBefore <= 53, 'no work after the budget')
     assert.ok(++cycles < 500)
   }
   assert.ok(cycles > 50)
-  assert.equal(world.cycle.timeLimitReached, cycles - 1 + (world.cycle.timeLimitReached === cycles ? 1 : 0))
+  assert.equal(world.cycle.timeLimitReached, cycles - 1)
 })
 
-test('a very large slot is processed over several cycles', () => {
+test('a very large slot is processed in many slices', () => {
   const world = new World(3)
   for (let i = 0; i < 30_000; i++) world.set(`{slot}:${i}`, START_MS + 10 + (i % 2) * 1000)
   world.usPerReading = 10_000
   let cycles = 0
   while (world.space.keyCount[0] !== 15_000) {
     const before = world.space.keyCount[0]!
-    world.cycle.run(START_MS + 20, 25_000)
-    assert.ok(before - world.space.keyCount[0]! <= 5 * 1100)
-    assert.ok(++cycles < 100)
+    world.cycle[cycles === 0 ? 'run' : 'resume'](START_MS + 20, 25_000)
+    assert.ok(before - world.space.keyCount[0]! <= 100)
+    assert.ok(++cycles < 5000)
   }
   assert.ok(cycles > 3)
   world.usPerReading = 0
@@ -129,8 +129,6 @@ test('the lower bound of each slot never exceeds its next expiry under random ch
 function checkAfterFullCycle(world: World, model: Map<string, number>, nowMs: number): void {
   const { space, cycle } = world
   world.usPerReading = 0
-  // The first run ends a scan that began earlier, the second one sees every slot from its start.
-  cycle.run(nowMs, UNLIMITED_US)
   cycle.run(nowMs, UNLIMITED_US)
   for (const [key, expiryMs] of model) if (expiryMs !== 0 && expiryMs <= nowMs) model.delete(key)
   assert.equal(space.keyCount[0], model.size)
@@ -145,7 +143,7 @@ function checkAfterFullCycle(world: World, model: Map<string, number>, nowMs: nu
       count++
       next = Math.min(next, expiryMs)
     })
-    assert.ok(space.expiries.nextMs[slot]! <= next)
+    assert.ok(space.expiries.index.boundOf(slot) <= next)
     assert.equal(space.expiries.perSlot[slot], count)
     expiring += count
   }

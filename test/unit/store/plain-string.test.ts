@@ -63,7 +63,7 @@ test("the fast path keeps a key's expiry and registers it with the slot", () => 
   const space = freshSpace()
   assert.equal(bear(space, 'name', Buffer.from('v'), NOW_MS + 50), true)
   assert.equal(space.entries.expiryOf(peek(space, 'name')), NOW_MS + 50)
-  assert.equal(space.expiries.nextMs[slotOf(Buffer.from('name'), 0, 4)], NOW_MS + 50)
+  assert.equal(space.expiries.index.boundOf(slotOf(Buffer.from('name'), 0, 4)), NOW_MS + 50)
 })
 
 test('the fast path does nothing if the key or its slot needs the normal path', () => {
