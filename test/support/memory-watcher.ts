@@ -3,20 +3,26 @@
  * reads the kernel's high-water mark, so it cannot miss a spike between polls.
  */
 import { readFileSync } from 'node:fs'
-import type { MeshMember, MeshProcesses } from './mesh-processes.ts'
+import type { MeshMember } from './mesh-processes.ts'
 
 const POLL_INTERVAL_MS = 10
+
+export type WatchedNode = Pick<MeshMember, 'name' | 'server' | 'kill'>
+
+interface WatchedNodes {
+  readonly running: readonly WatchedNode[]
+}
 
 export class MemoryWatcher {
   /** Names of the nodes killed so far. */
   readonly killed = new Set<string>()
   /** Peak RSS by node name. */
   readonly peakBytes = new Map<string, number>()
-  readonly #mesh: MeshProcesses
+  readonly #mesh: WatchedNodes
   readonly #bytesMax: number
   readonly #timer = setInterval(() => this.poll(), POLL_INTERVAL_MS).unref()
 
-  constructor(mesh: MeshProcesses, bytesMax: number) {
+  constructor(mesh: WatchedNodes, bytesMax: number) {
     this.#mesh = mesh
     this.#bytesMax = bytesMax
   }
@@ -43,7 +49,7 @@ export class MemoryWatcher {
 }
 
 /** Returns the peak RSS, or 0 if the process has just exited. */
-function peakOf({ server }: MeshMember): number {
+function peakOf({ server }: WatchedNode): number {
   try {
     return (
       Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${server.pid}/status`, 'latin1'))?.[1] ?? 0) * 1024

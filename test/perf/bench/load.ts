@@ -104,6 +104,7 @@ export function loadKeys(
   socket.setNoDelay(true)
   socket.once('connect', send)
   socket.once('error', reject)
+  socket.once('close', () => reject(new Error('the server closed the connection')))
   socket.on('data', (chunk: Buffer) => {
     if (chunk.includes('-')) reject(new Error(chunk.toString('latin1', 0, 200)))
     repliedBytes += chunk.length

@@ -34,6 +34,10 @@ export interface Side {
   kill(): Promise<void>
 }
 
+interface ProcessSide extends Side {
+  readonly servers: readonly ChildServer[]
+}
+
 /** Path of this checkout's compiled entry point. */
 export const OUR_PROGRAM = nodeCommand(true)[0]!
 
@@ -162,7 +166,7 @@ export async function startRedis(
   flags: readonly string[] = [],
   program?: string,
   perServerFlags: () => readonly string[] = () => [],
-): Promise<Side> {
+): Promise<ProcessSide> {
   const diskless = ['--repl-diskless-sync', 'yes', '--repl-diskless-sync-delay', '0']
   const primary = await startRealRedis([...diskless, ...flags, ...perServerFlags()], program)
   const follow = ['--replicaof', '127.0.0.1', String(primary.port), '--repl-diskless-load', 'swapdb']
@@ -231,9 +235,10 @@ function sideOf(
   servers: readonly ChildServer[],
   ports: readonly number[],
   quiesce: () => Promise<void>,
-): Side {
+): ProcessSide {
   return {
     name,
+    servers,
     ports,
     get cpuSeconds() {
       return servers.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0)

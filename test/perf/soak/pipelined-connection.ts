@@ -63,6 +63,13 @@ export class PipelinedConnection {
     this.#socket!.write(encodeRequest(args))
   }
 
+  /** Writes all requests that `sendAll` sends with one system call. */
+  batch(sendAll: () => void): void {
+    this.#socket!.cork()
+    sendAll()
+    this.#socket!.uncork()
+  }
+
   end(): void {
     this.#isStopped = true
     clearInterval(this.#timeoutTimer)
