@@ -33,7 +33,7 @@ export interface MemberView {
   readonly lostShare: number
   /** How many owners have to return before some of these keys are available again. */
   readonly missingCount: number
-  /** True if this node serves all slots it is the primary of, and knows of no slot without a primary. */
+  /** True if every slot has a primary that serves it. */
   readonly isRecovered: boolean
   /** Names of the primaries that serve the slots in place of these nodes. */
   serversFor(ids: readonly string[]): readonly string[]

@@ -29,6 +29,8 @@ export interface EventLogDeps
     'clock' | 'hints' | 'members' | 'membership' | 'node' | 'peerStatuses' | 'roles' | 'settings'
   > {
   readonly busy: MeshBusy
+  /** True if the primaries report that they serve all slots. */
+  areAllSlotsAvailable(): boolean
   /** The sources of the counts of transferred keys. */
   readonly replication: {
     readonly contents: SlotStreamSource
@@ -212,8 +214,12 @@ export class MeshEventLog implements OperatorLog {
       isEdge: this.#deps.settings.isEdge,
       others: this.#others(),
       ...this.#unavailableKeys(),
+      // A quorum of owners is not enough: a new primary on another node may be waiting for the former owners.
       isRecovered:
-        !roles.hasQuorumLoss && !roles.roles.includes(RECOVERING) && !roles.roles.includes(NO_PRIMARY),
+        this.#deps.areAllSlotsAvailable() &&
+        !roles.hasQuorumLoss &&
+        !roles.roles.includes(RECOVERING) &&
+        !roles.roles.includes(NO_PRIMARY),
       serversFor: (ids) => this.#serversFor(ids),
       keysReceived: sent.keysIn + replication.exchangeCounters.keysPulled,
       keysSent: this.keysSent,

@@ -207,7 +207,7 @@ export class MeshNode {
     this.changedKeys = new ChangedKeys({ ...deps, observers })
     this.#announcer = new PrimaryAnnouncer(deps)
 
-    const eventLog = (this.eventLog = new MeshEventLog({ ...deps, busy }))
+    const eventLog = (this.eventLog = new MeshEventLog({ ...deps, busy, ...this.#controlCallbacks() }))
     const clockReports = (this.clockReports = new ClockReports({ ...deps, eventLog }))
     const relayedLinks = (this.relayedLinks = new RelayedLinks({ ...deps, eventLog }))
     const udpProbes = (this.udpProbes = new UdpProbes(deps))
@@ -645,6 +645,7 @@ export class MeshNode {
   #controlCallbacks() {
     return {
       hasQuorum: (): boolean => this.readiness.hasQuorum,
+      areAllSlotsAvailable: (): boolean => this.readiness.areAllSlotsAvailable,
       cacheReport: (): CacheReport => cacheReportOf(this),
       linksToEdges: (): Iterable<Link> => this.edgeLinks.all(),
       syncMs: (): number => this.disk?.failover.monitor.syncMs ?? 0,

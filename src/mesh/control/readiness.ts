@@ -86,7 +86,11 @@ export class MeshReadiness {
 
   /** True if this node is ready and no slot is unavailable, not even during a failover. */
   get isSteady(): boolean {
-    return this.isReady && this.#slots.availableCount === SLOT_COUNT
+    return this.isReady && this.areAllSlotsAvailable
+  }
+
+  get areAllSlotsAvailable(): boolean {
+    return this.#slots.availableCount === SLOT_COUNT
   }
 
   /** Slots that are gained later do not count, or rebalancing would make all nodes unready at the same time. */
