@@ -24,7 +24,7 @@ export { EventBus, type MembershipEvent, type Subscription } from './events.ts'
 export { HeartbeatMonitor, heartbeatChannel, type MonitorPeer } from './heartbeats/heartbeat-monitor.ts'
 export { HeartbeatSender } from './heartbeats/heartbeat-sender.ts'
 export { MONITOR_DEFAULTS, type MonitorConfig } from './heartbeats/heartbeat-stages.ts'
-export { type Liveness, type MemberRecord, ROLES_COUNT_MAX } from './member.ts'
+export { type Liveness, type MemberRecord, ROLE_BYTES_MAX, ROLES_COUNT_MAX } from './member.ts'
 export {
   type InitialState,
   Membership,
@@ -50,6 +50,7 @@ export {
 } from './messages.ts'
 export type { Address, GossipPorts } from './ports.ts'
 export { nextRoundMs } from './rounds.ts'
+export { downedAfterCrash } from './split-brain/decide.ts'
 export { EtcdLease, type EtcdLeaseOptions } from './split-brain/etcd-lease.ts'
 export type { LeasePort } from './split-brain/lease.ts'
 export { ATOMR_DEFAULTS, PEKKO_DEFAULTS, type SplitBrainSettings } from './split-brain/settings.ts'

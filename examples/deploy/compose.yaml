@@ -12,6 +12,8 @@ x-node: &node
     HYPERCACHE_HTTP_TOKEN_FILE: /run/secrets/http-token
     HYPERCACHE_HTTP_READ_TOKEN_FILE: /run/secrets/http-read-token
     HYPERCACHE_HTTP_METRICS_TOKEN_FILE: /run/secrets/http-metrics-token
+    # The containers have different addresses, but share one machine.
+    HYPERCACHE_ROLES: host-docker
     # For TLS, remove "#tls " from all lines of this file, and publish the ports 6380 and 8380.
     #tls HYPERCACHE_TLS_PORT: "6380"
     #tls HYPERCACHE_TLS_CERT_FILE: "/run/tls/tls.crt"

@@ -7,7 +7,7 @@
  *
  * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
-import type { MemberStatus } from '../agreement/mesh-state.ts'
+import type { MemberStatus, StateMember } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'
 import { atomrSidesOf } from './atomr-sides.ts'
 import { asCleanPartition } from './connected-majority.ts'
@@ -42,6 +42,30 @@ export function decide(view: PartitionView, settings: SplitBrainSettings): Decis
   return decisionOf(outcome, (action) =>
     action === outcome.action ? ids : idsFor(partition, action, strategy, settings)!,
   )
+}
+
+/**
+ * Predicts which members the survivors would down if the given ones crashed at once. Each data center decides for
+ * itself. A lease counts as granted, because crashed members do not compete for it.
+ */
+export function downedAfterCrash(
+  all: readonly StateMember[],
+  crashedIds: ReadonlySet<string>,
+  settings: SplitBrainSettings,
+): Set<string> {
+  const members = all.map((member) => ({ ...member, isReachable: !crashedIds.has(member.id) }))
+  const survivors = members.filter(({ isReachable }) => isReachable)
+  const seen = new Set(survivors.map(({ id }) => id))
+  const decisionByDc = new Map<string, Decision>()
+  const downed = new Set<string>()
+  for (const survivor of survivors) {
+    const dc = memberDc(survivor)
+    if (!decisionByDc.has(dc))
+      decisionByDc.set(dc, decide({ selfId: survivor.id, members, records: [], seen }, settings))
+    if (decisionByDc.get(dc)!.action === 'down-self') downed.add(survivor.id)
+  }
+  for (const { ids } of decisionByDc.values()) for (const id of ids) downed.add(id)
+  return downed
 }
 
 /** Downs the whole data center (with atomr, the whole mesh). Used when a partition stays unstable for too long. */

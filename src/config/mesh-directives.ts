@@ -361,10 +361,11 @@ export const meshDirectives = [
     default: '',
     separator: ',',
     itemsMax: 32,
-    pattern: /^[A-Za-z0-9._-]{1,64}$/,
+    // The name of a host can be as long as a DNS name.
+    pattern: /^(?:[A-Za-z0-9._-]{1,64}|host-[A-Za-z0-9._-]{1,253})$/,
     patternText: 'argument must be a list of names separated by commas',
     isMutable: false,
-    doc: 'Comma-separated labels for this node, which split-brain strategies can refer to. The role `dc-NAME` assigns the node to data center NAME, and `zone-NAME` to availability zone NAME.',
+    doc: 'Comma-separated labels for this node, which split-brain strategies can refer to. The role `dc-NAME` assigns the node to data center NAME, `zone-NAME` to availability zone NAME, and `host-NAME` to host NAME. The host defaults to the advertised address. The copies of a key are spread across all three.',
   },
   {
     name: 'mesh-secret',

@@ -2,6 +2,7 @@
  * Reads the values that are encoded in a node's `roles`, such as `zone-a`. All nodes agree on the roles of a member, so
  * these values are equal everywhere.
  */
+export const HOST_ROLE = 'host-'
 export const ZONE_ROLE = 'zone-'
 export const DC_ROLE = 'dc-'
 

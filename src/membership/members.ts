@@ -21,9 +21,10 @@ import { differingDirectives } from '../config/index.ts'
 import { type PlacementMode, parsePlacementMode } from '../config/placement-mode.ts'
 import type { Epoch } from '../placement/epoch.ts'
 import { phaseOf } from '../placement/epoch.ts'
-import { Placement } from '../placement/placement.ts'
+import { Placement, type PlacementMember } from '../placement/placement.ts'
 import { PlacementCache } from '../placement/placement-cache.ts'
 import { REPLICATION_MAX } from '../placement/ring.ts'
+import { singlePrimaryOwners } from '../placement/single-primary.ts'
 import type { MeshTime } from '../replication/clocks/mesh-time.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { Decommission, type DecommissionPorts } from '../replication/rebalance/decommission.ts'
@@ -35,9 +36,10 @@ import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { Pool } from '../transport/pool.ts'
 import { verbs } from '../transport/verbs.ts'
 import { EXCLUDED_NODES, encodeExcludedNodes, isProcessExcluded } from './excluded-nodes.ts'
+import { locationsOf } from './locations.ts'
 import type { ListedMember, MemberList } from './member-list.ts'
 import { decodePreference, PREFERRED_PRIMARY, type Preference } from './preferred-primary.ts'
-import { dcOf, gossipLabel, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
+import { gossipLabel, type MeshSettings, priorityOf, weightOf } from './settings.ts'
 
 export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
   /** External lease that picks the surviving side of a partition, if the split-brain strategy uses one. */
@@ -243,7 +245,7 @@ export class MeshMembers {
     return this.#placementOf(['up'], true).members
   }
 
-  /** If positive, only this many of the oldest members are on the hash ring, and the rest own no slots yet. */
+  /** If positive, only this many members are on the hash ring, and the rest own no slots yet. */
   get ringSize(): number {
     return this.#edgeMemberList?.ringSize ?? Number(this.setting(RING_SIZE)) >>> 0
   }
@@ -606,14 +608,18 @@ export class MeshMembers {
     const { replicationFactor } = this
     if (isSinglePrimary || ringSize > 0)
       owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
-    if (!isSinglePrimary && ringSize > 0) owning.splice(Math.max(ringSize, replicationFactor))
-    const members = owning.map(({ id, roles }) => ({
+    const locations = locationsOf(owning)
+    let members: PlacementMember[] = owning.map(({ id, roles }, at) => ({
       id,
       weight: weightOf(roles),
       priority: priorityOf(roles),
-      zone: zoneOf(roles),
-      dc: dcOf(roles),
+      ...locations[at]!,
     }))
+    if (!isSinglePrimary && ringSize > 0) {
+      // The ring grows from the nodes that have the data. The oldest members alone might all be on one host.
+      const ownersFirst = new Set([...singlePrimaryOwners(members, replicationFactor), ...members])
+      members = [...ownersFirst].slice(0, Math.max(ringSize, replicationFactor))
+    }
     return placements.of(members, {
       replicationFactor,
       isSinglePrimary,

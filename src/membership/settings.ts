@@ -8,6 +8,7 @@ import {
   type AgreementConfig,
   joinAddress,
   type MonitorConfig,
+  ROLE_BYTES_MAX,
   type SplitBrainSettings,
   type SwimConfig,
 } from '../../gossip/index.ts'
@@ -15,7 +16,7 @@ import { type Config, meshWideFingerprints } from '../config/index.ts'
 import { groupPatterns } from '../config/key-groups.ts'
 import type { PlacementMode } from '../config/placement-mode.ts'
 import { portsOf } from '../config/ports.ts'
-import { DC_ROLE, roleValue, ZONE_ROLE } from '../config/roles.ts'
+import { DC_ROLE, roleValue } from '../config/roles.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import { type Announced, hostnameOf, listensOnAllOf } from '../session/announced-address.ts'
 import { hexIdOf } from '../session/hex-id.ts'
@@ -134,7 +135,7 @@ export function meshSettings(
     client,
     httpPort: ports.httpPort,
     httpsPort: ports.httpsPort,
-    roles: [...config.list('roles'), ...weightRole, ...priorityRole],
+    roles: [...config.list('roles').map(fitRole), ...weightRole, ...priorityRole],
     ...secret,
     replicationFactor: config.number('replication-factor'),
     expectedCount: config.number('bootstrap-expect') || (hasDnsSeed ? EXPECTED_WITH_DNS : 1),
@@ -203,6 +204,14 @@ function plainHost(host: string): string {
   return host.replace(/^\[|\]$/g, '')
 }
 
+const ROLE_HASH_LENGTH = 12
+
+/** Shortens a role that is too long for gossip, as the name of a Kubernetes node can be. The hash keeps it unique. */
+function fitRole(role: string): string {
+  if (role.length <= ROLE_BYTES_MAX) return role
+  return `${role.slice(0, ROLE_BYTES_MAX - ROLE_HASH_LENGTH - 1)}-${hexIdOf(role).slice(0, ROLE_HASH_LENGTH)}`
+}
+
 const WEIGHT_ROLE = 'points-'
 const PRIORITY_ROLE = 'priority-'
 
@@ -215,10 +224,6 @@ export function weightOf(roles: readonly string[]): number {
 export function priorityOf(roles: readonly string[]): number {
   const priority = Number(roleValue(roles, PRIORITY_ROLE) ?? DEFAULT_PRIORITY)
   return Number.isInteger(priority) && priority >= 0 ? priority : DEFAULT_PRIORITY
-}
-
-export function zoneOf(roles: readonly string[]): string {
-  return roleValue(roles, ZONE_ROLE) ?? ''
 }
 
 export function dcOf(roles: readonly string[]): string {

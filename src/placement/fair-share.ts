@@ -1,61 +1,85 @@
 /**
  * Computes each member's fair share: the average number of copies per slot that it should hold. Shares are proportional
- * to weight, except that no member holds two copies of a slot and copies are spread evenly over zones and data centers.
+ * to weight, except that no member holds two copies of a slot and copies are spread evenly over failure domains.
  * Any excess over a limit is redistributed to the other members by weight (water-filling).
  */
-import { evenLevel, type Topology, zonesOfDc } from './topology.ts'
+import { evenLevel, type Topology } from './topology.ts'
 
 const BISECTION_STEPS = 100
 
 /** Returns the shares, indexed by member number. They sum to `copies`. */
 export function fairShares(topology: Topology, copies: number): Float64Array {
   const shares = new Float64Array(topology.ids.length)
-  const numbers = [...topology.ids.keys()]
-  const dcs = [...topology.dcSizes.keys()]
-  const dcWeights = dcs.map((dc) => weightOf(topology, (member) => topology.dcOf[member] === dc))
-  const dcShares = evenShares(topology.dcSizes, dcWeights, copies)
-  for (const dc of dcs) {
-    const zones = zonesOfDc(topology, dc)
-    const zoneSizes = zones.map((zone) => topology.zoneSizes[zone]!)
-    const zoneWeights = zones.map((zone) => weightOf(topology, (member) => topology.zoneOf[member] === zone))
-    const zoneShares = evenShares(zoneSizes, zoneWeights, dcShares[dc]!)
-    for (const [at, zone] of zones.entries()) {
-      const members = numbers.filter((member) => topology.zoneOf[member] === zone)
-      const weights = members.map((member) => topology.weights[member]!)
-      const ones = members.map(() => 1)
-      const memberShares = evenShares(ones, weights, zoneShares[at]!)
-      for (const [index, member] of members.entries()) shares[member] = memberShares[index]!
+  const members = [...topology.ids.keys()]
+  const levels = [topology.dcOf, topology.zoneOf, topology.hostOf, members]
+  const divide = (group: readonly number[], share: number, depth: number): void => {
+    const parts = groupBy(group, levels[depth]!)
+    const partShares = evenShares(topology, parts, share)
+    for (const [at, part] of parts.entries()) {
+      if (part.length === 1) shares[part[0]!] = partShares[at]!
+      else divide(part, partShares[at]!, depth + 1)
     }
   }
+  divide(members, copies, 0)
   return shares
 }
 
-function weightOf(topology: Topology, isCounted: (member: number) => boolean): number {
-  let sum = 0
-  for (let member = 0; member < topology.weights.length; member++) {
-    if (isCounted(member)) sum += topology.weights[member]!
+function groupBy(members: readonly number[], domainOf: ArrayLike<number>): number[][] {
+  const groups = new Map<number, number[]>()
+  for (const member of members) {
+    const group = groups.get(domainOf[member]!)
+    if (group === undefined) groups.set(domainOf[member]!, [member])
+    else group.push(member)
   }
-  return sum
+  return [...groups.values()]
 }
 
 /**
- * Divides `count` copies of a slot among evenly filled groups. For a fractional count, the limits are interpolated
- * between the adjacent integers.
+ * Divides `count` copies of a slot among evenly filled groups of members. For a fractional count, the limits are
+ * interpolated between the adjacent integers.
  */
-function evenShares(sizes: readonly number[], weights: readonly number[], count: number): Float64Array {
+function evenShares(topology: Topology, groups: readonly number[][], count: number): Float64Array {
   const whole = Math.floor(count)
   const fraction = count - whole
-  const level = evenLevel(sizes, whole)
-  const levelAbove = evenLevel(sizes, whole + 1)
-  const low = sizes.map((size) =>
-    interpolate(Math.min(size, level - 1), Math.min(size, levelAbove - 1), fraction),
-  )
-  const high = sizes.map((size) => interpolate(Math.min(size, level), Math.min(size, levelAbove), fraction))
+  const below = copyLimits(topology, groups, whole)
+  const above = copyLimits(topology, groups, whole + 1)
+  const low = below.map(({ min }, at) => interpolate(min, above[at]!.min, fraction))
+  const high = below.map(({ max }, at) => interpolate(max, above[at]!.max, fraction))
+  const weights = groups.map((group) => group.reduce((sum, member) => sum + topology.weights[member]!, 0))
   return sharesByWeight(weights, low, high, count)
 }
 
+/**
+ * Returns how many of `count` copies each group can get. All groups are filled to just below the even level, and the
+ * remaining copies go first to the groups whose hosts would be the least crowded. For example, of two zones with one and
+ * two hosts, the second always gets the third copy.
+ */
+function copyLimits(
+  topology: Topology,
+  groups: readonly number[][],
+  count: number,
+): { min: number; max: number }[] {
+  const sizesOf = (parts: readonly number[][]): number[] => parts.map(({ length }) => length)
+  const level = evenLevel(sizesOf(groups), count)
+  if (level === 0) return groups.map(() => ({ min: 0, max: 0 }))
+  const filled = groups.map(({ length }) => Math.min(length, level - 1))
+  const remainingCount = count - filled.reduce((sum, copies) => sum + copies, 0)
+  const hostLevels = groups.map((group) =>
+    group.length < level ? Infinity : evenLevel(sizesOf(groupBy(group, topology.hostOf)), level),
+  )
+  const cutoff = hostLevels
+    .filter(Number.isFinite)
+    .sort((a, b) => a - b)
+    .slice(0, remainingCount)
+    .at(-1)!
+  return hostLevels.map((hostLevel, at) => ({
+    min: filled[at]! + Number(hostLevel < cutoff),
+    max: filled[at]! + Number(hostLevel <= cutoff),
+  }))
+}
+
 function interpolate(a: number, b: number, fraction: number): number {
-  return Math.max(0, a) * (1 - fraction) + Math.max(0, b) * fraction
+  return a * (1 - fraction) + b * fraction
 }
 
 /** Divides `total` by weight, with every share within its limits. */

@@ -5,20 +5,20 @@
  * The ring is split at every point into ranges, and those into chunks of a few slots. The builder walks the ring
  * backward with a move-to-front list of members: passing a point moves its member to the front. The list is therefore
  * always sorted by the distance to each member's next point, and each chunk takes its candidates from the front.
- * Candidates are capped per zone and data center, so that owners can be spread across them.
+ * Candidates are capped per host, zone and data center, so that owners can be spread across them.
  *
  *       ...ccc.bbbbb.a.cccccc.aa...     the point that ends a range belongs to the nearest member;
  *             c     b a      c  a       the following members hold the other copies
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { hashText } from '../store/xxhash.ts'
-import { evenLevel, type Topology, zonesOfDc } from './topology.ts'
+import { evenLevel, type Topology } from './topology.ts'
 
 /** Maximum slots per chunk. All slots in a chunk have the same owners. */
 const CHUNK_SLOTS_MAX = 4
 /** Extra candidates per chunk, which substitute for members that already have their share. */
 const SPARE_CANDIDATES = 5
-/** Candidates per copy when there are multiple zones. */
+/** Candidates per copy unless the topology is flat. */
 const CANDIDATES_PER_COPY = 4
 /** Hash values per slot. */
 const SLOT_SPAN = 2 ** 32 / SLOT_COUNT
@@ -86,8 +86,10 @@ class RingBuilder {
   readonly #previous: Int32Array
   /** Position of each member's next point. */
   readonly #nextPositions: Float64Array
+  readonly #hostLimits: Uint16Array
   readonly #zoneLimits: Uint16Array
   readonly #dcLimit: number
+  readonly #hostFill: Uint16Array
   readonly #zoneFill: Uint16Array
   readonly #dcFill: Uint16Array
   readonly #candidateCount: number
@@ -99,8 +101,7 @@ class RingBuilder {
 
   constructor(topology: Topology, copies: number, points: Points) {
     const memberCount = topology.ids.length
-    const wanted =
-      topology.zoneSizes.length === 1 ? copies + SPARE_CANDIDATES : copies * CANDIDATES_PER_COPY + 4
+    const wanted = topology.isFlat ? copies + SPARE_CANDIDATES : copies * CANDIDATES_PER_COPY + 4
     this.#topology = topology
     this.#points = points
     this.#next = Int32Array.from({ length: memberCount + 1 }, (_, at) => (at + 1) % (memberCount + 1))
@@ -109,7 +110,15 @@ class RingBuilder {
     )
     this.#nextPositions = new Float64Array(memberCount)
     this.#dcLimit = Math.floor(wanted / Math.min(topology.dcSizes.length, copies))
-    this.#zoneLimits = zoneLimits(topology, copies, this.#dcLimit)
+    const dcQuotas = topology.dcSizes.map((size) => ({
+      copies: Math.min(size, evenLevel(topology.dcSizes, copies)),
+      candidates: this.#dcLimit,
+    }))
+    const zoneQuotas = divideQuotas(dcQuotas, topology.zoneDcs, topology.zoneSizes)
+    const hostQuotas = divideQuotas(zoneQuotas, topology.hostZones, topology.hostSizes)
+    this.#zoneLimits = Uint16Array.from(zoneQuotas, ({ candidates }) => candidates)
+    this.#hostLimits = Uint16Array.from(hostQuotas, ({ candidates }) => candidates)
+    this.#hostFill = new Uint16Array(topology.hostSizes.length)
     this.#zoneFill = new Uint16Array(topology.zoneSizes.length)
     this.#dcFill = new Uint16Array(topology.dcSizes.length)
     this.#candidateCount = Math.min(wanted, this.#maxCandidates())
@@ -123,12 +132,15 @@ class RingBuilder {
     this.#distances = new Float64Array(chunksMax * this.#candidateCount)
   }
 
-  /** The maximum number of candidates per chunk that the zone and data center limits allow. */
+  /** The maximum number of candidates per chunk that the limits of the failure domains allow. */
   #maxCandidates(): number {
-    const { zoneDcs, zoneSizes, dcSizes } = this.#topology
+    const { hostZones, hostSizes, zoneDcs, dcSizes } = this.#topology
+    const zoneFill = zoneDcs.map(() => 0)
+    for (const [host, zone] of hostZones.entries())
+      zoneFill[zone]! += Math.min(hostSizes[host]!, this.#hostLimits[host]!)
     const fill = dcSizes.map(() => 0)
     for (const [zone, dc] of zoneDcs.entries())
-      fill[dc]! += Math.min(zoneSizes[zone]!, this.#zoneLimits[zone]!)
+      fill[dc]! += Math.min(zoneFill[zone]!, this.#zoneLimits[zone]!)
     return fill.reduce((sum, count) => sum + Math.min(count, this.#dcLimit), 0)
   }
 
@@ -174,15 +186,19 @@ class RingBuilder {
     const chunk = this.#chunkCount++
     this.#firstSlots[chunk] = first
     this.#slotCounts[chunk] = last - first + 1
+    this.#hostFill.fill(0)
     this.#zoneFill.fill(0)
     this.#dcFill.fill(0)
     const middle = (first + last) / 2
     const end = (chunk + 1) * this.#candidateCount
     let member = this.#next[this.#next.length - 1]!
     for (let at = chunk * this.#candidateCount; at < end; member = this.#next[member]!) {
+      const host = this.#topology.hostOf[member]!
       const zone = this.#topology.zoneOf[member]!
       const dc = this.#topology.dcOf[member]!
       if (this.#zoneFill[zone]! >= this.#zoneLimits[zone]! || this.#dcFill[dc]! >= this.#dcLimit) continue
+      if (this.#hostFill[host]! >= this.#hostLimits[host]!) continue
+      this.#hostFill[host]!++
       this.#zoneFill[zone]!++
       this.#dcFill[dc]!++
       this.#candidates[at] = member
@@ -192,19 +208,26 @@ class RingBuilder {
   }
 }
 
+/** The most copies of a chunk that a failure domain may hold, and the most candidates that it may supply. */
+interface Quota {
+  readonly copies: number
+  readonly candidates: number
+}
+
 /**
- * Returns the candidate limit for each zone, chosen so that a data center at its own limit has enough candidates, in
- * enough zones, for all the copies it may hold.
+ * Returns the quotas of the domains one level down, given the parent and member count of each. A parent at its own limit
+ * then has enough candidates, in enough of its domains, for all the copies it may hold.
  */
-function zoneLimits(topology: Topology, copies: number, dcLimit: number): Uint16Array {
-  const limits = new Uint16Array(topology.zoneSizes.length)
-  const dcLevel = evenLevel(topology.dcSizes, copies)
-  for (const [dc, size] of topology.dcSizes.entries()) {
-    const zones = zonesOfDc(topology, dc)
-    const copiesHere = Math.min(size, dcLevel)
-    const sizes = zones.map((zone) => topology.zoneSizes[zone]!)
-    const evenly = Math.floor(dcLimit / Math.min(zones.length, copiesHere))
-    for (const zone of zones) limits[zone] = Math.max(evenly, evenLevel(sizes, copiesHere))
-  }
-  return limits
+function divideQuotas(
+  quotas: readonly Quota[],
+  parents: readonly number[],
+  sizes: readonly number[],
+): Quota[] {
+  const childQuotas = quotas.map(({ candidates, copies }, parent) => {
+    const childSizes = sizes.filter((_, child) => parents[child] === parent)
+    const level = evenLevel(childSizes, copies)
+    const evenly = Math.floor(candidates / Math.min(childSizes.length, copies))
+    return { copies: level, candidates: Math.max(evenly, level) }
+  })
+  return parents.map((parent) => childQuotas[parent]!)
 }

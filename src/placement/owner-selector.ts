@@ -1,13 +1,11 @@
 /**
  * Selects the owners of each chunk of the hash ring (a few consecutive slots) from its candidates. Each copy goes to
- * the data center with the fewest copies of that chunk, then to the zone with the fewest, then to the nearest member.
- * Distances are scaled by a per-member factor, so a member with a factor above 1 appears farther away and owns less.
+ * the data center with the fewest copies of that chunk, then to the zone and the host with the fewest, then to the
+ * nearest member. Distances are scaled by a per-member factor, so a member with a factor above 1 appears farther away
+ * and owns less.
  */
 import type { HashRing } from './hash-ring.ts'
-import { evenLevel, type Topology, zonesOfDc } from './topology.ts'
-
-/** One copy in the same data center outweighs any number of copies in the same zone. */
-const DC_SCORE = 64
+import { crowdingScore, evenLevel, type Topology, zonesOfDc } from './topology.ts'
 
 export class OwnerSelector {
   /** The owners of chunk i start at i * copies, in selection order. */
@@ -22,6 +20,7 @@ export class OwnerSelector {
   /** Scaled distances of the owners chosen so far, by rank. */
   readonly #scaledDistances: Float64Array
   readonly #isTaken: Uint8Array
+  readonly #hostCopies: Uint8Array
   readonly #zoneCopies: Uint8Array
   readonly #dcCopies: Uint8Array
 
@@ -34,6 +33,7 @@ export class OwnerSelector {
     this.#scoreFloors = Int32Array.from({ length: copies }, (_, copy) => scoreFloor(topology, copy))
     this.#scaledDistances = new Float64Array(copies)
     this.#isTaken = new Uint8Array(ring.candidateCount)
+    this.#hostCopies = new Uint8Array(topology.hostSizes.length)
     this.#zoneCopies = new Uint8Array(topology.zoneSizes.length)
     this.#dcCopies = new Uint8Array(topology.dcSizes.length)
   }
@@ -41,15 +41,15 @@ export class OwnerSelector {
   choose(factors: Float64Array): void {
     let factorMin = Infinity
     for (const factor of factors) factorMin = Math.min(factorMin, factor)
-    const isSingleZone = this.#topology.zoneSizes.length === 1
+    const { isFlat } = this.#topology
     this.loads.fill(0)
     for (let chunk = 0; chunk < this.#ring.chunkCount; chunk++) {
-      if (isSingleZone) this.#chooseNearest(chunk, factors, factorMin)
+      if (isFlat) this.#chooseNearest(chunk, factors, factorMin)
       else this.#chooseFor(chunk, factors, factorMin)
     }
   }
 
-  /** Fast path of `#chooseFor` for a single zone: selects the nearest members in one pass. */
+  /** Fast path of `#chooseFor` for a flat topology: selects the nearest members in one pass. */
   #chooseNearest(chunk: number, factors: Float64Array, factorMin: number): void {
     const { candidates, distances, candidateCount, slotCounts } = this.#ring
     const owners = this.owners
@@ -78,13 +78,14 @@ export class OwnerSelector {
 
   #chooseFor(chunk: number, factors: Float64Array, factorMin: number): void {
     const { candidates, candidateCount, slotCounts } = this.#ring
-    const { zoneOf, dcOf } = this.#topology
+    const { hostOf, zoneOf, dcOf } = this.#topology
     const base = chunk * candidateCount
     this.#isTaken.fill(0)
     for (let copy = 0; copy < this.#copies; copy++) {
       const chosen = this.#nearest(base, factors, factorMin, this.#scoreFloors[copy]!)
       const member = candidates[base + chosen]!
       this.#isTaken[chosen] = 1
+      this.#hostCopies[hostOf[member]!]!++
       this.#zoneCopies[zoneOf[member]!]!++
       this.#dcCopies[dcOf[member]!]!++
       this.owners[chunk * this.#copies + copy] = member
@@ -92,6 +93,7 @@ export class OwnerSelector {
     }
     for (let copy = 0; copy < this.#copies; copy++) {
       const member = this.owners[chunk * this.#copies + copy]!
+      this.#hostCopies[hostOf[member]!] = 0
       this.#zoneCopies[zoneOf[member]!] = 0
       this.#dcCopies[dcOf[member]!] = 0
     }
@@ -99,7 +101,7 @@ export class OwnerSelector {
 
   #nearest(base: number, factors: Float64Array, factorMin: number, scoreFloor: number): number {
     const { candidates, distances, candidateCount } = this.#ring
-    const { zoneOf, dcOf } = this.#topology
+    const { hostOf, zoneOf, dcOf } = this.#topology
     let best = -1
     let bestScore = 0
     let bestScaled = 0
@@ -108,7 +110,11 @@ export class OwnerSelector {
       const distance = distances[base + at]!
       if (best >= 0 && bestScore === scoreFloor && distance * factorMin >= bestScaled) break
       const member = candidates[base + at]!
-      const score = this.#dcCopies[dcOf[member]!]! * DC_SCORE + this.#zoneCopies[zoneOf[member]!]!
+      const score = crowdingScore(
+        this.#dcCopies[dcOf[member]!]!,
+        this.#zoneCopies[zoneOf[member]!]!,
+        this.#hostCopies[hostOf[member]!]!,
+      )
       const scaled = distance * factors[member]!
       if (best >= 0 && (score > bestScore || (score === bestScore && scaled >= bestScaled))) continue
       best = at
@@ -128,5 +134,5 @@ function scoreFloor(topology: Topology, copy: number): number {
     const sizes = zonesOfDc(topology, dc).map((zone) => topology.zoneSizes[zone]!)
     zoneCopies = Math.min(zoneCopies, evenLevel(sizes, dcCopies + 1) - 1)
   }
-  return dcCopies * DC_SCORE + zoneCopies
+  return crowdingScore(dcCopies, zoneCopies, 0)
 }

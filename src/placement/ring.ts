@@ -2,8 +2,8 @@
  * Assigns slots to members by consistent hashing. The result is a pure function of the member set, so it is the same on
  * every node.
  *
- * A slot belongs to the members whose points (virtual nodes) follow it on the ring, preferring distinct data centers
- * and zones. This alone leaves an imbalance of about 1 / sqrt(points). To correct it, all distances to an overloaded
+ * A slot belongs to the members whose points (virtual nodes) follow it on the ring, preferring distinct failure
+ * domains. This alone leaves an imbalance of about 1 / sqrt(points). To correct it, all distances to an overloaded
  * member are scaled up by one factor, until every member's load is within bounds. runs.ts then picks each slot's
  * primary from its owners.
  *

@@ -250,6 +250,16 @@ export interface LocalMeshView {
   readonly otherMesh: OtherMesh | null
 }
 
+export const DOMAIN_KINDS = ['host', 'zone', 'data center'] as const
+
+/** A group of data nodes that can fail together. */
+export interface FailureDomain {
+  readonly kind: (typeof DOMAIN_KINDS)[number]
+  readonly name: string
+  /** Why its loss would stop an otherwise healthy mesh. Undefined if it would not. */
+  readonly outageCause: 'quorum' | 'split-brain' | 'majority' | undefined
+}
+
 export interface MeshInterface {
   /** False on a standalone node. */
   readonly isOn: boolean
@@ -261,6 +271,8 @@ export interface MeshInterface {
   onNamedMaster?(nodeId: string): void
   localView(): LocalMeshView
   placement(): PlacementStatus
+  /** Empty unless this node is a member of a mesh. */
+  failureDomains(): readonly FailureDomain[]
   readonly slotsServed: number
   readonly slotsSuspect: number
   readonly slotsFailed: number

@@ -70,6 +70,10 @@ export class SingleNodeMesh implements MeshInterface {
     }
   }
 
+  failureDomains(): readonly never[] {
+    return NOTHING
+  }
+
   placement(): PlacementStatus {
     const none = { standbys: NOTHING, shardingInMs: null, requests: NOTHING, lastRequestAtMs: 0 }
     return { mode: 'single-primary', phase: 'single-primary', primary: this.#name, ...none }

@@ -47,6 +47,8 @@ export interface RunOptions {
   readonly onLine?: (node: string, line: string) => void
   /** Directives for all nodes, in addition to the workload's. */
   readonly directives?: Readonly<Record<string, string>>
+  /** Directives that differ between nodes. */
+  readonly directivesOf?: (number: number) => Readonly<Record<string, string>>
   readonly onNode?: ((node: DataNode) => void) | undefined
   /** Joining nodes use the same seeds as the initial nodes, as docs/operations/scaling.md instructs. */
   readonly hasSameSeeds?: boolean
@@ -137,7 +139,7 @@ class DataRun {
     const { deployment, onLine, seed, strategy } = options
     const directives = strategy && directivesFor(strategy, size)
     const hasSecret = seed % SECRET_EVERY === 0 && deployment === undefined && !options.edgeCount
-    const directivesOf = () => ({
+    const directivesOf = (number: number) => ({
       // Runs are short, and the scrub must run during the faults. A false alarm counts as a violation.
       'scrub-interval': '1',
       ...directives,
@@ -145,6 +147,7 @@ class DataRun {
       placement: this.#placement,
       appendonly: this.#isPersistent ? 'yes' : 'no',
       ...options.directives,
+      ...options.directivesOf?.(number),
       ...workload.directives,
     })
     const meshOptions = {

@@ -8,7 +8,7 @@
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
  *   npm run sim -- power|lost-machine [--without RULE] [the options of data]
- *   npm run sim -- liveness|graphs|local-reads --slots 32 [the options of data]
+ *   npm run sim -- liveness|graphs|local-reads|hosts --slots 32 [the options of data]
  *   npm run sim -- rules --slots 32
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
@@ -23,6 +23,7 @@ import { type RunOptions, type RunReport, runData } from './data.ts'
 import { formatFailure, formatRun, formatSummary, runToJson, summaryOf, TABLE_HEADER } from './data-report.ts'
 import { deploymentOf } from './deployments.ts'
 import { hotAndDeletedKeys, runForgetting } from './forgetting.ts'
+import { runHostFailures } from './host-failures.ts'
 import { HOT_KEY_WORKLOADS } from './hot-key-workloads.ts'
 import { runLeases } from './leases.ts'
 import { runGraph, runLiveness } from './liveness.ts'
@@ -284,6 +285,7 @@ else if (command === 'bank') runDataMany(args, runBank)
 else if (command === 'switches') runDataMany(args, runSwitchingBank)
 else if (command === 'forgetting') runDataMany(args, runForgetting)
 else if (command === 'power') runDataMany(args, runPower)
+else if (command === 'hosts') runDataMany(args, runHostFailures)
 else if (command === 'lost-machine') runDataMany(args, runLostMachines)
 else if (command === 'liveness') runDataMany(args, (options) => runLiveness(options, kindNamesIn(args)))
 else if (command === 'graphs') runDataMany(args, runGraph)
@@ -304,7 +306,7 @@ else if (command === 'measure') {
       '                      [--placement auto|single-primary|sharded] [--appendonly yes|no]\n' +
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
       'npm run sim -- power|lost-machine [--without RULE] [the options of data]\n' +
-      'npm run sim -- liveness|graphs|local-reads --slots 32 [the options of data]\n' +
+      'npm run sim -- liveness|graphs|local-reads|hosts --slots 32 [the options of data]\n' +
       'npm run sim -- rules --slots 32\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )

@@ -39,6 +39,11 @@ const CHECKS: readonly Check[] = [
     okText: (_nodes, { placement }) => placementText(placement).text,
   },
   {
+    check: 'topology',
+    problems: criticalDomains,
+    okText: (_nodes, { faultTolerance }) => faultTolerance.map(({ text }) => text).join(' '),
+  },
+  {
     check: 'memory',
     problems: ({ examined }) => memoryProblems(examined),
     okText: memorySummary,
@@ -165,6 +170,10 @@ function* placements(
       'Change its configuration, which applies if the mesh is bootstrapped again. To change the mesh, run hypercache placement.',
     ]
   }
+}
+
+function* criticalDomains(_diagnostics: Diagnostics, { faultTolerance }: Overview): Iterable<Problem> {
+  for (const { advice, text } of faultTolerance) if (advice !== '') yield ['warning', text, advice]
 }
 
 function* ports({ examined, silent }: Diagnostics): Iterable<Problem> {

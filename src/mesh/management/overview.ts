@@ -13,6 +13,7 @@ import { majorityOf } from '../../placement/majority.ts'
 import type { LocalMeshView, MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { faultToleranceOf } from './fault-tolerance.ts'
 import { meshHealthOf } from './health.ts'
 import { outputOf, type Replies, type Reply } from './management.ts'
 import type { Member, NodeOverview, Overview } from './reports.ts'
@@ -113,6 +114,7 @@ export function overviewOf(
     ...meshHealth,
     summary: sentences.join(' '),
     placement: knowsPrimaries(localView) ? placement : { ...placement, primary: null },
+    faultTolerance: faultToleranceOf(mesh.failureDomains(), { ...meshHealth, nodes }, config),
     replicationFactor: localView.replicationFactor,
     keys: nodes.reduce((sum, { stats }) => sum + (stats?.keysServed ?? 0), 0),
     opsPerSecond: nodes.reduce((sum, { stats }) => sum + (stats?.opsPerSecond ?? 0), 0),

@@ -5,7 +5,7 @@
 import { PLACEMENT_MODES } from '../../config/placement-mode.ts'
 import { PHASES } from '../../placement/epoch.ts'
 import { DISK_CONDITIONS } from '../../session/disk.ts'
-import { PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
+import { DOMAIN_KINDS, PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
 import { CACHE_FIELDS, EDGE_NODES } from './cache-reports.ts'
 import {
   count,
@@ -101,6 +101,7 @@ const FINDING_FIELDS = {
   check: oneOf([
     'keys',
     'placement',
+    'topology',
     'memory',
     'disk',
     'ports',
@@ -172,6 +173,16 @@ const PLACEMENT = object({
   lastRequestAtMs: count('Time of the last such request, to the hour; 0: none recently.'),
 })
 
+const FAULT_TOLERANCE = object({
+  domain: oneOf(DOMAIN_KINDS),
+  survivesLoss: orNull(
+    flag(),
+    'Whether any one such domain may fail. null: not before the mesh has recovered.',
+  ),
+  text: text(),
+  advice: text('Empty if the layout needs no change.'),
+})
+
 export const OVERVIEW = object({
   name: text('mesh-name'),
   meshId: text('Generated each time a mesh is bootstrapped.'),
@@ -183,6 +194,7 @@ export const OVERVIEW = object({
   missingNodes: listOf(MISSING_NODE, 'Absent nodes without which some keys are not served.'),
   replicationFactor: count(),
   placement: PLACEMENT,
+  faultTolerance: listOf(FAULT_TOLERANCE, 'Empty if the mesh is down, or the queried node is not a member.'),
   keys: count('Totals over the nodes that have reported; each key counts once.'),
   opsPerSecond: count(),
   nodes: listOf(NODE_OVERVIEW, 'By name.'),
@@ -287,6 +299,7 @@ export function perNodeResults<Result>(result: Schema<Result>) {
 
 export const DIAGNOSIS = object({ findings: listOf(FINDING) })
 
+export type FaultTolerance = ValueOf<typeof FAULT_TOLERANCE>
 export type Finding = ValueOf<typeof FINDING>
 export type Member = ValueOf<typeof MEMBERS>['members'][number]
 export type NodeCondition = ValueOf<typeof NODE_CONDITION>

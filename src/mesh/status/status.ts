@@ -16,6 +16,7 @@ import { hostnameOf } from '../../session/announced-address.ts'
 import type {
   FailoverRequest,
   FailoverResult,
+  FailureDomain,
   LinkStatus,
   LocalMeshView,
   MeshInterface,
@@ -36,6 +37,7 @@ import type { Faults } from '../../transport/fault-injection.ts'
 import { resetNode } from '../control/node-reset.ts'
 import { meshHealthOf } from '../management/health.ts'
 import type { MeshNode as MeshNodeMachine } from '../node.ts'
+import { failureDomainsOf } from './failure-domains.ts'
 import { limitsOf } from './limits.ts'
 import { rebalanceStatusOf, slotStateOf } from './rebalance-status.ts'
 import { countSlotsWithRole, statsOf } from './stats.ts'
@@ -76,6 +78,13 @@ export class MeshStatus implements MeshInterface {
 
   placement(): PlacementStatus {
     return this.#mesh.placementController.status
+  }
+
+  failureDomains(): readonly FailureDomain[] {
+    const { members, placement, settings } = this.#mesh
+    // An edge node does not know the split-brain strategy of the members.
+    if (settings.isEdge || !members.isUp) return []
+    return failureDomainsOf([...this.#members()], placement, settings.membership.splitBrain)
   }
 
   get slotsServed(): number {

@@ -29,6 +29,7 @@ export function statusText({
   atMs,
   edgeNodes,
   events,
+  faultTolerance,
   keys,
   name,
   nodes,
@@ -63,6 +64,7 @@ export function statusText({
       ...(areKeysCounted
         ? [`${pluralize(keys, 'key')}, ${pluralize(opsPerSecond, 'operation')} per second.`]
         : []),
+      ...faultTolerance.flatMap(({ advice, text }) => (advice === '' ? [text] : [text, advice])),
     ],
     table,
     cacheLines({ edgeNodes, nodes }),

@@ -59,6 +59,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['graphs', 'graphs --slots 32', 4, 244],
   ['lost-machine', 'lost-machine', 8, 200],
   ['local-reads', 'local-reads --slots 32', 16, 300],
+  ['hosts', 'hosts --slots 32', 2, 60],
 ]
 
 /** These KPIs target speeds and slopes at full size, so a quick run cannot evaluate them. */
@@ -310,6 +311,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: [
       'test/simulation/automatic-failover.test.ts',
       'test/simulation/failover.test.ts',
+      'test/simulation/failure-domains.test.ts',
       'test/simulation/interrupted-failovers.test.ts',
       'test/simulation/disk-majority.test.ts',
       'test/simulation/liveness.test.ts',

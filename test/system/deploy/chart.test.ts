@@ -195,11 +195,15 @@ test(
     assert.deepEqual([release.Secret, release['CronJob-restore'].spec.suspend], [undefined, true])
     const { env } = release.StatefulSet.spec.template.spec.containers[0]
     const environment = Object.fromEntries(
-      [...env].map(({ name, value }) => [name, value?.replace('$(ZONE)', '')]),
+      [...env].map(({ name, value }) => [
+        name,
+        value?.replace('$(ZONE)', '').replace('$(NODE_NAME)', 'machine.internal'),
+      ]),
     )
     const { config, errors, notices } = loadConfig({ argv: [], environment, readFile: (path) => path })
     assert.deepEqual([...errors, ...notices], [])
     assert.deepEqual([config.number('maxmemory'), config.is('http-items')], [300_000_000, true])
+    assert.deepEqual(config.list('roles'), ['zone-', 'host-machine.internal'])
   },
 )
 

@@ -90,6 +90,7 @@ export class Cluster {
       { ...template.spec, volumes: [...template.spec.volumes, ...claims] },
       {
         'metadata.name': `${NAME}-${ordinal}`,
+        'spec.nodeName': `machine-${ordinal}`,
         "metadata.labels['topology.kubernetes.io/zone']": this.zones[ordinal] ?? '',
       },
     )

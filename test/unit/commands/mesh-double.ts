@@ -103,6 +103,7 @@ export function meshOf(
     health: HEALTHY,
     localView: () => new SingleNodeMesh(new Config(), '', () => 0).localView(),
     placement: () => ({ ...new SingleNodeMesh(new Config(), '', () => 0).placement(), phase: 'sharded' }),
+    failureDomains: () => [],
     setPlacement: ({ writer }) => writer.ok(),
     slotsServed: 16384,
     slotsSuspect: 0,

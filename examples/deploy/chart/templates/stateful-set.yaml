@@ -82,7 +82,10 @@ spec:
             # The copies of a key go to different zones. Kubernetes gives pods this label from version 1.35 on.
             - name: ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
-            - { name: HYPERCACHE_ROLES, value: zone-$(ZONE) }
+            # Within a zone, they go to different machines, which the addresses of pods do not identify.
+            - name: NODE_NAME
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            - { name: HYPERCACHE_ROLES, value: "zone-$(ZONE),host-$(NODE_NAME)" }
             - { name: HYPERCACHE_SHUTDOWN_TIMEOUT, value: "{{ sub .Values.terminationGracePeriodSeconds 20 }}" }
             {{- if .Values.persistence.enabled }}
             - { name: HYPERCACHE_APPENDONLY, value: "yes" }
