@@ -33,7 +33,14 @@ export {
 export type { GossipEvent } from './membership-events.ts'
 export type { MembershipOptions } from './membership-options.ts'
 export { MEMBERSHIP_TIMINGS, type MembershipTimings } from './membership-timings.ts'
-export { type MeshIdentity, meshIdText, NO_IDENTITY, NO_MESH_ID, STAGES } from './mesh-identity.ts'
+export {
+  type JoinVerdict,
+  type MeshIdentity,
+  meshIdText,
+  NO_IDENTITY,
+  NO_MESH_ID,
+  STAGES,
+} from './mesh-identity.ts'
 export {
   areFields,
   type FieldCheck,

@@ -3,6 +3,7 @@
  */
 import type { GenerationSettings } from './generation.ts'
 import type { MonitorConfig } from './heartbeats/heartbeat-stages.ts'
+import type { JoinVerdict } from './mesh-identity.ts'
 import type { Address } from './ports.ts'
 import type { SplitBrainSettings } from './split-brain/settings.ts'
 import type { SwimConfig } from './swim/config.ts'
@@ -44,6 +45,8 @@ export interface MembershipOptions {
   readonly holdsData?: () => boolean
   /** True while the application cannot switch meshes, even if the current one is empty. */
   readonly isBusy?: () => boolean
+  /** Called before this node joins the mesh of the node at `address`. Default: any mesh with the same name is allowed. */
+  readonly verifyMesh?: (meshId: number, address: Address) => JoinVerdict
   /** Members without seeds. They get beacons (periodic announcements) to find the mesh after a restart. Default: none. */
   readonly seedless?: () => readonly Address[]
   /** Whether to rejoin as a new generation after being downed or removed. Default: true. */

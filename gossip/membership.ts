@@ -208,9 +208,13 @@ export class Membership {
     return this.#mesh.identity
   }
 
+  get seeds(): Record<'all' | 'others', readonly Address[]> {
+    return { all: this.#discovery.seeds, others: this.#discovery.seedsExcept(this.self.address) }
+  }
+
   /** If false, this node would bootstrap a new mesh on restart unless a member's beacon reached it in time. */
   get hasSeeds(): boolean {
-    return this.#discovery.expectedCount > 1 || this.#discovery.seedsExcept(this.self.address).length > 0
+    return this.#discovery.expectedCount > 1 || this.seeds.others.length > 0
   }
 
   /** What this node is waiting for. Meaningful only while it is not a member. */
@@ -350,7 +354,10 @@ export class Membership {
       if (this.#phase !== 'running' || !isRejoining || isBusy?.() || !localMesh.prefers(identity, nowMs))
         return false
     }
-    if (meshId !== formerMeshId) localMesh.enter(meshId, nowMs)
+    if (meshId !== formerMeshId) {
+      if (!localMesh.onVerdict(identity, nowMs, this.#options.verifyMesh?.(meshId, address))) return false
+      localMesh.enter(meshId, nowMs)
+    }
     localMesh.onPeerSeen(identity, nowMs)
     if (formerMeshId === NO_MESH_ID) this.events.emit({ type: 'mesh_changed', meshId, formerMeshId })
     else if (meshId !== formerMeshId) this.#startOver(formerMeshId, [address])
@@ -588,7 +595,7 @@ export class Membership {
 
   #begin(initial?: InitialState, known: readonly Address[] = []): void {
     const { swim, agreement } = this.#generation
-    const others = [...this.#discovery.seedsExcept(this.self.address), ...known]
+    const others = [...this.seeds.others, ...known]
     swim.start()
     this.#discovery.begin(this.#generation)
     if (initial?.state !== undefined && agreement.resume(initial.state)) {

@@ -6,7 +6,8 @@
  * the other. Every bootstrap therefore generates a new mesh id, like the cluster id in etcd and Kafka. Every packet
  * carries it, and nodes with different ids ignore each other as if partitioned.
  *
- * A node without an id adopts the first one it sees. A node changes its id only if no data can be lost:
+ * The application may restrict which meshes a node joins (`verifyMesh`). Among those, a node without an id adopts the
+ * first one it sees. A node changes its id only if no data can be lost:
  *
  *   this node is                   it joins the other mesh
  *   a member of an empty mesh      if the other mesh has data or is older
@@ -33,6 +34,9 @@ export interface MeshIdentity {
 }
 
 export const NO_IDENTITY: MeshIdentity = { meshId: NO_MESH_ID, stage: 'joining' }
+
+/** Whether a node may join a mesh. While that is `pending`, the node neither joins it nor bootstraps its own. */
+export type JoinVerdict = 'allowed' | 'refused' | 'pending'
 
 const RANDOM_IDS = 2 ** 21
 /** Long enough to receive several packets from any live member. */
@@ -93,6 +97,12 @@ export class LocalMesh {
   onPeerSeen({ stage }: MeshIdentity, nowMs: number): void {
     if (stage !== 'joining') this.lastSeenMs = nowMs
     if (stage === 'written') this.#isWritten = true
+  }
+
+  /** Returns true if this node may join. A mesh that may turn out to be its own postpones its bootstrap. */
+  onVerdict({ stage }: MeshIdentity, nowMs: number, verdict: JoinVerdict = 'allowed'): boolean {
+    if (verdict === 'pending' && stage !== 'joining' && this.meshId === NO_MESH_ID) this.lastSeenMs = nowMs
+    return verdict === 'allowed'
   }
 
   /** True if this node should switch to the other mesh. */

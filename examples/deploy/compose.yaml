@@ -6,6 +6,8 @@ x-node: &node
     context: ../..
     dockerfile: examples/deploy/Dockerfile
   environment:
+    # Give each mesh its own name.
+    HYPERCACHE_MESH_NAME: &mesh-name my-cache
     HYPERCACHE_SEEDS: cache-1:16379,cache-2:16379,cache-3:16379
     HYPERCACHE_MESH_SECRET_FILE: /run/secrets/mesh-secret
     HYPERCACHE_REQUIREPASS_FILE: /run/secrets/requirepass
@@ -38,6 +40,7 @@ x-edge: &edge
   <<: *node
   profiles: [edge]
   environment:
+    HYPERCACHE_MESH_NAME: *mesh-name
     HYPERCACHE_MESH_SECRET_FILE: /run/secrets/edge-key
     HYPERCACHE_REQUIREPASS_FILE: /run/secrets/edge-password
   secrets: [edge-key, edge-password]

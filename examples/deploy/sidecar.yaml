@@ -34,6 +34,10 @@ spec:
           args: [edge, --bind, 127.0.0.1, --seeds, "dns://hypercache-peers:16379"]
           env:
             - { name: HYPERCACHE_MESH_SECRET_FILE, value: /run/hypercache/edge-key }
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            # The mesh-name that Helm prints for the release.
+            - { name: HYPERCACHE_MESH_NAME, value: "hypercache.$(NAMESPACE)" }
             - name: HYPERCACHE_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
           volumeMounts: [{ name: edge-key, mountPath: /run/hypercache, readOnly: true }]

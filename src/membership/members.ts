@@ -10,6 +10,7 @@ import {
   type Address,
   type GossipEvent,
   type GossipPorts,
+  type JoinVerdict,
   type LeasePort,
   type MemberStatus,
   Membership,
@@ -69,6 +70,7 @@ export interface MembersCallbacks {
   owesReplies(): boolean
   /** True while a conflict with another mesh keeps this node from serving. */
   hasMeshConflict(): boolean
+  verifyMesh(meshId: number, address: Address): JoinVerdict
   /** Stops waiting for a node's data. Returns false if no slot was waiting for it. */
   markDataLost(id: string): boolean
   /** An operator has abandoned a node's data. Returns false if nothing depended on that node. */
@@ -153,6 +155,7 @@ export class MeshMembers {
         settings: bootstrapSettings(settings),
         holdsData: () => node.space.keyCount.some((count) => count > 0) || node.scripting.libraries.count > 0,
         isBusy: () => pause.isOn,
+        verifyMesh: deps.verifyMesh,
         seedless: () =>
           [...this.peerStatuses.all()].flatMap(({ isAlive, nodeMeta, record }) =>
             isAlive && nodeMeta.isSeedless ? record.address : [],
@@ -179,8 +182,7 @@ export class MeshMembers {
     this.decommission = new Decommission(this.#decommissionPorts())
     // Gossip continues during a long script, but its events must not change ownership until the script ends.
     this.membership.events.subscribe((event) => {
-      if (event.type === 'mesh_changed' && event.formerMeshId === NO_MESH_ID)
-        deps.pool.announceMesh(this.membership.identity)
+      if (event.type === 'mesh_changed' && event.formerMeshId === NO_MESH_ID) deps.pool.announceMesh()
       pause.run('data', () => this.#onGossip(event))
     })
   }

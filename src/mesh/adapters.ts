@@ -350,6 +350,7 @@ async function resign(
 
 async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promise<void> {
   await new Promise<void>((resolve) => seeds.lookUp(resolve))
+  mesh.otherMeshes.seedCheck.names = seeds
   guard(() => mesh.start(seeds.addresses))()
   const { edge, membership, node } = mesh
   if (edge !== undefined)

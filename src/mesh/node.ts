@@ -558,7 +558,7 @@ export class MeshNode {
         onUnreachable: (...args) => this.#linkEvents.onUnreachable(...args),
       },
       meshes: {
-        describeTo: (peer) => this.otherMeshes.describeTo(peer),
+        describeTo: (peer, dialedAddress) => this.otherMeshes.describeTo(peer, dialedAddress),
         admits: (peer, mesh) => this.otherMeshes.admits(peer, mesh),
       },
       isBusy: (peerId) => this.busy.isBusy(peerId),
@@ -588,6 +588,7 @@ export class MeshNode {
       droppingCount: () => this.replication.migrating.droppingCount,
       owesReplies: () => this.routing.requests.backlog.isBeingFetched,
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
+      verifyMesh: (meshId, address) => this.otherMeshes.seedCheck.verify(meshId, address),
       markDataLost: (id) => this.replication.markDataLost(id),
       onForget: (id) => {
         this.forgotten.onForget(id)

@@ -55,6 +55,7 @@ export interface HandshakeOptions {
   readonly side: Side
   /** The node expected at the other end; empty for any node. */
   readonly expectedId: string
+  readonly dialedAddress?: string | undefined
   /** The local serial number of the link. */
   readonly serial: number
   readonly nonce: Uint8Array
@@ -157,7 +158,8 @@ export class Handshake {
   }
 
   #proofFields(side: Side): VerbFields<'proof'> {
-    return [this.#proof(side), this.#self.layout, ...meshFields(this.#options.meshes.describeTo(this.peer!))]
+    const { dialedAddress, meshes } = this.#options
+    return [this.#proof(side), this.#self.layout, ...meshFields(meshes.describeTo(this.peer!, dialedAddress))]
   }
 
   #sendChallenge(): HandshakeStep {
@@ -243,12 +245,19 @@ export class Handshake {
   }
 }
 
-export function meshFields({ demand, meshId, stage }: PeerMesh): VerbFields<'mesh'> {
-  return [meshId, stage, demand]
+export function meshFields({ demand, meshId, stage, summary }: PeerMesh): VerbFields<'mesh'> {
+  const { acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys } = summary
+  return [meshId, stage, demand, acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys]
 }
 
-export function peerMeshOf([meshId, stage, demand]: VerbFields<'mesh'>): PeerMesh {
-  return { meshId, stage, demand }
+export function peerMeshOf([meshId, stage, demand, ...summary]: VerbFields<'mesh'>): PeerMesh {
+  const [acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys] = summary
+  return {
+    meshId,
+    stage,
+    demand,
+    summary: { acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys },
+  }
 }
 
 /**

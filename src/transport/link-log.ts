@@ -133,7 +133,7 @@ const REFUSAL_MESSAGES: Readonly<Record<Exclude<Refusal, 'version'>, string>> = 
   secret: `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
   certificate: `its certificate is not accepted, ${SAME_AUTHORITY}`,
   layout: OTHER_LAYOUT,
-  mesh: 'it belongs to a mesh that was bootstrapped separately.',
+  mesh: 'it belongs to a mesh that was bootstrapped separately, or has unrelated seeds.',
   capacity: 'this node has no capacity for more nodes.',
   user: `the user of its edge key ${ENABLE_USER}`,
   starting: 'this node has not received the users of its mesh yet, so it cannot check an edge key.',

@@ -48,16 +48,32 @@ export interface PeerIdentity {
   readonly edgeUser: string | undefined
 }
 
+/** What two nodes compare to decide whether one may join the other (mesh/control/seed-check.ts). All numbers are hashes. */
+export interface SeedSummary {
+  readonly acceptsAnyMesh: boolean
+  /** An operator has told the sender to meet the receiver. */
+  readonly isInviting: boolean
+  /** The sender's whole seed list, its mesh and its previous mesh. */
+  readonly origins: readonly number[]
+  /** The sender's seeds other than itself. */
+  readonly seedKeys: readonly number[]
+  /** The same seeds, as a node with a link to them would list them. */
+  readonly seedLiveKeys: readonly number[]
+  /** The sender's seeds, live nodes and lost members. */
+  readonly knownKeys: readonly number[]
+}
+
 export interface PeerMesh extends MeshIdentity {
+  readonly summary: SeedSummary
   readonly demand: (typeof DEMANDS)[number]
 }
 
 /**
- * Restricts links to nodes of the same mesh. A node without a mesh may link with any node, and notifies its peers once
- * it has one. `PeerMesh.demand` is what the sender requires of a node from another mesh, such as to stop serving.
+ * Restricts links to nodes of the same mesh. A node without a mesh links with the nodes that it may join, and notifies
+ * them once it has one. `PeerMesh.demand` is what the sender requires of a node from another mesh, such as to stop serving.
  */
 export interface MeshCheck {
-  describeTo(peer: PeerIdentity): PeerMesh
+  describeTo(peer: PeerIdentity, dialedAddress?: Address): PeerMesh
   /** Returns false if the peer belongs to another mesh. Must not close links synchronously. */
   admits(peer: PeerIdentity, mesh: PeerMesh): boolean
 }

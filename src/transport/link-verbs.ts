@@ -9,6 +9,7 @@ import {
   isCount,
   isFlag,
   isId,
+  isListOf,
   isName,
   isOneOf,
   isU32,
@@ -69,12 +70,35 @@ const introduction = tuple<Introduction>(
  * unless the sender was recently a member of the receiver's mesh. `dissolve`: drop all keys and join the sender's mesh.
  */
 export const DEMANDS = ['none', 'stop', 'stop-if-unknown', 'dissolve'] as const
-type MeshFields = [meshId: number, stage: (typeof STAGES)[number], demand: (typeof DEMANDS)[number]]
+/** With these limits and the longest layout, a proof still fits into a handshake frame. */
+export const [SUMMARY_SEEDS_MAX, SUMMARY_KNOWN_MAX] = [16, 128]
+const isHashes = (countMax: number) => isListOf(isU32, countMax) as FieldCheck<readonly number[]>
+type MeshFields = [
+  meshId: number,
+  stage: (typeof STAGES)[number],
+  demand: (typeof DEMANDS)[number],
+  acceptsAnyMesh: boolean,
+  isInviting: boolean,
+  origins: readonly number[],
+  seedKeys: readonly number[],
+  seedLiveKeys: readonly number[],
+  knownKeys: readonly number[],
+]
 /**
- * The ID of the sender's mesh, how far the sender has joined it (`stage`), and what it requires of a node from another
- * mesh.
+ * The ID of the sender's mesh, how far the sender has joined it (`stage`), what it requires of a node from another
+ * mesh, and its `SeedSummary`.
  */
-const mesh = tuple<MeshFields>(isCount, isOneOf(...STAGES), isOneOf(...DEMANDS))
+const mesh = tuple<MeshFields>(
+  isCount,
+  isOneOf(...STAGES),
+  isOneOf(...DEMANDS),
+  isFlag,
+  isFlag,
+  isHashes(3),
+  isHashes(SUMMARY_SEEDS_MAX),
+  isHashes(SUMMARY_SEEDS_MAX),
+  isHashes(SUMMARY_KNOWN_MAX),
+)
 /** Proof of the secret (empty if there is none), the key-to-slot settings, and the mesh fields. */
 const proof = tuple<[proof: Uint8Array, layout: string, ...MeshFields]>(
   isBytes(proofBytes),

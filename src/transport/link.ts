@@ -103,6 +103,7 @@ export class Link implements ReceivingLink, WireEvents {
     const options = {
       side,
       expectedId,
+      dialedAddress: direction === 'to' ? remote : undefined,
       serial: this.serial,
       nonce: context.nonce(nonceBytes),
       meshes,

@@ -6,7 +6,7 @@
  * time so that it can join. Edge nodes are a separate category: they are known only by ID and have their own limit.
  */
 import type { Buffer } from 'node:buffer'
-import { type MeshIdentity, splitAddress } from '../../gossip/index.ts'
+import { splitAddress } from '../../gossip/index.ts'
 import { ConnectionLimiter } from './connection-limiter.ts'
 import { meshFields } from './handshake.ts'
 import { Link } from './link.ts'
@@ -377,8 +377,9 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
    * Notifies peers that this node now has a mesh. Includes links still in their handshake, which may already have
    * reported none.
    */
-  announceMesh(identity: MeshIdentity): void {
-    for (const link of this.#links) link.send(verbs.mesh, meshFields({ ...identity, demand: 'none' }))
+  announceMesh(): void {
+    for (const link of this.#links)
+      link.send(verbs.mesh, meshFields(this.context.meshes.describeTo(link.peer)))
   }
 
   announceEpoch(epoch: LinkContext['epoch']): void {

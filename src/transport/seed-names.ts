@@ -82,12 +82,24 @@ export class SeedNames {
 
   /** The current addresses of all seeds, in seed order. */
   get addresses(): Address[] {
-    const all = this.#seeds.flatMap(({ host, usesAllAddresses, port }) => {
-      const found = isLiteral(host) ? [host] : (this.#found.get(host) ?? [])
-      if (found.length === 0) return [joinAddress(host, port)]
-      return (usesAllAddresses ? [...found].sort() : found.slice(0, 1)).map((ip) => joinAddress(ip, port))
-    })
-    return [...new Set(all)]
+    return [...new Set(this.#seeds.flatMap((seed) => this.#addressesOf(seed)))]
+  }
+
+  /** The DNS name that one of `addresses` comes from, or undefined if it was given literally. */
+  nameOf(address: Address): string | undefined {
+    return this.#seeds.find((seed) => !isLiteral(seed.host) && this.#addressesOf(seed).includes(address))
+      ?.host
+  }
+
+  /** False if the address comes from a name whose last lookup failed. */
+  isResolved(address: Address): boolean {
+    return !this.#failing.has(this.nameOf(address) ?? '')
+  }
+
+  #addressesOf({ host, usesAllAddresses, port }: Seed): Address[] {
+    const found = isLiteral(host) ? [host] : (this.#found.get(host) ?? [])
+    if (found.length === 0) return [joinAddress(host, port)]
+    return (usesAllAddresses ? [...found].sort() : found.slice(0, 1)).map((ip) => joinAddress(ip, port))
   }
 
   /** Resolves every name and calls `done` when all lookups have finished (synchronously only if there are no names). */

@@ -179,8 +179,10 @@ export class DataMesh {
         : (seedsOf?.(number) ??
           this.addresses.slice(0, this.options.hasSameSeeds ? size : Math.max(size, number + 1))),
       resolve: (hostname) => {
+        const { dnsZoneOf, namesOf } = deployment!
         const listed = this.nodes.filter(
-          (node, other) => node && deployment!.namesOf(other).includes(hostname),
+          (node, other) =>
+            node && dnsZoneOf?.(other) === dnsZoneOf?.(number) && namesOf(other).includes(hostname),
         )
         return listed.map((node) => splitAddress(node!.address).host)
       },

@@ -218,6 +218,7 @@ export class DataNode {
       onResolveRecovered() {},
     })
     names.lookUp(() => {
+      this.mesh.otherMeshes.seedCheck.names = names
       this.mesh.start(names.addresses)
       names.watch(
         () => membership.generation.swim.aliveCount,

@@ -10,6 +10,8 @@ export interface Deployment {
   directivesOf(number: number): Readonly<Record<string, string>>
   /** DNS names that resolve to this node while it is running. */
   namesOf(number: number): readonly string[]
+  /** A node resolves only the names of nodes in its own zone. By default there is one zone. */
+  dnsZoneOf?(number: number): string
   /** Whether a node gets a new address when it restarts. */
   readonly changesAddress: boolean
 }

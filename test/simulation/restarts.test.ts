@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { BEACON_TARGETS_MAX } from '../../gossip/beacons.ts'
 import { FOREIGN_NODES_MAX } from '../../src/mesh/control/other-meshes.ts'
+import { noPeer } from '../../src/transport/link-ports.ts'
 import { runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 import { type DeploymentName, deploymentNamed } from './deployments.ts'
@@ -253,7 +254,12 @@ test('the number of beacon addresses and of tracked nodes from other meshes is b
     if (to.startsWith('10.9.')) called.add(to)
     return sendPacked(to, ...rest)
   }
-  const younger = { meshId: membership.identity.meshId + 1, stage: 'written', demand: 'none' } as const
+  const younger = {
+    ...otherMeshes.describeTo(noPeer),
+    meshId: membership.identity.meshId + 1,
+    stage: 'written',
+    demand: 'none',
+  } as const
   for (let number = 0; number < 200; number++) {
     const address = `10.9.0.${number}:16379`
     membership.meet(address)

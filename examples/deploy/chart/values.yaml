@@ -17,6 +17,7 @@ imagePullSecrets: []
 existingSecret: ""
 
 # Directives (docs/reference/configuration.md). A full mesh refuses writes: for a cache, set "maxmemory-policy: allkeys-lru".
+# mesh-name defaults to SERVICE.NAMESPACE.
 config: {}
 
 # maxmemory follows the memory limit. There is no CPU limit, because a throttled node delays its quorums.
@@ -61,7 +62,7 @@ edge:
   replicas: 0
   # Install no data nodes, for a release in another region. Never set it on a release that has data nodes: it deletes them.
   only: false
-  # HOST:PORT of the busService of another release. Empty: the data nodes of this one.
+  # HOST:PORT of the busService of another release, whose mesh-name must be set in config. Empty: the data nodes of this one.
   seeds: ""
   # Required: a secret with the keys edge-key, requirepass, http-token and http-metrics-token.
   existingSecret: ""

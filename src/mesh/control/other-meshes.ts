@@ -10,6 +10,8 @@
  * data owners recorded on its disk (`disk.holders`), since it has data to recover even if only one of its nodes is
  * running. The receiver ignores that weaker demand from a current or recent member of its own mesh: such a sender was
  * merely started with a stale data directory.
+ *
+ * All of this applies only to meshes that were meant to be one (seed-check.ts). Any other mesh is logged and ignored.
  */
 import {
   type Address,
@@ -26,12 +28,11 @@ import { OTHER_MESH } from '../../routing/forwarding/refusals.ts'
 import type { OtherMesh } from '../../session/mesh-interface.ts'
 import type { MeshCheck, PeerIdentity, PeerMesh } from '../../transport/link-ports.ts'
 import { twoMeshes } from '../management/health.ts'
+import { areSameDeployment, mayJoin, SeedCheck, type SeedCheckDeps } from './seed-check.ts'
 
 export interface OtherMeshesDeps
-  extends Pick<
-    MeshServices,
-    'batches' | 'clock' | 'forwards' | 'membership' | 'onMembers' | 'settings' | 'soon'
-  > {
+  extends SeedCheckDeps,
+    Pick<MeshServices, 'batches' | 'clock' | 'forwards' | 'membership' | 'onMembers' | 'settings' | 'soon'> {
   readonly eventLog: MeshEventLog
   readonly disk: { readonly holders: readonly Holder[] } | undefined
   readonly uncommitted: UncommittedWrites
@@ -53,8 +54,10 @@ const RETENTION_MS = 30_000
 export const FOREIGN_NODES_MAX = 64
 /** Gives the other members time to receive the dissolve request before their links are closed. */
 const DISSOLVE_DELAY_MS = 1000
+const UNRELATED_LOG_INTERVAL_MS = 600_000
 
 export class OtherMeshes implements MeshCheck {
+  readonly seedCheck: SeedCheck
   readonly #deps: OtherMeshesDeps
   /** Members of other meshes that will not merge with this one, keyed by node id. */
   readonly #foreignNodes = new Map<string, ForeignNode>()
@@ -62,9 +65,11 @@ export class OtherMeshes implements MeshCheck {
   #meshToDissolve = { meshId: NO_MESH_ID, untilMs: 0 }
   #dissolveAtMs: number | undefined
   #wasStopped = false
+  #nextUnrelatedLogMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: OtherMeshesDeps) {
     this.#deps = deps
+    this.seedCheck = new SeedCheck(deps)
   }
 
   get count(): number {
@@ -89,18 +94,20 @@ export class OtherMeshes implements MeshCheck {
     return { meshId: meshIdText(meshId), addresses }
   }
 
-  describeTo(peer: PeerIdentity): PeerMesh {
-    const { clock, disk, hasQuorum, membership, settings } = this.#deps
-    if (settings.isEdge) return { ...NO_IDENTITY, demand: 'none' }
-    const { identity } = membership
+  describeTo(peer: PeerIdentity, dialedAddress?: Address): PeerMesh {
+    const { membership, settings } = this.#deps
+    if (dialedAddress !== undefined) this.seedCheck.onDialAnswered(dialedAddress, peer)
+    const summary = this.seedCheck.summaryFor(peer)
+    if (settings.isEdge) return { ...NO_IDENTITY, demand: 'none', summary }
+    return { ...membership.identity, demand: this.#demandOf(peer), summary }
+  }
+
+  #demandOf(peer: PeerIdentity): PeerMesh['demand'] {
+    const { clock, disk, hasQuorum } = this.#deps
     const shouldDissolve = this.#foreignNodes.get(peer.id)?.meshId === this.#meshToDissolve.meshId
-    if (shouldDissolve && clock.monotonicMs() < this.#meshToDissolve.untilMs)
-      return { ...identity, demand: 'dissolve' }
-    if (hasQuorum() && this.#isRecentMember(peer)) return { ...identity, demand: 'stop' }
-    return {
-      ...identity,
-      demand: disk !== undefined && isAmong(peer, disk.holders) ? 'stop-if-unknown' : 'none',
-    }
+    if (shouldDissolve && clock.monotonicMs() < this.#meshToDissolve.untilMs) return 'dissolve'
+    if (hasQuorum() && this.#isRecentMember(peer)) return 'stop'
+    return disk !== undefined && isAmong(peer, disk.holders) ? 'stop-if-unknown' : 'none'
   }
 
   /** True if the node is a current or recent member of this mesh. */
@@ -111,14 +118,33 @@ export class OtherMeshes implements MeshCheck {
 
   admits(peer: PeerIdentity, mesh: PeerMesh): boolean {
     const { membership, settings, soon } = this.#deps
-    if (settings.isEdge || peer.isEdge) return true
+    if (peer.isEdge) return true
+    if (settings.isEdge) return this.#mayJoin(peer, mesh) || this.seedCheck.isAllowed(mesh.meshId)
     if (membership.isOtherMesh(mesh)) {
       // Deferred, because switching to another mesh closes all links.
       soon(() => this.#onOtherMesh(peer, mesh))
       return false
     }
+    if (!this.#mayLink(peer, mesh)) return false
     if (this.#foreignNodes.delete(peer.id)) soon(() => this.#deps.onMembers(false))
     return membership.onMeshDiscovered(peer.address, mesh)
+  }
+
+  /** For two data nodes that are not in different meshes. One that has no mesh yet must be allowed to join the other. */
+  #mayLink(peer: PeerIdentity, mesh: PeerMesh): boolean {
+    const hasMesh = this.#deps.membership.identity.meshId !== NO_MESH_ID
+    if (mesh.meshId !== NO_MESH_ID) return hasMesh || this.#mayJoin(peer, mesh)
+    const own = this.seedCheck.summaryFor(peer)
+    return mayJoin(mesh.summary, own) || (!hasMesh && mayJoin(own, mesh.summary))
+  }
+
+  #mayJoin(peer: PeerIdentity, mesh: PeerMesh): boolean {
+    const isAllowed = mayJoin(this.seedCheck.summaryFor(peer), mesh.summary)
+    // The two may only have different DNS results for a moment. Gossip sees the first refusal as `pending`, which
+    // postpones the bootstrap of a second mesh.
+    if (!isAllowed && !this.#deps.settings.isEdge) this.#deps.membership.onMeshDiscovered(peer.address, mesh)
+    this.seedCheck.record(mesh.meshId, isAllowed ? 'allowed' : 'refused')
+    return isAllowed
   }
 
   /** Discards the data of this mesh or another one at an operator's request. Returns false if the mesh id is unknown. */
@@ -147,7 +173,10 @@ export class OtherMeshes implements MeshCheck {
     const addresses = [...this.#foreignNodes.values()].map(({ address }) => address)
     this.#dissolveAtMs = undefined
     membership.dissolve()
-    for (const address of addresses) membership.meet(address)
+    for (const address of addresses) {
+      this.seedCheck.invite(address)
+      membership.meet(address)
+    }
   }
 
   /** Also cancels a pending dissolve, which applied to the previous mesh. */
@@ -156,9 +185,14 @@ export class OtherMeshes implements MeshCheck {
     this.#dissolveAtMs = undefined
   }
 
-  #onOtherMesh({ address, id }: PeerIdentity, mesh: PeerMesh): void {
+  #onOtherMesh(peer: PeerIdentity, mesh: PeerMesh): void {
     const { clock, eventLog, membership } = this.#deps
-    if (membership.onMeshDiscovered(address, mesh)) return
+    const { address, id } = peer
+    if (mesh.meshId === membership.identity.meshId) return
+    if (this.#mayJoin(peer, mesh) && membership.onMeshDiscovered(address, mesh)) return
+    if (mesh.stage === 'joining' || membership.identity.stage === 'joining') return
+    const self = { address: membership.self.address, summary: this.seedCheck.summaryFor(peer) }
+    if (!areSameDeployment(self, { address, summary: mesh.summary })) return this.#logUnrelated(address)
     // Unless both meshes have data (stage `written`), one is about to join the other.
     if (mesh.stage !== 'written' || membership.identity.stage !== 'written') return
     const isFirstContact = this.#foreignNodes.size === 0
@@ -177,6 +211,14 @@ export class OtherMeshes implements MeshCheck {
     }
     if (mesh.demand !== 'dissolve' || this.#dissolveAtMs !== undefined) return
     this.#deps.onDissolving(ownMeshId)
+  }
+
+  #logUnrelated(address: Address): void {
+    const { clock, eventLog } = this.#deps
+    if (clock.monotonicMs() < this.#nextUnrelatedLogMs) return
+    this.#nextUnrelatedLogMs = clock.monotonicMs() + UNRELATED_LOG_INTERVAL_MS
+    const message = `${address} belongs to a mesh with different seeds, and is ignored. An address was probably reused: give each mesh its own --mesh-name. If the two should be one mesh, give all nodes the same --seeds.`
+    eventLog.report('warning', 'unrelated-mesh', message, { address })
   }
 }
 

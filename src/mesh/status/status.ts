@@ -221,6 +221,7 @@ export class MeshStatus implements MeshInterface {
     if (edge !== undefined) edge.seeds = [...new Set([...edge.seeds, address])]
     else if (!membership.invite(address))
       return 'ERR too many nodes have not replied to CLUSTER MEET: try again in a minute'
+    this.#mesh.otherMeshes.seedCheck.invite(address)
     return undefined
   }
 

@@ -309,6 +309,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     mode: 'file',
     slotCount: 32,
     paths: [
+      'test/simulation/address-reuse.test.ts',
       'test/simulation/automatic-failover.test.ts',
       'test/simulation/failover.test.ts',
       'test/simulation/failure-domains.test.ts',

@@ -153,7 +153,7 @@ async function runEdgeNodes(cluster: Cluster): Promise<void> {
   cluster.secrets[existingSecret] = { ...SECRET_FILES, 'edge-key': edgeKey }
   const release = await rendered({ edge: { replicas: 1, existingSecret, config: { 'max-staleness': 5000 } } })
   assert.match(await cluster.runEdge(release['Deployment-edge'].spec.template.spec), /the reply cache is on/)
-  const sidecar = readText('examples/deploy/sidecar.yaml').replace(/hypercache(?=-peers|-edge)/g, NAME)
+  const sidecar = readText('examples/deploy/sidecar.yaml').replace(/hypercache(?=-peers|-edge|\.\$)/g, NAME)
   const pod = parse(sidecar).spec.template.spec
   assert.match(await cluster.runEdge({ ...pod, containers: pod.initContainers }), /the reply cache is off/)
 }

@@ -162,6 +162,19 @@ test(
   },
 )
 
+test('data and edge nodes get a mesh-name that is unique to the release', NEEDS_HELM, async () => {
+  const release = await rendered({ edge: { replicas: 1, existingSecret: 'edge' } })
+  for (const { spec } of [release.StatefulSet, release['Deployment-edge']]) {
+    const names = [...spec.template.spec.containers[0].env].filter(
+      ({ name }) => name === 'HYPERCACHE_MESH_NAME',
+    )
+    assert.deepEqual(
+      names.map(({ value }) => value),
+      [`${NAME}.prod`],
+    )
+  }
+})
+
 test('the sidecar example matches the Kubernetes schema', () => {
   new Deployment(parse(readText('examples/deploy/sidecar.yaml'))).validate()
 })

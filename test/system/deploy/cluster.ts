@@ -148,7 +148,11 @@ export class Cluster {
       volumeMounts,
     } = pod.containers[0]!
     const place = this.#free.shift()!
-    const fields: Record<string, string> = { ...metadata, 'status.podIP': place.host }
+    const fields: Record<string, string> = {
+      ...metadata,
+      'metadata.namespace': 'prod',
+      'status.podIP': place.host,
+    }
     const variables: Record<string, string> = {}
     const expanded = (text: string): string =>
       text.replace(/\$\$|\$\((\w+)\)/g, (all, name) => (all === '$$' ? '$' : (variables[name] ?? all)))

@@ -56,7 +56,19 @@ export class RawPeer {
     const header = headerIn(bytes, start + 2, bodyAt)!
     this.received.push([...header, Buffer.from(bytes.subarray(bodyAt, end))])
     if (header[0] === verbs.challenge.number)
-      this.send(verbs.proof.number, 0, [Buffer.alloc(0), '', 0, 'joining', 'none'])
+      this.send(verbs.proof.number, 0, [
+        Buffer.alloc(0),
+        '',
+        0,
+        'joining',
+        'none',
+        true,
+        false,
+        [],
+        [],
+        [],
+        [],
+      ])
     if (header[0] === verbs.welcome.number) this.isUp = true
     return true
   }

@@ -104,7 +104,18 @@ export function keysOf(secret = ''): MeshKeys {
 }
 
 export const ANY_MESH: MeshCheck = {
-  describeTo: () => ({ ...NO_IDENTITY, demand: 'none' }),
+  describeTo: () => ({
+    ...NO_IDENTITY,
+    demand: 'none',
+    summary: {
+      acceptsAnyMesh: true,
+      isInviting: false,
+      origins: [],
+      seedKeys: [],
+      seedLiveKeys: [],
+      knownKeys: [],
+    },
+  }),
   admits: () => true,
 }
 

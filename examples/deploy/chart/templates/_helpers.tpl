@@ -7,6 +7,15 @@
 {{- $name -}}
 {{- end }}
 
+{{/* Keeps releases apart that share a secret and inherit each other's pod addresses. It may have 64 characters. */}}
+{{- define "hypercache.meshName" -}}
+{{- $name := printf "%s.%s" (include "hypercache.name" .) .Release.Namespace -}}
+{{- if gt (len $name) 64 -}}
+{{- $name = printf "%s-%s" (trunc 55 $name) (sha256sum $name | trunc 8) -}}
+{{- end -}}
+{{- get .Values.config "mesh-name" | default $name -}}
+{{- end }}
+
 {{- define "hypercache.secretName" -}}
 {{ .Values.existingSecret | default (include "hypercache.name" .) }}
 {{- end }}

@@ -11,7 +11,8 @@
   "seeds" "use edge.seeds"
   "id|appendonly|virtual-nodes|mesh|http|((bus|https?)-)?port" "remove it"
 }}
-{{- $shared := pick .Values.config "mesh-name" "key-groups" "bind" "tls-cluster" "proto-max-bulk-len" "client-query-buffer-limit" }}
+{{- $shared := pick .Values.config "key-groups" "bind" "tls-cluster" "proto-max-bulk-len" "client-query-buffer-limit" }}
+{{- $_ := set $shared "mesh-name" (include "hypercache.meshName" .) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -8,6 +8,7 @@
   "shutdown-timeout" "use terminationGracePeriodSeconds"
   "id|advertise|seeds|roles|mesh|http|((bus|https?)-)?port" "remove it"
 }}
+{{- $config := set (omit .Values.config "mesh-name") "mesh-name" (include "hypercache.meshName" .) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -91,7 +92,7 @@ spec:
             - { name: HYPERCACHE_APPENDONLY, value: "yes" }
             - { name: HYPERCACHE_DIR, value: /data }
             {{- end }}
-            {{- include "hypercache.directives" (dict "path" "config" "config" .Values.config "cures" $cures) | trim | nindent 12 }}
+            {{- include "hypercache.directives" (dict "path" "config" "config" $config "cures" $cures) | trim | nindent 12 }}
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: http, containerPort: 8379 }
