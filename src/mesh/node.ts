@@ -274,10 +274,7 @@ export class MeshNode {
     const { context } = this.pool
     context.detection = this.detection
     context.onWork = () => {
-      if (!this.#isIdle) return
-      this.#isIdle = false
-      if (this.node.state.idleMode.isOn) this.node.state.idleMode.end()
-      else this.#scheduleTick(TICK_MS)
+      if (this.#isIdle) this.#resumeFastTicks()
     }
     context.onWatched = () => {
       this.#watchedMs = this.clock.monotonicMs()
@@ -415,6 +412,12 @@ export class MeshNode {
     this.#scheduleTick(this.#isIdle && !this.pool.context.isProbing ? IDLE_TICK_MS : TICK_MS)
   }
 
+  #resumeFastTicks(): void {
+    if (this.node.state.idleMode.isOn) this.node.state.idleMode.end()
+    else if (this.#isIdle) this.#scheduleTick(TICK_MS)
+    this.#isIdle = false
+  }
+
   #scheduleTick(intervalMs: number): void {
     const nowMs = this.clock.monotonicMs()
     const { isOn } = this.node.state.idleMode
@@ -530,7 +533,6 @@ export class MeshNode {
     this.eventLog.onMembersChanged()
     this.users.checkSynced()
     this.readiness.refresh()
-    if (this.node.state.idleMode.isOn && !this.#isQuiescent) this.node.state.idleMode.end()
     this.#updateRouting()
     this.wake()
   }
@@ -647,6 +649,10 @@ export class MeshNode {
     return {
       hasQuorum: (): boolean => this.readiness.hasQuorum,
       areAllSlotsAvailable: (): boolean => this.readiness.areAllSlotsAvailable,
+      expediteTick: (): void => {
+        this.#lastActiveMs = this.clock.monotonicMs()
+        this.#resumeFastTicks()
+      },
       cacheReport: (): CacheReport => cacheReportOf(this),
       linksToEdges: (): Iterable<Link> => this.edgeLinks.all(),
       syncMs: (): number => this.disk?.failover.monitor.syncMs ?? 0,
@@ -690,7 +696,11 @@ export class MeshNode {
         this.#updateRouting()
         if (this.roles.recoveringSlot === -1) this.readiness.onRecovered()
       },
-      onAllComplete: () => members.becomeReady(),
+      onAllComplete: () => {
+        const isReady = members.becomeReady()
+        this.readiness.onCaughtUp()
+        return isReady
+      },
     })
   }
 

@@ -6,6 +6,10 @@
  *
  * A starting node parks requests with keys only until it knows the slot owners. After that, other nodes can serve them
  * while it catches up.
+ *
+ * A peer's report or a gossip event only marks the result as stale. Answering each with a scan of all slots and a new
+ * report would cost N^3 messages per membership change. Both wait for the next tick, but a health query never sees a
+ * stale result.
  */
 
 import { meshIdText } from '../../../gossip/index.ts'
@@ -38,6 +42,8 @@ export interface ReadinessDeps
   readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
   readonly replication: { readonly hasRecovered: boolean }
   readonly routing: Pick<MeshRouting, 'release' | 'router'>
+  /** Brings the next tick forward if this node is idle. */
+  expediteTick(): void
 }
 
 /** Delay before logging which nodes this node is waiting for. Until then they may still be starting. */
@@ -48,10 +54,12 @@ const DETACHED = { reset: WAS_RESET, forgotten: WAS_FORGOTTEN }
 
 export class MeshReadiness {
   readonly reports: ServiceReports
-  readonly #slots: ServedSlots
+  readonly #servedSlots: ServedSlots
   readonly #deps: ReadinessDeps
   #knowsOwners = false
   #hasBeenReady = false
+  #isStale = false
+  #hasReportedSinceTick = false
   #onReady: (() => void) | undefined
   /** Undefined until the first tick, because a node contacts no peers while it loads data from disk. */
   #lastServingMs: number | undefined
@@ -59,9 +67,14 @@ export class MeshReadiness {
 
   constructor(deps: ReadinessDeps) {
     this.#deps = deps
-    this.reports = new ServiceReports(deps, () => this.#update())
-    this.#slots = new ServedSlots(deps, this.reports)
+    this.reports = new ServiceReports(deps, () => this.#markStale())
+    this.#servedSlots = new ServedSlots(deps, this.reports)
     deps.routing.router.isClosed = true
+  }
+
+  get #slots(): ServedSlots {
+    if (this.#isStale) this.#evaluate()
+    return this.#servedSlots
   }
 
   get health(): ServiceHealth {
@@ -134,7 +147,7 @@ export class MeshReadiness {
     return (
       areAllServed(roles) &&
       !roles.hasQuorumLoss &&
-      roles.lists.all.every((owners) => this.#slots.quorumMargin(owners) >= 0)
+      roles.lists.all.every((owners) => this.#servedSlots.quorumMargin(owners) >= 0)
     )
   }
 
@@ -206,6 +219,16 @@ export class MeshReadiness {
 
   /** Called when peer statuses, owners or slot states may have changed. */
   refresh(): void {
+    this.#updateRouter()
+    this.#markStale()
+  }
+
+  #markStale(): void {
+    this.#isStale = true
+    this.#deps.expediteTick()
+  }
+
+  #updateRouter(): void {
     const { edge, members, otherMeshes, roles, coldStart, routing } = this.#deps
     const { router } = routing
     const wasClosed = router.isClosed
@@ -217,30 +240,43 @@ export class MeshReadiness {
     const isLinking = edge?.mustWait(roles.isSinglePrimary ? roles.primaryId(0) : undefined) === true
     router.isClosed = !this.#knowsOwners || isLinking || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
-    this.#update()
   }
 
   /** Called when this node has recovered the last of its primary slots, so that peers need not wait for a tick. */
   onRecovered(): void {
-    this.#update()
+    if (this.#hasReportedSinceTick) return this.#markStale()
+    this.#hasReportedSinceTick = true
+    this.#report()
   }
 
-  #update(): void {
+  /** Called when this node has all its copies, so that its startup need not wait for a tick. */
+  onCaughtUp(): void {
+    if (this.#isStale && !this.#hasBeenReady) this.#evaluate()
+  }
+
+  #report(): void {
+    this.#evaluate()
+    const { availableCount, blockedSlots, primarySlots } = this.#servedSlots
+    this.reports.publish({ availableCount, blockedSlots, primarySlots, isReady: this.isReady })
+  }
+
+  #evaluate(): void {
     const { members, node, replication } = this.#deps
-    const slots = this.#slots
+    const slots = this.#servedSlots
+    this.#isStale = false
     slots.update()
-    const { availableCount, blockedSlots, primarySlots } = slots
-    if (availableCount < SLOT_COUNT) node.idleMode.end()
+    if (slots.availableCount < SLOT_COUNT) node.idleMode.end()
     const hasData = members.isReady && replication.hasRecovered && node.users.isKnown
     const isFirstReady = !this.#hasBeenReady && hasData && slots.isServing && slots.isSettled
     this.#hasBeenReady ||= isFirstReady
-    this.reports.publish({ availableCount, blockedSlots, primarySlots, isReady: this.isReady })
     if (isFirstReady) this.#onReady?.()
   }
 
   onTick(nowMs: number): void {
     const { members } = this.#deps
-    this.refresh()
+    this.#updateRouter()
+    this.#report()
+    this.#hasReportedSinceTick = false
     this.#lastServingMs ??= nowMs
     const isCutOff = !this.isServing && this.#isServedElsewhere
     if (members.isUp && members.isReady && !this.#slots.isStalled && !isCutOff) {

@@ -1,9 +1,9 @@
 /**
  * Exchanges the reports in which each data node states what it serves (served-slots.ts).
  *
- * A report is sent when it changes and on each new link, so an idle mesh sends none. It travels on the link that
- * requests use, rather than by gossip, and is dropped when that link closes. Having a peer's report therefore also
- * shows that requests can reach the peer.
+ * A report is sent at the tick after it changes (readiness.ts) and on each new link, so an idle mesh sends none. It travels
+ * on the link that requests use, rather than by gossip, and is dropped when that link closes. Having a peer's report
+ * therefore also shows that requests can reach the peer.
  */
 import type { MeshServices } from '../../membership/services.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'

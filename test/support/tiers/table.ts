@@ -242,6 +242,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/edge-nodes.test.ts',
       'test/simulation/exports.test.ts',
       'test/simulation/flushes.test.ts',
+      'test/simulation/large-mesh.test.ts',
       'test/simulation/mesh-keys.test.ts',
       'test/simulation/frames.test.ts',
       'test/simulation/frame-fuzzer.test.ts',
