@@ -2,10 +2,11 @@
  * Replay protection for signed HTTP requests (http/signed-requests.ts): refuses a signature that any node has already
  * seen. A signature is valid for a minute and is remembered until it expires. The receiving node records it locally and
  * on all connected data nodes. It is accepted if a majority replies and no node has seen it before. The set is lost on
- * restart, so a node refuses requests signed before it started.
+ * restart, so a node refuses requests signed before it started. Each token and each edge key gets only a share of the set.
  */
 import { isCount } from '../../gossip/index.ts'
 import type { MeshServices } from '../membership/services.ts'
+import { CredentialShares } from '../transport/credential-shares.ts'
 import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshCatalogs } from './catalogs.ts'
@@ -20,15 +21,21 @@ const DEADLINE_MS = 1000
 
 export type ReplayCheckResult = 'new' | 'used' | 'untimely' | 'unknown'
 
+interface Bucket {
+  readonly signatures: Set<string>
+  readonly countByCredential: Map<string, number>
+}
+
 export class UsedSignatures {
   /** Each signature takes about 60 bytes. */
   countMax = 1_000_000
-  count = 0
+  readonly #shares = new CredentialShares()
   /** Signatures bucketed by timestamp in seconds. */
-  readonly #bySecond = new Map<number, Set<string>>()
+  readonly #bySecond = new Map<number, Bucket>()
   readonly #wallMs: () => number
   readonly #startedMs: number
   readonly #mesh: SignaturesDeps | undefined
+  #prunedSecond = 0
 
   constructor(wallMs: () => number, mesh?: SignaturesDeps) {
     this.#wallMs = wallMs
@@ -36,8 +43,11 @@ export class UsedSignatures {
     this.#startedMs = Math.floor(wallMs() / 1000) * 1000
     this.#mesh = mesh
     mesh?.handlers.bind('signature', (from, { correlation, fields }) => {
-      const [timeMs, signature] = fields
-      const result = this.#record(timeMs, Buffer.from(signature))
+      const [timeMs, signature, tokenName] = fields
+      // The holder of an edge key could name any token.
+      const { edgeUser } = from.peer
+      const credential = edgeUser === undefined ? tokenName : `edge key ${edgeUser}`
+      const result = this.#record(credential, timeMs, Buffer.from(signature))
       if (result === 'new' || result === 'used') from.reply(correlation, [result === 'new'])
       else from.fail(correlation, 'the signature cannot be recorded')
     })
@@ -45,12 +55,12 @@ export class UsedSignatures {
 
   /**
    * Records a signature. The result is `new` (accepted), `used` (a replay), `untimely` (timestamp out of range) or
-   * `unknown` (no majority replied, or the set is full). `done` may be called synchronously.
+   * `unknown` (no majority replied, or the token has used up its share). `done` may be called synchronously.
    */
-  use(timeMs: number, signature: Buffer, done: (result: ReplayCheckResult) => void): void {
+  use(tokenName: string, timeMs: number, signature: Buffer, done: (result: ReplayCheckResult) => void): void {
     const mesh = this.#mesh
     const localResult =
-      timeMs < this.#startedMs || !isCount(timeMs) ? 'untimely' : this.#record(timeMs, signature)
+      timeMs < this.#startedMs || !isCount(timeMs) ? 'untimely' : this.#record(tokenName, timeMs, signature)
     if (mesh === undefined || localResult !== 'new') return done(localResult)
     const { catalogs, pool, wake } = mesh
     const recordedBy = new Set<string>()
@@ -60,34 +70,48 @@ export class UsedSignatures {
       if (--pendingCount === 0) done(isUsed ? 'used' : catalogs.isMajority(recordedBy) ? 'new' : 'unknown')
     }
     for (const id of catalogs.linkedDataNodes) {
-      pool.request(id, verbs.signature, [timeMs, signature], EMPTY_BODY, DEADLINE_MS, (outcome) => {
-        if (outcome.kind === 'reply') recordedBy.add(id)
-        isUsed ||= outcome.kind === 'reply' && !outcome.fields[0]
-        onOutcome()
-      })
+      pool.request(
+        id,
+        verbs.signature,
+        [timeMs, signature, tokenName],
+        EMPTY_BODY,
+        DEADLINE_MS,
+        (outcome) => {
+          if (outcome.kind === 'reply') recordedBy.add(id)
+          isUsed ||= outcome.kind === 'reply' && !outcome.fields[0]
+          onOutcome()
+        },
+      )
     }
     wake()
     onOutcome()
   }
 
-  #record(timeMs: number, signature: Buffer): ReplayCheckResult {
+  #record(credential: string, timeMs: number, signature: Buffer): ReplayCheckResult {
     const nowMs = this.#wallMs()
     if (Math.abs(timeMs - nowMs) > SIGNATURE_WINDOW_MS) return 'untimely'
     const second = Math.floor(timeMs / 1000)
-    if (!this.#bySecond.has(second) || this.count >= this.countMax) this.#pruneExpired(nowMs)
-    const known = this.#bySecond.get(second) ?? new Set()
+    this.#pruneExpired(nowMs)
+    const bucket: Bucket = this.#bySecond.get(second) ?? {
+      signatures: new Set(),
+      countByCredential: new Map(),
+    }
     const key = signature.toString('latin1', 0, 16)
-    if (known.has(key)) return 'used'
-    if (this.count >= this.countMax) return 'unknown'
-    this.#bySecond.set(second, known.add(key))
-    this.count++
+    if (bucket.signatures.has(key)) return 'used'
+    if (!this.#shares.tryAcquire(credential, this.countMax)) return 'unknown'
+    this.#bySecond.set(second, bucket)
+    bucket.signatures.add(key)
+    bucket.countByCredential.set(credential, (bucket.countByCredential.get(credential) ?? 0) + 1)
     return 'new'
   }
 
   #pruneExpired(nowMs: number): void {
-    for (const [second, known] of this.#bySecond) {
+    const nowSecond = Math.floor(nowMs / 1000)
+    if (nowSecond === this.#prunedSecond) return
+    this.#prunedSecond = nowSecond
+    for (const [second, { countByCredential }] of this.#bySecond) {
       if ((second + 1) * 1000 + SIGNATURE_WINDOW_MS > nowMs) continue
-      this.count -= known.size
+      for (const [credential, count] of countByCredential) this.#shares.release(credential, count)
       this.#bySecond.delete(second)
     }
   }

@@ -20,6 +20,7 @@ import {
 import { type OnRefused, TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../log/tls-refusals.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { ConnectionLimiter } from '../transport/connection-limiter.ts'
+import { CredentialShares } from '../transport/credential-shares.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
 import { socketIo } from '../tuning/sockets.ts'
 import { Compression } from './compression.ts'
@@ -45,8 +46,9 @@ export class HttpAdapter {
   readonly #onRefused: OnRefused
   readonly #servers: Server[] = []
   readonly #connections = new Set<HttpConnection>()
-  /** Authenticated connections. */
-  readonly #clients = new Set<HttpConnection>()
+  /** Authenticated connections, with the user of their first request. Each token has its own user. */
+  readonly #clients = new Map<HttpConnection, string>()
+  readonly #shares = new CredentialShares()
   /** All sockets read into this buffer. */
   readonly #chunk = Buffer.allocUnsafeSlow(READ_BYTES)
   /** Runs while there is a connection. */
@@ -149,7 +151,7 @@ export class HttpAdapter {
     const remoteAddress = sink.socket.remoteAddress ?? ''
     const isFromThisMachine = isOwnAddress(remoteAddress)
     const rest = new RestSession(this.#context, sink, this.#batch, this.#held)
-    const router = new HttpRouter(this.#context, rest, () => this.#admit(connection, sink))
+    const router = new HttpRouter(this.#context, rest, ({ user }) => this.#admit(connection, sink, user.name))
     const connection: HttpConnection = new HttpConnection(
       this.connectionContext,
       sink,
@@ -168,15 +170,15 @@ export class HttpAdapter {
     else connection.destroy()
   }
 
-  /** Registers a connection that has authenticated. Returns false if `maxclients` is reached. */
-  #admit(connection: HttpConnection, sink: ClientSink): boolean {
+  /** Registers a connection that has authenticated. Returns false if the user has used up its share of `maxclients`. */
+  #admit(connection: HttpConnection, sink: ClientSink, userName: string): boolean {
     if (this.#clients.has(connection)) return true
     const { clientsMax, tcpKeepAliveSeconds } = this.#context.node.serverLimits
-    if (this.#clients.size >= clientsMax) return false
+    if (!this.#shares.tryAcquire(userName, clientsMax)) return false
     // A blocked command has no timeout, so only TCP can notice that its client is gone.
     if (tcpKeepAliveSeconds > 0) sink.keepAlive(tcpKeepAliveSeconds)
     this.limiter.remove(connection)
-    this.#clients.add(connection)
+    this.#clients.set(connection, userName)
     return true
   }
 
@@ -205,6 +207,8 @@ export class HttpAdapter {
 
   #onClosed(connection: HttpConnection): void {
     this.limiter.remove(connection)
+    const userName = this.#clients.get(connection)
+    if (userName !== undefined) this.#shares.release(userName)
     this.#clients.delete(connection)
     this.#connections.delete(connection)
     try {

@@ -42,7 +42,7 @@ const REPLAY_PROBLEMS = {
   unknown: problem(
     503,
     'NOT_DONE',
-    'TRYAGAIN this signature could not be recorded on a majority of nodes: sign the request again',
+    'TRYAGAIN this signature could not be recorded on a majority of nodes, or its token has signed too many requests in the last minute: sign the request again',
   ),
 }
 const loading = (node: NodeState) => problem(503, 'NOT_DONE', usersUnknownError(node))
@@ -174,7 +174,7 @@ function signerOf(head: HttpHead, node: NodeState, signatures: UsedSignatures): 
   }
   return {
     start: (done) =>
-      signatures.use(signature.timeMs, signature.bytes, (freshness) =>
+      signatures.use(signer.user.name, signature.timeMs, signature.bytes, (freshness) =>
         done(freshness === 'new' ? { ...signer, coversBody: signature.covers } : REPLAY_PROBLEMS[freshness]),
       ),
   }

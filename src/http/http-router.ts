@@ -56,7 +56,7 @@ interface ProtectedEndpoint {
 export class HttpRouter implements HttpRequestProcessor {
   readonly #context: HttpContext
   readonly #rest: RestSession
-  readonly #tryAdmitClient: () => boolean
+  readonly #tryAdmitClient: (requester: Requester) => boolean
   /** The current request, or undefined if it needs no credentials. */
   #admitted: { readonly endpoint: ProtectedEndpoint; requester: Requester } | undefined
   #isClosed = false
@@ -65,7 +65,7 @@ export class HttpRouter implements HttpRequestProcessor {
    * `tryAdmitClient` is called for each request with valid credentials, and returns false if the client limit is
    * reached.
    */
-  constructor(context: HttpContext, rest: RestSession, tryAdmitClient: () => boolean) {
+  constructor(context: HttpContext, rest: RestSession, tryAdmitClient: (requester: Requester) => boolean) {
     this.#context = context
     this.#rest = rest
     this.#tryAdmitClient = tryAdmitClient
@@ -128,7 +128,7 @@ export class HttpRouter implements HttpRequestProcessor {
 
   #onAuthenticated(head: HttpHead, endpoint: ProtectedEndpoint, outcome: Outcome): Routed {
     if (!('user' in outcome)) return endpoint.errorResponse(outcome)
-    if (!this.#tryAdmitClient()) return endpoint.errorResponse(TOO_MANY_CLIENTS)
+    if (!this.#tryAdmitClient(outcome)) return endpoint.errorResponse(TOO_MANY_CLIENTS)
     const routed = this.#authorize(endpoint, outcome)
     if (typeof routed !== 'function' || (head.bodyLength === 0 && outcome.coversBody === undefined))
       return routed

@@ -8,6 +8,7 @@
 import type { Buffer } from 'node:buffer'
 import { splitAddress } from '../../gossip/index.ts'
 import { ConnectionLimiter } from './connection-limiter.ts'
+import { isWithinShare } from './credential-shares.ts'
 import { meshFields } from './handshake.ts'
 import { Link } from './link.ts'
 import { LinkContext, type LinkContextOptions } from './link-context.ts'
@@ -429,12 +430,24 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     if (link.tunnelRoute.length > 0)
       return link.isRelayed ? 'route' : this.relays.refusalOf(link.tunnelRoute, peer)
     const known = this.#peers.get(peer.id)
+    if (peer.isEdge && !this.#hasRoomForEdge(link, peer)) {
+      this.counters.edgesRefused++
+      return 'capacity'
+    }
     if (known !== undefined) return known.isEdge === peer.isEdge ? known.refusalOf(link, peer) : 'identity'
-    if (!peer.isEdge) return this.nonMembersCount >= this.limits.nonMembersCountMax ? 'capacity' : undefined
-    if ([...this.#peers.values()].filter(({ isEdge }) => isEdge).length < this.limits.edgesCountMax)
-      return undefined
-    this.counters.edgesRefused++
-    return 'capacity'
+    return !peer.isEdge && this.nonMembersCount >= this.limits.nonMembersCountMax ? 'capacity' : undefined
+  }
+
+  /** An edge key gets only a share of the edge nodes. Likewise for links, because one node can keep many retiring. */
+  #hasRoomForEdge(link: Link, { edgeUser, id }: PeerIdentity): boolean {
+    const hasRoom = (entries: readonly Pick<PeerIdentity, 'edgeUser'>[], countMax: number): boolean => {
+      const held = entries.filter((entry) => edgeUser !== undefined && entry.edgeUser === edgeUser)
+      return isWithinShare(held.length, countMax - entries.length)
+    }
+    const { edgesCountMax, linksCountMax } = this.limits
+    const edges = [...this.#peers.values()].filter(({ isEdge }) => isEdge)
+    const linked = [...this.#links].filter((other) => other !== link).map(({ peer }) => peer)
+    return (this.#peers.has(id) || hasRoom(edges, edgesCountMax)) && hasRoom(linked, linksCountMax)
   }
 
   onReady(link: Link): void {

@@ -309,7 +309,12 @@ test('a signature that one node has accepted is refused by the others', () => {
   const timeMs = Math.floor(mesh.nodes[0]!.mesh.clock.wallMs())
   const use = (number: number): string => {
     let novelty: string | undefined
-    mesh.nodes[number]!.mesh.signatures.use(timeMs, Buffer.alloc(32, 7), (found) => void (novelty = found))
+    mesh.nodes[number]!.mesh.signatures.use(
+      'http-token',
+      timeMs,
+      Buffer.alloc(32, 7),
+      (found) => void (novelty = found),
+    )
     runUntil(mesh, 'the check has finished', () => novelty !== undefined)
     return novelty!
   }

@@ -30,6 +30,7 @@
  *   A -> C   a direct dial succeeds once the firewall is repaired. The relayed link drains, and B drops the splice.
  */
 import type { BusyNotice } from '../busy-notice.ts'
+import { isWithinShare } from '../credential-shares.ts'
 import { Link } from '../link.ts'
 import type { LinkContext } from '../link-context.ts'
 import {
@@ -229,15 +230,19 @@ export class Relays {
 
   #admits(originId: string): boolean {
     const { perOriginMax, splicesCountMax } = this.limits
+    const edgeUser = this.#neighbor(originId)?.edgeUser
+    let sameKeyCount = 0
     let ownCount = 0
     let nonMembersCount = 0
     for (const { route } of this.#splices) {
       if (route[0] === originId) ownCount++
+      if (edgeUser !== undefined && this.#neighbor(route[0]!)?.edgeUser === edgeUser) sameKeyCount++
       if (!this.#host.isMember(route[0]!)) nonMembersCount++
     }
-    const isWithinShare =
-      this.#host.isMember(originId) || nonMembersCount < NON_MEMBER_SHARE * splicesCountMax
-    if (isWithinShare && ownCount < perOriginMax && this.#splices.size < splicesCountMax) return true
+    const hasRoom =
+      this.#host.isMember(originId) ||
+      isWithinShare(sameKeyCount, NON_MEMBER_SHARE * splicesCountMax - nonMembersCount)
+    if (hasRoom && ownCount < perOriginMax && this.#splices.size < splicesCountMax) return true
     this.counters.refused++
     return false
   }

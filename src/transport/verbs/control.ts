@@ -232,13 +232,17 @@ export const controlVerbs = {
   directives: { ...catalog, number: 93, name: 'directives' },
   /** The ACL users (catalogs/users.ts). */
   users: { ...catalog, number: 94, name: 'users' },
-  /** The time and the signature of a signed HTTP request (catalogs/used-signatures.ts). Reply: whether it is new to the receiver. */
+  /** The signature of an HTTP request (catalogs/used-signatures.ts). Reply: whether it is new to the receiver. */
   signature: {
     ...notice,
     number: 95,
     name: 'signature',
     isForEdgeKeys: true,
-    fields: tuple<[timeMs: number, signature: Uint8Array]>(isCount, isBytes(32)),
+    fields: tuple<[timeMs: number, signature: Uint8Array, tokenName: string]>(
+      isCount,
+      isBytes(32),
+      isName(32),
+    ),
     reply: { fields: tuple<[isNew: boolean]>(isFlag), bodyBytesMax: 0 },
   },
 } as const

@@ -312,6 +312,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: [
       'test/simulation/address-reuse.test.ts',
       'test/simulation/automatic-failover.test.ts',
+      'test/simulation/credential-shares.test.ts',
       'test/simulation/failover.test.ts',
       'test/simulation/failure-domains.test.ts',
       'test/simulation/interrupted-failovers.test.ts',

@@ -204,6 +204,22 @@ test('maxclients limits the HTTP connections with a token, and health checks sti
     await eventually('there is room', async () => (await harness.request('GET', '/ping')).status === 200)
   }))
 
+test('one token cannot use up maxclients', () =>
+  withHarness(
+    { maxclients: '8', 'http-read-token': 'the-token-of-readers', 'http-token': 'the-token-of-writers' },
+    {},
+    async (harness) => {
+      const statusFor = async (token: string): Promise<string> => {
+        const client = await harness.connect(get('/ping').replace('Bearer', `Bearer ${token}`))
+        await client.until(/\r\n/)
+        return client.received.split(' ')[1]!
+      }
+      for (let count = 0; count < 7; count++) assert.equal(await statusFor('the-token-of-readers'), '200')
+      assert.equal(await statusFor('the-token-of-readers'), '503')
+      assert.equal(await statusFor('the-token-of-writers'), '200')
+    },
+  ))
+
 for (const limits of [{ unreadMs: 1 }, { unreadMs: 1e9, unreadBytesMax: 2 ** 20 }]) {
   test(`a client that does not read its responses is disconnected by ${Object.keys(limits).at(-1)}`, () =>
     withHarness({}, limits, async (harness) => {

@@ -87,7 +87,8 @@ test('rules, users, the ACL log and used signatures have limits', () => {
   const signatures = new UsedSignatures(() => nowMs)
   signatures.countMax = 1
   const found: string[] = []
-  const use = (byte: number): void => signatures.use(nowMs, Buffer.alloc(32, byte), (one) => found.push(one))
+  const use = (byte: number): void =>
+    signatures.use('http-token', nowMs, Buffer.alloc(32, byte), (one) => found.push(one))
   use(1)
   use(2)
   nowMs += 62_000
