@@ -3,7 +3,6 @@
  * flags, and the generated help and documentation.
  */
 export { Config } from './config.ts'
-export { shareOf } from './container-memory.ts'
 export { configurationPage, helpText } from './describe.ts'
 export type { DirectiveName } from './directives.ts'
 export * from './keyspace-events.ts'
