@@ -1,3 +1,7 @@
+/**
+ * Manages the point-in-time snapshots open on this node and enforces their limits. The keyspace only calls the snapshot
+ * hooks while one is open, so writes have no overhead otherwise.
+ */
 import { KeyspaceSnapshot, OVERFLOW, type SnapshotChunk } from '../rdb/keyspace-snapshot.ts'
 import { FOOTER_BYTES } from '../rdb/rdb-bytes.ts'
 import { encodeFunctionDump } from '../scripting/function-dump.ts'

@@ -217,7 +217,7 @@ test('incomplete frames from all edge nodes share one limit', () => {
   const links = ids.map((id) => pool.to(id)!)
   const frame = Buffer.alloc(60 * MB)
   frame.writeUInt32BE(frame.length)
-  for (const [at, megabytes] of [50, 60, 20].entries()) links[at]!.onBytes(frame, megabytes * MB)
+  for (const [at, megabytes] of [25, 30, 20].entries()) links[at]!.onBytes(frame, megabytes * MB)
   assert.deepEqual(
     links.map(({ state }) => state),
     ['up', 'closed', 'up'],

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { digestOfAll } from '../../src/commands/server/debug.ts'
 import { createClientFixture } from './client-fixture.ts'
-import { runUntilStable } from './data-helpers.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
 
 test('a field expires on all nodes without a command, and a replica never returns it once expired', () => {
   const { at, mesh, replica } = createClientFixture()
@@ -54,5 +54,9 @@ test('min-replicas-to-write refuses writes while a replica is missing', () => {
   assert.equal(client.call('GET k'), '"1"')
   mesh.start(other)
   runUntilStable(mesh)
+  const { id } = mesh.nodes[other]!.mesh.settings
+  runUntil(mesh, 'all nodes know that it is ready', () =>
+    mesh.up.every((node) => node.mesh.roles.mayBePrimary(id)),
+  )
   assert.equal(client.call('SET k 3'), '+OK')
 })

@@ -1,3 +1,7 @@
+/**
+ * The limits that a data node applies to edge nodes. They run alongside applications, so they are limited like clients.
+ * Each authenticates with a key tied to an ACL user, and is refused with `user` if that user is disabled.
+ */
 import { FETCHED_BYTES_MAX } from '../../routing/internal-commands/fetch-keys.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { frameBytesMax } from '../../transport/frame.ts'
