@@ -155,7 +155,7 @@ test('the commands work from another machine, with the token', async (context) =
   await finds(
     `${address} ${token}`,
     0,
-    /^warning keys .* only 2 copies.*\nwarning secrets .* without a password\.$/,
+    /^warning keys .* only 2 copies.*\nwarning topology .* loss of host .*\nwarning secrets .* without a password\.$/,
   )
   assert.match((await hypercache(undefined, `drain node-1 ${address} ${token}`)).out, /node-1 is drained/)
 })
