@@ -80,6 +80,7 @@ export class DataNode {
   readonly #slabs = new SlabPool()
   readonly #args = new Args()
   readonly #scan = new RequestScan()
+  #hasDiskFailed = false
   /** How long the background thread has been sending busy notices since the event loop last ran. */
   #busyNoticeMs = 0
   /** The content of the busy notices. */
@@ -280,12 +281,15 @@ export class DataNode {
     this.#turns.flush()
   }
 
+  /** A real process exits at its first disk failure, so events that are due at the same instant must not run. */
   #guard(run: () => void): void {
+    if (this.#hasDiskFailed) return
     try {
       run()
     } catch (error) {
-      if (error instanceof DiskFailure && this.#onDiskFailure) this.#onDiskFailure(error)
-      else this.faults.push(error)
+      if (!(error instanceof DiskFailure && this.#onDiskFailure)) return void this.faults.push(error)
+      this.#hasDiskFailed = true
+      this.#onDiskFailure(error)
     }
   }
 }
