@@ -171,6 +171,28 @@ test('a node joins through one seed if the mesh knows none of its other seeds', 
   assert.equal(send(mesh, mesh.addNode(), 'SET k v'), 'OK')
 })
 
+for (const [oldSize, newSize] of [
+  [1, 3],
+  [3, 7],
+] as const) {
+  test(`new nodes that bootstrap while cut off join the mesh of their seeds later: ${oldSize} to ${newSize}`, () => {
+    const numbers = Array.from({ length: newSize }, (_, number) => number)
+    const addresses = numbers.map((number) => `10.0.0.${number + 1}:16379`)
+    const seedsOf = (number: number) => (number < oldSize ? addresses.slice(0, oldSize) : addresses)
+    const mesh = new DataMesh({ ...SHAPE, size: oldSize, seedsOf })
+    runUntilStable(mesh)
+    assert.equal(send(mesh, 0, 'SET a 1'), 'OK')
+    mesh.world.partition(addresses.slice(0, oldSize))
+    untilReady(
+      mesh,
+      numbers.slice(oldSize).map(() => mesh.addNode()),
+    )
+    mesh.world.partition()
+    runUntilStable(mesh)
+    for (const number of numbers) assert.equal(send(mesh, number, 'GET a'), '1')
+  })
+}
+
 for (const [from, to] of [
   [0, 3],
   [3, 0],

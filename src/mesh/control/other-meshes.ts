@@ -28,7 +28,7 @@ import { OTHER_MESH } from '../../routing/forwarding/refusals.ts'
 import type { OtherMesh } from '../../session/mesh-interface.ts'
 import type { MeshCheck, PeerIdentity, PeerMesh } from '../../transport/link-ports.ts'
 import { twoMeshes } from '../management/health.ts'
-import { areSameDeployment, mayJoin, SeedCheck, type SeedCheckDeps } from './seed-check.ts'
+import { areSameDeployment, mayFollowSeed, mayJoin, SeedCheck, type SeedCheckDeps } from './seed-check.ts'
 
 export interface OtherMeshesDeps
   extends SeedCheckDeps,
@@ -119,7 +119,7 @@ export class OtherMeshes implements MeshCheck {
   admits(peer: PeerIdentity, mesh: PeerMesh): boolean {
     const { membership, settings, soon } = this.#deps
     if (peer.isEdge) return true
-    if (settings.isEdge) return this.#mayJoin(peer, mesh) || this.seedCheck.isAllowed(mesh.meshId)
+    if (settings.isEdge) return this.#verify(peer, mesh) || this.seedCheck.isAllowed(mesh.meshId)
     if (membership.isOtherMesh(mesh)) {
       // Deferred, because switching to another mesh closes all links.
       soon(() => this.#onOtherMesh(peer, mesh))
@@ -133,12 +133,13 @@ export class OtherMeshes implements MeshCheck {
   /** For two data nodes that are not in different meshes. One that has no mesh yet must be allowed to join the other. */
   #mayLink(peer: PeerIdentity, mesh: PeerMesh): boolean {
     const hasMesh = this.#deps.membership.identity.meshId !== NO_MESH_ID
-    if (mesh.meshId !== NO_MESH_ID) return hasMesh || this.#mayJoin(peer, mesh)
+    if (mesh.meshId !== NO_MESH_ID) return hasMesh || this.#verify(peer, mesh)
     const own = this.seedCheck.summaryFor(peer)
     return mayJoin(mesh.summary, own) || (!hasMesh && mayJoin(own, mesh.summary))
   }
 
-  #mayJoin(peer: PeerIdentity, mesh: PeerMesh): boolean {
+  /** Returns whether this node may join the peer's mesh, and records that for gossip. */
+  #verify(peer: PeerIdentity, mesh: PeerMesh): boolean {
     const isAllowed = mayJoin(this.seedCheck.summaryFor(peer), mesh.summary)
     // The two may only have different DNS results for a moment. Gossip sees the first refusal as `pending`, which
     // postpones the bootstrap of a second mesh.
@@ -189,12 +190,20 @@ export class OtherMeshes implements MeshCheck {
     const { clock, eventLog, membership } = this.#deps
     const { address, id } = peer
     if (mesh.meshId === membership.identity.meshId) return
-    if (this.#mayJoin(peer, mesh) && membership.onMeshDiscovered(address, mesh)) return
-    if (mesh.stage === 'joining' || membership.identity.stage === 'joining') return
     const self = { address: membership.self.address, summary: this.seedCheck.summaryFor(peer) }
-    if (!areSameDeployment(self, { address, summary: mesh.summary })) return this.#logUnrelated(address)
-    // Unless both meshes have data (stage `written`), one is about to join the other.
-    if (mesh.stage !== 'written' || membership.identity.stage !== 'written') return
+    const other = { address, summary: mesh.summary }
+    const isFollowingSeed = membership.identity.stage !== 'joining' && mayFollowSeed(self.summary, other)
+    if (isFollowingSeed) this.seedCheck.record(mesh.meshId, 'allowed')
+    const isAllowed = isFollowingSeed || this.#verify(peer, mesh)
+    if (isAllowed && membership.onMeshDiscovered(address, mesh)) return
+    if (mesh.stage === 'joining' || membership.identity.stage === 'joining') return
+    if (!areSameDeployment(self, other)) return this.#logUnrelated(address)
+    // Unless both meshes have data (stage `written`), the one without joins the other, or logs why it does not.
+    if (mesh.stage !== 'written') return
+    if (membership.identity.stage !== 'written') {
+      if (!isAllowed) this.#logUnrelated(address)
+      return
+    }
     const isFirstContact = this.#foreignNodes.size === 0
     const demand =
       mesh.demand === 'stop-if-unknown' && !this.#isRecentMember({ address, id }) ? 'stop' : mesh.demand

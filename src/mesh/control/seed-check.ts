@@ -12,6 +12,8 @@
  *   2. Both have the same seeds with the same DNS results, or have been in the same mesh.
  *   3. The node has no seeds, or an operator has told one of the two to meet the other.
  *   4. The peer is one of its seeds, and the others have had a second to present a mesh that satisfies rule 1.
+ *   5. The peer is one of its seeds, and may itself join the node's mesh. Nodes that were added while their mesh was
+ *      unreachable bootstrap one of their own, whose members the older mesh does not know.
  * Gossip packets carry no summary. They move a node only into a mesh that a handshake has verified.
  *
  * EXAMPLE. Mesh A has the seeds a1, a2 and x. The node at x dies, and one with the seeds b1, b2 and x starts there. A
@@ -164,6 +166,11 @@ export function mayJoin(node: SeedSummary, peer: SeedSummary): boolean {
 interface SummarizedNode {
   readonly address: Address
   readonly summary: SeedSummary
+}
+
+/** Rule 5. Unlike `mayJoin`, it is only for nodes that both have a mesh. */
+export function mayFollowSeed(node: SeedSummary, peer: SummarizedNode): boolean {
+  return node.seedLiveKeys.includes(hashOf(liveKeyOf(peer.address))) && mayJoin(peer.summary, node)
 }
 
 /**
