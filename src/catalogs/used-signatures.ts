@@ -6,6 +6,7 @@
  */
 import { isCount } from '../../gossip/index.ts'
 import type { MeshServices } from '../membership/services.ts'
+import type { MemoryBudget } from '../session/memory-budget.ts'
 import { CredentialShares } from '../transport/credential-shares.ts'
 import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
@@ -18,6 +19,8 @@ export interface SignaturesDeps extends Pick<MeshServices, 'handlers' | 'pool' |
 /** Maximum difference between a signature's timestamp and the node's clock. */
 export const SIGNATURE_WINDOW_MS = 60_000
 const DEADLINE_MS = 1000
+/** The heap that one remembered signature takes, rounded up. */
+const SIGNATURE_BYTES = 64
 
 export type ReplayCheckResult = 'new' | 'used' | 'untimely' | 'unknown'
 
@@ -27,8 +30,8 @@ interface Bucket {
 }
 
 export class UsedSignatures {
-  /** Each signature takes about 60 bytes. */
-  countMax = 1_000_000
+  /** Set by the memory budget. */
+  countMax = 0
   readonly #shares = new CredentialShares()
   /** Signatures bucketed by timestamp in seconds. */
   readonly #bySecond = new Map<number, Bucket>()
@@ -37,11 +40,16 @@ export class UsedSignatures {
   readonly #mesh: SignaturesDeps | undefined
   #prunedSecond = 0
 
-  constructor(wallMs: () => number, mesh?: SignaturesDeps) {
+  constructor(memory: MemoryBudget, wallMs: () => number, mesh?: SignaturesDeps) {
     this.#wallMs = wallMs
     // Signature timestamps have one-second resolution.
     this.#startedMs = Math.floor(wallMs() / 1000) * 1000
     this.#mesh = mesh
+    memory.register(
+      'signatures',
+      () => this.#usedBytes(),
+      (bytes) => (this.countMax = Math.floor(bytes / SIGNATURE_BYTES)),
+    )
     mesh?.handlers.bind('signature', (from, { correlation, fields }) => {
       const [timeMs, signature, tokenName] = fields
       // The holder of an edge key could name any token.
@@ -85,6 +93,12 @@ export class UsedSignatures {
     }
     wake()
     onOutcome()
+  }
+
+  /** Prunes first, or signatures would be charged forever once signed requests have stopped. */
+  #usedBytes(): number {
+    this.#pruneExpired(this.#wallMs())
+    return this.#shares.totalCount * SIGNATURE_BYTES
   }
 
   #record(credential: string, timeMs: number, signature: Buffer): ReplayCheckResult {

@@ -59,7 +59,7 @@ export async function openHttp(
     node,
     mesh,
     client,
-    signatures: mesh?.signatures ?? new UsedSignatures(() => ports.wallMs()),
+    signatures: mesh?.signatures ?? new UsedSignatures(node.state.memory, () => ports.wallMs()),
     scrape: (callback) =>
       void scrape(node.state, node.table).then(callback, (error) => {
         onError(error)

@@ -201,7 +201,7 @@ export class MeshNode {
     // Catalogs are sent in this order: configuration before ACLs, so a peer never has users without requirepass.
     this.directives = new MeshDirectives({ ...deps, catalogs, shareUsers: (acl) => this.users.share(acl) })
     this.users = new MeshUsers({ ...deps, catalogs })
-    this.signatures = new UsedSignatures(ports.wallMs, { ...deps, catalogs })
+    this.signatures = new UsedSignatures(deps.node.memory, ports.wallMs, { ...deps, catalogs })
     const scripts = (this.scripts = new MeshScripts({ ...deps, busy, catalogs }))
     this.replicaWaits = new ReplicaWaits(deps)
     this.changedKeys = new ChangedKeys({ ...deps, observers })

@@ -61,6 +61,12 @@ export const MEMORY_SHARES = {
     bytesMax: 128 * MEBIBYTE,
     isCache: true,
   },
+  signatures: {
+    doc: 'Signatures of recent HTTP requests, which must not be replayed',
+    reserved: 1 / 64,
+    max: 1 / 8,
+    bytesMax: 64 * MEBIBYTE,
+  },
   forwarding: { doc: 'Requests and replies that wait for another node', reserved: 0 },
   pubsub: { doc: 'Messages for other nodes, and their subscriptions', reserved: 0 },
   disk: { doc: 'Changes that wait for the disk', reserved: 0 },

@@ -17,6 +17,10 @@ export class CredentialShares {
   readonly #counts = new Map<string, number>()
   #totalCount = 0
 
+  get totalCount(): number {
+    return this.#totalCount
+  }
+
   /** Returns false if the credential has used up its share of `countMax`. */
   tryAcquire(credential: string, countMax: number): boolean {
     const heldCount = this.#counts.get(credential) ?? 0

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
+import { UsedSignatures } from '../../../src/catalogs/used-signatures.ts'
 import { Config } from '../../../src/config/index.ts'
 import { memoryProblems, memoryReportOf } from '../../../src/mesh/management/memory-diagnosis.ts'
 import { MemoryReclaimer } from '../../../src/node/memory-reclaimer.ts'
@@ -50,7 +51,7 @@ test('when the budget is spent, reservations remain and caches stop growing', ()
   use('disk', 200 * MB)
   assert.deepEqual(megabytes(), [64, 32, 32, 20])
   use('disk', 0)
-  assert.deepEqual(megabytes(), [100, 64, 32, 56])
+  assert.deepEqual(megabytes(), [96, 64, 32, 52])
 })
 
 test('the documentation lists the share of every consumer', () => {
@@ -72,6 +73,18 @@ test('the budget follows maxmemory', () => {
   assert.match(harness.run('INFO', 'memory'), /mem_limit:0\r\nmem_budget:0\r/)
   assert.equal(harness.node.snapshots.limits.bytesMax, 256 * MB)
   assert.equal(harness.node.state.memory.clients.limitBytes, Number.POSITIVE_INFINITY)
+})
+
+test('used signatures are limited by the budget, and leave it when they expire', () => {
+  const { budget } = fixture(MB)
+  let nowMs = 1_000_000
+  const signatures = new UsedSignatures(budget, () => nowMs)
+  const usedBytes = (): number | undefined => new Map(budget.usage()).get('signatures')
+  for (let serial = 0; serial < 10_000; serial++)
+    signatures.use('http-token', nowMs, Buffer.from(String(serial).padEnd(32)), () => {})
+  assert.equal(usedBytes(), (7 / 8) * (MB / 8))
+  nowMs += 62_000
+  assert.equal(usedBytes(), 0)
 })
 
 test('doctor warns about a container that is too small', () => {

@@ -84,7 +84,7 @@ test('rules, users, the ACL log and used signatures have limits', () => {
   )
 
   let nowMs = 1_000_000
-  const signatures = new UsedSignatures(() => nowMs)
+  const signatures = new UsedSignatures(harness.node.state.memory, () => nowMs)
   signatures.countMax = 1
   const found: string[] = []
   const use = (byte: number): void =>
