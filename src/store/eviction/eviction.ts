@@ -70,10 +70,10 @@ export class Eviction {
   readonly #servedSlots: () => Uint8Array | null
   /** Restricts eviction to the slots of the requesting owner. Null if unrestricted. */
   #slotMask: Uint8Array | null = null
-  /** Wall time at which to search again after finding nothing to evict. */
   /** The limit at the last `refresh`, and the usage after the last `#stopOvershoot`. */
   #maxmemoryBytes = 0
   #toleratedBytes = Number.POSITIVE_INFINITY
+  /** Wall time at which to search again after finding nothing to evict. */
   #backoffUntilMs = 0
   /** The parsed policy: its ranking criterion, and whether it evicts only entries with an expiry. */
   #policy = ''
