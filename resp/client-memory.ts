@@ -8,7 +8,8 @@
  *    times, for the store, the disk and each replica.
  * 2. Above it, large requests need a *permit*, and wait for one in arrival order. Small requests are unaffected. A
  *    permit lasts until the request is complete and its reply has been sent, so some client can always finish. A holder
- *    that makes no progress loses its permit, and keeps its memory.
+ *    that makes no progress loses its permit, and keeps its memory. A client with a backlog of small requests or
+ *    replies also needs a permit, but only until its backlog has drained.
  * 3. Above the limit, the clients that hold the most are disconnected, but only if the process is short of memory or
  *    a stalled client keeps others waiting. The total alone is not enough: it counts a message once per subscriber,
  *    although they share one buffer.
@@ -21,6 +22,8 @@
 export const largeRequestBytes = 64 * 1024
 /** A permit is revoked unless `largeRequestBytes` are received or sent within this time. */
 export const permitStallMs = 1000
+/** The same while the client is waiting for the server. It exceeds the timeouts of requests that do not block. */
+export const serverStallMs = 10_000
 const THROTTLE_SHARE = 1 / 8
 /** No further permit is granted while the current ones cover this share of the limit. */
 const PERMITS_SHARE = 1 / 16
@@ -36,6 +39,8 @@ export interface ClientMemoryPorts {
 export interface AccountOwner {
   readonly remoteAddress: string
   readonly isEvictable: boolean
+  /** True if it is not the client's turn to send or to read. */
+  readonly isWaitingForServer: boolean
   /** Closes the connection. */
   evict(): void
 }
@@ -131,6 +136,9 @@ export class ClientMemory {
       account.permit.progressBytes += Math.abs(inputBytes + outputBytes)
       this.#updatePermit(account, account.permit)
     }
+    const hasDrained =
+      account.outputBytes < largeRequestBytes && account.outputBytes - outputBytes >= largeRequestBytes
+    if (hasDrained) this.#waiters.get(account)?.onPermitAvailable()
     this.#onChanged()
     if (this.isExhausted && this.usedBytes >= this.#recheckAtBytes) this.#evictIfNecessary(false)
   }
@@ -214,8 +222,9 @@ export class ClientMemory {
     for (const account of this.#holders) {
       const permit = account.permit!
       permit.stalledMs += tickMs
+      const stalledMsMax = account.owner.isWaitingForServer ? serverStallMs : permitStallMs
       if (permit.progressBytes >= largeRequestBytes) permit.progressBytes = permit.stalledMs = 0
-      else if (permit.stalledMs >= permitStallMs) this.#release(account)
+      else if (permit.stalledMs >= stalledMsMax) this.#release(account)
     }
     return this.#holders.size < count
   }

@@ -208,6 +208,10 @@ export class Connection implements AccountOwner, PermitWaiter {
     return this.handler.isNoEvict !== true
   }
 
+  get isWaitingForServer(): boolean {
+    return !this.hasUnsent && (this.#pending.count > 0 || (this.#pauseFlags & (BLOCKED | HELD)) !== 0)
+  }
+
   get isBlocked(): boolean {
     return (this.#pauseFlags & BLOCKED) !== 0
   }

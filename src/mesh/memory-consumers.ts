@@ -26,8 +26,12 @@ interface MeshComponents {
 export function registerMeshMemoryConsumers(node: NodeState, mesh: MeshComponents): void {
   const { memory, pause } = node
   const { edgeLinks, observers, pool, pubsub, routing } = mesh
-  memory.register('links', () => pool.bufferedBytes + pause.bytes + routing.cacheSubscribers.queuedBytes)
-  memory.scale(pool.context.limits, 'outputBytesMax', 1 / 4)
+  // The limit applies to each link, so that one peer that does not read cannot take the others' space.
+  memory.register(
+    'links',
+    () => pool.bufferedBytes + pause.bytes + routing.cacheSubscribers.queuedBytes,
+    (bytes) => (pool.context.limits.outputBytesMax = bytes),
+  )
   memory.scale(pool.context.limits, 'replyBytesMax', 1 / 2)
   memory.scale(pause, 'bytesMax', 1 / 8)
   memory.scale(edgeLinks.limits, 'messageBytes', 1 / 8)

@@ -39,7 +39,12 @@ export const MEMORY_SHARES = {
     max: 1 / 4,
     bytesMax: 64 * MEBIBYTE,
   },
-  links: { doc: 'Input and output of the connections to other nodes', reserved: 1 / 8 },
+  links: {
+    doc: 'Input and output of the connections to other nodes',
+    reserved: 1 / 8,
+    max: 1 / 4,
+    bytesMax: 64 * MEBIBYTE,
+  },
   buffer_pool: {
     doc: 'Large buffers that are kept for reuse',
     reserved: 1 / 16,

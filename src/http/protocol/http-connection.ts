@@ -122,6 +122,10 @@ export class HttpConnection {
     return this.#sink.remote
   }
 
+  get isWaitingForServer(): boolean {
+    return this.isServing && this.unreadBytes === 0
+  }
+
   evict(): void {
     this.destroy()
   }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { permitStallMs } from '../../../resp/client-memory.ts'
+import { permitStallMs, serverStallMs } from '../../../resp/client-memory.ts'
 import { ClientMemory } from '../../../resp/index.ts'
 import { Prng } from '../../support/prng.ts'
 import { encodeRequest } from '../../support/reply.ts'
@@ -109,6 +109,34 @@ test('a newcomer waits for one timeout, however many clients have stalled', () =
   newcomer.say(`BIG ${MB}\r\n`)
   timeOutPermits()
   assert.ok(newcomer.received().length > MB)
+})
+
+test('a permit outlasts a slow server, which would otherwise admit another large request every second', () => {
+  const { connect, memory, runTurns, stats, timeOutPermits } = fixture()
+  const clients = [0, 1].map(() => connect(request('LATE', 2 * MB)))
+  const sendAll = (): void => {
+    for (const client of clients) client.sendAll()
+  }
+  sendAll()
+  timeOutPermits()
+  sendAll()
+  assert.equal(stats.requests, 1)
+  // The request may also be a blocking command that never ends.
+  memory.onTick(serverStallMs)
+  runTurns()
+  sendAll()
+  assert.equal(stats.requests, 2)
+})
+
+test('a pipeline of small requests waits only for its own replies, not for the large requests of others', () => {
+  const { connect, runTurns, stall } = fixture()
+  for (let count = 0; count < 3; count++) stall(2 * MB)
+  const client = connect(Buffer.concat(new Array<Buffer>(500).fill(request('LATE', KB))))
+  for (client.sendAll(); client.places.length > 0; client.sendAll()) {
+    for (const place of client.places.splice(0)) client.connection.fillReply(place, Buffer.from('+OK\r\n'))
+    runTurns()
+  }
+  assert.equal(client.received(), '+OK\r\n'.repeat(500))
 })
 
 test('a waiting client does not time out', () => {
