@@ -31,7 +31,7 @@ import type { Transport } from '../transport/custom-transport.ts'
 import { DatagramFaults, type SendDatagram } from '../transport/datagram-faults.ts'
 import { Faults } from '../transport/fault-injection.ts'
 import { refusalFor } from '../transport/link-log.ts'
-import { isOwnAddress } from '../transport/own-addresses.ts'
+import { canonicalAddress, isOwnAddress } from '../transport/own-addresses.ts'
 import { passwordNotice } from '../transport/secret.ts'
 import { hasSecretFile, SecretFile } from '../transport/secret-file.ts'
 import { SeedNames } from '../transport/seed-names.ts'
@@ -116,7 +116,7 @@ export async function openMesh(
     zlib: settings.compression === 'no' ? undefined : await import('node:zlib'),
     lease: leaseOf(node.state.config, settings.cluster, guard),
     isThisMachine: isOwnAddress,
-    canonicalAddress: (address) => canonicalAddress(address, settings.host),
+    canonicalAddress: (address) => canonicalAddress(address, { ...settings, bindHosts: options.bindHosts }),
   })
   node.state.mesh = new MeshStatus(mesh, faults)
   logNewPassword(node)
@@ -257,12 +257,6 @@ function leaseOf(config: Config, cluster: string, guard: Guard): LeasePort | und
 function logNewPassword({ state }: Node): void {
   const notice = passwordNotice(state.config)
   if (notice !== undefined) state.config.onChange('requirepass', () => state.log.warning(notice))
-}
-
-/** Canonicalizes an address: all local addresses and this node's advertised host count as the same host. */
-function canonicalAddress(address: string, ownHost: string): string {
-  const { host, port } = splitAddress(address)
-  return host === ownHost || isOwnAddress(host) ? `here:${port}` : address
 }
 
 function createBusyThread(

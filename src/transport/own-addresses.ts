@@ -2,8 +2,10 @@
  * Determines whether a remote address belongs to this machine: loopback, or any local interface address, which local
  * processes may also connect from. This is safe because the kernel drops external packets with a local source address.
  */
+import { isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { performance } from 'node:perf_hooks'
+import { type Address, splitAddress } from '../../gossip/index.ts'
 
 /** Interfaces can change, but listing them costs as much as all other processing of a datagram, so the list is cached. */
 const MISS_TTL_MS = 1000
@@ -32,6 +34,30 @@ export function isOwnAddress(address: string): boolean {
     }
   }
   return addresses.has(plain)
+}
+
+interface BusListener {
+  /** The advertised host. */
+  readonly host: string
+  readonly busPort: number
+  readonly bindHosts: readonly string[]
+}
+
+/** Gives all addresses of one node on this machine the same name, so that a node recognizes itself among its seeds. */
+export function canonicalAddress(address: Address, self: BusListener): string {
+  const { host, port } = splitAddress(address)
+  if (host === self.host) return `here:${port}`
+  const isNeighbor = port === self.busPort && leavesToOthers(self.bindHosts, host)
+  return isOwnAddress(host) && !isNeighbor ? `here:${port}` : address
+}
+
+/**
+ * Whether another node may listen on this local address, with the same port. It must be of the same kind as one that this
+ * node is bound to, because the node's own name can also resolve to loopback or to the other IP version.
+ */
+function leavesToOthers(bindHosts: readonly string[], host: string): boolean {
+  if (bindHosts.some((bound) => bound === host || bound === '0.0.0.0' || bound === '::')) return false
+  return bindHosts.some((bound) => isIPv4(bound) === isIPv4(host) && isLoopback(bound) === isLoopback(host))
 }
 
 /** Unwraps IPv4 addresses that are mapped to IPv6, and removes the zone of a link-local address. */
