@@ -86,10 +86,11 @@ function registerReplication({ config, memory }: NodeState, mesh: MeshComponents
   )
   memory.register(
     'replication',
-    () => writes.batches.unconfirmedBytes + atomic.incoming.waitingBytes,
+    () => writes.batches.bufferBytes + atomic.incoming.waitingBytes,
     (bytes) => {
-      writes.batches.limits.unconfirmedBytesMax = bytes
-      atomic.incoming.limits.waitingBytesMax = bytes
+      // These limits count the effects, whose buffers can be twice as large.
+      writes.batches.limits.unconfirmedBytesMax = Math.floor(bytes / 2)
+      atomic.incoming.limits.waitingBytesMax = Math.floor(bytes / 2)
     },
   )
   memory.scale(scrub.limits, 'savedBytesMax', 1 / 4)

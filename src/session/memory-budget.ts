@@ -37,7 +37,7 @@ export const MEMORY_SHARES = {
     doc: 'Writes that a replica has not acknowledged or applied yet',
     reserved: 1 / 8,
     max: 1 / 4,
-    bytesMax: 64 * MEBIBYTE,
+    bytesMax: 128 * MEBIBYTE,
   },
   links: {
     doc: 'Input and output of the connections to other nodes',

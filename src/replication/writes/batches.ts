@@ -209,6 +209,11 @@ export class Batches {
     return bytes
   }
 
+  /** The memory of the sent batches. A pooled buffer can be twice as large as its effects. */
+  get bufferBytes(): number {
+    return this.#waiting.reduce((bytes, { writer }) => bytes + writer.bytes.length, 0)
+  }
+
   /** Handles an ownership change. Open batches are first sent to the old owners. */
   onGroups(groups: readonly Group[], groupOf: Uint16Array): void {
     for (const { acksForQuorum, peerIds } of groups)
@@ -404,7 +409,7 @@ export class Batches {
       this.counters.expired++
       batch.expire()
     }
-    this.#dropFinished()
+    this.#dropAllFinished()
   }
 
   /** A batch or its acknowledgement may have been lost, with no later frame that would reveal it. */
@@ -602,6 +607,20 @@ export class Batches {
     while (done < this.#waiting.length && this.#waiting[done]!.hasAllReplies)
       this.#recycle(this.#waiting[done++]!)
     dropFirst(this.#waiting, done)
+  }
+
+  /**
+   * `#dropFinished` stops at the oldest batch that a slow peer has not acknowledged. Later batches that exceeded its
+   * window are finished sooner, and no limit covers them.
+   */
+  #dropAllFinished(): void {
+    const batches = this.#waiting
+    let kept = 0
+    for (const batch of batches) {
+      if (batch.hasAllReplies) this.#recycle(batch)
+      else batches[kept++] = batch
+    }
+    while (batches.length > kept) batches.pop()
   }
 
   #recycle(batch: Batch): void {

@@ -333,6 +333,20 @@ test('a long frame gets a longer deadline, which does not delay the timeouts of 
   assert.equal(long.outcome.is, 'unconfirmed')
 })
 
+test('batches that a slow peer has missed are freed while it still owes an earlier ack', () => {
+  const { ack, batches, later, write } = createFixture([['b', 'c']])
+  batches.limits = { confirmMs: 1000, unconfirmedBytesMax: 10 }
+  for (let number = 1; number <= 100; number++) {
+    write(0, 'ten bytes.')
+    batches.flush()
+    ack('b', number)
+  }
+  later(1)
+  assert.equal(batches.waitingCount, 1)
+  ack('c', 1)
+  assert.equal(batches.waitingCount, 0)
+})
+
 test('a frame larger than the unacked byte limit is sent once the preceding frames are within the limit', () => {
   const { batches, missed, sent, write } = createFixture([['b', 'c']])
   batches.limits = { confirmMs: 1000, unconfirmedBytesMax: 10 }
