@@ -246,17 +246,28 @@ export class Handshake {
 }
 
 export function meshFields({ demand, meshId, stage, summary }: PeerMesh): VerbFields<'mesh'> {
-  const { acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys } = summary
-  return [meshId, stage, demand, acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys]
+  const { acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys, unrelatedOrigins } = summary
+  return [
+    meshId,
+    stage,
+    demand,
+    acceptsAnyMesh,
+    isInviting,
+    origins,
+    seedKeys,
+    seedLiveKeys,
+    knownKeys,
+    unrelatedOrigins,
+  ]
 }
 
 export function peerMeshOf([meshId, stage, demand, ...summary]: VerbFields<'mesh'>): PeerMesh {
-  const [acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys] = summary
+  const [acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys, unrelatedOrigins] = summary
   return {
     meshId,
     stage,
     demand,
-    summary: { acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys },
+    summary: { acceptsAnyMesh, isInviting, origins, seedKeys, seedLiveKeys, knownKeys, unrelatedOrigins },
   }
 }
 

@@ -61,6 +61,8 @@ export interface SeedSummary {
   readonly seedLiveKeys: readonly number[]
   /** The sender's seeds, live nodes and lost members. */
   readonly knownKeys: readonly number[]
+  /** The seed lists of unrelated meshes that have contacted the sender, as they appear in `origins`. */
+  readonly unrelatedOrigins: readonly number[]
 }
 
 export interface PeerMesh extends MeshIdentity {

@@ -83,6 +83,7 @@ type MeshFields = [
   seedKeys: readonly number[],
   seedLiveKeys: readonly number[],
   knownKeys: readonly number[],
+  unrelatedOrigins: readonly number[],
 ]
 /**
  * The ID of the sender's mesh, how far the sender has joined it (`stage`), what it requires of a node from another
@@ -98,6 +99,7 @@ const mesh = tuple<MeshFields>(
   isHashes(SUMMARY_SEEDS_MAX),
   isHashes(SUMMARY_SEEDS_MAX),
   isHashes(SUMMARY_KNOWN_MAX),
+  isHashes(SUMMARY_SEEDS_MAX),
 )
 /** Proof of the secret (empty if there is none), the key-to-slot settings, and the mesh fields. */
 const proof = tuple<[proof: Uint8Array, layout: string, ...MeshFields]>(

@@ -113,6 +113,17 @@ test('a restarted node does not follow the one seed whose address another mesh h
   assertSeparate()
 })
 
+test('a restarted node does not follow that seed even if its other seed is unreachable for long', () => {
+  const { assertSeparate, mesh } = twoMeshes('readme')
+  inheritAddress(mesh, 5, 2, 30_000)
+  assertSeparate()
+  mesh.crash(4, false)
+  mesh.start(4)
+  delayContact(mesh, 4, [3], 20_000)
+  assert.equal(mesh.nodes[4]!.mesh.membership.identity.meshId, 0)
+  assertSeparate()
+})
+
 test('a mesh whose only seed address was taken reports no conflict', () => {
   const { assertSeparate, mesh } = twoMeshes('grown')
   inheritAddress(mesh, 0, 5, 3000)

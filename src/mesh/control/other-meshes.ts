@@ -197,7 +197,10 @@ export class OtherMeshes implements MeshCheck {
     const isAllowed = isFollowingSeed || this.#verify(peer, mesh)
     if (isAllowed && membership.onMeshDiscovered(address, mesh)) return
     if (mesh.stage === 'joining' || membership.identity.stage === 'joining') return
-    if (!areSameDeployment(self, other)) return this.#logUnrelated(address)
+    if (!areSameDeployment(self, other)) {
+      if (mesh.stage === 'written') this.seedCheck.onUnrelatedMesh(mesh.summary)
+      return this.#logUnrelated(address)
+    }
     // Unless both meshes have data (stage `written`), the one without joins the other, or logs why it does not.
     if (mesh.stage !== 'written') return
     if (membership.identity.stage !== 'written') {

@@ -11,14 +11,15 @@
  *      DNS name never matches a lost member, and matches a seed only with the same name and address.
  *   2. Both have the same seeds with the same DNS results, or have been in the same mesh.
  *   3. The node has no seeds, or an operator has told one of the two to meet the other.
- *   4. The peer is one of its seeds, and the others have had a second to present a mesh that satisfies rule 1.
+ *   4. The peer is one of its seeds, and the others have had a second to present a mesh that satisfies rule 1. This
+ *      does not apply if the peer has met an unrelated mesh with the node's seeds.
  *   5. The peer is one of its seeds, and may itself join the node's mesh. Nodes that were added while their mesh was
  *      unreachable bootstrap one of their own, whose members the older mesh does not know.
  * Gossip packets carry no summary. They move a node only into a mesh that a handshake has verified.
  *
  * EXAMPLE. Mesh A has the seeds a1, a2 and x. The node at x dies, and one with the seeds b1, b2 and x starts there. A
  * knows neither b1 nor b2, so that node refuses A. If a2 restarts, it may reach x first. But x knows only one of a2's
- * two other seeds, so a2 waits for a1.
+ * two other seeds, so a2 waits for a1. It waits for more than a second, because x remembers having refused A.
  */
 import { type Address, type JoinVerdict, NO_MESH_ID } from '../../../gossip/index.ts'
 import type { MeshServices } from '../../membership/services.ts'
@@ -50,6 +51,8 @@ export class SeedCheck {
   /** The advertised address of the node that last answered at a dialed address, such as that of a load balancer. */
   readonly #advertised = new Map<Address, Address>()
   readonly #invitedUntilMs = new Map<Address, number>()
+  /** Rule 4. The most recent come first. */
+  #unrelatedOrigins: readonly number[] = []
   #formerMeshId = NO_MESH_ID
   #firstSeedReplyMs: number | undefined
   #nextVerifyMs = Number.NEGATIVE_INFINITY
@@ -61,6 +64,7 @@ export class SeedCheck {
       if (event.formerMeshId !== NO_MESH_ID) this.#formerMeshId = event.formerMeshId
       this.#firstSeedReplyMs = undefined
       this.#verdicts.clear()
+      this.#unrelatedOrigins = []
     })
   }
 
@@ -71,6 +75,14 @@ export class SeedCheck {
   onDialAnswered(dialed: Address, peer: PeerIdentity): void {
     if (dialed === peer.address) this.#advertised.delete(dialed)
     else setBounded(this.#advertised, dialed, peer.address)
+  }
+
+  /** Remembers the seeds of another deployment's mesh, whose nodes must not mistake this one for theirs. */
+  onUnrelatedMesh({ origins, seedKeys }: SeedSummary): void {
+    // All nodes without seeds have the same origin.
+    if (seedKeys.length === 0) return
+    const all = new Set([...origins.slice(0, 1), ...this.#unrelatedOrigins])
+    this.#unrelatedOrigins = [...all].slice(0, SUMMARY_SEEDS_MAX)
   }
 
   isAllowed(meshId: number): boolean {
@@ -117,6 +129,7 @@ export class SeedCheck {
       seedKeys: seeds.map(keyOf).map(hashOf),
       seedLiveKeys: seeds.map(advertisedAt).map(liveKeyOf).map(hashOf),
       knownKeys: this.#knownKeys(all.slice(0, SUMMARY_SEEDS_MAX).map(keyOf)).map(hashOf),
+      unrelatedOrigins: this.#unrelatedOrigins,
     }
   }
 
@@ -156,7 +169,9 @@ export class SeedCheck {
 
 /** Whether `node` may join the mesh of `peer`. */
 export function mayJoin(node: SeedSummary, peer: SeedSummary): boolean {
-  if (node.acceptsAnyMesh || node.isInviting || peer.isInviting) return true
+  if (node.isInviting || peer.isInviting) return true
+  if (node.acceptsAnyMesh && !node.origins.some((origin) => peer.unrelatedOrigins.includes(origin)))
+    return true
   if (node.origins.some((origin) => peer.origins.includes(origin))) return true
   const known = new Set<number | undefined>(peer.knownKeys)
   const knownSeeds = node.seedKeys.filter((key, at) => known.has(key) || known.has(node.seedLiveKeys[at]))

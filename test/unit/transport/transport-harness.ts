@@ -114,6 +114,7 @@ export const ANY_MESH: MeshCheck = {
       seedKeys: [],
       seedLiveKeys: [],
       knownKeys: [],
+      unrelatedOrigins: [],
     },
   }),
   admits: () => true,
