@@ -26,7 +26,7 @@ import { applyHeader, keysIn, type MerkleReplyDeps, writeHeader } from './merkle
 import { childrenOf, LEAF_LEVEL, leafParentOf, MerkleTree } from './merkle-tree.ts'
 
 /** Long enough for scans of the largest slots. */
-const DEADLINE_MS = 30_000
+const DEADLINE_MS = 60_000
 const BATCH_KEYS = 16_384
 const BATCH_SLOTS = 1024
 

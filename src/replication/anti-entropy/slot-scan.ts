@@ -8,7 +8,7 @@ import type { Entries } from '../../store/entries.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 
 export interface SlotScanLimits {
-  /** Keys visited per tick across all scans, which amounts to a few milliseconds of work. */
+  /** Keys visited per tick across all scans, which takes about 10 ms if they are not in the CPU caches. */
   keysPerTick: number
   keysPerStep: number
   /** Maximum number of queued scans. */
@@ -30,7 +30,7 @@ interface Position {
 }
 
 export class SlotScans {
-  limits: SlotScanLimits = { keysPerTick: 65_536, keysPerStep: 1024, scansMax: 256 }
+  limits: SlotScanLimits = { keysPerTick: 16_384, keysPerStep: 1024, scansMax: 256 }
   readonly #space: Keyspace
   readonly #waiting: Position[] = []
   readonly #refs: number[] = []
