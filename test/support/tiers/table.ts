@@ -348,6 +348,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/system/client/node-failures.test.ts',
       'test/system/frameworks/changes.test.ts',
       'test/system/namespaces/one-address.test.ts',
+      'test/system/process/container-sizes.test.ts',
       'test/system/process/failovers-long.test.ts',
       'test/system/process/bad-disk-long.test.ts',
       'test/system/process/fresh-meshes.test.ts',
