@@ -11,7 +11,7 @@
  *    that makes no progress loses its permit, and keeps its memory. A client with a backlog of small requests or
  *    replies also needs a permit, but only until its backlog has drained.
  * 3. Above the limit, the clients that hold the most are disconnected, but only if the process is short of memory or
- *    a stalled client keeps others waiting. The total alone is not enough: it counts a message once per subscriber,
+ *    a stalled client keeps others waiting. The total alone is not enough: it counts a message once per receiver,
  *    although they share one buffer.
  *
  * For example, the limit is 64 MB, and 100 clients each start to send 8 MB. After 8 MB in total, one of them gets a

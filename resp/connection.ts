@@ -38,6 +38,8 @@ const HELD = 32
 const AWAITING_MEMORY = 64
 /** The clock is checked once per this many requests. */
 const REQUESTS_PER_CLOCK_CHECK = 16
+/** Less new output than this is charged only when it is flushed, so that short messages cost nothing extra. */
+const unchargedBytesMax = 16 * 1024
 
 // Ports
 //
@@ -175,6 +177,9 @@ export class Connection implements AccountOwner, PermitWaiter {
   #replyStart = 0
   /** Messages to send after the current reply, if any. */
   #afterReply: Buffer[] | null = null
+  #afterReplyBytes = 0
+  /** `queuedBytes` when the client's memory was last measured. */
+  #measuredBytes = 0
   /** When output last made progress: the client read some, or a write began on an empty queue. */
   outputProgressMs: number
 
@@ -232,7 +237,8 @@ export class Connection implements AccountOwner, PermitWaiter {
 
   /** All reply bytes that the client has not read yet. */
   get queuedBytes(): number {
-    return this.#sinkBytes + this.writer.length + this.#pending.output.length + this.#pending.waitingBytes
+    const { output, waitingBytes } = this.#pending
+    return this.#sinkBytes + this.writer.length + output.length + waitingBytes + this.#afterReplyBytes
   }
 
   /** The part of `queuedBytes` that is ready to send and not blocked behind a pending reply. */
@@ -281,6 +287,7 @@ export class Connection implements AccountOwner, PermitWaiter {
 
   evict(): void {
     this.destroy('killed')
+    this.#discardOutput()
   }
 
   /** The socket has sent output; `stillQueued` bytes remain. */
@@ -396,12 +403,16 @@ export class Connection implements AccountOwner, PermitWaiter {
 
   /** Sends a message after the reply that is being written, so that it does not split the reply. */
   sendAfterReply(output: Buffer): void {
+    if (this.isClosed) return
     this.#afterReply ??= []
     this.#afterReply.push(output)
+    this.#afterReplyBytes += output.length
+    this.#chargeOutput()
   }
 
   /** Schedules a flush. Call after writing to `writer` outside a request. */
   markDirty(): void {
+    this.#chargeOutput()
     if (this.isDirty || this.isClosed) return
     this.isDirty = true
     this.#context.turns.dirty(this)
@@ -576,14 +587,39 @@ export class Connection implements AccountOwner, PermitWaiter {
     if (account.owner === this && !isUnfinished) this.#context.memory.onRequestDone(account)
   }
 
+  /**
+   * One event can produce output for many clients, or many messages for one, before anything is flushed. The limits must
+   * act while it does so, or the memory would be spent already.
+   */
+  #chargeOutput(): void {
+    if (this.queuedBytes - this.#measuredBytes < unchargedBytesMax) return
+    if (!this.isClosed) this.#checkOutputLimits()
+    this.#measureMemory()
+    if (this.isClosed) this.#discardOutput()
+  }
+
+  /** The socket reports its closing only in a later event loop iteration, and other clients need the memory now. */
+  #discardOutput(): void {
+    this.#pending.discard()
+    this.#afterReply = null
+    this.#afterReplyBytes = 0
+    // A running command may still refer to its reply.
+    if (!this.isRunning) this.writer.reset(true)
+    this.#measuredBytes = this.queuedBytes
+  }
+
   #measureMemory(): void {
     if (this.isClosed) return
+    this.#measuredBytes = this.queuedBytes
     const { stateBytes = 0, transactionBytes = 0 } = this.handler
     const { pendingBytes } = this.#parser
     // Until the turn ends, it is not known which of its replies must wait.
     const pendingCount = Math.max(this.#pending.count, this.isBlocked || this.isRunning ? 1 : 0)
     this.#inProgress.update(pendingBytes, transactionBytes, pendingCount)
-    this.#meter.set(pendingBytes + transactionBytes + stateBytes, this.#inProgress.bytes + this.queuedBytes)
+    this.#meter.set(
+      pendingBytes + transactionBytes + stateBytes,
+      this.#inProgress.bytes + this.#measuredBytes,
+    )
   }
 
   #releaseMemory(): void {
@@ -597,6 +633,7 @@ export class Connection implements AccountOwner, PermitWaiter {
 
   #endReply(messages: readonly Buffer[]): void {
     this.#afterReply = null
+    this.#afterReplyBytes = 0
     for (const message of messages) this.writer.raw(message, 0, message.length)
   }
 

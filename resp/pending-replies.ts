@@ -19,6 +19,7 @@ export const longReplyBytesMin = 65536
 
 /** Sentinel for a reply that consists of several chunks. */
 const CHUNKED = Buffer.alloc(0)
+const DISCARDED = Buffer.alloc(0)
 
 /** Sends a reply without copying it, after all output that is ready. */
 export interface LongReplies {
@@ -183,6 +184,10 @@ export class PendingReplies {
    */
   replace(openPlaceholder: number, distances: readonly number[], replies: readonly Buffer[]): void {
     if (distances.length === 0) return
+    if (this.#isMovedReply(openPlaceholder + 1, openPlaceholder)) {
+      this.#replaceMoved(openPlaceholder + 1, replies[0]!)
+      return
+    }
     const writer = this.#writer
     const from = this.#positionOf(openPlaceholder)
     const positions = distances.map((distance) => from + distance)
@@ -211,6 +216,31 @@ export class PendingReplies {
       writer.raw(replies[at]!, 0, replies[at]!.length)
     }
     copyUpTo(tailAt + tail.length)
+  }
+
+  /**
+   * True if the reply that `holder` holds back was moved from the writer into `placeholder`, to share its bytes with
+   * other clients. A reply that is still in the writer would lie between the two.
+   */
+  #isMovedReply(placeholder: number, holder: number): boolean {
+    return this.#chunks.has(placeholder) && this.#positionOf(placeholder) === this.#positionOf(holder)
+  }
+
+  #replaceMoved(placeholder: number, reply: Buffer): void {
+    const index = placeholder & (this.#positions.length - 1)
+    this.waitingBytes += reply.length - this.#ends[index]!
+    this.#ends[index] = reply.length
+    this.#chunks.set(placeholder, [reply])
+  }
+
+  /** Frees the replies of a connection that will send nothing more. */
+  discard(): void {
+    if (this.waitingBytes === 0) return
+    this.waitingBytes = 0
+    this.#chunks.clear()
+    this.#starts.fill(0)
+    this.#ends.fill(0)
+    this.#replies = this.#replies.map((reply) => reply && DISCARDED)
   }
 
   #positionOf(placeholder: number): number {

@@ -78,6 +78,7 @@ export class ClientConnection implements SessionConnection {
   }
   sendShared(output: Buffer): void {
     const { connection } = this
+    if (connection.isClosed) return
     if (connection.isReplying) connection.sendAfterReply(output)
     else if (connection.isRunning) connection.writer.raw(output, 0, output.length)
     else connection.fillReply(this.reserveReply(connection.writer.length), output)
