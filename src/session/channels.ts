@@ -36,6 +36,18 @@ interface Listeners {
   readonly sessions: Set<Session>
 }
 
+type MessageType = 'message' | 'pmessage' | 'smessage'
+
+/** A message that is being delivered. Its payload is bytes[start, end). */
+interface Message {
+  readonly channel: Buffer
+  readonly bytes: Uint8Array
+  readonly start: number
+  readonly end: number
+  /** The channel and payload in RESP, once needed. They are the same for every pattern and protocol version. */
+  encoded: Buffer | undefined
+}
+
 export class Channels {
   readonly slow = new SlowSubscribers()
   readonly remote = new RemoteSubscribers()
@@ -122,13 +134,15 @@ export class Channels {
    * messages about itself do not reach subscribers of `*`.
    */
   publish(channel: string, message: Uint8Array, start: number, end: number, prefix = ''): number {
-    let receivers = this.#deliver('message', this.#listeners.channel.get(channel), null, message, start, end)
-    if (this.#listeners.pattern.size === 0) return receivers
-    const name = Buffer.from(channel, 'latin1')
+    const listeners = this.#listeners.channel.get(channel)
+    if (listeners === undefined && this.#listeners.pattern.size === 0) return 0
+    const name = listeners?.name ?? Buffer.from(channel, 'latin1')
+    const published: Message = { channel: name, bytes: message, start, end, encoded: undefined }
+    let receivers = listeners === undefined ? 0 : this.#deliver('message', listeners, published)
     for (const pattern of this.#listeners.pattern.values()) {
       if (!pattern.text.startsWith(prefix)) continue
       if (!matchesGlob(pattern.name, 0, pattern.name.length, name, 0, name.length, false)) continue
-      receivers += this.#deliver('pmessage', pattern, name, message, start, end)
+      receivers += this.#deliver('pmessage', pattern, published)
     }
     return receivers
   }
@@ -148,7 +162,10 @@ export class Channels {
   }
 
   publishToShard(channel: string, message: Uint8Array, start: number, end: number): number {
-    return this.#deliver('smessage', this.#listeners.shard.get(channel), null, message, start, end)
+    const listeners = this.#listeners.shard.get(channel)
+    if (listeners === undefined) return 0
+    const published: Message = { channel: listeners.name, bytes: message, start, end, encoded: undefined }
+    return this.#deliver('smessage', listeners, published)
   }
 
   namesOf(kind: Kind): Iterable<string> {
@@ -175,55 +192,30 @@ export class Channels {
     return listeners === undefined ? 0 : listeners.sessions.size
   }
 
-  /** `channel` is set only for pattern subscribers. Returns the number of subscribers. */
-  #deliver(
-    messageType: string,
-    to: Listeners | undefined,
-    channel: Buffer | null,
-    message: Uint8Array,
-    start: number,
-    end: number,
-  ): number {
-    if (to === undefined) return 0
-    const header = channel === null ? [messageType, to.name] : [messageType, to.name, channel]
-    if (end - start >= longReplyBytesMin) {
-      this.#deliverLong(header, to.sessions, message.subarray(start, end))
-      return to.sessions.size
-    }
+  /** Returns the number of subscribers. */
+  #deliver(type: MessageType, to: Listeners, message: Message): number {
+    const { bytes, channel, end, start } = message
+    const pattern = type === 'pmessage' ? to.name : null
+    const isLong = channel.length + end - start >= longReplyBytesMin
+    const headers: Partial<Record<2 | 3, Buffer>> = {}
     for (const session of to.sessions) {
       if (this.#isExcluded?.(session)) continue
       this.gate?.hold(session)
-      if (session.connection.isReplying) {
-        session.connection.sendShared(
-          encodeMessage(session.writer.protocol, header, message.subarray(start, end)),
-        )
+      const { connection, writer } = session
+      if (isLong || connection.isReplying) {
+        connection.sendShared((headers[writer.protocol] ??= encodeHeader(writer.protocol, type, pattern)))
+        connection.sendShared((message.encoded ??= encodeBulks('', [channel, bytes.subarray(start, end)])))
+        if (isLong) this.slow.onWritten(session)
         continue
       }
-      const writer = session.writer
-      writer.push(channel === null ? 3 : 4)
-      writer.bulkText(messageType)
-      writer.bulkBuffer(to.name)
-      if (channel !== null) writer.bulkBuffer(channel)
-      writer.bulk(message, start, end)
-      session.connection.markDirty()
+      writer.push(pattern === null ? 3 : 4)
+      writer.bulkText(type)
+      if (pattern !== null) writer.bulkBuffer(pattern)
+      writer.bulkBuffer(channel)
+      writer.bulk(bytes, start, end)
+      connection.markDirty()
     }
     return to.sessions.size
-  }
-
-  /** A long message is encoded once per protocol version; all subscribers share these bytes. */
-  #deliverLong(
-    header: readonly (string | Buffer)[],
-    sessions: ReadonlySet<Session>,
-    message: Uint8Array,
-  ): void {
-    const outputs: Partial<Record<2 | 3, Buffer>> = {}
-    for (const session of sessions) {
-      if (this.#isExcluded?.(session)) continue
-      this.gate?.hold(session)
-      const { protocol } = session.writer
-      session.connection.sendShared((outputs[protocol] ??= encodeMessage(protocol, header, message)))
-      this.slow.onWritten(session)
-    }
   }
 }
 
@@ -231,13 +223,15 @@ function isNodeScope(session: Session): boolean {
   return session.isNodeScope
 }
 
-function encodeMessage(protocol: 2 | 3, header: readonly (string | Buffer)[], message: Uint8Array): Buffer {
-  const parts: Uint8Array[] = [Buffer.from(`${protocol === 2 ? '*' : '>'}${header.length + 1}\r\n`)]
-  for (const part of [...header, message]) {
-    const bytes = typeof part === 'string' ? Buffer.from(part, 'latin1') : part
-    parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, LINE_END)
-  }
-  return Buffer.concat(parts)
+/** The part of a message that precedes the channel. */
+function encodeHeader(protocol: 2 | 3, type: MessageType, pattern: Buffer | null): Buffer {
+  const values = pattern === null ? [Buffer.from(type)] : [Buffer.from(type), pattern]
+  return encodeBulks(`${protocol === 2 ? '*' : '>'}${values.length + 2}\r\n`, values)
+}
+
+function encodeBulks(prefix: string, values: readonly Uint8Array[]): Buffer {
+  const parts = values.flatMap((value) => [Buffer.from(`$${value.length}\r\n`), value, LINE_END])
+  return Buffer.concat([Buffer.from(prefix), ...parts])
 }
 
 const ALLOWED_WHILE_SUBSCRIBED = new Set([

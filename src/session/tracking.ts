@@ -15,7 +15,7 @@
  * As in Redis, keys are tracked by name across all databases.
  */
 
-import type { Args } from '../../resp/index.ts'
+import { type Args, longReplyBytesMin } from '../../resp/index.ts'
 import { QueueMap } from '../scheduling/queue-map.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { mayReadKey } from '../users/user.ts'
@@ -90,6 +90,8 @@ export class Tracking {
    */
   readonly #pending = new Map<Session, Invalidation[]>()
   readonly #broadcasts = new Map<string, Map<string, Session | null>>()
+  /** Long lists of names in RESP, so that all their receivers share the bytes. */
+  readonly #encodedNames = new WeakMap<readonly string[], Buffer>()
   #invalidatesAll = false
   readonly #space: Keyspace
   readonly #clients: Clients
@@ -263,7 +265,7 @@ export class Tracking {
     if (session.tracker === null) return
     session.tracker.isRedirectBroken = true
     if (session.protocol === 3)
-      this.#write(session, `>2\r\n$21\r\ntracking-redir-broken\r\n:${session.tracker.redirectId}\r\n`)
+      this.#write(session, [`>2\r\n$21\r\ntracking-redir-broken\r\n:${session.tracker.redirectId}\r\n`])
   }
 
   /**
@@ -277,10 +279,11 @@ export class Tracking {
     this.keys.delete(name)
     this.readerCount -= ids.length
     this.#bytes -= KEY_BYTES + name.length + READER_BYTES * ids.length
+    const names = [name]
     for (const id of ids) {
       const session = this.#clients.get(id)
       if (!session?.tracker || session.tracker.prefixes.size > 0) continue
-      if (session !== writer || !session.tracker.skipsOwn) this.#queue(session, [name])
+      if (session !== writer || !session.tracker.skipsOwn) this.#queue(session, names)
       else if (isRemote) this.onRead(session, name)
     }
   }
@@ -295,7 +298,7 @@ export class Tracking {
         // Filter by ACL, unlike Redis 7, which sends every key name to every user.
         if (!user.isUnrestricted)
           names = names.filter((name) => mayReadKey(user, Buffer.from(name, 'latin1')))
-        if (names.length > 0) this.#queue(session, names)
+        if (names.length > 0) this.#queue(session, names.length === all.length ? all : names)
       }
     }
   }
@@ -310,23 +313,42 @@ export class Tracking {
   #send(session: Session, messages: readonly Invalidation[], isSubscriber: boolean): void {
     const isResp3 = session.protocol === 3
     if (messages.length === 0 || (!isResp3 && !isSubscriber)) return
+    const parts: (string | Buffer)[] = []
     let text = ''
     for (const names of messages) {
       text += isResp3 ? '>2\r\n$10\r\ninvalidate\r\n' : `*3\r\n${MESSAGE_HEAD}`
-      text += names === null ? (isResp3 ? '_\r\n' : '$-1\r\n') : `*${names.length}\r\n`
-      for (const name of names ?? []) text += `$${name.length}\r\n${name}\r\n`
+      const encoded = names === null ? (isResp3 ? '_\r\n' : '$-1\r\n') : this.#encode(names)
+      if (typeof encoded === 'string') text += encoded
+      else {
+        parts.push(text, encoded)
+        text = ''
+      }
     }
-    this.#write(session, text)
+    if (text !== '') parts.push(text)
+    this.#write(session, parts)
   }
 
-  #write(session: Session, text: string): void {
+  /** Returns shared bytes if the result is long. */
+  #encode(names: readonly string[]): string | Buffer {
+    const known = this.#encodedNames.get(names)
+    if (known !== undefined) return known
+    let text = `*${names.length}\r\n`
+    for (const name of names) text += `$${name.length}\r\n${name}\r\n`
+    if (text.length < longReplyBytesMin) return text
+    const bytes = Buffer.from(text, 'latin1')
+    this.#encodedNames.set(names, bytes)
+    return bytes
+  }
+
+  #write(session: Session, parts: readonly (string | Buffer)[]): void {
     const { connection } = session
     const unreadBytes = Math.min(session.invalidationBytes, connection.queuedBytes)
     if (unreadBytes > UNREAD_BYTES_MAX) return connection.destroy('output-buffer-limit')
-    session.invalidationBytes = unreadBytes + text.length
+    session.invalidationBytes = parts.reduce((bytes, { length }) => bytes + length, unreadBytes)
     // The client may read the key again at a replica, which must have the write by then.
     this.#channels.gate?.hold(session)
-    connection.sendShared(Buffer.from(text, 'latin1'))
+    for (const part of parts)
+      connection.sendShared(typeof part === 'string' ? Buffer.from(part, 'latin1') : part)
   }
 
   #forgetKeys(): void {

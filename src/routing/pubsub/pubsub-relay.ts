@@ -118,7 +118,7 @@ export class PubsubRelay implements MessageRelay {
       hasMessage ||= tag !== LINE
       if (tag === SHARD) channels.publishToShard(channel, bytes, input.start, input.stop)
       else if (tag === EVENT) channels.publishRemoteEvent(channel, bytes, input.start, input.stop)
-      else if (tag === LINE) monitors.show(bytes.toString('latin1', input.start, input.stop), true)
+      else if (tag === LINE) monitors.showRemote(bytes.toString('latin1', input.start, input.stop))
       else channels.publish(channel, bytes, input.start, input.stop)
     }
     return hasMessage

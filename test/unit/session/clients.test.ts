@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
-import { escapeBytes, monitorLine } from '../../../src/session/monitors.ts'
+import { monitorLine } from '../../../src/session/monitors.ts'
 import { isSecretArgument } from '../../../src/stats/secret-arguments.ts'
 import { SessionHarness } from './session-harness.ts'
 
@@ -254,9 +254,14 @@ test('MONITOR shows requests with escaped bytes and without passwords', () => {
 })
 
 test('a MONITOR entry is always one line', () => {
-  const all = Array.from({ length: 256 }, (_, byte) => String.fromCharCode(byte)).join('')
-  assert.match(escapeBytes(all), /^[ -~]+$/)
-  assert.equal(monitorLine(3, 'lua', Args.from('GET', 'a'), 1000.5), '1.000500 [3 lua] "GET" "a"')
+  const lineOf = (arg: Buffer | string): string =>
+    String(monitorLine(3, 'lua', Args.from('GET', arg), 1000.5))
+  assert.match(lineOf(Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))), /^[ -~]+\r\n$/)
+  assert.equal(lineOf('a'), '+1.000500 [3 lua] "GET" "a"\r\n')
+  assert.equal(
+    lineOf(Buffer.from('\\"\n\r\t\x07\b\x00\x1f ~\x7f\xff', 'latin1')),
+    `${String.raw`+1.000500 [3 lua] "GET" "\\\"\n\r\t\a\b\x00\x1f ~\x7f\xff"`}\r\n`,
+  )
 })
 
 test('secret arguments are recognized for each command', () => {

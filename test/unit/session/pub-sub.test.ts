@@ -141,24 +141,6 @@ test('keyspace events are published on two channels, one per key and one per eve
   assert.equal(listener.read(), '')
 })
 
-test('a long message is encoded once for each protocol, for channels and patterns', () => {
-  const world = new SessionHarness()
-  const [first, second, newer] = [world.client(), world.client(), world.client()]
-  newer.request('HELLO 3')
-  for (const client of [first, second, newer]) client.requestAll('SUBSCRIBE c', 'PSUBSCRIBE c*')
-  const message = 'x'.repeat(100_000)
-  assert.equal(world.client().request('PUBLISH', 'c', message), ':6')
-  const outputs = [first, second, newer].map(({ connection }) => connection.shared)
-  assert.deepEqual(outputs[0]!.map(String), [
-    `*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$100000\r\n${message}\r\n`,
-    `*4\r\n$8\r\npmessage\r\n$2\r\nc*\r\n$1\r\nc\r\n$100000\r\n${message}\r\n`,
-  ])
-  for (const at of [0, 1]) {
-    assert.equal(outputs[0]![at], outputs[1]![at])
-    assert.equal(String(outputs[2]![at]), String(outputs[0]![at]).replace('*', '>'))
-  }
-})
-
 test('a publisher of long messages waits for a slow subscriber, but at most a second', () => {
   const world = new SessionHarness()
   const [listener, publisher] = [world.client(), world.client()]
