@@ -28,6 +28,7 @@ import { HttpRouter } from './http-router.ts'
 import { HttpConnection, type HttpConnectionContext } from './protocol/http-connection.ts'
 import type { HttpLimits } from './protocol/limits.ts'
 import { CommandBatch } from './rest/command-batch.ts'
+import { SharedTexts } from './rest/event-streams.ts'
 import { HeldReplies, RestSession } from './rest/rest-session.ts'
 import type { HttpContext } from './route.ts'
 
@@ -43,6 +44,7 @@ export class HttpAdapter {
   readonly #timers: TimerGroup
   readonly #batch: CommandBatch
   readonly #held: HeldReplies
+  readonly #texts: SharedTexts
   readonly #onRefused: OnRefused
   readonly #servers: Server[] = []
   readonly #connections = new Set<HttpConnection>()
@@ -67,6 +69,7 @@ export class HttpAdapter {
     this.#onRefused = tlsRefusals(log, 'http-port', () => ports.wallMs())
     this.#batch = new CommandBatch(context.node.table)
     this.#held = new HeldReplies(limits.repliesBytesMax)
+    this.#texts = new SharedTexts(timers.soon)
     memory.scale(this.#held, 'bytesMax', 1 / 4)
     this.limiter = new ConnectionLimiter(
       limits.connections,
@@ -150,7 +153,7 @@ export class HttpAdapter {
     })
     const remoteAddress = sink.socket.remoteAddress ?? ''
     const isFromThisMachine = isOwnAddress(remoteAddress)
-    const rest = new RestSession(this.#context, sink, this.#batch, this.#held)
+    const rest = new RestSession(this.#context, sink, this.#batch, this.#held, this.#texts)
     const router = new HttpRouter(this.#context, rest, ({ user }) => this.#admit(connection, sink, user.name))
     const connection: HttpConnection = new HttpConnection(
       this.connectionContext,

@@ -69,6 +69,8 @@ export interface HttpRequest {
 export interface EventStream {
   /** `data` may have several lines. */
   send(data: string, event?: string): void
+  /** Sends the concatenated parts, which must not contain line breaks. Buffers are not copied, so streams can share them. */
+  sendLine(parts: readonly (string | Buffer)[]): void
   end(): void
 }
 

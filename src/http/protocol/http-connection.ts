@@ -104,6 +104,9 @@ export class HttpConnection {
   #bodyBytes = 0
   /** Events buffered until the event loop iteration ends or the socket drains, then sent in one write. */
   #events = ''
+  /** Output that precedes `#events`. Long parts are shared with other streams, and get a write of their own. */
+  #eventChunks: Buffer[] = []
+  #eventChunksBytes = 0
   #onStreamEnd: (() => void) | undefined
   #awaitsMemory = false
   #isPaused = false
@@ -192,7 +195,7 @@ export class HttpConnection {
     else if (hasTimedOut('serving', limits.servingMs) && !this.#processor.isStillAuthorized())
       this.abortBlockedRequest()
     else if (this.#state === 'streaming' && !this.#processor.isStillAuthorized()) this.#close()
-    else if (hasTimedOut('streaming', limits.heartbeatMs)) this.#sendEvent(HEARTBEAT)
+    else if (hasTimedOut('streaming', limits.heartbeatMs)) this.#sendEvent([HEARTBEAT])
     else if (
       hasTimedOut('new', limits.firstByteMs) ||
       hasTimedOut('idle', limits.idleMs) ||
@@ -218,7 +221,7 @@ export class HttpConnection {
   destroy(): void {
     this.#enter('closed')
     this.#context.memory.close(this.account)
-    this.#events = ''
+    this.#clearEvents()
     this.#sinkBytes = 0
     this.#countOutput()
     this.#countBody(0)
@@ -383,28 +386,45 @@ export class HttpConnection {
     if (response.events !== undefined && hasBody) {
       this.#enter('streaming')
       this.#onStreamEnd = response.events({
-        send: (data, event) => this.#sendEvent(eventText(data, event)),
+        send: (data, event) => this.#sendEvent([eventText(data, event)]),
+        sendLine: (parts) => this.#sendEvent(['data: ', ...parts, '\n\n']),
         end: () => this.#close(),
       })
     } else if (!isKeptAlive) this.#close()
     if (this.#input.start < this.#input.end || this.#hasEnded) context.soon(this.#advance)
   }
 
-  #sendEvent(text: string): void {
+  #sendEvent(parts: readonly (string | Buffer)[]): void {
     if (this.#state !== 'streaming') return
     if (!this.#processor.isStillAuthorized()) return this.#close()
-    if (this.unreadBytes + text.length > this.#context.limits.streamBytesMax) return this.destroy()
+    const unreadBytes = parts.reduce((bytes, { length }) => bytes + length, this.unreadBytes)
+    if (unreadBytes > this.#context.limits.streamBytesMax) return this.destroy()
     if (this.#events === '') this.#context.soon(() => this.#flushEvents())
-    this.#events += text
+    for (const part of parts) {
+      if (typeof part === 'string') this.#events += part
+      else {
+        const text = Buffer.from(this.#events)
+        this.#eventChunks.push(text, part)
+        this.#eventChunksBytes += text.length + part.length
+        this.#events = ''
+      }
+    }
     this.#stateMs = 0
     this.#countOutput()
   }
 
   #flushEvents(): void {
     if (this.#events === '' || (this.#sinkBytes > 0 && this.#state === 'streaming')) return
-    const bytes = Buffer.from(this.#events)
+    const chunks = [...this.#eventChunks, Buffer.from(this.#events)]
+    this.#clearEvents()
+    for (const chunk of chunks) this.#sinkBytes = this.#sink.write(chunk, chunk.length)
+    this.#countOutput()
+  }
+
+  #clearEvents(): void {
     this.#events = ''
-    this.#write(bytes)
+    this.#eventChunks = []
+    this.#eventChunksBytes = 0
   }
 
   #close(): void {
@@ -421,7 +441,7 @@ export class HttpConnection {
 
   #countOutput(): void {
     const context = this.#context
-    const growth = this.#sinkBytes + this.#events.length - this.unreadBytes
+    const growth = this.#sinkBytes + this.#eventChunksBytes + this.#events.length - this.unreadBytes
     this.unreadBytes += growth
     context.unreadBytes += growth
     if (growth > 0 && context.unreadBytes > context.limits.unreadBytesMax) context.onOutputFull()

@@ -4,8 +4,7 @@
  */
 
 import { Buffer } from 'node:buffer'
-import RedisParser from 'redis-parser'
-import { Args, type Endpoints } from '../../../resp/index.ts'
+import { Args, type Endpoints, InputBuffer, longReplyBytesMin, ReplyToken } from '../../../resp/index.ts'
 import type { User } from '../../users/user.ts'
 import type { InProcessClient } from '../in-process-client.ts'
 import { type EventStream, jsonOf, type Requester } from '../route.ts'
@@ -15,6 +14,9 @@ export const STREAM_PATH = /^\/(?:p?subscribe|monitor)(?:\/|$)/i
 /** A longer message ends the stream before the message is turned into text. */
 const MESSAGE_BYTES_MAX = 16 * 2 ** 20
 const LINE_BREAK = /[\r\n]/g
+const TOO_LARGE = 'ERR a message is too large for an event stream'
+
+const token = new ReplyToken()
 
 /**
  * Returns an error reply, or undefined if allowed. PSUBSCRIBE and MONITOR need write access because, like KEYS, they
@@ -30,29 +32,15 @@ export function checkStreamRequest(args: readonly string[], requester: Requester
 /** Returns the function that ends the subscription. */
 export function openStream(
   client: InProcessClient,
+  texts: SharedTexts,
   endpoints: Endpoints,
   user: User,
   args: readonly string[],
   stream: EventStream,
 ): () => void {
-  let messageBytes = 0
-  const fail = (error: string): void => {
-    stream.send(JSON.stringify({ error }), 'error')
-    stream.end()
-  }
-  const parser = new RedisParser({
-    returnReply: (reply) => {
-      messageBytes = 0
-      stream.send(lineOf(reply))
-    },
-    returnError: (error) => fail(error.message),
-  })
+  const writer = new EventWriter(stream, texts)
   const connection = client.connect(endpoints, {
-    onBytes: (bytes) => {
-      messageBytes += bytes.length
-      if (messageBytes > MESSAGE_BYTES_MAX) fail('ERR a message is too large for an event stream')
-      else parser.execute(Buffer.from(bytes))
-    },
+    onBytes: (bytes) => writer.add(bytes),
     onClosed: () => stream.end(),
   })
   connection.session.user = user
@@ -60,9 +48,92 @@ export function openStream(
   return () => connection.close()
 }
 
-function lineOf(reply: unknown): string {
-  if (Array.isArray(reply)) return reply.map((part) => oneLine(String(part))).join()
-  return reply === 'OK' ? '"OK"' : String(reply)
+/** Turns the RESP2 messages of one subscription into events. */
+class EventWriter {
+  readonly #stream: EventStream
+  readonly #texts: SharedTexts
+  readonly #input = new InputBuffer()
+  /** The values of the current message so far, with the commas between them. */
+  #parts: (string | Buffer)[] = []
+  #messageBytes = 0
+  /** Number of values that the current message still lacks, including the elements of open arrays. */
+  #remaining = 1
+  #hasFailed = false
+
+  constructor(stream: EventStream, texts: SharedTexts) {
+    this.#stream = stream
+    this.#texts = texts
+  }
+
+  /** `chunk` is valid only during this call. */
+  add(chunk: Buffer): void {
+    if (this.#hasFailed) return
+    const input = this.#input
+    input.append(chunk, 0)
+    while (token.tryRead(input.bytes, input.start, input.end)) {
+      const messageBytes = this.#messageBytes + token.next - input.start
+      if (messageBytes > MESSAGE_BYTES_MAX) return this.#fail(TOO_LARGE)
+      if (token.next > input.end) break
+      if (token.type === 'error') return this.#fail(input.bytes.toString('utf8', token.start, token.end))
+      this.#messageBytes = messageBytes
+      input.start = token.next
+      this.#onToken(input.bytes)
+    }
+    input.settle()
+  }
+
+  #onToken(bytes: Buffer): void {
+    this.#remaining += token.childCount - 1
+    if (token.childCount > 0) return
+    this.#parts.push(this.#tokenText(bytes))
+    if (this.#remaining > 0) return void this.#parts.push(',')
+    const parts = this.#parts
+    this.#parts = []
+    this.#messageBytes = 0
+    this.#remaining = 1
+    this.#stream.sendLine(parts)
+  }
+
+  #tokenText(bytes: Buffer): string | Buffer {
+    const { end, start, type } = token
+    if (type === 'nil') return 'null'
+    if (type === 'aggregate') return ''
+    if (end - start >= longReplyBytesMin) return this.#texts.of(bytes.subarray(start, end))
+    const text = bytes.toString('utf8', start, end)
+    return type === 'simple' && text === 'OK' ? '"OK"' : oneLine(text)
+  }
+
+  #fail(error: string): void {
+    this.#hasFailed = true
+    this.#stream.send(JSON.stringify({ error }), 'error')
+    this.#stream.end()
+  }
+}
+
+/** Converts a long value to text once for all streams that receive it in the same event loop iteration. */
+export class SharedTexts {
+  readonly #soon: (run: () => void) => void
+  /**
+   * Subscribers get a long message in the same buffer, which makes it quick to find. The value is still compared, because a
+   * pooled buffer may have been reused.
+   */
+  readonly #byBuffer = new Map<ArrayBufferLike, { readonly value: Buffer; readonly text: Buffer }[]>()
+
+  constructor(soon: (run: () => void) => void) {
+    this.#soon = soon
+  }
+
+  of(value: Buffer): Buffer {
+    const entries = this.#byBuffer.get(value.buffer) ?? []
+    const known = entries.find((entry) => entry.value.equals(value))
+    if (known !== undefined) return known.text
+    if (this.#byBuffer.size === 0) this.#soon(() => this.#byBuffer.clear())
+    const text = Buffer.from(oneLine(value.toString()))
+    // A message has two values that the publisher chooses: the channel and the payload.
+    const entry = { value: text.equals(value) ? text : Buffer.from(value), text }
+    this.#byBuffer.set(value.buffer, [...entries.slice(-1), entry])
+    return text
+  }
 }
 
 /**

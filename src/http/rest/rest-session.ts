@@ -27,7 +27,7 @@ import {
   type Endpoint,
   pathArgs,
 } from './endpoints.ts'
-import { checkStreamRequest, openStream, STREAM_PATH } from './event-streams.ts'
+import { checkStreamRequest, openStream, type SharedTexts, STREAM_PATH } from './event-streams.ts'
 import { JSON_BYTES_MAX, JsonReplies } from './json-replies.ts'
 import { packReplies } from './message-pack-replies.ts'
 import { ReplyCollector } from './reply-collector.ts'
@@ -67,14 +67,22 @@ export class RestSession implements ReplyListener, ReplyHolder {
   readonly #endpoints: Endpoints
   readonly #batch: CommandBatch
   readonly #held: HeldReplies
+  readonly #texts: SharedTexts
   #connection: InProcessConnection | undefined
   #running: InFlightRequest | undefined
 
-  constructor(context: HttpContext, endpoints: Endpoints, batch: CommandBatch, held: HeldReplies) {
+  constructor(
+    context: HttpContext,
+    endpoints: Endpoints,
+    batch: CommandBatch,
+    held: HeldReplies,
+    texts: SharedTexts,
+  ) {
     this.#context = context
     this.#endpoints = endpoints
     this.#batch = batch
     this.#held = held
+    this.#texts = texts
   }
 
   get #hasReplyCache(): boolean {
@@ -155,7 +163,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
       respond({
         status: 200,
         headers: echoedHeaders(head),
-        events: (stream) => openStream(client, this.#endpoints, requester.user, args, stream),
+        events: (stream) => openStream(client, this.#texts, this.#endpoints, requester.user, args, stream),
       })
   }
 

@@ -3,6 +3,7 @@
  */
 import { InProcessClient } from '../../../src/http/in-process-client.ts'
 import { CommandBatch } from '../../../src/http/rest/command-batch.ts'
+import { SharedTexts } from '../../../src/http/rest/event-streams.ts'
 import { HeldReplies, REPLIES_BYTES_MAX, RestSession } from '../../../src/http/rest/rest-session.ts'
 import type { Handler, HttpContext, HttpHead, Requester } from '../../../src/http/route.ts'
 import { TRUSTED } from '../../../src/users/user.ts'
@@ -65,6 +66,7 @@ export class RestClient {
       { remote: '127.0.0.1:1', local: '' },
       new CommandBatch(node.table),
       new HeldReplies(REPLIES_BYTES_MAX),
+      new SharedTexts((run) => after(0, run)),
     )
     this.#sessions.set(target, session)
     return session

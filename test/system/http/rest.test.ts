@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'
+import { SocketSink } from '../../../resp/index.ts'
 import { WRITE } from '../../../src/commands/command.ts'
 import { requiredAccess } from '../../../src/http/rest/command-batch.ts'
 import { ARGS_MAX, COMMANDS_MAX } from '../../../src/http/rest/endpoints.ts'
@@ -337,6 +338,27 @@ test('SUBSCRIBE, PSUBSCRIBE and MONITOR are event streams with one line for each
     )
     await eventually('the monitor ends', () => harness.node.state.monitors.count === 0)
     assert.match(await rest(harness, '/subscribe', []), /^400 .*wrong number/)
+  }))
+
+test('event streams share the text of a long message', (t) =>
+  withHarness({}, {}, async (harness) => {
+    const paths = {
+      '/subscribe/c': 'message,c',
+      '/subscribe/c/': 'message,c',
+      '/psubscribe/*': 'pmessage,*,c',
+    }
+    const streams = await Promise.all(
+      Object.entries(paths).map(async ([path, head]) => ({ client: await listen(harness, path), head })),
+    )
+    const write = t.mock.method(SocketSink.prototype, 'write')
+    const message = `${'x'.repeat(100_000)}\nend`
+    await rest(harness, '/publish/c', message)
+    for (const { client, head } of streams) {
+      await client.until(/end"\n\n$/)
+      assert.ok(client.received.endsWith(`\n\ndata: ${head},${JSON.stringify(message)}\n\n`))
+    }
+    const longWrites = write.mock.calls.filter((call) => call.arguments[1] > 100_000)
+    assert.equal(new Set(longWrites.map((call) => call.arguments[0].buffer)).size, 1)
   }))
 
 test('an event stream ends if its client does not read, or if a message is too large', () =>
