@@ -13,6 +13,7 @@ import { dumpAllowanceBytes } from '../session/request-limits.ts'
 import type { RequestRouter } from '../session/request-router.ts'
 import type { RemoteScript, RunningScript } from '../session/scripting.ts'
 import type { Session, SessionTracer } from '../session/session.ts'
+import { SharedReplies } from '../session/shared-replies.ts'
 import type { Transaction } from '../session/transaction.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
 import { payloadBytesMax } from '../transport/frame.ts'
@@ -140,6 +141,8 @@ export class Dispatch {
 
   /** Serves clients that are blocked on keys which earlier commands made ready. */
   serveWaiters(): void {
+    if (this.#node.waiters.readyCount === 0) return
+    const replies = new SharedReplies()
     this.#node.waiters.serveReady((session, spec, args, database) => {
       const savedDatabase = session.database
       session.database = this.#executor.call.space.logicalDatabase(database)
@@ -153,11 +156,11 @@ export class Dispatch {
       }
       session.database = savedDatabase
       const { disk, router } = this.#node
-      if (router === null) disk?.holdReply(session, length)
-      else if (router.hasWritten) {
-        router.onWritten(session, length)
-        router.onTurnEnd(session)
-      }
+      const hasWritten = router?.hasWritten === true
+      if (hasWritten) router.onWritten(session, length)
+      else if (router === null) disk?.holdReply(session, length)
+      replies.share(session, length)
+      if (hasWritten) router.onTurnEnd(session)
       return hasReplied
     })
   }
