@@ -54,7 +54,7 @@ function registerRouting(memory: MemoryBudget, { parking, replyCache, requests, 
       parking.bytes +
       forwards.bytes +
       forwards.fetcher.budget.bytes +
-      backlog.heldBytes +
+      backlog.bytes +
       waits.undelivered.byteCount,
   )
   memory.scale(parking.limits, 'bytesMax', 1 / 4)

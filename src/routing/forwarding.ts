@@ -18,7 +18,7 @@
 import { type Args, ObjectPool } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
 import { NO_SCRIPT } from '../commands/scripting/script-lookup.ts'
-import type { SessionConnection } from '../session/session.ts'
+import type { Session, SessionConnection } from '../session/session.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { errorOf } from '../tracing/spans.ts'
@@ -29,6 +29,7 @@ import { ClientOrder } from './forwarding/client-order.ts'
 import { ALL_SLOTS, type Fencing, type IssuedPermit, PERMIT_WINDOW_MS } from './forwarding/fencing.ts'
 import { FlowControl } from './forwarding/flow-control.ts'
 import {
+  clientFlagsOf,
   clientOf,
   HAS_VOTE,
   headAt,
@@ -157,7 +158,13 @@ const RESENDS_MAX = 64
 /** Longer requests are not retried, because they may have made the primary run out of memory. */
 const RETRY_BYTES_MAX = 2 ** 20
 /** Number of pending-request counters. Clients are hashed onto them. */
-const CLIENT_COUNTERS = 4096
+const CLIENT_COUNTERS = 65_536
+/**
+ * A client with this many pending requests may use only a share of `countMax`. Deep pipelines whose replies are not read
+ * would otherwise take all of it, and every other client would wait behind them.
+ */
+const DEEP_PIPELINE_COUNT = 16
+const DEEP_PIPELINES_SHARE = 1 / 2
 const NOT_RUN: ForwardOutcome = { kind: 'failed', mayHaveRun: false, isOverloaded: false }
 
 /** One attempt to send a frame. */
@@ -252,19 +259,26 @@ export class Forwards {
 
   /**
    * Whether there is capacity to forward a client request. Check this before starting the request, because `forward`
-   * never refuses one. After a false result, `onCapacity` is called when capacity becomes available.
+   * never refuses one. After a false result, `onCapacity` is called when capacity becomes available. Without
+   * `session`, the result holds for any client.
    */
-  hasCapacity(bytes: number): boolean {
-    if (this.#hasCapacityFor(bytes)) return true
+  hasCapacity(bytes: number, session?: Session): boolean {
+    if (this.#hasCapacityFor(bytes, session)) return true
     this.#isCapacityAwaited = true
     this.counters.delayed++
     return false
   }
 
-  #hasCapacityFor(bytes: number): boolean {
+  #hasCapacityFor(bytes: number, session?: Session): boolean {
     const { countMax, bytesMax } = this.limits
+    if (this.count >= countMax * DEEP_PIPELINES_SHARE && !this.#hasFewPending(session)) return false
     const isLong = bytes >= this.flow.limits.longBytes
     return this.count < countMax && this.bytes < bytesMax && (!isLong || this.flow.hasCapacity)
+  }
+
+  #hasFewPending(session: Session | undefined): boolean {
+    if (session === undefined) return false
+    return this.#pendingCounts[clientOf(clientFlagsOf(session)) % CLIENT_COUNTERS]! < DEEP_PIPELINE_COUNT
   }
 
   /** Whether the client may have forwarded requests awaiting a reply. False positives are possible. */

@@ -551,7 +551,7 @@ export class Router implements RequestRouter {
     // Writes wait for a replica that holds a lease, but never for a cache.
     const isFill = this.#isCacheMiss(session, spec, args)
     if (!isFill && !session.isReadonly && this.leaseReads.tryAdmit(session, spec, args)) return true
-    if (!forwards.hasCapacity(args.requestEnd - args.requestStart)) {
+    if (!forwards.hasCapacity(args.requestEnd - args.requestStart, session)) {
       return parking.park(session, args, NO_CAPACITY) ? false : this.#refuse(session, OVERLOADED)
     }
     if (spec.mayWait(args)) {

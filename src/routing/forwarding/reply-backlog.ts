@@ -14,6 +14,9 @@
  * budget, so replies being fetched have a second budget of the same size: once started, a transfer runs to completion
  * regardless of the client.
  *
+ * The shares of many clients add up. While a frame or its link is congested, each client's share is therefore much
+ * smaller, and only reads with short replies are answered at once.
+ *
  * Every fetch costs a distant coordinator a round trip. It therefore sends several at a time, which are served in order,
  * and each runs batches of requests until it is full. Other clients run between the batches.
  *
@@ -81,6 +84,8 @@ const DISTANT_RUN_COUNT_MAX = 1024
  * (reply-budget.ts). The limit keeps a client that does not read from holding up a drain.
  */
 const FETCH_WAIT_MS = 10_000
+/** The heap objects of one deferred request. */
+const REQUEST_OVERHEAD_BYTES = 256
 
 const heads = new ByteWriter()
 const raws = new ByteWriter()
@@ -99,6 +104,7 @@ export class ReplyBacklog {
   readonly counters = { deferred: 0, takenBack: 0, cancelled: 0 }
   /** Number of deferred requests. */
   count = 0
+  #requestBytes = 0
   /** Total size of the deferred replies. */
   heldBytes = 0
   /** The part of `heldBytes` in replies whose first chunk has been sent. */
@@ -112,6 +118,11 @@ export class ReplyBacklog {
   constructor(ports: BacklogPorts) {
     this.clock = ports.clock
     this.#ports = ports
+  }
+
+  /** The memory of all deferred requests and of the replies that are not in a link's queue yet. */
+  get bytes(): number {
+    return this.count * REQUEST_OVERHEAD_BYTES + this.#requestBytes + this.heldBytes + this.runningBytes
   }
 
   /** Returns the flow control for one frame from this peer. */
@@ -162,7 +173,7 @@ export class ReplyBacklog {
     const { requests } = this.#getOrCreate(peerId, clientOf(request.clientFlags))
     // A frame that was parked defers its requests after later frames have.
     requests.splice(requests.findLastIndex(({ frame }) => !isAfter(frame, request.frame)) + 1, 0, request)
-    this.count++
+    this.#countRequests([request], 1)
     this.counters.deferred++
   }
 
@@ -172,6 +183,7 @@ export class ReplyBacklog {
 
   hold(backlog: Backlog, reply: DeferredReply): void {
     reply.source.repliesCount++
+    reply.source.repliesBytes += reply.length
     backlog.replies.push(reply)
     this.heldBytes += reply.length
   }
@@ -233,6 +245,7 @@ export class ReplyBacklog {
     const fetch = backlog.fetches.shift()!
     body.clear()
     this.#writeChunks(backlog, fetch)
+    this.#compact(backlog)
     if (body.length === 0 && backlog.nextBytes > 0) body.u32(backlog.nextBytes)
     this.#removeIfEmpty(peerId, client, backlog)
     fetch.callback(body.bytes, body.length)
@@ -253,6 +266,7 @@ export class ReplyBacklog {
   onTick(nowMs: number): void {
     for (const [peerId, backlogs] of this.#byPeer) {
       for (const [client, backlog] of backlogs) {
+        this.#compact(backlog)
         if (nowMs - backlog.usedMs < this.limits.idleTimeoutMs) continue
         backlog.usedMs = nowMs
         this.#cancel(peerId, client, backlog)
@@ -265,10 +279,16 @@ export class ReplyBacklog {
     for (const backlog of this.#byPeer.get(peerId)?.values() ?? []) {
       backlog.isLinkDown = true
       backlog.fetches.length = 0
-      this.count -= backlog.requests.splice(0).length
+      this.#countRequests(backlog.requests.splice(0), -1)
       this.#dropReplies(backlog)
     }
     this.#byPeer.delete(peerId)
+  }
+
+  #countRequests(requests: readonly DeferredRequest[], sign: 1 | -1): void {
+    this.count += sign * requests.length
+    for (const { raw } of requests) this.#requestBytes += sign * raw.length
+    if (this.count < 0) assertionFailed('Each deferred request is counted.', { count: this.count })
   }
 
   #getOrCreate(peerId: string, client: number): Backlog {
@@ -299,8 +319,7 @@ export class ReplyBacklog {
     if (backlog.isRunning) assertionFailed('The deferred requests of a client run in order.', { client })
     const countMax = this.#ports.distanceMs(peerId) > 0 ? DISTANT_RUN_COUNT_MAX : RUN_COUNT_MAX
     const batch = takeBatch(backlog.requests, countMax)
-    this.count -= batch.length
-    if (this.count < 0) assertionFailed('Each deferred request is counted.', { count: this.count })
+    this.#countRequests(batch, -1)
     backlog.isRunning = true
     backlog.runningFrame = batch[0]?.frame
     const flow = new BatchFlowControl(this, backlog, batch, bytes, lengthMax)
@@ -310,7 +329,7 @@ export class ReplyBacklog {
       if (backlog.isLinkDown) return this.#dropReplies(backlog)
       const remaining = batch.slice(flow.runCount)
       backlog.requests = [...remaining, ...backlog.requests]
-      this.count += remaining.length
+      this.#countRequests(remaining, 1)
       done()
       if (backlog.isClientClosed && !backlog.isRunning) this.#cancel(peerId, client, backlog)
     })
@@ -324,7 +343,8 @@ export class ReplyBacklog {
     for (const { callback } of backlog.fetches.splice(0)) callback(body.bytes, 0)
     const writes = backlog.requests.filter(({ head }) => !isRead(head))
     this.counters.cancelled += backlog.requests.length - writes.length
-    this.count -= backlog.requests.length - writes.length
+    this.#countRequests(backlog.requests, -1)
+    this.#countRequests(writes, 1)
     backlog.requests = writes
     if (writes.length === 0) this.#removeIfEmpty(peerId, client, backlog)
     else this.#run(peerId, client, backlog, this.limits.replyBytes, 0, () => {})
@@ -362,11 +382,31 @@ export class ReplyBacklog {
   }
 
   #release(reply: DeferredReply): void {
-    const { length, source } = reply
-    if (isStarted(reply)) this.#startedBytes -= length
-    this.heldBytes -= length
+    if (isStarted(reply)) this.#startedBytes -= reply.length
+    this.heldBytes -= reply.length
+    this.#leaveSource(reply)
+  }
+
+  /**
+   * Copies replies out of buffers that are mostly unused. Otherwise the rest of one reply would retain the buffer of its
+   * whole batch, and `heldBytes` would be a small fraction of the memory in use.
+   */
+  #compact({ replies }: Backlog): void {
+    for (const [at, reply] of replies.entries()) {
+      const { end, length, source, start } = reply
+      if (source.repliesBytes * 2 >= source.buffer.length) continue
+      const copy = new SharedBuffer(Buffer.from(source.buffer.subarray(start, end)), false)
+      copy.repliesCount = 1
+      copy.repliesBytes = length
+      replies[at] = { ...reply, source: copy, start: 0, end: end - start }
+      this.#leaveSource(reply)
+    }
+  }
+
+  #leaveSource({ length, source }: DeferredReply): void {
+    source.repliesBytes -= length
     if (--source.repliesCount < 0 || this.heldBytes < 0) assertionFailed('A reply is released only once.')
-    if (source.repliesCount === 0) this.#ports.releaseBuffer(source.buffer)
+    if (source.repliesCount === 0 && source.isPooled) this.#ports.releaseBuffer(source.buffer)
   }
 }
 
@@ -406,6 +446,10 @@ function writeBatch(batch: readonly DeferredRequest[]): Buffer {
 
 const REQUESTS_PER_CLOCK_CHECK = 8
 const CHEAP_MS = 0.05
+/** A frame is congested once its replies exceed this multiple of `replyFrameBytes`. */
+const CONGESTED_FRAME_FACTOR = 2
+/** A client's share of a congested frame, as a fraction of `longBytes`. */
+const CONGESTED_SHARE = 1 / 16
 
 interface BacklogLimits {
   /** Reply bytes per client and frame, beyond which the client's further requests are deferred. */
@@ -429,10 +473,13 @@ interface BacklogLimits {
 /** A reference-counted buffer, retained until all replies in it have been sent. */
 class SharedBuffer {
   readonly buffer: Buffer
+  readonly isPooled: boolean
   repliesCount = 0
+  repliesBytes = 0
 
-  constructor(buffer: Buffer) {
+  constructor(buffer: Buffer, isPooled = true) {
     this.buffer = buffer
+    this.isPooled = isPooled
   }
 }
 
@@ -550,6 +597,8 @@ export class FrameFlowControl implements ReplyFlowControl {
   /** Total size of the large replies included in the reply frame. */
   #longBytes = 0
   #countedBytes = 0
+  /** The link was full when the frame arrived, or the frame's own replies have become too large. */
+  #isCongested = false
   readonly #timeSlice: TimeSlice
   #source: SharedBuffer | null = null
 
@@ -566,8 +615,15 @@ export class FrameFlowControl implements ReplyFlowControl {
     this.#client = -1
     this.#from = this.#longBytes = 0
     this.#source = null
+    this.#isCongested = false
+    if (this.isFull) this.#onCongested()
     this.#timeSlice.begin()
     return this
+  }
+
+  #onCongested(): void {
+    this.#isCongested = true
+    this.replyBytes = Math.floor(this.#backlog.limits.longBytes * CONGESTED_SHARE)
   }
 
   get isBehind(): boolean {
@@ -581,14 +637,16 @@ export class FrameFlowControl implements ReplyFlowControl {
   tryDefer(at: number, frameHeads: Buffer, ends: readonly number[], args: Args): boolean {
     if (!this.#backlog.isReachable(this.#coordinator)) return false
     const client = clientAt(frameHeads, at)
-    if (!this.#timeSlice.isEnded && this.#backlog.of(this.#coordinator.id, client) === undefined) {
+    const end = at === 0 ? 0 : ends[at - 1]!
+    // The reply to a write cannot be discarded, so the only way to limit such replies is not to run the request.
+    const isExhausted = this.#timeSlice.isEnded || (this.#isCongested && end > this.#backlog.limits.heldBytes)
+    if (!isExhausted && this.#backlog.of(this.#coordinator.id, client) === undefined) {
       if (client !== this.#client) {
         this.#client = client
         let first = at
         while (first > 0 && clientAt(frameHeads, first - 1) === client) first--
         this.#from = first === 0 ? 0 : ends[first - 1]!
       }
-      const end = at === 0 ? 0 : ends[at - 1]!
       if (end - this.#from <= this.replyBytes || this.#backlog.mayExceedShare(this.#coordinator, end))
         return false
     }
@@ -609,8 +667,11 @@ export class FrameFlowControl implements ReplyFlowControl {
 
   tryRequeue(at: number, frameHeads: Buffer, args: Args, bytes: number): boolean {
     const backlog = this.#backlog
-    if (!isDroppable(backlog, headAt(frameHeads, at), bytes) || !backlog.isReachable(this.#coordinator))
-      return false
+    const head = headAt(frameHeads, at)
+    // Large replies are limited by `heldBytes` instead, because they wait in the backlog and not in the link's queue.
+    const isAboveShare = this.#isCongested && bytes > this.replyBytes && bytes <= backlog.limits.longBytes
+    const shouldDrop = isAboveShare ? isRead(head) : isDroppable(backlog, head, bytes)
+    if (!shouldDrop || !backlog.isReachable(this.#coordinator)) return false
     backlog.counters.takenBack++
     this.#keep(at, frameHeads, args, bytes)
     return true
@@ -619,6 +680,7 @@ export class FrameFlowControl implements ReplyFlowControl {
   count(frameBytes: number): void {
     this.#backlog.runningBytes += frameBytes - this.#countedBytes
     this.#countedBytes = frameBytes
+    if (frameBytes > this.#backlog.limits.replyFrameBytes * CONGESTED_FRAME_FACTOR) this.#onCongested()
   }
 
   tryHoldReply(at: number, frameHeads: Buffer, replies: Buffer, start: number, end: number): boolean {

@@ -117,6 +117,8 @@ export function fetchDepthFor(distanceMs: number): number {
 /** Client number of internal requests, which need no client backpressure. */
 const NO_CLIENT = 0
 const POLL_INTERVAL_MS = 2
+/** The first fetch of a client with at most this many deferred replies does not queue behind long backlogs. */
+const SHORT_BACKLOG_COUNT = 8
 const UNDELIVERED_MAX = 16
 /** A deferred request has run at the primary, or will, even if the fetch of its reply fails. */
 const MAYBE_RUN: ForwardOutcome = { kind: 'failed', mayHaveRun: true, isOverloaded: false }
@@ -141,6 +143,10 @@ export class ReplyFetcher {
   readonly budget: ReplyBudget
   readonly #ports: FetcherPorts
   readonly #byClient = new Map<number, Fetch[]>()
+  /** Fetches that were added since the last `sendFetches`. The number of their replies is not known until then. */
+  readonly #added: Fetch[] = []
+  readonly #short: Fetch[] = []
+  #isTurnOfShort = false
   #queued: Fetch[] = []
   #delayed: Fetch[] = []
   /** Fetches of large replies that are waiting for capacity, oldest request first. */
@@ -181,7 +187,7 @@ export class ReplyFetcher {
     if (!fetch.isClientPaused) {
       fetch.isClientPaused = true
       this.#ports.connectionOf(client)?.hold()
-      this.#enqueue(fetch)
+      this.#enqueue(fetch, this.#added)
     }
     fetch.items.set(item, frame)
     this.count++
@@ -190,8 +196,12 @@ export class ReplyFetcher {
   /** Sends the next fetches; called after each reply to a frame. */
   sendFetches(): void {
     const { heldBytes, pendingMax } = this.limits
-    while (this.#pendingCount < pendingMax && this.#queued.length > 0)
-      this.#request(this.#queued.shift()!, false)
+    while (this.#added.length > 0) {
+      const fetch = this.#added.shift()!
+      const queue = fetch.items.size <= SHORT_BACKLOG_COUNT ? this.#short : this.#queued
+      queue.push(fetch)
+    }
+    while (this.#pendingCount < pendingMax && this.#queuedCount > 0) this.#request(this.#takeQueued(), false)
     while (
       this.#pendingCount < pendingMax &&
       this.#awaitingCapacity.length > 0 &&
@@ -200,6 +210,18 @@ export class ReplyFetcher {
       this.#request(this.#awaitingCapacity.shift()!, true)
     // There is no event for a client draining its output, so poll.
     if (this.#awaitingCapacity.length > 0) this.#schedulePoll()
+  }
+
+  get #queuedCount(): number {
+    return this.#short.length + this.#queued.length
+  }
+
+  /** The two queues take turns, so that neither starves. */
+  #takeQueued(): Fetch {
+    this.#isTurnOfShort = !this.#isTurnOfShort
+    return (
+      (this.#isTurnOfShort ? this.#short.shift() : undefined) ?? this.#queued.shift() ?? this.#short.shift()!
+    )
   }
 
   /** If `isLong`, the next reply's length is known and there is capacity for it. */
@@ -221,7 +243,7 @@ export class ReplyFetcher {
     if (!canReceive && (fetch.partial === null || inFlight.length > 0)) return this.#backOff(fetch)
     if (fetch.nextBytes > 0 && !isLong && !isClientClosed) return this.#awaitCapacity(fetch)
     if (inFlight.length === 0) this.#pendingCount++
-    const share = totalBytes / Math.min(pendingMax, this.#pendingCount + this.#queued.length)
+    const share = totalBytes / Math.min(pendingMax, this.#pendingCount + this.#queuedCount)
     const windowBytes = Math.floor(Math.max(chunkBytesMin, Math.min(chunkBytesMax, share)))
     const hasCapacity = this.#awaitingCapacity.length === 0 && this.budget.isBelow(heldBytes)
     const allowedBytes = hasCapacity ? windowBytes : chunkBytesMin
@@ -303,10 +325,10 @@ export class ReplyFetcher {
     return this.#byClient.get(fetch.client)!.every((other) => firstOrderOf(other) >= order)
   }
 
-  #enqueue(fetch: Fetch): void {
+  #enqueue(fetch: Fetch, queue = this.#queued): void {
     if (fetch.isScheduled) return
     fetch.isScheduled = true
-    this.#queued.push(fetch)
+    queue.push(fetch)
   }
 
   #backOff(fetch: Fetch): void {

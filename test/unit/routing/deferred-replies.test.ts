@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { dropIdleLarge, emptyLargePool } from '../../../resp/index.ts'
+import { verbs } from '../../../src/transport/verbs.ts'
 import type { HarnessClient } from './harness-client.ts'
 import { type HarnessNode, keyOf, MeshHarness } from './mesh-harness.ts'
 
@@ -309,4 +310,66 @@ test('a distant client that disconnects with fetches in flight leaves nothing be
   assert.equal(near.client().request(`GET ${SMALL}`), '$2\r\n30\r\n')
   assert.ok(far.backlog.counters.cancelled > 10)
   requireNothingLeft(near, far)
+})
+
+test('the shares of many clients do not add up to a huge reply frame', (t) => {
+  const mesh = new MeshHarness(2)
+  const [near, far] = mesh.nodes as [HarnessNode, HarnessNode]
+  const value = 'x'.repeat(60_000)
+  near.client().request(`SET ${BIG} ${value}`)
+  const link = far.pool.to(near.id)!
+  const reply = t.mock.method(link, 'reply')
+  const clients = Array.from({ length: 200 }, () => near.client())
+  for (const client of clients) client.send(`GET ${BIG}`, `GET ${BIG}`)
+  mesh.settle(() => clients.every((client) => client.hasReply))
+  const frameBytes = Math.max(...reply.mock.calls.map(({ arguments: args }) => args[4] ?? 0))
+  assert.ok(frameBytes > 0 && frameBytes < 5 * 2 ** 20, `${frameBytes} bytes in one frame`)
+  for (const client of clients) assert.ok(client.read() === `$60000\r\n${value}\r\n`.repeat(2))
+  requireNothingLeft(near, far)
+})
+
+test('deferred requests are charged, and a deferred reply does not retain the buffer of its frame', (t) => {
+  const { far, mesh, near } = setup()
+  const [client, other] = [near.client(), near.client()]
+  client.request(`SET ${BIG} ${LONG}`)
+  far.backlog.limits.replyBytes = 2500
+  const release = t.mock.method(far.routing.requests.host.slabs, 'release')
+  client.unsentBytes = 5000
+  client.send(...new Array<string>(50).fill(`GET ${BIG}`))
+  other.request('PING')
+  assert.deepEqual([far.backlog.count, far.backlog.heldBytes], [47, 1009])
+  release.mock.resetCalls()
+  far.backlog.onTick(mesh.nowMs)
+  assert.equal(release.mock.callCount(), 1)
+  assert.ok(far.backlog.bytes > 47 * 200)
+  client.unsentBytes = 0
+  assert.equal(client.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(50)}+PONG\r\n`)
+  assert.equal(far.backlog.bytes, 0)
+})
+
+test('deep pipelines whose replies are not read leave forwarding capacity for other clients', () => {
+  const { near } = setup()
+  const [greedy, modest] = [near.client(), near.client()]
+  greedy.request(`SET ${BIG} ${LONG}`)
+  near.forwards.limits.countMax = 100
+  greedy.unsentBytes = 5000
+  greedy.send(...new Array<string>(200).fill(`GET ${BIG}`))
+  modest.send(`SET ${SMALL} 1`)
+  assert.equal(near.parking.count, 1, 'only the greedy client waits')
+  assert.equal(modest.request(), '+OK\r\n')
+})
+
+test('a client with one deferred reply does not queue behind clients with many', (t) => {
+  const { mesh, near } = setup()
+  const greedy = Array.from({ length: 20 }, () => near.client())
+  const modest = near.client()
+  modest.request(`SET ${BIG} ${LONG}`)
+  for (const client of greedy) client.send(...new Array<string>(20).fill(`GET ${BIG}`))
+  modest.send(`GETRANGE ${BIG} 0 599`)
+  const request = t.mock.method(near.pool, 'request')
+  mesh.settle(() => modest.hasReply)
+  const fetchedIds = request.mock.calls
+    .filter(({ arguments: args }) => args[1] === verbs.fetch)
+    .map(({ arguments: args }) => near.routing.requests.sessionOf(args[2][0] as number)?.id)
+  assert.equal(fetchedIds.indexOf(modest.session.id), 0)
 })
