@@ -38,7 +38,7 @@ import type { NodePorts, NodeState } from '../session/node-state.ts'
 import { ReplyTally } from '../session/reply-tally.ts'
 import { requestFields } from '../session/request-fields.ts'
 import { ResponseTimer } from '../session/response-timer.ts'
-import { Session } from '../session/session.ts'
+import { Session, stateBytesOf } from '../session/session.ts'
 import { EffectLog } from '../store/effects/effect-log.ts'
 import { Eviction } from '../store/eviction/eviction.ts'
 import { ExpiryCycle } from '../store/eviction/expiry.ts'
@@ -411,8 +411,7 @@ class ClientHandler implements ConnectionHandler {
   }
 
   get stateBytes(): number {
-    const { subscriptions, watches } = this.#session
-    return (subscriptions?.nameBytes ?? 0) + (watches?.bytes ?? 0)
+    return stateBytesOf(this.#session)
   }
 
   get isNoEvict(): boolean {

@@ -3,7 +3,7 @@
  * with no exact equivalent here (reply buffers) show the closest value.
  */
 import type { Args } from '../../resp/index.ts'
-import type { Session } from './session.ts'
+import { type Session, stateBytesOf } from './session.ts'
 
 export type ClientType = 'normal' | 'pubsub' | 'replica' | 'master'
 
@@ -25,15 +25,14 @@ const SESSION_BYTES = 2048
 
 /** The `tot-mem` of CLIENT LIST, which `maxmemory-clients` limits. */
 export function memoryOf(session: Session, queryBytes = session.connection.pendingBytes): number {
-  const { connection, subscriptions, transaction, watches, writer } = session
+  const { connection, transaction, writer } = session
   return (
     SESSION_BYTES +
     Math.max(queryBytes, connection.bufferBytes) +
     writer.bytes.length +
     Math.max(0, connection.queuedBytes - writer.length) +
     (transaction?.queuedBytes ?? 0) +
-    (subscriptions?.nameBytes ?? 0) +
-    (watches?.bytes ?? 0)
+    stateBytesOf(session)
   )
 }
 

@@ -189,6 +189,17 @@ export class Session {
   }
 }
 
+/** Measured heap usage of one subscription and of one watched key, including the node's indexes, without the name. */
+const [SUBSCRIPTION_BYTES, WATCHED_KEY_BYTES] = [640, 350]
+
+/** The estimated memory of the session's subscriptions and watched keys. */
+export function stateBytesOf({ subscriptions, watches }: Session): number {
+  // The name of a subscription is kept both as a string and as bytes.
+  const subscriptionBytes =
+    subscriptions === null ? 0 : 2 * subscriptions.nameBytes + subscriptions.count * SUBSCRIPTION_BYTES
+  return subscriptionBytes + (watches === null ? 0 : watches.bytes + watches.keyCount * WATCHED_KEY_BYTES)
+}
+
 export type Kind = 'channel' | 'pattern' | 'shard'
 
 /**

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
+import { memoryOf } from '../../../src/session/client-line.ts'
 import { monitorLine } from '../../../src/session/monitors.ts'
 import { isSecretArgument } from '../../../src/stats/secret-arguments.ts'
 import { SessionHarness } from './session-harness.ts'
@@ -276,3 +277,11 @@ test('secret arguments are recognized for each command', () => {
   assert.equal(secrets('ACL', 'SETUSER', 'u', '>p'), 'u >p')
   assert.equal(secrets('SET', 'requirepass', 'p'), '')
 })
+
+for (const command of ['WATCH', 'SUBSCRIBE']) {
+  test(`the memory of a client includes the overhead of each name in ${command}`, () => {
+    const client = new SessionHarness().client()
+    client.request(`${command} ${Array.from({ length: 1000 }, (_, i) => i).join(' ')}`)
+    assert.ok(memoryOf(client.session) > 1000 * 300)
+  })
+}
