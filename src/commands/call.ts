@@ -12,7 +12,7 @@ import {
 import type { NodeState } from '../session/node-state.ts'
 import { defaultRequestLimits } from '../session/request-limits.ts'
 import type { Session } from '../session/session.ts'
-import type { WaitOptions } from '../session/waiters.ts'
+import { NO_MEMORY_TO_BLOCK, type WaitOptions } from '../session/waiters.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { readBigInteger, readFloat, readInteger, WRONG_TYPE } from './arguments.ts'
@@ -173,7 +173,8 @@ export class Call {
 
   /**
    * Blocks the client until one of the keys at arguments first..last (step 1) holds `type` and the command, run again,
-   * replies. After `timeoutMs` (0 = never) the client gets `onTimeout`.
+   * replies. After `timeoutMs` (0 = never) the client gets `onTimeout`. Replies with an error instead if blocked clients
+   * use too much memory.
    */
   block(
     first: number,
@@ -183,8 +184,7 @@ export class Call {
     onTimeout: 'nil' | 'nil-array',
     options?: WaitOptions,
   ): void {
-    this.isBlocked = true
-    this.node.waiters.park(
+    this.isBlocked = this.node.waiters.park(
       this.session,
       this.spec,
       this.args,
@@ -196,6 +196,7 @@ export class Call {
       onTimeout,
       options,
     )
+    if (!this.isBlocked) this.reply.error(NO_MEMORY_TO_BLOCK)
   }
 
   #checkType(ref: number, type: number): number {

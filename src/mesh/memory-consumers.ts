@@ -55,6 +55,7 @@ function registerRouting(memory: MemoryBudget, { parking, replyCache, requests, 
       forwards.bytes +
       forwards.fetcher.budget.bytes +
       backlog.bytes +
+      waits.served.replies.bytes +
       waits.undelivered.byteCount,
   )
   memory.scale(parking.limits, 'bytesMax', 1 / 4)
@@ -62,6 +63,7 @@ function registerRouting(memory: MemoryBudget, { parking, replyCache, requests, 
   memory.scale(forwards.flow.limits, 'totalBytes', 1 / 8)
   memory.scale(forwards.fetcher.limits, 'heldBytes', 1 / 8)
   memory.scale(backlog.limits, 'heldBytes', 1 / 16)
+  memory.scale(waits.served.replies.limits, 'bytesMax', 1 / 32)
   memory.scale(waits.undelivered.limits, 'bytesMax', 1 / 4)
   memory.register(
     'reply_cache',

@@ -6,7 +6,7 @@ import type { NodeState } from '../session/node-state.ts'
 import type { Snapshots } from './snapshots.ts'
 
 export function registerMemoryConsumers(node: NodeState, snapshots: Snapshots): void {
-  const { config, defragmentation, memory, scripting, space, tracking } = node
+  const { config, defragmentation, memory, scripting, space, tracking, waiters } = node
   memory.register(
     'clients',
     () => memory.clients.usedBytes,
@@ -22,6 +22,8 @@ export function registerMemoryConsumers(node: NodeState, snapshots: Snapshots): 
     () => tracking.bytes,
     (bytes) => (tracking.bytesMax = bytes),
   )
+  memory.register('blocking', () => waiters.bytes)
+  memory.scale(waiters.limits, 'bytesMax', 3 / 8)
   memory.register('exports', () => snapshots.heldBytes)
   memory.scale(snapshots.limits, 'bytesMax', 1 / 4)
   memory.register(

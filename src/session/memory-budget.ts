@@ -73,6 +73,7 @@ export const MEMORY_SHARES = {
     bytesMax: 64 * MEBIBYTE,
   },
   forwarding: { doc: 'Requests and replies that wait for another node', reserved: 0 },
+  blocking: { doc: "Requests of all nodes' clients that are blocked on keys of this node", reserved: 0 },
   pubsub: { doc: 'Messages for other nodes, and their subscriptions', reserved: 0 },
   disk: { doc: 'Changes that wait for the disk', reserved: 0 },
   exports: { doc: 'Old values that a running export still needs', reserved: 0 },

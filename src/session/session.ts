@@ -18,6 +18,11 @@ export interface SessionConnection {
   block(): void
   unblock(): void
   /**
+   * Called before a blocked request is woken. Returns true if there is no memory for its reply now. The request then stays
+   * in its queue, and the connection must resume it later.
+   */
+  tryPostponeWake?(): boolean
+  /**
    * Stops reading from this client until each call has been matched by a `release`. Used for backpressure and request
    * ordering.
    */

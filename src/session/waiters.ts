@@ -13,6 +13,14 @@ import { keepArgs } from './kept-args.ts'
 import type { Session } from './session.ts'
 
 export const UNBLOCKED_ERROR = 'UNBLOCKED client unblocked via CLIENT UNBLOCK'
+export const NO_MEMORY_TO_BLOCK =
+  'TRYAGAIN blocked clients use too much memory: retry later, or block on fewer keys'
+
+/** Measured heap usage of a waiter, of the state that a forwarded one needs in addition, and of each key. */
+const [WAITER_BYTES, FORWARDED_WAITER_BYTES, WAITED_KEY_BYTES] = [1024, 5120, 480]
+/** Larger waiters may fill only a share of the limit, so that ordinary ones are not refused because of them. */
+const LARGE_WAITER_BYTES = 16 * 1024
+const LARGE_WAITERS_SHARE = 1 / 3
 
 /** Reruns a parked request. Returns true if it replied, or false if it would block again. */
 export type RunAgain<Spec> = (session: Session, spec: Spec, args: Args, database: number) => boolean
@@ -42,6 +50,7 @@ export interface DetachedWaiter<Spec> {
 }
 
 interface Waiter<Spec> extends DetachedWaiter<Spec> {
+  readonly bytes: number
   readonly first: number
   readonly last: number
   readonly type: number
@@ -71,6 +80,10 @@ export class Waiters<Spec = unknown> {
   keyCount = 0
   /** Keys that are ready but not served yet. */
   readyCount = 0
+  /** The estimated memory of all waiters. */
+  bytes = 0
+  readonly limits = { bytesMax: 2 ** 30 }
+  readonly counters = { refused: 0 }
   readonly #space: Keyspace
   readonly #clock: { monotonicUs(): number }
   readonly #bySession = new Map<Session, Waiter<Spec>>()
@@ -94,7 +107,7 @@ export class Waiters<Spec = unknown> {
 
   /**
    * Parks a session. One that is already parked (its request was rerun and found nothing) keeps its queue position and
-   * deadline.
+   * deadline. Returns false if there is no memory for the waiter.
    */
   park(
     session: Session,
@@ -107,14 +120,21 @@ export class Waiters<Spec = unknown> {
     timeoutMs: number,
     onTimeout: 'nil' | 'nil-array',
     options = PLAIN_WAIT,
-  ): void {
-    if (this.#bySession.has(session)) return
+  ): boolean {
+    if (this.#bySession.has(session)) return true
+    const bytes = waiterBytes(session, args, last - first + 1)
+    if (this.bytes + bytes > this.limits.bytesMax * (bytes > LARGE_WAITER_BYTES ? LARGE_WAITERS_SHARE : 1)) {
+      this.counters.refused++
+      return false
+    }
+    this.bytes += bytes
     const deadlineMs = timeoutMs > 0 ? this.#clock.monotonicUs() / 1000 + timeoutMs : Number.POSITIVE_INFINITY
     const copy = keepArgs(options.rewritten ?? args)
     const waiter = {
       session,
       spec: spec,
       args: copy,
+      bytes,
       first,
       last,
       type,
@@ -132,6 +152,7 @@ export class Waiters<Spec = unknown> {
     if (deadlineMs < this.#nextDeadlineMs) this.#nextDeadlineMs = deadlineMs
     session.isBlocked = true
     session.connection.block()
+    return true
   }
 
   /** Number of keys whose removal would wake a waiter. */
@@ -252,6 +273,13 @@ export class Waiters<Spec = unknown> {
     return taken
   }
 
+  /** Like `detach`, for one session. Returns its request, or undefined if it is not waiting. */
+  take(session: Session): Args | undefined {
+    const args = this.#bySession.get(session)?.args
+    this.forget(session)
+    return args
+  }
+
   /** The client has disconnected. */
   forget(session: Session): void {
     const waiter = this.#bySession.get(session)
@@ -266,7 +294,7 @@ export class Waiters<Spec = unknown> {
       if (ref === 0 && !key.hasConditions) return
       const shouldWake =
         waiter.options.condition?.(ref) ?? (ref !== 0 && space.entries.typeOf(ref) === waiter.type)
-      if (!shouldWake) continue
+      if (!shouldWake || waiter.session.connection.tryPostponeWake?.() === true) continue
       this.#isWaking = true
       const hasReplied = runAgain(waiter.session, waiter.spec, waiter.args, waiter.database)
       this.#isWaking = false
@@ -296,6 +324,7 @@ export class Waiters<Spec = unknown> {
     if (!this.#bySession.delete(waiter.session)) return
     waiter.session.isBlocked = false
     this.count--
+    this.bytes -= waiter.bytes
     this.#space.watcherCount--
     this.#countOfType[waiter.type]!--
     if (waiter.options.condition !== null) this.#conditionCount--
@@ -377,6 +406,13 @@ export class Waiters<Spec = unknown> {
     this.#ready.push(key)
     this.readyCount++
   }
+}
+
+/** The request is copied once as a whole and once key by key. A forwarded one also keeps the frame that it came in. */
+function waiterBytes({ isProxied }: Session, args: Args, keyCount: number): number {
+  const requestBytes = args.requestEnd - args.requestStart
+  const forwardedBytes = isProxied ? FORWARDED_WAITER_BYTES + requestBytes : 0
+  return WAITER_BYTES + forwardedBytes + 2 * requestBytes + keyCount * WAITED_KEY_BYTES
 }
 
 function bytesEqual(copy: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {

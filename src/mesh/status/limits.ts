@@ -179,6 +179,23 @@ const LIMITS: readonly LimitDefinition[] = [
     },
   },
   {
+    name: 'blocked-requests-bytes',
+    whenExceeded:
+      'further blocking commands fail with -TRYAGAIN; those with many keys already do at a third of the limit',
+    read: ({ node: { state } }) => {
+      const { bytes, counters, limits } = state.waiters
+      return [bytes, limits.bytesMax, counters.refused]
+    },
+  },
+  {
+    name: 'blocked-replies-bytes',
+    whenExceeded: 'further clients of other nodes are served once earlier replies have been delivered',
+    read: ({ routing: { waits } }) => {
+      const { bytes, counters, limits } = waits.served.replies
+      return [bytes, limits.bytesMax, counters.postponed]
+    },
+  },
+  {
     name: 'undelivered-pop-bytes',
     whenExceeded: 'further popped elements are not kept, so they are lost if their reply is lost',
     read: ({ routing: { waits } }) => {

@@ -13,6 +13,8 @@
  * If the coordinator is an owner, it also gets the reply directly after the replicated pop (early-replies.ts).
  * Otherwise a crash of this node could leave it with the pop applied but the element undelivered, and a job queue would
  * lose that job.
+ *
+ * While too many replies are unacknowledged, waits neither start nor wake (wait-replies.ts).
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
@@ -33,6 +35,7 @@ import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { takeSignal } from '../forwarding/signals.ts'
 import { WritePermit } from '../forwarding/write-permit.ts'
 import type { UndeliveredPops } from './undelivered-pops.ts'
+import { type PacedWait, WaitReplies } from './wait-replies.ts'
 
 /**
  * Reports progress of a wait. If `isFinal`, `reply` is the final reply. Otherwise it is the rewritten request, or empty
@@ -46,17 +49,29 @@ export const EVERY_WAIT = 0
 const DEADLINE_MS = 4000
 const RETRY_DELAY_MS = 200
 const TRIES_MAX = 20
+/** How often a reply is sent again because the link was overloaded. It may hold a popped element. */
+const OVERLOADED_TRIES_MAX = 100
 /** An early reply is a duplicate of the final one, so it is skipped if large. */
 const EARLY_BYTES_MAX = 2 ** 20
 
 /** A single wait. Like all forwarded requests, it stands in for a client connection. */
-class ServedWait extends Forwarded {
+class ServedWait extends Forwarded implements PacedWait {
+  isRead = false
+  replyBytes = 0
+  /** False while the request is postponed before its first run. */
+  hasStarted = false
   /** The coordinator has acknowledged the early reply or a resent one. */
   isDelivered = false
   /** The final reply, once it has been sent. */
   reply: Buffer | undefined
   onServing: () => void = () => {}
   onBlocked: () => void = () => {}
+  tryPostponeWake: () => boolean = () => false
+  resume: () => void = () => {}
+
+  get peerId(): string {
+    return this.remoteAddress
+  }
 
   override block(): void {
     super.block()
@@ -75,6 +90,7 @@ class ServedWait extends Forwarded {
 export class LocalWaits {
   readonly limits = { perPeerMax: 16_384 }
   readonly counters = { refused: 0 }
+  readonly replies: WaitReplies
   readonly #deps: RoutingDeps
   readonly #host: ForwardedHost
   readonly #undelivered: UndeliveredPops
@@ -89,6 +105,7 @@ export class LocalWaits {
   constructor(deps: RoutingDeps, undelivered: UndeliveredPops) {
     this.#undelivered = undelivered
     this.#deps = deps
+    this.replies = new WaitReplies((run) => deps.soon(run))
     this.#host = withSmallBuffers(deps.host)
     deps.handlers.bind('wait', (from, { body, correlation, fields }) => {
       const [waitId, head, clientFlags, permitGeneration, permitDeadlineMs] = fields
@@ -144,6 +161,7 @@ export class LocalWaits {
       // Scripts never block, so the error text cannot come from one and can be trusted.
       takeSignal(reply)
       wait.reply = reply
+      this.replies.onReply(wait, reply.length)
       this.#sendReply(peerId, waitId, reply, (failure) => {
         this.#remove(peerId, waitId)
         if (failure !== 'closed' || wait.isDelivered || isRead(head)) return
@@ -158,15 +176,37 @@ export class LocalWaits {
       })
     })
     wait.onServing = () => {
+      // The reply occupies memory while it waits for the commit.
+      this.replies.onReply(wait, wait.session.writer.length)
       this.#served.push([wait, waitId])
       this.#sendServing(peerId, waitId)
     }
     wait.onBlocked = () =>
       this.#sendRewritten(peerId, waitId, this.#deps.node.waiters.rewrittenOf(wait.session), 0)
+    wait.tryPostponeWake = () => this.replies.tryPostpone(wait)
+    wait.resume = () => this.#resume(wait)
+    wait.isRead = isRead(head)
     wait.permit = permit
     waits.set(waitId, wait)
-    wait.begin(peerId, body).run()
+    if (!this.replies.tryPostpone(wait.begin(peerId, body))) this.#start(wait)
     return true
+  }
+
+  #start(wait: ServedWait): void {
+    wait.hasStarted = true
+    wait.run()
+  }
+
+  /** A woken request is routed again, because its slot may have moved or writes may have been paused since. */
+  #resume(wait: ServedWait): void {
+    const { node, run, wake } = this.#deps
+    wake()
+    if (!wait.hasStarted) return this.#start(wait)
+    const args = node.waiters.take(wait.session)
+    if (args === undefined) return
+    wait.unblock()
+    run(wait.session, args)
+    wait.markDirty()
   }
 
   /**
@@ -182,7 +222,8 @@ export class LocalWaits {
     for (const waitId of ended) {
       const wait = waits.get(waitId)
       if (wait === undefined || wait.hasRun || waitId < first || waitId > last) continue
-      if (node.clients.dropHeld(wait.session) || parking.dropPostponed(wait.session)) this.#endHeld(wait)
+      if (!wait.hasStarted) wait.destroy()
+      else if (node.clients.dropHeld(wait.session) || parking.dropPostponed(wait.session)) this.#endHeld(wait)
       else if (!node.waiters.unblock(wait.session, false)) parking.expire(wait.session)
     }
   }
@@ -268,6 +309,8 @@ export class LocalWaits {
 
   #remove(peerId: string, waitId: number): void {
     const waits = this.#byPeer.get(peerId)
+    const wait = waits?.get(waitId)
+    if (wait !== undefined) this.replies.forget(wait)
     waits?.delete(waitId)
     if (waits?.size === 0) this.#byPeer.delete(peerId)
   }
@@ -296,6 +339,7 @@ export class LocalWaits {
     reply: Buffer,
     done: (failure?: FailReason) => void = () => {},
     tries = 0,
+    overloadedTries = 0,
   ): void {
     const { clock, peers, selfId } = this.#deps
     if (peerId === selfId) {
@@ -306,9 +350,15 @@ export class LocalWaits {
     if (this.#deps.formerRelayTo(peerId) !== undefined) return done('closed')
     peers.request(peerId, verbs.waitResult, [waitId, true, 0], reply, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'reply') done()
+      else if (outcome.reason === 'overload' && overloadedTries < OVERLOADED_TRIES_MAX)
+        clock.after(RETRY_DELAY_MS, () =>
+          this.#sendReply(peerId, waitId, reply, done, tries, overloadedTries + 1),
+        )
       else if (outcome.reason === 'closed' || tries === TRIES_MAX) done(outcome.reason)
       else
-        clock.after(RETRY_DELAY_MS, () => this.#sendReply(peerId, waitId, OUTCOME_UNKNOWN, done, tries + 1))
+        clock.after(RETRY_DELAY_MS, () =>
+          this.#sendReply(peerId, waitId, OUTCOME_UNKNOWN, done, tries + 1, overloadedTries),
+        )
     })
   }
 }

@@ -20,6 +20,8 @@ export const LIMIT_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'refused-scripts': 'scripts blocklisted for running too long',
   'blocked-requests-outgoing': 'local clients blocked on keys of other nodes',
   'blocked-requests-incoming-per-peer': 'clients of one peer blocked on keys of this node',
+  'blocked-requests-bytes': 'memory of the requests that are blocked on keys of this node',
+  'blocked-replies-bytes': 'replies to blocking commands that other nodes have not received yet',
   'undelivered-pop-bytes': 'results of blocking pops, kept until the forwarding node confirms receipt',
   'uncommitted-keys': 'keys tracked to keep multi-key writes atomic until a quorum has them',
   'waiting-batch-bytes': 'replicated writes that a replica cannot apply atomically yet',

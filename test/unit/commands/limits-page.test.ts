@@ -101,6 +101,14 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
     'unit/routing/blocking-requests',
     "blocking requests above the limits are refused, at the client's node and at the primary",
   ],
+  'blocked-requests-bytes': [
+    'unit/routing/blocking-requests',
+    'requests that block on many keys are refused when memory is short, and ordinary ones are not',
+  ],
+  'blocked-replies-bytes': [
+    'unit/routing/wait-replies',
+    'postponed pops keep their order, and those of disconnected clients pop nothing',
+  ],
   'undelivered-pop-bytes': ['simulation/single-primary', 'elements are restored only up to a byte limit'],
   'uncommitted-keys': [
     'simulation/atomic-writes',

@@ -399,3 +399,17 @@ test('INFO counts the keys that clients are blocked on, at their primary', () =>
   client.request(`DEL ${B}`)
   assert.match(client.request('INFO clients'), /total_blocking_keys:1\r\ntotal_blocking_keys_on_nokey:0\r/)
 })
+
+test('requests that block on many keys are refused when memory is short, and ordinary ones are not', () => {
+  const harness = new MeshHarness(3)
+  const { waiters } = harness.nodes[1]!.node.state
+  waiters.limits.bytesMax = 240_000
+  const wide = `BLPOP ${Array.from({ length: 100 }, (_, i) => `{${B}}${i}`).join(' ')} 0`
+  const first = begin(harness, 0, wide)
+  assert.ok(waiters.bytes > 100 * 400, 'each key is charged')
+  for (const number of [0, 1]) assert.match(begin(harness, number, wide).read(), /^-TRYAGAIN blocked clients/)
+  const ordinary = begin(harness, 0, `BLPOP ${B} 0`)
+  harness.nodes[2]!.client().request(`RPUSH ${B} x`, `RPUSH {${B}}7 y`)
+  assert.equal(after(harness, ordinary, first)[0], POPPED(B, 'x'))
+  assert.equal(waiters.bytes, 0)
+})
