@@ -351,6 +351,7 @@ export class Connection implements AccountOwner, PermitWaiter {
     this.#releaseMemory()
     this.writer.reset(true)
     this.#pending.output.reset(true)
+    this.#pending.discard()
     this.handler.onClose(this.#closeReason)
   }
 

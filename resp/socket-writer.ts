@@ -73,7 +73,11 @@ export class SocketWriter {
   }
 
   readonly #onWriteComplete = (error?: Error | null): void => {
-    if (error || !this.#socket.writable) return
+    if (error || !this.#socket.writable) {
+      // Requests in flight at other nodes can keep a closed connection alive for long, and nothing accounts for it.
+      this.#queue.length = 0
+      return
+    }
     // The stream also calls back for writes that completed synchronously, which #flush has already dequeued.
     if (this.#queue.length === 0 || this.#socket.writableLength > 0) return
     this.queuedBytes -= this.#queue.shift()!.length

@@ -4,6 +4,7 @@ import net from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import test, { type TestContext } from 'node:test'
 import { type SocketIo, SocketWriter, standardSocketIo } from '../../../resp/index.ts'
+import { systemPorts } from '../../../src/process/system.ts'
 import { tunedSocketIo } from '../../../src/tuning/sockets.ts'
 
 async function dial(context: TestContext, io: SocketIo) {
@@ -39,6 +40,23 @@ for (const [name, io] of Object.entries({ standard: standardSocketIo, tuned: tun
     while (writer.queuedBytes < 100_000) write()
     writer.end()
     assert.ok((await received).equals(Buffer.concat(sent)))
+  })
+
+  test(`${name} I/O: unsent output is freed when the socket closes, even if the writer is still referenced`, async (context) => {
+    const { accepted, socket, writer } = await dial(context, io)
+    const [[peer]] = await Promise.all([accepted, once(socket, 'connect')])
+    context.after(() => void peer.destroy())
+    const write = (): WeakRef<ArrayBuffer> => {
+      const bytes = Buffer.alloc(2 ** 20)
+      writer.write(bytes, 0, bytes.length)
+      return new WeakRef(bytes.buffer)
+    }
+    while (writer.queuedBytes === 0) write()
+    const unsent = write()
+    await once(socket.destroy(), 'close')
+    await new Promise<void>((resolve) => systemPorts(() => {}).collectGarbage(resolve))
+    assert.ok(unsent.deref() === undefined)
+    assert.ok(writer.queuedBytes > 0)
   })
 
   test(`${name} I/O: a failed write destroys the socket, and its descriptor is not reused`, async (context) => {
