@@ -44,7 +44,7 @@ class ScratchStore {
     const node = {
       config: { number: () => 2 ** 29 },
       ports: { random32: () => random.bits() },
-      waiters: { park: () => {} },
+      waiters: { park: () => true },
       notifyFlags: NOTIFY_GENERIC | NOTIFY_SORTED_SET,
       notifyKeyspace: (
         _class: number,

@@ -145,7 +145,7 @@ test('a possibly deleted value is neither sent nor dropped while owners that may
   for (const { tombstones, space } of world.nodes) tombstones.notePurged(space.hlc.last)
   world.cut(0, 1)
   first.repair.antiEntropy.enqueue(-1)
-  world.run(60_000)
+  world.run(90_000)
   assert.deepEqual([first.has(key), third.has(key)], [true, false])
   assert.equal(first.repair.zombieCheck.counters.undecided, 1)
   world.heal()

@@ -68,6 +68,7 @@ export class RawPeer {
         [],
         [],
         [],
+        [],
       ])
     if (header[0] === verbs.welcome.number) this.isUp = true
     return true
