@@ -262,7 +262,7 @@ test('comparison with an unresponsive or recovering owner is postponed', () => {
   lose(second, 'k1')
   world.cut(0, 1)
   first.repair.antiEntropy.enqueue(-1)
-  world.run(31_000)
+  world.run(61_000)
   assert.deepEqual([first.repair.antiEntropy.counters.failed, second.has('k1')], [1, false])
   world.heal()
   second.recovery.forgetAll()
