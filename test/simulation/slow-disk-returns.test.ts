@@ -23,7 +23,8 @@ test('after a join, a slow node keeps forwarding, and hands over its slots once 
   const { fixture, node, victim } = afterWithdrawal(4, 'sharded')
   const { migrating } = node.replication
   fixture.mesh.addNode()
-  fixture.load(fixture.numbers.slice(0, 4), 9000)
+  // The elections for the new owners need this node's copy, and take 7 to 11 s with its slow syncs.
+  fixture.load(fixture.numbers.slice(0, 4), 15_000)
   assert.deepEqual(fixture.withdrawn, [victim])
   fixture.assertServes([victim], 3000)
   assert.ok(node.readiness.isServing)
