@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import { MALLOC_ENVIRONMENT } from '../../../src/tuning/malloc.ts'
 import { ChildServer, freePort, freePorts } from '../../support/child-server.ts'
-import { MeshProcesses, type NodeLocation, parseStats, SHARDED_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses, type NodeLocation, parseStats } from '../../support/mesh-processes.ts'
 import { nodeCommand } from '../../support/our-node.ts'
 import { startRealRedis } from '../../support/real-redis.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
@@ -87,7 +87,8 @@ export function startShardedMesh(
   program = OUR_PROGRAM,
   count = COPIES,
 ): Promise<Side> {
-  return startProcesses([...SHARDED_FLAGS, ...flags], firstFlags, program, count)
+  // `spread` is an alias of `sharded`, and the only name that the program knows if it is 0.2.0 (`--against`).
+  return startProcesses(['--placement', 'spread', ...flags], firstFlags, program, count)
 }
 
 async function startProcesses(
