@@ -38,16 +38,6 @@ interface Listeners {
 
 type MessageType = 'message' | 'pmessage' | 'smessage'
 
-/** A message that is being delivered. Its payload is bytes[start, end). */
-interface Message {
-  readonly channel: Buffer
-  readonly bytes: Uint8Array
-  readonly start: number
-  readonly end: number
-  /** The channel and payload in RESP, once needed. They are the same for every pattern and protocol version. */
-  encoded: Buffer | undefined
-}
-
 export class Channels {
   readonly slow = new SlowSubscribers()
   readonly remote = new RemoteSubscribers()
@@ -137,12 +127,21 @@ export class Channels {
     const listeners = this.#listeners.channel.get(channel)
     if (listeners === undefined && this.#listeners.pattern.size === 0) return 0
     const name = listeners?.name ?? Buffer.from(channel, 'latin1')
-    const published: Message = { channel: name, bytes: message, start, end, encoded: undefined }
-    let receivers = listeners === undefined ? 0 : this.#deliver('message', listeners, published)
+    const isLong = isLongMessage(name, end - start)
+    // The same for every pattern and protocol version, so it is encoded at most once.
+    let body: Buffer | undefined
+    let receivers = 0
+    if (listeners !== undefined) {
+      if (isLong) this.#shareWith(listeners, 'message', (body = encodeBody(name, message, start, end)))
+      else this.#copyTo(listeners, 'message', name, message, start, end)
+      receivers += listeners.sessions.size
+    }
     for (const pattern of this.#listeners.pattern.values()) {
       if (!pattern.text.startsWith(prefix)) continue
       if (!matchesGlob(pattern.name, 0, pattern.name.length, name, 0, name.length, false)) continue
-      receivers += this.#deliver('pmessage', pattern, published)
+      if (isLong) this.#shareWith(pattern, 'pmessage', (body ??= encodeBody(name, message, start, end)))
+      else this.#copyTo(pattern, 'pmessage', name, message, start, end)
+      receivers += pattern.sessions.size
     }
     return receivers
   }
@@ -164,8 +163,11 @@ export class Channels {
   publishToShard(channel: string, message: Uint8Array, start: number, end: number): number {
     const listeners = this.#listeners.shard.get(channel)
     if (listeners === undefined) return 0
-    const published: Message = { channel: listeners.name, bytes: message, start, end, encoded: undefined }
-    return this.#deliver('smessage', listeners, published)
+    const { name } = listeners
+    if (isLongMessage(name, end - start))
+      this.#shareWith(listeners, 'smessage', encodeBody(name, message, start, end))
+    else this.#copyTo(listeners, 'smessage', name, message, start, end)
+    return listeners.sessions.size
   }
 
   namesOf(kind: Kind): Iterable<string> {
@@ -192,20 +194,24 @@ export class Channels {
     return listeners === undefined ? 0 : listeners.sessions.size
   }
 
-  /** Returns the number of subscribers. */
-  #deliver(type: MessageType, to: Listeners, message: Message): number {
-    const { bytes, channel, end, start } = message
+  /** Copies a short message into the output of each subscriber. Its payload is bytes[start, end). */
+  #copyTo(
+    to: Listeners,
+    type: MessageType,
+    channel: Buffer,
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+  ): void {
     const pattern = type === 'pmessage' ? to.name : null
-    const isLong = channel.length + end - start >= longReplyBytesMin
-    const headers: Partial<Record<2 | 3, Buffer>> = {}
     for (const session of to.sessions) {
       if (this.#isExcluded?.(session)) continue
       this.gate?.hold(session)
       const { connection, writer } = session
-      if (isLong || connection.isReplying) {
-        connection.sendShared((headers[writer.protocol] ??= encodeHeader(writer.protocol, type, pattern)))
-        connection.sendShared((message.encoded ??= encodeBulks('', [channel, bytes.subarray(start, end)])))
-        if (isLong) this.slow.onWritten(session)
+      if (connection.isReplying) {
+        // The writer holds an unfinished reply, so the message must be queued separately.
+        connection.sendShared(encodeHeader(writer.protocol, type, pattern))
+        connection.sendShared(encodeBody(channel, bytes, start, end))
         continue
       }
       writer.push(pattern === null ? 3 : 4)
@@ -215,8 +221,25 @@ export class Channels {
       writer.bulk(bytes, start, end)
       connection.markDirty()
     }
-    return to.sessions.size
   }
+
+  /** Queues the same bytes of a long message for all subscribers, so that their number does not multiply its size. */
+  #shareWith(to: Listeners, type: MessageType, body: Buffer): void {
+    const pattern = type === 'pmessage' ? to.name : null
+    const headers: Partial<Record<2 | 3, Buffer>> = {}
+    for (const session of to.sessions) {
+      if (this.#isExcluded?.(session)) continue
+      this.gate?.hold(session)
+      const { connection, protocol } = session
+      connection.sendShared((headers[protocol] ??= encodeHeader(protocol, type, pattern)))
+      connection.sendShared(body)
+      this.slow.onWritten(session)
+    }
+  }
+}
+
+function isLongMessage(channel: Buffer, payloadBytes: number): boolean {
+  return channel.length + payloadBytes >= longReplyBytesMin
 }
 
 function isNodeScope(session: Session): boolean {
@@ -227,6 +250,11 @@ function isNodeScope(session: Session): boolean {
 function encodeHeader(protocol: 2 | 3, type: MessageType, pattern: Buffer | null): Buffer {
   const values = pattern === null ? [Buffer.from(type)] : [Buffer.from(type), pattern]
   return encodeBulks(`${protocol === 2 ? '*' : '>'}${values.length + 2}\r\n`, values)
+}
+
+/** The channel and payload of a message. */
+function encodeBody(channel: Buffer, bytes: Uint8Array, start: number, end: number): Buffer {
+  return encodeBulks('', [channel, bytes.subarray(start, end)])
 }
 
 function encodeBulks(prefix: string, values: readonly Uint8Array[]): Buffer {
