@@ -35,6 +35,6 @@ export function specificHost(args: readonly string[]): string | undefined {
 }
 
 /** Whether a socket that is bound to `bound` receives the traffic for `host`. */
-function covers(bound: string, host: string): boolean {
+export function covers(bound: string, host: string): boolean {
   return bound === host || bound === ALL_IPV6 || (bound === ALL_IPV4 && !host.includes(':'))
 }

@@ -16,7 +16,8 @@ export class ActiveExpiry {
   readonly #state: NodeState
   readonly #executor: Executor
   readonly #fields: ExpiryCycle
-  #hasJustBegun = false
+  /** `beginCycle` and the first `resume` are called in the same timer callback, and clients must get a turn between slices. */
+  #skipsNextResume = false
 
   constructor(state: NodeState, executor: Executor) {
     this.#state = state
@@ -30,14 +31,13 @@ export class ActiveExpiry {
   }
 
   beginCycle(nowMs: number): void {
-    this.#hasJustBegun = true
+    this.#skipsNextResume = true
     if (this.#isAllowed) this.#runSlice('run', nowMs)
   }
 
-  /** The first call after `beginCycle` does nothing, because both are made in the same timer callback. */
   resume(): void {
-    const isDue = !this.#hasJustBegun && this.hasBacklog
-    this.#hasJustBegun = false
+    const isDue = !this.#skipsNextResume && this.hasBacklog
+    this.#skipsNextResume = false
     if (!isDue) return
     const { ports, tracking } = this.#state
     const nowMs = ports.wallMs()

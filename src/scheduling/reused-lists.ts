@@ -16,3 +16,10 @@ export function dropFirst(list: unknown[], count: number): void {
   for (let at = count; at < list.length; at++) list[at - count] = list[at]
   for (let left = count; left > 0; left--) list.pop()
 }
+
+/** Like `filter`, but in place. */
+export function retain<Item>(list: Item[], isKept: (item: Item) => boolean): void {
+  let kept = 0
+  for (const item of list) if (isKept(item)) list[kept++] = item
+  while (list.length > kept) list.pop()
+}

@@ -58,7 +58,7 @@ export class Monitors {
 
   /** Writes a line from another node to the local monitors. */
   showRemote(line: string): void {
-    if (this.#sessions.size !== 0) this.#send(Buffer.from(`+${oneLine(line)}\r\n`, 'latin1'), true)
+    if (this.#sessions.size !== 0) this.#send(Buffer.from(`+${withoutLineBreaks(line)}\r\n`, 'latin1'), true)
   }
 
   #send(line: Buffer, isRemote: boolean): void {
@@ -89,7 +89,7 @@ export function isShownHere({ isFromEdgeKey, isProxied }: Session): boolean {
 export function monitorLine(database: number, address: string, args: Args, nowMs: number): Buffer {
   const seconds = Math.floor(nowMs / 1000)
   const microseconds = Math.floor((nowMs - seconds * 1000) * 1000)
-  const head = `+${seconds}.${String(microseconds).padStart(6, '0')} [${database} ${oneLine(address)}]`
+  const head = `+${seconds}.${String(microseconds).padStart(6, '0')} [${database} ${withoutLineBreaks(address)}]`
   const shown = (i: number): Uint8Array =>
     isSecretArgument(args, i) ? REDACTED_BYTES : args.bytes.subarray(args.starts[i]!, args.ends[i]!)
   let length = head.length + '\r\n'.length
@@ -151,7 +151,7 @@ function relayedText(line: Buffer): string {
   return `${line.toString('latin1', 1, cut)}... (${end - cut} more bytes)`
 }
 
-function oneLine(text: string): string {
+function withoutLineBreaks(text: string): string {
   return text.replace(/[\r\n]/g, ' ')
 }
 

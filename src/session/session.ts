@@ -194,7 +194,10 @@ export class Session {
   }
 }
 
-/** Measured heap usage of one subscription and of one watched key, including the node's indexes, without the name. */
+/**
+ * Heap usage of one subscription and of one watched key, including the node's indexes, without the name. A subscription
+ * measures about 500 bytes, and the rest is a margin for the counts that a mesh keeps.
+ */
 const [SUBSCRIPTION_BYTES, WATCHED_KEY_BYTES] = [640, 350]
 
 /** The estimated memory of the session's subscriptions and watched keys. */

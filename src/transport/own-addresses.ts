@@ -6,6 +6,7 @@ import { isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import { type Address, splitAddress } from '../../gossip/index.ts'
+import { covers } from '../config/bind.ts'
 
 /** Interfaces can change, but listing them costs as much as all other processing of a datagram, so the list is cached. */
 const MISS_TTL_MS = 1000
@@ -56,7 +57,7 @@ export function canonicalAddress(address: Address, self: BusListener): string {
  * node is bound to, because the node's own name can also resolve to loopback or to the other IP version.
  */
 function leavesToOthers(bindHosts: readonly string[], host: string): boolean {
-  if (bindHosts.some((bound) => bound === host || bound === '0.0.0.0' || bound === '::')) return false
+  if (bindHosts.some((bound) => covers(bound, host))) return false
   return bindHosts.some((bound) => isIPv4(bound) === isIPv4(host) && isLoopback(bound) === isLoopback(host))
 }
 

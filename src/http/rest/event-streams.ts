@@ -100,7 +100,7 @@ class EventWriter {
     if (type === 'aggregate') return ''
     if (end - start >= longReplyBytesMin) return this.#texts.of(bytes.subarray(start, end))
     const text = bytes.toString('utf8', start, end)
-    return type === 'simple' && text === 'OK' ? '"OK"' : oneLine(text)
+    return type === 'simple' && text === 'OK' ? '"OK"' : toEventData(text)
   }
 
   #fail(error: string): void {
@@ -128,7 +128,7 @@ export class SharedTexts {
     const known = entries.find((entry) => entry.value.equals(value))
     if (known !== undefined) return known.text
     if (this.#byBuffer.size === 0) this.#soon(() => this.#byBuffer.clear())
-    const text = Buffer.from(oneLine(value.toString()))
+    const text = Buffer.from(toEventData(value.toString()))
     // A message has two values that the publisher chooses: the channel and the payload.
     const entry = { value: text.equals(value) ? text : Buffer.from(value), text }
     this.#byBuffer.set(value.buffer, [...entries.slice(-1), entry])
@@ -140,7 +140,7 @@ export class SharedTexts {
  * The Upstash SDK treats each line as a message and parses payloads as JSON if possible, so both forms decode to the
  * original value.
  */
-function oneLine(text: string): string {
+function toEventData(text: string): string {
   if (text.search(LINE_BREAK) === -1) return text
   return jsonOf(Buffer.from(text)) === undefined ? JSON.stringify(text) : text.replace(LINE_BREAK, ' ')
 }

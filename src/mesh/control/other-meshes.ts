@@ -187,8 +187,8 @@ export class OtherMeshes implements MeshCheck {
   }
 
   #onOtherMesh(peer: PeerIdentity, mesh: PeerMesh): void {
-    const { clock, eventLog, membership } = this.#deps
-    const { address, id } = peer
+    const { membership } = this.#deps
+    const { address } = peer
     if (mesh.meshId === membership.identity.meshId) return
     const self = { address: membership.self.address, summary: this.seedCheck.summaryFor(peer) }
     const other = { address, summary: mesh.summary }
@@ -196,17 +196,23 @@ export class OtherMeshes implements MeshCheck {
     if (isFollowingSeed) this.seedCheck.record(mesh.meshId, 'allowed')
     const isAllowed = isFollowingSeed || this.#verify(peer, mesh)
     if (isAllowed && membership.onMeshDiscovered(address, mesh)) return
-    if (mesh.stage === 'joining' || membership.identity.stage === 'joining') return
-    if (!areSameDeployment(self, other)) {
-      if (mesh.stage === 'written') this.seedCheck.onUnrelatedMesh(mesh.summary)
-      return this.#logUnrelated(address)
-    }
-    // Unless both meshes have data (stage `written`), the one without joins the other, or logs why it does not.
-    if (mesh.stage !== 'written') return
-    if (membership.identity.stage !== 'written') {
-      if (!isAllowed) this.#logUnrelated(address)
-      return
-    }
+
+    // This node stays in its own mesh.
+    const ownStage = membership.identity.stage
+    if (mesh.stage === 'joining' || ownStage === 'joining') return
+    if (!areSameDeployment(self, other)) this.#onUnrelatedMesh(address, mesh)
+    else if (mesh.stage === 'written' && ownStage === 'written') this.#onConflict(peer, mesh)
+    else if (mesh.stage === 'written' && !isAllowed) this.#logUnrelated(address)
+  }
+
+  #onUnrelatedMesh(address: Address, mesh: PeerMesh): void {
+    if (mesh.stage === 'written') this.seedCheck.onUnrelatedMesh(mesh.summary)
+    this.#logUnrelated(address)
+  }
+
+  /** The two meshes were meant to be one, but both have data, so neither may join the other. */
+  #onConflict({ address, id }: PeerIdentity, mesh: PeerMesh): void {
+    const { clock, eventLog, membership } = this.#deps
     const isFirstContact = this.#foreignNodes.size === 0
     const demand =
       mesh.demand === 'stop-if-unknown' && !this.#isRecentMember({ address, id }) ? 'stop' : mesh.demand

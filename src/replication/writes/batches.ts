@@ -17,7 +17,7 @@
 import { ObjectPool } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
-import { dropFirst, empty } from '../../scheduling/reused-lists.ts'
+import { dropFirst, empty, retain } from '../../scheduling/reused-lists.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { hasCapacityFor, slowestBytesPerMs } from '../../transport/frame.ts'
 import { type Group, RERANK_INTERVAL_MS } from '../ownership/owners-table.ts'
@@ -533,10 +533,7 @@ export class Batches {
   }
 
   #dropCommitted(): void {
-    const batches = this.#uncommitted
-    let kept = 0
-    for (const batch of batches) if (batch.isCommitPending) batches[kept++] = batch
-    while (batches.length > kept) batches.pop()
+    retain(this.#uncommitted, isCommitPending)
   }
 
   #applyAck(peerId: string, batch: Batch, { refusals, lost }: Acknowledgement): void {
@@ -614,19 +611,22 @@ export class Batches {
    * window are finished sooner, and no limit covers them.
    */
   #dropAllFinished(): void {
-    const batches = this.#waiting
-    let kept = 0
-    for (const batch of batches) {
-      if (batch.hasAllReplies) this.#recycle(batch)
-      else batches[kept++] = batch
-    }
-    while (batches.length > kept) batches.pop()
+    for (const batch of this.#waiting) if (batch.hasAllReplies) this.#recycle(batch)
+    retain(this.#waiting, lacksReplies)
   }
 
   #recycle(batch: Batch): void {
     batch.writer.release()
     this.#writerPool.release(batch.writer)
   }
+}
+
+function isCommitPending(batch: Batch): boolean {
+  return batch.isCommitPending
+}
+
+function lacksReplies(batch: Batch): boolean {
+  return !batch.hasAllReplies
 }
 
 function isInRanges(number: number, ranges: Acknowledgement['lost']): boolean {
