@@ -21,7 +21,7 @@ import {
   type NumberName,
   type TextName,
 } from './directives.ts'
-import { matchesName } from './glob.ts'
+import { nameMatcher } from './glob.ts'
 import { formatMemory } from './memory-units.ts'
 import { type ClientClass, type OutputLimit, outputLimit, parseValue } from './parse-value.ts'
 import { quoteToken, splitTokens } from './tokens.ts'
@@ -287,14 +287,14 @@ export class Config {
 
   /** CONFIG GET: returns alternating names and values of all directives that match any pattern. */
   get(patterns: readonly string[]): string[] {
-    const globs = patterns.filter((pattern) => /[*?[]/.test(pattern))
+    const globs = patterns.filter((pattern) => /[*?[]/.test(pattern)).map(nameMatcher)
     const names = new Set(patterns.map((pattern) => pattern.toLowerCase()))
     const named = new Set(patterns.map(findDirective))
     const found: string[] = []
     for (const { directive, value } of this.entries.values()) {
       if (globs.length === 0 && !named.has(directive)) continue
       for (const name of [directive.name, ...(directive.aliases ?? [])]) {
-        const isMatch = names.has(name) || globs.some((glob) => glob === '*' || matchesName(glob, name))
+        const isMatch = names.has(name) || globs.some((matches) => matches(name))
         if (isMatch) found.push(name, displayText(directive, value))
       }
     }

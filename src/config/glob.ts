@@ -119,8 +119,8 @@ function lower(byte: number): number {
   return byte >= 65 && byte <= 90 ? byte + 32 : byte
 }
 
-/** Case-insensitive match for directive, command and library names. */
-export function matchesName(pattern: string, name: string): boolean {
-  const bytes = Buffer.from(pattern + name, 'latin1')
-  return matchesGlob(bytes, 0, pattern.length, bytes, pattern.length, bytes.length, true)
+/** Matches directive, command and library names, ignoring case. The pattern may be huge, so it is converted only once. */
+export function nameMatcher(pattern: string): (name: string) => boolean {
+  const bytes = Buffer.from(pattern, 'latin1')
+  return (name) => matchesGlob(bytes, 0, bytes.length, Buffer.from(name, 'latin1'), 0, name.length, true)
 }

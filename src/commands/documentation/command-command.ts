@@ -2,7 +2,7 @@
  * COMMAND and its subcommands, which expose the command table to clients.
  */
 import { Args } from '../../../resp/index.ts'
-import { matchesName } from '../../config/glob.ts'
+import { nameMatcher } from '../../config/glob.ts'
 import { readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, NO_MANDATORY_KEYS, STALE } from '../command.ts'
@@ -111,7 +111,7 @@ function list(call: Call): void {
     }
     if (args.is(3, 'MODULE')) names = []
     else if (args.is(3, 'ACLCAT')) names = namesOfCategory(call, args.text(4).toLowerCase())
-    else if (args.is(3, 'PATTERN')) names = names.filter((name) => matchesName(args.text(4), name))
+    else if (args.is(3, 'PATTERN')) names = names.filter(nameMatcher(args.text(4)))
     else {
       reply.error(SYNTAX_ERROR)
       return

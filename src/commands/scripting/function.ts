@@ -3,7 +3,7 @@
  */
 
 import type { ReplyWriter } from '../../../resp/index.ts'
-import { matchesName } from '../../config/glob.ts'
+import { nameMatcher } from '../../config/glob.ts'
 import { SCRIPT_FLAG_NAMES } from '../../lua/redis/script-flags.ts'
 import { decodeFunctionDump, encodeFunctionDump } from '../../scripting/function-dump.ts'
 import type { InstallPolicy, Library } from '../../scripting/function-libraries.ts'
@@ -92,7 +92,8 @@ function list({ args, node, reply }: Call): void {
     else if (++i === args.count) return reply.error('ERR library name argument was not given')
     else pattern = args.text(i)
   }
-  const libraries = node.scripting.libraries.list().filter(({ name }) => matchesName(pattern ?? '*', name))
+  const matches = nameMatcher(pattern ?? '*')
+  const libraries = node.scripting.libraries.list().filter(({ name }) => matches(name))
   reply.array(libraries.length)
   for (const library of libraries) writeLibrary(reply, library, withCode)
 }

@@ -151,3 +151,11 @@ test('a value beyond 2^53 is printed exactly', () => {
   config.set('slowlog-max-len', '9223372036854775807')
   assert.equal(config.get(['slowlog-max-len'])[1], '9223372036854775807')
 })
+
+test('CONFIG GET copies a long pattern once, and not for each directive', (t) => {
+  const config = new Config()
+  const pattern = `?${'x'.repeat(100_000)}`
+  const from = t.mock.method(Buffer, 'from')
+  assert.deepEqual(config.get([pattern]), [])
+  assert.equal(from.mock.calls.filter(({ result }) => result!.length >= pattern.length).length, 1)
+})

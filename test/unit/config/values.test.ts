@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { findDirective } from '../../../src/config/directives.ts'
-import { matchesName } from '../../../src/config/glob.ts'
+import { nameMatcher } from '../../../src/config/glob.ts'
 import { formatKeyspaceEvents, parseKeyspaceEvents } from '../../../src/config/keyspace-events.ts'
 import { formatMemory, parseMemory } from '../../../src/config/memory-units.ts'
 import { parseValue } from '../../../src/config/parse-value.ts'
@@ -68,11 +68,11 @@ test('a glob matches names case-insensitively', () => {
     ['**', '', false],
     ['*[xyz]', 'abcz', true],
   ]
-  for (const [pattern, name, expected] of rows) assert.equal(matchesName(pattern, name), expected, pattern)
+  for (const [pattern, name, expected] of rows) assert.equal(nameMatcher(pattern)(name), expected, pattern)
 })
 
 test('a pattern with many stars is matched quickly', () => {
-  assert.equal(matchesName('*a'.repeat(200), 'a'.repeat(4000) + 'b'), false)
+  assert.equal(nameMatcher('*a'.repeat(200))('a'.repeat(4000) + 'b'), false)
 })
 
 test('lines are tokenized as in redis.conf', () => {
