@@ -12,7 +12,7 @@ const LAYERS = [
   ['resp/', 'gossip/', 'src/assertion.ts', 'src/runtime.ts'],
   ['src/tuning/'],
   ['src/config/', 'src/log/', 'src/scheduling/', 'src/lua/', 'src/tracing/'],
-  ['src/store/', 'src/transport/'],
+  ['src/store/', 'src/transport/', 'src/shard/'],
   ['src/rdb/'],
   ['src/placement/', 'src/scripting/'],
   ['src/users/', 'src/stats/'],

@@ -1,0 +1,113 @@
+/**
+ * Raft's election with a pre-vote, and the forced election that follows the loss of a majority.
+ *
+ * PROBLEM. Without disks, a restart loses a member for good. If most voters restart, no majority will ever exist again, but
+ * a cache must come back by itself, and with the best data that is left.
+ *
+ * RULES.
+ *   1. An ordinary election needs a majority of the voters. A vote requires a position and a configuration that are at least
+ *      as new as the voter's. Only whole voters stand, and a syncing one votes with the position that it had when it was whole.
+ *   2. An election is forced if the voters that are not gone are no majority. It needs the vote of every data node. With
+ *      fewer, empty nodes could outvote the survivor, or an outdated survivor could miss that the shard has moved.
+ *   3. Any node may stand in it. The latest whole copy wins, or else the syncing copy with the most keys.
+ *   4. Only the processes that granted the pre-vote are asked to vote, and only if all of them are linked to the same
+ *      processes. Otherwise a node could act for the old shard, restart, and vote too.
+ *   5. The voters ignore the gone members from then on, in all shards.
+ *   6. The winner is the only voter of a new shard (epochs.ts). With empty successors as voters, they could elect each
+ *      other and erase it.
+ *
+ * EXAMPLE. A, B and C are the voters, and B and C restart as B' and C'. B' asks for a pre-vote. A refuses, because it has data,
+ * and stands itself. B' and C' vote for A, which then adds them as learners, syncs them and promotes them.
+ */
+import { type ConfigurationStamp, compareStamps, membersOf } from './descriptor.ts'
+import { comparePositions, NO_POSITION } from './log/position.ts'
+import { type Member, nodeOf } from './member.ts'
+import type { Credentials, ElectionKind, VoteRequest } from './messages.ts'
+import { hasMajority } from './quorum.ts'
+import type { ShardState } from './shard-state.ts'
+import { keyCountOf } from './store.ts'
+
+/** The kind of election in which this member could stand, if any. */
+export function eligibilityOf(state: ShardState): 'ordinary' | 'forced' | null {
+  if (!state.hasSurvivingMajority) return 'forced'
+  return state.isWhole && state.configuration.voters.includes(state.host.self) ? 'ordinary' : null
+}
+
+export class Election {
+  readonly kind: ElectionKind
+  isPreVote = true
+  readonly #state: ShardState
+  readonly #electorate: Member[]
+  /** In a forced election, a node without a link cannot be asked, so the election only spreads the descriptor. */
+  readonly #isEverybodyAsked: boolean
+  readonly #granted = new Set<Member>()
+  #round = 0
+
+  constructor(state: ShardState, kind: ElectionKind) {
+    this.#state = state
+    this.kind = kind
+    const asked = kind === 'forced' ? everyDataNode(state) : state.configuration.voters
+    this.#electorate = asked.filter((member) => member !== undefined)
+    this.#isEverybodyAsked = this.#electorate.length === asked.length
+  }
+
+  get isWon(): boolean {
+    const { configuration, host } = this.#state
+    const hasGranted = (member: Member): boolean =>
+      this.#granted.has(member) && !host.membership.isGone(member)
+    if (this.kind === 'forced') return this.#isEverybodyAsked && this.#electorate.every(hasGranted)
+    return hasMajority(configuration.voters, hasGranted)
+  }
+
+  /** `round` must be higher than in any earlier request of this member. */
+  requestVotes(round: number, isPreVote: boolean): void {
+    const state = this.#state
+    const { membership, self } = state.host
+    this.#round = round
+    this.isPreVote = isPreVote
+    this.#granted.clear()
+    this.#granted.add(self)
+    const request: VoteRequest = {
+      type: 'vote-request',
+      kind: this.kind,
+      isPreVote,
+      round,
+      credentials: credentialsOf(state, this.kind),
+      electorate: this.#electorate,
+      gone: this.kind === 'forced' ? membersOf(state.configuration).filter((m) => membership.isGone(m)) : [],
+    }
+    for (const member of this.#electorate) if (member !== self) state.send(member, request)
+  }
+
+  onGranted(from: Member, round: number): void {
+    if (round === this.#round) this.#granted.add(from)
+  }
+}
+
+/** Includes the nodes of the configuration, which gossip may have removed or not yet added. */
+function everyDataNode({ configuration, host }: ShardState): (Member | undefined)[] {
+  const { membership, self } = host
+  const nodeIds = new Set([...membership.dataNodes(), ...membersOf(configuration).map(nodeOf)])
+  nodeIds.delete(nodeOf(self))
+  return [
+    self,
+    ...[...nodeIds].filter((id) => !membership.hasDeparted(id)).map((id) => host.linkedMember(id)),
+  ]
+}
+
+function credentialsOf({ descriptor, host, isWhole, log }: ShardState, kind: ElectionKind): Credentials {
+  if (kind !== 'forced' || isWhole) return { position: log.last, keyCount: 0 }
+  return { position: NO_POSITION, keyCount: keyCountOf(host.store, descriptor.slots) }
+}
+
+export function hasBetterCopy(state: ShardState, { credentials, kind }: VoteRequest): boolean {
+  const own = credentialsOf(state, kind)
+  return (comparePositions(own.position, credentials.position) || own.keyCount - credentials.keyCount) > 0
+}
+
+/** Whether the candidate may lead. The caller checks the term, and that this member has not voted for another. */
+export function isAcceptable(state: ShardState, request: VoteRequest, stamp: ConfigurationStamp): boolean {
+  if (compareStamps(stamp, state.configuration) < 0 || hasBetterCopy(state, request)) return false
+  if (request.kind !== 'forced') return true
+  return request.electorate.every((member) => (state.host.linkedMember(nodeOf(member)) ?? member) === member)
+}

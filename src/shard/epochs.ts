@@ -1,0 +1,82 @@
+/**
+ * How shards replace each other. A shard's slots never change: a split, a merge or a forced election retires it, and creates
+ * new shards in a higher epoch. This file derives their descriptors, and what a member's data is worth in them.
+ * resharding.ts decides when to split and merge.
+ */
+import { type Descriptor, firstConfiguration, type ShardId } from './descriptor.ts'
+import type { Host } from './host.ts'
+import { Log } from './log/log.ts'
+import type { Member } from './member.ts'
+import type { Shard } from './shard.ts'
+import type { Copy, ShardState } from './shard-state.ts'
+import type { SlotSet } from './slot-set.ts'
+import { keyCountOf } from './store.ts'
+
+export function newShardId(host: Host): ShardId {
+  const half = (): string =>
+    Math.floor(host.random() * 2 ** 32)
+      .toString(16)
+      .padStart(8, '0')
+  return half() + half()
+}
+
+export function firstDescriptor(host: Host, slots: SlotSet, voters: readonly Member[]): Descriptor {
+  const configuration = firstConfiguration(0, voters)
+  return { id: newShardId(host), slots, epoch: 1, origin: { kind: 'bootstrap' }, configuration }
+}
+
+/**
+ * The shards that replace this one now, if any. Primaries of several terms may commit the same seal, and all derive the same
+ * descriptors from it, because a sealed shard keeps its voters.
+ */
+export function successorsOf({ hasWonForcedElection, primary, state }: Shard): Descriptor[] | null {
+  if (hasWonForcedElection) return [afterForcedElection(state)]
+  const { configuration, descriptor, log, seal } = state
+  if (primary === null || seal === null || seal.kind === 'freeze' || seal.index > log.commitIndex) return null
+
+  // The new shard elects in a term above any that has written its keys, so that versions stay unique.
+  const term = seal.kind === 'merge' ? Math.max(seal.term, seal.source.term) : seal.term
+  const common = {
+    origin: { kind: seal.kind, parentId: descriptor.id, seal: { term: seal.term, index: seal.index }, term },
+    configuration: firstConfiguration(term, configuration.voters),
+  }
+  if (seal.kind === 'split')
+    return seal.children.map((child) => ({ ...child, epoch: descriptor.epoch + 1, ...common }))
+  const epoch = Math.max(descriptor.epoch, seal.source.epoch) + 1
+  return [{ id: seal.mergedId, slots: descriptor.slots.union(seal.source.slots), epoch, ...common }]
+}
+
+function afterForcedElection({ descriptor, host, term }: ShardState): Descriptor {
+  return {
+    id: newShardId(host),
+    slots: descriptor.slots,
+    epoch: descriptor.epoch + 1,
+    origin: { kind: 'forced', parentId: descriptor.id, winner: host.self, term },
+    configuration: {
+      ...firstConfiguration(term, [host.self]),
+      awaitsSecondCopy: host.membership.needsSecondCopy(),
+    },
+  }
+}
+
+/** This member's copy in a new shard. `retired` are the shards that it had until now. */
+export function inheritCopy(host: Host, { origin, slots }: Descriptor, retired: readonly Shard[]): Copy {
+  if (origin.kind !== 'bootstrap') {
+    const parent = retired.find(({ descriptor }) => descriptor.id === origin.parentId)?.state
+    if (origin.kind === 'forced') {
+      // The new shard may reuse later terms, of which its voters never heard, so such positions would be ambiguous.
+      if (parent?.isWhole && parent.log.last.term < origin.term) return { log: parent.log, isWhole: true }
+      if (origin.winner === host.self) return wholeCopyAtBase(host, origin.term)
+    } else if (parent?.isWhole && parent.log.contains(origin.seal)) {
+      // For a merge, this also vouches for the source: every voter had its `freeze` before the `merge` was appended.
+      return wholeCopyAtBase(host, origin.term)
+    }
+  }
+  return { log: new Log(host.store), isWhole: keyCountOf(host.store, slots) === 0 }
+}
+
+/** The inherited data counts as a first entry that is committed and trimmed. */
+function wholeCopyAtBase(host: Host, term: number): Copy {
+  const history = { terms: [{ term, index: 1 }], lastIndex: 1 }
+  return { log: new Log(host.store, { history, seal: null }), isWhole: true }
+}

@@ -1,0 +1,76 @@
+/**
+ * The replica's side of replication: appends entries, receives syncs, and remembers whether its primary is working.
+ */
+import { membersOf } from './descriptor.ts'
+import { Log } from './log/log.ts'
+import { comparePositions, type Position } from './log/position.ts'
+import type { Member } from './member.ts'
+import type { Append, Sync } from './messages.ts'
+import type { ShardState } from './shard-state.ts'
+import { SyncReceiver } from './sync/sync-receiver.ts'
+
+/** Lives for one term. */
+export class Follower {
+  /** The primary that has claimed this term on the current link. While there is one, this member starts no election. */
+  workingPrimary: Member | null = null
+  /** All members have the entries up to this index. */
+  replicatedIndex = 0
+  readonly #state: ShardState
+  #sync: SyncReceiver | null = null
+  #lastSession = 0
+
+  constructor(state: ShardState) {
+    this.#state = state
+  }
+
+  onAppend(from: Member, append: Append, commit: Position): void {
+    const state = this.#state
+    const { host, log } = state
+    const { entries, previous, sequence } = append
+    this.workingPrimary = append.isClaim ? from : null
+    const isAccepted =
+      state.isWhole && comparePositions(previous, log.last) === 0 && log.isContinuedBy(entries)
+    if (isAccepted) {
+      for (const entry of entries) {
+        if (entry.kind === 'batch') host.store.applyBatch(entry.bytes, state.descriptor.slots)
+        log.append(entry)
+        // A buffered sync was computed against the copy as it was.
+        this.#sync = null
+      }
+      log.commitThrough(Math.min(commit.index, log.lastIndex))
+      this.replicatedIndex = append.replicatedIndex
+      log.trimToFit(host.limits, this.replicatedIndex)
+    }
+    state.send(from, { type: 'ack', sequence, isAccepted, position: log.last, isWhole: state.isWhole })
+  }
+
+  onSync(from: Member, sync: Sync, commit: Position): void {
+    const { frame, number, session } = sync
+    if (session > this.#lastSession && frame.kind === 'begin') {
+      this.#lastSession = session
+      this.#sync = new SyncReceiver(this.#state, frame.base)
+    }
+    const receiver = session === this.#lastSession ? this.#sync : null
+    const result = receiver === null ? 'aborted' : receiver.receive(sync, commit)
+    if (result === null) return
+    if (receiver !== null && (result === 'whole' || result === 'aborted')) this.#sync = null
+    this.#state.send(from, { type: 'sync-reply', session, number, result })
+  }
+
+  /** Called when the member withdraws its claim, and whenever the link to it changes. */
+  endClaimOf(member: Member): void {
+    if (this.workingPrimary === member) this.workingPrimary = null
+  }
+
+  /** Until its removal is committed, the change may be rolled back, and this copy may be needed again. */
+  dropCopyIfRemoved(): void {
+    const state = this.#state
+    const { configuration, host } = state
+    const isEmpty = state.isWhole && state.log.lastIndex === 0 && this.#sync === null
+    if (isEmpty || !configuration.isCommitted || membersOf(configuration).includes(host.self)) return
+    host.store.clear(state.descriptor.slots)
+    state.log = new Log(host.store)
+    state.isWhole = true
+    this.#sync = null
+  }
+}

@@ -1,0 +1,57 @@
+/**
+ * Everything that the consensus core needs from its node. Calls into the host must not call back into the core.
+ */
+import type { Member, NodeId } from './member.ts'
+import type { Message } from './messages.ts'
+import type { SlotSet } from './slot-set.ts'
+import type { Store } from './store.ts'
+
+/** For one shard. The node may change them at any time, to divide its memory budget among its shards. */
+export interface Limits {
+  readonly logBytes: number
+  readonly hintBytes: number
+  /** For the entries or images of one message. A single one may be larger. */
+  readonly messageBytes: number
+  /** Unanswered messages to one member. */
+  readonly inFlightMessages: number
+  /** How much of a sync a member buffers before it overwrites its copy. */
+  readonly syncBufferBytes: number
+  /** How much it buffers if it must not overwrite its copy yet. */
+  readonly syncBufferBytesMax: number
+  /** Names in one message, and so the size of a leaf of the Merkle tree. */
+  readonly keysPerMessage: number
+  /** Children of an inner node of the Merkle tree. */
+  readonly merkleFanOut: number
+}
+
+/** What gossip and the operator know. It may be wrong or differ between nodes, except that `isGone` is final. */
+export interface Membership {
+  /** The data nodes in the last agreed membership. */
+  dataNodes(): readonly NodeId[]
+  /** How the slots should be divided into shards. */
+  desiredShards(): readonly SlotSet[]
+  /** The nodes that should store these slots, starting with the preferred primary. */
+  desiredOwners(slots: SlotSet): readonly NodeId[]
+  /** True if the node has left the mesh, or the operator has forgotten it. */
+  hasDeparted(nodeId: NodeId): boolean
+  /** True if the member will never take part again: its node has departed, or has since started with another storage ID. */
+  isGone(member: Member): boolean
+  /** Makes `isGone` true. */
+  markGone(member: Member): void
+  /** False if one copy is desired, or if all other nodes have departed. */
+  needsSecondCopy(): boolean
+}
+
+export interface Host {
+  readonly self: Member
+  readonly store: Store
+  readonly limits: Limits
+  readonly membership: Membership
+  monotonicMs(): number
+  /** In [0, 1). */
+  random(): number
+  /** The member at the other end of the link to this node, if there is one. */
+  linkedMember(nodeId: NodeId): Member | undefined
+  /** Drops the message unless `to` is a linked member. */
+  send(to: Member, message: Message): void
+}

@@ -1,0 +1,41 @@
+/**
+ * The names of the keys that trimmed entries changed (hinted handoff). With them, a member that has fallen behind the log
+ * needs to compare only these keys, instead of descending the Merkle tree.
+ */
+import type { Effect, Key } from '../store.ts'
+
+/** Approximate memory of a hint without the name. */
+const OVERHEAD_BYTES = 48
+
+export class Hints {
+  /** The hints cover every trimmed entry after this index. */
+  coveredAfter: number
+  bytes = 0
+  /** The index of the last trimmed entry that changed each key. */
+  readonly #lastChanges = new Map<Key, number>()
+
+  constructor(coveredAfter: number) {
+    this.coveredAfter = coveredAfter
+  }
+
+  add(index: number, effects: Iterable<Effect>, bytesMax: number): void {
+    for (const effect of effects) {
+      // A flush does not name the keys that it removes.
+      if (effect.kind === 'flush') return this.dropThrough(index)
+      if (!this.#lastChanges.has(effect.key)) this.bytes += OVERHEAD_BYTES + effect.key.length
+      this.#lastChanges.set(effect.key, index)
+      if (this.bytes > bytesMax) return this.dropThrough(index)
+    }
+  }
+
+  /** Drops all hints. `index` is that of the last trimmed entry. */
+  dropThrough(index: number): void {
+    if (this.bytes > 0) this.#lastChanges.clear()
+    this.bytes = 0
+    this.coveredAfter = index
+  }
+
+  *keysChangedAfter(index: number): Iterable<Key> {
+    for (const [key, lastChange] of this.#lastChanges) if (lastChange > index) yield key
+  }
+}

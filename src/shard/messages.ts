@@ -1,0 +1,147 @@
+/**
+ * The messages of the consensus core. They may be lost, delayed, duplicated or reordered without harm to safety. Progress
+ * assumes what a TCP link provides: a loss is followed, at both ends, by the end of the link.
+ */
+import type { Configuration, Descriptor, ShardId } from './descriptor.ts'
+import type { Entry } from './log/entry.ts'
+import type { History } from './log/history.ts'
+import type { LogBase } from './log/log.ts'
+import type { Position } from './log/position.ts'
+import type { Member } from './member.ts'
+import type { Range } from './slot-set.ts'
+import type { Image, Key, KeyVersion } from './store.ts'
+
+/** Raft's AppendEntries. Without entries, it probes the member's position or confirms the term for a read. */
+export interface Append {
+  readonly type: 'append'
+  /** Increases with every append of this primary. */
+  readonly sequence: number
+  readonly previous: Position
+  readonly entries: readonly Entry[]
+  /** All members have the entries up to this index, so they need no hints. */
+  readonly replicatedIndex: number
+  /** The primary reaches a majority, and asks the member not to vote for anybody else. */
+  readonly isClaim: boolean
+}
+
+export interface Ack {
+  readonly type: 'ack'
+  readonly sequence: number
+  readonly isAccepted: boolean
+  readonly position: Position
+  readonly isWhole: boolean
+}
+
+/** Ends the sender's claim. */
+interface Withdraw {
+  readonly type: 'withdraw'
+}
+
+/** Raft's TimeoutNow. */
+interface TakeOver {
+  readonly type: 'take-over'
+}
+
+/** Tells the sender of a message that its term is outdated. The header has the newer one. */
+interface Outdated {
+  readonly type: 'outdated'
+}
+
+export type ElectionKind = 'ordinary' | 'transfer' | 'forced'
+
+/** What a copy is worth in an election. */
+export interface Credentials {
+  readonly position: Position
+  /** Ranks syncing copies in a forced election, and is otherwise 0. */
+  readonly keyCount: number
+}
+
+export interface VoteRequest {
+  readonly type: 'vote-request'
+  readonly kind: ElectionKind
+  /** Asks whether the vote would be granted in the next term, and changes nothing. */
+  readonly isPreVote: boolean
+  /** Increases with every request of this candidate, so that a late reply is not taken for the current one. */
+  readonly round: number
+  readonly credentials: Credentials
+  /** Everybody whom the candidate asks. */
+  readonly electorate: readonly Member[]
+  /** In a forced election, the members that the voter must ignore from now on. */
+  readonly gone: readonly Member[]
+}
+
+export interface VoteReply {
+  readonly type: 'vote-reply'
+  readonly round: number
+  readonly isGranted: boolean
+}
+
+export interface RangeDigest {
+  readonly range: Range
+  readonly digest: number
+}
+
+/** The stream of a sync (sync/sync-sender.ts). Each frame describes the primary's copy after the preceding entries. */
+export type SyncFrame =
+  | { readonly kind: 'begin'; readonly base: LogBase; readonly history: History }
+  | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
+  | { readonly kind: 'digests'; readonly digests: readonly RangeDigest[] }
+  /** With a range, these are all keys in it. */
+  | { readonly kind: 'versions'; readonly versions: readonly KeyVersion[]; readonly range: Range | null }
+  | { readonly kind: 'images'; readonly images: readonly Image[] }
+  | { readonly kind: 'end'; readonly digests: readonly RangeDigest[] }
+
+export interface Sync {
+  readonly type: 'sync'
+  /** Increases with every sync of this primary. */
+  readonly session: number
+  /** Counts the frames of the session from 1. */
+  readonly number: number
+  /** The primary has the replies to the frames up to this number. */
+  readonly answered: number
+  readonly frame: SyncFrame
+}
+
+/** What a member found when it processed a frame. */
+export interface Needs {
+  readonly missingKeys: readonly Key[]
+  readonly differingRanges: readonly Range[]
+  /** Differing ranges in which the member has no key, so that comparing them further is pointless. */
+  readonly emptyRanges: readonly Range[]
+  /** In reply to `begin`: the member's copy differs from the history up to this index only in `missingKeys`. */
+  readonly commonIndex: number | null
+}
+
+export interface SyncReply {
+  readonly type: 'sync-reply'
+  readonly session: number
+  readonly number: number
+  /** The needs, or the end of the session: the copy is whole, or the member does not continue. */
+  readonly result: Needs | 'whole' | 'aborted'
+}
+
+export type Body = Append | Ack | Withdraw | TakeOver | Outdated | VoteRequest | VoteReply | Sync | SyncReply
+
+/** The sender's state when it sent the message. An encoding needs to repeat only what has changed on its link. */
+export interface Header {
+  readonly shardId: ShardId
+  readonly term: number
+  readonly configuration: Configuration
+  /** The latest position that the sender knows to be committed. It need not have that entry. */
+  readonly commit: Position
+}
+
+export interface ShardMessage {
+  readonly type: 'shard'
+  readonly header: Header
+  readonly body: Body
+}
+
+/** The descriptors of all slots. A link carries them before any message about a shard that they introduce. */
+export interface DescriptorsMessage {
+  readonly type: 'descriptors'
+  readonly descriptors: readonly Descriptor[]
+  readonly isReplyWanted: boolean
+}
+
+export type Message = ShardMessage | DescriptorsMessage

@@ -1,0 +1,320 @@
+/**
+ * The primary of one shard in one term: appends entries, commits them, confirms reads, changes the members and transfers
+ * leadership.
+ *
+ * The caller executes requests against the store first, and then proposes their effects, with no other call into the core in
+ * between. The store is therefore always at the end of the log, and replies must wait for `Shard.outcomeOf`.
+ */
+import { assertionFailed } from '../../assertion.ts'
+import { type Configuration, type ConfigurationStamp, compareStamps, membersOf } from '../descriptor.ts'
+import type { EntryContent } from '../log/entry.ts'
+import type { Position } from '../log/position.ts'
+import { type Member, nodeOf } from '../member.ts'
+import type { Ack, SyncReply } from '../messages.ts'
+import { hasMajority, reachedByMajority } from '../quorum.ts'
+import type { ShardState } from '../shard-state.ts'
+import { TIMINGS } from '../timings.ts'
+import { type Appender, Progress } from './progress.ts'
+import { type MemberHealth, nextLearners, nextVoters } from './reconfiguration.ts'
+
+/** Why a request must wait, or be refused, before it is executed. */
+export type Obstacle =
+  | 'starting'
+  | 'no-quorum'
+  | 'resharding'
+  | 'awaiting-second-copy'
+  | 'transferring'
+  | 'backpressure'
+
+/** What must hold before the result of a read may be revealed (Raft's ReadIndex). */
+export interface ReadIndex {
+  readonly index: number
+  readonly sequence: number
+}
+
+interface Transfer {
+  readonly target: Member
+  readonly deadlineMs: number
+  isTakeOverSent: boolean
+}
+
+export class Primary implements Appender, MemberHealth {
+  /** False from the loss of a majority until one has confirmed the term again. The voters are then free to elect another. */
+  isClaiming = true
+  wantedSequence = 0
+  /** Set while a frozen shard waits for this one, which must stay available to the same voters. */
+  isMergePending = false
+  readonly #state: ShardState
+  readonly #startIndex: number
+  readonly #followers = new Map<Member, Progress>()
+  #sequence = 0
+  /** The configuration is committed once a majority of its voters has this stamp and the entries up to this index. */
+  #barrier: ConfigurationStamp & { readonly index: number }
+  #transfer: Transfer | null = null
+  #nextTransferMs: number
+
+  constructor(state: ShardState) {
+    const { configuration, host, log, term } = state
+    if (!state.isWhole || log.last.term >= term)
+      assertionFailed('A new primary must be whole, and in a new term.', { term, isWhole: state.isWhole })
+    this.#state = state
+    this.#nextTransferMs = host.monotonicMs() + TIMINGS.voluntaryRetryMs
+    this.#startIndex = this.append({ kind: 'start' }).index
+    this.#barrier = { term, version: 0, index: this.#startIndex }
+    this.#setConfiguration({ ...configuration, term, version: 0, primary: host.self, isCommitted: false })
+  }
+
+  get readObstacle(): Obstacle | null {
+    if (!this.isClaiming) return 'no-quorum'
+    if (this.#state.seal !== null) return 'resharding'
+    return this.#state.log.commitIndex < this.#startIndex ? 'starting' : null
+  }
+
+  get writeObstacle(): Obstacle | null {
+    const { configuration, host, log } = this.#state
+    const obstacle = this.readObstacle
+    if (obstacle !== null) return obstacle
+    if (configuration.awaitsSecondCopy) return 'awaiting-second-copy'
+    if (!hasMajority(configuration.voters, (voter) => this.isReplicating(voter))) return 'no-quorum'
+    if (this.#transfer !== null) return 'transferring'
+    if (log.bytes > host.limits.logBytes) return 'backpressure'
+    for (const progress of this.#followers.values())
+      if (progress.advancingSync?.needsPause && this.#maySlowWriters(progress)) return 'backpressure'
+    return null
+  }
+
+  /** Whether a voluntary change of term or epoch may begin. It would cancel any sync. */
+  get isSteady(): boolean {
+    if (!this.#state.configuration.isCommitted) return false
+    const obstacle = this.writeObstacle
+    if (obstacle !== null && obstacle !== 'backpressure') return false
+    return [...this.#followers.values()].every(({ advancingSync }) => advancingSync === null)
+  }
+
+  get replicatedIndex(): number {
+    let lowest = this.#state.log.commitIndex
+    for (const { matchIndex } of this.#followers.values()) lowest = Math.min(lowest, matchIndex)
+    return lowest
+  }
+
+  /** Appends the effects of executed requests. There must have been no `writeObstacle` when they were executed. */
+  propose(bytes: Uint8Array): Position {
+    if (this.readObstacle !== null || this.#transfer !== null)
+      assertionFailed('A write must not be executed now.', { obstacle: this.writeObstacle })
+    return this.append({ kind: 'batch', bytes })
+  }
+
+  append(content: EntryContent): Position {
+    const { log, term } = this.#state
+    log.append({ ...content, term, index: log.lastIndex + 1 })
+    return log.last
+  }
+
+  /**
+   * Whether an entry that is proposed now is committed as soon as `coordinator` appends it in this term. The coordinator can
+   * then release the reply itself, which saves a round trip.
+   */
+  allowsEarlyReplyAt(coordinator: Member): boolean {
+    const { configuration, host } = this.#state
+    return hasMajority(configuration.voters, (voter) => voter === host.self || voter === coordinator)
+  }
+
+  /** Call after executing a read. All reads until the next flush share one round of messages. */
+  readIndex(): ReadIndex {
+    this.wantedSequence = this.#sequence + 1
+    return { index: this.#state.log.lastIndex, sequence: this.wantedSequence }
+  }
+
+  isConfirmed({ index, sequence }: ReadIndex): boolean {
+    return index <= this.#state.log.commitIndex && this.#isTermConfirmed(sequence)
+  }
+
+  /** Pauses writes and hands over to `target`. Returns false if it is not a voter that has caught up. */
+  transferTo(target: Member): boolean {
+    const { configuration, host, seal } = this.#state
+    const isEligible =
+      target !== host.self && configuration.voters.includes(target) && this.isCaughtUp(target)
+    if (!isEligible || this.#transfer !== null || seal !== null) return false
+    const deadlineMs = host.monotonicMs() + TIMINGS.transferTimeoutMs
+    this.#transfer = { target, deadlineMs, isTakeOverSent: false }
+    this.#nextTransferMs = deadlineMs + TIMINGS.voluntaryRetryMs
+    return true
+  }
+
+  /** The acks of a member that is gone no longer count, because a forced election may be replacing it. */
+  matchIndexOf(member: Member): number {
+    const { host, log } = this.#state
+    if (member === host.self) return log.lastIndex
+    return host.membership.isGone(member) ? 0 : this.#followers.get(member)!.matchIndex
+  }
+
+  isReplicating(member: Member): boolean {
+    return member === this.#state.host.self || this.#followers.get(member)?.isReplicating === true
+  }
+
+  isCaughtUp(member: Member): boolean {
+    return member === this.#state.host.self || this.#followers.get(member)?.isCaughtUp === true
+  }
+
+  nextSequence(): number {
+    return ++this.#sequence
+  }
+
+  onAck(from: Member, ack: Ack, stamp: ConfigurationStamp): void {
+    this.#followers.get(from)?.onAck(ack, stamp)
+    this.#advanceCommit()
+    this.#updateClaim()
+  }
+
+  onSyncReply(from: Member, reply: SyncReply): void {
+    this.#followers.get(from)?.onSyncReply(reply)
+    this.#advanceCommit()
+  }
+
+  onLinkChanged(member: Member): void {
+    this.#followers.get(member)?.onLinkChanged()
+    this.#updateClaim()
+  }
+
+  tick(nowMs: number): void {
+    this.#updateClaim()
+    const transfer = this.#transfer
+    if (transfer !== null && !transfer.isTakeOverSent && nowMs >= transfer.deadlineMs) this.#transfer = null
+    // A change of configuration would make the voters refuse the target of a transfer.
+    if (this.#state.seal === null && this.#transfer === null && !this.isMergePending) this.#reconfigure()
+    if (nowMs >= this.#nextTransferMs) this.#transferToPreferred()
+    for (const progress of this.#followers.values()) progress.tick(nowMs)
+  }
+
+  /** Call after `tick`, which removes voters that are gone if that is still possible. */
+  mustStepDown(nowMs: number): boolean {
+    // A `take-over` may arrive at any later time, so this term must not resume.
+    const hasTransferFailed = this.#transfer !== null && nowMs >= this.#transfer.deadlineMs
+    return hasTransferFailed || !this.#state.hasSurvivingMajority
+  }
+
+  flush(): void {
+    const state = this.#state
+    const { configuration, log } = state
+    this.#advanceCommit()
+    for (const progress of this.#followers.values())
+      progress.flush(configuration.voters.includes(progress.member))
+    this.#trimLog()
+    const transfer = this.#transfer
+    if (transfer === null || transfer.isTakeOverSent) return
+    // Waiting for the commit too lets this node answer all of its clients before it is deposed.
+    if (Math.min(this.matchIndexOf(transfer.target), log.commitIndex) < log.lastIndex) return
+    transfer.isTakeOverSent = true
+    state.send(transfer.target, { type: 'take-over' })
+  }
+
+  stop(): void {
+    this.isClaiming = false
+    for (const member of this.#followers.keys()) this.#state.send(member, { type: 'withdraw' })
+  }
+
+  #advanceCommit(): void {
+    const state = this.#state
+    const index = reachedByMajority(state.configuration.voters, (voter) => this.matchIndexOf(voter))
+    // An entry of an earlier term can still be replaced although a majority has it (the Raft paper, figure 8).
+    if (index > state.log.commitIndex && index >= this.#startIndex)
+      state.learnCommit({ term: state.term, index })
+  }
+
+  #isTermConfirmed(sequence: number): boolean {
+    const { configuration, host } = this.#state
+    const hasConfirmed = (voter: Member): boolean =>
+      voter === host.self ||
+      (this.#followers.get(voter)!.confirmedSequence >= sequence && !host.membership.isGone(voter))
+    return hasMajority(configuration.voters, hasConfirmed)
+  }
+
+  #updateClaim(): void {
+    const state = this.#state
+    if (!hasMajority(state.configuration.voters, (voter) => state.isReachable(voter))) {
+      if (this.isClaiming) this.wantedSequence = this.#sequence + 1
+      this.isClaiming = false
+    } else if (!this.isClaiming) this.isClaiming = this.#isTermConfirmed(this.wantedSequence)
+  }
+
+  #trimLog(): void {
+    const { host, log } = this.#state
+    let keepAfter = log.commitIndex
+    if (log.bytes > host.limits.logBytes) {
+      for (const progress of this.#followers.values())
+        if (this.#maySlowWriters(progress))
+          keepAfter = Math.min(keepAfter, progress.neededAfterIndex ?? keepAfter)
+    }
+    log.trimToFit(host.limits, this.replicatedIndex, keepAfter)
+  }
+
+  /** Restoring a copy is worth slowing writers. A voluntary move is not. */
+  #maySlowWriters({ member }: Progress): boolean {
+    const state = this.#state
+    const { voters } = state.configuration
+    if (voters.includes(member)) return true
+    const desiredCount = state.host.membership.desiredOwners(state.descriptor.slots).length
+    return voters.filter((voter) => state.isReachable(voter)).length < desiredCount
+  }
+
+  #reconfigure(): void {
+    const state = this.#state
+    if (!state.configuration.isCommitted && this.#isBarrierReached)
+      this.#change({ isCommitted: true, committedTerm: state.term })
+    const { awaitsSecondCopy, isCommitted, voters } = state.configuration
+    const hasSecondCopy = isCommitted && voters.length > 1
+    if (awaitsSecondCopy && (hasSecondCopy || !state.host.membership.needsSecondCopy()))
+      this.#change({ awaitsSecondCopy: false })
+
+    const learnerChange = nextLearners(state)
+    if (learnerChange !== null) this.#change(learnerChange)
+    const voterChange = nextVoters(state, this)
+    if (voterChange === null) return
+    this.#change({ ...voterChange, isCommitted: false })
+    // Waiting for the committed entries would not be enough: an early reply commits an entry before the primary knows it.
+    this.#barrier = { term: state.term, version: state.configuration.version, index: state.log.lastIndex }
+  }
+
+  get #isBarrierReached(): boolean {
+    const { configuration, host } = this.#state
+    const barrier = this.#barrier
+    const hasReached = (voter: Member): boolean =>
+      voter === host.self ||
+      (this.matchIndexOf(voter) >= barrier.index &&
+        compareStamps(this.#followers.get(voter)!.stamp, barrier) >= 0)
+    return hasMajority(configuration.voters, hasReached)
+  }
+
+  #change(change: Partial<Configuration>): void {
+    const { configuration } = this.#state
+    this.#setConfiguration({ ...configuration, ...change, version: configuration.version + 1 })
+  }
+
+  #setConfiguration(configuration: Configuration): void {
+    const state = this.#state
+    if (!configuration.voters.includes(state.host.self)) assertionFailed('A primary must be a voter.')
+    state.setConfiguration(configuration)
+    const members = membersOf(configuration)
+    for (const member of this.#followers.keys()) {
+      if (members.includes(member)) continue
+      this.#followers.delete(member)
+      state.send(member, { type: 'withdraw' })
+    }
+    for (const member of members) {
+      if (member !== state.host.self && !this.#followers.has(member))
+        this.#followers.set(member, new Progress(state, this, member))
+    }
+  }
+
+  #transferToPreferred(): void {
+    const { configuration, descriptor, host } = this.#state
+    for (const nodeId of host.membership.desiredOwners(descriptor.slots)) {
+      const voter = configuration.voters.find(
+        (member) => nodeOf(member) === nodeId && this.isCaughtUp(member),
+      )
+      if (voter === undefined) continue
+      if (voter !== host.self && this.isSteady) this.transferTo(voter)
+      return
+    }
+  }
+}

@@ -1,0 +1,223 @@
+/**
+ * A primary's view of one other member, and the messages that keep that member current.
+ *
+ *     probe       The member's position is unknown. The primary asks for it, and sends no batches.
+ *     replicate   The member is a prefix of the log. Entries are pipelined, up to a window.
+ *     sync        The member has diverged, is not whole, or is behind the log (../sync/sync-sender.ts).
+ *
+ * Unlike in Raft, a probe takes a single round trip, because the member reports its position and never truncates its log.
+ */
+import type { ConfigurationStamp } from '../descriptor.ts'
+import type { Entry } from '../log/entry.ts'
+import type { Member } from '../member.ts'
+import type { Ack, SyncReply } from '../messages.ts'
+import type { ShardState } from '../shard-state.ts'
+import { SyncSender } from '../sync/sync-sender.ts'
+import { TIMINGS } from '../timings.ts'
+
+/** The state of the primary that its appends carry. */
+export interface Appender {
+  readonly isClaiming: boolean
+  readonly replicatedIndex: number
+  /** Every voter must be sent an append with at least this sequence number. */
+  readonly wantedSequence: number
+  nextSequence(): number
+}
+
+const NO_ENTRIES: readonly Entry[] = []
+const LONG_AGO = Number.NEGATIVE_INFINITY
+
+export class Progress {
+  readonly member: Member
+  mode: 'probe' | 'replicate' | 'sync' = 'probe'
+  /** The member has had the entries up to this index as a whole copy. */
+  matchIndex = 0
+  /** The member was still in this term when it received the append with this sequence number. */
+  confirmedSequence = 0
+  /** The newest configuration that the member has reported in this term. */
+  stamp: ConfigurationStamp = { term: 0, version: 0 }
+  readonly #state: ShardState
+  readonly #primary: Appender
+  /** Acks up to this number were meant for an earlier Progress of the same member. */
+  readonly #firstSequence: number
+  #nextIndex = 0
+  #sentSequence = 0
+  /** Acks up to this number predate the last change of mode, or a later ack. */
+  #staleSequence: number
+  /** The sequence numbers of the unanswered appends that carry entries. */
+  #inFlight: number[] = []
+  /** What the last append told the member. */
+  readonly #sent = { isClaim: false, commitIndex: 0, replicatedIndex: 0, version: 0, atMs: 0 }
+  #isAppendDue = true
+  #lastProgressMs = LONG_AGO
+  /** When the member fell behind the log the last two times. */
+  #overrunsMs: [earlier: number, later: number] = [LONG_AGO, LONG_AGO]
+  #sync: SyncSender | null = null
+  #syncDueMs = 0
+  #syncBackoffMs: number = TIMINGS.syncBackoffMs
+
+  constructor(state: ShardState, primary: Appender, member: Member) {
+    this.#state = state
+    this.#primary = primary
+    this.member = member
+    this.#firstSequence = this.#staleSequence = primary.nextSequence()
+  }
+
+  /** Whether the member can acknowledge new entries. */
+  get isReplicating(): boolean {
+    return this.mode === 'replicate' && this.#state.isReachable(this.member)
+  }
+
+  /** At most one window behind. */
+  get isCaughtUp(): boolean {
+    return this.isReplicating && this.#nextIndex > this.#state.log.commitIndex
+  }
+
+  get advancingSync(): SyncSender | null {
+    return this.#isAdvancing ? this.#sync : null
+  }
+
+  /**
+   * The entries after this index should stay in the log even if that slows writers. Otherwise a sync under load would fall
+   * behind the log and restart forever, and so would a member that is persistently slow.
+   */
+  get neededAfterIndex(): number | null {
+    if (!this.#isAdvancing) return null
+    if (this.#sync !== null) return this.#sync.answeredIndex
+    const isHabituallySlow = this.#state.host.monotonicMs() - this.#overrunsMs[0] < TIMINGS.overrunWindowMs
+    return this.mode === 'replicate' && isHabituallySlow ? this.matchIndex : null
+  }
+
+  get #isAdvancing(): boolean {
+    return this.#state.host.monotonicMs() - this.#lastProgressMs < TIMINGS.stallMs
+  }
+
+  onLinkChanged(): void {
+    this.#isAppendDue = true
+    if (this.#sync === null) this.#probe()
+    else this.#sync.resend()
+  }
+
+  onAck({ isAccepted, isWhole, position, sequence }: Ack, stamp: ConfigurationStamp): void {
+    const { host, log } = this.#state
+    if (sequence <= Math.max(this.#firstSequence, this.confirmedSequence) || sequence > this.#sentSequence)
+      return
+    this.confirmedSequence = sequence
+    this.stamp = stamp
+    const isPrefix = isWhole && log.contains(position)
+    if (isPrefix && position.index > this.matchIndex) {
+      this.matchIndex = position.index
+      this.#lastProgressMs = host.monotonicMs()
+    }
+    if (sequence <= this.#staleSequence || this.mode === 'sync') return
+    if (this.mode === 'replicate' && isAccepted) {
+      while (this.#inFlight.length > 0 && this.#inFlight[0]! <= sequence) this.#inFlight.shift()
+    } else if (isPrefix && position.index >= log.baseIndex) {
+      this.#setMode('replicate')
+      this.#nextIndex = position.index + 1
+      // An append that the member accepts also tells it how much of its log is committed.
+      this.#sent.commitIndex = -1
+    } else this.#setMode('sync')
+  }
+
+  onSyncReply(reply: SyncReply): void {
+    const sync = this.#sync
+    if (sync === null || !sync.expects(reply)) return
+    if (reply.result === 'aborted') return this.#onSyncFailed()
+    this.#lastProgressMs = this.#state.host.monotonicMs()
+    if (reply.result !== 'whole') return sync.onNeeds(reply.result)
+    this.#syncBackoffMs = TIMINGS.syncBackoffMs
+    this.matchIndex = Math.max(this.matchIndex, sync.lastIndex)
+    this.#setMode('replicate')
+    this.#nextIndex = sync.lastIndex + 1
+    this.#isAppendDue = true
+  }
+
+  /** Schedules what is not urgent: retries, and news that no entry has carried to the member. */
+  tick(nowMs: number): void {
+    const { configuration, log } = this.#state
+    const sent = this.#sent
+    const isAnswered = this.confirmedSequence >= this.#sentSequence
+    const hasNews =
+      sent.version !== configuration.version ||
+      (this.mode === 'replicate' &&
+        (sent.commitIndex !== log.commitIndex || sent.replicatedIndex !== this.#primary.replicatedIndex))
+    if (isAnswered ? hasNews : nowMs - sent.atMs >= TIMINGS.retryMs) this.#isAppendDue = true
+    this.#sync?.tick(nowMs)
+  }
+
+  flush(isVoter: boolean): void {
+    const { host, log } = this.#state
+    if (this.#sync !== null && this.#sync.answeredIndex < log.baseIndex) this.#onSyncFailed()
+    if (!this.#state.isReachable(this.member)) return
+    if (this.mode === 'replicate' && this.#nextIndex <= log.baseIndex) {
+      this.#overrunsMs = [this.#overrunsMs[1], host.monotonicMs()]
+      // A sync may slow writers, so it must not begin before the member has shown that it responds.
+      this.#probe()
+    }
+    if (this.mode === 'replicate') {
+      while (this.#nextIndex <= log.lastIndex && this.#inFlight.length < host.limits.inFlightMessages)
+        this.#sendAppend(log.slice(this.#nextIndex, host.limits.messageBytes))
+    }
+    const isConfirmationWanted = isVoter && this.#sentSequence < this.#primary.wantedSequence
+    if (this.#isAppendDue || isConfirmationWanted || this.#sent.isClaim !== this.#primary.isClaiming)
+      this.#sendAppend(this.mode === 'probe' ? this.#probeEntries : NO_ENTRIES)
+    if (this.mode === 'sync') this.#flushSync()
+  }
+
+  /** After an election, most members lack only `start`. Sending it at once saves a round trip of the failover. */
+  get #probeEntries(): readonly Entry[] {
+    const { log } = this.#state
+    const last = log.lastIndex > log.commitIndex ? log.entryAt(log.lastIndex) : null
+    return last?.kind === 'start' ? [last] : NO_ENTRIES
+  }
+
+  #flushSync(): void {
+    if (this.#sync === null) {
+      const nowMs = this.#state.host.monotonicMs()
+      if (nowMs < this.#syncDueMs) return
+      this.#sync = new SyncSender(this.#state, this.member, this.#primary.nextSequence())
+      this.#lastProgressMs = nowMs
+    }
+    this.#sync.flush()
+  }
+
+  #sendAppend(entries: readonly Entry[]): void {
+    const { configuration, host, log } = this.#state
+    const { isClaiming: isClaim, replicatedIndex } = this.#primary
+    const sequence = this.#primary.nextSequence()
+    const previous = log.positionAt(
+      this.mode === 'replicate' ? this.#nextIndex - 1 : log.lastIndex - entries.length,
+    )
+    this.#state.send(this.member, { type: 'append', sequence, previous, entries, replicatedIndex, isClaim })
+    if (entries.length > 0) this.#inFlight.push(sequence)
+    this.#nextIndex += entries.length
+    this.#sentSequence = sequence
+    this.#isAppendDue = false
+    const sent = this.#sent
+    sent.isClaim = isClaim
+    sent.commitIndex = log.commitIndex
+    sent.replicatedIndex = replicatedIndex
+    sent.version = configuration.version
+    sent.atMs = host.monotonicMs()
+  }
+
+  /** The member may have become whole after all, with only its reply lost, so the next step is a probe. */
+  #onSyncFailed(): void {
+    this.#syncDueMs = this.#state.host.monotonicMs() + this.#syncBackoffMs
+    this.#syncBackoffMs = Math.min(2 * this.#syncBackoffMs, TIMINGS.syncBackoffMsMax)
+    this.#probe()
+  }
+
+  #probe(): void {
+    this.#setMode('probe')
+    this.#isAppendDue = true
+  }
+
+  #setMode(mode: Progress['mode']): void {
+    this.mode = mode
+    this.#staleSequence = this.#sentSequence
+    this.#inFlight = []
+    this.#sync = null
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Splits and merges the shards of which this node is the primary, toward the desired division of the slots. No data moves.
+ *
+ * PROBLEM. At most one shard may commit writes to a slot, although members learn of a change at different times, and any
+ * primary may be replaced in the middle. A merge is harder than a split, because two logs must agree on it.
+ *
+ * RULES.
+ *   1. A `split`, `freeze` or `merge` entry *seals* its log: the shard serves no request and keeps its voters. The entry takes
+ *      effect only when it is committed. A majority then has exactly the data that the new shards begin with (epochs.ts).
+ *   2. A seal needs a committed configuration, so the shard has also committed an entry in its own epoch.
+ *   3. To merge, one node must be the primary of both shards, and their voters must be the same. The source appends `freeze`,
+ *      which names the target and its current term. The target keeps its voters from then on.
+ *   4. Once *every* voter has the freeze, the target appends `merge`, and only in that term.
+ *   5. The target's primary gives up by stepping down.
+ *   6. The source appends `cancel`, and resumes, once the target has been retired or has committed a configuration in a later
+ *      term. The merge can then never commit: a primary that had it in its log would have retired the source instead.
+ *
+ * EXAMPLE. A leads S and T, the latter in term 4, and freezes S. Voter C is down, so A steps down in T after a second. A is
+ * elected again in term 5, and commits its configuration there. S sees that, and cancels the freeze.
+ */
+import type { Configuration, ShardId } from './descriptor.ts'
+import { newShardId } from './epochs.ts'
+import type { Host } from './host.ts'
+import type { Position } from './log/position.ts'
+import type { Primary } from './primary/primary.ts'
+import type { Shard } from './shard.ts'
+import { TIMINGS } from './timings.ts'
+
+interface PendingMerge {
+  readonly source: Shard
+  readonly target: Shard
+  /** Each lives for one term. */
+  readonly sourcePrimary: Primary
+  readonly targetPrimary: Primary
+  readonly freeze: Position
+  readonly deadlineMs: number
+}
+
+export class Resharding {
+  readonly #host: Host
+  readonly #shards: ReadonlyMap<ShardId, Shard>
+  #pendingMerge: PendingMerge | null = null
+  #nextMergeMs = 0
+
+  constructor(host: Host, shards: ReadonlyMap<ShardId, Shard>) {
+    this.#host = host
+    this.#shards = shards
+  }
+
+  tick(nowMs: number): void {
+    const led = [...this.#shards.values()].filter(({ primary }) => primary !== null)
+    for (const shard of led) {
+      this.#cancelIfAbandoned(shard)
+      this.#splitIfDesired(shard)
+    }
+    if (this.#pendingMerge !== null) this.#continueMerge(this.#pendingMerge, nowMs)
+    else if (nowMs >= this.#nextMergeMs) this.#beginMergeIfDesired(led, nowMs)
+  }
+
+  #splitIfDesired({ descriptor: { id, slots }, primary }: Shard): void {
+    const parts = this.#host.membership.desiredShards().filter((desired) => desired.overlaps(slots))
+    if (parts.length < 2 || !primary!.isSteady) return
+    const children = parts.map((part) => ({ id: newShardId(this.#host), slots: slots.intersection(part) }))
+    primary!.append({ kind: 'split', shardId: id, children })
+  }
+
+  #beginMergeIfDesired(led: readonly Shard[], nowMs: number): void {
+    for (const desired of this.#host.membership.desiredShards()) {
+      const parts = led.filter(({ descriptor }) => descriptor.slots.isSubsetOf(desired))
+      for (const [at, target] of parts.entries()) {
+        const source = parts.slice(at + 1).find((other) => mayFreeze(other, target))
+        if (source === undefined) continue
+        const [sourcePrimary, targetPrimary] = [source.primary!, target.primary!]
+        const freeze = sourcePrimary.append({
+          kind: 'freeze',
+          shardId: source.descriptor.id,
+          targetId: target.descriptor.id,
+          targetTerm: target.state.term,
+        })
+        targetPrimary.isMergePending = true
+        const deadlineMs = nowMs + TIMINGS.mergeTimeoutMs
+        this.#pendingMerge = { source, target, sourcePrimary, targetPrimary, freeze, deadlineMs }
+        return
+      }
+    }
+  }
+
+  #continueMerge(merge: PendingMerge, nowMs: number): void {
+    const { freeze, source, sourcePrimary, target, targetPrimary } = merge
+    const { configuration, epoch, slots } = source.descriptor
+    const isPossible =
+      source.primary === sourcePrimary && target.primary === targetPrimary && nowMs < merge.deadlineMs
+    if (!isPossible) {
+      if (target.primary === targetPrimary) target.stepDown()
+      this.#pendingMerge = null
+      this.#nextMergeMs = nowMs + TIMINGS.voluntaryRetryMs
+      return
+    }
+    const isFrozenEverywhere = configuration.voters.every(
+      (voter) => sourcePrimary.matchIndexOf(voter) >= freeze.index,
+    )
+    if (!isFrozenEverywhere || !targetPrimary.isSteady) return
+    targetPrimary.append({
+      kind: 'merge',
+      shardId: target.descriptor.id,
+      mergedId: newShardId(this.#host),
+      source: { slots, epoch, term: freeze.term },
+    })
+    this.#pendingMerge = null
+  }
+
+  #cancelIfAbandoned({ primary, state: { seal } }: Shard): void {
+    if (seal?.kind !== 'freeze') return
+    const configuration = this.#shards.get(seal.targetId)?.state.configuration
+    if (configuration === undefined || configuration.committedTerm > seal.targetTerm)
+      primary!.append({ kind: 'cancel' })
+  }
+}
+
+/** A freeze stops the source's slots, so it begins only if every voter is likely to acknowledge it at once. */
+function mayFreeze(source: Shard, target: Shard): boolean {
+  const { configuration } = source.state
+  const isReady = ({ primary }: Shard): boolean =>
+    primary!.isSteady && configuration.voters.every((voter) => primary!.isCaughtUp(voter))
+  return haveSameMembers(configuration, target.state.configuration) && isReady(source) && isReady(target)
+}
+
+/** A learner could have the `merge` without the `freeze`, so there must be none. */
+function haveSameMembers(a: Configuration, b: Configuration): boolean {
+  if (a.learners.length + b.learners.length > 0) return false
+  return a.voters.length === b.voters.length && a.voters.every((voter) => b.voters.includes(voter))
+}

@@ -1,0 +1,179 @@
+/**
+ * The entry point of the consensus core: all shards that a node knows, whether or not it is a member of them.
+ *
+ * The descriptors always cover every slot exactly once. Nodes exchange them as a whole, and keep the highest epoch for each
+ * slot, so a node never knows one half of a split or merge without the other.
+ *
+ * The node calls `receive`, `onLinkUp` and `onLinkDown` as things happen, `tick` every few milliseconds, and `flush` at the end
+ * of each event loop iteration.
+ */
+import { assertionFailed } from '../assertion.ts'
+import { type Descriptor, membersOf, type ShardId } from './descriptor.ts'
+import { firstDescriptor, inheritCopy, successorsOf } from './epochs.ts'
+import type { Host } from './host.ts'
+import { type Member, type NodeId, nodeOf } from './member.ts'
+import type { DescriptorsMessage, Message } from './messages.ts'
+import { majorityOf } from './quorum.ts'
+import { Resharding } from './resharding.ts'
+import { Shard } from './shard.ts'
+import { ShardState, type TablePorts } from './shard-state.ts'
+import { SlotSet } from './slot-set.ts'
+
+export class ShardTable {
+  /** Descriptors that belong to another history of these slots, and were ignored. */
+  conflictCount = 0
+  readonly #host: Host
+  readonly #shards = new Map<ShardId, Shard>()
+  readonly #resharding: Resharding
+  readonly #ports: TablePorts
+  /** The linked members, and whether each has been sent the current set of shards. */
+  readonly #links = new Map<Member, { isInformed: boolean }>()
+  /** The descriptors that each node has last reported. */
+  readonly #reports = new Map<NodeId, readonly Descriptor[]>()
+  /** The descriptors as of this node's last broadcast. */
+  #announced = new Set<Descriptor>()
+
+  constructor(host: Host) {
+    this.#host = host
+    this.#resharding = new Resharding(host, this.#shards)
+    this.#ports = {
+      send: (to, message) => {
+        this.#inform(to)
+        host.send(to, message)
+      },
+      isWidelyKnown: (shardId, nodeId) => this.#isWidelyKnown(shardId, nodeId),
+    }
+  }
+
+  get shards(): Iterable<Shard> {
+    return this.#shards.values()
+  }
+
+  /** Creates the first shard. Only the node that draws a new mesh ID may call this. */
+  bootstrap(slots: SlotSet, voters: readonly Member[]): void {
+    if (this.#shards.size > 0) assertionFailed('A mesh must be bootstrapped only once.')
+    this.#replaceShards([firstDescriptor(this.#host, slots, voters)])
+    this.#broadcast()
+  }
+
+  onLinkUp(member: Member): void {
+    this.#links.set(member, { isInformed: false })
+    // The member may have missed a broadcast, and with it the request to report what it knows.
+    this.#sendDescriptors(member, true)
+    for (const shard of this.shards) shard.onLinkChanged(member)
+  }
+
+  onLinkDown(member: Member): void {
+    this.#links.delete(member)
+    for (const shard of this.shards) shard.onLinkChanged(member)
+  }
+
+  receive(from: Member, message: Message): void {
+    if (this.#host.membership.isGone(from)) return
+    if (message.type === 'descriptors') return this.#onDescriptors(from, message)
+    const shard = this.#shards.get(message.header.shardId)
+    // The sender would have sent a newer shard's descriptor first, so this shard has been retired.
+    if (shard === undefined) return this.#inform(from)
+    shard.step(from, message.header, message.body)
+    this.#replaceIfFinished(shard)
+  }
+
+  tick(): void {
+    const nowMs = this.#host.monotonicMs()
+    for (const shard of [...this.shards]) {
+      shard.tick(nowMs)
+      this.#replaceIfFinished(shard)
+    }
+    this.#resharding.tick(nowMs)
+    const isUnannounced = ({ descriptor, primary }: Shard): boolean =>
+      primary !== null && !this.#announced.has(descriptor)
+    if ([...this.shards].some(isUnannounced)) this.#broadcast()
+    for (const nodeId of this.#reports.keys())
+      if (this.#host.membership.hasDeparted(nodeId)) this.#reports.delete(nodeId)
+  }
+
+  flush(): void {
+    for (const shard of this.shards) {
+      shard.primary?.flush()
+      this.#replaceIfFinished(shard)
+    }
+  }
+
+  get #descriptors(): Descriptor[] {
+    return Array.from(this.shards, ({ descriptor }) => descriptor)
+  }
+
+  #onDescriptors(from: Member, { descriptors, isReplyWanted }: DescriptorsMessage): void {
+    if (!this.#replaceShards(descriptors)) return
+    for (const { configuration, id } of descriptors) this.#shards.get(id)?.adoptConfiguration(configuration)
+    this.#reports.set(nodeOf(from), descriptors)
+    if (isReplyWanted) this.#sendDescriptors(from, false)
+    else if (descriptors.some(({ id }) => !this.#shards.has(id))) this.#inform(from)
+  }
+
+  #replaceIfFinished(shard: Shard): void {
+    const successors = successorsOf(shard)
+    if (successors === null) return
+    // Members that receive the seal before the descriptors enter the new shards with whole copies.
+    shard.primary?.flush()
+    if (!this.#replaceShards(successors)) assertionFailed('New shards must replace exactly their parents.')
+    this.#broadcast()
+  }
+
+  /** Adopts the descriptors of higher epochs. Returns false, and changes nothing, if they contradict the known ones. */
+  #replaceShards(offered: readonly Descriptor[]): boolean {
+    const known = this.#descriptors
+    const unknown = offered.filter(({ id }) => !this.#shards.has(id))
+    const added = unknown.filter((descriptor) => !isSuperseded(descriptor, known))
+    if (added.length === 0) return true
+    const retired = [...this.shards].filter(({ descriptor }) => isSuperseded(descriptor, added))
+    const replaced = retired.map(({ descriptor }) => descriptor)
+    if (known.length > 0 && !coverSameSlots(added, replaced)) {
+      this.conflictCount++
+      return false
+    }
+    for (const { id } of replaced) this.#shards.delete(id)
+    for (const descriptor of added) {
+      const copy = inheritCopy(this.#host, descriptor, retired)
+      this.#shards.set(descriptor.id, new Shard(new ShardState(this.#host, this.#ports, descriptor, copy)))
+    }
+    for (const link of this.#links.values()) link.isInformed = false
+    for (const shard of retired) shard.retire()
+    return true
+  }
+
+  #inform(member: Member): void {
+    if (this.#links.get(member)?.isInformed === false) this.#sendDescriptors(member, false)
+  }
+
+  /** Only the author of a change broadcasts it, and the replies go only to the author. */
+  #broadcast(): void {
+    this.#announced = new Set(this.#descriptors)
+    for (const member of this.#links.keys()) this.#sendDescriptors(member, true)
+  }
+
+  #sendDescriptors(member: Member, isReplyWanted: boolean): void {
+    const link = this.#links.get(member)
+    if (link === undefined || this.#shards.size === 0) return
+    link.isInformed = true
+    this.#host.send(member, { type: 'descriptors', descriptors: this.#descriptors, isReplyWanted })
+  }
+
+  #isWidelyKnown(shardId: ShardId, nodeId: NodeId): boolean {
+    const { membership, self } = this.#host
+    const namesNode = ({ configuration, id }: Descriptor): boolean =>
+      id === shardId && membersOf(configuration).some((member) => nodeOf(member) === nodeId)
+    const dataNodes = membership.dataNodes()
+    const knowing = dataNodes.filter((id) => id === nodeOf(self) || this.#reports.get(id)?.some(namesNode))
+    return knowing.length >= majorityOf(dataNodes.length)
+  }
+}
+
+function isSuperseded({ epoch, slots }: Descriptor, others: readonly Descriptor[]): boolean {
+  return others.some((other) => other.epoch > epoch && other.slots.overlaps(slots))
+}
+
+function coverSameSlots(a: readonly Descriptor[], b: readonly Descriptor[]): boolean {
+  const [slotsOfA, slotsOfB] = [a, b].map((all) => SlotSet.of(...all.flatMap(({ slots }) => slots.ranges)))
+  return slotsOfA!.isSubsetOf(slotsOfB!) && slotsOfB!.isSubsetOf(slotsOfA!)
+}

@@ -1,0 +1,247 @@
+/**
+ * One member's consensus state machine for one shard: Raft, with the changes that a cache in memory needs.
+ * docs/internals/consensus.md explains the protocol. This file has the roles and the transitions between them.
+ *
+ *                    no working primary              pre-vote won            vote won
+ *         follower ----------------------> pre-candidate --------> candidate --------> primary
+ *            ^                                   |                     |                  |
+ *            +-----------------------------------+---------------------+------------------+
+ *                          timeout, a higher term, or a message from the primary
+ *
+ * The inputs are `step` for a message, `onLinkChanged`, and `tick` for time.
+ */
+import { assertionFailed } from '../assertion.ts'
+import { type Configuration, compareStamps, type Descriptor } from './descriptor.ts'
+import { Election, eligibilityOf, hasBetterCopy, isAcceptable } from './election.ts'
+import { Follower } from './follower.ts'
+import { termAt } from './log/history.ts'
+import type { Position } from './log/position.ts'
+import { type Member, nodeOf } from './member.ts'
+import type { Body, ElectionKind, Header, VoteRequest } from './messages.ts'
+import { Primary } from './primary/primary.ts'
+import type { ShardState } from './shard-state.ts'
+import { NEVER, TIMINGS } from './timings.ts'
+
+export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'primary'
+
+/** What became of an entry. `lost` is final: the entry never takes effect, so its requests may be repeated. */
+export type Outcome = 'pending' | 'committed' | 'lost' | 'unknown'
+
+export class Shard {
+  readonly state: ShardState
+  /** Set in the role of the same name. */
+  primary: Primary | null = null
+  /** The table replaces a shard whose forced election has been won. */
+  hasWonForcedElection = false
+  #follower: Follower
+  #election: Election | null = null
+  #electionRound = 0
+  #electionTimeoutMs: number = TIMINGS.electionTimeoutMs
+  /** When to stand for election, or to give up the current one. */
+  #electionDueMs = NEVER
+  /** The entries that all members had at this time. */
+  #retention = { index: 0, sinceMs: 0 }
+  #isRetired = false
+
+  constructor(state: ShardState) {
+    this.state = state
+    this.#follower = new Follower(state)
+  }
+
+  get descriptor(): Descriptor {
+    return this.state.descriptor
+  }
+
+  get role(): Role {
+    if (this.primary !== null) return 'primary'
+    if (this.#election === null) return 'follower'
+    return this.#election.isPreVote ? 'pre-candidate' : 'candidate'
+  }
+
+  get hasWorkingPrimary(): boolean {
+    if (this.primary !== null) return this.primary.isClaiming
+    const { workingPrimary } = this.#follower
+    return workingPrimary !== null && this.state.isReachable(workingPrimary)
+  }
+
+  /** For an entry that this member proposed, also if it has been deposed since. */
+  outcomeOf({ index, term }: Position): Outcome {
+    const { configuration, log } = this.state
+    const hasDroppedCopy = log.lastIndex === 0
+    const undecided = this.#isRetired || hasDroppedCopy ? 'unknown' : 'pending'
+    // A later primary's log does not settle anything until it has committed: a third election could still adopt the entry.
+    if (index > log.commitIndex) return log.positionAt(log.commitIndex).term > term ? 'lost' : undecided
+    const committedTerm = termAt(log, index)
+    if (committedTerm === undefined) return 'unknown'
+    if (committedTerm !== term) return 'lost'
+    return configuration.awaitsSecondCopy ? undecided : 'committed'
+  }
+
+  step(from: Member, header: Header, body: Body): void {
+    const { state } = this
+    if (this.#isRetired) assertionFailed('A retired shard must receive no message.')
+    this.adoptConfiguration(header.configuration)
+    if (body.type === 'vote-request' && this.#isDisruptive(from, header, body))
+      return state.send(from, { type: 'vote-reply', round: body.round, isGranted: false })
+    if (header.term > state.term) this.#enterTerm(header.term)
+    state.learnCommit(header.commit)
+
+    if (body.type === 'vote-request') this.#onVoteRequest(from, header, body)
+    else if (body.type === 'vote-reply') {
+      if (body.isGranted) this.#election?.onGranted(from, body.round)
+      this.#advanceElection()
+    } else if (header.term === state.term) this.#onCurrentTerm(from, header, body)
+    else if (body.type === 'append' || body.type === 'sync') state.send(from, { type: 'outdated' })
+  }
+
+  /** Ignores a configuration that is not newer. */
+  adoptConfiguration(configuration: Configuration): void {
+    const { state } = this
+    if (compareStamps(configuration, state.configuration) <= 0) return
+    if (configuration.term > state.term) this.#enterTerm(configuration.term)
+    // The votes so far were for another configuration.
+    if (this.#election !== null) this.stepDown()
+    state.setConfiguration(configuration)
+  }
+
+  /** Called when a link to the member opens or closes. Either may mean that messages were lost. */
+  onLinkChanged(member: Member): void {
+    this.#follower.endClaimOf(member)
+    this.primary?.onLinkChanged(member)
+  }
+
+  tick(nowMs: number): void {
+    if (this.primary === null) {
+      this.#follower.dropCopyIfRemoved()
+      this.#tickElection(nowMs)
+    } else {
+      this.primary.tick(nowMs)
+      if (this.primary.mustStepDown(nowMs)) this.stepDown()
+    }
+    if (nowMs - this.#retention.sinceMs >= TIMINGS.retentionMs) {
+      const index = (this.primary ?? this.#follower).replicatedIndex
+      this.state.log.trimThrough(Math.min(index, this.#retention.index))
+      this.#retention = { index, sinceMs: nowMs }
+    }
+  }
+
+  /** Becomes a follower. A primary can return only in a new term. */
+  stepDown(): void {
+    this.primary?.stop()
+    this.primary = null
+    this.#election = null
+    this.#electionDueMs = NEVER
+  }
+
+  /** Called when shards of a higher epoch have taken over the slots. */
+  retire(): void {
+    this.stepDown()
+    this.#isRetired = true
+  }
+
+  #enterTerm(term: number): void {
+    this.state.enterTerm(term)
+    this.#follower = new Follower(this.state)
+    // A pre-vote belongs to no term.
+    if (this.role === 'primary' || this.role === 'candidate') this.stepDown()
+  }
+
+  #onCurrentTerm(from: Member, { commit, configuration }: Header, body: Body): void {
+    if (this.primary !== null) {
+      if (body.type === 'ack') this.primary.onAck(from, body, configuration)
+      else if (body.type === 'sync-reply') this.primary.onSyncReply(from, body)
+      return
+    }
+    if (body.type === 'withdraw') this.#follower.endClaimOf(from)
+    else if (body.type === 'take-over') {
+      if (eligibilityOf(this.state) === 'ordinary') this.#stand('transfer')
+    } else if (body.type === 'append' || body.type === 'sync') {
+      if (this.#election !== null) this.stepDown()
+      if (body.type === 'append') this.#follower.onAppend(from, body, commit)
+      else this.#follower.onSync(from, body, commit)
+    }
+  }
+
+  /** A member that is cut off from a working primary, or has been removed, must not depose it (dissertation, 4.2.3). */
+  #isDisruptive(from: Member, { term }: Header, { kind }: VoteRequest): boolean {
+    if (kind === 'transfer' || !this.hasWorkingPrimary) return false
+    // A voter that has already entered a higher term can never follow this primary again.
+    const isLostVoter = term > this.state.term && this.state.configuration.voters.includes(from)
+    return !(this.primary !== null && isLostVoter)
+  }
+
+  #onVoteRequest(from: Member, header: Header, request: VoteRequest): void {
+    const { state } = this
+    const { isPreVote, round } = request
+    const nowMs = state.host.monotonicMs()
+    const isVoteFree = header.term === state.term && (state.votedFor ?? from) === from
+    const isGranted = (isPreVote || isVoteFree) && isAcceptable(state, request, header.configuration)
+    if (isGranted && !isPreVote) {
+      state.votedFor = from
+      for (const member of request.gone) state.host.membership.markGone(member)
+      this.stepDown()
+      this.#electionDueMs = nowMs + this.#randomTimeoutMs()
+    } else if (isPreVote && this.role === 'follower' && hasBetterCopy(state, request)) {
+      // Candidates fetch no entries, so waiting for better-ranked voters that lag would only lengthen the outage.
+      this.#electionDueMs = nowMs
+    }
+    state.send(from, { type: 'vote-reply', round, isGranted })
+  }
+
+  #tickElection(nowMs: number): void {
+    if (this.hasWorkingPrimary) this.#electionTimeoutMs = TIMINGS.electionTimeoutMs
+    const kind = this.hasWorkingPrimary ? null : eligibilityOf(this.state)
+    if (kind === null) return this.stepDown()
+    if (this.#electionDueMs === NEVER) this.#electionDueMs = nowMs + this.#rank * TIMINGS.electionStaggerMs
+    if (nowMs < this.#electionDueMs) return
+    if (this.#election !== null)
+      this.#electionTimeoutMs = Math.min(2 * this.#electionTimeoutMs, TIMINGS.electionTimeoutMsMax)
+    this.#stand(kind)
+  }
+
+  /** The number of reachable nodes that are preferred as primary. */
+  get #rank(): number {
+    const { descriptor, host } = this.state
+    let rank = 0
+    for (const nodeId of host.membership.desiredOwners(descriptor.slots)) {
+      if (nodeId === nodeOf(host.self)) break
+      if (host.linkedMember(nodeId) !== undefined) rank++
+    }
+    return rank
+  }
+
+  #stand(kind: ElectionKind): void {
+    const election = new Election(this.state, kind)
+    // A transfer needs no pre-vote, because the primary itself has asked for it.
+    if (kind === 'transfer') this.#requestVotes(election)
+    else {
+      this.#election = election
+      this.#electionDueMs = this.state.host.monotonicMs() + this.#randomTimeoutMs()
+      election.requestVotes(++this.#electionRound, true)
+    }
+    this.#advanceElection()
+  }
+
+  #requestVotes(election: Election): void {
+    const { state } = this
+    this.#enterTerm(state.term + 1)
+    state.votedFor = state.host.self
+    this.#election = election
+    this.#electionDueMs = state.host.monotonicMs() + this.#randomTimeoutMs()
+    election.requestVotes(++this.#electionRound, false)
+  }
+
+  #advanceElection(): void {
+    const election = this.#election
+    if (election?.isPreVote && election.isWon) this.#requestVotes(election)
+    if (election === null || !election.isWon) return
+    this.stepDown()
+    this.#electionTimeoutMs = TIMINGS.electionTimeoutMs
+    if (election.kind === 'forced') this.hasWonForcedElection = true
+    else this.primary = new Primary(this.state)
+  }
+
+  #randomTimeoutMs(): number {
+    return this.#electionTimeoutMs * (1 + this.state.host.random())
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * An immutable set of hash slots, stored as sorted ranges that neither overlap nor touch.
+ */
+
+/** From `start` up to, but not including, `end`. */
+export interface Range {
+  readonly start: number
+  readonly end: number
+}
+
+export class SlotSet {
+  readonly ranges: readonly Range[]
+
+  private constructor(ranges: readonly Range[]) {
+    this.ranges = ranges
+  }
+
+  static of(...ranges: readonly Range[]): SlotSet {
+    const joined: Range[] = []
+    for (const range of ranges.filter(({ start, end }) => start < end).sort((a, b) => a.start - b.start)) {
+      const last = joined.at(-1)
+      if (last === undefined || last.end < range.start) joined.push(range)
+      else joined[joined.length - 1] = { start: last.start, end: Math.max(last.end, range.end) }
+    }
+    return new SlotSet(joined)
+  }
+
+  get isEmpty(): boolean {
+    return this.ranges.length === 0
+  }
+
+  /** The lowest slot. The set must not be empty. */
+  get first(): number {
+    return this.ranges[0]!.start
+  }
+
+  has(slot: number): boolean {
+    return this.ranges.some(({ start, end }) => slot >= start && slot < end)
+  }
+
+  overlaps(other: SlotSet): boolean {
+    return this.ranges.some((a) => other.ranges.some((b) => a.start < b.end && b.start < a.end))
+  }
+
+  union(other: SlotSet): SlotSet {
+    return SlotSet.of(...this.ranges, ...other.ranges)
+  }
+
+  intersection(other: SlotSet): SlotSet {
+    return this.without(this.without(other))
+  }
+
+  isSubsetOf(other: SlotSet): boolean {
+    return this.without(other).isEmpty
+  }
+
+  without(other: SlotSet): SlotSet {
+    const remaining: Range[] = []
+    for (const { start, end } of this.ranges) {
+      let from = start
+      for (const hole of other.ranges) {
+        if (hole.end <= from || hole.start >= end) continue
+        remaining.push({ start: from, end: hole.start })
+        from = hole.end
+      }
+      remaining.push({ start: from, end })
+    }
+    return SlotSet.of(...remaining)
+  }
+
+  /** In the notation of CLUSTER NODES, such as `0-99,105`. */
+  toString(): string {
+    return this.ranges.map(({ start, end }) => (end === start + 1 ? start : `${start}-${end - 1}`)).join(',')
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * What the consensus core needs from a node's keyspace. The core sees names and versions, but never values.
+ *
+ * Every key has a *point*: its slot times POINTS_PER_SLOT, plus a hash of its name that is equal on all nodes. The nodes of
+ * the Merkle tree are ranges of points.
+ */
+import type { Range, SlotSet } from './slot-set.ts'
+
+export const POINTS_PER_SLOT = 2 ** 32
+
+/** A physical database and a key, as one string. */
+export type Key = string
+
+/** Identifies one value of a key. Versions are compared for equality only, because a rollback restores older ones. */
+export interface Version {
+  readonly term: number
+  readonly timestamp: number
+}
+
+export const ABSENT: Version = { term: 0, timestamp: 0 }
+
+export function isSameVersion(a: Version, b: Version): boolean {
+  return a.term === b.term && a.timestamp === b.timestamp
+}
+
+export interface KeyVersion {
+  readonly key: Key
+  readonly version: Version
+}
+
+/** A whole key. The image of an absent key removes it. */
+export interface Image extends KeyVersion {
+  readonly bytes: Uint8Array
+}
+
+interface KeyEffect extends KeyVersion {
+  readonly kind: 'key'
+  /** The state that the new value is computed from: the same key for APPEND, another for RENAME, none for SET or DEL. */
+  readonly base: KeyVersion | null
+}
+
+interface FlushEffect {
+  readonly kind: 'flush'
+  removes(key: Key): boolean
+}
+
+export type Effect = KeyEffect | FlushEffect
+
+export interface Summary {
+  /** A checksum of the names and versions. */
+  readonly digest: number
+  readonly keyCount: number
+}
+
+export interface Store {
+  /** Applies a batch to a whole copy. A flush affects only `slots`. */
+  applyBatch(bytes: Uint8Array, slots: SlotSet): void
+  /** The effects of a batch, in order. They stay valid as long as its bytes do. */
+  effectsOf(bytes: Uint8Array): Iterable<Effect>
+  /** Applies one result of `effectsOf`, whose base the caller has checked. */
+  applyEffect(effect: Effect, slots: SlotSet): void
+  versionOf(key: Key): Version
+  imageOf(key: Key): Image
+  install(image: Image): void
+  remove(key: Key): void
+  clear(slots: SlotSet): void
+  pointOf(key: Key): number
+  summarize(points: Range): Summary
+  keysIn(points: Range): Iterable<Key>
+}
+
+export function pointsOf(slots: SlotSet): Range[] {
+  return slots.ranges.map(({ start, end }) => ({
+    start: start * POINTS_PER_SLOT,
+    end: end * POINTS_PER_SLOT,
+  }))
+}
+
+export function isInRange(point: number, { start, end }: Range): boolean {
+  return point >= start && point < end
+}
+
+export function keyCountOf(store: Store, slots: SlotSet): number {
+  return pointsOf(slots).reduce((sum, points) => sum + store.summarize(points).keyCount, 0)
+}

@@ -1,0 +1,94 @@
+/**
+ * A view of the store in which the changes of a sync are buffered at first. The store stays untouched, but comparisons and base
+ * checks already see the changes. After `apply`, changes go directly to the store.
+ */
+import type { Range, SlotSet } from '../slot-set.ts'
+import {
+  ABSENT,
+  type Effect,
+  type Image,
+  isInRange,
+  isSameVersion,
+  type Key,
+  type Store,
+  type Version,
+} from '../store.ts'
+
+/** Approximate memory of one buffered change, without its name and value. */
+const CHANGE_BYTES = 96
+
+export class BufferedCopy {
+  /** Without the batches that the effects refer to. */
+  bytes = 0
+  readonly #store: Store
+  readonly #slots: SlotSet
+  /** Null once they have been applied. */
+  #changes: (() => void)[] | null = []
+  readonly #versions = new Map<Key, Version>()
+  #flushes: Extract<Effect, { kind: 'flush' }>[] = []
+
+  constructor(store: Store, slots: SlotSet) {
+    this.#store = store
+    this.#slots = slots
+  }
+
+  get isBuffering(): boolean {
+    return this.#changes !== null
+  }
+
+  apply(): void {
+    for (const change of this.#changes ?? []) change()
+    this.#changes = null
+    this.#versions.clear()
+    this.#flushes = []
+    this.bytes = 0
+  }
+
+  versionOf(key: Key): Version {
+    const buffered = this.#versions.get(key)
+    if (buffered !== undefined) return buffered
+    return this.#flushes.some((flush) => flush.removes(key)) ? ABSENT : this.#store.versionOf(key)
+  }
+
+  keysIn(range: Range): Key[] {
+    const keys = new Set([...this.#store.keysIn(range), ...this.#changedKeysIn(range)])
+    return [...keys].filter((key) => !isSameVersion(this.versionOf(key), ABSENT))
+  }
+
+  /** The digest of a range with buffered changes is unknown, so it counts as differing, and is compared by names in the end. */
+  compare(range: Range, digest: number): 'equal' | 'empty' | 'differs' {
+    if (this.#flushes.length > 0 || this.#changedKeysIn(range).length > 0) return 'differs'
+    const summary = this.#store.summarize(range)
+    if (summary.digest === digest) return 'equal'
+    return summary.keyCount === 0 ? 'empty' : 'differs'
+  }
+
+  applyEffect(effect: Effect): void {
+    const change = (): void => this.#store.applyEffect(effect, this.#slots)
+    if (effect.kind === 'key') return this.#change(effect.key, effect.version, change)
+    if (this.#changes === null) return change()
+    this.#changes.push(change)
+    this.#flushes.push(effect)
+    for (const key of this.#versions.keys()) if (effect.removes(key)) this.#versions.delete(key)
+  }
+
+  install(image: Image): void {
+    if (this.isBuffering) this.bytes += image.bytes.length
+    this.#change(image.key, image.version, () => this.#store.install(image))
+  }
+
+  remove(key: Key): void {
+    this.#change(key, ABSENT, () => this.#store.remove(key))
+  }
+
+  #change(key: Key, version: Version, change: () => void): void {
+    if (this.#changes === null) return change()
+    this.#changes.push(change)
+    this.#versions.set(key, version)
+    this.bytes += CHANGE_BYTES + key.length
+  }
+
+  #changedKeysIn(range: Range): Key[] {
+    return [...this.#versions.keys()].filter((key) => isInRange(this.#store.pointOf(key), range))
+  }
+}

@@ -1,0 +1,247 @@
+/**
+ * The primary's side of a sync, which makes any copy equal to the primary's while writes continue.
+ *
+ * PROBLEM. Members apply entries before they are committed, and keep no checkpoint to return to. A member that has diverged
+ * cannot undo its entries, and one that is behind the log cannot replay what it missed. Copying a snapshot would double the
+ * primary's memory, and would send all keys although few differ.
+ *
+ * RULES.
+ *   1. A sync is one ordered stream of entries and data frames. A digest, version or image that is taken at position p is
+ *      processed between entries p and p+1, so the member compares like with like.
+ *   2. The primary always wins, also with an older version or an absent key.
+ *   3. The entries start after the commit index, so that the member's new log has every uncommitted entry.
+ *   4. If both sides know which keys they changed after their common position, from their logs and hints, only those keys are
+ *      compared. Otherwise the primary descends the Merkle tree, and sends ranges that the member lacks without comparing.
+ *   5. An effect applies only to exactly its base version. Otherwise the member reports the key as missing, and gets its
+ *      image. This includes the target of a RENAME, which could otherwise carry an uncopied key behind the scan.
+ *   6. The member is whole when it processes `end` with no key missing.
+ *   7. Every frame is answered. A new link resumes with the first unanswered frame; a new term ends the sync.
+ *
+ * sync-receiver.ts decides when the member may touch its copy.
+ *
+ * EXAMPLE. A was the primary, and executed `SET x` alone. B was elected, and has committed `SET y`.
+ *     B -> A   begin                 A finds that the histories agree up to the entry before `SET x`.
+ *     A -> B   missing x
+ *     B -> A   versions: y           A has an older version.
+ *     B -> A   images: x             The value from before A's write.
+ *     A -> B   missing y
+ *     B -> A   images: y, then end   A applies both images in one step.
+ */
+import type { Member } from '../member.ts'
+import type { Needs, RangeDigest, SyncFrame, SyncReply } from '../messages.ts'
+import type { ShardState } from '../shard-state.ts'
+import type { Range } from '../slot-set.ts'
+import { type Image, isInRange, type Key, type KeyVersion, pointsOf } from '../store.ts'
+import { TIMINGS } from '../timings.ts'
+import { childrenOf, isLeaf } from './merkle-tree.ts'
+
+/** Writes that keep renaming a missing key can make every `end` fail. After this many, they are paused. */
+const FAILED_ENDS_MAX = 2
+/** A window of data frames waits behind at most this many windows of entries, so the data gets a quarter of the link. */
+const LAG_WINDOWS_MAX = 3
+
+export class SyncSender {
+  /** The last entry in the stream. */
+  lastIndex: number
+  /** The last entry that the member has processed. */
+  answeredIndex: number
+  readonly #state: ShardState
+  readonly #member: Member
+  readonly #session: number
+  /** The frames after number `#answeredCount`, of which the first `#sentCount` are on the link. */
+  readonly #unanswered: SyncFrame[] = []
+  #answeredCount = 0
+  #sentCount = 0
+  #retryAtMs = 0
+  #failedEnds = 0
+  #keysToCompare = new Set<Key>()
+  readonly #keysToSend = new Set<Key>()
+  /** Stacks, so that the descent is depth-first and they stay small. */
+  readonly #differingRanges: Range[] = []
+  readonly #rangesToSend: Range[] = []
+  /** The keys whose images are in unanswered frames, with the number of the last such frame. */
+  readonly #imagesInStream = new Map<Key, number>()
+
+  constructor(state: ShardState, member: Member, session: number) {
+    const { log } = state
+    this.#state = state
+    this.#member = member
+    this.#session = session
+    this.lastIndex = this.answeredIndex = log.commitIndex
+    const history = { terms: [...log.terms], lastIndex: log.lastIndex }
+    this.#unanswered.push({ kind: 'begin', base: log.committedBase, history })
+  }
+
+  /** Whether the sync might never end unless writers wait. */
+  get needsPause(): boolean {
+    const { host, log } = this.#state
+    const windowBytes = host.limits.inFlightMessages * host.limits.messageBytes
+    return (
+      this.#failedEnds >= FAILED_ENDS_MAX ||
+      log.bytesAfter(this.answeredIndex) > LAG_WINDOWS_MAX * windowBytes
+    )
+  }
+
+  /** Replies are processed in order. If one was lost, the later ones are repeated with it. */
+  expects({ number, result, session }: SyncReply): boolean {
+    if (session !== this.#session || this.#unanswered.length === 0) return false
+    if (result === 'aborted') return true
+    return number === this.#answeredCount + 1 && (result !== 'whole' || this.#unanswered[0]!.kind === 'end')
+  }
+
+  onNeeds(needs: Needs): void {
+    const frame = this.#unanswered.shift()!
+    const number = ++this.#answeredCount
+    this.#sentCount = Math.max(this.#sentCount - 1, 0)
+    this.#retryAtMs = this.#state.host.monotonicMs() + TIMINGS.retryMs
+    if (frame.kind === 'begin') this.#chooseMethod(needs.commonIndex)
+    else if (frame.kind === 'entries') this.answeredIndex = frame.entries.at(-1)!.index
+    else if (frame.kind === 'end') this.#failedEnds++
+    else if (frame.kind === 'images') {
+      for (const { key } of frame.images)
+        if (this.#imagesInStream.get(key) === number) this.#imagesInStream.delete(key)
+    }
+    this.#differingRanges.push(...needs.differingRanges)
+    this.#rangesToSend.push(...needs.emptyRanges)
+    for (const key of needs.missingKeys) if (!this.#isImageComing(key)) this.#keysToSend.add(key)
+  }
+
+  resend(): void {
+    this.#sentCount = 0
+  }
+
+  /**
+   * A link loses nothing while it is up, so a silent member is most likely slow, and repeating a large frame would make that
+   * worse. The retry is therefore limited to one frame, and needed only if a loss went unreported.
+   */
+  tick(nowMs: number): void {
+    if (this.#sentCount === 0 || nowMs < this.#retryAtMs || !this.#state.isReachable(this.#member)) return
+    this.#send(0)
+  }
+
+  flush(): void {
+    this.#extendStream()
+    const count = Math.min(this.#unanswered.length, this.#state.host.limits.inFlightMessages)
+    while (this.#sentCount < count) this.#send(this.#sentCount++)
+  }
+
+  #send(at: number): void {
+    const answered = this.#answeredCount
+    const frame = this.#unanswered[at]!
+    this.#state.send(this.#member, {
+      type: 'sync',
+      session: this.#session,
+      number: answered + at + 1,
+      answered,
+      frame,
+    })
+    if (at === 0) this.#retryAtMs = this.#state.host.monotonicMs() + TIMINGS.retryMs
+  }
+
+  #chooseMethod(commonIndex: number | null): void {
+    const { descriptor, log } = this.#state
+    const keys = commonIndex === null ? null : log.keysChanged(commonIndex, this.lastIndex)
+    if (keys === null) this.#differingRanges.push(...pointsOf(descriptor.slots))
+    else this.#keysToCompare = keys
+  }
+
+  /** A large key that is being written would otherwise be sent once for each report. */
+  #isImageComing(key: Key): boolean {
+    const point = this.#state.host.store.pointOf(key)
+    return this.#imagesInStream.has(key) || this.#rangesToSend.some((range) => isInRange(point, range))
+  }
+
+  #extendStream(): void {
+    const { inFlightMessages } = this.#state.host.limits
+    const frames = this.#unanswered
+    // Entries do not count against the data frames' share of the window, so that they cannot starve the comparison.
+    let dataCount = frames.filter(({ kind }) => kind !== 'entries').length
+    for (; dataCount < inFlightMessages && !this.#isWaiting; dataCount++) {
+      const frame = this.#nextDataFrame()
+      if (frame === null) break
+      this.#appendEntries(Number.POSITIVE_INFINITY)
+      frames.push(frame)
+      if (frame.kind !== 'images') continue
+      for (const { key } of frame.images) this.#imagesInStream.set(key, this.#answeredCount + frames.length)
+    }
+    if (!this.#isWaiting) this.#appendEntries(inFlightMessages)
+  }
+
+  /** What follows `begin` and `end` depends on the reply. */
+  get #isWaiting(): boolean {
+    const kind = this.#unanswered.at(-1)?.kind
+    return kind === 'begin' || kind === 'end'
+  }
+
+  #appendEntries(framesMax: number): void {
+    const { host, log } = this.#state
+    while (this.lastIndex < log.lastIndex && this.#unanswered.length < framesMax) {
+      const entries = log.slice(this.lastIndex + 1, host.limits.messageBytes)
+      this.#unanswered.push({ kind: 'entries', entries })
+      this.lastIndex += entries.length
+    }
+  }
+
+  #nextDataFrame(): SyncFrame | null {
+    const { descriptor, host } = this.#state
+    const { keysPerMessage, merkleFanOut } = host.limits
+    this.#scanRangesToSend()
+    if (this.#keysToSend.size > 0) return { kind: 'images', images: this.#takeImages() }
+    if (this.#keysToCompare.size > 0)
+      return {
+        kind: 'versions',
+        versions: this.#versionsOf(take(this.#keysToCompare, keysPerMessage)),
+        range: null,
+      }
+
+    const range = this.#differingRanges.pop()
+    if (range === undefined) {
+      const isComparing = this.#unanswered.some(({ kind }) => kind === 'digests' || kind === 'versions')
+      return isComparing ? null : { kind: 'end', digests: this.#digestsOf(pointsOf(descriptor.slots)) }
+    }
+    if (isLeaf(range, host.store.summarize(range).keyCount, keysPerMessage))
+      return { kind: 'versions', versions: this.#versionsOf(host.store.keysIn(range)), range }
+    return { kind: 'digests', digests: this.#digestsOf(childrenOf(range, merkleFanOut)) }
+  }
+
+  #scanRangesToSend(): void {
+    const { limits, store } = this.#state.host
+    while (this.#keysToSend.size < limits.keysPerMessage && this.#rangesToSend.length > 0) {
+      const range = this.#rangesToSend.pop()!
+      if (isLeaf(range, store.summarize(range).keyCount, limits.keysPerMessage))
+        for (const key of store.keysIn(range)) this.#keysToSend.add(key)
+      else this.#rangesToSend.push(...childrenOf(range, limits.merkleFanOut))
+    }
+  }
+
+  #takeImages(): Image[] {
+    const { limits, store } = this.#state.host
+    const images: Image[] = []
+    let bytes = 0
+    for (const key of this.#keysToSend) {
+      this.#keysToSend.delete(key)
+      const image = store.imageOf(key)
+      images.push(image)
+      bytes += key.length + image.bytes.length
+      if (bytes >= limits.messageBytes || images.length === limits.keysPerMessage) break
+    }
+    return images
+  }
+
+  #versionsOf(keys: Iterable<Key>): KeyVersion[] {
+    return Array.from(keys, (key) => ({ key, version: this.#state.host.store.versionOf(key) }))
+  }
+
+  #digestsOf(ranges: readonly Range[]): RangeDigest[] {
+    return ranges.map((range) => ({ range, digest: this.#state.host.store.summarize(range).digest }))
+  }
+}
+
+function* take(keys: Set<Key>, count: number): Iterable<Key> {
+  let left = count
+  for (const key of keys) {
+    if (left-- === 0) return
+    keys.delete(key)
+    yield key
+  }
+}
