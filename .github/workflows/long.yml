@@ -17,7 +17,7 @@ jobs:
       matrix:
         # test/tidy/release.test.ts compares this list with test/support/tiers/table.ts.
         part: [test/, quick, system, disk-bytes, data, bank, switches, scenarios, changes, busy, operator, forgetting,
-          leases, tracking, edges, balancer, local-reads, power, lost-machine, hosts, liveness, graphs, rules, kpi, soak,
+          leases, tracking, edges, balancer, local-reads, power, lost-machine, hosts, shard, liveness, graphs, rules, kpi, soak,
           'soak:tls-disk', 'soak:sharded', 'soak:bullmq', blackouts,
           'soak:saturation', 'soak:throttling', 'soak:loss']
     runs-on: ubuntu-latest

@@ -87,6 +87,8 @@ function simulations(firstSeed: number, isLong: boolean): Scripts {
     scripts[name] = [...defaults.split(' '), ...options]
     from += count
   }
+  const shardSeeds = isLong ? sized(3000, 9000) : 100
+  scripts.shard = `test/unit/shard/fuzz-many.ts --from ${from} --seeds ${shardSeeds}`.split(' ')
   return scripts
 }
 
@@ -152,6 +154,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/unit/resp/',
       'test/unit/scripting/',
       'test/unit/session/',
+      'test/unit/shard/',
       'test/perf/soak/',
       'test/unit/stats/',
       'test/unit/store/',
@@ -205,7 +208,11 @@ export const TEST_GROUPS: readonly TestGroup[] = [
   },
   // The namespace tests add addresses to this machine, which makes Chromium abort requests with ERR_NETWORK_CHANGED.
   { tier: 'system', mode: 'file', hasOwnNetwork: true, paths: ['test/system/page/'] },
-  { tier: 'system', mode: 'tsx', paths: ['test/perf/kpi/', 'test/system/conformance/coverage.test.ts'] },
+  {
+    tier: 'system',
+    mode: 'tsx',
+    paths: ['test/perf/kpi/', 'test/unit/shard/mutants.test.ts', 'test/system/conformance/coverage.test.ts'],
+  },
   // Too slow for `npm test`. With fewer slots, one scenario in owner-changes would pass even without its fix.
   {
     tier: 'system',

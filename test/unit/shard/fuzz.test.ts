@@ -1,0 +1,21 @@
+/*
+ * Runs a few seeds of the fuzzer. `npm run test:seeds -- shard` and `npm run sim:shard` run more.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { firstSeeds, seeded } from '../../support/seeded.ts'
+import { type Coverage, fuzz } from './fuzzer.ts'
+
+const coverage: Coverage = new Map()
+
+seeded('the invariants hold under random faults, and the cluster recovers', firstSeeds(20), (seed) =>
+  fuzz(seed, coverage),
+)
+
+test('these seeds reach every part of the protocol', { skip: process.env.SEED !== undefined }, () => {
+  const events = ['split', 'freeze', 'merge', 'take-over', 'forced vote', 'ordinary vote', 'sync whole']
+  assert.deepEqual(
+    events.filter((event) => !coverage.has(event)),
+    [],
+  )
+})

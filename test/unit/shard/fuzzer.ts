@@ -1,0 +1,379 @@
+/*
+ * Runs the consensus core under random faults, and checks its invariants throughout (invariants.ts).
+ *
+ * Each seed draws its own kinds of faults, pacing, latency and limits, because a uniform mix of everything hides the bugs that
+ * need one fault many times. Faults also strike right after rare messages, such as a vote or a seal. Then progress is checked:
+ *
+ *   1. Only some nodes are healed. Every shard that has a majority among them must commit, under load.
+ *   2. All nodes are healed. Every voter must become whole, under load.
+ *   3. The load ends. The cluster must reach the plan, fall silent, and free its logs.
+ */
+import assert from 'node:assert/strict'
+import { compareStamps } from '../../../src/shard/descriptor.ts'
+import type { Limits } from '../../../src/shard/host.ts'
+import { type NodeId, nodeOf } from '../../../src/shard/member.ts'
+import type { Message } from '../../../src/shard/messages.ts'
+import { hasMajority } from '../../../src/shard/quorum.ts'
+import type { Shard } from '../../../src/shard/shard.ts'
+import { SlotSet } from '../../../src/shard/slot-set.ts'
+import type { Key } from '../../../src/shard/store.ts'
+import { TIMINGS } from '../../../src/shard/timings.ts'
+import { Prng } from '../../support/prng.ts'
+import { ALL_SLOT_NUMBERS, slotNumbersOf, type Write } from './invariants.ts'
+import { TICK_MS, ToyCluster } from './toy-cluster.ts'
+import type { Delivery } from './toy-network.ts'
+import type { Plan } from './toy-node.ts'
+import type { Command } from './toy-store.ts'
+import { describeMessage } from './transcript.ts'
+
+const NODE_IDS = 'ABCDEFG'
+const CHAOS_MS = 20_000
+const PROGRESS_MS_MAX = 60_000
+
+const FAULTS = {
+  isolate: (run, id) => run.cluster.cut(id, undefined, run.keptCount),
+  cutLink: (run, id) => run.cluster.cut(id, run.anyNode(), run.keptCount),
+  partition: (run) => run.cluster.cut(run.someNodes().join(''), undefined, run.keptCount),
+  resetLink(run, id) {
+    const other = run.anyNode()
+    run.cluster.cut(id, other, run.keptCount)
+    run.cluster.heal(id + other)
+  },
+  stallLink(run, id) {
+    run.cluster.network.channel(id, run.anyNode()).isHeld = () => true
+  },
+  freeze(run, id) {
+    run.cluster.node(id).isFrozen = true
+  },
+  crash: (run, id) => run.crash(id),
+  restart(run, id) {
+    if (run.crash(id)) run.cluster.start(id)
+  },
+  forget(run, id) {
+    if (run.liveIds.length > 1 && run.crash(id)) run.replan({ departed: [...run.cluster.plan.departed, id] })
+  },
+  join(run) {
+    const id = NODE_IDS[run.cluster.nodeIds.length]
+    if (id !== undefined) run.cluster.start(id)
+  },
+  move: (run) => run.replan(),
+  reshard: (run) => run.reshard(),
+  transfer(run, id) {
+    for (const { primary, state } of run.cluster.node(id).table.shards)
+      primary?.transferTo(run.prng.pick(state.configuration.voters))
+  },
+  /** No link does this, but safety must not depend on the order of messages. */
+  garble(run, id) {
+    const { queue } = run.cluster.network.channel(id, run.anyNode())
+    const at = run.prng.below(queue.length)
+    const item = queue[at]
+    if (typeof item?.content !== 'object' || queue.at(-1)!.link !== item.link || item.link.isBroken) return
+    if (run.prng.chance(0.6)) queue.splice(at, 1)
+    if (run.prng.chance(0.7)) run.delayed.push({ item, queue })
+  },
+} satisfies Record<string, (run: FuzzRun, id: NodeId) => unknown>
+
+type Fault = keyof typeof FAULTS
+
+/** How often things happened, which shows that the fuzzer still reaches them. */
+export type Coverage = Map<string, number>
+
+export function fuzz(seed: number, coverage: Coverage = new Map(), trace?: (line: string) => void): void {
+  new FuzzRun(seed, coverage, trace).run()
+}
+
+class FuzzRun {
+  readonly prng: Prng
+  readonly cluster: ToyCluster
+  readonly delayed: { item: Delivery; queue: Delivery[] }[] = []
+  readonly #coverage: Coverage
+  readonly #trace: ((line: string) => void) | undefined
+  readonly #faults: Fault[]
+  readonly #faultsPerSecond: number
+  readonly #repairsPerSecond: number
+  /** The probability of a fault right after a rare message. */
+  readonly #ambushChance: number
+  readonly #writeChance: number
+  readonly #namesPerSlot: number
+  readonly #hasFlushes: boolean
+  readonly #isPlacementUniform: boolean
+  #copyCount: number
+  #messageCount = 0
+
+  constructor(seed: number, coverage: Coverage, trace: ((line: string) => void) | undefined) {
+    const prng = (this.prng = new Prng(seed))
+    this.#coverage = coverage
+    this.#trace = trace
+    const nodeCount = prng.pick([2, 3, 3, 3, 3, 4, 5, 5])
+    this.#copyCount = Math.min(nodeCount, prng.pick([1, 2, 3, 3, 3, 3, 4, 5]))
+    const nodes = NODE_IDS.slice(0, nodeCount)
+    this.cluster = new ToyCluster({
+      seed,
+      nodes,
+      owners: nodes.slice(0, this.#copyCount),
+      limits: randomLimits(prng),
+    })
+    const latencyMsMax = prng.pick([5, 15, 40, 100])
+    this.cluster.latencyMs = () => prng.between(0, latencyMsMax)
+    this.#faults = (Object.keys(FAULTS) as Fault[]).filter((fault) =>
+      prng.chance(fault === 'forget' ? 0.1 : 0.4),
+    )
+    this.#faults.push(prng.pick(['isolate', 'partition', 'restart', 'reshard', 'move']))
+    this.#faultsPerSecond = prng.pick([0.5, 1, 3, 8])
+    this.#repairsPerSecond = prng.pick([1, 3, 10])
+    this.#ambushChance = prng.pick([0, 0.03, 0.15])
+    this.#writeChance = prng.pick([0.02, 0.1, 0.5])
+    this.#namesPerSlot = prng.pick([1, 3, 20])
+    this.#hasFlushes = prng.chance(0.3)
+    this.#isPlacementUniform = prng.chance(0.5)
+  }
+
+  get liveIds(): NodeId[] {
+    return this.cluster.nodeIds.filter((id) => !this.cluster.plan.departed.includes(id))
+  }
+
+  readonly keptCount = (count: number): number => this.prng.between(0, count)
+
+  anyNode(): NodeId {
+    return this.prng.pick(this.liveIds)
+  }
+
+  someNodes(): NodeId[] {
+    return this.liveIds.filter(() => this.prng.chance(0.5))
+  }
+
+  /** If nobody is left who knows the descriptors, the mesh would be bootstrapped anew, which is not the core's business. */
+  crash(id: NodeId): boolean {
+    const { cluster } = this
+    if (![...cluster.nodes.values()].some((node) => node.id !== id && node.shardOf(0) !== undefined))
+      return false
+    cluster.stop(id, this.keptCount)
+    return true
+  }
+
+  /** Draws new owners. The nodes learn of the plan later, one by one. */
+  replan(change: Partial<Plan> = {}): void {
+    const { cluster, prng } = this
+    cluster.plan = { ...cluster.plan, ...change }
+    if (prng.chance(0.1)) this.#copyCount = prng.between(1, 5)
+    const drawOwners = (): NodeId[] => shuffled(this.liveIds, prng).slice(0, this.#copyCount)
+    const common = drawOwners()
+    const shards = cluster.plan.shards.map(({ slots }) => ({
+      slots,
+      owners: this.#isPlacementUniform ? common : drawOwners(),
+    }))
+    cluster.plan = { ...cluster.plan, shards, needsSecondCopy: common.length > 1 }
+  }
+
+  reshard(): void {
+    const { cluster, prng } = this
+    const count = cluster.plan.shards.length > 1 && prng.chance(0.5) ? 1 : prng.between(2, 3)
+    const groups = Array.from({ length: count }, (): number[] => [])
+    for (const slot of ALL_SLOT_NUMBERS) prng.pick(groups).push(slot)
+    const shards = groups
+      .filter((group) => group.length > 0)
+      .map((group) => ({
+        slots: SlotSet.of(...group.map((slot) => ({ start: slot, end: slot + 1 }))),
+        owners: prng.pick(cluster.plan.shards).owners,
+      }))
+    cluster.plan = { ...cluster.plan, shards }
+  }
+
+  run(): void {
+    const { cluster, prng } = this
+    let isChaos = true
+    cluster.onDelivery = (from, to, message) => {
+      this.#messageCount++
+      this.#trace?.(`${cluster.nowMs} ${describeMessage(from, to.self, message)}`)
+      const event = rareEventOf(message)
+      if (event !== null) this.#count(event)
+      if (event !== null && isChaos && prng.chance(this.#ambushChance))
+        this.#inject(prng.pick([nodeOf(from), to.id]))
+    }
+    while (cluster.nowMs < CHAOS_MS) {
+      if (prng.chance((this.#faultsPerSecond * TICK_MS) / 1000)) this.#inject(this.anyNode())
+      if (prng.chance((this.#repairsPerSecond * TICK_MS) / 1000)) this.#repair()
+      for (const node of cluster.nodes.values()) if (prng.chance(0.03)) node.plan = cluster.plan
+      this.#load()
+      cluster.tick()
+    }
+    isChaos = false
+    cluster.desire({})
+    this.#checkProgressOf([...cluster.nodes.keys()].filter(() => prng.chance(0.7)))
+    this.#checkRecovery()
+    this.#checkSilence()
+    if (cluster.invariants.forcedElectionCount > 0) this.#count('run with a forced election')
+  }
+
+  #count(event: string): void {
+    this.#coverage.set(event, (this.#coverage.get(event) ?? 0) + 1)
+  }
+
+  #inject(id: NodeId): void {
+    if (!this.cluster.nodes.has(id)) return
+    const fault = this.prng.pick(this.#faults)
+    this.#trace?.(`${this.cluster.nowMs} FAULT ${fault} ${id}\n${this.cluster.describe()}`)
+    FAULTS[fault](this, id)
+  }
+
+  #repair(): void {
+    const { cluster, prng } = this
+    const id = this.anyNode()
+    this.#trace?.(`${cluster.nowMs} REPAIR ${id}`)
+    if (!cluster.nodes.has(id)) cluster.start(id)
+    cluster.node(id).isFrozen = false
+    cluster.heal(prng.chance(0.4) ? undefined : id + this.someNodes().join(''))
+    for (const { item, queue } of this.delayed.splice(0)) if (!item.link.isBroken) queue.push(item)
+  }
+
+  #load(): void {
+    const { cluster, prng } = this
+    for (const node of cluster.nodes.values()) {
+      for (const shard of node.isFrozen ? [] : node.table.shards) {
+        if (shard.primary === null) continue
+        if (prng.chance(this.#writeChance)) this.#write(node.id, shard)
+        if (prng.chance(0.05)) cluster.tryRead(node.id, prng.pick(slotNumbersOf(shard.descriptor.slots)))
+      }
+    }
+  }
+
+  #write(id: NodeId, { descriptor, state }: Shard): Write | null {
+    const { prng } = this
+    const slots = slotNumbersOf(descriptor.slots)
+    const anyKey = (): Key => `${prng.below(2)}:${prng.pick(slots)}:k${prng.below(this.#namesPerSlot)}`
+    const commands: Command[] = []
+    for (let count = prng.between(1, 2); count > 0; count--) {
+      const [key, other, choice] = [anyKey(), anyKey(), prng.below(100)]
+      if (choice < 2 && this.#hasFlushes) commands.push(['flush', prng.below(2)])
+      else if (choice < 30) commands.push(['set', key, prng.below(1000)])
+      else if (choice < 65) commands.push(['add', key, prng.between(1, 1000)])
+      else if (choice < 75) commands.push(['delete', key])
+      else if (choice < 85) commands.push(['copy', key, other])
+      else commands.push(['copy', key, other], ['delete', other])
+    }
+    const coordinator = prng.pick(state.configuration.voters)
+    return this.cluster.tryWrite(
+      id,
+      commands,
+      slots[0]!,
+      coordinator === state.host.self ? undefined : coordinator,
+    )
+  }
+
+  /** New links among these nodes end the effects of stalled and garbled ones. */
+  #reconnect(ids: readonly NodeId[]): void {
+    const { cluster } = this
+    for (const id of ids) {
+      cluster.node(id).isFrozen = false
+      if (this.#faults.includes('garble')) cluster.cut(id, ids.join(''))
+    }
+    cluster.heal(ids.join(''))
+    cluster.limits = { ...cluster.limits, syncBufferBytesMax: Number.POSITIVE_INFINITY }
+  }
+
+  /** I7: a connected majority commits although the other nodes stay away. */
+  #checkProgressOf(ids: readonly NodeId[]): void {
+    const { cluster } = this
+    this.#trace?.(`${cluster.nowMs} HEAL ONLY ${ids}`)
+    cluster.cut(ids.join(''))
+    // The transport would report these links as closed by now.
+    for (const channel of cluster.network.channels) channel.isHeld = null
+    this.#reconnect(ids)
+    const members = ids.map((id) => cluster.node(id).self)
+    const probes = new Map<number, Write | null>()
+    const isServedOrExcused = (slot: number): boolean => {
+      if (probes.get(slot)?.outcome === 'committed') return true
+      const shards = ids.map((id) => cluster.node(id).shardOf(slot)).filter((shard) => shard !== undefined)
+      const newest = shards
+        .map(({ descriptor }) => descriptor)
+        .sort((a, b) => a.epoch - b.epoch || compareStamps(a.configuration, b.configuration))
+        .at(-1)
+      if (newest === undefined || newest.configuration.awaitsSecondCopy) return true
+      return !hasMajority(newest.configuration.voters, (voter) => members.includes(voter))
+    }
+    const probe = (): void => {
+      for (const slot of ALL_SLOT_NUMBERS) {
+        const last = probes.get(slot)
+        if (last?.outcome === 'committed' || (last?.outcome === 'pending' && last.shard.primary !== null))
+          continue
+        for (const id of ids)
+          probes.set(
+            slot,
+            cluster.tryWrite(id, [['add', `0:${slot}:k0`, 1]], slot) ?? probes.get(slot) ?? null,
+          )
+      }
+      this.#load()
+    }
+    cluster.runUntil(`${ids} commit`, () => ALL_SLOT_NUMBERS.every(isServedOrExcused), PROGRESS_MS_MAX, probe)
+  }
+
+  #checkRecovery(): void {
+    const { cluster } = this
+    this.#trace?.(`${cluster.nowMs} HEAL ALL`)
+    for (const id of this.liveIds) if (!cluster.nodes.has(id)) cluster.start(id)
+    this.#reconnect(this.liveIds)
+    const isRestored = (slot: number): boolean =>
+      [...cluster.nodes.values()].some((node) => {
+        const { primary, state } = node.shardOf(slot) ?? {}
+        return (
+          primary?.readObstacle === null &&
+          state!.configuration.voters.every((voter) => primary.isReplicating(voter))
+        )
+      })
+    const unrestored = new Set(ALL_SLOT_NUMBERS)
+    cluster.runUntil(
+      'all voters are whole',
+      () => unrestored.size === 0,
+      PROGRESS_MS_MAX,
+      () => {
+        for (const slot of unrestored) if (isRestored(slot)) unrestored.delete(slot)
+        this.#load()
+      },
+    )
+    cluster.converge(PROGRESS_MS_MAX)
+  }
+
+  #checkSilence(): void {
+    const { cluster } = this
+    cluster.runFor(1000)
+    const messageCount = this.#messageCount
+    // Nothing is due during this time, so few ticks are enough.
+    for (let step = 0; step < 30; step++) {
+      cluster.nowMs += TIMINGS.retentionMs / 10
+      cluster.tick()
+    }
+    assert.equal(this.#messageCount, messageCount, `an idle cluster is not silent\n${cluster.describe()}`)
+    for (const { table } of cluster.nodes.values())
+      for (const { state } of table.shards)
+        assert.equal(state.log.bytes + state.log.hints.bytes, 0, 'a log was not freed')
+  }
+}
+
+function randomLimits(prng: Prng): Limits {
+  return {
+    logBytes: prng.pick([300, 1500, 8000, 100_000]),
+    hintBytes: prng.pick([0, 400, 100_000]),
+    messageBytes: prng.pick([1, 600, 10_000]),
+    inFlightMessages: prng.pick([1, 3, 16]),
+    syncBufferBytes: prng.pick([0, 0, 1000, 20_000]),
+    syncBufferBytesMax: prng.pick([2000, 1_000_000]),
+    keysPerMessage: prng.pick([2, 8, 64]),
+    merkleFanOut: prng.pick([2, 4, 16]),
+  }
+}
+
+function rareEventOf(message: Message): string | null {
+  if (message.type === 'descriptors') return null
+  const { body } = message
+  if (body.type === 'append') return body.entries.find(({ kind }) => kind !== 'batch')?.kind ?? null
+  if (body.type === 'vote-request') return body.isPreVote ? null : `${body.kind} vote`
+  if (body.type === 'sync')
+    return body.frame.kind === 'begin' || body.frame.kind === 'end' ? `sync ${body.frame.kind}` : null
+  if (body.type === 'sync-reply') return typeof body.result === 'string' ? `sync ${body.result}` : null
+  return body.type === 'take-over' ? body.type : null
+}
+
+function shuffled<Item>(items: readonly Item[], prng: Prng): Item[] {
+  const remaining = [...items]
+  return items.map(() => remaining.splice(prng.below(remaining.length), 1)[0]!)
+}

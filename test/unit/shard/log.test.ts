@@ -1,0 +1,82 @@
+/*
+ * Tests the log's limits, term tables and slot sets.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import fc from 'fast-check'
+import { commonIndex, type History, termAt } from '../../../src/shard/log/history.ts'
+import { Log, OLD_TERMS_MAX } from '../../../src/shard/log/log.ts'
+import { SlotSet } from '../../../src/shard/slot-set.ts'
+import { ALL_SLOTS, ROOMY_LIMITS } from './toy-cluster.ts'
+import { type Command, ToyStore } from './toy-store.ts'
+
+/** One digit per entry, which is its term. */
+function historyOf(text: string): History {
+  const terms = [...text].map((term, at) => ({ term: Number(term), index: at + 1 }))
+  return { terms: terms.filter(({ term }, at) => term !== terms[at - 1]?.term), lastIndex: text.length }
+}
+
+/** A log whose entries are all committed and trimmed. */
+function trimmedLog(commands: readonly Command[], hintBytes: number): Log {
+  const store = new ToyStore()
+  const log = new Log(store)
+  for (const [at, command] of commands.entries())
+    log.append({ kind: 'batch', bytes: store.execute([command], ALL_SLOTS, 1, at), term: 1, index: at + 1 })
+  log.commitThrough(log.lastIndex)
+  log.trimToFit({ ...ROOMY_LIMITS, logBytes: 0, hintBytes }, 0)
+  return log
+}
+
+test('two histories are equal up to the end of their last common term', () => {
+  const cases = [
+    ['1112', '1112', 4],
+    ['111', '11', 2],
+    ['1111', '1122', 2],
+    ['1133', '1124', 2],
+    ['22', '33', 0],
+    ['', '1', 0],
+  ] as const
+  for (const [a, b, expected] of cases) {
+    assert.equal(commonIndex(historyOf(a), historyOf(b)), expected, `${a} and ${b}`)
+    assert.equal(commonIndex(historyOf(b), historyOf(a)), expected, `${b} and ${a}`)
+  }
+})
+
+test('a log remembers a limited number of trimmed terms', () => {
+  const log = new Log(new ToyStore())
+  for (let term = 1; term <= 200; term++) log.append({ kind: 'start', term, index: term })
+  log.commitThrough(200)
+  log.trimThrough(200)
+  assert.equal(log.terms.length, OLD_TERMS_MAX)
+  assert.deepEqual([termAt(log, 1), termAt(log, 199), termAt(log, 201)], [undefined, 199, undefined])
+})
+
+test('hints name the keys of trimmed entries, until a flush or their limit', () => {
+  const sets = ['a', 'b', 'c'].map((name): Command => ['set', `0:0:${name}`, 1])
+  assert.deepEqual([...trimmedLog(sets, 1000).keysChanged(1, 3)!], ['0:0:b', '0:0:c'])
+  assert.equal(trimmedLog(sets, 100).keysChanged(1, 3), null)
+  const flushed = trimmedLog([sets[0]!, ['flush', 0], sets[2]!], 1000)
+  assert.equal(flushed.keysChanged(1, 3), null)
+  assert.deepEqual([...flushed.keysChanged(2, 3)!], ['0:0:c'])
+})
+
+test('slot sets behave like sets of numbers', () => {
+  const all = Array.from({ length: 12 }, (_, slot) => slot)
+  const setOf = (slots: readonly number[]): SlotSet =>
+    SlotSet.of(...slots.map((slot) => ({ start: slot, end: slot + 1 })))
+  fc.assert(
+    fc.property(fc.subarray(all), fc.subarray(all), (a, b) => {
+      const common = a.filter((slot) => b.includes(slot))
+      assert.deepEqual(
+        all.filter((slot) => setOf(a).has(slot)),
+        a,
+      )
+      assert.deepEqual(setOf(a).union(setOf(b)), setOf([...a, ...b]))
+      assert.deepEqual(setOf(a).intersection(setOf(b)), setOf(common))
+      assert.deepEqual(setOf(a).without(setOf(b)), setOf(a.filter((slot) => !b.includes(slot))))
+      assert.equal(setOf(a).overlaps(setOf(b)), common.length > 0)
+      assert.equal(setOf(a).isSubsetOf(setOf(b)), common.length === a.length)
+    }),
+  )
+  assert.equal(`${setOf([0, 1, 2, 5])}`, '0-2,5')
+})

@@ -1,0 +1,233 @@
+/*
+ * Each mutant removes one rule from the consensus core, and names the scenario test that must then fail. Names in capitals are
+ * those of the same mutants of the models in test/models/.
+ */
+
+export interface Mutant {
+  readonly name: string
+  /** A file in src/shard/, a text that occurs once in it, and its replacement. */
+  readonly edits: readonly (readonly [file: string, text: string, replacement: string])[]
+  /** A file in this directory, and the beginning of a test's name. */
+  readonly test: readonly [file: string, name: string]
+}
+
+export const MUTANTS: readonly Mutant[] = [
+  {
+    name: 'COMMIT_OLD_TERM',
+    edits: [
+      ['primary/primary.ts', ' && index >= this.#startIndex', ''],
+      [
+        'primary/primary.ts',
+        'learnCommit({ term: state.term, index })',
+        'learnCommit(state.log.positionAt(index))',
+      ],
+    ],
+    test: ['replication', 'an entry of an earlier term does not commit'],
+  },
+  {
+    name: 'SETTLE_BEFORE_START',
+    edits: [['shard.ts', 'log.positionAt(log.commitIndex).term > term', 'this.state.term > term']],
+    test: ['replication', 'a deposed primary does not report a write as lost'],
+  },
+  {
+    name: 'reads without confirmation',
+    edits: [['primary/primary.ts', ' && this.#isTermConfirmed(sequence)', '']],
+    test: ['replication', 'a primary that does not know of its successor'],
+  },
+  {
+    name: 'a sync for a member that does not respond',
+    edits: [['primary/progress.ts', 'that it responds.\n      this.#probe()', "\nthis.#setMode('sync')"]],
+    test: ['replication', 'a member that freezes does not slow writers'],
+  },
+  {
+    name: 'two votes in a term',
+    edits: [['shard.ts', ' && (state.votedFor ?? from) === from', '']],
+    test: ['elections', 'a voter grants one vote per term'],
+  },
+  {
+    name: 'votes for an older log',
+    edits: [['election.ts', ' || hasBetterCopy(state, request)', '']],
+    test: ['elections', 'a voter with a better log refuses'],
+  },
+  {
+    name: 'votes despite a working primary',
+    edits: [['shard.ts', "kind === 'transfer' || !this.hasWorkingPrimary", 'true']],
+    test: ['elections', 'a member that has lost only its link'],
+  },
+  {
+    name: 'SAME_MEMBER',
+    edits: [['member.ts', '{storageId}', '{1}']],
+    test: ['elections', 'a restarted voter does not help'],
+  },
+  {
+    name: 'resuming after take-over',
+    edits: [['primary/primary.ts', '!transfer.isTakeOverSent && nowMs', 'nowMs']],
+    test: ['elections', 'after sending take-over'],
+  },
+  {
+    name: 'NO_GATE',
+    edits: [['sync/sync-receiver.ts', '!state.mayOverwriteCopy', 'false']],
+    test: ['sync', 'a member stays whole during a rollback'],
+  },
+  {
+    name: 'GATE_BY_INDEX',
+    edits: [
+      ['sync/sync-receiver.ts', '!state.mayOverwriteCopy', 'state.log.lastIndex >= this.#log.lastIndex'],
+    ],
+    test: ['sync', 'a member stays whole during a rollback'],
+  },
+  {
+    name: 'WITNESS',
+    edits: [['follower.ts', 'state.isWhole && comparePositions', 'comparePositions']],
+    test: ['sync', 'a syncing member acknowledges no entry'],
+  },
+  {
+    name: 'a syncing candidate',
+    edits: [['election.ts', 'state.isWhole && state.configuration', 'state.configuration']],
+    test: ['sync', 'a syncing member votes, but does not stand'],
+  },
+  {
+    name: 'SYNC_OUTLIVES_TERM',
+    edits: [
+      ['shard.ts', 'this.#follower = new Follower(this.state)', ''],
+      [
+        'shard.ts',
+        'else if (header.term === state.term)',
+        "else if (header.term === state.term || body.type === 'sync')",
+      ],
+    ],
+    test: ['sync', 'a new term ends a sync'],
+  },
+  {
+    name: 'END_BEHIND',
+    edits: [['sync/sync-receiver.ts', 'comparePositions(this.#log.last, state.log.last) < 0', 'false']],
+    test: ['sync', 'a late sync does not move a position backward'],
+  },
+  {
+    name: 'NO_BASE_CHECK',
+    edits: [['sync/sync-receiver.ts', 'base === null ||', 'true ||']],
+    test: ['sync', 'an effect is not applied to an outdated base'],
+  },
+  {
+    name: 'SKIP_TAKE',
+    edits: [
+      ['sync/sync-receiver.ts', 'else return this.#report', 'else if (base.key === key) return this.#report'],
+    ],
+    test: ['sync', 'the target of a rename from an outdated key'],
+  },
+  {
+    name: 'NEWER_WINS',
+    edits: [
+      [
+        'sync/sync-receiver.ts',
+        'isSameVersion(copy.versionOf(key), version)',
+        'copy.versionOf(key).timestamp >= version.timestamp',
+      ],
+    ],
+    test: ['sync', 'the primary wins against a newer version'],
+  },
+  {
+    name: 'NO_OWN_SUFFIX',
+    edits: [['sync/sync-receiver.ts', 'const key of ownKeys', 'const key of []']],
+    test: ['sync', 'a deposed primary rolls back only the keys of its own entries'],
+  },
+  {
+    name: 'no pause for missing keys',
+    edits: [['sync/sync-sender.ts', 'this.#failedEnds >= FAILED_ENDS_MAX', 'false']],
+    test: ['sync', 'a sync ends although writers keep renaming'],
+  },
+  {
+    name: 'no share of the link for a sync',
+    edits: [['sync/sync-sender.ts', 'LAG_WINDOWS_MAX = 3', 'LAG_WINDOWS_MAX = Infinity']],
+    test: ['sync', 'a sync that restores a voter ends at full load'],
+  },
+  {
+    name: 'NO_BARRIER',
+    edits: [['primary/primary.ts', ' && this.#isBarrierReached', '']],
+    test: ['members', 'the voters change again only after'],
+  },
+  {
+    name: 'BARRIER_KNOWN_COMMITS',
+    edits: [
+      [
+        'primary/primary.ts',
+        '.version, index: state.log.lastIndex',
+        '.version, index: state.log.commitIndex',
+      ],
+    ],
+    test: ['members', 'a change is not committed until'],
+  },
+  {
+    name: 'votes for an older configuration',
+    edits: [['election.ts', 'compareStamps(stamp, state.configuration) < 0', 'false']],
+    test: ['members', 'a candidate with an outdated configuration'],
+  },
+  {
+    name: 'dropping a copy too early',
+    edits: [['follower.ts', '!configuration.isCommitted', 'false']],
+    test: ['members', 'a removed voter keeps its data'],
+  },
+  {
+    name: 'acknowledging with one copy',
+    edits: [['shard.ts', 'configuration.awaitsSecondCopy ?', 'false ?']],
+    test: ['members', 'after a crash of one of two voters'],
+  },
+  {
+    name: 'FORCE_KEEPS_SIZE',
+    edits: [
+      [
+        'epochs.ts',
+        'firstConfiguration(term, [host.self])',
+        'firstConfiguration(term, descriptor.configuration.voters.map((voter) => host.linkedMember(voter[0]) ?? host.self))',
+      ],
+    ],
+    test: ['members', 'when most voters restart'],
+  },
+  {
+    name: 'FORCE_BY_MAJORITY',
+    edits: [
+      ['election.ts', 'this.#electorate.every(hasGranted)', 'hasMajority(this.#electorate, hasGranted)'],
+    ],
+    test: ['members', 'empty nodes wait for the survivor'],
+  },
+  {
+    name: 'FORCE_ASKS_VOTERS_ONLY',
+    edits: [['election.ts', '...membership.dataNodes(), ', '']],
+    test: ['members', 'an outdated survivor asks nodes that are not its voters'],
+  },
+  {
+    name: 'FORCE_ANY_PROCESS',
+    edits: [['election.ts', "request.kind !== 'forced'", 'true']],
+    test: ['members', 'a forced vote is refused'],
+  },
+  {
+    name: 'BEFORE_COMMIT',
+    edits: [['epochs.ts', ' || seal.index > log.commitIndex', '']],
+    test: ['resharding', 'a split takes effect only when it is committed'],
+  },
+  {
+    name: 'CHILD_ALWAYS_WHOLE',
+    edits: [['epochs.ts', 'parent?.isWhole && parent.log.contains(origin.seal)', 'true']],
+    test: ['resharding', 'a member that has missed a split is not whole'],
+  },
+  {
+    name: 'MERGE_UNCHECKED',
+    edits: [['resharding.ts', '!isFrozenEverywhere', 'false']],
+    test: ['resharding', 'a merge waits for every voter'],
+  },
+  {
+    name: 'cancel as soon as the target has a new term',
+    edits: [['resharding.ts', 'configuration.committedTerm >', 'configuration.term >']],
+    test: ['resharding', 'a source stays frozen while'],
+  },
+  {
+    name: 'counting the acks of gone members',
+    edits: [['primary/primary.ts', 'host.membership.isGone(member) ? 0', 'false ? 0']],
+    test: ['resharding', 'the acknowledgment of a member that is gone'],
+  },
+  {
+    name: 'a seal that outlives a forced election',
+    edits: [['log/log.ts', 'this.#seal?.shardId === shardId', 'true']],
+    test: ['resharding', 'a forced election voids an uncommitted split'],
+  },
+]

@@ -1,0 +1,210 @@
+/*
+ * Tests splits and merges.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { SlotSet } from '../../../src/shard/slot-set.ts'
+import { TIMINGS } from '../../../src/shard/timings.ts'
+import { assertTranscript, Scenario, X } from './scenario.ts'
+
+const [LOW, HIGH] = [SlotSet.of({ start: 0, end: 3 }), SlotSet.of({ start: 3, end: 6 })]
+const HIGH_SLOT = 5
+const HIGH_KEY = '0:5:x'
+
+function desireSplit(cluster: Scenario, low = 'ABC', high = low): void {
+  cluster.desire({
+    shards: [
+      { slots: LOW, owners: [...low] },
+      { slots: HIGH, owners: [...high] },
+    ],
+  })
+}
+
+/** A leads both shards. In a merge, HIGH is the source. */
+function withTwoShards(nodes = 'ABC'): Scenario {
+  const cluster = new Scenario({ nodes })
+  desireSplit(cluster, nodes)
+  cluster.converge()
+  cluster.write('A', ['set', X, 1])
+  cluster.write('A', ['set', HIGH_KEY, 2])
+  cluster.runFor(50)
+  return cluster
+}
+
+function epochsAt(cluster: Scenario, id: string): number[] {
+  return Array.from(cluster.node(id).table.shards, ({ descriptor }) => descriptor.epoch)
+}
+
+test('a split moves no data, and each child elects its own primary', () => {
+  const cluster = new Scenario()
+  cluster.fill('A', 20)
+  desireSplit(cluster, 'ABC', 'BAC')
+  assertTranscript(
+    cluster.record(() => cluster.converge(), /> C .*(\[|sync| {2}vote)/),
+    `
+    A > C  term 1  append after 1:21 [split]
+    B > C  term 2  vote for 1:1?
+    A > C  term 2  vote for 1:1?
+    B > C  term 2  append after 1:1 [start]
+    A > C  term 2  append after 1:1 [start]
+    `,
+  )
+})
+
+test('a split takes effect only when it is committed', () => {
+  const cluster = new Scenario()
+  cluster.hold('A', 'BC')
+  desireSplit(cluster)
+  cluster.runFor(500)
+  assert.equal(cluster.primary('A').writeObstacle, 'resharding')
+  assert.deepEqual(epochsAt(cluster, 'A'), [1])
+})
+
+test('a new primary completes a split that it has inherited', () => {
+  const cluster = new Scenario()
+  cluster.hold('B', 'A')
+  cluster.hold('C', 'A')
+  desireSplit(cluster)
+  cluster.tick()
+  cluster.stop('A')
+  cluster.desireOwners('BC')
+  cluster.runUntil('the split takes effect', () => epochsAt(cluster, 'C').length === 2)
+})
+
+test('a member that has missed a split is not whole in the children', () => {
+  const cluster = new Scenario()
+  cluster.write('A', ['set', HIGH_KEY, 1])
+  cluster.cut('C')
+  cluster.write('A', ['set', HIGH_KEY, 2])
+  desireSplit(cluster)
+  cluster.runFor(200)
+  cluster.heal()
+  cluster.hold('A', 'C', /sync/)
+  cluster.tick()
+  assert.equal(cluster.shard('C', HIGH_SLOT).state.isWhole, false)
+  cluster.heal()
+  cluster.converge()
+  assert.equal(cluster.node('C').store.get(HIGH_KEY), 2)
+})
+
+test('a member that has missed a split and a merge is not whole, although the slots are the same', () => {
+  const cluster = new Scenario({ nodes: 'ABCD' })
+  cluster.write('A', ['set', X, 1])
+  cluster.cut('D')
+  desireSplit(cluster)
+  cluster.runUntil(
+    'D is removed',
+    () => epochsAt(cluster, 'A').length === 2 && cluster.votersAt('A') === 'A B C',
+  )
+  cluster.desireOwners('ABC')
+  cluster.runUntil('the shards have merged', () => `${epochsAt(cluster, 'A')}` === '3')
+  cluster.desireOwners('ABCD')
+  cluster.heal()
+  assert.ok(cluster.record(() => cluster.converge(), /> D .*sync begin/).length > 0)
+})
+
+test('a merge moves no data', () => {
+  const cluster = withTwoShards()
+  cluster.desireOwners('ABC')
+  assertTranscript(
+    cluster.record(() => cluster.converge(), /> C .*(\[|sync| {2}vote)/),
+    `
+    A > C  term 2  append after 2:3 [freeze]
+    A > C  term 2  append after 2:3 [merge]
+    A > C  term 3  vote for 2:1?
+    A > C  term 3  append after 2:1 [start]
+    `,
+  )
+  assert.equal(cluster.write('A', ['copy', X, HIGH_KEY]).outcome, 'committed')
+  assert.equal(cluster.node('C').store.get(X), 2)
+})
+
+test('a merge waits for every voter, and is cancelled if one does not answer', () => {
+  const cluster = withTwoShards()
+  cluster.hold('A', 'C', /freeze/)
+  cluster.desireOwners('ABC')
+  cluster.runFor(100)
+  assert.equal(cluster.primary('A', HIGH_SLOT).writeObstacle, 'resharding')
+  assert.equal(cluster.primary('A').writeObstacle, null)
+  cluster.runFor(TIMINGS.mergeTimeoutMs + 500)
+  assert.equal(cluster.write('A', ['add', HIGH_KEY, 1]).outcome, 'committed')
+  cluster.heal()
+  cluster.converge()
+})
+
+test('a source stays frozen while a later primary of the target may still commit the merge', () => {
+  const cluster = withTwoShards()
+  cluster.network.channel('B', 'A').isLost = () => cluster.shard('B').state.seal?.kind === 'merge'
+  cluster.lose('A', 'C', /merge/)
+  cluster.desireOwners('ABC')
+  cluster.runUntil('B has the merge', () => cluster.shard('B').state.seal?.kind === 'merge')
+  const targetId = cluster.shard('B').descriptor.id
+  cluster.network.channel('B', 'C').isLost = (message) =>
+    message.type === 'shard' && message.header.shardId === targetId && message.body.type === 'append'
+  cluster.stop('A')
+  cluster.runFor(5000)
+  assert.ok(cluster.shard('B').state.term > 2)
+  assert.equal(cluster.primary('B', HIGH_SLOT).writeObstacle, 'resharding')
+  cluster.heal()
+  cluster.runUntil('the shards have merged', () => `${epochsAt(cluster, 'C')}` === '3')
+})
+
+test('a source resumes if the primary of both shards dies before the merge', () => {
+  const cluster = withTwoShards()
+  cluster.lose('A', 'BC', /merge/)
+  cluster.desireOwners('ABC')
+  cluster.runFor(100)
+  cluster.stop('A')
+  cluster.runUntil(
+    'the source serves',
+    () => cluster.shard('B', HIGH_SLOT).primary?.writeObstacle === null,
+    1000,
+  )
+})
+
+test('the acknowledgment of a member that is gone does not commit a merge', () => {
+  const cluster = withTwoShards('ABCDE')
+  cluster.hold('A', 'CDE', /merge/)
+  cluster.desireOwners('ABCDE')
+  cluster.runUntil('B has the merge', () => cluster.shard('B').state.seal?.kind === 'merge')
+  // A learns this by voting in a forced election for the source, whose winner will accept writes.
+  cluster.node('A').markGone(cluster.node('B').self)
+  cluster.heal('AC')
+  cluster.runFor(100)
+  assert.deepEqual(epochsAt(cluster, 'A'), [2, 2])
+})
+
+test('a forced election voids a freeze', () => {
+  const cluster = withTwoShards()
+  cluster.lose('A', 'BC', /merge/)
+  cluster.desireOwners('ABC')
+  cluster.runFor(100)
+  desireSplit(cluster)
+  cluster.start('A')
+  cluster.start('B')
+  cluster.heal()
+  cluster.converge()
+  assert.equal(cluster.write('A', ['add', HIGH_KEY, 1]).outcome, 'committed')
+  assert.equal(cluster.node('B').store.get(HIGH_KEY), 3)
+})
+
+test('a forced election voids an uncommitted split', () => {
+  const cluster = new Scenario()
+  cluster.hold('B', 'A')
+  cluster.hold('C', 'A')
+  desireSplit(cluster)
+  cluster.tick()
+  cluster.desireOwners('ABC')
+  cluster.start('A')
+  cluster.start('B')
+  cluster.converge()
+  assert.deepEqual(epochsAt(cluster, 'A'), [2])
+})
+
+test('descriptors that do not fit the known ones are ignored', () => {
+  const cluster = new Scenario()
+  const { table } = cluster.node('B')
+  const half = { ...cluster.shard('A').descriptor, id: 'other', slots: LOW, epoch: 5 }
+  table.receive(cluster.node('A').self, { type: 'descriptors', descriptors: [half], isReplyWanted: false })
+  assert.deepEqual([epochsAt(cluster, 'B'), table.conflictCount], [[1], 1])
+})

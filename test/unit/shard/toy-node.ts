@@ -1,0 +1,123 @@
+/*
+ * One process of a toy cluster: the consensus core, a toy store, and what gossip would tell it.
+ */
+import type { Host, Limits, Membership } from '../../../src/shard/host.ts'
+import { type Member, memberOf, type NodeId, nodeOf } from '../../../src/shard/member.ts'
+import type { Message } from '../../../src/shard/messages.ts'
+import type { Shard } from '../../../src/shard/shard.ts'
+import { ShardTable } from '../../../src/shard/shard-table.ts'
+import type { SlotSet } from '../../../src/shard/slot-set.ts'
+import { ToyStore } from './toy-store.ts'
+
+/** What the operator and the placement want. Each process has its own, possibly outdated, version. */
+export interface Plan {
+  readonly shards: readonly { readonly slots: SlotSet; readonly owners: readonly NodeId[] }[]
+  readonly departed: readonly NodeId[]
+  readonly needsSecondCopy: boolean
+}
+
+export interface World {
+  readonly nowMs: number
+  readonly limits: Limits
+  /** Every node that has ever joined. */
+  readonly nodeIds: readonly NodeId[]
+  random(): number
+  send(from: ToyNode, to: Member, message: Message): void
+}
+
+export class ToyNode implements Host, Membership {
+  readonly id: NodeId
+  /** The storage ID counts the starts of the node. */
+  readonly self: Member
+  readonly store = new ToyStore()
+  readonly membership: Membership = this
+  readonly table: ShardTable
+  plan: Plan
+  isFrozen = false
+  readonly #world: World
+  readonly #links = new Map<NodeId, Member>()
+  readonly #latestStarts = new Map<NodeId, number>()
+  readonly #gone = new Set<Member>()
+
+  constructor(world: World, id: NodeId, start: number, plan: Plan) {
+    this.#world = world
+    this.id = id
+    this.self = memberOf(id, `${start}`)
+    this.plan = plan
+    this.#latestStarts.set(id, start)
+    this.table = new ShardTable(this)
+  }
+
+  get limits(): Limits {
+    return this.#world.limits
+  }
+
+  shardOf(slot: number): Shard | undefined {
+    for (const shard of this.table.shards) if (shard.descriptor.slots.has(slot)) return shard
+    return undefined
+  }
+
+  onLinkUp(member: Member): void {
+    this.#links.set(nodeOf(member), member)
+    this.#latestStarts.set(nodeOf(member), startOf(member))
+    this.table.onLinkUp(member)
+  }
+
+  onLinkDown(member: Member): void {
+    this.#links.delete(nodeOf(member))
+    this.table.onLinkDown(member)
+  }
+
+  monotonicMs(): number {
+    return this.#world.nowMs
+  }
+
+  random(): number {
+    return this.#world.random()
+  }
+
+  linkedMember(nodeId: NodeId): Member | undefined {
+    return this.#links.get(nodeId)
+  }
+
+  send(to: Member, message: Message): void {
+    if (this.#links.get(nodeOf(to)) === to) this.#world.send(this, to, message)
+  }
+
+  dataNodes(): NodeId[] {
+    return this.#world.nodeIds.filter((id) => !this.hasDeparted(id))
+  }
+
+  desiredShards(): SlotSet[] {
+    return this.plan.shards.map(({ slots }) => slots)
+  }
+
+  desiredOwners({ first }: SlotSet): readonly NodeId[] {
+    return this.plan.shards.find(({ slots }) => slots.has(first))!.owners
+  }
+
+  hasDeparted(nodeId: NodeId): boolean {
+    return this.plan.departed.includes(nodeId)
+  }
+
+  isGone(member: Member): boolean {
+    const nodeId = nodeOf(member)
+    return (
+      this.#gone.has(member) ||
+      this.hasDeparted(nodeId) ||
+      startOf(member) < (this.#latestStarts.get(nodeId) ?? 0)
+    )
+  }
+
+  markGone(member: Member): void {
+    this.#gone.add(member)
+  }
+
+  needsSecondCopy(): boolean {
+    return this.plan.needsSecondCopy
+  }
+}
+
+export function startOf(member: Member): number {
+  return Number(member.slice(member.lastIndexOf('/') + 1))
+}
