@@ -12,10 +12,14 @@ import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { CLIENTS_PORT } from './data-node.ts'
 import { type Operation, recordReply } from './history.ts'
 
+export type Level = 'one' | 'quorum' | 'all'
+
 export interface ClientOptions {
   readonly name: string
   readonly addresses: readonly Address[]
-  readonly readLevel: 'one' | 'quorum' | 'all'
+  readonly readLevel: Level
+  /** QUORUM by default. */
+  readonly writeLevel?: Level
   /** Send READONLY, so that replicas may serve the client's reads. */
   readonly isReadonly?: boolean
   /** Reconnect after every reply, as PHP clients do. Such a client also reaches nodes that have just restarted. */
@@ -35,6 +39,12 @@ export interface ClientOptions {
   readonly pipeline?: number
   /** Returns the next command and its arguments, with the key at index 1. For transactions see `transactionOf`. */
   next(random: () => number): readonly string[]
+  /** Errors that depend on the data, and count as normal replies. */
+  readonly isExpectedError?: (text: string) => boolean
+  /** Called for each new connection, which has selected no database and watches no key. */
+  readonly onConnect?: () => void
+  /** Called for each request. `args` is the array that `next` returned, and the outcome is filled in later. */
+  readonly onSend?: (operation: Operation) => void
 }
 
 const READS: ReadonlySet<string> = new Set([
@@ -140,7 +150,9 @@ export class DataClient {
   }
 
   #sendHandshake(): void {
-    const args = ['MESH', 'CONSISTENCY', 'READ', this.#options.readLevel, 'WRITE', 'quorum']
+    const { onConnect, readLevel, writeLevel = 'quorum' } = this.#options
+    const args = ['MESH', 'CONSISTENCY', 'READ', readLevel, 'WRITE', writeLevel]
+    onConnect?.()
     this.#isFinalReply = []
     this.#wire!.write(this.#encode(this.#options.isReadonly === true ? [['READONLY'], args] : [args]))
   }
@@ -175,7 +187,7 @@ export class DataClient {
       const operation = this.#pending.shift()
       try {
         if (operation === undefined) throw new Error('a reply to nothing')
-        recordReply(operation, reply, this.#world.nowMs)
+        recordReply(operation, reply, this.#world.nowMs, this.#options.isExpectedError)
         if (operation.isWrite && operation.outcome !== 'open') this.#unansweredWrites--
       } catch (error) {
         this.errors.push(error)
@@ -236,6 +248,7 @@ export class DataClient {
     if (isWrite) this.#unansweredWrites++
     this.history.push(operation)
     this.#pending.push(operation)
+    this.#options.onSend?.(operation)
     return this.#encode(commandsOf(args))
   }
 }

@@ -38,6 +38,8 @@ export interface RunOptions {
   readonly isPersistent?: boolean | undefined
   /** Number of edge nodes. They get their own clients and faults. */
   readonly edgeCount?: number
+  /** True by default. */
+  readonly hasEdgeFaults?: boolean
   /** The edge nodes reach the mesh through a load balancer. */
   readonly hasBalancer?: boolean
   /** Replaces random faults with a simulated operator who restarts the nodes of this deployment. */
@@ -197,6 +199,7 @@ class DataRun {
     this.#workload.watch?.(
       this.mesh,
       [...this.#edges.nodes, this.#edges.balancer].flatMap((host) => host?.address ?? []),
+      this.#addClient,
     )
     this.#addClients()
     const injector = this.#createInjector()
@@ -204,7 +207,7 @@ class DataRun {
     let endMs = this.#world.nowMs + (this.#options.chaosMs ?? CHAOS_MS)
     while (this.#world.nowMs < endMs) {
       this.#world.runFor(Math.min(STEP_MS, endMs - this.#world.nowMs))
-      this.#edges.maybeInjectFault()
+      if (this.#options.hasEdgeFaults !== false) this.#edges.maybeInjectFault()
       const { splitBrainPair } = this.mesh
       if (splitBrainPair !== undefined)
         this.#addViolation(`${splitBrainPair} have buried each other and both go on`)
@@ -251,6 +254,7 @@ class DataRun {
       return this.#world.nowMs - stableSinceMs >= STABLE_PERIOD_MS
     })
     this.#stabilizeMs = stableSinceMs - healedMs
+    if (isStable) this.#workload.onStable?.(this.mesh)
     const stoppedAtMs = this.#world.nowMs
     for (const client of this.#clients) client.isStopped = true
     this.#world.runUntil(() => this.#clients.every(({ isDone }) => isDone), 10_000, STEP_MS)

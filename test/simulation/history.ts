@@ -42,12 +42,17 @@ const REFUSALS = [
 ]
 const OTHER_SLOT = /^ERR Script attempted to access keys that do not hash to the same slot/
 
-/** Records the reply. Throws on an error that is neither a refusal nor an unknown outcome, since that indicates a bug. */
-export function recordReply(operation: Operation, reply: Reply, nowMs: number): void {
+/** Records the reply. An error that is not expected, a refusal or an unknown outcome indicates a bug, and is thrown. */
+export function recordReply(
+  operation: Operation,
+  reply: Reply,
+  nowMs: number,
+  isExpectedError?: (text: string) => boolean,
+): void {
   operation.reply = reply
   operation.returnedMs = nowMs
   operation.outcome = 'done'
-  if (reply.type !== 'error') return
+  if (reply.type !== 'error' || isExpectedError?.(reply.value as string)) return
   const [errorCode] = (reply.value as string).replace(/^EXECABORT .*? because of: /, '').split(' ', 1)
   if (errorCode === 'TIMEOUT') {
     operation.outcome = 'open'

@@ -5,6 +5,7 @@
  * A fault is skipped only if it would necessarily lose acknowledged data: a quorum of nodes always keeps its data.
  */
 import type { SimulatedWorld } from '../support/simulated-world.ts'
+import { isPrimary } from './data-helpers.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 
 const PAUSE_MS_MAX = 9000
@@ -13,6 +14,9 @@ const NOTICE_MS = 200
 /** Maximum number of nodes added during a run. */
 const JOINS_MAX = 3
 const ACTIVE_NODES_MIN = 3
+/** The duration of a `long-split`, whatever the pacing. */
+const LONG_SPLIT_MS_MIN = 25_000
+const LONG_SPLIT_MS_MAX = 50_000
 /** Magnitudes of clock skew: seconds, a minute, an hour, a day, a year. */
 const SKEWS_MS_MAX = [2500, 50_000, 3_600_000, 86_400_000, 365 * 86_400_000]
 /** Fraction of clock steps that affect all nodes, as a faulty time server would. */
@@ -22,6 +26,7 @@ const LASTING_SKEW_SHARE = 0.3
 
 /** The time between two faults, and the duration of each. */
 export interface Pacing {
+  readonly gapMsMin?: number
   readonly gapMsMax: number
   readonly durationMsMin: number
   readonly durationMsMax: number
@@ -41,6 +46,10 @@ export type FaultKind =
   | 'split'
   | 'alone'
   | 'one-way'
+  /** A node can send, but receives nothing from the other data nodes. */
+  | 'deaf'
+  /** A minority is cut off for long enough to be removed. Meanwhile a node joins, one restarts, or both. */
+  | 'long-split'
   | 'bridge'
   | 'flapping'
   | 'kill'
@@ -103,7 +112,8 @@ const SEAL_WAIT_MS = 5000
 const FAILOVER_MS = 40
 
 export function isFaultKind(name: string): name is FaultKind {
-  return [...MEMBERSHIP_FAULTS, ...BUSY_FAULTS, ...LINK_STALL_FAULTS, 'switch'].some((kind) => kind === name)
+  const others: FaultKind[] = ['switch', 'deaf', 'long-split']
+  return [...MEMBERSHIP_FAULTS, ...BUSY_FAULTS, ...LINK_STALL_FAULTS, ...others].some((kind) => kind === name)
 }
 
 export class RandomFaults {
@@ -112,17 +122,23 @@ export class RandomFaults {
   readonly #world: SimulatedWorld
   readonly #kinds: readonly FaultKind[]
   readonly #pace: Pacing
+  readonly #primaryShare: number
   #isOver = false
   #hasShiftedClocks = false
+  #isInLongSplit = false
+  /** Crashes and departures so far. */
+  #lossCount = 0
   /** Callbacks that undo the active faults. */
   readonly #undo = new Set<() => void>()
 
-  constructor(mesh: DataMesh, kinds: readonly FaultKind[], pace: Pacing) {
+  /** `primaryShare` is the fraction of faults that are aimed at a primary instead of a random node. */
+  constructor(mesh: DataMesh, kinds: readonly FaultKind[], pace: Pacing, primaryShare = 0) {
+    this.#primaryShare = primaryShare
     this.#pace = pace
     this.#mesh = mesh
     this.#world = mesh.world
     this.#kinds = kinds
-    this.#scheduleNext()
+    if (kinds.length > 0) this.#scheduleNext()
   }
 
   /** Heals the network and brings all nodes back. In most runs, also corrects the clocks. */
@@ -143,7 +159,7 @@ export class RandomFaults {
 
   #scheduleNext(): void {
     const { rng } = this.#world
-    this.#world.at(this.#world.nowMs + rng.between(50, this.#pace.gapMsMax), () => {
+    this.#world.at(this.#world.nowMs + rng.between(this.#pace.gapMsMin ?? 50, this.#pace.gapMsMax), () => {
       if (this.#isOver) return
       this.#inject(this.#kinds[rng.below(this.#kinds.length)]!)
       this.#scheduleNext()
@@ -151,16 +167,25 @@ export class RandomFaults {
   }
 
   /** Calls `undo` after a random duration or when all faults end, whichever comes first. */
-  #scheduleUndo(limitMs: number, undo: () => void): void {
+  #scheduleUndo(limitMs: number, undo: () => void, durationMsMin = this.#pace.durationMsMin): void {
     const once = (): void => {
       if (this.#undo.delete(once)) undo()
     }
     this.#undo.add(once)
-    const durationMs = this.#world.rng.between(this.#pace.durationMsMin, limitMs)
+    const durationMs = this.#world.rng.between(durationMsMin, limitMs)
     this.#world.at(this.#world.nowMs + durationMs, once)
   }
 
-  #inject(kind: FaultKind, number = this.#world.rng.below(this.#mesh.addresses.length)): void {
+  #pickVictim(): number {
+    const mesh = this.#mesh
+    const { rng } = this.#world
+    const primary = rng.chance(this.#primaryShare)
+      ? mesh.nodes.findIndex((node, number) => node !== undefined && isPrimary(mesh, number, 'any key'))
+      : -1
+    return primary === -1 ? rng.below(mesh.addresses.length) : primary
+  }
+
+  #inject(kind: FaultKind, number = this.#pickVictim()): void {
     if (kind === 'kill' || kind === 'power') this.#crash(number, kind === 'power')
     else if (kind === 'freeze' || kind === 'busy') this.#freeze(number, kind === 'busy')
     else if (kind === 'clock') this.#shiftClock(number)
@@ -169,6 +194,8 @@ export class RandomFaults {
     else if (kind === 'frames') this.#loseFrames()
     else if (kind === 'reset') this.#resetLinks(number)
     else if (kind === 'one-way') this.#cutOneWay(number)
+    else if (kind === 'deaf') this.#deafen(number)
+    else if (kind === 'long-split') this.#splitForLong(number)
     else if (kind === 'bridge') this.#bridge(number)
     else if (kind === 'flapping') this.#flap(number)
     else if (kind === 'switch') this.#switch(number)
@@ -218,8 +245,9 @@ export class RandomFaults {
     return this.#mesh.addresses.map((_, number) => number).filter(() => rng.chance(0.5))
   }
 
-  #crash(number: number, isPowerLost: boolean): void {
-    if (!this.#mesh.isUp(number) || !this.#mesh.canLoseNode) return
+  #crash(number: number, isPowerLost: boolean, canLoseNode = this.#mesh.canLoseNode): void {
+    if (!this.#mesh.isUp(number) || !canLoseNode) return
+    this.#lossCount++
     this.#logEvent(`${isPowerLost ? 'power of' : 'kill'} ${nameOf(number)}`)
     this.#mesh.crash(number, isPowerLost)
     this.#scheduleUndo(this.#pace.durationMsMax, () => {
@@ -238,6 +266,7 @@ export class RandomFaults {
     if (!this.#mesh.isActive(number) || active.length <= ACTIVE_NODES_MIN || !this.#mesh.canLoseNode) return
     const timeoutMs = this.#world.rng.between(5000, 40_000)
     this.#logEvent(`leave ${nameOf(number)} within ${timeoutMs.toFixed(0)}`)
+    this.#lossCount++
     this.#mesh.leave(number, timeoutMs)
   }
 
@@ -354,6 +383,59 @@ export class RandomFaults {
       this.#logEvent(`mend ${nameOf(number)} -> ${others.map(nameOf).join(' ')}`)
       for (const other of others) this.#world.mend(addresses[number]!, addresses[other]!)
     })
+  }
+
+  #deafen(number: number): void {
+    const own = this.#mesh.addresses[number]!
+    const others = this.#mesh.addresses.filter((address) => address !== own)
+    this.#logEvent(`deaf ${nameOf(number)}`)
+    for (const other of others) this.#world.cut(other, own)
+    this.#scheduleUndo(this.#pace.durationMsMax, () => {
+      this.#logEvent(`no longer deaf ${nameOf(number)}`)
+      for (const other of others) this.#world.mend(other, own)
+    })
+  }
+
+  /** Cuts single links, because the end of any other partition would also end one made by `world.partition`. */
+  #splitForLong(first: number): void {
+    if (this.#isInLongSplit) return
+    const mesh = this.#mesh
+    const { rng } = this.#world
+    const { addresses } = mesh
+    const minoritySize = Math.floor((mesh.size - 1) / 2)
+    const minority = Array.from({ length: minoritySize }, (_, at) => (first + at) % addresses.length)
+    const setLinks = (action: 'cut' | 'mend'): void => {
+      for (const number of minority) {
+        this.#eachLinkOf(number, (from, to) => {
+          const isWithin = [from, to].every((address) => minority.includes(addresses.indexOf(address)))
+          if (!isWithin) this.#world[action](from, to)
+        })
+      }
+    }
+    this.#logEvent(`long split of ${minority.map(nameOf).join(' ')} from the rest`)
+    this.#isInLongSplit = true
+    setLinks('cut')
+    const end = (): void => {
+      this.#logEvent('no long split')
+      this.#isInLongSplit = false
+      setLinks('mend')
+    }
+    this.#scheduleUndo(LONG_SPLIT_MS_MAX, end, LONG_SPLIT_MS_MIN)
+
+    const maybeDuringSplit = (action: () => void): void => {
+      if (!rng.chance(0.7)) return
+      this.#world.at(this.#world.nowMs + rng.between(0, LONG_SPLIT_MS_MIN), () => this.#isOver || action())
+    }
+    maybeDuringSplit(() => {
+      this.#join()
+      setLinks('cut')
+    })
+    // The minority becomes unready, which `canLoseNode` counts as a loss. It keeps its data, though, so a crash is as
+    // safe as it was before the split, unless another node has crashed or left since.
+    const [couldLoseNode, lossCount] = [mesh.canLoseNode, this.#lossCount]
+    maybeDuringSplit(() =>
+      this.#crash(rng.below(addresses.length), false, couldLoseNode && this.#lossCount === lossCount),
+    )
   }
 
   #partition(side: readonly number[]): void {

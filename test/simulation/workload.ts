@@ -4,6 +4,7 @@
  */
 
 import { checkHistory } from './check-history.ts'
+import type { AddClient } from './data.ts'
 import type { ClientOptions } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { EarlyExpiry, LONG_TTL_MS } from './early-expiry.ts'
@@ -27,8 +28,10 @@ export interface Workload {
   /** Owners purge tombstones independently, so only their live entries must converge. */
   readonly purgesTombstones?: boolean
   /** Called when fault injection begins. */
-  watch?(mesh: DataMesh, edgeAddresses: readonly string[]): void
+  watch?(mesh: DataMesh, edgeAddresses: readonly string[], addClient: AddClient): void
   onFaultsHealed?(mesh: DataMesh): void
+  /** Called once the mesh is stable again, while the clients still run. It may run the simulation. */
+  onStable?(mesh: DataMesh): void
   /** Called once the mesh is stable and all copies are equal. It may run the simulation. */
   onConverged?(mesh: DataMesh): void
   check(history: readonly Operation[]): { violations: readonly string[]; undecided: readonly string[] }
