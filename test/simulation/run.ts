@@ -9,6 +9,7 @@
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
  *   npm run sim -- power|lost-machine [--without RULE] [the options of data]
  *   npm run sim -- liveness|graphs|local-reads|hosts --slots 32 [the options of data]
+ *   npm run sim -- isolation --slots 32 [--features swap,watch] [--limits none] [--pacing spaced] [the options of data]
  *   npm run sim -- rules --slots 32
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
@@ -25,6 +26,8 @@ import { deploymentOf } from './deployments.ts'
 import { hotAndDeletedKeys, runForgetting } from './forgetting.ts'
 import { runHostFailures } from './host-failures.ts'
 import { HOT_KEY_WORKLOADS } from './hot-key-workloads.ts'
+import { parseSwarm, type Swarm } from './isolation/swarm.ts'
+import { runIsolation } from './isolation/workload.ts'
 import { runLeases } from './leases.ts'
 import { runGraph, runLiveness } from './liveness.ts'
 import { runLocalReads } from './local-reads/workload.ts'
@@ -187,6 +190,10 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       log: { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       brief: { type: 'boolean', default: false },
+      // Interpreted by `swarmIn`.
+      features: { type: 'string' },
+      limits: { type: 'string' },
+      pacing: { type: 'string' },
       // Interpreted by many.ts, which spawns the workers and builds the bundle.
       workers: { type: 'string' },
       slots: { type: 'string' },
@@ -234,6 +241,13 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
 function kindNamesIn(args: string[]): string[] | undefined {
   const { kinds } = parseArgs({ args, strict: false, options: { kinds: { type: 'string' } } }).values
   return kinds?.toString().split(',')
+}
+
+/** An isolation run draws from its seed whatever these options leave open, so their defaults must not apply. */
+function swarmIn(args: string[]): Partial<Swarm> {
+  const names = ['features', 'kinds', 'limits', 'pacing', 'edges', 'chaos']
+  const options = Object.fromEntries(names.map((name) => [name, { type: 'string' } as const]))
+  return parseSwarm(parseArgs({ args, strict: false, options }).values)
 }
 
 /** Prints one table row. Returns the violations to print below the table. */
@@ -289,6 +303,7 @@ else if (command === 'hosts') runDataMany(args, runHostFailures)
 else if (command === 'lost-machine') runDataMany(args, runLostMachines)
 else if (command === 'liveness') runDataMany(args, (options) => runLiveness(options, kindNamesIn(args)))
 else if (command === 'graphs') runDataMany(args, runGraph)
+else if (command === 'isolation') runDataMany(args, (options) => runIsolation(options, swarmIn(args)))
 else if (command === 'rules') runRuleSeeds(print)
 else if (command === 'leases') runDataMany(args, runLeases)
 else if (command === 'local-reads') runDataMany(args, runLocalReads)
@@ -307,6 +322,7 @@ else if (command === 'measure') {
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
       'npm run sim -- power|lost-machine [--without RULE] [the options of data]\n' +
       'npm run sim -- liveness|graphs|local-reads|hosts --slots 32 [the options of data]\n' +
+      'npm run sim -- isolation --slots 32 [--features swap,watch] [--limits none] [--pacing spaced] [the options of data]\n' +
       'npm run sim -- rules --slots 32\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )

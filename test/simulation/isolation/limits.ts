@@ -1,0 +1,36 @@
+/*
+ * Small limits, which a run of a few thousand requests can reach.
+ */
+import type { DataNode } from '../data-node.ts'
+
+export const LIMITS = ['tombstones', 'hint-count', 'hint-age', 'transfer-rate', 'window', 'frames'] as const
+export type Limit = (typeof LIMITS)[number]
+
+const DIRECTIVES: Partial<Record<Limit, Readonly<Record<string, string>>>> = {
+  'hint-count': { 'hints-max-count-per-node': '8' },
+  'hint-age': { 'hints-max-age': '1' },
+  'transfer-rate': { 'rebalance-rate': '256kb', 'rebalance-concurrency': '1' },
+  tombstones: { 'tombstones-min-age': '60', 'hints-max-age': '30' },
+}
+
+export function directivesOf(limits: readonly Limit[]): Record<string, string> {
+  return Object.assign({}, ...limits.map((limit) => DIRECTIVES[limit]))
+}
+
+/** These limits have no directive. This is the only place where the workload depends on the inside of a node. */
+export function shrinkInternalLimits(
+  { mesh }: DataNode,
+  limits: readonly Limit[],
+  valueBytesMax: number,
+): void {
+  const { contents, ownerReplies, transfers, writes } = mesh.replication
+  if (limits.includes('tombstones')) mesh.tombstones.limits.countMax = 16
+  // A window that overflowed without any fault would keep repair busy forever.
+  if (limits.includes('window')) writes.batches.limits.unconfirmedBytesMax = 4000 + 4 * valueBytesMax
+  if (limits.includes('frames')) {
+    // One key per frame, so that a fault can interrupt a transfer between any two keys.
+    transfers.limits.frameBytes = 1
+    ownerReplies.limits.entriesBytes = 1
+    contents.limits.frameBytes = 1
+  }
+}
