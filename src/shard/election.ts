@@ -12,7 +12,7 @@
  *   3. Any node may stand in it. The latest whole copy wins, or else the syncing copy with the most keys.
  *   4. Only the processes that granted the pre-vote are asked to vote, and only if all of them are linked to the same
  *      processes. Otherwise a node could act for the old shard, restart, and vote too.
- *   5. The voters ignore the gone members from then on, in all shards.
+ *   5. From then on, and in all shards, the voters ignore the gone members and all earlier processes of the nodes asked.
  *   6. The winner is the only voter of a new shard (epochs.ts). With empty successors as voters, they could elect each
  *      other and erase it.
  *
@@ -110,4 +110,13 @@ export function isAcceptable(state: ShardState, request: VoteRequest, stamp: Con
   if (compareStamps(stamp, state.configuration) < 0 || hasBetterCopy(state, request)) return false
   if (request.kind !== 'forced') return true
   return request.electorate.every((member) => (state.host.linkedMember(nodeOf(member)) ?? member) === member)
+}
+
+/** Rule 5. An earlier process of any node may have won a forced election of its own, and its messages may still arrive. */
+export function ignoreGoneMembers(
+  { host: { membership } }: ShardState,
+  { electorate, gone }: VoteRequest,
+): void {
+  for (const member of gone) membership.markGone(member)
+  for (const member of electorate) membership.markPredecessorsGone(member)
 }

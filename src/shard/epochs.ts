@@ -33,6 +33,8 @@ export function successorsOf({ hasWonForcedElection, primary, state }: Shard): D
   if (hasWonForcedElection) return [afterForcedElection(state)]
   const { configuration, descriptor, log, seal } = state
   if (primary === null || seal === null || seal.kind === 'freeze' || seal.index > log.commitIndex) return null
+  // A forced election may be replacing the source of a merge, and the commit may be known only from a peer.
+  if (!state.hasSurvivingMajority) return null
 
   // The new shard elects in a term above any that has written its keys, so that versions stay unique.
   const term = seal.kind === 'merge' ? Math.max(seal.term, seal.source.term) : seal.term

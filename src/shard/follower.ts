@@ -62,12 +62,13 @@ export class Follower {
     if (this.workingPrimary === member) this.workingPrimary = null
   }
 
-  /** Until its removal is committed, the change may be rolled back, and this copy may be needed again. */
+  /** Until its removal is committed, the change may be rolled back. And a lone voter may still die. */
   dropCopyIfRemoved(): void {
     const state = this.#state
     const { configuration, host } = state
     const isEmpty = state.isWhole && state.log.lastIndex === 0 && this.#sync === null
-    if (isEmpty || !configuration.isCommitted || membersOf(configuration).includes(host.self)) return
+    const mayBeNeeded = !configuration.isCommitted || configuration.awaitsSecondCopy
+    if (isEmpty || mayBeNeeded || membersOf(configuration).includes(host.self)) return
     host.store.clear(state.descriptor.slots)
     state.log = new Log(host.store)
     state.isWhole = true

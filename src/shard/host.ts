@@ -28,7 +28,7 @@ export interface Limits {
 export interface Membership {
   /** The data nodes in the last agreed membership. */
   dataNodes(): readonly NodeId[]
-  /** How the slots should be divided into shards. */
+  /** How the slots should be divided into shards. Returns the same array until that changes. */
   desiredShards(): readonly SlotSet[]
   /** The nodes that should store these slots, starting with the preferred primary. */
   desiredOwners(slots: SlotSet): readonly NodeId[]
@@ -38,6 +38,8 @@ export interface Membership {
   isGone(member: Member): boolean
   /** Makes `isGone` true. */
   markGone(member: Member): void
+  /** Makes `isGone` true for every earlier member of the same node, known or not. */
+  markPredecessorsGone(member: Member): void
   /** False if one copy is desired, or if all other nodes have departed. */
   needsSecondCopy(): boolean
 }

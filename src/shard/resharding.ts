@@ -18,12 +18,14 @@
  * EXAMPLE. A leads S and T, the latter in term 4, and freezes S. Voter C is down, so A steps down in T after a second. A is
  * elected again in term 5, and commits its configuration there. S sees that, and cancels the freeze.
  */
+import { Backoff } from './backoff.ts'
 import type { Configuration, ShardId } from './descriptor.ts'
 import { newShardId } from './epochs.ts'
 import type { Host } from './host.ts'
 import type { Position } from './log/position.ts'
 import type { Primary } from './primary/primary.ts'
 import type { Shard } from './shard.ts'
+import type { SlotSet } from './slot-set.ts'
 import { TIMINGS } from './timings.ts'
 
 interface PendingMerge {
@@ -40,7 +42,9 @@ export class Resharding {
   readonly #host: Host
   readonly #shards: ReadonlyMap<ShardId, Shard>
   #pendingMerge: PendingMerge | null = null
-  #nextMergeMs = 0
+  readonly #mergeBackoff = new Backoff(TIMINGS.voluntaryBackoffMs, TIMINGS.voluntaryBackoffMsMax)
+  /** For each shard, the desired shards that it overlaps. Comparing slot sets in every tick would be too slow. */
+  readonly #overlaps = new WeakMap<Shard, { desired: readonly SlotSet[]; parts: SlotSet[] }>()
 
   constructor(host: Host, shards: ReadonlyMap<ShardId, Shard>) {
     this.#host = host
@@ -54,35 +58,51 @@ export class Resharding {
       this.#splitIfDesired(shard)
     }
     if (this.#pendingMerge !== null) this.#continueMerge(this.#pendingMerge, nowMs)
-    else if (nowMs >= this.#nextMergeMs) this.#beginMergeIfDesired(led, nowMs)
+    else if (this.#mergeBackoff.isDue(nowMs)) this.#beginMergeIfDesired(led, nowMs)
   }
 
-  #splitIfDesired({ descriptor: { id, slots }, primary }: Shard): void {
-    const parts = this.#host.membership.desiredShards().filter((desired) => desired.overlaps(slots))
+  #desiredPartsOf(shard: Shard): SlotSet[] {
+    const desired = this.#host.membership.desiredShards()
+    const known = this.#overlaps.get(shard)
+    if (known?.desired === desired) return known.parts
+    const parts = desired.filter((slots) => slots.overlaps(shard.descriptor.slots))
+    this.#overlaps.set(shard, { desired, parts })
+    return parts
+  }
+
+  #splitIfDesired(shard: Shard): void {
+    const {
+      descriptor: { id, slots },
+      primary,
+    } = shard
+    const parts = this.#desiredPartsOf(shard)
     if (parts.length < 2 || !primary!.isSteady) return
     const children = parts.map((part) => ({ id: newShardId(this.#host), slots: slots.intersection(part) }))
     primary!.append({ kind: 'split', shardId: id, children })
   }
 
   #beginMergeIfDesired(led: readonly Shard[], nowMs: number): void {
-    for (const desired of this.#host.membership.desiredShards()) {
-      const parts = led.filter(({ descriptor }) => descriptor.slots.isSubsetOf(desired))
-      for (const [at, target] of parts.entries()) {
-        const source = parts.slice(at + 1).find((other) => mayFreeze(other, target))
-        if (source === undefined) continue
-        const [sourcePrimary, targetPrimary] = [source.primary!, target.primary!]
-        const freeze = sourcePrimary.append({
-          kind: 'freeze',
-          shardId: source.descriptor.id,
-          targetId: target.descriptor.id,
-          targetTerm: target.state.term,
-        })
-        targetPrimary.isMergePending = true
-        const deadlineMs = nowMs + TIMINGS.mergeTimeoutMs
-        this.#pendingMerge = { source, target, sourcePrimary, targetPrimary, freeze, deadlineMs }
-        return
-      }
+    const unsplit = led.filter((shard) => this.#desiredPartsOf(shard).length === 1)
+    for (const [at, target] of unsplit.entries()) {
+      const [desired] = this.#desiredPartsOf(target)
+      const source = unsplit
+        .slice(at + 1)
+        .find((other) => this.#desiredPartsOf(other)[0] === desired && mayFreeze(other, target))
+      if (source !== undefined) return this.#freeze(source, target, nowMs)
     }
+  }
+
+  #freeze(source: Shard, target: Shard, nowMs: number): void {
+    const [sourcePrimary, targetPrimary] = [source.primary!, target.primary!]
+    const freeze = sourcePrimary.append({
+      kind: 'freeze',
+      shardId: source.descriptor.id,
+      targetId: target.descriptor.id,
+      targetTerm: target.state.term,
+    })
+    targetPrimary.isMergePending = true
+    const deadlineMs = nowMs + TIMINGS.mergeTimeoutMs
+    this.#pendingMerge = { source, target, sourcePrimary, targetPrimary, freeze, deadlineMs }
   }
 
   #continueMerge(merge: PendingMerge, nowMs: number): void {
@@ -93,7 +113,7 @@ export class Resharding {
     if (!isPossible) {
       if (target.primary === targetPrimary) target.stepDown()
       this.#pendingMerge = null
-      this.#nextMergeMs = nowMs + TIMINGS.voluntaryRetryMs
+      this.#mergeBackoff.pause(nowMs)
       return
     }
     const isFrozenEverywhere = configuration.voters.every(
@@ -106,6 +126,7 @@ export class Resharding {
       mergedId: newShardId(this.#host),
       source: { slots, epoch, term: freeze.term },
     })
+    this.#mergeBackoff.reset()
     this.#pendingMerge = null
   }
 

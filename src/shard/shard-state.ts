@@ -2,6 +2,7 @@
  * One member's state in one shard, shared by the roles that it takes in turn: follower, candidate and primary.
  */
 import { assertionFailed } from '../assertion.ts'
+import { Backoff } from './backoff.ts'
 import { type Configuration, compareStamps, type Descriptor, type ShardId } from './descriptor.ts'
 import type { Host } from './host.ts'
 import type { Seal } from './log/entry.ts'
@@ -10,6 +11,7 @@ import { comparePositions, laterPosition, type Position } from './log/position.t
 import { type Member, type NodeId, nodeOf } from './member.ts'
 import type { Body, Message } from './messages.ts'
 import { hasMajority } from './quorum.ts'
+import { TIMINGS } from './timings.ts'
 
 /** What a shard needs from the node's table of shards. */
 export interface TablePorts {
@@ -37,6 +39,8 @@ export class ShardState implements Copy {
   isWhole: boolean
   /** The latest position known to be committed. Unlike `log.commitIndex`, it may lie beyond this copy. */
   commit: Position
+  /** A failed transfer ends the term, so this must outlive the primary. */
+  readonly transferBackoff = new Backoff(TIMINGS.voluntaryBackoffMs, TIMINGS.voluntaryBackoffMsMax)
 
   constructor(host: Host, table: TablePorts, descriptor: Descriptor, { isWhole, log }: Copy) {
     this.host = host

@@ -18,6 +18,7 @@ import { Resharding } from './resharding.ts'
 import { Shard } from './shard.ts'
 import { ShardState, type TablePorts } from './shard-state.ts'
 import { SlotSet } from './slot-set.ts'
+import { TIMINGS } from './timings.ts'
 
 export class ShardTable {
   /** Descriptors that belong to another history of these slots, and were ignored. */
@@ -28,10 +29,11 @@ export class ShardTable {
   readonly #ports: TablePorts
   /** The linked members, and whether each has been sent the current set of shards. */
   readonly #links = new Map<Member, { isInformed: boolean }>()
-  /** The descriptors that each node has last reported. */
-  readonly #reports = new Map<NodeId, readonly Descriptor[]>()
+  /** The descriptors that each member has last reported. */
+  readonly #reports = new Map<Member, readonly Descriptor[]>()
   /** The descriptors as of this node's last broadcast. */
   #announced = new Set<Descriptor>()
+  #announcedMs = 0
 
   constructor(host: Host) {
     this.#host = host
@@ -85,11 +87,9 @@ export class ShardTable {
       this.#replaceIfFinished(shard)
     }
     this.#resharding.tick(nowMs)
-    const isUnannounced = ({ descriptor, primary }: Shard): boolean =>
-      primary !== null && !this.#announced.has(descriptor)
-    if ([...this.shards].some(isUnannounced)) this.#broadcast()
-    for (const nodeId of this.#reports.keys())
-      if (this.#host.membership.hasDeparted(nodeId)) this.#reports.delete(nodeId)
+    if ([...this.shards].some((shard) => this.#needsBroadcast(shard, nowMs))) this.#broadcast()
+    for (const member of this.#reports.keys())
+      if (this.#host.membership.isGone(member)) this.#reports.delete(member)
   }
 
   flush(): void {
@@ -103,10 +103,17 @@ export class ShardTable {
     return Array.from(this.shards, ({ descriptor }) => descriptor)
   }
 
+  #needsBroadcast({ descriptor, primary, state }: Shard, nowMs: number): boolean {
+    if (primary === null) return false
+    // A frozen shard waits for news of its target, whose primary it may not reach. The replies bring what others know.
+    const isPolling = state.seal?.kind === 'freeze' && nowMs - this.#announcedMs >= TIMINGS.retryMs
+    return isPolling || !this.#announced.has(descriptor)
+  }
+
   #onDescriptors(from: Member, { descriptors, isReplyWanted }: DescriptorsMessage): void {
     if (!this.#replaceShards(descriptors)) return
     for (const { configuration, id } of descriptors) this.#shards.get(id)?.adoptConfiguration(configuration)
-    this.#reports.set(nodeOf(from), descriptors)
+    this.#reports.set(from, descriptors)
     if (isReplyWanted) this.#sendDescriptors(from, false)
     else if (descriptors.some(({ id }) => !this.#shards.has(id))) this.#inform(from)
   }
@@ -149,6 +156,7 @@ export class ShardTable {
   /** Only the author of a change broadcasts it, and the replies go only to the author. */
   #broadcast(): void {
     this.#announced = new Set(this.#descriptors)
+    this.#announcedMs = this.#host.monotonicMs()
     for (const member of this.#links.keys()) this.#sendDescriptors(member, true)
   }
 
@@ -163,8 +171,12 @@ export class ShardTable {
     const { membership, self } = this.#host
     const namesNode = ({ configuration, id }: Descriptor): boolean =>
       id === shardId && membersOf(configuration).some((member) => nodeOf(member) === nodeId)
+    const reporters = [...this.#reports]
+      .filter(([, report]) => report.some(namesNode))
+      .map(([member]) => member)
+    const informed = new Set([self, ...reporters].map(nodeOf))
     const dataNodes = membership.dataNodes()
-    const knowing = dataNodes.filter((id) => id === nodeOf(self) || this.#reports.get(id)?.some(namesNode))
+    const knowing = dataNodes.filter((id) => informed.has(id))
     return knowing.length >= majorityOf(dataNodes.length)
   }
 }

@@ -12,7 +12,7 @@
  */
 import { assertionFailed } from '../assertion.ts'
 import { type Configuration, compareStamps, type Descriptor } from './descriptor.ts'
-import { Election, eligibilityOf, hasBetterCopy, isAcceptable } from './election.ts'
+import { Election, eligibilityOf, hasBetterCopy, ignoreGoneMembers, isAcceptable } from './election.ts'
 import { Follower } from './follower.ts'
 import { termAt } from './log/history.ts'
 import type { Position } from './log/position.ts'
@@ -41,7 +41,8 @@ export class Shard {
   #electionDueMs = NEVER
   /** The entries that all members had at this time. */
   #retention = { index: 0, sinceMs: 0 }
-  #isRetired = false
+  /** Set when the shard is retired. Its log may live on in its successor, whose commits settle nothing here. */
+  #finalCommitIndex: number | null = null
 
   constructor(state: ShardState) {
     this.state = state
@@ -68,9 +69,10 @@ export class Shard {
   outcomeOf({ index, term }: Position): Outcome {
     const { configuration, log } = this.state
     const hasDroppedCopy = log.lastIndex === 0
-    const undecided = this.#isRetired || hasDroppedCopy ? 'unknown' : 'pending'
+    const undecided = this.#finalCommitIndex !== null || hasDroppedCopy ? 'unknown' : 'pending'
+    const commitIndex = this.#finalCommitIndex ?? log.commitIndex
     // A later primary's log does not settle anything until it has committed: a third election could still adopt the entry.
-    if (index > log.commitIndex) return log.positionAt(log.commitIndex).term > term ? 'lost' : undecided
+    if (index > commitIndex) return (termAt(log, commitIndex) ?? 0) > term ? 'lost' : undecided
     const committedTerm = termAt(log, index)
     if (committedTerm === undefined) return 'unknown'
     if (committedTerm !== term) return 'lost'
@@ -79,7 +81,7 @@ export class Shard {
 
   step(from: Member, header: Header, body: Body): void {
     const { state } = this
-    if (this.#isRetired) assertionFailed('A retired shard must receive no message.')
+    if (this.#finalCommitIndex !== null) assertionFailed('A retired shard must receive no message.')
     this.adoptConfiguration(header.configuration)
     if (body.type === 'vote-request' && this.#isDisruptive(from, header, body))
       return state.send(from, { type: 'vote-reply', round: body.round, isGranted: false })
@@ -100,7 +102,7 @@ export class Shard {
     if (compareStamps(configuration, state.configuration) <= 0) return
     if (configuration.term > state.term) this.#enterTerm(configuration.term)
     // The votes so far were for another configuration.
-    if (this.#election !== null) this.stepDown()
+    if (this.#election !== null) this.#cancelElection()
     state.setConfiguration(configuration)
   }
 
@@ -108,6 +110,7 @@ export class Shard {
   onLinkChanged(member: Member): void {
     this.#follower.endClaimOf(member)
     this.primary?.onLinkChanged(member)
+    if (this.role === 'follower' && this.state.votedFor === member) this.#cancelElection()
   }
 
   tick(nowMs: number): void {
@@ -129,14 +132,18 @@ export class Shard {
   stepDown(): void {
     this.primary?.stop()
     this.primary = null
-    this.#election = null
-    this.#electionDueMs = NEVER
+    this.#cancelElection()
   }
 
   /** Called when shards of a higher epoch have taken over the slots. */
   retire(): void {
     this.stepDown()
-    this.#isRetired = true
+    this.#finalCommitIndex = this.state.log.commitIndex
+  }
+
+  #cancelElection(): void {
+    this.#election = null
+    this.#electionDueMs = NEVER
   }
 
   #enterTerm(term: number): void {
@@ -156,7 +163,7 @@ export class Shard {
     else if (body.type === 'take-over') {
       if (eligibilityOf(this.state) === 'ordinary') this.#stand('transfer')
     } else if (body.type === 'append' || body.type === 'sync') {
-      if (this.#election !== null) this.stepDown()
+      if (this.#election !== null) this.#cancelElection()
       if (body.type === 'append') this.#follower.onAppend(from, body, commit)
       else this.#follower.onSync(from, body, commit)
     }
@@ -178,9 +185,9 @@ export class Shard {
     const isGranted = (isPreVote || isVoteFree) && isAcceptable(state, request, header.configuration)
     if (isGranted && !isPreVote) {
       state.votedFor = from
-      for (const member of request.gone) state.host.membership.markGone(member)
-      this.stepDown()
-      this.#electionDueMs = nowMs + this.#randomTimeoutMs()
+      if (request.kind === 'forced') ignoreGoneMembers(state, request)
+      this.#cancelElection()
+      this.#electionDueMs = nowMs + TIMINGS.candidateWaitMs + this.#randomTimeoutMs()
     } else if (isPreVote && this.role === 'follower' && hasBetterCopy(state, request)) {
       // Candidates fetch no entries, so waiting for better-ranked voters that lag would only lengthen the outage.
       this.#electionDueMs = nowMs
@@ -189,14 +196,22 @@ export class Shard {
   }
 
   #tickElection(nowMs: number): void {
-    if (this.hasWorkingPrimary) this.#electionTimeoutMs = TIMINGS.electionTimeoutMs
+    if (this.hasWorkingPrimary) this.#resetBackoffs()
     const kind = this.hasWorkingPrimary ? null : eligibilityOf(this.state)
-    if (kind === null) return this.stepDown()
+    if (kind === null) return this.#cancelElection()
     if (this.#electionDueMs === NEVER) this.#electionDueMs = nowMs + this.#rank * TIMINGS.electionStaggerMs
     if (nowMs < this.#electionDueMs) return
     if (this.#election !== null)
       this.#electionTimeoutMs = Math.min(2 * this.#electionTimeoutMs, TIMINGS.electionTimeoutMsMax)
     this.#stand(kind)
+  }
+
+  #resetBackoffs(): void {
+    const { configuration, descriptor, host, transferBackoff } = this.state
+    const { isCommitted, primary } = configuration
+    this.#electionTimeoutMs = TIMINGS.electionTimeoutMs
+    const [preferred] = host.membership.desiredOwners(descriptor.slots)
+    if (isCommitted && primary !== null && nodeOf(primary) === preferred) transferBackoff.reset()
   }
 
   /** The number of reachable nodes that are preferred as primary. */
@@ -227,7 +242,9 @@ export class Shard {
     this.#enterTerm(state.term + 1)
     state.votedFor = state.host.self
     this.#election = election
-    this.#electionDueMs = state.host.monotonicMs() + this.#randomTimeoutMs()
+    // An ordinary candidate has just completed a pre-vote within its timeout. The target of a transfer may need longer.
+    const timeoutMs = election.kind === 'transfer' ? TIMINGS.transferTimeoutMs : this.#randomTimeoutMs()
+    this.#electionDueMs = state.host.monotonicMs() + timeoutMs
     election.requestVotes(++this.#electionRound, false)
   }
 

@@ -35,11 +35,11 @@ export class SlotSet {
   }
 
   has(slot: number): boolean {
-    return this.ranges.some(({ start, end }) => slot >= start && slot < end)
+    return this.#overlapsRange({ start: slot, end: slot + 1 })
   }
 
   overlaps(other: SlotSet): boolean {
-    return this.ranges.some((a) => other.ranges.some((b) => a.start < b.end && b.start < a.end))
+    return this.ranges.some((range) => other.#overlapsRange(range))
   }
 
   union(other: SlotSet): SlotSet {
@@ -58,8 +58,8 @@ export class SlotSet {
     const remaining: Range[] = []
     for (const { start, end } of this.ranges) {
       let from = start
-      for (const hole of other.ranges) {
-        if (hole.end <= from || hole.start >= end) continue
+      for (let at = other.#firstEndingAfter(start); (other.ranges[at]?.start ?? end) < end; at++) {
+        const hole = other.ranges[at]!
         remaining.push({ start: from, end: hole.start })
         from = hole.end
       }
@@ -71,5 +71,20 @@ export class SlotSet {
   /** In the notation of CLUSTER NODES, such as `0-99,105`. */
   toString(): string {
     return this.ranges.map(({ start, end }) => (end === start + 1 ? start : `${start}-${end - 1}`)).join(',')
+  }
+
+  #overlapsRange({ start, end }: Range): boolean {
+    return (this.ranges[this.#firstEndingAfter(start)]?.start ?? end) < end
+  }
+
+  /** Finds the index of a range by binary search. */
+  #firstEndingAfter(slot: number): number {
+    let [low, high] = [0, this.ranges.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.ranges[middle]!.end > slot) high = middle
+      else low = middle + 1
+    }
+    return low
   }
 }

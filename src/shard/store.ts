@@ -76,6 +76,10 @@ export function pointsOf(slots: SlotSet): Range[] {
   }))
 }
 
+export function slotAt(point: number): number {
+  return Math.floor(point / POINTS_PER_SLOT)
+}
+
 export function isInRange(point: number, { start, end }: Range): boolean {
   return point >= start && point < end
 }

@@ -15,8 +15,13 @@ export const TIMINGS = {
   retryMs: 1000,
   /** The longest that a leadership transfer pauses writes. */
   transferTimeoutMs: 1000,
-  /** The time between voluntary transfers or merges, which keeps nodes that disagree on the placement from looping. */
-  voluntaryRetryMs: 2000,
+  /** How long a voter waits for the candidate that it has voted for, unless the link to it fails. */
+  candidateWaitMs: 1000,
+  /** The shortest time for which a new primary keeps its role, so that nodes which disagree on the placement still serve. */
+  tenureMs: 2000,
+  /** The pause after a failed merge or voluntary transfer, which doubles with each failure. */
+  voluntaryBackoffMs: 4000,
+  voluntaryBackoffMsMax: 300_000,
   /** The longest that a source shard stays frozen while its primary waits for every voter. */
   mergeTimeoutMs: 1000,
   /** A member without progress for this long no longer keeps entries from being trimmed. */

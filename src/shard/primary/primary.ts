@@ -51,14 +51,14 @@ export class Primary implements Appender, MemberHealth {
   /** The configuration is committed once a majority of its voters has this stamp and the entries up to this index. */
   #barrier: ConfigurationStamp & { readonly index: number }
   #transfer: Transfer | null = null
-  #nextTransferMs: number
+  readonly #tenureEndMs: number
 
   constructor(state: ShardState) {
     const { configuration, host, log, term } = state
     if (!state.isWhole || log.last.term >= term)
       assertionFailed('A new primary must be whole, and in a new term.', { term, isWhole: state.isWhole })
     this.#state = state
-    this.#nextTransferMs = host.monotonicMs() + TIMINGS.voluntaryRetryMs
+    this.#tenureEndMs = host.monotonicMs() + TIMINGS.tenureMs
     this.#startIndex = this.append({ kind: 'start' }).index
     this.#barrier = { term, version: 0, index: this.#startIndex }
     this.#setConfiguration({ ...configuration, term, version: 0, primary: host.self, isCommitted: false })
@@ -137,7 +137,6 @@ export class Primary implements Appender, MemberHealth {
     if (!isEligible || this.#transfer !== null || seal !== null) return false
     const deadlineMs = host.monotonicMs() + TIMINGS.transferTimeoutMs
     this.#transfer = { target, deadlineMs, isTakeOverSent: false }
-    this.#nextTransferMs = deadlineMs + TIMINGS.voluntaryRetryMs
     return true
   }
 
@@ -182,7 +181,8 @@ export class Primary implements Appender, MemberHealth {
     if (transfer !== null && !transfer.isTakeOverSent && nowMs >= transfer.deadlineMs) this.#transfer = null
     // A change of configuration would make the voters refuse the target of a transfer.
     if (this.#state.seal === null && this.#transfer === null && !this.isMergePending) this.#reconfigure()
-    if (nowMs >= this.#nextTransferMs) this.#transferToPreferred()
+    if (nowMs >= this.#tenureEndMs && this.#state.transferBackoff.isDue(nowMs))
+      this.#transferToPreferred(nowMs)
     for (const progress of this.#followers.values()) progress.tick(nowMs)
   }
 
@@ -306,14 +306,15 @@ export class Primary implements Appender, MemberHealth {
     }
   }
 
-  #transferToPreferred(): void {
+  #transferToPreferred(nowMs: number): void {
     const { configuration, descriptor, host } = this.#state
     for (const nodeId of host.membership.desiredOwners(descriptor.slots)) {
       const voter = configuration.voters.find(
         (member) => nodeOf(member) === nodeId && this.isCaughtUp(member),
       )
       if (voter === undefined) continue
-      if (voter !== host.self && this.isSteady) this.transferTo(voter)
+      if (voter !== host.self && this.isSteady && this.transferTo(voter))
+        this.#state.transferBackoff.pause(nowMs)
       return
     }
   }

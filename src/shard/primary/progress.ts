@@ -7,6 +7,7 @@
  *
  * Unlike in Raft, a probe takes a single round trip, because the member reports its position and never truncates its log.
  */
+import { Backoff } from '../backoff.ts'
 import type { ConfigurationStamp } from '../descriptor.ts'
 import type { Entry } from '../log/entry.ts'
 import type { Member } from '../member.ts'
@@ -53,8 +54,7 @@ export class Progress {
   /** When the member fell behind the log the last two times. */
   #overrunsMs: [earlier: number, later: number] = [LONG_AGO, LONG_AGO]
   #sync: SyncSender | null = null
-  #syncDueMs = 0
-  #syncBackoffMs: number = TIMINGS.syncBackoffMs
+  readonly #syncBackoff = new Backoff(TIMINGS.syncBackoffMs, TIMINGS.syncBackoffMsMax)
 
   constructor(state: ShardState, primary: Appender, member: Member) {
     this.#state = state
@@ -115,8 +115,8 @@ export class Progress {
     } else if (isPrefix && position.index >= log.baseIndex) {
       this.#setMode('replicate')
       this.#nextIndex = position.index + 1
-      // An append that the member accepts also tells it how much of its log is committed.
-      this.#sent.commitIndex = -1
+      // The member has ignored the commit index of a refused append.
+      if (!isAccepted) this.#isAppendDue = true
     } else this.#setMode('sync')
   }
 
@@ -126,7 +126,7 @@ export class Progress {
     if (reply.result === 'aborted') return this.#onSyncFailed()
     this.#lastProgressMs = this.#state.host.monotonicMs()
     if (reply.result !== 'whole') return sync.onNeeds(reply.result)
-    this.#syncBackoffMs = TIMINGS.syncBackoffMs
+    this.#syncBackoff.reset()
     this.matchIndex = Math.max(this.matchIndex, sync.lastIndex)
     this.#setMode('replicate')
     this.#nextIndex = sync.lastIndex + 1
@@ -175,7 +175,7 @@ export class Progress {
   #flushSync(): void {
     if (this.#sync === null) {
       const nowMs = this.#state.host.monotonicMs()
-      if (nowMs < this.#syncDueMs) return
+      if (!this.#syncBackoff.isDue(nowMs)) return
       this.#sync = new SyncSender(this.#state, this.member, this.#primary.nextSequence())
       this.#lastProgressMs = nowMs
     }
@@ -204,8 +204,7 @@ export class Progress {
 
   /** The member may have become whole after all, with only its reply lost, so the next step is a probe. */
   #onSyncFailed(): void {
-    this.#syncDueMs = this.#state.host.monotonicMs() + this.#syncBackoffMs
-    this.#syncBackoffMs = Math.min(2 * this.#syncBackoffMs, TIMINGS.syncBackoffMsMax)
+    this.#syncBackoff.pause(this.#state.host.monotonicMs())
     this.#probe()
   }
 

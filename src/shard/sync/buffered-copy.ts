@@ -11,6 +11,7 @@ import {
   isSameVersion,
   type Key,
   type Store,
+  slotAt,
   type Version,
 } from '../store.ts'
 
@@ -25,6 +26,8 @@ export class BufferedCopy {
   /** Null once they have been applied. */
   #changes: (() => void)[] | null = []
   readonly #versions = new Map<Key, Version>()
+  /** The keys of `#versions`, so that comparing a range does not scan all of them. */
+  readonly #keysBySlot = new Map<number, Key[]>()
   #flushes: Extract<Effect, { kind: 'flush' }>[] = []
 
   constructor(store: Store, slots: SlotSet) {
@@ -40,6 +43,7 @@ export class BufferedCopy {
     for (const change of this.#changes ?? []) change()
     this.#changes = null
     this.#versions.clear()
+    this.#keysBySlot.clear()
     this.#flushes = []
     this.bytes = 0
   }
@@ -69,7 +73,7 @@ export class BufferedCopy {
     if (this.#changes === null) return change()
     this.#changes.push(change)
     this.#flushes.push(effect)
-    for (const key of this.#versions.keys()) if (effect.removes(key)) this.#versions.delete(key)
+    for (const key of this.#versions.keys()) if (effect.removes(key)) this.#versions.set(key, ABSENT)
   }
 
   install(image: Image): void {
@@ -84,11 +88,21 @@ export class BufferedCopy {
   #change(key: Key, version: Version, change: () => void): void {
     if (this.#changes === null) return change()
     this.#changes.push(change)
+    if (!this.#versions.has(key)) {
+      const slot = slotAt(this.#store.pointOf(key))
+      const keys = this.#keysBySlot.get(slot) ?? []
+      keys.push(key)
+      this.#keysBySlot.set(slot, keys)
+    }
     this.#versions.set(key, version)
     this.bytes += CHANGE_BYTES + key.length
   }
 
   #changedKeysIn(range: Range): Key[] {
-    return [...this.#versions.keys()].filter((key) => isInRange(this.#store.pointOf(key), range))
+    if (this.#versions.size === 0) return []
+    const keys: Key[][] = []
+    for (let slot = slotAt(range.start); slot <= slotAt(range.end - 1); slot++)
+      keys.push(this.#keysBySlot.get(slot) ?? [])
+    return keys.flat().filter((key) => isInRange(this.#store.pointOf(key), range))
   }
 }

@@ -27,6 +27,7 @@
  *     A -> B   missing y
  *     B -> A   images: y, then end   A applies both images in one step.
  */
+import { QueueMap } from '../../scheduling/queue-map.ts'
 import type { Member } from '../member.ts'
 import type { Needs, RangeDigest, SyncFrame, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
@@ -54,8 +55,8 @@ export class SyncSender {
   #sentCount = 0
   #retryAtMs = 0
   #failedEnds = 0
-  #keysToCompare = new Set<Key>()
-  readonly #keysToSend = new Set<Key>()
+  #keysToCompare: Key[] = []
+  readonly #keysToSend = new QueueMap<Key, true>()
   /** Stacks, so that the descent is depth-first and they stay small. */
   readonly #differingRanges: Range[] = []
   readonly #rangesToSend: Range[] = []
@@ -103,7 +104,7 @@ export class SyncSender {
     }
     this.#differingRanges.push(...needs.differingRanges)
     this.#rangesToSend.push(...needs.emptyRanges)
-    for (const key of needs.missingKeys) if (!this.#isImageComing(key)) this.#keysToSend.add(key)
+    for (const key of needs.missingKeys) if (!this.#isImageComing(key)) this.#keysToSend.set(key, true)
   }
 
   resend(): void {
@@ -142,7 +143,7 @@ export class SyncSender {
     const { descriptor, log } = this.#state
     const keys = commonIndex === null ? null : log.keysChanged(commonIndex, this.lastIndex)
     if (keys === null) this.#differingRanges.push(...pointsOf(descriptor.slots))
-    else this.#keysToCompare = keys
+    else this.#keysToCompare = [...keys]
   }
 
   /** A large key that is being written would otherwise be sent once for each report. */
@@ -187,10 +188,10 @@ export class SyncSender {
     const { keysPerMessage, merkleFanOut } = host.limits
     this.#scanRangesToSend()
     if (this.#keysToSend.size > 0) return { kind: 'images', images: this.#takeImages() }
-    if (this.#keysToCompare.size > 0)
+    if (this.#keysToCompare.length > 0)
       return {
         kind: 'versions',
-        versions: this.#versionsOf(take(this.#keysToCompare, keysPerMessage)),
+        versions: this.#versionsOf(this.#keysToCompare.splice(-keysPerMessage)),
         range: null,
       }
 
@@ -209,7 +210,7 @@ export class SyncSender {
     while (this.#keysToSend.size < limits.keysPerMessage && this.#rangesToSend.length > 0) {
       const range = this.#rangesToSend.pop()!
       if (isLeaf(range, store.summarize(range).keyCount, limits.keysPerMessage))
-        for (const key of store.keysIn(range)) this.#keysToSend.add(key)
+        for (const key of store.keysIn(range)) this.#keysToSend.set(key, true)
       else this.#rangesToSend.push(...childrenOf(range, limits.merkleFanOut))
     }
   }
@@ -218,7 +219,8 @@ export class SyncSender {
     const { limits, store } = this.#state.host
     const images: Image[] = []
     let bytes = 0
-    for (const key of this.#keysToSend) {
+    while (this.#keysToSend.size > 0) {
+      const key = this.#keysToSend.nextToEvict()
       this.#keysToSend.delete(key)
       const image = store.imageOf(key)
       images.push(image)
@@ -234,14 +236,5 @@ export class SyncSender {
 
   #digestsOf(ranges: readonly Range[]): RangeDigest[] {
     return ranges.map((range) => ({ range, digest: this.#state.host.store.summarize(range).digest }))
-  }
-}
-
-function* take(keys: Set<Key>, count: number): Iterable<Key> {
-  let left = count
-  for (const key of keys) {
-    if (left-- === 0) return
-    keys.delete(key)
-    yield key
   }
 }

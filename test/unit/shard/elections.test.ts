@@ -160,3 +160,29 @@ test('after sending take-over, a primary resumes only in a new term', () => {
   cluster.runUntil('A serves', () => cluster.shard('A').primary?.writeObstacle === null)
   assert.equal(cluster.shard('A').state.term, 2)
 })
+
+test('transfers to a preferred primary that cannot win become rare', () => {
+  const cluster = new Scenario({ nodes: 'ABCDE' })
+  cluster.cut('A', 'CDE')
+  cluster.runFor(20_000)
+  const { term } = cluster.shard('B').state
+  cluster.runFor(20_000)
+  assert.ok(cluster.shard('B').state.term - term <= 5)
+})
+
+test('voters wait for a distant candidate that they have elected', () => {
+  const cluster = new Scenario({ owners: 'BCA' })
+  cluster.moveAway('A', 200)
+  cluster.desireOwners('ABC')
+  cluster.converge()
+  assert.equal(cluster.shard('A').state.term, 2)
+})
+
+test('voters do not wait for a candidate that has died', () => {
+  const cluster = new Scenario({ nodes: 'ABCDE' })
+  cluster.lose('B', 'CDE', /append/)
+  cluster.stop('A')
+  cluster.runUntilPrimary('B')
+  cluster.stop('B')
+  cluster.runUntil('C is the primary', () => cluster.shard('C').primary !== null, 100)
+})

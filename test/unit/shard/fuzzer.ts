@@ -114,7 +114,9 @@ class FuzzRun {
       limits: randomLimits(prng),
     })
     const latencyMsMax = prng.pick([5, 15, 40, 100])
-    this.cluster.latencyMs = () => prng.between(0, latencyMsMax)
+    const distantId = prng.chance(0.15) ? prng.pick([...nodes]) : null
+    this.cluster.latencyMs = (from, to) =>
+      prng.between(0, latencyMsMax) + (from === distantId || to === distantId ? 160 : 0)
     this.#faults = (Object.keys(FAULTS) as Fault[]).filter((fault) =>
       prng.chance(fault === 'forget' ? 0.1 : 0.4),
     )
@@ -275,10 +277,14 @@ class FuzzRun {
   #checkProgressOf(ids: readonly NodeId[]): void {
     const { cluster } = this
     this.#trace?.(`${cluster.nowMs} HEAL ONLY ${ids}`)
-    cluster.cut(ids.join(''))
+    for (const id of cluster.nodeIds) if (!ids.includes(id)) cluster.cut(id)
     // The transport would report these links as closed by now.
     for (const channel of cluster.network.channels) channel.isHeld = null
     this.#reconnect(ids)
+    // The others may be reachable through single links, which must not keep the majority from committing.
+    const running = [...cluster.nodes.keys()]
+    for (const id of running.filter((other) => !ids.includes(other) && this.prng.chance(0.5)))
+      this.#reconnect([id, this.prng.pick(running)])
     const members = ids.map((id) => cluster.node(id).self)
     const probes = new Map<number, Write | null>()
     const isServedOrExcused = (slot: number): boolean => {
@@ -294,9 +300,9 @@ class FuzzRun {
     const probe = (): void => {
       for (const slot of ALL_SLOT_NUMBERS) {
         const last = probes.get(slot)
-        if (last?.outcome === 'committed' || (last?.outcome === 'pending' && last.shard.primary !== null))
+        if (last?.outcome === 'committed' || (last?.outcome === 'pending' && last.shard.primary?.isClaiming))
           continue
-        for (const id of ids)
+        for (const id of running.filter((other) => !cluster.node(other).isFrozen))
           probes.set(
             slot,
             cluster.tryWrite(id, [['add', `0:${slot}:k0`, 1]], slot) ?? probes.get(slot) ?? null,

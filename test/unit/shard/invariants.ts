@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { compareStamps, type Descriptor, type ShardId } from '../../../src/shard/descriptor.ts'
-import { comparePositions, type Position } from '../../../src/shard/log/position.ts'
+import { comparePositions, NO_POSITION, type Position } from '../../../src/shard/log/position.ts'
 import type { Member } from '../../../src/shard/member.ts'
 import type { Primary, ReadIndex } from '../../../src/shard/primary/primary.ts'
 import { hasMajority } from '../../../src/shard/quorum.ts'
@@ -251,17 +251,18 @@ export class Invariants {
       return
     }
     this.#descriptors.set(id, text)
-    if (origin.kind === 'forced') this.#onForcedElection(node, descriptor, origin.parentId)
+    if (origin.kind === 'forced') this.#onForcedElection(node, descriptor, origin.parentId, origin.term)
   }
 
   /** Only what no running node has as a whole copy may be lost. */
-  #onForcedElection(winner: ToyNode, { id, slots }: Descriptor, parentId: ShardId): void {
+  #onForcedElection(winner: ToyNode, { id, slots }: Descriptor, parentId: ShardId, term: number): void {
     this.forcedElectionCount++
-    const { log } = winner.shardOf(slots.first)!.state
+    const { last } = winner.shardOf(slots.first)!.state.log
+    const wasSyncing = last.term === term
     for (const { descriptor, primary, state } of this.#allShards()) {
       if (descriptor.id === id || !descriptor.slots.overlaps(slots)) continue
       assert.ok(descriptor.id === parentId && primary === null, `${state.host.self} missed a forced election`)
-      const isBetter = state.isWhole && comparePositions(state.log.last, log.last) > 0
+      const isBetter = state.isWhole && comparePositions(state.log.last, wasSyncing ? NO_POSITION : last) > 0
       assert.ok(!isBetter, `a forced election has passed over the copy of ${state.host.self}`)
     }
     for (const slot of slotNumbersOf(slots)) {
@@ -280,6 +281,8 @@ export function slotNumbersOf(slots: SlotSet): number[] {
 }
 
 function hasAppendedInTerm(node: ToyNode, { position, shard }: Write): boolean {
-  const { descriptor, isWhole, log, term } = node.shardOf(shard.descriptor.slots.first)!.state
+  const state = node.shardOf(shard.descriptor.slots.first)?.state
+  if (state === undefined) return false
+  const { descriptor, isWhole, log, term } = state
   return descriptor.id === shard.descriptor.id && isWhole && term === position.term && log.contains(position)
 }

@@ -248,3 +248,46 @@ test('if only a syncing copy has data, it is declared whole', () => {
   cluster.converge()
   assert.equal(cluster.node('A').store.get(Y), 2)
 })
+
+test('a write from before a forced election is not acknowledged with a single copy', () => {
+  const cluster = new Scenario()
+  const { position, shard } = cluster.writeAlone('A', ['set', X, 1])
+  cluster.start('B')
+  cluster.start('C')
+  cluster.heal()
+  cluster.hold('A', 'BC', /append|sync/)
+  cluster.runFor(2000)
+  assert.equal(cluster.votersAt('A'), 'A')
+  assert.equal(shard.outcomeOf(position), 'unknown')
+})
+
+test('a survivor keeps its copy until the winner of a forced election has a second one', () => {
+  const cluster = new Scenario({ nodes: 'ABCDE' })
+  cluster.write('A', ['set', X, 1])
+  for (const id of 'BCD') cluster.start(id)
+  cluster.desireOwners('AB')
+  cluster.lose('A', 'B', /append|sync/)
+  cluster.runFor(2000)
+  assert.equal(cluster.votersAt('E'), 'A')
+  assert.equal(cluster.node('E').store.get(X), 1)
+})
+
+test('after a forced vote, the descriptors of an earlier winner that has restarted are ignored', () => {
+  const cluster = new Scenario({ owners: 'A' })
+  cluster.start('A')
+  cluster.lose('A', 'BC', /descriptors/)
+  cluster.runUntil('A wins', () => cluster.node('A').shardOf(0)?.descriptor.epoch === 2)
+  const late = { from: cluster.node('A').self, descriptors: [cluster.shard('A').descriptor] }
+  cluster.cut('A', 'C')
+  cluster.start('A')
+  cluster.heal('AB')
+  cluster.lose('A', 'B', /pre-vote/)
+  cluster.lose('B', 'C', /descriptors/)
+  cluster.lose('C', 'B', /pre-vote/)
+  cluster.runUntil('B wins', () => cluster.shard('B').descriptor.epoch === 2)
+  assert.equal(cluster.node('C').isGone(late.from), true)
+  cluster
+    .node('C')
+    .table.receive(late.from, { type: 'descriptors', descriptors: late.descriptors, isReplyWanted: false })
+  assert.equal(cluster.shard('C').descriptor.epoch, 1)
+})

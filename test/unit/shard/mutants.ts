@@ -26,7 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'SETTLE_BEFORE_START',
-    edits: [['shard.ts', 'log.positionAt(log.commitIndex).term > term', 'this.state.term > term']],
+    edits: [['shard.ts', '(termAt(log, commitIndex) ?? 0) > term', 'this.state.term > term']],
     test: ['replication', 'a deposed primary does not report a write as lost'],
   },
   {

@@ -100,7 +100,11 @@ test('a member that has missed a split and a merge is not whole, although the sl
   cluster.runUntil('the shards have merged', () => `${epochsAt(cluster, 'A')}` === '3')
   cluster.desireOwners('ABCD')
   cluster.heal()
-  assert.ok(cluster.record(() => cluster.converge(), /> D .*sync begin/).length > 0)
+  cluster.hold('A', 'D', /sync/)
+  cluster.tick()
+  assert.deepEqual([epochsAt(cluster, 'D'), cluster.shard('D').state.isWhole], [[3], false])
+  cluster.heal()
+  cluster.converge()
 })
 
 test('a merge moves no data', () => {
@@ -207,4 +211,43 @@ test('descriptors that do not fit the known ones are ignored', () => {
   const half = { ...cluster.shard('A').descriptor, id: 'other', slots: LOW, epoch: 5 }
   table.receive(cluster.node('A').self, { type: 'descriptors', descriptors: [half], isReplyWanted: false })
   assert.deepEqual([epochsAt(cluster, 'B'), table.conflictCount], [[1], 1])
+})
+
+test('a frozen source that cannot reach the primary of the target learns from others that the merge is off', () => {
+  const cluster = withTwoShards()
+  cluster.lose('A', 'BC', /merge/)
+  cluster.desireOwners('ABC')
+  cluster.runFor(100)
+  desireSplit(cluster, 'BAC', 'CAB')
+  const sourceId = cluster.shard('C', HIGH_SLOT).descriptor.id
+  cluster.stop('A')
+  // C hears of the target only in replies to its own descriptors.
+  cluster.network.channel('B', 'C').isLost = (message) =>
+    message.type === 'descriptors' ? message.isReplyWanted : message.header.shardId !== sourceId
+  cluster.runUntilPrimary('C', HIGH_SLOT)
+  cluster.runFor(100)
+  const { configuration } = cluster.shard('B').state
+  const term = cluster.shard('B').state.term + 1
+  cluster.shard('B').adoptConfiguration({ ...configuration, term, committedTerm: term, isCommitted: true })
+  cluster.runUntil('the source serves', () => cluster.primary('C', HIGH_SLOT).writeObstacle === null, 2000)
+})
+
+test('merges that a slow voter keeps failing become rare', () => {
+  const cluster = withTwoShards()
+  cluster.moveAway('C', TIMINGS.mergeTimeoutMs)
+  cluster.desireOwners('ABC')
+  cluster.runFor(20_000)
+  assert.ok(cluster.record(() => cluster.runFor(20_000), /A > B .*freeze/).length <= 1)
+})
+
+test('a primary that has lost most voters does not act on a merge that another has committed', () => {
+  const cluster = withTwoShards()
+  cluster.hold('A', 'BC', /merge/)
+  cluster.desireOwners('ABC')
+  cluster.runFor(100)
+  for (const id of 'BC') cluster.node('A').markGone(cluster.node(id).self)
+  const { state } = cluster.shard('A')
+  state.learnCommit(state.log.last)
+  cluster.node('A').table.flush()
+  assert.deepEqual(epochsAt(cluster, 'A'), [2, 2])
 })

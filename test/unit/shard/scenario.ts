@@ -58,6 +58,11 @@ export class Scenario extends ToyCluster {
     this.runUntil(`${id} is the primary`, () => this.shard(id, slot).primary !== null)
   }
 
+  /** Puts a node this far from all others, one way. */
+  moveAway(id: NodeId, ms: number): void {
+    this.latencyMs = (from, to) => (from === id || to === id ? ms : 0)
+  }
+
   /** Stalls the links to these nodes at the first message whose transcript matches. `heal` releases them. */
   hold(from: NodeId, to: string, pattern = /./): void {
     for (const id of to)

@@ -42,14 +42,14 @@ export class ToyCluster implements World {
   nowMs = 0
   limits: Limits
   /** Without latency, a message is answered within the tick in which it was sent. */
-  latencyMs: () => number = () => 0
+  latencyMs: (from: NodeId, to: NodeId) => number = () => 0
   onDelivery: (from: Member, to: ToyNode, message: Message) => void = () => {}
   /** The latest plan, which a process gets when it starts. */
   plan: Plan
   readonly nodeIds: NodeId[] = []
   /** The running processes. */
   readonly nodes = new Map<NodeId, ToyNode>()
-  readonly network = new ToyNetwork(() => this.nowMs + this.latencyMs())
+  readonly network = new ToyNetwork((from, to) => this.nowMs + this.latencyMs(from, to))
   readonly invariants = new Invariants(this.nodes)
   readonly prng: Prng
   readonly #cutPairs = new Set<string>()

@@ -39,9 +39,9 @@ export class Channel {
 export class ToyNetwork {
   readonly #channels = new Map<string, Channel>()
   readonly #links = new Map<string, { link: Link; ends: readonly [ToyNode, ToyNode] }>()
-  readonly #dueMs: () => number
+  readonly #dueMs: (from: NodeId, to: NodeId) => number
 
-  constructor(dueMs: () => number) {
+  constructor(dueMs: (from: NodeId, to: NodeId) => number) {
     this.#dueMs = dueMs
   }
 
@@ -91,7 +91,7 @@ export class ToyNetwork {
   }
 
   #enqueue(from: ToyNode, to: NodeId, link: Link, content: Delivery['content']): void {
-    this.channel(from.id, to).queue.push({ dueMs: this.#dueMs(), from: from.self, link, content })
+    this.channel(from.id, to).queue.push({ dueMs: this.#dueMs(from.id, to), from: from.self, link, content })
   }
 }
 

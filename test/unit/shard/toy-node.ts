@@ -59,7 +59,7 @@ export class ToyNode implements Host, Membership {
 
   onLinkUp(member: Member): void {
     this.#links.set(nodeOf(member), member)
-    this.#latestStarts.set(nodeOf(member), startOf(member))
+    this.markPredecessorsGone(member)
     this.table.onLinkUp(member)
   }
 
@@ -111,6 +111,13 @@ export class ToyNode implements Host, Membership {
 
   markGone(member: Member): void {
     this.#gone.add(member)
+  }
+
+  markPredecessorsGone(member: Member): void {
+    this.#latestStarts.set(
+      nodeOf(member),
+      Math.max(startOf(member), this.#latestStarts.get(nodeOf(member)) ?? 0),
+    )
   }
 
   needsSecondCopy(): boolean {
