@@ -213,6 +213,8 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     mode: 'tsx',
     paths: ['test/perf/kpi/', 'test/unit/shard/mutants.test.ts', 'test/system/conformance/coverage.test.ts'],
   },
+  // These need Spin, and only compute.
+  { tier: 'system', mode: 'tsx', isBackground: true, paths: ['test/models/'] },
   // Too slow for `npm test`. With fewer slots, one scenario in owner-changes would pass even without its fix.
   {
     tier: 'system',

@@ -120,6 +120,14 @@ export const TOOLS: readonly Tool[] = [
     packages: ['php-cli', 'php-redis'],
     probe: 'php --ri redis',
   },
+  // Spin generates a verifier in C for each model.
+  {
+    name: 'spin',
+    usage: /spawnSync\('spin'/,
+    installer: 'apt-get',
+    packages: ['spin', 'gcc', 'libc6-dev'],
+    probe: 'command -v spin && command -v gcc',
+  },
   ...Object.entries(ORACLES).map(([name, { program, variable, version }]) =>
     configurableTool(name, variable, program, [`${program}=${version}`]),
   ),
