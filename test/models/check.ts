@@ -9,7 +9,7 @@ if (model === undefined) {
   process.exit(2)
 }
 
-const { details, outcome, stateCount } = search({ model, definitions, isOptimized: true })
+const { details, outcome, stateCount } = search({ model, definitions, expected: 'holds' })
 if (details !== '') console.log(details)
 console.log(`${outcome} (${stateCount ?? 'an unknown number of'} states)`)
 process.exitCode = outcome === 'holds' ? 0 : 1

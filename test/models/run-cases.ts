@@ -12,12 +12,7 @@ export const skipWithoutSpin = { skip: !hasSpin() && 'SKIPPED: Spin or gcc not f
 export function checkCase(modelCase: Case, limits: Partial<Limits> = {}): number | undefined {
   const { expected, model } = modelCase
   const definitions = definitionsOf(modelCase)
-  const { details, outcome, stateCount } = search({
-    model,
-    definitions,
-    isOptimized: expected === 'holds',
-    limits,
-  })
+  const { details, outcome, stateCount } = search({ model, definitions, expected, limits })
   const command = `node --import tsx test/models/check.ts ${model} ${definitions.join(' ')}`
   assert.ok(
     outcome === expected,

@@ -27,8 +27,11 @@ export interface Search {
   readonly model: string
   /** Preprocessor definitions, each NAME or NAME=VALUE. */
   readonly definitions: readonly string[]
-  /** Optimizing the verifier takes longer than a search that stops early. */
-  readonly isOptimized: boolean
+  /**
+   * Saves time in two ways. The verifier is optimized only for a search that should hold, because others stop early.
+   * And the steps of a counterexample are listed only if it is a surprise.
+   */
+  readonly expected: Result['outcome']
   readonly limits?: Partial<Limits>
 }
 
@@ -41,7 +44,7 @@ export interface Result {
    */
   readonly outcome: 'holds' | 'fails' | 'reached' | 'unfinished'
   readonly stateCount: number | undefined
-  /** The steps that lead to the broken invariant or to the goal, or else the reason why the search is unfinished. */
+  /** The steps that lead to an unexpected outcome, or the reason why the search is unfinished. */
   readonly details: string
 }
 
@@ -64,7 +67,7 @@ export function hasSpin(): boolean {
 }
 
 /** Throws if the model does not compile. */
-export function search({ definitions, isOptimized, limits, model }: Search): Result {
+export function search({ definitions, expected, limits, model }: Search): Result {
   const { cpuSeconds, depth, memoryMiB } = { ...LIMITS, ...limits }
   // Spin and the verifier write their files into the working directory.
   const directory = mkdtempSync(path.join(tmpdir(), 'hypercache-model-'))
@@ -80,7 +83,7 @@ export function search({ definitions, isOptimized, limits, model }: Search): Res
 
     const compilerFlags = [
       '-w',
-      isOptimized ? '-O1' : '-O0',
+      expected === 'holds' ? '-O1' : '-O0',
       ...VERIFIER_DEFINITIONS,
       `-DMEMLIM=${memoryMiB}`,
     ]
@@ -92,15 +95,22 @@ export function search({ definitions, isOptimized, limits, model }: Search): Res
       const details = `the verifier ended with ${signal ?? `exit code ${status}`}; its limit is ${cpuSeconds} s of CPU time`
       return { outcome: 'unfinished', stateCount: undefined, details }
     }
-    const replayArguments = [...spinArguments, '-T', '-k', `${path.basename(file)}.trail`, file]
-    const replay = (): string => spawnSync('spin', replayArguments, options).stdout
-    return resultOf(stdout, replay)
+    const result = resultOf(stdout)
+    const hasCounterexample = result.outcome === 'fails' || result.outcome === 'reached'
+    if (!hasCounterexample || result.outcome === expected) return result
+
+    const replay = spawnSync(
+      'spin',
+      [...spinArguments, '-T', '-k', `${path.basename(file)}.trail`, file],
+      options,
+    )
+    return { ...result, details: stepsOf(replay.stdout) }
   } finally {
     rmSync(directory, { recursive: true, force: true })
   }
 }
 
-function resultOf(output: string, replay: () => string): Result {
+function resultOf(output: string): Result {
   const count = /(\S+) states, stored/.exec(output)?.[1]
   const stateCount = count === undefined ? undefined : Number(count)
   const unfinished = (details: string): Result => ({ outcome: 'unfinished', stateCount, details })
@@ -110,7 +120,7 @@ function resultOf(output: string, replay: () => string): Result {
   if (assertion?.includes('isWithinBounds')) return unfinished('the parameters are too large for the model')
   if (assertion !== undefined) {
     const outcome = assertion.includes('isGoalReached') ? 'reached' : 'fails'
-    return { outcome, stateCount, details: stepsOf(replay()) }
+    return { outcome, stateCount, details: '' }
   }
   for (const [sign, reason] of SIGNS_OF_UNFINISHED_SEARCH) if (sign.test(output)) return unfinished(reason)
   if (!output.includes('errors: 0')) return unfinished(`the verifier reported:\n${output}`)
