@@ -37,9 +37,12 @@ for (const { containerBytes, nodesPerContainer } of SIZES) {
     t.after(() => aged.stop())
     const mesh = aged.deployment
     const measure = async (name: string, during: () => Promise<unknown>): Promise<void> => {
-      const report = await aged.measure(during)
+      // A node that was killed at its limit makes the steps fail too, and is the better explanation.
+      let failure: unknown
+      const report = await aged.measure(() => during().catch((error) => (failure = error)))
       t.diagnostic(`${name}: ${describe(report)}`)
       assert.deepEqual([report.killed, report.nodes.length], [[], 3], name)
+      assert.ifError(failure)
       // Nodes that share a container may reach their peaks at the same time.
       const peaks = Object.values(report.peakResidentBytes).sort((a, b) => b - a)
       assert.ok(peaks.slice(0, nodesPerContainer).reduce((sum, bytes) => sum + bytes) <= containerBytes, name)
