@@ -70,8 +70,9 @@ export function inheritCopy(host: Host, { origin, slots }: Descriptor, retired: 
       if (parent?.isWhole && parent.log.last.term < origin.term) return { log: parent.log, isWhole: true }
       if (origin.winner === host.self) return wholeCopyAtBase(host, origin.term)
     } else if (parent?.isWhole && parent.log.contains(origin.seal)) {
-      // For a merge, this also vouches for the source: every voter had its `freeze` before the `merge` was appended.
-      return wholeCopyAtBase(host, origin.term)
+      // Every voter had the source's `freeze` before the `merge` was appended. A learner may have joined the target later.
+      const hasAllSlots = origin.kind === 'split' || parent.configuration.voters.includes(host.self)
+      if (hasAllSlots) return wholeCopyAtBase(host, origin.term)
     }
   }
   return { log: new Log(host.store), isWhole: keyCountOf(host.store, slots) === 0 }

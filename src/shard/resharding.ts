@@ -10,7 +10,8 @@
  *   2. A seal needs a committed configuration, so the shard has also committed an entry in its own epoch.
  *   3. To merge, one node must be the primary of both shards, and their voters must be the same. The source appends `freeze`,
  *      which names the target and its current term. The target keeps its voters from then on.
- *   4. Once *every* voter has the freeze, the target appends `merge`, and only in that term.
+ *   4. Once *every* voter has the freeze, the target appends `merge`, and only in that term. A voter with the merge thus has the
+ *      data of both shards. A learner need not: a primary can inherit the merge from one term and a learner from another.
  *   5. The target's primary gives up by stepping down.
  *   6. The source appends `cancel`, and resumes, once the target has been retired or has committed a configuration in a later
  *      term. The merge can then never commit: a primary that had it in its log would have retired the source instead.
@@ -146,7 +147,7 @@ function mayFreeze(source: Shard, target: Shard): boolean {
   return haveSameMembers(configuration, target.state.configuration) && isReady(source) && isReady(target)
 }
 
-/** A learner could have the `merge` without the `freeze`, so there must be none. */
+/** A learner would have to start its sync again in the merged shard, so the merge waits until there is none. */
 function haveSameMembers(a: Configuration, b: Configuration): boolean {
   if (a.learners.length + b.learners.length > 0) return false
   return a.voters.length === b.voters.length && a.voters.every((voter) => b.voters.includes(voter))

@@ -3,9 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import type { Message } from '../../../src/shard/messages.ts'
 import { SlotSet } from '../../../src/shard/slot-set.ts'
 import { TIMINGS } from '../../../src/shard/timings.ts'
 import { assertTranscript, Scenario, X } from './scenario.ts'
+import { describeBody } from './transcript.ts'
 
 const [LOW, HIGH] = [SlotSet.of({ start: 0, end: 3 }), SlotSet.of({ start: 3, end: 6 })]
 const HIGH_SLOT = 5
@@ -164,6 +166,106 @@ test('a source resumes if the primary of both shards dies before the merge', () 
     () => cluster.shard('B', HIGH_SLOT).primary?.writeObstacle === null,
     1000,
   )
+})
+
+test('a learner that gets an inherited merge is not whole in the merged shard', () => {
+  const cluster = withTwoShards()
+  cluster.lose('A', 'BC', /merge/)
+  cluster.desireOwners('ABC')
+  cluster.runFor(100)
+
+  // B leads the target without the merge. It commits nothing, but adds D as a learner.
+  cluster.cut('A')
+  cluster.start('D')
+  cluster.desireOwners('ABCD')
+  cluster.lose('B', 'CD', /append/)
+  cluster.lose('C', 'B', /vote for/)
+  cluster.runUntil('D is a learner', () => cluster.shard('C').state.configuration.learners.length > 0)
+
+  // A returns with the merge and B's configuration, and syncs D in the target before it can commit.
+  cluster.cut('B')
+  cluster.heal('ACD')
+  cluster.lose('A', 'C', /append/)
+  cluster.runUntil('D has the merge', () => cluster.shard('D').state.seal?.kind === 'merge')
+  cluster.heal()
+  cluster.converge()
+  assert.equal(cluster.node('D').store.get(HIGH_KEY), 2)
+})
+
+test('a voter whose frozen source is being synced is whole in the merged shard', () => {
+  const cluster = withTwoShards()
+  const sourceId = cluster.shard('A', HIGH_SLOT).descriptor.id
+  cluster.lose('A', 'BC', /merge/)
+  cluster.desireOwners('ABC')
+  cluster.runFor(100)
+
+  // C misses the `start` of the source's next term, so it needs a sync, which overwrites at once and never ends.
+  cluster.limits = { ...cluster.limits, logBytes: 0, syncBufferBytes: -1 }
+  const isLostToC = (message: Message): boolean =>
+    message.type === 'shard' && /merge|start|sync end/.test(describeBody(message.body))
+  cluster.network.channel('A', 'C').isLost = isLostToC
+  cluster.shard('A', HIGH_SLOT).stepDown()
+  cluster.runUntil('C is syncing', () => !cluster.shard('C', HIGH_SLOT).state.isWhole)
+
+  cluster.network.channel('A', 'C').isLost = (message) =>
+    message.type === 'shard' && message.header.shardId === sourceId
+  cluster.runUntil('the shards have merged', () => `${epochsAt(cluster, 'C')}` === '3')
+  assert.deepEqual([cluster.shard('C').state.isWhole, cluster.node('C').store.get(HIGH_KEY)], [true, 2])
+})
+
+test('a sealed shard keeps its voters', () => {
+  const cluster = new Scenario()
+  cluster.lose('A', 'BC', /split/)
+  desireSplit(cluster)
+  cluster.tick()
+  cluster.desireOwners('AB')
+  cluster.runFor(500)
+  assert.equal(cluster.votersAt('A'), 'A B C')
+})
+
+test('the target of a freeze keeps its voters', () => {
+  const cluster = withTwoShards()
+  cluster.lose('A', 'C', /freeze/)
+  cluster.desireOwners('ABC')
+  cluster.runFor(100)
+  cluster.desireOwners('AB')
+  cluster.runFor(500)
+  assert.equal(cluster.votersAt('A'), 'A B C')
+})
+
+test('shards with different voters do not merge', () => {
+  const cluster = withTwoShards()
+  desireSplit(cluster, 'ABC', 'AB')
+  cluster.converge()
+  // C cannot join the source.
+  cluster.node('A').desiredOwners = ({ first }) => [...(LOW.has(first) ? 'ABC' : 'AB')]
+  cluster.desireOwners('ABC')
+  cluster.runFor(500)
+  assert.deepEqual(epochsAt(cluster, 'A'), [2, 2])
+})
+
+test('a target does not merge in a later term than the freeze names', () => {
+  const cluster = withTwoShards()
+  cluster.hold('A', 'C', /freeze/)
+  cluster.desireOwners('ABC')
+  cluster.runFor(100)
+  cluster.shard('A').stepDown()
+  cluster.runUntil('the source serves', () => cluster.primary('A', HIGH_SLOT).writeObstacle === null)
+  cluster.heal()
+  cluster.runFor(100)
+  assert.deepEqual(epochsAt(cluster, 'A'), [2, 2])
+})
+
+test('a source resumes if its target splits instead of merging', () => {
+  const cluster = withTwoShards()
+  cluster.hold('A', 'C', /freeze/)
+  cluster.desireOwners('ABC')
+  cluster.runFor(100)
+  assert.equal(cluster.primary('A', HIGH_SLOT).writeObstacle, 'resharding')
+  const parts = [SlotSet.of({ start: 0, end: 1 }), SlotSet.of({ start: 1, end: 3 }), HIGH]
+  cluster.desire({ shards: parts.map((slots) => ({ slots, owners: [...'ABC'] })) })
+  cluster.runFor(100)
+  assert.equal(cluster.primary('A', HIGH_SLOT).writeObstacle, null)
 })
 
 test('the acknowledgment of a member that is gone does not commit a merge', () => {
