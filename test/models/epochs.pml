@@ -5,56 +5,58 @@
  * different time, and may miss several such steps. A merge also spans two logs, and a forced election can bypass
  * either. Yet a slot must never have two shards that can commit, or stay frozen for good.
  *
- * The rules.
- *   - `split`, `freeze`, `merge` and `cancel` are control entries. One is pending from its append until the shard's
- *     epoch ends, and means nothing afterwards. While one is pending, the primary neither appends another nor changes
- *     the voters. The only exception is the `cancel` that follows a source's `freeze`.
- *   - A committed `split`, `merge` or `cancel` ends the epoch, and so does a forced election.
- *   - `freeze` names the target's epoch, and the target may merge only in that epoch. It may instead cancel at any
- *     time. The source resumes, by a `cancel` of its own or by a forced election, only once that epoch has ended
- *     without the merge. So nobody has to remember a cancelled merge. TiKV does the same.
- *   - A member accepts a pending `merge` only if it holds the frozen source whole, and then does not overwrite that.
- *   - A node adopts all of a peer's newer descriptors in one step. Each names its base: the last split, merge or forced
- *     election. If the base has changed, a copy stays whole only if it held that entry, or voted in that election.
- *     Otherwise it is syncing, at position 0.
- *   - A forced election needs every node's vote in the same epoch. A node that has voted no longer listens to members
- *     that are gone.
+ * The rules are those of src/shard/resharding.ts, epochs.ts and election.ts.
+ *   - Every epoch change retires shards and creates new ones, which have no primary at first. A node adopts all of a
+ *     peer's newer descriptors in one step, and before any other message of that peer.
+ *   - `split`, `freeze` and `merge` seal a log: the shard takes no write and keeps its configuration. A primary that
+ *     knows a split or merge to be committed creates the new shards, unless most of its voters are gone.
+ *   - A copy is whole in such a shard if the parent's was whole and held the seal. After a merge, this applies only to
+ *     voters. Their source data is used even if it is being synced, because that sync changes no key.
+ *   - One node leads source and target, which have the same voters. `freeze` names the target's term. The target keeps
+ *     its voters, and appends `merge` only in that term, once every voter has the freeze. It gives up by stepping down.
+ *   - The source appends `cancel` once the target is retired, or has committed a configuration in a later term.
+ *   - A forced election needs every node's vote in the same shard. The new shard carries whole logs over, but not their
+ *     seals. A node that has voted ignores the members that are gone, and their acknowledgements, in all shards.
+ *   - A node drops its copy under a committed configuration that does not name it.
  *
- * An example. A and B vote in both shards, and A leads. The source commits `freeze`. The target appends `merge`, and B
- * acknowledges it and restarts, so both shards have lost their majority. If A now forced an election in the source, the
- * source would thaw, and A could still commit the `merge` with B's acknowledgement: two shards would have the slot.
- * So A waits for the target. Either that commits the merge, and the source is gone, or a forced election ends its
- * epoch, which voids the merge and lets the source go on.
+ * An example. A and B vote in both shards, and A leads. Both have the freeze. The target appends `merge`, and B
+ * acknowledges it and restarts, so both shards have lost their majority. A wins a forced election in the source, which
+ * thaws it. If A now acted on the merge, two shards would have the slot. But the election has told every node that B is
+ * gone, so the target can only be replaced by a forced election too, which voids the merge.
  *
- * What is modelled. Three nodes and two slots. Shard LEFT is the parent of every split and the target of every merge,
- * and RIGHT is the child and the source. The two elect and change their voters independently. Descriptors travel apart
- * from the logs, between any two nodes. Forced votes are collected one by one. A node restarts at most once, empty.
+ * What is modelled. Three nodes and two slots. Shard LEFT has both slots until a split, and is the target of every
+ * merge. RIGHT is the source. The two elect and change their members independently. Descriptors travel apart from the
+ * logs, between any two nodes. Forced votes are collected one by one. A node restarts at most once, empty.
  *
  * What is abstracted. An ordinary election is one step, and a member takes the primary's whole log in one step;
- * members.pml, rollback.pml and split.pml have the steps between. Learners get no data before they vote. Every node
- * knows at once who is gone, and gone members have really stopped; histories.pml covers the rest. A value is the set of
- * its writes, without versions.
+ * members.pml and rollback.pml have the steps between. A node learns that a member is gone as late as the rules allow,
+ * but gone members have really stopped; histories.pml covers the rest. Any primary whose log has a committed seal may
+ * learn of that commit. A value is the set of its writes, without versions. There is no wait for a second copy.
  *
  * Invariants.
  *   I1  A shard has one primary per term, and one set of voters per stamp.
  *   I2  The winner of an election has every committed write. A forced election may lose only writes that no whole copy
- *       holds, or that were committed in a later term than their own.
+ *       holds, or that were committed in a later term than their own. A removed node drops only committed writes that
+ *       a majority of the voters has had.
  *   I3  A whole copy equals the result of its history, across splits and merges.
  *   I4  Every running majority of the voters contains a whole copy that can be elected.
- *   I5  Only the newest shard of a slot commits new writes, and no two running nodes know different epochs of a slot
- *       with the same number.
+ *   I5  Only the newest shard of a slot commits new writes, a source never both resumes and merges, and no two running
+ *       nodes know different epochs of a slot with the same number.
  *   I7  With PROGRESS: whenever the faults stop, the remaining steps cannot end with a slot that is not served.
  *
  * Bounds. All are 0 by default. Merges, cancels and the elections that a shard needs are not limited.
  *   SPLITS, FREEZES, WRITES, RESTARTS
  *   ELECTIONS                  needless elections, such as those that depose a working primary
- *   CHANGES                    changes of the voters
+ *   CHANGES, LEARNERS          changes of the voters, and of the learners
  *   OVERWRITES                 syncs that make a copy syncing
  *   FIRST_VOTERS, RESTARTERS   sets of nodes, as bit masks; by default, all three
  *
  * Options.
  *   START_SPLIT        There are two shards from the start.
- *   LATE_COMMITS       Anything can happen between a majority's acknowledgement and the commit.
+ *   START_MERGING      Also, the source has a write and is frozen everywhere, and node 0 has appended `merge`.
+ *   FAULTS_IN_TARGET   Needless elections and changes of the learners happen only in the first shard LEFT, and a node
+ *                      restarts only while it has that shard.
+ *   LATE_COMMITS       Anything can happen between a majority's acknowledgement, the commit and its effect.
  *   LATE_DESCRIPTORS   The descriptors of the last process to die can still arrive.
  *   PROGRESS           Checks I7, instead of the invariants of each state.
  *
@@ -79,6 +81,7 @@ inline stepWith(peer) {
   :: d_step { CAN_OVERWRITE(peer) -> overwrite(peer) }
   :: d_step { MINE.isPrimary && IN_MY_EPOCH(peer) && AT(peer).term > MINE.term -> observeTerm(MINE, AT(peer).term) }
   :: d_step { CAN_CHANGE(peer) -> changeVoter(peer) }
+  :: d_step { CAN_CHANGE_LEARNER(peer) -> changeLearner(peer) }
   :: d_step { CAN_WIN_WITH(ME_AND(peer)) -> winElection(ME_AND(peer)) }
   :: d_step { IS_ASKED_BY(peer) -> answerForcedVote(peer) }
   fi
@@ -89,17 +92,20 @@ inline step() {
   :: stepWith(NEXT_NODE)
   :: stepWith(PREVIOUS_NODE)
 #ifdef LATE_DESCRIPTORS
-  :: d_step { HEARS_DEAD_PROCESS && CAN_LEARN_FROM(DEAD_PROCESS) -> learnDescriptors(DEAD_PROCESS) }
+  :: d_step { !HAS(knownRestarts[me], lastRestarted) && CAN_LEARN_FROM(DEAD_PROCESS) -> learnDescriptors(DEAD_PROCESS) }
 #endif
 #ifdef LATE_COMMITS
   :: d_step { CAN_COMMIT -> commitLog() }
 #endif
   :: d_step { CAN_WRITE_TO(LEFT) -> writeTo(LEFT) }
   :: d_step { CAN_WRITE_TO(RIGHT) -> writeTo(RIGHT) }
-  :: d_step { splitsLeft > 0 && MAY_APPEND_CONTROL && entry[MINE.epoch].hasBothSlots -> appendSplit() }
-  :: d_step { freezesLeft > 0 && side == RIGHT && MAY_APPEND_CONTROL -> appendFreeze() }
+  :: d_step { CAN_SPLIT -> appendSplit() }
+  :: d_step { CAN_FREEZE -> appendFreeze() }
   :: d_step { CAN_MERGE -> appendMerge() }
-  :: d_step { CAN_CANCEL_AS_TARGET || CAN_CANCEL_AS_SOURCE -> appendCancel() }
+  :: d_step { MINE.isMergePending -> giveUpMerge() }
+  :: d_step { CAN_CANCEL -> appendCancel() }
+  :: d_step { CAN_ACT_ON_SEAL -> actOnSeal() }
+  :: d_step { CAN_DROP_COPY -> dropCopy() }
   :: d_step { CAN_WIN_WITH(SINGLETON(me)) -> winElection(SINGLETON(me)) }
   :: d_step { COUNT(MINE.voters) > 3 && CAN_WIN_WITH(ALL_NODES) -> winElection(ALL_NODES) }
   :: d_step { CAN_STAND_FORCED -> standForced() }
@@ -133,8 +139,6 @@ inline bootstrap() {
   NEW_ENTRY.term = 1;
   NEW_ENTRY.log = SINGLETON(1);
   NEW_ENTRY.epochNumber = 1;
-  NEW_ENTRY.shardId = 1;
-  NEW_ENTRY.base = 1;
   NEW_ENTRY.hasBothSlots = !START_SPLIT;
   for (slot : LEFT .. RIGHT) {
     for (node : 0 .. NODES - 1) {
@@ -143,11 +147,12 @@ inline bootstrap() {
       :: EXISTS(node, slot) ->
         FIRST.voters = FIRST_VOTERS;
         FIRST.stamp = 8;
+        FIRST.isCommitted = true;
+        FIRST.committedTerm = 1;
         FIRST.term = 1;
-        FIRST.isWhole = HAS(FIRST_VOTERS, node);
+        FIRST.isWhole = true;
         FIRST.position = HAS(FIRST_VOTERS, node);
         FIRST.isPrimary = node == 0;
-        FIRST.metBarrier = node == 0;
         FIRST.commit = node == 0
       :: else
       fi
@@ -156,8 +161,51 @@ inline bootstrap() {
   skip
 }
 
+#define FIRST_WRITE 15
+#define FIRST_FREEZE 14
+#define FIRST_MERGE 2
+
+inline addFirstEntry(number, newKind, predecessor) {
+  entry[number].kind = newKind;
+  entry[number].term = 1;
+  entry[number].appendedIn = 1;
+  entry[number].lastSeal = (newKind == WRITE -> 0 : number);
+  entry[number].log = entry[predecessor].log | SINGLETON(number);
+  entry[number].content = SINGLETON(FIRST_WRITE)
+}
+
+/* The source has committed a write, every voter has its freeze, and node 0 has just appended the merge. */
+inline bootstrapMerge() {
+  entryCount[LEFT] = 2;
+  entryCount[RIGHT] = 2;
+  addFirstEntry(FIRST_WRITE, WRITE, 1);
+  writesTo[RIGHT] = SINGLETON(FIRST_WRITE);
+  committedWrites = writesTo[RIGHT];
+  committedInOwnTerm = writesTo[RIGHT];
+
+  addFirstEntry(FIRST_FREEZE, FREEZE, FIRST_WRITE);
+  entry[FIRST_FREEZE].refersTo = 1;
+  entry[FIRST_FREEZE].targetTerm = 1;
+  SOURCE(0).commit = FIRST_FREEZE;
+  for (node : 0 .. NODES - 1) {
+    if
+    :: HAS(FIRST_VOTERS, node) ->
+      SOURCE(node).position = FIRST_FREEZE;
+      data[node] = writesTo[RIGHT]
+    :: else
+    fi
+  };
+
+  addFirstEntry(FIRST_MERGE, MERGE, 1);
+  entry[FIRST_MERGE].refersTo = FIRST_FREEZE;
+  entry[FIRST_MERGE].epochNumber = 2;
+  entry[FIRST_MERGE].hasBothSlots = true;
+  TARGET(0).position = FIRST_MERGE;
+  TARGET(0).acks = SINGLETON(0)
+}
+
 #define BUDGET_LEFT \
-  (splitsLeft + freezesLeft + writesLeft + electionsLeft + changesLeft + overwritesLeft + restartsLeft)
+  (splitsLeft + freezesLeft + writesLeft + electionsLeft + changesLeft + learnersLeft + overwritesLeft + restartsLeft)
 
 inline stopFaults() {
   splitsLeft = 0;
@@ -165,12 +213,17 @@ inline stopFaults() {
   writesLeft = 0;
   electionsLeft = 0;
   changesLeft = 0;
+  learnersLeft = 0;
   overwritesLeft = 0;
   restartsLeft = 0
 }
 
 init {
+#ifdef START_MERGING
+  d_step { bootstrap(); bootstrapMerge() };
+#else
   d_step { bootstrap() };
+#endif
   do
 #ifdef PROGRESS
   :: d_step { BUDGET_LEFT > 0 -> stopFaults() }

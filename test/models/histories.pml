@@ -1,6 +1,9 @@
 /*
  * Two histories of one slot, and how a node tells them apart.
  *
+ * NOT IMPLEMENTED YET. src/shard/ keeps no such records. The model also lets a `cancel` raise the epoch, which the code
+ * does not; that only adds behaviours.
+ *
  * The problem. A forced election trusts that the members that are gone have stopped. If the operator forgets nodes that
  * are only cut off, both sides go on, and each may split, merge, cancel and force again. Their epochs then grow
  * independently. When the sides meet, "the higher epoch wins" would silently discard the writes of one of them.

@@ -1,14 +1,14 @@
 /*
- * How a replica changes its term and its configuration, and what it does with its copy when it learns of a new epoch.
+ * How a replica changes its term and its configuration, and what becomes of its copy in a new epoch or once it is removed.
  */
 
 inline stepDown(r) {
   r.isPrimary = false;
-  r.metBarrier = false;
+  r.isMergePending = false;
   r.commit = 0;
   r.acks = 0;
   r.forcedVotes = 0;
-  r.polledAfterLastRestart = false
+  r.listedAsGone = 0
 }
 
 inline observeTerm(r, observed) {
@@ -20,87 +20,85 @@ inline observeTerm(r, observed) {
   fi
 }
 
-inline observeConfiguration(r, observedVoters, observedStamp) {
-  if
-  :: observedStamp > r.stamp ->
-    r.voters = observedVoters;
-    r.stamp = observedStamp;
-    r.term = MAX(r.term, observedStamp / 8);
-    stepDown(r)
-  :: else
-  fi
+inline copyDescriptor(to, from) {
+  to.epoch = from.epoch;
+  to.voters = from.voters;
+  to.learners = from.learners;
+  to.stamp = from.stamp;
+  to.isCommitted = from.isCommitted;
+  to.committedTerm = from.committedTerm
+}
+
+/* The descriptor of a new shard, before its first election. */
+inline describe(r, someEpoch, someVoters, someTerm) {
+  r.epoch = someEpoch;
+  r.voters = someVoters;
+  r.learners = 0;
+  r.stamp = someTerm * 8;
+  r.isCommitted = false;
+  r.committedTerm = 0
 }
 
 inline clear(r) {
   stepDown(r);
-  r.epoch = 0;
-  r.voters = 0;
-  r.stamp = 0;
+  describe(r, 0, 0, 0);
   r.term = 0;
   r.position = 0;
   r.isWhole = false
 }
 
-/* Moves this node's replica `r` of shard `slot` into the offered epoch, which is newer. */
-inline enterEpoch(r) {
-  opener = offeredEpoch[slot];
-  newBase = entry[opener].base;
-  isSameShard = EXISTS(me, slot) && SHARD_ID(r.epoch, slot) == SHARD_ID(opener, slot);
-  r.forcedVotes = 0;
-  r.polledAfterLastRestart = false;
+/* Turns the copy of `r` into that of the new shard that `opener` has created for `slot`. */
+inline inheritCopy(r) {
+  slotWrites = WRITES_OF(offered[slot], slot);
   if
-  :: slot == RIGHT && entry[opener].hasBothSlots ->
-    /* The source of a merge ceases to exist. Its data now belongs to the target. */
-    clear(r)
+  :: entry[opener].kind != FORCED && HAS_BASE ->
+    r.isWhole = true;
+    r.position = opener
+  :: entry[opener].kind == FORCED && r.epoch == entry[opener].appendedIn && r.isWhole &&
+     entry[r.position].term < entry[opener].term ->
+    /* A whole log is carried over. */
+    skip
+  :: entry[opener].kind == FORCED && r.epoch == entry[opener].appendedIn && !r.isWhole &&
+     entry[opener].refersTo == MEMBER(me) ->
+    /* The winner's syncing copy is declared whole. */
+    r.isWhole = true;
+    r.position = opener
   :: else ->
-    if
-    :: IS_UNAFFECTED(r) ->
-      skip
-    :: else ->
-      if
-      :: entry[newBase].kind == FORCED && r.epoch == entry[newBase].appendedIn ->
-        /* This member voted in the forced election, and enters the new shard with its log. */
-        skip
-      :: entry[newBase].kind != FORCED && HELD_BASE ->
-        r.isWhole = true;
-        r.position = (slot == RIGHT -> newBase : r.position)
-      :: else ->
-        /* The implementation keeps the keys of a syncing copy. The model must not rely on them, so it drops them. */
-        stepDown(r);
-        r.isWhole = false;
-        r.position = 0;
-        data[me] = data[me] & ~writesTo[slot];
-        data[me] = data[me] & ~(entry[opener].hasBothSlots -> writesTo[RIGHT] : 0)
-      fi
-    fi;
-    /* Terms and stamps of different shards are never compared. */
-    if
-    :: !isSameShard ->
-      stepDown(r);
-      r.term = (r.epoch == entry[newBase].appendedIn && entry[newBase].kind == FORCED -> r.term : 0);
-      r.voters = VOTERS_OF_NEW_SHARD;
-      r.stamp = offeredStamp[slot]
-    :: else
-    fi;
-    observeTerm(r, entry[opener].term);
-    observeTerm(r, offeredStamp[slot] / 8)
-  fi;
-  r.epoch = opener
+    r.isWhole = (data[me] & slotWrites) == 0;
+    r.position = 0
+  fi
 }
 
-/* Adopts all offered descriptors in one step. A child is derived from the parent's copy, so RIGHT goes first. */
+/* Replaces this node's replica `r` by one of the offered shard, whose epoch is newer. */
+inline enterEpoch(r) {
+  opener = offered[slot].epoch;
+  if
+  :: slot == RIGHT && entry[opener].hasBothSlots ->
+    /* The slot and its data now belong to LEFT. */
+    clear(r);
+    r.epoch = opener
+  :: else ->
+    inheritCopy(r);
+    stepDown(r);
+    copyDescriptor(r, offered[slot]);
+    r.term = r.stamp / 8
+  fi
+}
+
+#define ADOPTER REPLICA(me, slot)
+
+/* Adopts all offered descriptors in one step. Both children are derived from the parent's copy, so RIGHT goes first. */
 inline adoptOffered() {
   slot = RIGHT;
   do
   :: slot >= LEFT ->
     if
-    :: entry[offeredEpoch[slot]].epochNumber > EPOCH_NUMBER(REPLICA(me, slot)) ->
-      enterEpoch(REPLICA(me, slot))
-    :: else
-    fi;
-    if
-    :: offeredEpoch[slot] == REPLICA(me, slot).epoch && EXISTS(me, slot) ->
-      observeConfiguration(REPLICA(me, slot), offeredVoters[slot], offeredStamp[slot])
+    :: EPOCH_NUMBER(offered[slot]) > EPOCH_NUMBER(ADOPTER) ->
+      enterEpoch(ADOPTER)
+    :: offered[slot].epoch == ADOPTER.epoch && EXISTS(me, slot) && offered[slot].stamp > ADOPTER.stamp ->
+      stepDown(ADOPTER);
+      copyDescriptor(ADOPTER, offered[slot]);
+      ADOPTER.term = MAX(ADOPTER.term, ADOPTER.stamp / 8)
     :: else
     fi;
     slot--
@@ -110,12 +108,6 @@ inline adoptOffered() {
   skip
 }
 
-inline offer(s, someEpoch, someVoters, someStamp) {
-  offeredEpoch[s] = someEpoch;
-  offeredVoters[s] = someVoters;
-  offeredStamp[s] = someStamp
-}
-
 #define KNOWS_MORE_OF(n, s) \
   (EPOCH_NUMBER(REPLICA(n, s)) > EPOCH_NUMBER(REPLICA(me, s)) || \
    (REPLICA(n, s).epoch == REPLICA(me, s).epoch && REPLICA(n, s).stamp > REPLICA(me, s).stamp))
@@ -123,18 +115,38 @@ inline offer(s, someEpoch, someVoters, someStamp) {
 
 inline learnDescriptors(peer) {
   printf("n%d receives the epochs of n%d: e%d and e%d\n", me, peer, TARGET(peer).epoch, SOURCE(peer).epoch);
-  offer(LEFT, TARGET(peer).epoch, TARGET(peer).voters, TARGET(peer).stamp);
-  offer(RIGHT, SOURCE(peer).epoch, SOURCE(peer).voters, SOURCE(peer).stamp);
+  copyDescriptor(offered[LEFT], TARGET(peer));
+  copyDescriptor(offered[RIGHT], SOURCE(peer));
 #ifdef PARTIAL_DESCRIPTORS
   /* If both descriptors are new, the mutant takes that of LEFT first and alone. */
   if
   :: EXISTS(me, RIGHT) && EXISTS(peer, RIGHT) && KNOWS_MORE_OF(peer, LEFT) ->
-    offer(RIGHT, 0, 0, 0)
+    offered[RIGHT].epoch = 0
   :: else
   fi;
 #endif
 #ifdef REACH_SKIPPED_EPOCH
-  GOAL(MINE.epoch != 0 && EPOCH_NUMBER(AT(peer)) >= EPOCH_NUMBER(MINE) + 3);
+  GOAL(MINE.epoch != 0 && EPOCH_NUMBER(AT(peer)) >= EPOCH_NUMBER(MINE) + 2);
 #endif
   adoptOffered()
+}
+
+#define CAN_DROP_COPY (EXISTS(me, side) && MAY_DROP_COPY && (MINE.position != 0 || !MINE.isWhole))
+#define KNOWS_NO_MORE(n) (!KNOWS_MORE_OF(n, side))
+
+inline dropCopy() {
+  printf("n%d, shard %d: drops its copy\n", me, side);
+  /* I2: a majority of the current voters has had the committed writes that are dropped. */
+  slotWrites = data[me] & MY_WRITES & committedWrites;
+  memberSet = restarted;
+  for (node : 0 .. NODES - 1) {
+    memberSet = memberSet | (IS_SUBSET(slotWrites, data[node]) -> SINGLETON(MEMBER(node)) : 0)
+  };
+  assert(IS_MAJORITY(memberSet, MINE.voters) || !ON_ALL_NODES(KNOWS_NO_MORE));
+#ifdef REACH_DROP
+  GOAL(slotWrites != 0);
+#endif
+  data[me] = data[me] & ~MY_WRITES;
+  MINE.position = 0;
+  MINE.isWhole = true
 }

@@ -12,7 +12,7 @@ inline checkAgreement() {
     /* I5: epoch numbers never have to choose between two histories. */
     assert(EPOCH_NUMBER(FIRST) != EPOCH_NUMBER(SECOND) || FIRST.epoch == SECOND.epoch);
     if
-    :: EXISTS(node, slot) && EXISTS(other, slot) && SHARD_ID(FIRST.epoch, slot) == SHARD_ID(SECOND.epoch, slot) ->
+    :: EXISTS(node, slot) && EXISTS(other, slot) && FIRST.epoch == SECOND.epoch ->
       /* I1: a shard has one primary per term, and one set of voters per stamp. */
       assert(!FIRST.isPrimary || !SECOND.isPrimary || FIRST.term != SECOND.term);
       assert(FIRST.stamp != SECOND.stamp || FIRST.voters == SECOND.voters)
@@ -57,6 +57,6 @@ inline checkInvariants() {
 }
 
 /* I7, which only PROGRESS checks. */
-#define SERVES(r) (r.commit != 0 && !PENDING(r) && IS_MAJORITY(RUNNING_MEMBERS, r.voters))
+#define SERVES(r) (r.commit != 0 && !SEAL(r) && IS_MAJORITY(RUNNING_MEMBERS, r.voters))
 #define SERVES_LEFT(n) SERVES(TARGET(n))
 #define SERVES_RIGHT(n) (SERVES(SOURCE(n)) || (SERVES(TARGET(n)) && !EXISTS(n, RIGHT)))

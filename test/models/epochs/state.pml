@@ -4,6 +4,9 @@
 
 /* ---- Parameters ---- */
 
+#ifdef START_MERGING
+#define START_SPLIT 1
+#endif
 #ifndef START_SPLIT
 #define START_SPLIT 0
 #endif
@@ -24,6 +27,9 @@
 #endif
 #ifndef CHANGES
 #define CHANGES 0
+#endif
+#ifndef LEARNERS
+#define LEARNERS 0
 #endif
 #ifndef OVERWRITES
 #define OVERWRITES 0
@@ -46,7 +52,7 @@
 #define LEFT 0
 #define RIGHT 1
 
-/* The kinds of entries. FORCED is the `start` of a forced election. */
+/* The kinds of entries. FORCED stands for the result of a forced election. */
 #define START 1
 #define WRITE 2
 #define SPLIT 3
@@ -65,13 +71,15 @@ typedef Entry {
   unsigned kind : 3;
   unsigned term : 4;
   unsigned appendedIn : 4;  /* the epoch in which it was appended */
-  unsigned lastControl : 4; /* the last split, freeze, merge or cancel in the log up to here */
-  unsigned refersTo : 4;    /* for a freeze, the target's epoch; for a merge, the freeze */
+  unsigned lastSeal : 4;    /* the last split, freeze or merge in the log up to here, or 0 after a cancel */
+  unsigned refersTo : 4;    /* a freeze's target epoch, a merge's freeze, or the winner of a forced election */
+  unsigned targetTerm : 4;  /* for a freeze */
 
-  /* An epoch is represented by the entry that opens it. These fields are the fixed part of its descriptors. */
+  /*
+   * An epoch is represented by the split, merge or forced election that opens it, and a shard's ID is its epoch and its
+   * side. The same entry serves as the base of the new log.
+   */
   unsigned epochNumber : 4;
-  unsigned shardId : 4;
-  unsigned base : 4;        /* the last split, merge or forced election */
   unsigned hasBothSlots : 1;
 
   unsigned log : 16;        /* the set of the entries up to here */
@@ -81,18 +89,24 @@ typedef Entry {
 /* What one node knows and holds of one shard. */
 typedef Replica {
   unsigned epoch : 4;       /* 0 after a restart, until the node receives descriptors */
+
+  /* The configuration. */
   unsigned voters : 6;
-  unsigned stamp : 7;       /* the configuration's term * 8 + its version */
+  unsigned learners : 6;
+  unsigned stamp : 7;       /* its term * 8 + its version */
+  unsigned isCommitted : 1;
+  unsigned committedTerm : 4;
+
   unsigned term : 4;
   unsigned position : 4;
   unsigned isWhole : 1;
 
   unsigned isPrimary : 1;
-  unsigned metBarrier : 1;  /* a majority has had the configuration, and all entries from before it */
+  unsigned isMergePending : 1;
   unsigned commit : 4;      /* 0 until the primary's `start` commits */
-  unsigned acks : 6;        /* the members that have acknowledged the primary's last entry and configuration */
+  unsigned acks : 6;        /* the members that have acknowledged the primary's last entry and voters */
   unsigned forcedVotes : 3; /* the nodes that have voted for this candidate in a forced election */
-  unsigned polledAfterLastRestart : 1
+  unsigned listedAsGone : 3 /* the nodes that had restarted when this candidate stood */
 }
 
 Entry entry[ENTRIES_MAX + 1];
@@ -100,30 +114,31 @@ byte entryCount[2];
 Replica replica[2 * (NODES + 1)];
 int data[NODES];            /* the set of the writes in each node's store */
 byte restarted;             /* a set of nodes */
-byte refusesDeadProcess;    /* a set of nodes */
+byte knownRestarts[NODES];  /* for each node, the set of the nodes whose first member it treats as gone */
+byte lastRestarted;         /* the node whose descriptors DEAD_PROCESS holds */
 
 byte splitsLeft = SPLITS;
 byte freezesLeft = FREEZES;
 byte writesLeft = WRITES;
 byte electionsLeft = ELECTIONS;
 byte changesLeft = CHANGES;
+byte learnersLeft = LEARNERS;
 byte overwritesLeft = OVERWRITES;
 byte restartsLeft = RESTARTS;
 
-/* History variables, which no node can read. The exception is that a node can learn that a freeze is committed. */
+/* History variables, which no node can read. The exception is that a primary can learn that a seal is committed. */
 int writesTo[2];
 int committedWrites;
 int committedInOwnTerm;
-int committedFreezes;
+int committedSeals;
+int endedFreezes;           /* those that a cancel or a forced election has ended */
 
 /* The descriptors that a node is about to adopt, by slot. */
-hidden byte offeredEpoch[2];
-hidden byte offeredVoters[2];
-hidden byte offeredStamp[2];
+hidden Replica offered[2];
 
 /* Temporary values within one step. */
-hidden int node, other, slot, nodeSet, memberSet, newEntry, newTerm, control, previous;
-hidden int opener, newBase, isSameShard, surviving, bestRank, bestWholeRank;
+hidden int node, other, slot, nodeSet, memberSet, newEntry, newTerm, seal, previous;
+hidden int opener, slotWrites, surviving, bestRank, bestWholeRank;
 
 /* ---- Definitions ---- */
 
@@ -145,9 +160,10 @@ hidden int opener, newBase, isSameShard, surviving, bestRank, bestWholeRank;
 #define MEMBER(n) ((n) + NODES * HAS(restarted, n))
 #define MEMBERS_ON(nodes) (((nodes) & ~restarted) | (((nodes) & restarted) << NODES))
 #define RUNNING_MEMBERS MEMBERS_ON(ALL_NODES)
+#define NOT_KNOWN_AS_GONE (63 & ~knownRestarts[me])
+#define IS_NAMED_BY(r, n) HAS(r.voters | r.learners, MEMBER(n))
 
 #define EPOCH_NUMBER(r) entry[r.epoch].epochNumber
-#define SHARD_ID(e, s) (s == RIGHT && entry[e].kind == SPLIT -> e : entry[e].shardId)
 #define EXISTS(n, s) (REPLICA(n, s).epoch != 0 && (s == LEFT || !entry[REPLICA(n, s).epoch].hasBothSlots))
 #define HAS_SLOT(r, s, someSlot) (s == someSlot || entry[r.epoch].hasBothSlots)
 #define WRITES_OF(r, s) (entry[r.epoch].hasBothSlots -> writesTo[LEFT] | writesTo[RIGHT] : writesTo[s])
@@ -158,13 +174,11 @@ hidden int opener, newBase, isSameShard, surviving, bestRank, bestWholeRank;
 #define RANK(p) (entry[p].term * 65536 + entry[p].log)
 #define HOLDS(r, e) (r.isWhole && HAS(entry[r.position].log, e))
 
-/* A control entry is pending until the epoch in which it was appended ends. From then on, it means nothing. */
-#define LAST_CONTROL(r) entry[r.position].lastControl
-#define PENDING(r) (r.isWhole && entry[LAST_CONTROL(r)].appendedIn == r.epoch -> LAST_CONTROL(r) : 0)
-#define PENDING_KIND(r) entry[PENDING(r)].kind
+#ifdef FAULTS_IN_TARGET
+#define MAY_DISTURB (side == LEFT && MINE.epoch == 1)
+#else
+#define MAY_DISTURB true
+#endif
 
 #define SOURCE(n) REPLICA(n, RIGHT)
 #define TARGET(n) REPLICA(n, LEFT)
-#define IS_FROZEN(n) (PENDING_KIND(SOURCE(n)) == FREEZE)
-#define AWAITED_EPOCH(n) entry[PENDING(SOURCE(n))].refersTo
-#define AWAITED_EPOCH_HAS_ENDED(n) (EPOCH_NUMBER(TARGET(n)) > entry[AWAITED_EPOCH(n)].epochNumber)

@@ -1,6 +1,6 @@
 /*
  * Each mutant removes one rule from the consensus core, and names the scenario test that must then fail. Names in capitals are
- * those of the same mutants of the models in test/models/.
+ * those of the same mutants of the models in test/models/, which model-mutants.test.ts checks.
  */
 
 export interface Mutant {
@@ -163,7 +163,7 @@ export const MUTANTS: readonly Mutant[] = [
     test: ['members', 'a candidate with an outdated configuration'],
   },
   {
-    name: 'dropping a copy too early',
+    name: 'DROP_BEFORE_COMMIT',
     edits: [['follower.ts', '!configuration.isCommitted', 'false']],
     test: ['members', 'a removed voter keeps its data'],
   },
@@ -206,17 +206,17 @@ export const MUTANTS: readonly Mutant[] = [
     test: ['resharding', 'a split takes effect only when it is committed'],
   },
   {
-    name: 'CHILD_ALWAYS_WHOLE',
+    name: 'WHOLE_WITHOUT_SEAL',
     edits: [['epochs.ts', 'parent?.isWhole && parent.log.contains(origin.seal)', 'true']],
     test: ['resharding', 'a member that has missed a split is not whole'],
   },
   {
-    name: 'MERGE_UNCHECKED',
+    name: 'MERGE_BEFORE_ALL_FROZEN',
     edits: [['resharding.ts', '!isFrozenEverywhere', 'false']],
     test: ['resharding', 'a merge waits for every voter'],
   },
   {
-    name: 'cancel as soon as the target has a new term',
+    name: 'CANCEL_BEFORE_TARGET_COMMITS',
     edits: [['resharding.ts', 'configuration.committedTerm >', 'configuration.term >']],
     test: ['resharding', 'a source stays frozen while'],
   },
@@ -226,8 +226,96 @@ export const MUTANTS: readonly Mutant[] = [
     test: ['resharding', 'the acknowledgment of a member that is gone'],
   },
   {
-    name: 'a seal that outlives a forced election',
+    name: 'SEAL_OUTLIVES_FORCE',
     edits: [['log/log.ts', 'this.#seal?.shardId === shardId', 'true']],
     test: ['resharding', 'a forced election voids an uncommitted split'],
+  },
+  {
+    name: 'WRITE_WHILE_SEALED',
+    edits: [['primary/primary.ts', "if (this.#state.seal !== null) return 'resharding'", '']],
+    test: ['resharding', 'a split takes effect only when it is committed'],
+  },
+  {
+    name: 'CHANGE_WHILE_SEALED',
+    edits: [['primary/primary.ts', 'this.#state.seal === null && ', '']],
+    test: ['resharding', 'a sealed shard keeps its voters'],
+  },
+  {
+    name: 'CHANGE_WHILE_MERGE_PENDING',
+    edits: [['primary/primary.ts', ' && !this.isMergePending', '']],
+    test: ['resharding', 'the target of a freeze keeps its voters'],
+  },
+  {
+    name: 'MERGE_ANY_VOTERS',
+    edits: [['resharding.ts', 'haveSameMembers(configuration, target.state.configuration) && ', '']],
+    test: ['resharding', 'shards with different voters do not merge'],
+  },
+  {
+    name: 'MERGE_IN_ANY_TERM',
+    edits: [
+      [
+        'resharding.ts',
+        'target, targetPrimary } = merge',
+        'target } = merge\nconst targetPrimary = target.primary\nif (targetPrimary === null) return',
+      ],
+    ],
+    test: ['resharding', 'a target does not merge in a later term'],
+  },
+  {
+    name: 'NO_STEP_DOWN',
+    edits: [['resharding.ts', 'target.stepDown()', 'targetPrimary.isMergePending = false']],
+    test: ['resharding', 'a merge waits for every voter'],
+  },
+  {
+    name: 'NO_CANCEL_IN_LATER_TERM',
+    edits: [['resharding.ts', ' || configuration.committedTerm > seal.targetTerm', '']],
+    test: ['resharding', 'a source resumes if the primary of both shards dies'],
+  },
+  {
+    name: 'NO_CANCEL_IF_RETIRED',
+    edits: [['resharding.ts', 'configuration === undefined ||', 'configuration !== undefined &&']],
+    test: ['resharding', 'a source resumes if its target splits'],
+  },
+  {
+    name: 'ACTS_WITHOUT_MAJORITY',
+    edits: [['epochs.ts', '!state.hasSurvivingMajority', 'false']],
+    test: ['resharding', 'a primary that has lost most voters does not act'],
+  },
+  {
+    name: 'HEARS_GONE_MEMBERS',
+    edits: [['shard.ts', 'ignoreGoneMembers(state, request)', '{}']],
+    test: ['members', 'after a forced vote, the descriptors of an earlier winner'],
+  },
+  {
+    name: 'PARTIAL_DESCRIPTORS',
+    edits: [['shard-table.ts', '!coverSameSlots(added, replaced)', 'false']],
+    test: ['resharding', 'descriptors that do not fit the known ones'],
+  },
+  {
+    name: 'SAME_SLOTS_STAY_WHOLE',
+    edits: [
+      [
+        'epochs.ts',
+        'return { log: new Log(host.store), isWhole',
+        "if (retired.some((old) => old.state.isWhole && slots.isSubsetOf(old.descriptor.slots)) && origin.kind === 'merge') return wholeCopyAtBase(host, origin.term)\nreturn { log: new Log(host.store), isWhole",
+      ],
+    ],
+    test: ['resharding', 'a member that has missed a split and a merge'],
+  },
+  {
+    name: 'LEARNER_WHOLE_AFTER_MERGE',
+    edits: [['epochs.ts', 'if (hasAllSlots) ', '']],
+    test: ['resharding', 'a learner that gets an inherited merge'],
+  },
+  {
+    name: 'SYNC_CLEARS_COPY',
+    edits: [
+      [
+        'sync/sync-receiver.ts',
+        'state.isWhole = false\n',
+        'state.isWhole = false\nstate.host.store.clear(state.descriptor.slots)\n',
+      ],
+    ],
+    test: ['resharding', 'a voter whose frozen source is being synced'],
   },
 ]

@@ -1,3 +1,3 @@
 import { testCasesOf } from './run-cases.ts'
 
-testCasesOf('split')
+testCasesOf('epochs-reach')
