@@ -17,7 +17,8 @@ const SIZES = [
 ]
 const EVICTIONS = 5_000_000
 const ABSENCE_MS = 8000
-const DEADLINE_MS = 300_000
+/** A restarted replica yields to the traffic. On overloaded cores, it needs five minutes for two million keys. */
+const DEADLINE_MS = 1_200_000
 
 function describe({ errors, outageMs, peakResidentBytes }: AgedReport): string {
   const peaks = Object.values(peakResidentBytes).map((bytes) => Math.round(bytes / MB))

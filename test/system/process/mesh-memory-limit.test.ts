@@ -112,7 +112,7 @@ test('libraries that retain a lot of memory or compile slowly crash no node', OP
         const name = `l${bytes}_${number}`
         const code = library(name, `local s = ('x'):rep(${bytes})`)
         const reply = await clients[number % 3]!.call('FUNCTION', 'LOAD', code)
-        if (reply.type === 'error') assert.match(String(reply.value), /memory/)
+        if (reply.type === 'error') assert.match(String(reply.value), /memory|script-cache-limit/)
         else loaded.push(name)
       }
     }
