@@ -341,6 +341,9 @@ class FuzzRun {
 
   #checkSilence(): void {
     const { cluster } = this
+    // A vote that was still in flight may depose the primary once more.
+    cluster.runFor(1000)
+    cluster.converge(PROGRESS_MS_MAX)
     cluster.runFor(1000)
     const messageCount = this.#messageCount
     // Nothing is due during this time, so few ticks are enough.
