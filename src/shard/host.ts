@@ -1,28 +1,11 @@
 /**
  * Everything that the consensus core needs from its node. Calls into the host must not call back into the core.
  */
+import type { Limits } from './limits.ts'
 import type { Member, NodeId } from './member.ts'
 import type { Message } from './messages.ts'
 import type { SlotSet } from './slot-set.ts'
 import type { Store } from './store.ts'
-
-/** For one shard. The node may change them at any time, to divide its memory budget among its shards. */
-export interface Limits {
-  readonly logBytes: number
-  readonly hintBytes: number
-  /** For the entries or images of one message. A single one may be larger. */
-  readonly messageBytes: number
-  /** Unanswered messages to one member. */
-  readonly inFlightMessages: number
-  /** How much of a sync a member buffers before it overwrites its copy. */
-  readonly syncBufferBytes: number
-  /** How much it buffers if it must not overwrite its copy yet. */
-  readonly syncBufferBytesMax: number
-  /** Names in one message, and so the size of a leaf of the Merkle tree. */
-  readonly keysPerMessage: number
-  /** Children of an inner node of the Merkle tree. */
-  readonly merkleFanOut: number
-}
 
 /** What gossip and the operator know. It may be wrong or differ between nodes, except that `isGone` is final. */
 export interface Membership {

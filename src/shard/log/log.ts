@@ -10,7 +10,7 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { ShardId } from '../descriptor.ts'
-import type { Limits } from '../host.ts'
+import type { Limits } from '../limits.ts'
 import type { Key, Store } from '../store.ts'
 import { bytesOf, type Entry, type Seal } from './entry.ts'
 import { Hints } from './hints.ts'

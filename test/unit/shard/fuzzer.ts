@@ -10,7 +10,7 @@
  */
 import assert from 'node:assert/strict'
 import { compareStamps } from '../../../src/shard/descriptor.ts'
-import type { Limits } from '../../../src/shard/host.ts'
+import type { Limits } from '../../../src/shard/limits.ts'
 import { type NodeId, nodeOf } from '../../../src/shard/member.ts'
 import type { Message } from '../../../src/shard/messages.ts'
 import { hasMajority } from '../../../src/shard/quorum.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Limits } from '../../../src/shard/host.ts'
+import type { Limits } from '../../../src/shard/limits.ts'
 import type { Body } from '../../../src/shard/messages.ts'
 import { assertTranscript, Scenario, X, Y, Z } from './scenario.ts'
 

@@ -2,7 +2,7 @@
  * Runs toy nodes in simulated time, for both the scenario tests and the fuzzer. Nodes are named by one letter.
  */
 import assert from 'node:assert/strict'
-import type { Limits } from '../../../src/shard/host.ts'
+import type { Limits } from '../../../src/shard/limits.ts'
 import { type Member, type NodeId, nodeOf } from '../../../src/shard/member.ts'
 import type { Message } from '../../../src/shard/messages.ts'
 import type { Shard } from '../../../src/shard/shard.ts'

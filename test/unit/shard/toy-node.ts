@@ -1,7 +1,8 @@
 /*
  * One process of a toy cluster: the consensus core, a toy store, and what gossip would tell it.
  */
-import type { Host, Limits, Membership } from '../../../src/shard/host.ts'
+import type { Host, Membership } from '../../../src/shard/host.ts'
+import type { Limits } from '../../../src/shard/limits.ts'
 import { type Member, memberOf, type NodeId, nodeOf } from '../../../src/shard/member.ts'
 import type { Message } from '../../../src/shard/messages.ts'
 import type { Shard } from '../../../src/shard/shard.ts'

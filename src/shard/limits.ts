@@ -1,0 +1,20 @@
+/**
+ * The size limits of one shard. The node may change them at any time, to divide its memory budget among its shards.
+ */
+
+export interface Limits {
+  readonly logBytes: number
+  readonly hintBytes: number
+  /** For the entries or images of one message. A single one may be larger. */
+  readonly messageBytes: number
+  /** Unanswered messages to one member. */
+  readonly inFlightMessages: number
+  /** How much of a sync a member buffers before it overwrites its copy. */
+  readonly syncBufferBytes: number
+  /** How much it buffers if it must not overwrite its copy yet. */
+  readonly syncBufferBytesMax: number
+  /** Names in one message, and so the size of a leaf of the Merkle tree. */
+  readonly keysPerMessage: number
+  /** Children of an inner node of the Merkle tree. */
+  readonly merkleFanOut: number
+}
