@@ -20,3 +20,16 @@ export function majorityMargin<Voter>(voters: readonly Voter[], counts: (voter: 
 export function hasMajority<Voter>(voters: readonly Voter[], counts: (voter: Voter) => boolean): boolean {
   return majorityMargin(voters, counts) >= 0
 }
+
+/** The highest value that a majority of the voters has reached. */
+export function reachedByMajority<Voter>(
+  voters: readonly Voter[],
+  reachedBy: (voter: Voter) => number,
+): number {
+  let highest = 0
+  for (const candidate of voters) {
+    const value = reachedBy(candidate)
+    if (value > highest && hasMajority(voters, (voter) => reachedBy(voter) >= value)) highest = value
+  }
+  return highest
+}

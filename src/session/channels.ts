@@ -128,7 +128,7 @@ export class Channels {
     if (listeners === undefined && this.#listeners.pattern.size === 0) return 0
     const name = listeners?.name ?? Buffer.from(channel, 'latin1')
     const isLong = isLongMessage(name, end - start)
-    // The same for every pattern and protocol version, so it is encoded at most once.
+    // The body is identical for every pattern and protocol version, so encode it only once.
     let body: Buffer | undefined
     let receivers = 0
     if (listeners !== undefined) {

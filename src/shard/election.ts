@@ -19,11 +19,12 @@
  * EXAMPLE. A, B and C are the voters, and B and C restart as B' and C'. B' asks for a pre-vote. A refuses, because it has data,
  * and stands itself. B' and C' vote for A, which then adds them as learners, syncs them and promotes them.
  */
+
+import { hasMajority } from '../placement/majority.ts'
 import { type ConfigurationStamp, compareStamps, membersOf } from './descriptor.ts'
 import { comparePositions, NO_POSITION } from './log/position.ts'
 import { type Member, nodeOf } from './member.ts'
 import type { Credentials, ElectionKind, VoteRequest } from './messages.ts'
-import { hasMajority } from './quorum.ts'
 import type { ShardState } from './shard-state.ts'
 import { keyCountOf } from './store.ts'
 

@@ -62,7 +62,7 @@ export class Follower {
     if (this.workingPrimary === member) this.workingPrimary = null
   }
 
-  /** Until its removal is committed, the change may be rolled back. And a lone voter may still die. */
+  /** Keeps the copy while the removal could be rolled back, and while the shard has only one voter. */
   dropCopyIfRemoved(): void {
     const state = this.#state
     const { configuration, host } = state

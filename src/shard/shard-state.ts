@@ -2,6 +2,7 @@
  * One member's state in one shard, shared by the roles that it takes in turn: follower, candidate and primary.
  */
 import { assertionFailed } from '../assertion.ts'
+import { hasMajority } from '../placement/majority.ts'
 import { Backoff } from './backoff.ts'
 import { type Configuration, compareStamps, type Descriptor, type ShardId } from './descriptor.ts'
 import type { Host } from './host.ts'
@@ -10,7 +11,6 @@ import type { Log } from './log/log.ts'
 import { comparePositions, laterPosition, type Position } from './log/position.ts'
 import { type Member, type NodeId, nodeOf } from './member.ts'
 import type { Body, Message } from './messages.ts'
-import { hasMajority } from './quorum.ts'
 import { TIMINGS } from './timings.ts'
 
 /** What a shard needs from the node's table of shards. */

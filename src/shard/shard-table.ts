@@ -8,12 +8,12 @@
  * of each event loop iteration.
  */
 import { assertionFailed } from '../assertion.ts'
+import { majorityOf } from '../placement/majority.ts'
 import { type Descriptor, membersOf, type ShardId } from './descriptor.ts'
 import { firstDescriptor, inheritCopy, successorsOf } from './epochs.ts'
 import type { Host } from './host.ts'
 import { type Member, type NodeId, nodeOf } from './member.ts'
 import type { DescriptorsMessage, Message } from './messages.ts'
-import { majorityOf } from './quorum.ts'
 import { Resharding } from './resharding.ts'
 import { Shard } from './shard.ts'
 import { ShardState, type TablePorts } from './shard-state.ts'

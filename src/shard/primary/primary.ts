@@ -6,12 +6,12 @@
  * between. The store is therefore always at the end of the log, and replies must wait for `Shard.outcomeOf`.
  */
 import { assertionFailed } from '../../assertion.ts'
+import { hasMajority, reachedByMajority } from '../../placement/majority.ts'
 import { type Configuration, type ConfigurationStamp, compareStamps, membersOf } from '../descriptor.ts'
 import type { EntryContent } from '../log/entry.ts'
 import type { Position } from '../log/position.ts'
 import { type Member, nodeOf } from '../member.ts'
 import type { Ack, SyncReply } from '../messages.ts'
-import { hasMajority, reachedByMajority } from '../quorum.ts'
 import type { ShardState } from '../shard-state.ts'
 import { TIMINGS } from '../timings.ts'
 import { type Appender, Progress } from './progress.ts'
@@ -248,7 +248,7 @@ export class Primary implements Appender, MemberHealth {
     log.trimToFit(host.limits, this.replicatedIndex, keepAfter)
   }
 
-  /** Restoring a copy is worth slowing writers. A voluntary move is not. */
+  /** Writers may be throttled to restore redundancy, but not to rebalance. */
   #maySlowWriters({ member }: Progress): boolean {
     const state = this.#state
     const { voters } = state.configuration

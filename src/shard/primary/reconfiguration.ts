@@ -12,9 +12,10 @@
  *
  * EXAMPLE. C restarts as C'. The voters go from A B C to A B, and then to A B C'. C' is synced as a voter.
  */
+
+import { hasMajority, majorityOf } from '../../placement/majority.ts'
 import type { Configuration } from '../descriptor.ts'
 import { type Member, nodeOf } from '../member.ts'
-import { hasMajority, majorityOf } from '../quorum.ts'
 import type { ShardState } from '../shard-state.ts'
 
 export type Change = Partial<Pick<Configuration, 'awaitsSecondCopy' | 'learners' | 'voters'>>

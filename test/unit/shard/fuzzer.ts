@@ -9,11 +9,11 @@
  *   3. The load ends. The cluster must reach the plan, fall silent, and free its logs.
  */
 import assert from 'node:assert/strict'
+import { hasMajority } from '../../../src/placement/majority.ts'
 import { compareStamps } from '../../../src/shard/descriptor.ts'
 import type { Limits } from '../../../src/shard/limits.ts'
 import { type NodeId, nodeOf } from '../../../src/shard/member.ts'
 import type { Message } from '../../../src/shard/messages.ts'
-import { hasMajority } from '../../../src/shard/quorum.ts'
 import type { Shard } from '../../../src/shard/shard.ts'
 import { SlotSet } from '../../../src/shard/slot-set.ts'
 import type { Key } from '../../../src/shard/store.ts'

@@ -5,11 +5,11 @@
  * chain of writes a copy has, in whatever shard, and however the copy got there.
  */
 import assert from 'node:assert/strict'
+import { hasMajority } from '../../../src/placement/majority.ts'
 import { compareStamps, type Descriptor, type ShardId } from '../../../src/shard/descriptor.ts'
 import { comparePositions, NO_POSITION, type Position } from '../../../src/shard/log/position.ts'
 import type { Member } from '../../../src/shard/member.ts'
 import type { Primary, ReadIndex } from '../../../src/shard/primary/primary.ts'
-import { hasMajority } from '../../../src/shard/quorum.ts'
 import type { Outcome, Shard } from '../../../src/shard/shard.ts'
 import type { SlotSet } from '../../../src/shard/slot-set.ts'
 import type { Key } from '../../../src/shard/store.ts'
