@@ -9,7 +9,7 @@ import type { CommandTable } from '../commands/command-table.ts'
 import type { Executor } from '../commands/execute.ts'
 import type { MeshBusy } from '../membership/busy.ts'
 import type { MeshServices } from '../membership/services.ts'
-import { ScriptRollback } from '../replication/atomic/script-rollback.ts'
+
 import type { ChangeKind } from '../replication/catalog-sync.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { errorReply, TOO_FEW_OWNERS, UNCOMMITTED } from '../routing/forwarding/refusals.ts'
@@ -21,7 +21,7 @@ import { shaOf } from '../scripting/script-cache.ts'
 import { readLibraryShebang } from '../scripting/shebang.ts'
 import { createInternalSession } from '../session/internal-session.ts'
 import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
-import type { PendingReply, ScriptPeers } from '../session/scripting.ts'
+import type { PendingReply, Rollback, ScriptPeers } from '../session/scripting.ts'
 import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import { BusyPrimary, type BusyPrimaryDeps } from './busy-primary.ts'
@@ -30,10 +30,7 @@ import type { MeshCatalogs } from './catalogs.ts'
 export interface MeshScriptsDeps
   extends MeshContext,
     BusyPrimaryDeps,
-    Pick<
-      MeshServices,
-      'atomic' | 'batches' | 'hints' | 'members' | 'membership' | 'pool' | 'recovery' | 'requests'
-    > {
+    Pick<MeshServices, 'core' | 'members' | 'membership' | 'pool' | 'requests'> {
   readonly busy: MeshBusy
   readonly catalogs: MeshCatalogs
   readonly executor: Executor
@@ -46,7 +43,7 @@ const DEADLINE_MS = 2000
 const REPAIR_INTERVAL_MS = 1000
 
 export class MeshScripts implements ScriptPeers {
-  readonly rollback: ScriptRollback
+  readonly rollback: Rollback
   readonly #deps: MeshScriptsDeps
   readonly #busyPrimary: BusyPrimary
   readonly #linked = new Set<string>()
@@ -69,8 +66,7 @@ export class MeshScripts implements ScriptPeers {
     })
     handlers.bind('running-script', (from, frame) => this.#onRunningScript(from, frame))
     handlers.bind('refused-script', (_from, { fields }) => refused.add(...fields))
-    const isUpToDate = (peerId: string): boolean => this.#isUpToDate(peerId)
-    this.rollback = new ScriptRollback({ ...deps, isUpToDate })
+    this.rollback = deps.core.createRollback((peerId) => this.#isUpToDate(peerId))
   }
 
   /**
@@ -92,10 +88,10 @@ export class MeshScripts implements ScriptPeers {
 
   /** Reads gossip directly, because peer statuses are not updated while a long script pauses the node. */
   #isUpToDate(peerId: string): boolean {
-    const { hints, membership } = this.#deps
+    const { core, membership } = this.#deps
     const member = membership.generation.swim.get(peerId)
     const isReady = member?.liveness === 'alive' && decodeNodeMeta(member.record.meta).isReady
-    return isReady && !hints.isBehind(peerId)
+    return isReady && !core.isBehind(peerId)
   }
 
   refuse(script: Script): void {

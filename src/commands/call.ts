@@ -43,6 +43,7 @@ export interface RunningSpec {
   readonly group: string
   readonly effect: 'self' | 'declared' | undefined
   readonly findKeys: unknown
+  readonly script: unknown
   readonly isBulkPop: boolean
   handler(call: Call): void
   mayWrite(args: Args): boolean

@@ -35,7 +35,7 @@
  */
 import type { MeshState } from '../../gossip/index.ts'
 import { formatList } from '../log/operator-log.ts'
-import type { MeshServices } from '../membership/services.ts'
+import type { LegacyServices } from '../membership/services.ts'
 import { hasMajority, majorityOf } from '../placement/majority.ts'
 import { type ColdStartStage, verbs } from '../transport/verbs.ts'
 import { hasFields, parseJson } from './json-validation.ts'
@@ -45,7 +45,7 @@ import { type Holder, isRoster, type RemovedMember, type Roster } from './roster
 
 export interface ColdStartDeps
   extends Pick<
-    MeshServices,
+    LegacyServices,
     | 'clock'
     | 'handlers'
     | 'members'

@@ -33,7 +33,7 @@
 import { stableAfterFor } from '../../gossip/index.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
-import type { MeshServices } from '../membership/services.ts'
+import type { LegacyServices } from '../membership/services.ts'
 import { hasMajority } from '../placement/majority.ts'
 import { NO_PRIMARY } from '../replication/ownership/slot-roles.ts'
 import type { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
@@ -50,7 +50,7 @@ import {
 
 export interface DiskFailoverDeps
   extends Pick<
-    MeshServices,
+    LegacyServices,
     'clock' | 'members' | 'node' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'
   > {
   readonly eventLog: MeshEventLog

@@ -9,7 +9,7 @@
 import type { StateMember } from '../../gossip/index.ts'
 import { formatList } from '../log/operator-log.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
-import type { MeshServices } from '../membership/services.ts'
+import type { LegacyServices } from '../membership/services.ts'
 import type { Placement } from '../placement/placement.ts'
 import type { Claims } from '../replication/ownership/claims.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
@@ -24,7 +24,7 @@ import type { WriteAheadLog } from './write-ahead-log.ts'
 
 export interface DiskMajorityDeps
   extends Pick<
-    MeshServices,
+    LegacyServices,
     | 'atomic'
     | 'clock'
     | 'handlers'

@@ -4,14 +4,14 @@
  * A node that has recovered its own slots asks each owner whether it has durably done the same under the same
  * configuration. It asks one owner at a time, so a long rebalancing costs one small request per node and retry.
  */
-import type { MeshServices } from '../membership/services.ts'
+import type { LegacyServices } from '../membership/services.ts'
 import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { Configuration } from './owner-configuration.ts'
 import type { OwnerHistory } from './owner-history.ts'
 
 export interface CheckpointDeps
-  extends Pick<MeshServices, 'atomic' | 'clock' | 'handlers' | 'members' | 'pool' | 'selfId' | 'wake'> {
+  extends Pick<LegacyServices, 'atomic' | 'clock' | 'handlers' | 'members' | 'pool' | 'selfId' | 'wake'> {
   readonly replication: { readonly hasRecovered: boolean }
   readonly history: OwnerHistory
   configuration(): Configuration | undefined

@@ -9,7 +9,7 @@
  */
 import { type MeshState, NO_MESH_ID } from '../../gossip/index.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
-import type { MeshServices } from '../membership/services.ts'
+import type { LegacyServices } from '../membership/services.ts'
 import type { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
 import type { Catalog } from '../scripting/catalog.ts'
 import type { Tombstones } from '../store/tombstones.ts'
@@ -32,7 +32,7 @@ export interface MeshDiskDeps
   extends TermsDeps,
     DiskFailoverDeps,
     Pick<
-      MeshServices,
+      LegacyServices,
       | 'batches'
       | 'clock'
       | 'members'

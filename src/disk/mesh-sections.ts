@@ -5,7 +5,7 @@
  * disk, a restarted node assumes that it has missed writes, and learns the rest through slot recovery.
  */
 
-import type { MeshServices } from '../membership/services.ts'
+import type { LegacyServices } from '../membership/services.ts'
 import { hasAllSlotsTail } from '../placement/epoch.ts'
 import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
 import type { Tail } from '../replication/atomic/tail.ts'
@@ -18,7 +18,7 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Section } from './operations.ts'
 
-export interface TermsDeps extends Pick<MeshServices, 'atomic' | 'placementSwitch' | 'pool'> {
+export interface TermsDeps extends Pick<LegacyServices, 'atomic' | 'placementSwitch' | 'pool'> {
   readonly claims: Claims
   readonly databaseOrder: DatabaseOrder
 }

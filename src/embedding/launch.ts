@@ -120,10 +120,10 @@ async function untilReady(
 }
 
 /** Whether the node is ready and no slot is about to move to another of these nodes. Edge nodes own no slots. */
-function isSettled({ peerStatuses, readiness, replication }: MeshNode, all: readonly MeshNode[]): boolean {
+function isSettled({ core, peerStatuses, readiness }: MeshNode, all: readonly MeshNode[]): boolean {
   return (
     readiness.isReady &&
-    replication.hasRecovered &&
+    core.hasRecovered &&
     all.every(({ settings }) => settings.isEdge || peerStatuses.mayBePrimary(settings.id))
   )
 }

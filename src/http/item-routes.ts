@@ -72,6 +72,11 @@ const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = n
 ])
 const WRONG_TYPE = problem(409, 'WRONG_TYPE', 'the value of this key is not a string')
 const NO_DATABASE = badRequest('ERR DB index is out of range')
+const LOGGED = problem(
+  409,
+  'CONFLICT',
+  'every write of this mesh is ordered by its primary: send the request without a version',
+)
 const STANDALONE = problem(409, 'NO_MESH', 'this node is standalone and accepts no copies')
 const UNKNOWN_TERM = problem(409, 'VERSION_REFUSED', 'this node does not know that term')
 /** Replica writes come from clients, which must not be able to push the cluster-wide version clock far ahead. */
@@ -154,6 +159,7 @@ function applyReplicaWrite(
   const { database, key } = request
   const { space, state } = node
   if (mesh === undefined) return STANDALONE
+  if (mesh.legacy === undefined) return LOGGED
   if (state.pause.isOn) return BUSY
   const slot = space.groups.slotOf(key, 0, key.length)
   // A write with a term that no election (`claims`) has reached would win against every later write.

@@ -15,8 +15,6 @@ import { majorityOf } from '../placement/majority.ts'
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-table.ts'
 import { NO_PRIMARY, RECOVERING } from '../replication/ownership/slot-roles.ts'
-import type { SlotStreamSource } from '../replication/rebalance/slot-stream.ts'
-import type { Transfers } from '../replication/writes/transfers.ts'
 import type { MeshEvent } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { MeshBusy } from './busy.ts'
@@ -26,17 +24,11 @@ import type { MeshServices } from './services.ts'
 export interface EventLogDeps
   extends Pick<
     MeshServices,
-    'clock' | 'hints' | 'members' | 'membership' | 'node' | 'peerStatuses' | 'roles' | 'settings'
+    'clock' | 'core' | 'members' | 'membership' | 'node' | 'peerStatuses' | 'roles' | 'settings'
   > {
   readonly busy: MeshBusy
   /** True if the primaries report that they serve all slots. */
   areAllSlotsAvailable(): boolean
-  /** The sources of the counts of transferred keys. */
-  readonly replication: {
-    readonly contents: SlotStreamSource
-    readonly transfers: Transfers
-    readonly exchangeCounters: { readonly keysPulled: number }
-  }
 }
 
 const EVENTS_MAX = 256
@@ -145,8 +137,7 @@ export class MeshEventLog implements OperatorLog {
 
   /** Keys sent since the process started, to nodes that missed them or own them now. */
   get keysSent(): number {
-    const { contents, transfers } = this.#deps.replication
-    return transfers.counters.keysOut + contents.counters.entries
+    return this.#deps.core.keysSent
   }
 
   /** Logs a leaving node's final line. `keysSentBefore` is the value of `keysSent` when it started to leave. */
@@ -207,8 +198,7 @@ export class MeshEventLog implements OperatorLog {
   }
 
   #buildView(): MemberView {
-    const { replication, members, roles } = this.#deps
-    const { counters: sent } = replication.transfers
+    const { core, members, roles } = this.#deps
     return {
       isReady: (members.isReady || members.hasResigned || members.hasSteppedDown) && members.isUp,
       isEdge: this.#deps.settings.isEdge,
@@ -221,7 +211,7 @@ export class MeshEventLog implements OperatorLog {
         !roles.roles.includes(RECOVERING) &&
         !roles.roles.includes(NO_PRIMARY),
       serversFor: (ids) => this.#serversFor(ids),
-      keysReceived: sent.keysIn + replication.exchangeCounters.keysPulled,
+      keysReceived: core.keysReceived,
       keysSent: this.keysSent,
     }
   }
@@ -246,11 +236,11 @@ export class MeshEventLog implements OperatorLog {
   }
 
   #stateOf(id: string, status: string): MemberState {
-    const { hints, membership, peerStatuses } = this.#deps
+    const { core, membership, peerStatuses } = this.#deps
     if (status !== 'up') return 'leaving'
     if (!peerStatuses.mayHold(id)) return 'away'
     if (membership.generation.swim.get(id)?.liveness === 'suspect') return 'suspect'
-    return peerStatuses.mayBePrimary(id) && !hints.isBehind(id) ? 'ready' : 'catching-up'
+    return peerStatuses.mayBePrimary(id) && !core.isBehind(id) ? 'ready' : 'catching-up'
   }
 
   /** Counts the slots without a reachable quorum of owners. This ignores primaries, so all nodes count the same way. */

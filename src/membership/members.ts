@@ -210,6 +210,10 @@ export class MeshMembers {
     return (this.#edgeMemberList ?? this.membership.generation.agreement.state).members
   }
 
+  get epoch(): Epoch {
+    return this.#deps.epoch()
+  }
+
   get replicationFactor(): number {
     return (
       this.#edgeMemberList?.replicationFactor ?? this.#factorOf(FACTOR) ?? this.#settings.replicationFactor

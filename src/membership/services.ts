@@ -10,14 +10,15 @@ import type { MeshTime } from '../replication/clocks/mesh-time.ts'
 import type { GrantedLeases } from '../replication/leases/granted-leases.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { PastOwners } from '../replication/ownership/past-owners.ts'
+import type { PendingWrites } from '../replication/ports.ts'
 import type { SlotRecovery } from '../replication/recovery/slot-recovery.ts'
 import type { Batches } from '../replication/writes/batches.ts'
-import type { Hints } from '../replication/writes/hinted-handoff.ts'
 import type { ForwardProtocol } from '../routing/forwarding/forward-protocol.ts'
 import type { Forwards } from '../routing/forwarding.ts'
 import type { PeerStatuses } from '../routing/peer-status.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { MeshMembers } from './members.ts'
+import type { ReplicationCore } from './replication-core.ts'
 import type { MeshSettings } from './settings.ts'
 
 export interface MeshServices extends MeshContext {
@@ -27,17 +28,22 @@ export interface MeshServices extends MeshContext {
   readonly members: MeshMembers
   readonly membership: Membership
   readonly peerStatuses: PeerStatuses
-  readonly atomic: AtomicWrites
-  readonly batches: Batches
-  readonly hints: Hints
+  readonly core: ReplicationCore
+  readonly batches: PendingWrites
   readonly leases: GrantedLeases
-  readonly past: PastOwners
-  readonly placementSwitch: PlacementSwitch
-  readonly recovery: SlotRecovery
   readonly forwards: Forwards
   readonly requests: ForwardProtocol
   /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
   /** Reports that the status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */
   onMembers(canDialChanged: boolean): void
+}
+
+/** Persistence works only with the legacy core so far, and uses its components directly. */
+export interface LegacyServices extends MeshServices {
+  readonly atomic: AtomicWrites
+  readonly batches: Batches
+  readonly past: PastOwners
+  readonly placementSwitch: PlacementSwitch
+  readonly recovery: SlotRecovery
 }

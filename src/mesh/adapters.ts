@@ -321,14 +321,14 @@ async function resign(
   timers: TimerGroup,
   afterHandover: () => Promise<unknown>,
 ): Promise<void> {
-  const { batches, forwards, members, peerStatuses, replication, roles } = mesh
+  const { core, forwards, members, peerStatuses, roles } = mesh
   const hasSuccessor = (): boolean =>
     roles.table.members.some((id) => id !== mesh.settings.id && peerStatuses.mayBePrimary(id))
   // Until the successors have been elected as primaries, coordinators may still send requests here.
   const isElectedPrimary = (_role: number, slot: number): boolean =>
-    replication.claims.holderOf(slot) === mesh.settings.id
+    core.claims.holderOf(slot) === mesh.settings.id
   const isNeeded = (): boolean =>
-    batches.waitingCount + forwards.count > 0 ||
+    core.batches.waitingCount + forwards.count > 0 ||
     mesh.routing.requests.backlog.isBeingFetched ||
     roles.roles.some(isElectedPrimary)
   if (members.isReady && roles.hasPeers && hasSuccessor()) {

@@ -4,6 +4,11 @@
  */
 
 import { joinAddress } from '../../gossip/index.ts'
+import { type ColdStartDeps, ColdStartRecovery } from '../disk/cold-start-recovery.ts'
+import type { Disk } from '../disk/disk.ts'
+import { DiskMajority, type DiskMajorityDeps } from '../disk/disk-majority.ts'
+import { MeshDisk, type MeshDiskDeps } from '../disk/mesh-disk.ts'
+import type { ReplicationCore } from '../membership/replication-core.ts'
 import type { MeshServices } from '../membership/services.ts'
 import type { MeshSettings } from '../membership/settings.ts'
 import type { Node } from '../node/node.ts'
@@ -13,6 +18,7 @@ import type { Clock, MeshClock } from '../scheduling/clock.ts'
 import { Tombstones } from '../store/tombstones.ts'
 import { PausableClock } from '../transport/pausable-clock.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
+import type { RaftCore } from './raft-core.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
@@ -74,29 +80,65 @@ export function createContext(deps: ContextDeps): MeshContext {
   }
 }
 
-/**
- * The replication and routing components that mesh-wide features use. `claims` runs primary elections, `past` tracks
- * former slot owners, and `databaseOrder` is the SWAPDB mapping.
- */
-export function dataPathOf(replication: MeshReplication, routing: MeshRouting) {
+/** Either `legacy` or `raft` is set, and `core` presents it to the other components. */
+export interface Cores {
+  readonly core: ReplicationCore
+  readonly legacy: MeshReplication | undefined
+  readonly raft: RaftCore | undefined
+}
+
+/** The replication and routing components that mesh-wide features use. `databaseOrder` is the SWAPDB mapping. */
+export function dataPathOf({ core, legacy, raft }: Cores, routing: MeshRouting) {
   return {
-    replication,
-    atomic: replication.atomic,
-    batches: replication.writes.batches,
-    claims: replication.claims,
-    hints: replication.hints,
-    leases: replication.leases,
-    migrating: replication.migrating,
-    past: replication.past,
-    placementSwitch: replication.placementSwitch,
-    readIndex: replication.readIndex,
-    recovery: replication.recovery,
-    uncommitted: replication.uncommitted,
-    writes: replication.writes,
+    core,
+    legacy,
+    raft,
+    batches: core.batches,
+    leases: core.leases,
     routing,
     databaseOrder: routing.scatterGather.databases.order,
     forwards: routing.requests.forwards,
     lease: routing.lease,
     requests: routing.requests,
   }
+}
+
+type LegacyParts =
+  | 'atomic'
+  | 'batches'
+  | 'claims'
+  | 'migrating'
+  | 'past'
+  | 'placementSwitch'
+  | 'recovery'
+  | 'replication'
+type PersistenceDeps = Omit<
+  MeshDiskDeps & DiskMajorityDeps & ColdStartDeps,
+  LegacyParts | 'coldStart' | 'history' | 'storedRoster'
+>
+
+/** Undefined on the Raft core. A node without a disk needs the first two components too, because its peers may have one. */
+export function createPersistence(meshDeps: PersistenceDeps & Pick<Cores, 'legacy'>, disk: Disk | undefined) {
+  const { legacy: replication } = meshDeps
+  if (replication === undefined) return undefined
+  const { atomic, claims, migrating, past, placementSwitch, recovery, writes } = replication
+  const deps = {
+    ...meshDeps,
+    atomic,
+    claims,
+    migrating,
+    past,
+    placementSwitch,
+    recovery,
+    replication,
+    batches: writes.batches,
+  }
+  const diskMajority = new DiskMajority(deps, disk?.log)
+  const { history } = diskMajority
+  const coldStart = new ColdStartRecovery({
+    ...deps,
+    history,
+    storedRoster: () => disk?.manifest.current?.roll ?? null,
+  })
+  return { diskMajority, coldStart, disk: disk && new MeshDisk({ ...deps, coldStart, history }, disk) }
 }

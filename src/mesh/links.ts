@@ -22,6 +22,7 @@ import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeNode } from './edge/edge-node.ts'
 import { edgePolicyOf } from './edge/edge-policy.ts'
 import { linkCompression } from './link-compression.ts'
+import type { RaftCore } from './raft-core.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
@@ -41,12 +42,13 @@ interface PoolDeps
 
 interface EdgeLinkDeps extends Pick<MeshServices, 'clock' | 'peerStatuses'> {
   readonly observers: MeshObservers
+  readonly raft: RaftCore | undefined
   readonly readiness: Pick<MeshReadiness, 'reports'>
   readonly routing: MeshRouting
   readonly scripts: MeshScripts
 }
 
-interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'batches' | 'membership' | 'onMembers' | 'pool'> {
+interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'core' | 'membership' | 'onMembers' | 'pool'> {
   readonly clockReports: ClockReports
   readonly datagrams: MeshDatagrams
   readonly detection: FailureDetection
@@ -54,7 +56,7 @@ interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'batches' | 'members
   readonly edgeLinks: EdgeLinks
   readonly eviction: MeshEviction
   readonly pubsub: MeshPubsub
-  readonly replication: MeshReplication
+  readonly legacy: MeshReplication | undefined
 }
 
 export function makePool(deps: PoolDeps, ports: PoolPorts): Pool {
@@ -97,11 +99,18 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
     ...events,
     onLinkUp: (peerId, link) => {
       replyCache.onLinkUp(peerId)
+      deps.raft?.onLinkUp(link)
       events.onLinkUp(peerId, link)
     },
     onLinkReplaced: (peerId, link) => {
       replyCache.onLinkUp(peerId)
+      if (link.isRenewal) deps.raft?.onLinkRenewed(link)
+      else deps.raft?.onLinkUp(link)
       events.onLinkReplaced?.(peerId, link)
+    },
+    onLinkDown: (peerId, ...details) => {
+      deps.raft?.onLinkDown(peerId)
+      events.onLinkDown(peerId, ...details)
     },
   }
 }
@@ -141,7 +150,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
     onLinkUp: (peerId, link) => {
       deps.readiness.reports.onLinkUp(peerId)
       deps.clockReports.onLinkUp(peerId)
-      deps.replication.offsets.onLinkUp(peerId)
+      deps.core.offsets.onLinkUp(peerId)
       // Scripts first: an edge node serves as soon as it has the member list.
       deps.scripts.onLinkUp(peerId, link.peer.isEdge)
       deps.observers.onLinkUp(peerId, link.peer.isEdge === true)
@@ -153,11 +162,11 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       // A peer that returns only through a relay did not stall: its direct path has failed.
       if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
       deps.routing.requests.inDoubt.onLinkUp(peerId)
-      deps.replication.past.onLinkUp(peerId, link.peer.generation)
+      deps.legacy?.past.onLinkUp(peerId, link.peer.generation)
       deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
       deps.onMembers(false)
       deps.routing.lease.onReconnected(peerId, deps.peerStatuses.isSlow(peerId), isRelayed)
-      if (!deps.peerStatuses.isWithdrawn(peerId)) deps.replication.hints.onPeerUp(peerId)
+      if (!deps.peerStatuses.isWithdrawn(peerId)) deps.legacy?.hints.onPeerUp(peerId)
       deps.eviction.onLinkUp(peerId)
       deps.routing.scatterGather.databases.onLinkUp(peerId)
       deps.routing.waits.onLinkUp(peerId, link.peer.generation)
@@ -174,7 +183,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
     onLinkDown: (peerId, isLost, reason) => {
       deps.readiness.reports.onLinkDown(peerId)
       deps.clockReports.onLinkDown(peerId)
-      deps.replication.offsets.onLinkDown(peerId)
+      deps.core.offsets.onLinkDown(peerId)
       deps.observers.onLinkDown(peerId)
       if (deps.edgeLinks.has(peerId)) {
         deps.edgeLinks.onLinkDown(peerId)
@@ -186,12 +195,12 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       if (reason === 'silent') deps.routing.requests.inDoubt.onSilent(peerId)
       deps.datagrams.onLinkDown(peerId)
       deps.peerStatuses.onLinkDown(peerId, isLost)
-      deps.replication.leases.onLinkDown(peerId)
-      deps.replication.held.end(peerId)
-      deps.batches.onPeerGone(peerId)
+      deps.core.leases.onLinkDown(peerId)
+      deps.core.held.end(peerId)
+      deps.legacy?.writes.batches.onPeerGone(peerId)
       deps.eviction.onPeerGone(peerId)
-      deps.replication.atomic.incoming.onPeerGone(peerId)
-      deps.replication.hints.onPeerDown(peerId)
+      deps.legacy?.atomic.incoming.onPeerGone(peerId)
+      deps.legacy?.hints.onPeerDown(peerId)
       deps.routing.requests.backlog.forget(peerId)
       deps.routing.waits.onLinkDown(peerId)
       deps.scripts.onLinkDown(peerId)

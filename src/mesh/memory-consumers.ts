@@ -2,6 +2,7 @@
  * Connects the queues and tables of a mesh node to its memory budget (session/memory-budget.ts).
  */
 
+import type { ReplicationCore } from '../membership/replication-core.ts'
 import type { MeshObservers } from '../routing/mesh-wide/observers.ts'
 import type { MeshPubsub } from '../routing/mesh-wide/pubsub.ts'
 import type { MemoryBudget } from '../session/memory-budget.ts'
@@ -9,6 +10,7 @@ import type { NodeState } from '../session/node-state.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
+import type { RaftCore } from './raft-core.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
@@ -18,7 +20,9 @@ interface MeshComponents {
   readonly observers: MeshObservers
   readonly pool: Pool
   readonly pubsub: MeshPubsub
-  readonly replication: MeshReplication
+  readonly core: ReplicationCore
+  readonly legacy: MeshReplication | undefined
+  readonly raft: RaftCore | undefined
   readonly routing: MeshRouting
   readonly tombstones: Tombstones
 }
@@ -72,15 +76,26 @@ function registerRouting(memory: MemoryBudget, { parking, replyCache, requests, 
   )
 }
 
-function registerReplication({ config, memory }: NodeState, mesh: MeshComponents): void {
-  const { replication, routing, tombstones } = mesh
-  const { atomic, hints, scrub, writes } = replication
+function registerReplication(node: NodeState, mesh: MeshComponents): void {
+  const { memory } = node
+  const { core, legacy, raft, routing, tombstones } = mesh
   const { keys } = routing.cacheSubscribers
   memory.register(
     'tombstones',
     () => tombstones.usedBytes(),
     (bytes) => (tombstones.limits.bytesMax = bytes),
   )
+  if (legacy !== undefined) registerLegacyCore(node, legacy)
+  if (raft !== undefined) registerLog(node, raft)
+  memory.scale(core.scrub.limits, 'savedBytesMax', 1 / 4)
+  memory.register(
+    'cache_tracking',
+    () => keys.bytes,
+    (bytes) => (keys.limits.bytesMax = bytes),
+  )
+}
+
+function registerLegacyCore({ config, memory }: NodeState, { atomic, hints, writes }: MeshReplication): void {
   memory.register(
     'hints',
     () => hints.bytes,
@@ -95,10 +110,37 @@ function registerReplication({ config, memory }: NodeState, mesh: MeshComponents
       atomic.incoming.limits.waitingBytesMax = Math.floor(bytes / 2)
     },
   )
-  memory.scale(scrub.limits, 'savedBytesMax', 1 / 4)
+}
+
+function registerLog({ config, memory }: NodeState, { host }: RaftCore): void {
+  const { limits } = host
+  const defaults = { ...limits }
+  let hintBudgetBytes = Number.POSITIVE_INFINITY
+  const limitHints = (): void => {
+    const configuredBytes = Math.min(
+      config.number('hints-max-bytes'),
+      config.number('hints-max-bytes-per-node'),
+    )
+    limits.hintBytes = config.is('hinted-handoff') ? Math.min(hintBudgetBytes, configuredBytes) : 0
+  }
+  limitHints()
+  for (const name of ['hinted-handoff', 'hints-max-bytes', 'hints-max-bytes-per-node'] as const)
+    config.onChange(name, limitHints)
   memory.register(
-    'cache_tracking',
-    () => keys.bytes,
-    (bytes) => (keys.limits.bytesMax = bytes),
+    'hints',
+    () => host.shard?.state.log.hints.bytes ?? 0,
+    (bytes) => {
+      hintBudgetBytes = bytes
+      limitHints()
+    },
+  )
+  memory.register(
+    'replication',
+    () => host.shard?.state.log.bytes ?? 0,
+    (bytes) => {
+      // The other half is for a sync that must be buffered.
+      limits.logBytes = Math.min(defaults.logBytes, Math.floor(bytes / 2))
+      limits.syncBufferBytesMax = Math.min(defaults.syncBufferBytesMax, bytes)
+    },
   )
 }

@@ -14,32 +14,34 @@
  */
 
 import type { Address, Membership } from '../../gossip/index.ts'
+import { assertionFailed } from '../assertion.ts'
 import { MeshCatalogs } from '../catalogs/catalogs.ts'
 import { MeshDirectives } from '../catalogs/directives.ts'
 import { MeshScripts } from '../catalogs/scripts.ts'
 import { UsedSignatures } from '../catalogs/used-signatures.ts'
 import { MeshUsers } from '../catalogs/users.ts'
-import { ColdStartRecovery } from '../disk/cold-start-recovery.ts'
+import type { ColdStartRecovery } from '../disk/cold-start-recovery.ts'
 import type { Disk } from '../disk/disk.ts'
-import { DiskMajority } from '../disk/disk-majority.ts'
-import { MeshDisk } from '../disk/mesh-disk.ts'
+import type { DiskMajority } from '../disk/disk-majority.ts'
+import type { MeshDisk } from '../disk/mesh-disk.ts'
 import { type BusyPort, MeshBusy } from '../membership/busy.ts'
 import { MeshEventLog } from '../membership/event-log.ts'
 import { FailureDetection } from '../membership/failure-detection.ts'
 import type { MembersCallbacks } from '../membership/members.ts'
 import { type MembersPorts, MeshMembers } from '../membership/members.ts'
+import type { ReplicationCore } from '../membership/replication-core.ts'
 import type { MeshSettings } from '../membership/settings.ts'
 import { MeshSnapshots } from '../node/mesh-snapshots.ts'
 import type { Node } from '../node/node.ts'
+import { FIRST_EPOCH } from '../placement/epoch.ts'
 import type { Placement } from '../placement/placement.ts'
 import { planOf } from '../placement/plan.ts'
 import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
 import { ClockReports } from '../replication/clocks/clock-reports.ts'
 import type { MeshTime } from '../replication/clocks/mesh-time.ts'
+import { ReadLease } from '../replication/leases/read-lease.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
-import { PRESENCE_MS } from '../replication/ownership/failover-timing.ts'
-import type { RoleEvents } from '../replication/ownership/slot-roles.ts'
-import { SlotRoles } from '../replication/ownership/slot-roles.ts'
+import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { Batches } from '../replication/writes/batches.ts'
 import { MeshEviction } from '../replication/writes/remote-eviction.ts'
 import type { Replica } from '../replication/writes/replica.ts'
@@ -71,20 +73,24 @@ import { PlacementController } from './control/placement-controller.ts'
 import { MeshReadiness } from './control/readiness.ts'
 import { RelayedLinks } from './control/relayed-links.ts'
 import { SentinelClients } from './control/sentinel-clients.ts'
-import { createBase, createContext, dataPathOf } from './deps.ts'
+import { CoreEvents } from './core-events.ts'
+import { type Cores, createBase, createContext, createPersistence, dataPathOf } from './deps.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeCallbacks } from './edge/edge-node.ts'
 import { EdgeNode } from './edge/edge-node.ts'
 import { AutomaticFailover } from './failover/automatic-failover.ts'
 import { Failover } from './failover/failover.ts'
 import { SlowOwner } from './failover/slow-owner.ts'
+import { createLegacyCore, type LegacyCoreDeps } from './legacy-core.ts'
+import { LegacyWiring } from './legacy-wiring.ts'
 import type { PoolCallbacks } from './links.ts'
 import { linkEvents, makePool } from './links.ts'
 import type { CacheReport } from './management/cache-reports.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
 import { registerMeshMemoryConsumers } from './memory-consumers.ts'
-import { MeshReplication } from './replication.ts'
+import { RaftCore, type RaftCoreDeps } from './raft-core.ts'
+import type { MeshReplication } from './replication.ts'
 import { MeshRouting } from './routing.ts'
 import { cacheReportOf } from './status/cache-status.ts'
 
@@ -120,7 +126,7 @@ export class MeshNode {
   readonly detection: FailureDetection
   readonly pool: Pool
   readonly roles: SlotRoles
-  readonly replication: MeshReplication
+
   readonly eviction: MeshEviction
   readonly routing: MeshRouting
   readonly pubsub: MeshPubsub
@@ -140,23 +146,21 @@ export class MeshNode {
   readonly sentinelClients: SentinelClients
   readonly placementController: PlacementController
   readonly failover: Failover
-  readonly coldStart: ColdStartRecovery
-  readonly diskMajority: DiskMajority
-  /**
-   * Persists the data and the roster (the nodes that hold data, for cold-start recovery). Undefined if persistence is
-   * off.
-   */
-  readonly disk: MeshDisk | undefined
+
   readonly clock: MeshClock
   readonly meshTime: MeshTime
   readonly clockReports: ClockReports
   readonly handlers: Verbs
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
+  readonly #cores: Cores
+  readonly #persistence: ReturnType<typeof createPersistence>
   readonly #automaticFailover: AutomaticFailover
   readonly #slowOwner: SlowOwner
   readonly #announcer: PrimaryAnnouncer
   readonly #linkEvents: PoolEvents
+  readonly #events: CoreEvents = new CoreEvents(this)
+  readonly #legacyWiring: LegacyWiring = new LegacyWiring(this, this.#events)
   #isStopped = false
   #workFrames = 0
   #lastActiveMs = 0
@@ -184,13 +188,12 @@ export class MeshNode {
     const members = (this.members = new MeshMembers({ ...network, ...this.#memberCallbacks() }, ports))
     const view = { ...network, members, membership: members.membership, peerStatuses: members.peerStatuses }
     this.edge = settings.isEdge ? new EdgeNode({ ...view, ...this.#edgeCallbacks() }) : undefined
-    const liveness = this.edge ?? members.peerStatuses
-    this.roles = new SlotRoles(settings.id, liveness, this.#roleEvents(), () => PRESENCE_MS, true)
+    this.roles = this.#legacyWiring.makeRoles(settings.id, this.edge ?? members.peerStatuses)
     const context = createContext({ ...view, roles: this.roles })
-    const eviction = (this.eviction = new MeshEviction(node.eviction, context))
-    const replication = (this.replication = this.#makeReplication(node, context, pool, members))
-    this.routing = this.#makeRouting(node, context, { edge: this.edge, eviction, members, pool, replication })
-    const deps = { ...view, ...context, ...dataPathOf(replication, this.routing), edge: this.edge, eviction }
+    const eviction = (this.eviction = new MeshEviction(node.eviction, context, this.#sharesEvictions))
+    const cores = (this.#cores = this.#makeCores(node, { ...view, ...context }))
+    this.routing = this.#makeRouting(node, context, { ...cores, edge: this.edge, eviction, members, pool })
+    const deps = { ...view, ...context, ...dataPathOf(cores, this.routing), edge: this.edge, eviction }
 
     const edgeLinks = (this.edgeLinks = new EdgeLinks(deps))
     const busy = (this.busy = new MeshBusy({ ...deps, edgeLinks }, ports.busyNotifier, ports.after))
@@ -211,11 +214,9 @@ export class MeshNode {
     const clockReports = (this.clockReports = new ClockReports({ ...deps, eventLog }))
     const relayedLinks = (this.relayedLinks = new RelayedLinks({ ...deps, eventLog }))
     const udpProbes = (this.udpProbes = new UdpProbes(deps))
-    const storedRoster = () => ports.disk?.manifest.current?.roll ?? null
-    const { history } = (this.diskMajority = new DiskMajority({ ...deps, eventLog }, ports.disk?.log))
-    const coldStart = (this.coldStart = new ColdStartRecovery({ ...deps, history, storedRoster }))
-    const control = { ...deps, clockReports, coldStart, eventLog, udpProbes, ...this.#controlCallbacks() }
-    this.disk = ports.disk && new MeshDisk({ ...control, directives: this.directives, history }, ports.disk)
+    const reporting = { ...deps, clockReports, eventLog, udpProbes, ...this.#controlCallbacks() }
+    this.#persistence = createPersistence({ ...reporting, directives: this.directives }, ports.disk)
+    const control = { ...reporting, coldStart: this.coldStart }
     const otherMeshes = (this.otherMeshes = new OtherMeshes({ ...control, disk: this.disk }))
     const readiness = (this.readiness = new MeshReadiness({ ...control, disk: this.disk, otherMeshes }))
     this.sentinelClients = new SentinelClients({ ...deps, readiness })
@@ -232,13 +233,10 @@ export class MeshNode {
 
   /** Installs the mesh's hooks in the Node, which is created first and also works standalone. */
   #attach(): void {
-    const { effects, eviction, state } = this.node
+    const { eviction, state } = this.node
     const { idleMode, pause, pressure, scripting, spans } = state
-    const { atomic, tracer } = this.replication
-    // With persistence, effects go to the write-ahead log first.
-    if (this.disk === undefined) effects.route = tracer ?? this.batches
-    effects.onMultipleEffects = (before) => atomic.marker.onCommand(before)
-    this.node.space.expiryClock = this.clockReports
+    if (this.raft === undefined) this.#legacyWiring.attach()
+    else this.raft.attach()
     eviction.remote = this.eviction
     scripting.peers = this.scripts
     state.replicas = this.replicaWaits
@@ -254,7 +252,7 @@ export class MeshNode {
       spans.peerName = (peerId) => this.eventLog.names.of(peerId)
     }
     // From now on requests go through the router, because other nodes may own slots.
-    this.#updateRouting()
+    this.#events.updateRouting()
     idleMode.mayBegin = () => this.#isIdle && this.#isQuiescent
     idleMode.onEnd(() => {
       this.#isIdle = false
@@ -282,6 +280,31 @@ export class MeshNode {
     }
   }
 
+  get core(): ReplicationCore {
+    return this.#cores.core
+  }
+
+  get raft(): RaftCore | undefined {
+    return this.#cores.raft
+  }
+
+  get legacy(): MeshReplication | undefined {
+    return this.#cores.legacy
+  }
+
+  /** Persists the data and the roster (the nodes that hold data, for cold-start recovery). Undefined if persistence is off. */
+  get disk(): MeshDisk | undefined {
+    return this.#persistence?.disk
+  }
+
+  get coldStart(): ColdStartRecovery | undefined {
+    return this.#persistence?.coldStart
+  }
+
+  get diskMajority(): DiskMajority | undefined {
+    return this.#persistence?.diskMajority
+  }
+
   get membership(): Membership {
     return this.members.membership
   }
@@ -296,6 +319,11 @@ export class MeshNode {
 
   get isReady(): boolean {
     return this.members.isReady
+  }
+
+  /** This and the next three are parts of the legacy core, and must not be used with the other. */
+  get replication(): MeshReplication {
+    return this.legacy ?? assertionFailed('This node must run the legacy core.')
   }
 
   get batches(): Batches {
@@ -350,14 +378,16 @@ export class MeshNode {
     this.routing.replyCache.flush()
     this.forwards.flush()
     this.eviction.flush()
-    this.replication.writes.flush()
-    this.replication.leases.flush()
+    this.legacy?.writes.flush()
+    this.raft?.flush()
+    this.core.leases.flush()
     this.routing.requests.flush()
     this.routing.waits.served.flush()
-    this.replication.flush()
+    this.legacy?.flush()
     this.changedKeys.flush()
     this.pubsub.flush()
-    this.replication.leases.flushDeferred()
+    this.core.leases.flushDeferred()
+    this.raft?.host.outbox.flush()
     this.pool.flush()
     if (!this.#isIdle || !this.#hasActivity) return
     this.#isIdle = false
@@ -367,7 +397,7 @@ export class MeshNode {
   /** Ends idle mode if there is work, or brings the next tick forward while anti-entropy is running. */
   #checkIdleMode(): void {
     if (this.#hasActivity || this.#hasPendingRequests) this.node.state.idleMode.end()
-    else if (this.#usesLongTick && this.replication.repair.isActive) this.#scheduleTick(IDLE_TICK_MS)
+    else if (this.#usesLongTick && this.core.repair.isActive) this.#scheduleTick(IDLE_TICK_MS)
   }
 
   #tick(): void {
@@ -386,10 +416,11 @@ export class MeshNode {
       // The link may have come up before gossip knew the peer.
       if (isAlive && !isLinkUp && this.pool.to(id) !== undefined) this.peerStatuses.onLinkUp(id, nowMs)
     }
-    this.replication.onTick(nowMs, this.node.state.pressure.share)
+    this.legacy?.onTick(nowMs, this.node.state.pressure.share)
+    this.raft?.onTick(nowMs, this.node.state.pressure.share)
     this.members.onTick(nowMs)
     this.disk?.onTick()
-    this.diskMajority.onTick(nowMs)
+    this.diskMajority?.onTick(nowMs)
     this.placementController.onTick(nowMs)
     this.#automaticFailover.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
@@ -423,13 +454,13 @@ export class MeshNode {
     const { isOn } = this.node.state.idleMode
     const isWatched = nowMs - this.#watchedMs < IDLE_INTERVAL_MS
     // Most anti-entropy runs find no difference and end after one or two ticks, so they do not end idle mode.
-    this.#usesLongTick = isOn && !isWatched && !this.replication.repair.isActive
+    this.#usesLongTick = isOn && !isWatched && !this.core.repair.isActive
     const tickMs = dueMs(nowMs, this.#usesLongTick ? IDLE_INTERVAL_MS : intervalMs)
     this.#nextTickMs = tickMs
     this.#earliestTickMs = Math.min(this.#earliestTickMs, tickMs)
     this.pool.context.tickDueMs = this.#earliestTickMs
     this.pool.context.isIdle = isOn
-    this.replication.repair.antiEntropy.tickDueMs = this.#earliestTickMs
+    if (this.legacy !== undefined) this.legacy.repair.antiEntropy.tickDueMs = this.#earliestTickMs
     this.busy.expectTick(this.#earliestTickMs)
     // Ignore the timer of a tick that was rescheduled.
     this.clock.after(tickMs - nowMs, () => tickMs === this.#nextTickMs && this.#tick())
@@ -447,13 +478,13 @@ export class MeshNode {
         isAlive && isLinkUp && this.clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
       if (!isResponsive || !peerStatuses.mayBePrimary(id)) return false
     }
-    return decommission.state === 'staying' && this.replication.hasRecovered && this.readiness.isSteady
+    return decommission.state === 'staying' && this.core.hasRecovered && this.readiness.isSteady
   }
 
   /** True if a request, a client or a reply is waiting for other nodes. */
   get #hasPendingRequests(): boolean {
     const { parking, waits } = this.routing
-    return this.forwards.count + parking.count + waits.remote.count + this.batches.waitingCount > 0
+    return this.forwards.count + parking.count + waits.remote.count + this.core.batches.waitingCount > 0
   }
 
   /** True if the links carried anything other than keepalives since the last tick. */
@@ -462,18 +493,20 @@ export class MeshNode {
   }
 
   readonly wake = new GroupCommit({
-    writeCount: () => (this.batches.hasOpen ? this.node.effects.count : 0),
+    writeCount: () => (this.core.batches.hasOpen ? this.node.effects.count : 0),
     commit: () => this.flush(),
     soon: (run) => this.soon(run),
     monotonicMs: () => this.clock.monotonicMs(),
   }).wake
 
   #onGone(id: string): void {
-    this.replica.forget(id)
+    this.legacy?.writes.replica.forget(id)
     this.eviction.forget(id)
     this.busy.peers.forget(id)
     this.detection.forget(id)
-    this.replication.onGone(id)
+    this.legacy?.onGone(id)
+    this.core.offsets.forget(id)
+    this.core.leases.forget(id)
     this.routing.requests.inDoubt.forget(id)
   }
 
@@ -484,7 +517,8 @@ export class MeshNode {
   #forgetMesh(): void {
     const { space, state } = this.node
     const nowMs = this.clock.wallMs()
-    this.replication.forgetMesh()
+    this.legacy?.forgetMesh()
+    this.raft?.forgetMesh()
     state.watches.onClearing(ALL_DATABASES)
     state.waiters.onClearing()
     state.tracking.onGap()
@@ -506,47 +540,15 @@ export class MeshNode {
       this.pool.onMembers(peers)
       this.busy.onMembers()
     }
-    // Any other member may be a former owner, whose old copy would bring deleted keys back.
-    if (this.members.hasOthers) this.node.space.tombstones = this.tombstones
-    this.disk?.refreshRoster()
-    this.diskMajority.onMembers()
-    const isNewPlacement = this.placement !== this.roles.table
-    const { changes } = this.roles.counters
-    this.roles.update(this.placement, this.clock.monotonicMs(), this.members.preferredId)
-    if (this.roles.counters.changes !== changes) {
-      this.forwards.order.onPrimariesChanged()
-      this.replicaWaits.onPrimariesChanged()
-      this.changedKeys.onPrimariesChanged()
-      this.routing.replyCache.onPrimariesChanged()
-      this.routing.cacheSubscribers.onPrimariesChanged()
-    }
-    if (isNewPlacement) {
-      this.batches.onGroups(this.roles.groups, this.roles.groupOf)
-      // Without other owners, effects are only needed for persistence.
-      this.node.effects.isOn = this.roles.hasPeers || this.disk !== undefined
-      this.replication.onOwners()
-    }
-    for (const status of this.peerStatuses.all()) this.replication.onPeerStatus(status)
-    this.replication.repair.antiEntropy.onMembers()
+    if (this.raft === undefined) this.#legacyWiring.updateRoles()
+    else this.raft.onMembers()
     this.pubsub.onMembers()
     this.edgeLinks.onMembers()
     this.eventLog.onMembersChanged()
     this.users.checkSynced()
     this.readiness.refresh()
-    this.#updateRouting()
+    this.#events.updateRouting()
     this.wake()
-  }
-
-  /** Enables the router only while other nodes may own slots, so that a single node has no routing overhead. */
-  #updateRouting(): void {
-    const { replication, members, node, routing } = this
-    // The router tracks remote blocked clients until they are served, even if their keys are local by now.
-    const isQuiet = replication.hasRecovered && routing.waits.remote.count === 0
-    const isAlone = members.isAlone && isQuiet && this.otherMeshes.refusal === undefined
-    node.state.router = isAlone ? null : routing.router
-    node.state.servedSlots = isAlone ? null : this.roles.roles
-    if (this.disk !== undefined)
-      this.disk.disk.log.route = isAlone ? null : (replication.tracer ?? this.batches)
   }
 
   // The methods below run during construction, so they use `this` only inside callbacks.
@@ -581,33 +583,37 @@ export class MeshNode {
 
   #memberCallbacks(): MembersCallbacks {
     return {
-      epoch: () => this.replication.placementSwitch.epoch,
-      hasRecovered: () => this.replication.hasRecovered,
+      epoch: () => this.core.placementSwitch?.epoch ?? FIRST_EPOCH,
+      hasRecovered: () => this.core.hasRecovered,
       recordDeparture: (done) => (this.disk === undefined ? done() : this.disk.recordDeparture(done)),
       isDiskDispensable: () => this.disk?.failover.isDiskDispensable === true,
-      ownedCount: () => this.replication.recovery.completeSlots.ownedCount,
-      migratingCount: () => this.replication.migrating.pendingCount,
-      droppingCount: () => this.replication.migrating.droppingCount,
+      ownedCount: () => this.legacy?.recovery.completeSlots.ownedCount ?? 0,
+      migratingCount: () => this.core.migratingCount,
+      droppingCount: () => this.core.droppingCount,
       owesReplies: () => this.routing.requests.backlog.isBeingFetched,
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
       verifyMesh: (meshId, address) => this.otherMeshes.seedCheck.verify(meshId, address),
-      markDataLost: (id) => this.replication.markDataLost(id),
+      markDataLost: (id) => this.core.markDataLost(id),
       onForget: (id) => {
         this.forgotten.onForget(id)
-        const wasAwaited = this.replication.markDataLost(id)
+        const wasAwaited = this.core.markDataLost(id)
         const wasInRoster = this.disk?.release(id) === true
         return wasAwaited || wasInRoster
       },
-      onListedEpoch: (epoch) => this.replication.placementSwitch.follow(epoch),
+      onListedEpoch: (epoch) => this.core.placementSwitch?.follow(epoch),
       beforePlacement: () => this.placementController.onSettings(),
       onPlacement: (previous, next) => {
-        const { past, rebalance } = this.replication
-        for (const { id, record } of this.peerStatuses.all()) past.onGeneration(id, record.generation)
-        rebalance.onPlaced(planOf(previous, next))
+        for (const { id, record } of this.peerStatuses.all())
+          this.legacy?.past.onGeneration(id, record.generation)
+        this.core.rebalance.onPlaced(planOf(previous, next))
       },
       onMembers: (canDialChanged) => this.onMembers(canDialChanged),
       onGone: (id) => this.#onGone(id),
-      onSelfRemoved: () => this.replication.onSelfRemoved(),
+      onSelfRemoved: () => {
+        this.legacy?.onSelfRemoved()
+        // A node that gossip has merely removed keeps its data and its votes.
+        if (this.membership.detachment !== undefined) this.raft?.forgetMesh()
+      },
       onSettingsChanged: (replicationFactor, mode) => {
         this.eventLog.onFactor(replicationFactor)
         this.eventLog.onMode(mode)
@@ -624,24 +630,6 @@ export class MeshNode {
       onDatabaseOrder: (order) => this.routing.scatterGather.databases.order.follow(order),
       onMemberListed: (id) => this.eventLog.names.learn(id),
       onMemberRemoved: (id) => this.eventLog.memberMessages.onRemoved(id, 'the mesh'),
-    }
-  }
-
-  #roleEvents(): RoleEvents {
-    return {
-      onRecovering: (slots) => {
-        this.node.state.tracking.onPrimaryInDoubt()
-        this.replication.leases.revokeAll()
-        this.replication.recovery.onRecovering(slots)
-        this.routing.waits.onSlots(slots)
-      },
-      onLost: (slots) => {
-        this.node.state.tracking.onPrimaryInDoubt()
-        this.replication.leases.revokeAll()
-        this.replication.recovery.onLost(slots)
-        this.routing.release(slots)
-        this.routing.waits.onSlots(slots)
-      },
     }
   }
 
@@ -662,55 +650,26 @@ export class MeshNode {
     }
   }
 
-  #makeReplication(node: Node, context: MeshContext, pool: Pool, members: MeshMembers): MeshReplication {
-    return new MeshReplication({
-      ...context,
-      pool,
-      replay: node.replay,
-      eviction: node.eviction,
-      isAnyUnreachable: () => members.isAnyUnavailable,
-      isAnyMissing: () => members.isAnyMissing,
-      isMember: (id) => members.isMember(id),
-      isWritten: () => this.membership.identity.stage === 'written',
-      onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
-      waitingSlots: () => this.routing.awaitedSlots,
-      mayBeReplaced: () => !this.routing.lease.outlastsReplicaLease(),
-      onDatabasesChanged: () => {
-        this.routing.replyCache.onDatabasesChanged()
-        this.routing.cacheSubscribers.onGap()
-      },
-      onEpoch: () => members.onAgreed(),
-      onRecovered: (slots) => {
-        const { placementSwitch } = this.replication
-        this.meshTime.start()
-        this.routing.replyCache.onRecovered()
-        this.routing.cacheSubscribers.onRecovered(slots)
-        this.disk?.onRecovered()
-        this.routing.requests.fencing.onRecovered(slots)
-        this.replication.orphans.onRecovered()
-        if (placementSwitch.isSealed) return placementSwitch.onRecovered()
-        this.replication.leases.onRecovered()
-        this.roles.noteEachRecovered(slots)
-        this.replication.uncommitted.onTick(this.clock.pausableMs())
-        this.routing.release(slots)
-        this.#updateRouting()
-        if (this.roles.recoveringSlot === -1) this.readiness.onRecovered()
-      },
-      onAllComplete: () => {
-        const isReady = members.becomeReady()
-        this.readiness.onCaughtUp()
-        return isReady
-      },
-    })
+  #makeCores(node: Node, deps: Omit<RaftCoreDeps, 'eviction' | 'replay'> & LegacyCoreDeps): Cores {
+    const { eviction, effects, replay } = node
+    if (this.settings.core === 'raft') {
+      effects.recordsDatabaseChanges = true
+      const raft = new RaftCore({ ...deps, eviction, replay }, this.#events.raftListeners())
+      return { core: raft, legacy: undefined, raft }
+    }
+    const legacy = this.#legacyWiring.makeReplication(node, deps, deps.pool, deps.members)
+    return { core: createLegacyCore(legacy, deps), legacy, raft: undefined }
   }
+
+  readonly #sharesEvictions = (): boolean => this.raft?.sharesEvictions ?? true
 
   #makeRouting(
     node: Node,
     context: MeshContext,
-    components: Pick<MeshNode, 'edge' | 'eviction' | 'members' | 'pool' | 'replication'>,
+    components: Pick<MeshNode, 'core' | 'edge' | 'eviction' | 'members' | 'pool' | 'raft'>,
   ): MeshRouting {
-    const { edge, eviction, members, pool, replication } = components
-    const { batches, replica } = replication.writes
+    const { core, edge, eviction, members, pool, raft } = components
+    const { batches, claims, copies, held, leases, readIndex, replica } = core
     const { dispatch, executor, state } = node
     return new MeshRouting({
       ...context,
@@ -723,11 +682,15 @@ export class MeshNode {
       pool,
       replica,
       memberIds: () => [...members.agreed.keys(), ...members.reachableIds],
-      claims: replication.claims,
-      readIndex: replication.readIndex,
-      copies: replication.atomic.copies,
-      leases: replication.leases,
-      held: replication.held,
+      claims,
+      readIndex,
+      copies,
+      leases,
+      held,
+      receipts: raft?.receipts,
+      watchTokens: raft?.watchHistory,
+      createLease: (ports) =>
+        raft?.createLease(ports) ?? new ReadLease({ ...context, ...ports, pool, readIndex }),
       evictionSettings: node.eviction.settings,
       soon: (run) => this.soon(() => state.pause.run('data', run)),
       wasReportedBusy: (pauseMs) => this.busy.wasReportedBusy(pauseMs),

@@ -137,7 +137,10 @@ export class MeshReplication {
       waitingSlots: baseDeps.waitingSlots,
     })
     this.migrating = new MigratingSlots(deps)
-    this.rebalance = new Rebalance(deps)
+    this.rebalance = new Rebalance({
+      ...deps,
+      received: () => ({ keys: counters.keysPulled, bytes: counters.bytesPulled }),
+    })
     this.uncommitted = new UncommittedWrites(deps)
     this.readRepair = new ReadRepair(deps)
     this.hints = new Hints(this.transfers, {
@@ -369,8 +372,7 @@ export class MeshReplication {
   onGone(id: string): void {
     this.#withdrawnIds.delete(id)
     this.hints.forget(id)
-    this.offsets.forget(id)
-    this.leases.forget(id)
+
     this.past.forgetMember(id)
     this.repair.repaired.forget(id)
   }

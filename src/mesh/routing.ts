@@ -5,8 +5,8 @@
 import type { Args } from '../../resp/index.ts'
 import { policyRules } from '../config/index.ts'
 import type { MeshMembers } from '../membership/members.ts'
-import { type LeaseDeps, ReadLease } from '../replication/leases/read-lease.ts'
 import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
+import type { LeasePorts, ServingLease } from '../replication/ports.ts'
 import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
 import type { RequestListeners } from '../routing/forwarding/forward-protocol.ts'
 import { ForwardProtocol, type ProtocolDeps } from '../routing/forwarding/forward-protocol.ts'
@@ -15,7 +15,10 @@ import { TOO_MANY_WAITING } from '../routing/forwarding/refusals.ts'
 import type { RouterSettings } from '../routing/forwarding/router-settings.ts'
 import type { RoutingDeps } from '../routing/forwarding/routing-deps.ts'
 import { refuseOrSignal } from '../routing/forwarding/signals.ts'
-import { InternalCommands } from '../routing/internal-commands/internal-commands.ts'
+import {
+  InternalCommands,
+  type InternalCommandsDeps,
+} from '../routing/internal-commands/internal-commands.ts'
 import { CacheSubscribers } from '../routing/reply-cache/cache-subscribers.ts'
 import { ReplyCache } from '../routing/reply-cache/reply-cache.ts'
 import { type FullOwners, Router, type RouterDeps } from '../routing/router.ts'
@@ -31,11 +34,13 @@ import { FrameContexts } from './tracing/frame-contexts.ts'
 
 export interface MeshRoutingDeps
   extends Omit<ProtocolDeps, 'tracer'>,
-    Pick<LeaseDeps, 'edge' | 'wasReportedBusy'>,
+    Pick<LeasePorts, 'edge' | 'wasReportedBusy'>,
+    Pick<InternalCommandsDeps, 'watchTokens'>,
     Pick<RouterDeps, 'evictionSettings'>,
     Pick<RoutingDeps, 'batches' | 'readIndex' | 'copies' | 'onDatabasesSwapped'> {
   readonly members: MeshMembers
   readonly eviction: FullOwners
+  createLease(ports: LeasePorts): ServingLease
 }
 
 /** How long a node drains its sockets after a process pause before running the requests it read. */
@@ -85,7 +90,7 @@ function failParked(
 
 export class MeshRouting {
   readonly requests: ForwardProtocol
-  readonly lease: ReadLease
+  readonly lease: ServingLease
   readonly parking: Parking
   readonly internal: InternalCommands
   readonly scatterGather: ScatterGather
@@ -138,7 +143,7 @@ export class MeshRouting {
       lastMs: (peerId) => members.lastHeartbeatMs(peerId),
       intervalMs: (peerId) => members.membership.heartbeats?.periodOf(peerId) ?? 0,
     })
-    this.lease = new ReadLease({ ...deps, onProcessResumed: () => this.#holdClients(baseDeps) })
+    this.lease = baseDeps.createLease({ ...deps, onProcessResumed: () => this.#holdClients(baseDeps) })
     this.replyCache = new ReplyCache({
       ...this.scatterGather.subRequestDeps,
       pool,
@@ -154,6 +159,7 @@ export class MeshRouting {
       onTurnStart: () => this.router.onTurnStart(),
       onTurnEnd: (session) => this.router.onTurnEnd(session),
       onCapacity: () => this.router.onCapacity(),
+      onResolved: () => this.replyCache.onDatabasesChanged(),
       onReplies: (peerId, bytes, start, end) => this.replyCache.onReplies(peerId, bytes, start, end),
       divide: (item, request) => this.scatterGather.divide(item, request),
       tryHandle: (session, args) =>
@@ -201,11 +207,15 @@ export class MeshRouting {
     if (!this.parking.isIdle) this.parking.release(new Set(slots))
   }
 
-  onTick(nowMs: number): void {
-    this.lease.check()
-    // Resume requests whose slots have a serving primary by now.
+  /** Resumes the requests whose slots have a serving primary by now. */
+  releaseServed(): void {
     if (this.parking.count > 0)
       this.release([...this.parking.slots].filter((slot) => this.#roles.isServed(slot)))
+  }
+
+  onTick(nowMs: number): void {
+    this.lease.check()
+    this.releaseServed()
     this.parking.onTick()
     this.replyCache.onTick()
     this.cacheSubscribers.onTick(nowMs)

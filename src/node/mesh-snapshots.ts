@@ -16,7 +16,7 @@
 
 import type { MeshServices } from '../membership/services.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
-import type { ReadIndex } from '../replication/reads/read-index.ts'
+
 import { isSinglePrimary } from '../routing/forwarding/slot-rule.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { EMPTY_BODY, type Failed, type FrameOf, type PeerChannel } from '../transport/link-ports.ts'
@@ -27,9 +27,8 @@ import { type SnapshotReader, type SnapshotSource, THIS_NODE } from './snapshots
 export interface MeshSnapshotsDeps
   extends Pick<
     MeshServices,
-    'handlers' | 'hints' | 'node' | 'pool' | 'requests' | 'roles' | 'selfId' | 'wake'
+    'core' | 'handlers' | 'node' | 'pool' | 'requests' | 'roles' | 'selfId' | 'wake'
   > {
-  readonly readIndex: ReadIndex
   readonly snapshots: Snapshots
 }
 
@@ -124,7 +123,7 @@ export class MeshSnapshots implements SnapshotSource {
   }
 
   #openLocal(wanted: Uint8Array, readerId: string, done: (local: LocalSnapshot | string) => void): void {
-    const { hints, node, readIndex, roles, snapshots } = this.#deps
+    const { core, node, roles, snapshots } = this.#deps
     const slots = this.#servedAmong(wanted)
     if (slots === undefined) return done(node.router?.refusal ?? NO_PRIMARY)
     const id = snapshots.begin(slots, !wanted.includes(0), readerId)
@@ -135,10 +134,10 @@ export class MeshSnapshots implements SnapshotSource {
       ? [slots.indexOf(1)]
       : [...slots.keys()].filter((slot) => slots[slot] === 1)
     const groups = [...new Set(slotsToConfirm.map((slot) => roles.groups[roles.groupOf[slot]!]!))]
-    readIndex.confirm(slotsToConfirm, (isConfirmed) => {
+    core.readIndex.confirm(slotsToConfirm, (isConfirmed) => {
       const isReplicated = groups.every(
         ({ acksForQuorum, peerIds }) =>
-          peerIds.filter((peerId) => !hints.isBehind(peerId)).length >= acksForQuorum,
+          peerIds.filter((peerId) => !core.isBehind(peerId)).length >= acksForQuorum,
       )
       if (isConfirmed && isReplicated) return done({ id, slots })
       snapshots.close(id, readerId)

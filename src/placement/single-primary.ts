@@ -16,10 +16,14 @@ export function singlePrimaryPlacement(
   members: readonly PlacementMember[],
   replicationFactor: number,
 ): Placement {
-  const ranked = singlePrimaryOwners(members, replicationFactor)
+  return uniformPlacement(singlePrimaryOwners(members, replicationFactor).map(({ id }) => id))
+}
+
+/** Gives every slot these owners, in this order. */
+export function uniformPlacement(ranked: readonly string[]): Placement {
   const copies = ranked.length
-  const ids = ranked.map(({ id }) => id).sort()
-  const owners = ranked.map(({ id }) => ids.indexOf(id))
+  const ids = ranked.toSorted()
+  const owners = ranked.map((id) => ids.indexOf(id))
   const table = new Uint16Array(SLOT_COUNT * copies)
   table.set(owners)
   for (let filled = copies; filled < table.length; filled *= 2) table.copyWithin(filled, 0, filled)

@@ -20,6 +20,7 @@ import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.t
 import type { Log } from '../log/log.ts'
 import { containerTooSmall } from '../log/memory-messages.ts'
 import { TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../log/tls-refusals.ts'
+import { coreIn } from '../membership/core-switch.ts'
 import { meshSettings } from '../membership/settings.ts'
 import {
   addressesOf,
@@ -367,6 +368,7 @@ function openBus(
     reachableHost(hosts),
     hosts,
     overrides.disk?.manifest.current?.owner.id,
+    coreIn(process.env),
   )
   const options = { bindHosts: hosts, seeds: config.list('seeds'), ...overrides, timers, onError }
   return openMesh(node, settings, options).catch(

@@ -40,6 +40,7 @@ import {
   isRepeatable,
   replyEndsOf,
   writeHead,
+  writeLevelOf,
   writeRequests,
 } from './forwarding/forward-codec.ts'
 import {
@@ -68,6 +69,7 @@ import {
   type ForwardReply,
   ReplyFetcher,
 } from './forwarding/reply-fetcher.ts'
+import type { Resolution, Resolver } from './forwarding/resolver.ts'
 import { isNotPrimary, isSignal, takeSignal } from './forwarding/signals.ts'
 
 const NO_SCRIPT_REPLY = Buffer.from(`-${NO_SCRIPT}\r\n`, 'latin1')
@@ -85,6 +87,8 @@ export interface ForwardPorts
   readonly fences: Pick<Fencing, 'issue' | 'whenFenced'>
   readonly tracer: ForwardTracer | null
   readonly inDoubt: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
+  /** Replaces `inDoubt` if the primary has a log. */
+  readonly resolver?: Resolver | undefined
   /** The clock for client deadlines. It pauses while a node is busy (pausable-clock.ts). */
   pausableMs(): number
   /** Whether a write forwarded now may be retried on the next primary. */
@@ -219,6 +223,7 @@ export class Forwards {
   readonly #body = new ByteWriter()
   readonly #numbers = new Correlations()
   readonly #pendingCounts = new Uint32Array(CLIENT_COUNTERS)
+  readonly #pendingWriteCounts = new Uint32Array(CLIENT_COUNTERS)
   /** Pending writes per slot. The last element counts writes that may touch any slot. */
   readonly #writeCounts = new Uint32Array(SLOT_COUNT + 1)
   #lastOrder = 0
@@ -334,7 +339,10 @@ export class Forwards {
     const number = this.#numbers.next()
     frame.number = number
     // Sending now would overtake the in-doubt frames.
-    if (this.#ports.inDoubt.isDeciding(peerId)) return this.#onOutcome(peerId, frame, NOT_RUN)
+    const { inDoubt, resolver } = this.#ports
+    if (inDoubt.isDeciding(peerId) || resolver?.isResolving(peerId))
+      return this.#onOutcome(peerId, frame, NOT_RUN)
+    resolver?.markCommit(frame.mark)
     frame.previous = this.#lastFrameByPeer.get(peerId) ?? 0
     this.#lastFrameByPeer.set(peerId, number)
     this.#sent.add(number, frame)
@@ -368,8 +376,60 @@ export class Forwards {
     )
       this.#lastFrameByPeer.set(peerId, frame.previous)
     if (outcome.kind === 'out-of-order') this.#resend(frame, outcome.lastAccepted)
-    else if (outcome.kind === 'failed' && outcome.mayHaveRun) this.#onInDoubt(frame, outcome)
-    else this.#onOutcome(peerId, frame, outcome)
+    else if (outcome.kind !== 'failed' || !outcome.mayHaveRun) this.#onOutcome(peerId, frame, outcome)
+    else if (this.#ports.resolver === undefined) this.#onInDoubt(frame, outcome)
+    else this.#resolve(this.#ports.resolver, frame, outcome)
+  }
+
+  /** A read waits for the resolution too if its client has writes in flight, because it must not see a later one. */
+  #resolve(resolver: Resolver, frame: Frame, outcome: ForwardOutcome): void {
+    const { items, number, peerId } = frame
+    frame.isInDoubt = true
+    for (const item of items) {
+      if (item.isDone || this.#pendingWriteCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]! > 0) continue
+      this.#onNoReply(frame, item, outcome)
+      this.#complete(item, frame)
+    }
+    const pending = items.filter(({ isDone }) => !isDone)
+    if (pending.length === 0) return this.#onOutcome(peerId, frame, outcome)
+    const onFenced = resolver.open(peerId, number, { ...frame.mark }, (resolution) => {
+      for (const [at, item] of items.entries()) {
+        if (item.isDone) continue
+        if (resolution !== undefined && this.#trySettle(resolver, resolution, frame, at))
+          this.#complete(item, frame)
+        else if (item.isWrite) resolver.counters.unknown++
+      }
+      this.#onOutcome(peerId, frame, outcome)
+    })
+    this.#fence(frame, pending, onFenced)
+  }
+
+  /** Returns false if the request must be treated like any other without a reply. */
+  #trySettle({ counters }: Resolver, resolution: Resolution, frame: Frame, at: number): boolean {
+    const item = frame.items[at]!
+    const { clientFlags, isPlain, isWrite, placeholder, receiver, tries } = item
+    const client = clientOf(clientFlags)
+    const receipt = resolution.receiptOf(frame.number, at)
+    if (receipt !== undefined) {
+      // A receipt proves a commit by a majority, but not by all.
+      if (receipt.reply === undefined || writeLevelOf(clientFlags) === 'all') return false
+      counters.delivered++
+      receiver.fillReply(placeholder, Buffer.from(receipt.reply))
+      return true
+    }
+    // Only a plain write is known to have had no effect outside the log, such as a published message.
+    const hasUnmatched = resolution.hasUnmatchedWrite(client)
+    if (isWrite && (!isPlain || hasUnmatched)) return false
+    const mayHaveCrashedTwo = (tries.lostById ?? frame.peerId) !== frame.peerId
+    const wouldReorder = client !== 0 && (hasUnmatched || resolution.hasLaterWrite(client, frame.number, at))
+    if (wouldReorder || (isWrite && (mayHaveCrashedTwo || item.end - item.start > RETRY_BYTES_MAX)))
+      this.#fail(item, STALE)
+    else if (!isWrite) return false
+    else {
+      counters.resent++
+      this.#retryItem(frame, { ...item, tries: { ...tries, lostById: frame.peerId } })
+    }
+    return true
   }
 
   /**
@@ -490,8 +550,13 @@ export class Forwards {
     this.count++
     this.bytes += end - start
     this.#pendingCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!++
-    if (item.isWrite) this.#writeCounts[item.isOneKey ? item.slot : SLOT_COUNT]!++
+    if (item.isWrite) this.#countWrite(item, 1)
     this.flow.add(peerId, clientOf(item.clientFlags), end - start)
+  }
+
+  #countWrite({ clientFlags, isOneKey, slot }: ForwardItem, change: number): void {
+    this.#writeCounts[isOneKey ? slot : SLOT_COUNT]! += change
+    this.#pendingWriteCounts[clientOf(clientFlags) % CLIENT_COUNTERS]! += change
   }
 
   #mayRepeat({ end, isPlain, isWrite, start, tries }: ForwardItem): boolean {
@@ -554,7 +619,7 @@ export class Forwards {
     item.trace?.span?.end('no_reply')
     const bytes = item.end - item.start
     this.#pendingCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!--
-    if (item.isWrite) this.#writeCounts[item.isOneKey ? item.slot : SLOT_COUNT]!--
+    if (item.isWrite) this.#countWrite(item, -1)
     this.flow.remove(clientOf(item.clientFlags), bytes)
     if (--frame.pendingCount < 0) assertionFailed('A frame gets no more replies than it has requests.')
     this.order.scheduleCheck()

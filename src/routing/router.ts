@@ -18,8 +18,8 @@ import { ADMIN, ALLOW_BUSY, PUBSUB, READONLY, WRITE } from '../commands/command.
 import type { CommandSpec } from '../commands/command-spec.ts'
 import { hasExpiredFields } from '../commands/hashes/expired-fields.ts'
 import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
-import type { Claims } from '../replication/ownership/claims.ts'
 import { ELSEWHERE, NO_PRIMARY, SERVING } from '../replication/ownership/slot-roles.ts'
+import type { Terms } from '../replication/ports.ts'
 import { stricter } from '../session/consistency-level.ts'
 import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
@@ -67,7 +67,7 @@ export interface FullOwners {
 }
 
 export interface RouterDeps extends LeaseReadsDeps {
-  readonly claims: Claims
+  readonly claims: Terms
   readonly linkContext: { onWork(): void }
   readonly eviction: FullOwners
   readonly replyCache: ReplyCache
@@ -198,9 +198,7 @@ export class Router implements RequestRouter {
   /** Can a request for the slot run here now, whatever its command is? */
   #isServed({ readLevel, writeLevel }: Session, slot: number): boolean {
     const { roles } = this.#deps
-    return (
-      roles.roles[slot] === SERVING && !roles.hasQuorumLoss && readLevel !== 'all' && writeLevel !== 'all'
-    )
+    return roles.roles[slot] === SERVING && !roles.isRestricted && readLevel !== 'all' && writeLevel !== 'all'
   }
 
   /** Like `#isServed`, for all slots. */
@@ -338,6 +336,9 @@ export class Router implements RequestRouter {
     if (isPublishCommand(spec)) return this.#admitPublish(session, spec, args)
     if (mustFollowEarlierRequests(spec) && this.#parkBehindEarlier(session, args)) return false
     if (spec.crossNode !== 'all-nodes') return true
+    // With a log, a flush or swap is a write like any other.
+    if ((spec.flags & WRITE) !== 0 && this.#deps.effects.recordsDatabaseChanges)
+      return this.#admitSlot(session, spec, args, 0)
     return this.#deps.scatterGather.onAllNodes(session, spec, args)
   }
 
@@ -482,6 +483,7 @@ export class Router implements RequestRouter {
       const { call, copies, space } = this.#deps
       const canReadLocally =
         roles.owns(slot) &&
+        copies.isReadable &&
         call.node.disk?.isWithdrawn !== true &&
         session.tracker === null &&
         !spec.mayWait(args) &&
@@ -514,17 +516,26 @@ export class Router implements RequestRouter {
 
   #admitServed(session: Session, spec: CommandSpec, args: Args, slot: number): boolean {
     const { call, roles } = this.#deps
-    if (!roles.hasQuorumLoss && session.readLevel !== 'all' && session.writeLevel !== 'all') return true
+    if (!roles.isRestricted && session.readLevel !== 'all' && session.writeLevel !== 'all') return true
     const isWrite = needsWriteQuorum(call.node.scripting, spec, args)
     if (roles.hasQuorumLoss && roles.isQuorumLost(slot)) {
       const isRead = !isWrite && this.settings.allowsStaleReads
       return isRead || this.#parkOrRefuse(session, args, slot, isWrite ? TOO_FEW_OWNERS : DOWN)
     }
+    if (isWrite && roles.isWritePaused) return this.#awaitWriteQuorum(session, args, slot)
     if (isWrite) {
       const isOwnerMissing = session.writeLevel === 'all' && !roles.hasAll(slot)
       return isOwnerMissing ? this.#refuse(session, TOO_FEW_OWNERS) : true
     }
     return session.readLevel !== 'all' || roles.hasAll(slot) || this.#refuse(session, DOWN)
+  }
+
+  /** The primary serves reads, but a write could not be committed yet. It is refused before it runs if that lasts. */
+  #awaitWriteQuorum(session: Session, args: Args, slot: number): false {
+    const { parking, roles } = this.#deps
+    return roles.isInTransition && parking.park(session, args, slot, TOO_FEW_OWNERS)
+      ? false
+      : this.#refuse(session, TOO_FEW_OWNERS)
   }
 
   /** The slot has no primary now: park the request, or let its coordinator route it again. */

@@ -7,7 +7,7 @@
  * may push to another key. As in Redis, a woken request runs from the start, so it may consume from any of its keys.
  */
 import type { Args } from '../../resp/index.ts'
-import { hashOf } from '../store/index/hash-slot.ts'
+import { type HashSecret, hashOf } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { keepArgs } from './kept-args.ts'
 import type { Session } from './session.ts'
@@ -85,6 +85,7 @@ export class Waiters<Spec = unknown> {
   readonly limits = { bytesMax: 2 ** 30 }
   readonly counters = { refused: 0 }
   readonly #space: Keyspace
+  readonly #secret: HashSecret
   readonly #clock: { monotonicUs(): number }
   readonly #bySession = new Map<Session, Waiter<Spec>>()
   readonly #byHash = new Map<number, WaitedKey<Spec>>()
@@ -98,6 +99,7 @@ export class Waiters<Spec = unknown> {
   constructor(space: Keyspace, clock: { monotonicUs(): number }) {
     this.#clock = clock
     this.#space = space
+    this.#secret = { ...space.secret }
   }
 
   /** Lower bound on the next timeout (monotonic ms), or Infinity if there is none. */
@@ -201,7 +203,7 @@ export class Waiters<Spec = unknown> {
     const start = entries.keyStart(ref)
     const bytes = entries.keyBuffer(ref)
     const end = start + entries.keyLength(ref)
-    const key = this.#find(hashOf(this.#space.secret, bytes, start, end), database, bytes, start, end)
+    const key = this.#find(hashOf(this.#secret, bytes, start, end), database, bytes, start, end)
     if (key !== undefined) this.#makeReady(key)
   }
 
@@ -337,7 +339,7 @@ export class Waiters<Spec = unknown> {
     for (let i = waiter.first; i <= waiter.last; i++) {
       const start = args.starts[i]!
       const end = args.ends[i]!
-      const hash = hashOf(this.#space.secret, args.bytes, start, end)
+      const hash = hashOf(this.#secret, args.bytes, start, end)
       let key = this.#find(hash, database, args.bytes, start, end)
       if (key === undefined) {
         const next = this.#byHash.get(hash)
@@ -364,7 +366,7 @@ export class Waiters<Spec = unknown> {
     for (let i = waiter.first; i <= waiter.last; i++) {
       const start = args.starts[i]!
       const end = args.ends[i]!
-      const hash = hashOf(this.#space.secret, args.bytes, start, end)
+      const hash = hashOf(this.#secret, args.bytes, start, end)
       const key = this.#find(hash, database, args.bytes, start, end)
       // A key that is named twice was already removed the first time.
       if (key === undefined || !key.waiters.delete(waiter) || key.waiters.size > 0) continue

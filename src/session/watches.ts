@@ -132,6 +132,11 @@ export class Watches {
     })
   }
 
+  /** This node has stopped being the primary. As a replica, it may miss that a key was created and removed again. */
+  touchMissingKeys(): void {
+    this.#touchWhere((database, key) => this.#peek(database, key) === 0)
+  }
+
   /** First select, then touch: reading a key may let it expire, which touches sessions too. */
   #touchWhere(isTouched: (database: number, key: Buffer) => boolean): void {
     const touched: Set<Session>[] = []

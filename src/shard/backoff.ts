@@ -5,11 +5,12 @@
 export class Backoff {
   readonly #firstMs: number
   readonly #maxMs: number
-  #pauseMs: number
+  /** The length of the next pause. */
+  pauseMs: number
   #dueMs = 0
 
   constructor(firstMs: number, maxMs: number) {
-    this.#firstMs = this.#pauseMs = firstMs
+    this.#firstMs = this.pauseMs = firstMs
     this.#maxMs = maxMs
   }
 
@@ -18,12 +19,16 @@ export class Backoff {
   }
 
   pause(nowMs: number): void {
-    this.#dueMs = nowMs + this.#pauseMs
-    this.#pauseMs = Math.min(2 * this.#pauseMs, this.#maxMs)
+    this.#dueMs = nowMs + this.pauseMs
+    this.lengthen()
+  }
+
+  lengthen(): void {
+    this.pauseMs = Math.min(2 * this.pauseMs, this.#maxMs)
   }
 
   reset(): void {
-    this.#pauseMs = this.#firstMs
+    this.pauseMs = this.#firstMs
     this.#dueMs = 0
   }
 }

@@ -21,8 +21,18 @@ export function newShardId(host: Host): ShardId {
 }
 
 export function firstDescriptor(host: Host, slots: SlotSet, voters: readonly Member[]): Descriptor {
-  const configuration = firstConfiguration(0, voters)
+  const awaitsSecondCopy = voters.length === 1 && host.membership.needsSecondCopy()
+  const configuration = { ...firstConfiguration(0, voters), awaitsSecondCopy }
   return { id: newShardId(host), slots, epoch: 1, origin: { kind: 'bootstrap' }, configuration }
+}
+
+/**
+ * Stands in for descriptors that were lost with every node that had them. Any real descriptor supersedes it. It has no voters,
+ * so only a forced election can replace it, and a node that has a real descriptor does not vote in that.
+ */
+export function placeholderDescriptor(slots: SlotSet): Descriptor {
+  const configuration = firstConfiguration(0, [])
+  return { id: '0'.repeat(16), slots, epoch: 0, origin: { kind: 'bootstrap' }, configuration }
 }
 
 /**
@@ -67,19 +77,19 @@ export function inheritCopy(host: Host, { origin, slots }: Descriptor, retired: 
     const parent = retired.find(({ descriptor }) => descriptor.id === origin.parentId)?.state
     if (origin.kind === 'forced') {
       // The new shard may reuse later terms, of which its voters never heard, so such positions would be ambiguous.
-      if (parent?.isWhole && parent.log.last.term < origin.term) return { log: parent.log, isWhole: true }
+      if (parent?.isIntact && parent.log.last.term < origin.term) return { log: parent.log, isWhole: true }
       if (origin.winner === host.self) return wholeCopyAtBase(host, origin.term)
-    } else if (parent?.isWhole && parent.log.contains(origin.seal)) {
+    } else if (parent?.isIntact && parent.log.contains(origin.seal)) {
       // Every voter had the source's `freeze` before the `merge` was appended. A learner may have joined the target later.
       const hasAllSlots = origin.kind === 'split' || parent.configuration.voters.includes(host.self)
       if (hasAllSlots) return wholeCopyAtBase(host, origin.term)
     }
   }
-  return { log: new Log(host.store), isWhole: keyCountOf(host.store, slots) === 0 }
+  return { log: new Log(host), isWhole: keyCountOf(host.store, slots) === 0 }
 }
 
 /** The inherited data counts as a first entry that is committed and trimmed. */
 function wholeCopyAtBase(host: Host, term: number): Copy {
   const history = { terms: [{ term, index: 1 }], lastIndex: 1 }
-  return { log: new Log(host.store, { history, seal: null }), isWhole: true }
+  return { log: new Log(host, { history, seal: null }), isWhole: true }
 }

@@ -1,12 +1,14 @@
 /**
  * The replica's side of replication: appends entries, receives syncs, and remembers whether its primary is working.
  */
+import { checksumOf } from './checksum.ts'
 import { membersOf } from './descriptor.ts'
 import { Log } from './log/log.ts'
 import { comparePositions, type Position } from './log/position.ts'
 import type { Member } from './member.ts'
-import type { Append, Sync } from './messages.ts'
+import type { Append, Check, Fetch, Sync } from './messages.ts'
 import type { ShardState } from './shard-state.ts'
+import type { Image } from './store.ts'
 import { SyncReceiver } from './sync/sync-receiver.ts'
 
 /** Lives for one term. */
@@ -28,11 +30,13 @@ export class Follower {
     const { host, log } = state
     const { entries, previous, sequence } = append
     this.workingPrimary = append.isClaim ? from : null
-    const isAccepted =
-      state.isWhole && comparePositions(previous, log.last) === 0 && log.isContinuedBy(entries)
+    const isAccepted = this.#isIntactAt(previous) && log.isContinuedBy(entries)
     if (isAccepted) {
       for (const entry of entries) {
-        if (entry.kind === 'batch') host.store.applyBatch(entry.bytes, state.descriptor.slots)
+        if (entry.kind === 'batch' && !host.store.applyBatch(entry.bytes, state.descriptor.slots)) {
+          host.counters.entriesNotApplied++
+          state.markDamaged(null)
+        }
         log.append(entry)
         // A buffered sync was computed against the copy as it was.
         this.#sync = null
@@ -41,7 +45,35 @@ export class Follower {
       this.replicatedIndex = append.replicatedIndex
       log.trimToFit(host.limits, this.replicatedIndex)
     }
-    state.send(from, { type: 'ack', sequence, isAccepted, position: log.last, isWhole: state.isWhole })
+    const { isIntact } = state
+    state.send(from, {
+      type: 'ack',
+      sequence,
+      isAccepted: isAccepted && isIntact,
+      position: log.last,
+      isWhole: isIntact,
+    })
+  }
+
+  onCheck(from: Member, { keys, position, round }: Check): void {
+    const checksum = this.#isIntactAt(position) ? checksumOf(this.#state, keys) : null
+    this.#state.send(from, { type: 'check-reply', round, checksum })
+  }
+
+  onFetch(from: Member, { keys, position }: Fetch): void {
+    if (!this.#isIntactAt(position)) return
+    const { limits, store } = this.#state.host
+    const images: Image[] = []
+    for (let bytes = 0; images.length < keys.length && bytes < limits.messageBytes; ) {
+      const image = store.imageOf(keys[images.length]!)
+      images.push(image)
+      bytes += image.key.length + image.bytes.length
+    }
+    this.#state.send(from, { type: 'fetch-reply', position, images })
+  }
+
+  #isIntactAt(position: Position): boolean {
+    return this.#state.isIntact && comparePositions(position, this.#state.log.last) === 0
   }
 
   onSync(from: Member, sync: Sync, commit: Position): void {
@@ -70,8 +102,9 @@ export class Follower {
     const mayBeNeeded = !configuration.isCommitted || configuration.awaitsSecondCopy
     if (isEmpty || mayBeNeeded || membersOf(configuration).includes(host.self)) return
     host.store.clear(state.descriptor.slots)
-    state.log = new Log(host.store)
+    state.log = new Log(host)
     state.isWhole = true
+    state.damage = null
     this.#sync = null
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Everything that the consensus core needs from its node. Calls into the host must not call back into the core.
  */
+import type { Counters } from './counters.ts'
 import type { Limits } from './limits.ts'
 import type { Member, NodeId } from './member.ts'
 import type { Message } from './messages.ts'
@@ -32,11 +33,14 @@ export interface Host {
   readonly store: Store
   readonly limits: Limits
   readonly membership: Membership
+  readonly counters: Counters
   monotonicMs(): number
   /** In [0, 1). */
   random(): number
   /** The member at the other end of the link to this node, if there is one. */
   linkedMember(nodeId: NodeId): Member | undefined
+  /** Whether `linkedMember` returns this member for its node. */
+  isLinked(member: Member): boolean
   /** Drops the message unless `to` is a linked member. */
   send(to: Member, message: Message): void
 }

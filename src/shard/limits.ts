@@ -7,7 +7,7 @@ export interface Limits {
   readonly hintBytes: number
   /** For the entries or images of one message. A single one may be larger. */
   readonly messageBytes: number
-  /** Unanswered messages to one member. */
+  /** Unanswered messages to one member. Small appends may exceed it, up to the bytes of this many full messages. */
   readonly inFlightMessages: number
   /** How much of a sync a member buffers before it overwrites its copy. */
   readonly syncBufferBytes: number
@@ -17,4 +17,6 @@ export interface Limits {
   readonly keysPerMessage: number
   /** Children of an inner node of the Merkle tree. */
   readonly merkleFanOut: number
+  /** By how much a member may pause writers for longer than it lets them run, while the other voters could commit alone. */
+  readonly throttleMsMax: number
 }

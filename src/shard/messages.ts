@@ -120,7 +120,50 @@ export interface SyncReply {
   readonly result: Needs | 'whole' | 'aborted'
 }
 
-export type Body = Append | Ack | Withdraw | TakeOver | Outdated | VoteRequest | VoteReply | Sync | SyncReply
+/** Asks a whole copy for a checksum at this position (primary/anti-entropy.ts). */
+export interface Check {
+  readonly type: 'check'
+  readonly round: number
+  readonly position: Position
+  /** Null for all keys. */
+  readonly keys: readonly Key[] | null
+}
+
+export interface CheckReply {
+  readonly type: 'check-reply'
+  readonly round: number
+  /** Null if the member was not intact at that position. */
+  readonly checksum: number | null
+}
+
+/** A damaged primary asks for keys as they are at this position (primary/restoration.ts). */
+export interface Fetch {
+  readonly type: 'fetch'
+  readonly position: Position
+  readonly keys: readonly Key[]
+}
+
+/** Has as many of the keys as fit into a message. */
+export interface FetchReply {
+  readonly type: 'fetch-reply'
+  readonly position: Position
+  readonly images: readonly Image[]
+}
+
+export type Body =
+  | Append
+  | Ack
+  | Withdraw
+  | TakeOver
+  | Outdated
+  | VoteRequest
+  | VoteReply
+  | Sync
+  | SyncReply
+  | Check
+  | CheckReply
+  | Fetch
+  | FetchReply
 
 /** The sender's state when it sent the message. An encoding needs to repeat only what has changed on its link. */
 export interface Header {

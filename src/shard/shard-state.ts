@@ -1,6 +1,7 @@
 /**
  * One member's state in one shard, shared by the roles that it takes in turn: follower, candidate and primary.
  */
+
 import { assertionFailed } from '../assertion.ts'
 import { hasMajority } from '../placement/majority.ts'
 import { Backoff } from './backoff.ts'
@@ -9,8 +10,9 @@ import type { Host } from './host.ts'
 import type { Seal } from './log/entry.ts'
 import type { Log } from './log/log.ts'
 import { comparePositions, laterPosition, type Position } from './log/position.ts'
-import { type Member, type NodeId, nodeOf } from './member.ts'
+import type { Member, NodeId } from './member.ts'
 import type { Body, Message } from './messages.ts'
+import type { Key } from './store.ts'
 import { TIMINGS } from './timings.ts'
 
 /** What a shard needs from the node's table of shards. */
@@ -29,6 +31,15 @@ export interface Copy {
   readonly isWhole: boolean
 }
 
+/**
+ * A whole copy is *damaged* if some keys are not what its log says: a script was rolled back, or data is corrupt. Its log is
+ * intact, so it still votes and may be elected to pass that on. But it serves no request and acknowledges no entry.
+ */
+export interface Damage {
+  /** Null if any key may be wrong. */
+  readonly keys: Set<Key> | null
+}
+
 export class ShardState implements Copy {
   readonly host: Host
   readonly table: TablePorts
@@ -37,6 +48,7 @@ export class ShardState implements Copy {
   votedFor: Member | null = null
   log: Log
   isWhole: boolean
+  damage: Damage | null = null
   /** The latest position known to be committed. Unlike `log.commitIndex`, it may lie beyond this copy. */
   commit: Position
   /** A failed transfer ends the term, so this must outlive the primary. */
@@ -60,6 +72,11 @@ export class ShardState implements Copy {
     return this.log.sealOf(this.descriptor.id)
   }
 
+  /** Whole and not damaged. */
+  get isIntact(): boolean {
+    return this.isWhole && this.damage === null
+  }
+
   /** False if so many voters are gone that only a forced election can help. */
   get hasSurvivingMajority(): boolean {
     return hasMajority(this.configuration.voters, (voter) => !this.host.membership.isGone(voter))
@@ -75,10 +92,12 @@ export class ShardState implements Copy {
 
   isReachable(member: Member): boolean {
     const { host } = this
-    return (
-      member === host.self ||
-      (host.linkedMember(nodeOf(member)) === member && !host.membership.isGone(member))
-    )
+    return member === host.self || (host.isLinked(member) && !host.membership.isGone(member))
+  }
+
+  /** `keys` is null if they are not known. */
+  markDamaged(keys: Set<Key> | null): void {
+    this.damage = { keys: this.damage === null ? keys : null }
   }
 
   enterTerm(term: number): void {

@@ -10,7 +10,7 @@
 import { assertionFailed } from '../assertion.ts'
 import { majorityOf } from '../placement/majority.ts'
 import { type Descriptor, membersOf, type ShardId } from './descriptor.ts'
-import { firstDescriptor, inheritCopy, successorsOf } from './epochs.ts'
+import { firstDescriptor, inheritCopy, placeholderDescriptor, successorsOf } from './epochs.ts'
 import type { Host } from './host.ts'
 import { type Member, type NodeId, nodeOf } from './member.ts'
 import type { DescriptorsMessage, Message } from './messages.ts'
@@ -51,11 +51,20 @@ export class ShardTable {
     return this.#shards.values()
   }
 
+  shardWithId(id: ShardId): Shard | undefined {
+    return this.#shards.get(id)
+  }
+
   /** Creates the first shard. Only the node that draws a new mesh ID may call this. */
   bootstrap(slots: SlotSet, voters: readonly Member[]): void {
     if (this.#shards.size > 0) assertionFailed('A mesh must be bootstrapped only once.')
     this.#replaceShards([firstDescriptor(this.#host, slots, voters)])
     this.#broadcast()
+  }
+
+  /** Call if this node is in a mesh, but has received no descriptors for a while. */
+  suspectLostDescriptors(slots: SlotSet): void {
+    if (this.#shards.size === 0) this.#replaceShards([placeholderDescriptor(slots)])
   }
 
   onLinkUp(member: Member): void {
@@ -106,7 +115,9 @@ export class ShardTable {
   #needsBroadcast({ descriptor, primary, state }: Shard, nowMs: number): boolean {
     if (primary === null) return false
     // A frozen shard waits for news of its target, whose primary it may not reach. The replies bring what others know.
-    const isPolling = state.seal?.kind === 'freeze' && nowMs - this.#announcedMs >= TIMINGS.retryMs
+    // A learner is promoted only once enough of them show that it is known.
+    const isWaiting = state.seal?.kind === 'freeze' || state.configuration.learners.length > 0
+    const isPolling = isWaiting && nowMs - this.#announcedMs >= TIMINGS.retryMs
     return isPolling || !this.#announced.has(descriptor)
   }
 

@@ -10,7 +10,9 @@
  *
  * The inputs are `step` for a message, `onLinkChanged`, and `tick` for time.
  */
+
 import { assertionFailed } from '../assertion.ts'
+import { Backoff } from './backoff.ts'
 import { type Configuration, compareStamps, type Descriptor } from './descriptor.ts'
 import { Election, eligibilityOf, hasBetterCopy, ignoreGoneMembers, isAcceptable } from './election.ts'
 import { Follower } from './follower.ts'
@@ -36,7 +38,7 @@ export class Shard {
   #follower: Follower
   #election: Election | null = null
   #electionRound = 0
-  #electionTimeoutMs: number = TIMINGS.electionTimeoutMs
+  readonly #electionTimeout = new Backoff(TIMINGS.electionTimeoutMs, TIMINGS.electionTimeoutMsMax)
   /** When to stand for election, or to give up the current one. */
   #electionDueMs = NEVER
   /** The entries that all members had at this time. */
@@ -60,9 +62,13 @@ export class Shard {
   }
 
   get hasWorkingPrimary(): boolean {
-    if (this.primary !== null) return this.primary.isClaiming
+    return this.primary?.isClaiming ?? this.followedPrimary !== null
+  }
+
+  /** The other member that has claimed this term, if it is reachable. */
+  get followedPrimary(): Member | null {
     const { workingPrimary } = this.#follower
-    return workingPrimary !== null && this.state.isReachable(workingPrimary)
+    return workingPrimary !== null && this.state.isReachable(workingPrimary) ? workingPrimary : null
   }
 
   /** For an entry that this member proposed, also if it has been deposed since. */
@@ -85,6 +91,8 @@ export class Shard {
     this.adoptConfiguration(header.configuration)
     if (body.type === 'vote-request' && this.#isDisruptive(from, header, body))
       return state.send(from, { type: 'vote-reply', round: body.round, isGranted: false })
+    // The late reply to an abandoned pre-vote may have a higher term, which would end a claim that the primary relies on.
+    if (body.type === 'vote-reply' && this.primary === null && this.hasWorkingPrimary) return
     if (header.term > state.term) this.#enterTerm(header.term)
     state.learnCommit(header.commit)
 
@@ -101,6 +109,8 @@ export class Shard {
     const { state } = this
     if (compareStamps(configuration, state.configuration) <= 0) return
     if (configuration.term > state.term) this.#enterTerm(configuration.term)
+    // Only the primary makes the configurations of its term.
+    if (this.primary !== null) return
     // The votes so far were for another configuration.
     if (this.#election !== null) this.#cancelElection()
     state.setConfiguration(configuration)
@@ -157,9 +167,13 @@ export class Shard {
     if (this.primary !== null) {
       if (body.type === 'ack') this.primary.onAck(from, body, configuration)
       else if (body.type === 'sync-reply') this.primary.onSyncReply(from, body)
+      else if (body.type === 'check-reply') this.primary.antiEntropy.onReply(from, body)
+      else if (body.type === 'fetch-reply') this.primary.onFetchReply(body)
       return
     }
     if (body.type === 'withdraw') this.#follower.endClaimOf(from)
+    else if (body.type === 'check') this.#follower.onCheck(from, body)
+    else if (body.type === 'fetch') this.#follower.onFetch(from, body)
     else if (body.type === 'take-over') {
       if (eligibilityOf(this.state) === 'ordinary') this.#stand('transfer')
     } else if (body.type === 'append' || body.type === 'sync') {
@@ -201,25 +215,24 @@ export class Shard {
     if (kind === null) return this.#cancelElection()
     if (this.#electionDueMs === NEVER) this.#electionDueMs = nowMs + this.#rank * TIMINGS.electionStaggerMs
     if (nowMs < this.#electionDueMs) return
-    if (this.#election !== null)
-      this.#electionTimeoutMs = Math.min(2 * this.#electionTimeoutMs, TIMINGS.electionTimeoutMsMax)
+    if (this.#election !== null) this.#electionTimeout.lengthen()
     this.#stand(kind)
   }
 
   #resetBackoffs(): void {
     const { configuration, descriptor, host, transferBackoff } = this.state
     const { isCommitted, primary } = configuration
-    this.#electionTimeoutMs = TIMINGS.electionTimeoutMs
+    this.#electionTimeout.reset()
     const [preferred] = host.membership.desiredOwners(descriptor.slots)
     if (isCommitted && primary !== null && nodeOf(primary) === preferred) transferBackoff.reset()
   }
 
-  /** The number of reachable nodes that are preferred as primary. */
+  /** The number of reachable nodes that are preferred as primary. All are preferred to a damaged copy. */
   get #rank(): number {
     const { descriptor, host } = this.state
     let rank = 0
     for (const nodeId of host.membership.desiredOwners(descriptor.slots)) {
-      if (nodeId === nodeOf(host.self)) break
+      if (nodeId === nodeOf(host.self) && this.state.damage === null) break
       if (host.linkedMember(nodeId) !== undefined) rank++
     }
     return rank
@@ -253,12 +266,14 @@ export class Shard {
     if (election?.isPreVote && election.isWon) this.#requestVotes(election)
     if (election === null || !election.isWon) return
     this.stepDown()
-    this.#electionTimeoutMs = TIMINGS.electionTimeoutMs
-    if (election.kind === 'forced') this.hasWonForcedElection = true
-    else this.primary = new Primary(this.state)
+    this.#electionTimeout.reset()
+    if (election.kind === 'forced') {
+      this.hasWonForcedElection = true
+      this.state.host.counters.forcedElectionsWon++
+    } else this.primary = new Primary(this.state)
   }
 
   #randomTimeoutMs(): number {
-    return this.#electionTimeoutMs * (1 + this.state.host.random())
+    return this.#electionTimeout.pauseMs * (1 + this.state.host.random())
   }
 }

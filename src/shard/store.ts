@@ -8,6 +8,11 @@ import type { Range, SlotSet } from './slot-set.ts'
 
 export const POINTS_PER_SLOT = 2 ** 32
 
+/** Bytes that only the store can decode. */
+export interface Payload {
+  readonly length: number
+}
+
 /** A physical database and a key, as one string. */
 export type Key = string
 
@@ -30,7 +35,7 @@ export interface KeyVersion {
 
 /** A whole key. The image of an absent key removes it. */
 export interface Image extends KeyVersion {
-  readonly bytes: Uint8Array
+  readonly bytes: Payload
 }
 
 interface KeyEffect extends KeyVersion {
@@ -53,10 +58,12 @@ export interface Summary {
 }
 
 export interface Store {
-  /** Applies a batch to a whole copy. A flush affects only `slots`. */
-  applyBatch(bytes: Uint8Array, slots: SlotSet): void
+  /** The node has no memory for more keys. */
+  readonly isFull: boolean
+  /** Applies a batch to a whole copy. Returns false if an effect did not fit it. A flush affects only `slots`. */
+  applyBatch(bytes: Payload, slots: SlotSet): boolean
   /** The effects of a batch, in order. They stay valid as long as its bytes do. */
-  effectsOf(bytes: Uint8Array): Iterable<Effect>
+  effectsOf(bytes: Payload): Iterable<Effect>
   /** Applies one result of `effectsOf`, whose base the caller has checked. */
   applyEffect(effect: Effect, slots: SlotSet): void
   versionOf(key: Key): Version

@@ -31,6 +31,10 @@ export const TIMINGS = {
   syncBackoffMsMax: 10_000,
   /** A voter that falls behind the log twice within this time slows writers instead of syncing again. */
   overrunWindowMs: 600_000,
+  /** How long a member that has slowed writers too much must do without that privilege. */
+  throttlePenaltyMs: 10_000,
+  /** How long anti-entropy waits for the checksums of the members. */
+  checkTimeoutMs: 2000,
   /** How long entries are kept after all members have them. */
   retentionMs: 10_000,
 } as const

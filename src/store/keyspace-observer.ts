@@ -12,3 +12,10 @@ export interface KeyspaceObserver {
 }
 
 export type RemoveReason = 'command' | 'expired' | 'evicted' | 'moved'
+
+/** Is told of changes to whole databases while they still have their keys. */
+export interface DatabaseObserver {
+  beforeClear(): void
+  /** The arguments are logical databases. */
+  beforeSwap(first: number, second: number): void
+}

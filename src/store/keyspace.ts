@@ -21,7 +21,7 @@ import { type HashSecret, SLOT_COUNT } from './index/hash-slot.ts'
 import { KeyGroups } from './index/key-groups.ts'
 import { LookAhead } from './index/look-ahead.ts'
 import type { Journal } from './journal.ts'
-import type { KeyspaceObserver, RemoveReason } from './keyspace-observer.ts'
+import type { DatabaseObserver, KeyspaceObserver, RemoveReason } from './keyspace-observer.ts'
 import { Arena, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 import { NO_EXPIRY, overwritePlain } from './plain-string.ts'
 import { SlotDigest } from './slot-digest.ts'
@@ -57,9 +57,10 @@ export class Keyspace {
   readonly databaseMap = Uint8Array.from({ length: DATABASE_COUNT }, (_, database) => database)
   readonly limits: EncodingLimits = defaultEncodingLimits()
   observer: KeyspaceObserver | null = null
+  databaseObserver: DatabaseObserver | null = null
   /** Called for changes that produce no effect, either to one slot or (without `slot`) to whole databases. */
   onUnreplicated: ((slot?: number) => void) | null = null
-  /** Called before an expired entry is removed. Null if persistence is disabled. */
+  /** Called before an expired entry is removed. Null unless expirations are logged. */
   onExpired: ((ref: number) => void) | null = null
   /** Null if persistence is disabled. */
   journal: Journal | null = null
@@ -113,6 +114,13 @@ export class Keyspace {
     this.index = new HashIndex(new Arena(), SLOT_COUNT)
     this.expiries = new SlotExpiries(this.index)
     this.lookAhead = new LookAhead(this.index, this.entries, secret, this.groups)
+  }
+
+  /** The keyspace must be empty. A table outside of it that hashes keys needs its own copy of the secret. */
+  replaceSecret(secret: HashSecret): void {
+    Object.assign(this.secret, secret)
+    this.tombstones?.clear()
+    this.lookAhead.forget()
   }
 
   /** Number of keys across all databases. */
@@ -402,6 +410,7 @@ export class Keyspace {
 
   /** Drops all keys of a database (-1: all databases). When no other database has keys, frees all memory at once. */
   clear(database: number): void {
+    this.databaseObserver?.beforeClear()
     const others = this.keyCount.reduce((sum, count, other) => (other === database ? sum : sum + count), 0)
     this.tombstones?.onFlush(database, this.forcedVersion || this.hlc.next(this.nowMs, 0))
     this.journal?.onFlushed(database, this.forcedVersion || this.hlc.last)
@@ -467,6 +476,7 @@ export class Keyspace {
   }
 
   swapDatabases(a: number, b: number): void {
+    this.databaseObserver?.beforeSwap(a, b)
     this.onUnreplicated?.()
     const map = this.databaseMap
     ;[map[a], map[b]] = [map[b]!, map[a]!]

@@ -84,6 +84,10 @@ export class Tombstones {
   /** Tombstones up to this version may have been purged. */
   purgedUpTo = 0
   readonly purgeMarks = new PurgeMarks()
+  /** The highest version of any tombstone since the last `#reset`. */
+  versionMax = 0
+  /** Called when a tombstone is purged or dropped, unless a flush has covered it. */
+  onPurged: ((slot: number, version: number) => void) | null = null
   /** Set by `lookup`. */
   version = 0
   term = 0
@@ -95,8 +99,7 @@ export class Tombstones {
   readonly #monotonicUs: () => number
   #oldest = 0
   #newest = 0
-  /** The highest version of any tombstone since the last `#reset`. */
-  #versionMax = 0
+
   /** Where `collect` continues; 0 between two passes. */
   #cursor = 0
   #passEndedMs = Number.NEGATIVE_INFINITY
@@ -297,7 +300,7 @@ export class Tombstones {
       if ((database === -1 || database === other) && version > flushVersions[other]!)
         flushVersions[other] = version
     // If the flush covers every tombstone, drop all at once; otherwise `collect` finds the covered ones.
-    if (database === -1 && version >= this.#versionMax) this.#reset()
+    if (database === -1 && version >= this.versionMax) this.#reset()
     else if (this.count > 0) this.#recomputeSums()
   }
 
@@ -375,7 +378,9 @@ export class Tombstones {
 
   #markPurged(ref: number, caughtUpMs: number): void {
     const { entries } = this
-    this.purgeMarks.onPurged(this.slotOfRef(ref), entries.versionOf(ref), entries.termOf(ref), caughtUpMs)
+    const slot = this.slotOfRef(ref)
+    this.purgeMarks.onPurged(slot, entries.versionOf(ref), entries.termOf(ref), caughtUpMs)
+    this.onPurged?.(slot, entries.versionOf(ref))
   }
 
   #purge(ref: number): void {
@@ -424,7 +429,7 @@ export class Tombstones {
     doubles[double] = version
     doubles[double + 1] = removedMs
     this.#words(ref)[wordOffset(ref, 4)] = term
-    if (version > this.#versionMax) this.#versionMax = version
+    if (version > this.versionMax) this.versionMax = version
   }
 
   #remove(ref: number): void {
@@ -466,7 +471,7 @@ export class Tombstones {
   }
 
   #reset(): void {
-    const isUnused = this.#versionMax === 0
+    const isUnused = this.versionMax === 0
     if (isUnused) return
     this.entries.reset()
     this.#index.reset()
@@ -476,7 +481,7 @@ export class Tombstones {
     this.#oldest = 0
     this.#newest = 0
     this.#cursor = 0
-    this.#versionMax = 0
+    this.versionMax = 0
   }
 
   #words(ref: number): Uint32Array {

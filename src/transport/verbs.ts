@@ -9,12 +9,14 @@
  * A `fingerprint` field is a hash of the sender's slot-to-node assignment. `isForEdgeKeys` marks the verbs allowed with
  * an edge key.
  */
+
 import { linkVerbs } from './link-verbs.ts'
 import { routeVerbs } from './relay/route.ts'
 import type { FieldsOf, ReplyFieldsOf, VerbSpec } from './verb-spec.ts'
 import { type ColdStartStage, controlVerbs } from './verbs/control.ts'
 import { replicationVerbs } from './verbs/replication.ts'
 import { routingVerbs } from './verbs/routing.ts'
+import { shardVerbs } from './verbs/shard.ts'
 
 export type { ColdStartStage, VerbSpec }
 
@@ -34,6 +36,7 @@ export const verbs = {
   ...routeVerbs,
   ...routingVerbs,
   ...replicationVerbs,
+  ...shardVerbs,
   ...controlVerbs,
 } as const satisfies Record<string, VerbSpec>
 

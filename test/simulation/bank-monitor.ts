@@ -58,7 +58,13 @@ export class BankMonitor {
     if (this.#checked.get(node) === digest) return
     const { roles } = node.mesh
     const role = this.#slots.every((slot) => roles.roles[slot] === SERVING) ? 'primary' : 'replica'
-    if (role === 'replica' && !this.#slots.every((slot) => node.mesh.atomic.copies.has(slot))) return
+    if (
+      role === 'replica' &&
+      !this.#slots.every(
+        (slot) => node.mesh.legacy?.atomic.copies.has(slot) ?? node.mesh.core.copies.isReadable,
+      )
+    )
+      return
     this.#checked.set(node, digest)
     this.checks[role]++
     const problem = checkBalances(readStore(node, this.#reads))

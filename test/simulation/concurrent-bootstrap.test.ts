@@ -11,11 +11,6 @@ const SIZE = 5
 const RUNS = 100
 const EACH = Array.from({ length: SIZE }, (_, index) => index)
 
-function shuffled(prng: Prng, numbers: readonly number[]): number[] {
-  const left = [...numbers]
-  return numbers.map(() => left.splice(prng.below(left.length), 1)[0]!)
-}
-
 /** Counts the meshes that were bootstrapped. Only the first member of a mesh assigns up-number 1. */
 function bootstrapCount(mesh: SimulatedMesh): number {
   const generations = mesh.eventsOf('member_up').flatMap(({ event }) => {
@@ -29,7 +24,7 @@ function bootstrapCount(mesh: SimulatedMesh): number {
 test('seed nodes that start within half a second form exactly one mesh within two seconds', () => {
   for (let seed = 1; seed <= RUNS; seed++) {
     const prng = new Prng(seed)
-    const orders = EACH.map(() => shuffled(prng, EACH).map(addressOf))
+    const orders = EACH.map(() => prng.shuffled(EACH).map(addressOf))
     const mesh = new SimulatedMesh({
       seed,
       size: SIZE,

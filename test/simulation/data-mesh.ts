@@ -6,6 +6,7 @@
  */
 
 import { splitAddress } from '../../gossip/index.ts'
+import { type CoreName, coreIn } from '../../src/membership/core-switch.ts'
 import { SlotSummary } from '../../src/replication/owner-queries/slot-summary.ts'
 import { ELSEWHERE, SERVING, type SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
@@ -17,6 +18,7 @@ import { SimulatedWires } from '../support/simulated-wires.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 import { BUS_PORT, DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
+import { describeShard, isShardSettled, shardFaultsOf } from './shard-oracle.ts'
 import { keysWithDifferentValues } from './value-oracle.ts'
 
 /** How often to check whether a leaving node has stopped. */
@@ -33,6 +35,8 @@ export interface DataMeshOptions {
   readonly seed: number
   readonly size: number
   readonly replicationFactor: number
+  /** By default, the one that the environment selects. */
+  readonly core?: CoreName
   /** Simulates a firewall that allows TCP but blocks UDP. */
   readonly areDatagramsBlocked: boolean
   /** By default each node has its name as `id`, and all nodes as seeds. */
@@ -54,6 +58,7 @@ export class DataMesh {
   readonly world: SimulatedWorld
   readonly wires: SimulatedWires
   readonly options: DataMeshOptions
+  readonly core: CoreName
   /** The nodes by number; undefined while one is down. */
   readonly nodes: (DataNode | undefined)[] = []
   readonly addresses: string[]
@@ -80,6 +85,7 @@ export class DataMesh {
 
   constructor(options: DataMeshOptions) {
     this.options = options
+    this.core = options.core ?? coreIn(process.env)
     const { areDatagramsBlocked, clockRateSpread, seed } = options
     this.world = new SimulatedWorld({ seed, clockRateSpread, links: { areDatagramsBlocked } })
     this.wires = new SimulatedWires(this.world)
@@ -103,7 +109,7 @@ export class DataMesh {
 
   /** Errors thrown by nodes, and mismatches reported by the scrub. */
   get reportedFaults(): unknown[] {
-    return [...this.#faults, ...this.up.flatMap(({ faults }) => faults)]
+    return [...this.#faults, ...this.up.flatMap(faultsOf)]
   }
 
   /** `reportedFaults`, plus keys whose copies have the same version but different values. Reads every value. */
@@ -116,7 +122,7 @@ export class DataMesh {
   }
 
   #watchScrub({ mesh, name }: DataNode): void {
-    const { scrub } = mesh.replication
+    const { scrub } = mesh.core
     const report = scrub.onMismatch
     scrub.onMismatch = (mismatch) => {
       const key = mismatch.name.key.toString('latin1')
@@ -163,6 +169,7 @@ export class DataMesh {
     if (host !== undefined) this.wires.onPowerBack(host)
     this.disks[number] ??= new SimulatedDisk(new SimulatedRandom(this.options.seed, DISK_SALT, number))
     this.nodes[number] = new DataNode(this.world, this.wires, {
+      core: this.core,
       name,
       disk: this.disks[number],
       onDiskFailure: (failure) => this.#onDiskFailure(number, failure),
@@ -245,7 +252,7 @@ export class DataMesh {
     const node = this.nodes[number]
     if (node === undefined) return
     this.#leaving.delete(number)
-    this.#faults.push(...node.faults)
+    this.#faults.push(...faultsOf(node))
     const address = this.addresses[number]!
     this.wires.onCrash(this.world.processAt(address), isPowerLost)
     this.world.crash(address)
@@ -300,17 +307,18 @@ export class DataMesh {
       const { replicationFactor, targetFactor: wantedFactor } = mesh.members
       const ownerCount = mesh.roles.isSinglePrimary ? Math.min(replicationFactor, up.length) : up.length
       const { mode, phase } = mesh.placementController.status
-      const isSwitching = mesh.replication.placementSwitch.isSealed || (mode !== 'auto' && mode !== phase)
+      const isSwitching = mesh.core.placementSwitch?.isSealed || (mode !== 'auto' && mode !== phase)
       if (replicationFactor !== wantedFactor || isSwitching || mesh.peerStatuses.isLocalSlow) return false
       if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
         return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
-      if (mesh.placement !== mesh.roles.table || mesh.replication.recovery.pendingCount > 0) return false
+      if (!mesh.core.hasCopies || !(mesh.raft ? isShardSettled(mesh) : mesh.placement === mesh.roles.table))
+        return false
     }
     // Identical placements assign the same member numbers.
     const { primaries } = first!.mesh.roles
     const areServed = up.every(({ mesh }) =>
-      hasExpectedRoles(mesh.roles, primaries, mesh.placement.numberOf(mesh.settings.id)),
+      hasExpectedRoles(mesh.roles, primaries, mesh.roles.table.members.indexOf(mesh.settings.id)),
     )
     return areServed && this.staleTermCount === 0
   }
@@ -334,7 +342,7 @@ export class DataMesh {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const primary = up[0]!.mesh.roles.primaryId(slot)
       const term = up.find(({ mesh }) => mesh.settings.id === primary)?.node.space.terms[slot] ?? 0
-      if (up.some(({ mesh }) => mesh.roles.owns(slot) && mesh.replication.claims.termOf(slot) > term)) count++
+      if (up.some(({ mesh }) => mesh.roles.owns(slot) && mesh.core.claims.termOf(slot) > term)) count++
     }
     return count
   }
@@ -351,7 +359,8 @@ export class DataMesh {
         if (!mesh.roles.owns(slot)) continue
         const summary = hasOwner ? other : own
         summary.measure(node.space, slot)
-        if (!countsTombstones) summary.removals = 0
+        // On the Raft core, only the primary keeps tombstones.
+        if (!countsTombstones || this.core === 'raft') summary.removals = 0
         hasOwner = true
         if (summary === own || own.isEqual(other)) continue
         differing.push(slot)
@@ -379,6 +388,7 @@ export class DataMesh {
   describe(): string {
     const summaries = this.nodes.map((node, number) => {
       if (node === undefined) return `${nameOf(number)} down`
+      if (node.mesh.raft) return `${nameOf(number)} ${describeShard(node.mesh)}`
       const { replication, isReady, placement, roles } = node.mesh
       const counts = [0, 0, 0, 0]
       for (const role of roles.roles) counts[role]!++
@@ -406,7 +416,11 @@ function hasExpectedRoles({ primaries, roles }: SlotRoles, expected: Uint16Array
 }
 
 function isRecovered({ mesh }: DataNode): boolean {
-  return mesh.isReady && mesh.replication.recovery.missingCount === 0
+  return mesh.isReady && mesh.core.missingCount === 0
+}
+
+function faultsOf({ faults, mesh, name }: DataNode): unknown[] {
+  return [...faults, ...shardFaultsOf(mesh).map((fault) => `${name}: ${fault}`)]
 }
 
 function hostOf(number: number): string {

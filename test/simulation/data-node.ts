@@ -14,6 +14,7 @@ import { DiskFailure } from '../../src/disk/data-directory.ts'
 import { Disk } from '../../src/disk/disk.ts'
 import { Log } from '../../src/log/log.ts'
 import { scriptEngine } from '../../src/lua/index.ts'
+import type { CoreName } from '../../src/membership/core-switch.ts'
 import { meshSettings } from '../../src/membership/settings.ts'
 import { MeshNode } from '../../src/mesh/node.ts'
 import { MeshStatus } from '../../src/mesh/status/status.ts'
@@ -40,6 +41,7 @@ export interface DataNodeOptions {
   readonly name: string
   readonly host: string
   readonly replicationFactor: number
+  readonly core?: CoreName
   /** If unset, the `seeds` directive is used and `resolve` looks up its hostnames. */
   readonly seeds?: readonly Address[] | undefined
   readonly resolve?: (name: string) => readonly string[]
@@ -124,6 +126,7 @@ export class DataNode {
       host,
       [host],
       disk?.manifest.current?.owner.id,
+      options.core,
     )
     this.mesh = new MeshNode(this.node, settings, {
       monotonicMs: () => ports.monotonicMs(),

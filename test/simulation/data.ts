@@ -284,7 +284,7 @@ class DataRun {
 
   /** The current scrub pass may have begun during the faults, so wait for the following one too. */
   #scrubPassesFromNow(): () => boolean {
-    const counters = this.mesh.up.map(({ mesh }) => mesh.replication.scrub.counters)
+    const counters = this.mesh.up.map(({ mesh }) => mesh.core.scrub.counters)
     const before = counters.map(({ passes }) => passes)
     return () => counters.every(({ passes }, at) => passes >= before[at]! + 2)
   }

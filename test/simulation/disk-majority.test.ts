@@ -200,7 +200,7 @@ test('directories without an owner history need every node', () => {
   const scenario = new DiskFixture({
     onNode({ mesh }) {
       const { sections } = mesh.disk!.disk
-      if (omitsHistory) sections.splice(sections.indexOf(mesh.diskMajority.history), 1)
+      if (omitsHistory) sections.splice(sections.indexOf(mesh.diskMajority!.history), 1)
     },
   })
   crashWhileLagging(scenario, 0, [0, 1, 2])

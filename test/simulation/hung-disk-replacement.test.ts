@@ -36,7 +36,7 @@ for (const placement of ['single-primary', 'sharded']) {
     fixture.runFor(5000)
     fixture.assertServes(rest, REPLACED_MS)
     for (const number of rest)
-      assert.equal(fixture.mesh.nodes[number]!.mesh.diskMajority.history.needsCheckpoint, false)
+      assert.equal(fixture.mesh.nodes[number]!.mesh.diskMajority!.history.needsCheckpoint, false)
     fixture.losePower()
     fixture.recover()
     fixture.start([victim, ...rest])

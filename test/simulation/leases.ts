@@ -130,5 +130,5 @@ class MostlyReads implements Workload {
 }
 
 export function grantEagerly({ mesh }: DataNode): void {
-  Object.assign(mesh.replication.leases.limits, { readsPerWriteMin: 0, roundTripMsMax: 80, lagMsMax: 80 })
+  Object.assign(mesh.core.leases.limits, { readsPerWriteMin: 0, roundTripMsMax: 80, lagMsMax: 80 })
 }

@@ -139,7 +139,7 @@ export class LivenessChecker {
   }
 
   #termSumAt(number: number): number {
-    const claims = this.#mesh.nodes[number]?.mesh.replication.claims
+    const claims = this.#mesh.nodes[number]?.mesh.core.claims
     return this.#slotsOf(number).reduce((sum, slot) => sum + claims!.termOf(slot), 0)
   }
 
@@ -157,11 +157,11 @@ export class LivenessChecker {
 
   /** Describes the slot as each node sees it. */
   #viewsOf(slot: number): string {
-    const views = this.#mesh.up.map(({ mesh: { eventLog, members, replication, roles }, name }) => {
+    const views = this.#mesh.up.map(({ mesh: { core, eventLog, legacy, members, roles }, name }) => {
       const names = (ids: readonly string[]): string => ids.map((id) => eventLog.names.of(id)).join()
-      const owners = `owners ${names(roles.ownersOf(slot))} past ${names(replication.past.of(slot))}`
-      const primary = `primary ${names([roles.primaryId(slot) ?? ''])} term ${replication.claims.termOf(slot)}`
-      const copy = replication.recovery.isComplete(slot) ? 'complete' : 'incomplete'
+      const owners = `owners ${names(roles.ownersOf(slot))} past ${names(legacy?.past.of(slot) ?? [])}`
+      const primary = `primary ${names([roles.primaryId(slot) ?? ''])} term ${core.claims.termOf(slot)}`
+      const copy = core.isComplete(slot) ? 'complete' : 'incomplete'
       return `${name} ${owners} ${primary} role ${roles.roles[slot]} ${copy} reaches ${names(members.reachableIds)}`
     })
     return views.join('; ')
@@ -216,8 +216,7 @@ export class LivenessChecker {
         this.#report('healthy although requests fail', `${details}, ${describe(failures[0]!)}`)
       return
     }
-    const hasCaughtUp =
-      this.#faults.isHealthy(results[0]!.number) && node.mesh.replication.recovery.missingCount === 0
+    const hasCaughtUp = this.#faults.isHealthy(results[0]!.number) && node.mesh.core.missingCount === 0
     if (!claimsAll || (hasCaughtUp && !health.isReady))
       this.#report('unhealthy although all requests succeed', details)
   }

@@ -97,8 +97,8 @@ export class LivenessOracle {
   }
 
   #hasRecovered(number: number, slot: number): boolean {
-    const { past, recovery } = this.#nodeAt(number).replication
-    return recovery.isComplete(slot) && !past.areNeeded(slot)
+    const { core, legacy } = this.#nodeAt(number)
+    return core.isComplete(slot) && !legacy?.past.areNeeded(slot)
   }
 
   #hasQuorum(core: NodeSet, owners: NodeSet, slot: number): boolean {

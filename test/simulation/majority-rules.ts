@@ -6,16 +6,16 @@ import type { DataNode } from './data-node.ts'
 
 export const MAJORITY_RULES = {
   'majority-resumes'({ mesh }) {
-    mesh.diskMajority.history.checkpoint = () => {}
+    mesh.diskMajority!.history.checkpoint = () => {}
   },
   'successors-are-recorded'({ mesh }) {
-    const { history } = mesh.diskMajority
+    const { history } = mesh.diskMajority!
     const checkpoint = history.checkpoint.bind(history)
     mesh.replication.past.journal = null
     history.checkpoint = (latest) => checkpoint(history.current?.checkpoint?.configuration ?? latest)
   },
   'old-disks-do-not-count'({ mesh }) {
-    const { history } = mesh.diskMajority
+    const { history } = mesh.diskMajority!
     const checkpoint = history.checkpoint.bind(history)
     history.checkpoint = (latest) => {
       checkpoint(latest)

@@ -208,7 +208,7 @@ export function acceptEmptyDisks(all: DataMesh, logEvent: LogEvent): void {
   all.world.at(all.world.nowMs + OPERATOR_MS, () => {
     const { up } = all
     acceptEmptyDisks(all, logEvent)
-    const awaited = new Set(up.flatMap(({ mesh }) => mesh.coldStart.awaited.map(({ id }) => id)))
+    const awaited = new Set(up.flatMap(({ mesh }) => mesh.coldStart!.awaited.map(({ id }) => id)))
     for (const { mesh, name } of up.filter((node) => awaited.has(node.mesh.settings.id))) {
       logEvent(`forget the empty disk of ${name}`)
       for (const other of up) if (other.mesh !== mesh) other.mesh.members.forget(mesh.settings.id)
@@ -225,7 +225,7 @@ export function excludeFromMajorities(mesh: DataMesh, number: number): void {
   const { onStart } = mesh
   mesh.onStart = (node) => {
     onStart?.(node)
-    const { history } = node.mesh.diskMajority
+    const { history } = node.mesh.diskMajority!
     if (node.name === nameOf(number)) history.onLoaded = () => history.onDataDropped()
   }
 }

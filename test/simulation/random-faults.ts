@@ -215,7 +215,7 @@ export class RandomFaults {
     this.#logEvent(`placement ${mode} at ${nameOf(number)}`)
     const untilMs = this.#world.nowMs + SEAL_WAIT_MS
     const injectWhenSealed = (): void => {
-      const sealed = this.#mesh.nodes.findIndex((node) => node?.mesh.replication.placementSwitch.isSealed)
+      const sealed = this.#mesh.nodes.findIndex((node) => node?.mesh.core.placementSwitch?.isSealed)
       if (this.#isOver || this.#world.nowMs > untilMs) return
       if (sealed === -1) return this.#world.at(this.#world.nowMs + rng.between(0.1, 12), injectWhenSealed)
       const victim = rng.chance(0.7) ? sealed : rng.below(this.#mesh.addresses.length)

@@ -3,6 +3,7 @@
  *
  * Each uses its own random stream, so overriding one on the command line leaves the rest of the setup unchanged.
  */
+import { coreIn } from '../../src/membership/core-switch.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 
 const PLACEMENTS = ['auto', 'single-primary', 'sharded'] as const
@@ -24,10 +25,12 @@ export function isPlacementMode(name: string): name is PlacementMode {
 
 export function drawPlacement(seed: number, singlePrimaryShare = SINGLE_PRIMARY_SHARE): PlacementMode {
   const rng = new SimulatedRandom(seed, PLACEMENT_SALT)
-  if (!rng.chance(singlePrimaryShare)) return 'sharded'
+  if (!rng.chance(singlePrimaryShare) && coreIn(process.env) === 'legacy') return 'sharded'
   return rng.chance(AUTO_SHARE) ? 'auto' : 'single-primary'
 }
 
 export function drawPersistence(seed: number): boolean {
-  return new SimulatedRandom(seed, PERSISTENCE_SALT).chance(PERSISTENT_SHARE)
+  return (
+    coreIn(process.env) === 'legacy' && new SimulatedRandom(seed, PERSISTENCE_SALT).chance(PERSISTENT_SHARE)
+  )
 }

@@ -2,8 +2,10 @@
  * Tests scripts that write and never terminate, on three simulated nodes. The script runs for real until it would move
  * to the worker thread. A fake thread then advances simulated time until it is interrupted.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { ScriptRollback } from '../../src/replication/atomic/script-rollback.ts'
 import { REFUSED_MS } from '../../src/scripting/refused-scripts.ts'
 import type { ScriptThread } from '../../src/scripting/script.ts'
 import { shaOf } from '../../src/scripting/script-cache.ts'
@@ -311,7 +313,8 @@ test('a script that keeps writing moves to the thread after 0.8 s, and is rolled
 
 test('with too many keys to query, the script is rolled back if all owners are up to date', () => {
   const scenario = new Scenario()
-  scenario.mesh.nodes[0]!.mesh.scripts.rollback.limits.keysMax = 2
+  const { rollback } = scenario.mesh.nodes[0]!.mesh.scripts
+  if (rollback instanceof ScriptRollback) rollback.limits.keysMax = 2
   const client = scenario.begin(0, `EVAL ${WRITER} 1 ${scenario.key}`)
   scenario.mesh.world.runFor(2000)
   assert.ok(scenario.isScriptRunning)

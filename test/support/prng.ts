@@ -43,6 +43,11 @@ export class Prng {
     return choices[this.below(choices.length)]!
   }
 
+  shuffled<T>(items: readonly T[]): T[] {
+    const remaining = [...items]
+    return items.map(() => remaining.splice(this.below(remaining.length), 1)[0]!)
+  }
+
   bytes(length: number): Buffer {
     const bytes = Buffer.alloc(length)
     for (let index = 0; index < length; index++) bytes[index] = this.bits() & 255

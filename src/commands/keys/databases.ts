@@ -44,11 +44,13 @@ function flush(call: Call, logical: number, physical: number): void {
     call.reply.error(SYNTAX_ERROR)
     return
   }
-  if (node.router !== null && call.effects.isOn) return removeEach(call, physical)
+  if (node.router !== null && call.effects.isOn && !call.effects.recordsDatabaseChanges)
+    return removeEach(call, physical)
   node.watches.onClearing(logical)
   node.waiters.onClearing()
   node.tracking.onGap()
   space.clear(physical)
+  call.effects.flush(physical)
   call.reply.ok()
 }
 
@@ -137,8 +139,10 @@ function swap(call: Call): void {
   }
   const { node, space } = call
   if (first !== second) {
-    if (node.router !== null) return swapEach(call, space.databaseMap[first]!, space.databaseMap[second]!)
+    if (node.router !== null && !call.effects.recordsDatabaseChanges)
+      return swapEach(call, space.databaseMap[first]!, space.databaseMap[second]!)
     space.swapDatabases(first, second)
+    call.effects.databaseOrder()
     node.watches.onSwapped(first, second)
     node.tracking.onGap()
     node.waiters.onDatabasesSwapped(space.databaseMap[first]!, space.databaseMap[second]!)

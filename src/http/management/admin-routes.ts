@@ -96,12 +96,12 @@ const leave = operation('POST', '/cluster/leave', 'admin', {
 /** Describes what `forget` may lose while the mesh is waiting for the node. */
 function possibleLossWithout(name: string, missingNodesCount: number, mesh: MeshNode): string {
   const { coldStart, diskMajority, members } = mesh
-  if (coldStart.hasMajority)
+  if (coldStart?.hasMajority)
     return `A majority of the disks is intact, so nothing will be lost. The mesh is about to resume without ${name}, even without this command.`
-  if (coldStart.isActive && missingNodesCount === 1 && members.replicationFactor > 1)
+  if (coldStart?.isActive && missingNodesCount === 1 && members.replicationFactor > 1)
     return `If all nodes stopped at the same time and their disks are intact, nothing will be lost. If ${name} ran longer than the others, the writes from that period may be lost.`
   const loss = `Writes that only ${name} and other absent or wiped nodes had acknowledged will be lost. Such keys may have an older value, or reappear after deletion.`
-  if (diskMajority.history.current === null) return loss
+  if (!diskMajority?.history.current) return loss
   return `If a majority of the nodes is running with intact disks, the mesh resumes by itself within about 20 s and loses nothing. Use this command only if it does not. ${loss}`
 }
 

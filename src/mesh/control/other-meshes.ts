@@ -23,7 +23,7 @@ import {
 import type { Holder } from '../../disk/roster.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
-import type { UncommittedWrites } from '../../replication/writes/uncommitted-writes.ts'
+
 import { OTHER_MESH } from '../../routing/forwarding/refusals.ts'
 import type { OtherMesh } from '../../session/mesh-interface.ts'
 import type { MeshCheck, PeerIdentity, PeerMesh } from '../../transport/link-ports.ts'
@@ -32,10 +32,10 @@ import { areSameDeployment, mayFollowSeed, mayJoin, SeedCheck, type SeedCheckDep
 
 export interface OtherMeshesDeps
   extends SeedCheckDeps,
-    Pick<MeshServices, 'batches' | 'clock' | 'forwards' | 'membership' | 'onMembers' | 'settings' | 'soon'> {
+    Pick<MeshServices, 'clock' | 'core' | 'forwards' | 'membership' | 'onMembers' | 'settings' | 'soon'> {
   readonly eventLog: MeshEventLog
   readonly disk: { readonly holders: readonly Holder[] } | undefined
-  readonly uncommitted: UncommittedWrites
+
   /** True if every slot has a primary and a reachable quorum. */
   hasQuorum(): boolean
   /** Tells the other members to dissolve this mesh too. */
@@ -164,12 +164,12 @@ export class OtherMeshes implements MeshCheck {
 
   onTick(nowMs: number): void {
     if (this.#foreignNodes.size === 0 && this.#dissolveAtMs === undefined) return
-    const { batches, forwards, membership, uncommitted } = this.#deps
+    const { core, forwards, membership } = this.#deps
     for (const [id, { lastSeenMs }] of this.#foreignNodes) {
       if (nowMs - lastSeenMs > RETENTION_MS && this.#foreignNodes.delete(id)) this.#deps.onMembers(false)
     }
     // Wait for in-flight writes, which would otherwise carry over into the next mesh.
-    const isIdle = batches.waitingCount + forwards.count + uncommitted.size === 0
+    const isIdle = !core.hasUnsettledWrites && forwards.count === 0
     if (!isIdle || nowMs < (this.#dissolveAtMs ?? Number.POSITIVE_INFINITY)) return
     const addresses = [...this.#foreignNodes.values()].map(({ address }) => address)
     this.#dissolveAtMs = undefined

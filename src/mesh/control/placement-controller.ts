@@ -18,6 +18,7 @@ import type { MeshState } from '../../../gossip/index.ts'
 import type { Executor } from '../../commands/execute.ts'
 import { type PlacementMode, parsePlacementMode } from '../../config/placement-mode.ts'
 import { needsOnePrimary, placementText, tooLargeForSinglePrimary } from '../../log/placement-messages.ts'
+import { NEEDS_LEGACY_CORE } from '../../membership/core-switch.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import {
   type ExpectedNodes,
@@ -36,20 +37,12 @@ import { type Management, outputOf, type Replies } from '../management/managemen
 export interface PlacementDeps
   extends Pick<
     MeshServices,
-    | 'clock'
-    | 'members'
-    | 'membership'
-    | 'meshTime'
-    | 'node'
-    | 'peerStatuses'
-    | 'placementSwitch'
-    | 'roles'
-    | 'settings'
+    'clock' | 'members' | 'membership' | 'meshTime' | 'node' | 'peerStatuses' | 'core' | 'roles' | 'settings'
   > {
   readonly eventLog: MeshEventLog
   readonly management: Management
   readonly readiness: { readonly isReady: boolean }
-  readonly replication: { readonly hasRecovered: boolean }
+
   readonly executor: Executor
 }
 
@@ -100,8 +93,8 @@ export class PlacementController {
   }
 
   get status(): PlacementStatus {
-    const { clock, eventLog, members, placementSwitch, roles } = this.#deps
-    const phase = phaseOf(placementSwitch.epoch)
+    const { clock, eventLog, members, roles } = this.#deps
+    const phase = phaseOf(members.epoch)
     const mode = members.placementMode
     const primaryId = roles.isSinglePrimary ? roles.primaryId(0) : undefined
     const standbyIds = this.#dataNodeIds.filter((id) => members.placement.numberOf(id) < 0)
@@ -133,6 +126,7 @@ export class PlacementController {
     const { requests } = this.status
     const applyMode = (): void => done(this.setMode(mode) ? undefined : NOT_A_MEMBER)
     if (settings.isEdge) return done(NOT_A_MEMBER)
+    if (mode === 'sharded' && this.#deps.core.placementSwitch === undefined) return done(NEEDS_LEGACY_CORE)
     if (!readiness.isReady) return done('this node is not ready: see hypercache status')
     if (mode === 'sharded' && roles.isSinglePrimary && requests.length > 0 && !isForced)
       return done(needsOnePrimary(requests))
@@ -175,9 +169,9 @@ export class PlacementController {
 
   /** Called when the mesh-wide settings first become known, and when they change. */
   onSettings(): void {
-    const { members, placementSwitch } = this.#deps
+    const { core, members } = this.#deps
     if (parsePlacementMode(members.setting(BOOTSTRAP_MODE)) === 'sharded')
-      placementSwitch.learn(FIRST_SHARDED_EPOCH)
+      core.placementSwitch?.learn(FIRST_SHARDED_EPOCH)
     this.#updateGuard()
   }
 
@@ -187,7 +181,8 @@ export class PlacementController {
   }
 
   onTick(nowMs: number): void {
-    const { members, membership, placementSwitch, roles, settings } = this.#deps
+    const { core, members, membership, roles, settings } = this.#deps
+    const { placementSwitch } = core
     if (settings.isEdge || !members.isUp) return
     if (this.#pendingExample !== undefined) this.#record(this.#pendingExample, nowMs)
     this.#updateGuard()
@@ -195,7 +190,8 @@ export class PlacementController {
     const isOutgrown = roles.isSinglePrimary && this.#dataNodeIds.length > members.targetFactor
     this.#outgrownSinceMs = isOutgrown ? (this.#outgrownSinceMs ?? nowMs) : undefined
     this.#log()
-    const phase = phaseOf(placementSwitch.epoch)
+    if (placementSwitch === undefined) return
+    const phase = phaseOf(members.epoch)
     const mode = members.targetPlacement
     const isLeader = membership.generation.agreement.leaderId === settings.id
     if (isLeader && phase === 'single-primary' && isOutgrown) this.#setRingSize(members.targetFactor)
@@ -211,10 +207,10 @@ export class PlacementController {
 
   /** Waits for `shard-after`, because a node without persistence also leaves gracefully when it is only restarting. */
   #consolidateIfScaledDown(nowMs: number): void {
-    const { members, membership, node, placementSwitch } = this.#deps
+    const { members, membership, node } = this.#deps
     const { agreement } = membership.generation
     const { state } = agreement
-    const epoch = placementSwitch.epoch.number
+    const epoch = members.epoch.number
     if (this.#expected?.state !== state) {
       const stored = members.setting(EXPECTED_NODES)
       this.#expected = { state, nodes: updateExpectedNodes(stored, epoch, state) }
@@ -241,11 +237,11 @@ export class PlacementController {
 
   /** Sealing blocks requests, so it is delayed until the owners have all slots. */
   #sealIfConsolidated(nowMs: number): void {
-    const { members, placementSwitch, roles } = this.#deps
+    const { core, members, roles } = this.#deps
     if (!this.#maySeal) return
     this.#ifOwnersRecovered(nowMs, () => {
       const isWanted = members.targetPlacement === 'single-primary' && !roles.isSinglePrimary
-      if (isWanted && this.#maySeal) placementSwitch.seal()
+      if (isWanted && this.#maySeal) core.placementSwitch!.seal()
     })
   }
 
@@ -270,11 +266,11 @@ export class PlacementController {
   }
 
   #growRing(nowMs: number): void {
-    const { members, node, replication, roles } = this.#deps
+    const { core, members, node, roles } = this.#deps
     const [size, next] = [members.ringSize, this.#nextRingSize]
     // Clients would wait while all nodes compute the next ring.
     if (roles.isInTransition && node.statistics.isServing) return
-    if (replication.hasRecovered)
+    if (core.hasRecovered)
       this.#ifOwnersRecovered(nowMs, () => members.ringSize === size && this.#setRingSize(next))
   }
 
@@ -306,7 +302,8 @@ export class PlacementController {
 
   /** When the mesh will shard automatically, or undefined if it will not under current conditions. */
   get #shardingDueMs(): number | undefined {
-    const { members, node } = this.#deps
+    const { core, members, node } = this.#deps
+    if (core.placementSwitch === undefined) return undefined
     if (this.#hasDataSinceMs === undefined || this.#outgrownSinceMs === undefined) return undefined
     if (
       members.placementMode !== 'auto' ||
@@ -357,8 +354,9 @@ export class PlacementController {
 
   /** Logs when the placement changes, and when the plan for the standby nodes changes. */
   #log(): void {
-    const { eventLog, members, placementSwitch, roles } = this.#deps
-    const { epoch, isSealed } = placementSwitch
+    const { core, eventLog, members, roles } = this.#deps
+    const { epoch } = members
+    const isSealed = core.placementSwitch?.isSealed
     const standbyPlan =
       this.#outgrownSinceMs &&
       `${members.placementMode} ${this.#shardingDueMs !== undefined} ${!this.#detections}`

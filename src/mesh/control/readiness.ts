@@ -32,15 +32,15 @@ import { ServiceReports, type ServiceReportsDeps } from './service-reports.ts'
 export interface ReadinessDeps
   extends ServedSlotsDeps,
     ServiceReportsDeps,
-    Pick<MeshServices, 'membership' | 'node' | 'past' | 'settings'> {
+    Pick<MeshServices, 'core' | 'membership' | 'node' | 'settings'> {
   readonly edge:
     | { mustWait(solePrimaryId: string | undefined): boolean; readonly silentSeeds: readonly string[] }
     | undefined
   readonly eventLog: MeshEventLog
-  readonly coldStart: Pick<ColdStartRecovery, 'awaited' | 'hasReplied' | 'refusal'>
+  readonly coldStart: Pick<ColdStartRecovery, 'awaited' | 'hasReplied' | 'refusal'> | undefined
   readonly disk: { readonly failover: { readonly isBreakingLinks: boolean } } | undefined
   readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
-  readonly replication: { readonly hasRecovered: boolean }
+
   readonly routing: Pick<MeshRouting, 'release' | 'router'>
   /** Brings the next tick forward if this node is idle. */
   expediteTick(): void
@@ -157,17 +157,17 @@ export class MeshReadiness {
 
   /** The absent nodes without which this node cannot join its mesh, or cannot recover some slot. */
   get awaited(): LocalMeshView['awaited'] {
-    const { edge, eventLog, members, membership, past, peerStatuses, roles } = this.#deps
+    const { core, edge, eventLog, members, membership, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
     if (membership.detachment !== undefined) return []
     const { coldStart } = this.#deps
-    const formerOwners = coldStart.awaited
+    const formerOwners = coldStart?.awaited ?? []
     if (formerOwners.length > 0)
       return formerOwners.map(({ id, name }) => ({
         id,
         name,
-        ...(coldStart.hasReplied(id) && { isEmpty: true }),
+        ...(coldStart!.hasReplied(id) && { isEmpty: true }),
       }))
     if (edge === undefined && !agreement.isMember) {
       const { members: absent } = membership.awaited
@@ -178,7 +178,7 @@ export class MeshReadiness {
     if (hasCopies && this.reports.availableCountMax === SLOT_COUNT) return []
     const owners = roles.lists.all.filter((list) => this.#slots.quorumMargin(list) < 0).flat()
     const isWaiting = this.#slots.isStalled || !members.isReady
-    const recovering = isWaiting ? [...past.awaitedIds, ...roles.table.members] : []
+    const recovering = isWaiting ? [...core.awaitedIds, ...roles.table.members] : []
     return [...new Set([...owners, ...recovering])].filter((id) => !peerStatuses.mayHold(id)).map(named)
   }
 
@@ -236,7 +236,7 @@ export class MeshReadiness {
     const { detachment } = members.membership
     // Once the node rejoins, it parks requests as at startup.
     if (detachment !== undefined) this.#knowsOwners = false
-    router.refusal = (detachment && DETACHED[detachment]) ?? otherMeshes.refusal ?? coldStart.refusal
+    router.refusal = (detachment && DETACHED[detachment]) ?? otherMeshes.refusal ?? coldStart?.refusal
     const isLinking = edge?.mustWait(roles.isSinglePrimary ? roles.primaryId(0) : undefined) === true
     router.isClosed = !this.#knowsOwners || isLinking || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
@@ -261,12 +261,12 @@ export class MeshReadiness {
   }
 
   #evaluate(): void {
-    const { members, node, replication } = this.#deps
+    const { core, members, node } = this.#deps
     const slots = this.#servedSlots
     this.#isStale = false
     slots.update()
     if (slots.availableCount < SLOT_COUNT) node.idleMode.end()
-    const hasData = members.isReady && replication.hasRecovered && node.users.isKnown
+    const hasData = members.isReady && core.hasRecovered && node.users.isKnown
     const isFirstReady = !this.#hasBeenReady && hasData && slots.isServing && slots.isSettled
     this.#hasBeenReady ||= isFirstReady
     if (isFirstReady) this.#onReady?.()

@@ -20,9 +20,11 @@
  * still follows A, so its report lists no slots, and C stops serving after the grace period. A and B are unaffected.
  * When the link returns, A sends its report on it, and C serves again without having received a request.
  */
+
 import type { MeshServices } from '../../membership/services.ts'
 import { majorityMargin } from '../../placement/majority.ts'
 import { RECOVERING } from '../../replication/ownership/slot-roles.ts'
+import type { SlotRecovery } from '../../replication/recovery/slot-recovery.ts'
 import type { DiskStatus } from '../../session/disk.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { addSlots, BITMAP_BYTES, hasSlot } from '../../store/index/slot-bitmap.ts'
@@ -31,8 +33,10 @@ import type { MeshRouting } from '../routing.ts'
 import type { ServiceReports } from './service-reports.ts'
 
 export interface ServedSlotsDeps
-  extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'> {
+  extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'roles' | 'selfId'> {
   readonly routing: Pick<MeshRouting, 'router'>
+  /** Only the legacy core recovers slots one by one, and has blocked replicas. */
+  readonly recovery?: SlotRecovery
 }
 
 /** Longer than a failover, and shorter than the three seconds for which a request waits for a primary. */
@@ -112,12 +116,16 @@ export class ServedSlots {
     const { clock, recovery, roles, routing } = this.#deps
     this.#scanBlockedSlots()
     const changeCount = roles.counters.updates + this.#reports.changeCount
-    const isSteady = !routing.router.isClosed && !roles.hasQuorumLoss && roles.recoveringSlot === -1
+    const isSteady =
+      !routing.router.isClosed &&
+      !roles.hasQuorumLoss &&
+      !roles.lacksWriteQuorum &&
+      roles.recoveringSlot === -1
     if (isSteady && this.availableCount === SLOT_COUNT && changeCount === this.#changeCount) return
     this.#changeCount = changeCount
     // The deadlines of waiting requests use this clock too.
     const nowMs = clock.pausableMs()
-    if (recovery.counters.recovered !== this.#progress.recovered) {
+    if (recovery !== undefined && recovery.counters.recovered !== this.#progress.recovered) {
       this.#progress.recovered = recovery.counters.recovered
       this.#progress.atMs = nowMs
     }
@@ -140,6 +148,7 @@ export class ServedSlots {
   /** One blocked slot counts for its whole range, because acknowledgments are cumulative. */
   #scanBlockedSlots(): void {
     const { recovery, roles } = this.#deps
+    if (recovery === undefined) return
     if (recovery.counters.retries === this.#retryCount && this.blockedSlots.length === 0) return
     this.#retryCount = recovery.counters.retries
     let bitmap: Buffer | undefined
@@ -194,7 +203,8 @@ export class ServedSlots {
     roles.lists.forEachRange((start, end) => {
       if (roles.primaryId(start) !== selfId) return
       const isRecovering = mayBeRecovering && roles.roles.subarray(start, end).includes(RECOVERING)
-      const hasQuorum = this.#commitMargin(start) >= 0 && !roles.isQuorumLost(start)
+      const hasQuorum =
+        this.#commitMargin(start) >= 0 && !roles.isQuorumLost(start) && !roles.lacksWriteQuorum
       if (isRecovering || !hasQuorum || routing.router.refusal !== undefined) {
         servesAll = false
         return

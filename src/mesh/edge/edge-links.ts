@@ -15,7 +15,7 @@ import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 
-export interface EdgeLinksDeps extends Pick<MeshServices, 'members' | 'node' | 'placementSwitch'> {
+export interface EdgeLinksDeps extends Pick<MeshServices, 'members' | 'node'> {
   readonly databaseOrder: DatabaseOrder
 }
 
@@ -75,8 +75,8 @@ export class EdgeLinks {
    */
   onMembers(): void {
     if (this.count === 0) return this.#staleLinks.clear()
-    const { databaseOrder, members, placementSwitch } = this.#deps
-    const epoch = placementSwitch.epoch.number
+    const { databaseOrder, members } = this.#deps
+    const epoch = members.epoch.number
     const fields: VerbFields<'members'> = [
       members.replicationFactor,
       databaseOrder.version,

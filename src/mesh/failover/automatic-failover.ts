@@ -28,16 +28,15 @@
 import { takingOver } from '../../log/failover-messages.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
-import type { Claims } from '../../replication/ownership/claims.ts'
+
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { CommitTimes } from './commit-times.ts'
 import { type Failover, SIGNIFICANT_DIFFERENCE_MS } from './failover.ts'
 
 export interface AutomaticFailoverDeps
-  extends Pick<MeshServices, 'members' | 'node' | 'peerStatuses' | 'pool' | 'recovery' | 'roles' | 'selfId'> {
+  extends Pick<MeshServices, 'core' | 'members' | 'node' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'> {
   readonly eventLog: MeshEventLog
   readonly failover: Failover
-  readonly replication: { readonly claims: Pick<Claims, 'learnedCount'> }
 }
 
 type Problem = 'slow' | 'stalled'
@@ -67,8 +66,8 @@ export class AutomaticFailover {
   #failedId: string | undefined
   /** The last process that this node has replaced. */
   #replaced = { processKey: '', atMs: 0 }
-  /** `Claims.learnedCount` when this node last replaced `#failedId`. It rises if another owner is elected since. */
-  #learnedCountAtReplacement: number | undefined
+  /** `ReplicationCore.electionCount` when this node last replaced `#failedId`. It rises if another owner is elected since. */
+  #electionCountAtReplacement: number | undefined
 
   constructor(deps: AutomaticFailoverDeps) {
     this.#deps = deps
@@ -84,7 +83,7 @@ export class AutomaticFailover {
     if (primaryId !== this.#primaryId) {
       const hasFailed = this.#primaryId !== undefined && !roles.mayBePrimary(this.#primaryId)
       this.#failedId = hasFailed && primaryId === selfId ? this.#primaryId : undefined
-      this.#learnedCountAtReplacement = undefined
+      this.#electionCountAtReplacement = undefined
       this.#primaryId = primaryId
       this.#problemSinceMs = undefined
       this.#isWatching = false
@@ -97,10 +96,10 @@ export class AutomaticFailover {
   }
 
   #countReplacement(id: string, nowMs: number): void {
-    const { failover, members, peerStatuses, replication, selfId } = this.#deps
-    const { learnedCount } = replication.claims
-    if (learnedCount === this.#learnedCountAtReplacement) return
-    this.#learnedCountAtReplacement = learnedCount
+    const { core, failover, members, peerStatuses, selfId } = this.#deps
+    const { electionCount } = core
+    if (electionCount === this.#electionCountAtReplacement) return
+    this.#electionCountAtReplacement = electionCount
     const generation = members.agreed.get(id)?.generation
     // A restarted node looks like the primary again from its first link until gossip reports the new process.
     if (generation !== peerStatuses.get(id)?.record.generation) return
@@ -114,8 +113,8 @@ export class AutomaticFailover {
   }
 
   #check(primaryId: string, nowMs: number): void {
-    const { failover, recovery, roles, selfId } = this.#deps
-    const isEligible = roles.mayBePrimary(selfId) && recovery.pendingCount === 0
+    const { core, failover, roles, selfId } = this.#deps
+    const isEligible = roles.mayBePrimary(selfId) && core.hasCopies
     this.#isWatching = isEligible && this.#problemOf(primaryId, 0) !== undefined
     const isMeasured = this.#isWatching && this.#times.hasRecentReport(primaryId, nowMs)
     const problem = isMeasured ? this.#problemOf(primaryId, this.#times.noiseMs) : undefined

@@ -25,12 +25,10 @@ import { type VerbFields, verbs } from '../../transport/verbs.ts'
 export interface CommitTimesDeps
   extends Pick<
     MeshServices,
-    'batches' | 'clock' | 'handlers' | 'isPeerAlive' | 'node' | 'peers' | 'roles' | 'selfId' | 'wake'
+    'batches' | 'clock' | 'core' | 'handlers' | 'isPeerAlive' | 'node' | 'peers' | 'roles' | 'selfId' | 'wake'
   > {
   readonly busy: MeshBusy
-  readonly replication: {
-    readonly exchangeCounters: { readonly keysPulled: number; readonly keysPushed: number }
-  }
+
   /** How long a commit currently waits for this node's disk. */
   syncMs(): number
 }
@@ -163,17 +161,17 @@ export class CommitTimes {
   }
 
   #sampleProcess(dueMs: number): void {
-    const { busy, clock, node, replication } = this.#deps
+    const { busy, clock, core, node } = this.#deps
     const atMs = clock.monotonicMs()
     const lateMs = Math.max(0, atMs - dueMs)
     const wasLongCommand = lateMs >= LONG_COMMAND_MS && busy.wasReportedBusy(lateMs)
     const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readCpuTime()
-    const { keysPulled, keysPushed } = replication.exchangeCounters
+
     this.#samples.push({
       atMs,
       delayMs: wasLongCommand ? 0 : lateMs,
       cpuMs: 1000 * (cpuSystemSeconds + cpuUserSeconds),
-      keyCount: keysPulled + keysPushed,
+      keyCount: core.transferProgress,
     })
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift()
   }

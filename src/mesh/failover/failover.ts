@@ -39,16 +39,11 @@ import type { FailoverResult } from '../../session/mesh-interface.ts'
 import { EMPTY_BODY, type PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { CommitTimes, type CommitTimesDeps } from './commit-times.ts'
-import { LeaseRevocation, type LeaseRevocationDeps } from './lease-revocation.ts'
 
 export interface FailoverDeps
   extends CommitTimesDeps,
-    Pick<
-      MeshServices,
-      'hints' | 'isEdge' | 'members' | 'membership' | 'peerStatuses' | 'placementSwitch' | 'pool' | 'recovery'
-    > {
+    Pick<MeshServices, 'isEdge' | 'members' | 'membership' | 'peerStatuses' | 'pool'> {
   readonly eventLog: MeshEventLog
-  readonly replication: CommitTimesDeps['replication'] & LeaseRevocationDeps['replication']
 }
 
 interface TakeoverOptions {
@@ -97,15 +92,15 @@ export class Failover {
   changedMs = Number.NEGATIVE_INFINITY
   readonly commitTimes: CommitTimes
   readonly #deps: FailoverDeps
-  readonly #revocation: LeaseRevocation
+
   #setting: string | undefined
   #isTakingOver = false
 
   constructor(deps: FailoverDeps) {
-    const { handlers, hints } = deps
+    const { core, handlers } = deps
     this.#deps = deps
     this.commitTimes = new CommitTimes(deps)
-    this.#revocation = new LeaseRevocation(deps)
+
     handlers.bind('failover', (from, { correlation, fields: [isForced, timeoutMsMax] }) => {
       const timeoutMs = Math.min(timeoutMsMax, CATCH_UP_TIMEOUT_MS)
       this.takeOver({ reason: 'manual', streak: 0, isForced, timeoutMs, from }, (refusal = '') => {
@@ -114,7 +109,7 @@ export class Failover {
       })
     })
     handlers.bind('failover-check', (from, { correlation }) =>
-      from.reply(correlation, [this.#isServing, hints.isBehind(from.peer.id)]),
+      from.reply(correlation, [this.#isServing, core.isBehind(from.peer.id)]),
     )
   }
 
@@ -130,9 +125,9 @@ export class Failover {
     timeoutMsMax = CATCH_UP_TIMEOUT_MS,
   ): void {
     const timeoutMs = Math.min(timeoutMsMax, CATCH_UP_TIMEOUT_MS)
-    const { peers, placementSwitch, selfId, wake } = this.#deps
+    const { core, peers, selfId, wake } = this.#deps
     // Automatic takeovers remain possible, because nothing is served until some primary finishes the switch.
-    if (placementSwitch.isSealed) return done({ refusal: this.#meshRefusal ?? REFUSALS.sharded })
+    if (core.placementSwitch?.isSealed) return done({ refusal: this.#meshRefusal ?? REFUSALS.sharded })
     const id = targetId ?? this.candidateIds[0]
     if (id === undefined) return done({ refusal: this.#meshRefusal ?? REFUSALS.noReplica })
     const finish = (refusal?: string): void => done(refusal ? { refusal } : { primaryId: id })
@@ -163,12 +158,12 @@ export class Failover {
 
   /** Called when the mesh-wide settings have changed. */
   onSettings(): void {
-    const { clock, eventLog, members } = this.#deps
+    const { clock, core, eventLog, members } = this.#deps
     const setting = members.setting(PREFERRED_PRIMARY)
     if (setting === this.#setting) return
     this.#setting = setting
     this.changedMs = clock.monotonicMs()
-    if (members.preference !== undefined) this.#revocation.onPreferred(members.preference.id)
+    if (members.preference !== undefined) core.onPreferred(members.preference.id)
     // A joining node receives a preference that may be old.
     if (members.preference === undefined || !members.isReady) return
     const { id, reason } = members.preference
@@ -216,7 +211,7 @@ export class Failover {
 
   /** Applies rules 2 and 3. */
   #prepare(takeover: Takeover): void {
-    const { clock, recovery, roles, selfId } = this.#deps
+    const { clock, core, roles, selfId } = this.#deps
     const { checks, done, isForced, startedMs, timeoutMs = CATCH_UP_TIMEOUT_MS } = takeover
     const name = this.#nameOf(selfId)
     const refusal = this.#refusalFor(selfId)
@@ -224,7 +219,7 @@ export class Failover {
     if (takeover.from?.fencing.isClosed) return done(REFUSALS.superseded(name))
     if (this.changedMs > startedMs) return done(REFUSALS.inProgress)
     // A standby that has just become an owner is ready, but has no data yet.
-    if (recovery.missingCount > 0) return done(REFUSALS.notReady(name))
+    if (core.missingCount > 0) return done(REFUSALS.notReady(name))
 
     const nowMs = clock.monotonicMs()
     const isOverdue = nowMs - startedMs >= CHECK_TIMEOUT_MS
@@ -236,7 +231,7 @@ export class Failover {
 
     const isPrimaryReady = primary?.isServing ? !primary.isBehind : isOverdue || this.#isServing
     // Recovery skips the yield request if it follows this node's last claim too closely.
-    const mayClaim = nowMs - this.changedMs > recovery.limits.reclaimMs
+    const mayClaim = nowMs - this.changedMs > core.moveIntervalMs
     if (hasQuorum && mayClaim && (isForced || isPrimaryReady)) return this.#preferSelf(takeover)
     for (const id of roles.peersOf(0)) this.#check(id, takeover)
     clock.after(POLL_INTERVAL_MS, () => this.#prepare(takeover))

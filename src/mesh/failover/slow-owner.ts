@@ -28,7 +28,7 @@ import type { MeshServices } from '../../membership/services.ts'
 import { majorityOf } from '../../placement/majority.ts'
 
 export interface SlowOwnerDeps
-  extends Pick<MeshServices, 'members' | 'node' | 'peerStatuses' | 'pool' | 'recovery' | 'roles' | 'selfId'> {
+  extends Pick<MeshServices, 'core' | 'members' | 'node' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'> {
   readonly busy: MeshBusy
   readonly eventLog: MeshEventLog
 }
@@ -105,7 +105,7 @@ export class SlowOwner {
 
   /** Rule 5. */
   get #hasSlowQuorum(): boolean {
-    const { peerStatuses, pool, recovery, roles } = this.#deps
+    const { core, peerStatuses, pool, roles } = this.#deps
     const { copies, members } = roles.table
     let slowCount = 0
     for (const id of members) {
@@ -114,7 +114,7 @@ export class SlowOwner {
     }
     // Both ends see a single slow link alike, so demoting them would gain nothing.
     const spareCount = Math.max(1, copies - majorityOf(copies))
-    return slowCount > (recovery.missingCount > 0 ? 0 : spareCount)
+    return slowCount > (core.missingCount > 0 ? 0 : spareCount)
   }
 
   #setSlow(isSlow: boolean, nowMs: number): void {

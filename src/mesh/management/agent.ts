@@ -20,7 +20,7 @@ import { certificateProblems } from '../../transport/certificate-problems.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshReadiness } from '../control/readiness.ts'
 import type { EdgeReportsDeps } from '../edge/edge-reports.ts'
-import type { MeshReplication } from '../replication.ts'
+
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
 import { KeySizeWalk, LISTED_MAX } from './key-sizes.ts'
 import { memoryReportOf } from './memory-diagnosis.ts'
@@ -38,7 +38,8 @@ export interface ManagedMesh
   readonly relayedLinks: { list(): NodeCondition['relayedLinks'] }
   readonly udpProbes: UdpProbes
   readonly eviction: { readonly isFull: boolean }
-  readonly replication: MeshReplication
+  readonly core: MeshServices['core']
+  readonly legacy: { readonly importing: { readonly missingBytes: number } } | undefined
   /** The names of the nodes that were still running when an operator forgot them. */
   returnedAfterForget(): readonly string[]
 }
@@ -57,7 +58,7 @@ export class Agent implements AgentMethods {
     this.#node = node
     this.#sizes = new KeySizeWalk(node, clock)
     this.#mesh = mesh
-    if (mesh !== undefined) mesh.replication.scrub.onMismatch = (mismatch) => logMismatch(node, mismatch)
+    if (mesh !== undefined) mesh.core.scrub.onMismatch = (mismatch) => logMismatch(node, mismatch)
   }
 
   report(): OutputOf<'report'> {
@@ -101,13 +102,13 @@ export class Agent implements AgentMethods {
       mesh !== undefined && mesh.members.targetFactor !== mesh.members.replicationFactor
     return {
       fingerprint: this.#node.mesh.fingerprint,
-      isRecovering: isChangingFactor || mesh?.replication.hasRecovered === false,
+      isRecovering: isChangingFactor || mesh?.core.hasRecovered === false,
       problem: this.#node.mesh.health.problem ?? null,
       awaited: mesh?.readiness.awaited ?? [],
       isFull: mesh?.eviction.isFull === true,
       isImporting: this.#node.space.isExpirySuspended,
-      missingBytes: mesh?.replication.importing.missingBytes ?? 0,
-      differingKeys: mesh?.replication.scrub.unresolvedCount ?? 0,
+      missingBytes: mesh?.legacy?.importing.missingBytes ?? 0,
+      differingKeys: mesh?.core.scrub.unresolvedCount ?? 0,
       clockSkewMs: mesh?.clockReports.skewMs ?? 0,
       relayedLinks: mesh?.relayedLinks.list() ?? [],
       hasSeeds: mesh?.membership.hasSeeds !== false,
@@ -161,11 +162,11 @@ export class Agent implements AgentMethods {
 
   scrub({ slot = -1 }: InputOf<'scrub'>): OutputOf<'scrub'> {
     if (this.#mesh?.roles.hasPeers !== true) return { id: null }
-    return { id: runIdOf(this.#node, this.#mesh.replication.scrub.startDeep(slot)) }
+    return { id: runIdOf(this.#node, this.#mesh.core.scrub.startDeep(slot)) }
   }
 
   scrubStatus(): OutputOf<'scrubStatus'> {
-    const run = this.#mesh?.replication.scrub.deepRun
+    const run = this.#mesh?.core.scrub.deepRun
     return { run: run === undefined ? null : runReportOf(this.#node, run) }
   }
 
@@ -230,7 +231,7 @@ export class Agent implements AgentMethods {
   }
 
   get #slotsImporting(): number {
-    return this.#mesh?.replication.recovery.missingCount ?? 0
+    return this.#mesh?.core.missingCount ?? 0
   }
 
   #stats(): NodeStats {
@@ -248,7 +249,7 @@ export class Agent implements AgentMethods {
       opsPerSecond: statistics.opsPerSecond,
       latency: this.#latency.read(statistics.responseTimes.buckets, uptimeMs),
       slotsImporting: this.#slotsImporting,
-      slotsMigrating: this.#mesh?.replication.migrating.pendingCount ?? 0,
+      slotsMigrating: this.#mesh?.core.migratingCount ?? 0,
       isRebalancePaused: !config.is('rebalance'),
       hints: mesh.hints().reduce((sum, { count }) => sum + count, 0),
       disk: this.#diskStats(),
@@ -285,15 +286,7 @@ export class Agent implements AgentMethods {
   }
 
   #repairStats(): NodeStats['repair'] {
-    const schedule = this.#mesh?.replication.repair.antiEntropy
-    if (schedule === undefined) return { pending: 0, slotsLeft: 0, failed: 0, keysRepaired: 0 }
-    const { failed, keysPulled, keysPushed, requestsDropped } = schedule.counters
-    return {
-      pending: schedule.queuedCount + Number(schedule.isRunning),
-      slotsLeft: schedule.statuses().reduce((sum, { slotsLeft }) => sum + slotsLeft, 0),
-      failed: failed + requestsDropped,
-      keysRepaired: keysPulled + keysPushed,
-    }
+    return this.#mesh?.core.repair.summary ?? { pending: 0, slotsLeft: 0, failed: 0, keysRepaired: 0 }
   }
 }
 

@@ -4,6 +4,7 @@
  *
  * Every entry has a limit. Growable state that is missing here is a bug.
  */
+import type { CoreName } from '../../membership/core-switch.ts'
 import type { Catalog } from '../../scripting/catalog.ts'
 import { REFUSED_COUNT_MAX } from '../../scripting/refused-scripts.ts'
 import { EVICTABLE_COUNT_MAX } from '../../scripting/script-cache.ts'
@@ -16,6 +17,8 @@ type Reading = readonly [used: number, max: number, exceeded: number]
 
 interface LimitDefinition {
   readonly name: string
+  /** Set if only one of the replication cores has this limit. */
+  readonly core?: CoreName
   /** What happens beyond the limit. */
   readonly whenExceeded: string
   read(mesh: MeshNode): Reading
@@ -306,6 +309,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'unconfirmed-bytes-per-peer',
+    core: 'legacy',
     whenExceeded: 'further writes for that replica are stored as hints',
     read: ({ batches }) => [
       batches.unconfirmedBytes,
@@ -315,26 +319,31 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'hints',
+    core: 'legacy',
     whenExceeded: 'further hints are dropped; anti-entropy repairs the node when it returns',
     read: ({ replication: { hints } }) => [hints.count, hints.limits.countMax, hints.counters.hintedDropped],
   },
   {
     name: 'hint-bytes',
+    core: 'legacy',
     whenExceeded: 'further hints are dropped; anti-entropy repairs the node when it returns',
     read: ({ replication: { hints } }) => [hints.bytes, hints.limits.bytesMax, hints.counters.hintedDropped],
   },
   {
     name: 'pulls',
+    core: 'legacy',
     whenExceeded: 'the replica refuses the write, and the primary stores a hint',
     read: ({ replica: { pulls } }) => [pulls.size, pulls.limits.pullsMax, pulls.counters.refused],
   },
   {
     name: 'effects-waiting-for-pulls',
+    core: 'legacy',
     whenExceeded: 'the replica refuses the write, and the primary stores a hint',
     read: ({ replica: { pulls } }) => [pulls.waitCount, pulls.limits.waitsMax, pulls.counters.refused],
   },
   {
     name: 'replies-waiting-for-read-index',
+    core: 'legacy',
     whenExceeded: 'further quorum reads and no-op writes fail with -TRYAGAIN',
     read: ({ replication: { readIndex } }) => [
       readIndex.waiting,
@@ -344,6 +353,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'keys-in-doubt',
+    core: 'legacy',
     whenExceeded: 'the write fails with -TIMEOUT, and its outcome is unknown',
     read: ({ replication: { uncommitted: unconfirmed } }) => [
       unconfirmed.size,
@@ -353,6 +363,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'repair-queue',
+    core: 'legacy',
     whenExceeded: 'the repair is left to the next anti-entropy run',
     read: ({ replication: { repairs } }) => [
       repairs.queuedCount,
@@ -361,9 +372,29 @@ const LIMITS: readonly LimitDefinition[] = [
     ],
   },
   {
+    name: 'log-bytes',
+    core: 'raft',
+    whenExceeded: 'the oldest committed entries are replaced by hints; if there are none, writes wait',
+    read: ({ raft }) => [
+      raft!.host.shard?.state.log.bytes ?? 0,
+      raft!.host.limits.logBytes,
+      raft!.host.counters.hintsQueued,
+    ],
+  },
+  {
+    name: 'hint-bytes',
+    core: 'raft',
+    whenExceeded: 'all hints are dropped; a Merkle descent repairs the node when it returns',
+    read: ({ raft }) => [
+      raft!.host.shard?.state.log.hints.bytes ?? 0,
+      raft!.host.limits.hintBytes,
+      raft!.host.counters.hintsDropped,
+    ],
+  },
+  {
     name: 'scrub-unresolved',
     whenExceeded: 'further keys are only counted, and are found again by the next corruption scan',
-    read: ({ replication: { scrub } }) => [
+    read: ({ core: { scrub } }) => [
       scrub.unresolvedCount,
       scrub.limits.unresolvedMax,
       scrub.counters.unresolvedDropped,
@@ -411,8 +442,10 @@ const LIMITS: readonly LimitDefinition[] = [
 ]
 
 export function limitsOf(mesh: MeshNode): readonly ResourceLimit[] {
-  return LIMITS.map(({ whenExceeded, name, read }) => {
-    const [used, max, exceeded] = read(mesh)
-    return { name, used, max, exceeded, whenExceeded }
-  })
+  return LIMITS.filter(({ core }) => (core ?? mesh.settings.core) === mesh.settings.core).map(
+    ({ whenExceeded, name, read }) => {
+      const [used, max, exceeded] = read(mesh)
+      return { name, used, max, exceeded, whenExceeded }
+    },
+  )
 }

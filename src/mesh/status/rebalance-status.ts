@@ -1,4 +1,5 @@
 /** Builds the operator-facing status of the slots that are moving to or from this node. Computed on demand. */
+import type { ReplicationCore } from '../../membership/replication-core.ts'
 import {
   ELSEWHERE,
   NO_PRIMARY,
@@ -10,29 +11,25 @@ import type { Decommission } from '../../replication/rebalance/decommission.ts'
 import type { RebalanceStatus, SlotState } from '../../session/mesh-interface.ts'
 import type { MeshReplication } from '../replication.ts'
 
-export function slotStateOf(
-  roles: SlotRoles,
-  { migrating, recovery }: MeshReplication,
-  slot: number,
-): SlotState {
+export function slotStateOf(roles: SlotRoles, core: ReplicationCore, slot: number): SlotState {
   const role = roles.roles[slot]!
   if (role === SERVING) return 'serving'
   if (role === RECOVERING) return 'recovering'
-  if (roles.owns(slot) && !recovery.isComplete(slot)) return 'importing'
-  if (migrating.holds(slot)) return 'migrating'
+  if (roles.owns(slot) && !core.isComplete(slot)) return 'importing'
+  if (core.isMigrating(slot)) return 'migrating'
   if (role === NO_PRIMARY) return 'failed'
   return role === ELSEWHERE && roles.owns(slot) ? 'replica' : 'not-owned'
 }
 
 export function rebalanceStatusOf(
-  replication: MeshReplication,
+  { core, legacy }: { readonly core: ReplicationCore; readonly legacy: MeshReplication | undefined },
   decommission: Decommission,
   nameOf: (id: string) => string,
 ): RebalanceStatus {
-  const { migrating, rebalance } = replication
+  const { droppingCount, migratingCount, rebalance } = core
   const progress = rebalance.progress()
   const isMoving = progress.slotsDone < progress.slotsPlanned
-  const isBusy = isMoving || migrating.pendingCount + migrating.droppingCount > 0
+  const isBusy = isMoving || migratingCount + droppingCount > 0
   const activity = isBusy ? 'moving' : 'idle'
   return {
     state: decommission.state === 'staying' ? activity : 'leaving',
@@ -49,7 +46,12 @@ export function rebalanceStatusOf(
       ['bytes-per-second', progress.bytesPerSecond],
       ['elapsed-ms', progress.elapsedMs],
       ['eta-ms', progress.etaMs],
-      ...queueStats(replication),
+      ...(legacy === undefined
+        ? ([
+            ['slots-migrating', migratingCount],
+            ['slots-dropping', droppingCount],
+          ] as const)
+        : queueStats(legacy)),
     ],
     ranges: rebalance.ranges().map(({ first, from, last, slotsDone, state }) => {
       return { first, last, state, slotsDone, from: from.map(nameOf) }

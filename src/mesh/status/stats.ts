@@ -2,6 +2,7 @@
  * Defines the stats of a mesh node. Each entry has its name in INFO and MESH INFO, its value, and the metric that
  * exports it. String values and counters of rare internal steps have no metric.
  */
+
 import { metrics } from '../../metrics/mesh-metrics.ts'
 import { isUniform } from '../../replication/ownership/columns.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
@@ -9,6 +10,7 @@ import type { MeshInterface, Stat, StatMetric } from '../../session/mesh-interfa
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { MeshNode } from '../node.ts'
 import { replyCacheStats } from './cache-status.ts'
+import { raftStats } from './raft-stats.ts'
 
 export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] {
   const { edge, edgeLinks, members, peerStatuses, readiness, roles, settings } = mesh
@@ -32,13 +34,15 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ['mesh_replication_factor', members.replicationFactor, metrics.replication_factor],
     ['mesh_slots_serving', countSlotsWithRole(roles.roles, SERVING), metrics.slots, 'serving'],
     ['mesh_slots_recovering', status.slotsSuspect, metrics.slots, 'recovering'],
-    ...writeStats(mesh),
+    ...(mesh.raft === undefined ? writeStats(mesh) : raftStats(mesh.raft)),
+    ['mesh_promised', promisesOf(mesh)],
     ...failureStats(mesh),
     ...failoverStats(mesh),
     ...rebalanceStats(mesh),
+    ...(mesh.raft === undefined ? [...transferStats(mesh), ...repairStats(mesh)] : []),
     ...requestStats(mesh),
     ...replyCacheStats(mesh),
-    ...repairStats(mesh),
+    ...tombstoneStats(mesh),
     ...scrubStats(mesh),
     ...status
       .limits()
@@ -66,7 +70,7 @@ function writeStats(mesh: MeshNode): Stat[] {
     ['mesh_effects_applied', replica.counters.applied, metrics.effects_applied_total],
     ['mesh_effects_gaps', replica.counters.gaps, metrics.effects_gaps_total],
     ...statsByReason('mesh_effects_refused', replica.counters.refused, metrics.effects_refused_total),
-    ['mesh_promised', promisesOf(mesh)],
+
     ['mesh_batches_refused', batches.counters.refusals, metrics.batches_unconfirmed_total, 'refused'],
     ['mesh_batches_missed', batches.counters.missed, metrics.batches_unconfirmed_total, 'missed'],
     ['mesh_batches_waited', atomic.incoming.counters.waited],
@@ -78,10 +82,8 @@ function writeStats(mesh: MeshNode): Stat[] {
   ]
 }
 
-function failureStats({ eventLog, members, membership, pool, replication }: MeshNode): Stat[] {
+function failureStats({ eventLog, members, membership, pool }: MeshNode): Stat[] {
   const heartbeats = membership.heartbeats!.counters
-  const { hintedDropped, hintedExpired, hintedQueued, hintedReplayed } = replication.hints.counters
-  const { compared, repaired } = replication.readRepair.counters
   return [
     ['mesh_heartbeats_sent', heartbeats.peerHeartbeatsSent, metrics.heartbeats_total, 'sent'],
     ['mesh_heartbeats_received', heartbeats.heartbeatsReceived, metrics.heartbeats_total, 'received'],
@@ -89,12 +91,6 @@ function failureStats({ eventLog, members, membership, pool, replication }: Mesh
     ['mesh_members_suspected', members.counters.suspected, metrics.member_failures_total, 'suspect'],
     ['mesh_members_dead', members.counters.dead, metrics.member_failures_total, 'dead'],
     ['mesh_members_removed', members.counters.removed, metrics.member_failures_total, 'removed'],
-    ['mesh_hints_queued', hintedQueued, metrics.hints_total, 'queued'],
-    ['mesh_hints_replayed', hintedReplayed, metrics.hints_total, 'replayed'],
-    ['mesh_hints_expired', hintedExpired, metrics.hints_total, 'expired'],
-    ['mesh_hints_dropped', hintedDropped, metrics.hints_total, 'dropped'],
-    ['mesh_read_repairs_compared', compared, metrics.read_repairs_total, 'compared'],
-    ['mesh_read_repairs_repaired', repaired, metrics.read_repairs_total, 'repaired'],
     ...statsByReason('mesh_packets_dropped', eventLog.dropCounts, metrics.gossip_packets_dropped_total),
     ['mesh_connections_evicted', pool.handshakes.counters.evicted, metrics.bus_connections_evicted_total],
   ]
@@ -113,13 +109,8 @@ function failoverStats({ eventLog, failover, members }: MeshNode): Stat[] {
   ]
 }
 
-function rebalanceStats({ replication }: MeshNode): Stat[] {
-  const { ownerReplies, contents, importing, migrating, recovery, transfers } = replication
-  const { bytesPulled, keysPulled, keysPushed } = replication.exchange.counters
-  const { completed, completedMs, lastMs, copiesGained, copiesLost, plans } = replication.rebalance.counters
-  const [throttledMs, yieldedMs] = [Math.round(importing.throttle.waitedMs), Math.round(importing.yieldedMs)]
-  const oversized =
-    contents.counters.oversized + ownerReplies.counters.oversized + transfers.counters.oversized
+function rebalanceStats({ core }: MeshNode): Stat[] {
+  const { completed, completedMs, lastMs, copiesGained, copiesLost, plans } = core.rebalance.counters
   return [
     ['mesh_rebalance_plans', plans],
     ['mesh_rebalance_completed', completed, metrics.rebalances_total],
@@ -127,7 +118,18 @@ function rebalanceStats({ replication }: MeshNode): Stat[] {
     ['mesh_rebalance_last_ms', lastMs, metrics.rebalance_last_seconds],
     ['mesh_rebalance_copies_gained', copiesGained, metrics.rebalance_copies_total, 'gained'],
     ['mesh_rebalance_copies_lost', copiesLost, metrics.rebalance_copies_total, 'lost'],
-    ['mesh_slots_importing', recovery.missingCount, metrics.slots, 'importing'],
+    ['mesh_slots_importing', core.missingCount, metrics.slots, 'importing'],
+    ['mesh_slots_migrating', core.migratingCount, metrics.slots, 'migrating'],
+  ]
+}
+
+function transferStats({ replication }: MeshNode): Stat[] {
+  const { ownerReplies, contents, importing, migrating, recovery, transfers } = replication
+  const { bytesPulled, keysPulled, keysPushed } = replication.exchange.counters
+  const [throttledMs, yieldedMs] = [Math.round(importing.throttle.waitedMs), Math.round(importing.yieldedMs)]
+  const oversized =
+    contents.counters.oversized + ownerReplies.counters.oversized + transfers.counters.oversized
+  return [
     ['mesh_rebalance_keys_in', keysPulled, metrics.rebalance_keys_total, 'in'],
     ['mesh_rebalance_bytes_in', bytesPulled, metrics.rebalance_bytes_total, 'in'],
     ['mesh_rebalance_keys_pushed', keysPushed, metrics.rebalance_keys_total, 'pushed'],
@@ -140,15 +142,14 @@ function rebalanceStats({ replication }: MeshNode): Stat[] {
     ['mesh_rebalance_throttled_ms', throttledMs, metrics.rebalance_waited_milliseconds_total, 'throttle'],
     ['mesh_rebalance_yielded_ms', yieldedMs, metrics.rebalance_waited_milliseconds_total, 'clients'],
     ['mesh_slots_recovered', recovery.counters.recovered],
-    ['mesh_slots_migrating', migrating.pendingCount, metrics.slots, 'migrating'],
     ['mesh_slots_dropped', migrating.counters.dropped],
     ['mesh_keys_dropped', migrating.counters.keysDropped],
     ['mesh_entries_oversized', oversized, metrics.entries_oversized_total],
   ]
 }
 
-function requestStats({ eviction, forwards, pool, pubsub, replication, routing }: MeshNode): Stat[] {
-  const { held, leases } = replication
+function requestStats({ core, eviction, forwards, pool, pubsub, routing }: MeshNode): Stat[] {
+  const { held, leases } = core
   const { counters: messages } = pubsub.relay
   const { circuitsOpened, silentLinks } = pool.context.counters
   return [
@@ -184,11 +185,18 @@ function requestStats({ eviction, forwards, pool, pubsub, replication, routing }
   ]
 }
 
-function repairStats({ node, replication }: MeshNode): Stat[] {
+function repairStats({ replication }: MeshNode): Stat[] {
+  const { hintedDropped, hintedExpired, hintedQueued, hintedReplayed } = replication.hints.counters
+  const { compared, repaired } = replication.readRepair.counters
   const { antiEntropy, zombieCheck } = replication.repair
   const { counters } = antiEntropy
-  const { tombstones } = node.space
   return [
+    ['mesh_hints_queued', hintedQueued, metrics.hints_total, 'queued'],
+    ['mesh_hints_replayed', hintedReplayed, metrics.hints_total, 'replayed'],
+    ['mesh_hints_expired', hintedExpired, metrics.hints_total, 'expired'],
+    ['mesh_hints_dropped', hintedDropped, metrics.hints_total, 'dropped'],
+    ['mesh_read_repairs_compared', compared, metrics.read_repairs_total, 'compared'],
+    ['mesh_read_repairs_repaired', repaired, metrics.read_repairs_total, 'repaired'],
     ['mesh_repair_cycles', counters.cycles],
     ['mesh_repair_cycles_clean', counters.clean, metrics.repair_cycles_total, 'clean'],
     ['mesh_repair_cycles_transient', counters.transient, metrics.repair_cycles_total, 'transient'],
@@ -205,23 +213,23 @@ function repairStats({ node, replication }: MeshNode): Stat[] {
     ['mesh_late_confirmed', zombieCheck.counters.confirmed],
     ['mesh_late_removed', zombieCheck.counters.removed],
     ['mesh_late_undecided', zombieCheck.counters.undecided],
-    ['mesh_tombstones', tombstones?.count ?? 0, metrics.tombstones],
-    [
-      'mesh_tombstones_collected',
-      tombstones?.counters.collected ?? 0,
-      metrics.tombstones_purged_total,
-      'collected',
-    ],
-    [
-      'mesh_tombstones_dropped',
-      tombstones?.counters.dropped ?? 0,
-      metrics.tombstones_purged_total,
-      'dropped',
-    ],
   ]
 }
 
-function scrubStats({ replication: { scrub } }: MeshNode): Stat[] {
+function tombstoneStats({ tombstones }: MeshNode): Stat[] {
+  return [
+    ['mesh_tombstones', tombstones.count, metrics.tombstones],
+    [
+      'mesh_tombstones_collected',
+      tombstones.counters.collected,
+      metrics.tombstones_purged_total,
+      'collected',
+    ],
+    ['mesh_tombstones_dropped', tombstones.counters.dropped, metrics.tombstones_purged_total, 'dropped'],
+  ]
+}
+
+function scrubStats({ core: { scrub } }: MeshNode): Stat[] {
   const { counters, mismatchCounts, unresolvedCount } = scrub
   return [
     ['mesh_scrub_passes', counters.passes, metrics.scrub_passes_total],
@@ -245,11 +253,11 @@ function statsByReason(name: string, counts: Readonly<Record<string, number>>, m
 }
 
 /** For each primary, the number of slots for which this node has accepted its election, as `name=slots`. */
-function promisesOf({ eventLog, replication }: MeshNode): string {
+function promisesOf({ core, eventLog, legacy }: MeshNode): string {
   const counts = new Map<string, number>()
-  const { claims } = replication
+  const { claims } = core
   // Clients call INFO on connect, and a loop over all slots takes milliseconds until V8 optimizes it.
-  const step = claims.haveOneHolder ? SLOT_COUNT : 1
+  const step = (legacy?.claims.haveOneHolder ?? true) ? SLOT_COUNT : 1
   for (let slot = 0; slot < SLOT_COUNT; slot += step) {
     const primaryId = claims.holderOf(slot)
     if (primaryId !== '') counts.set(primaryId, (counts.get(primaryId) ?? 0) + step)

@@ -147,7 +147,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   replicationOffset(nodeId: string): number {
-    return this.#mesh.replication.offsets.of(nodeId)
+    return this.#mesh.core.offsets.of(nodeId)
   }
 
   failureReports(nodeId: string): number | undefined {
@@ -156,14 +156,11 @@ export class MeshStatus implements MeshInterface {
   }
 
   explainSlot(slot: number): SlotStatus {
-    const { placement, roles } = this.#mesh
-    const ranked = [...placement.ownersOf(slot)].sort(
-      (a, b) => Number(b === roles.preferred) - Number(a === roles.preferred),
-    )
-    const owners = ranked.map((owner) => {
-      const id = placement.members[owner]!
-      return { id, name: this.#nameOf(id), health: this.#healthOf(id) }
-    })
+    const { members, roles } = this.#mesh
+    const ranked = roles
+      .ownersOf(slot)
+      .toSorted((a, b) => Number(b === members.preferredId) - Number(a === members.preferredId))
+    const owners = ranked.map((id) => ({ id, name: this.#nameOf(id), health: this.#healthOf(id) }))
     const primaryId = roles.primaryId(slot)
     const role = roles.roles[slot]!
     return {
@@ -176,24 +173,24 @@ export class MeshStatus implements MeshInterface {
   }
 
   slotState(slot: number): SlotState {
-    return slotStateOf(this.#mesh.roles, this.#mesh.replication, slot)
+    return slotStateOf(this.#mesh.roles, this.#mesh.core, slot)
   }
 
   rebalanceStatus(): RebalanceStatus {
     const { decommission } = this.#mesh.members
-    return rebalanceStatusOf(this.#mesh.replication, decommission, (id) => this.#nameOf(id))
+    return rebalanceStatusOf(this.#mesh, decommission, (id) => this.#nameOf(id))
   }
 
   hints(): ReturnType<MeshInterface['hints']> {
-    return this.#mesh.replication.hints.statuses()
+    return this.#mesh.core.hints()
   }
 
   repair(slot: number): number {
-    return this.#mesh.replication.repair.antiEntropy.enqueue(slot)
+    return this.#mesh.core.repair.enqueue(slot)
   }
 
   repairState(): RepairState {
-    return this.#mesh.replication.repair.state()
+    return this.#mesh.core.repair.state()
   }
 
   events(countMax: number): ReturnType<MeshInterface['events']> {

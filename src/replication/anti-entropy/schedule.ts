@@ -337,7 +337,7 @@ function singleSlotMask(isShared: Uint8Array, slot: number): Uint8Array {
  * A duration histogram with power-of-two buckets, starting at 1 ms. As in LATENCY HISTOGRAM, the reported counts are
  * cumulative and empty buckets are omitted.
  */
-class DurationHistogram {
+export class DurationHistogram {
   readonly #counts = new Float64Array(DURATION_STEPS)
 
   add(ms: number): void {

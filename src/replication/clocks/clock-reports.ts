@@ -24,15 +24,15 @@ import type { ExpiryClock } from '../../store/keyspace.ts'
 import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { ReadLease } from '../leases/read-lease.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { PAUSE_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
+import type { ServingLease } from '../ports.ts'
 import type { MeshTime } from './mesh-time.ts'
 
 export interface ClockReportsDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles'> {
   readonly eventLog: OperatorLog
-  readonly lease: ReadLease
+  readonly lease: ServingLease
   readonly meshTime: MeshTime
   readonly pool: Pool
 }

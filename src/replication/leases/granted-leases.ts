@@ -45,7 +45,9 @@ import { Barrier } from '../writes/reply-barrier.ts'
 import { databaseOrderOf, type LeaseReply, REFUSED, usesLeases } from './lease-protocol.ts'
 
 export interface GrantedLeasesDeps extends MeshContext {
-  readonly batches: Batches
+  readonly batches: Pick<Batches, 'flush' | 'holders' | 'lastNumber' | 'lastSent' | 'lastTo' | 'remindNow'>
+  /** Whether the replica cannot acknowledge new writes yet. */
+  isBehind?(peerId: string): boolean
   /** Whether this primary could be replaced before a lease granted now expires (leases/read-lease.ts). */
   mayBeReplaced(): boolean
 }
@@ -372,7 +374,9 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     const nowMs = clock.monotonicMs()
     if (this.count > 0) this.checkClockStep(nowMs, clock.wallMs())
     const isReplica =
-      !roles.isWithdrawn(peerId) && roles.groups.some(({ peerIds }) => peerIds.includes(peerId))
+      !roles.isWithdrawn(peerId) &&
+      !this.#deps.isBehind?.(peerId) &&
+      roles.groups.some(({ peerIds }) => peerIds.includes(peerId))
     const isPrimary = roles.isSinglePrimary ? roles.roles[0] === SERVING : roles.roles.includes(SERVING)
     const hasQuorumContact = roles.hasSeenQuorums(nowMs - (PRESENCE_MS - 2 * LEASE_MS))
     return isReplica && isPrimary && hasQuorumContact && !this.#holders.some(({ isRevoked }) => isRevoked)

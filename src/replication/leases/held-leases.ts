@@ -15,17 +15,18 @@ import { EMPTY_BODY, type FrameOf, type OutcomeOf } from '../../transport/link-p
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { ConsistentCopies } from '../atomic/consistent-copies.ts'
-import type { OwnerContext } from '../ownership/context.ts'
+import type { MeshContext } from '../ownership/context.ts'
 import { LEASE_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import { KeyNames } from '../peer-port.ts'
-import type { Replica } from '../writes/replica.ts'
+import type { ReceivedWrites, Terms } from '../ports.ts'
 import { databaseOrderOf, type LeaseRequest, usesLeases } from './lease-protocol.ts'
 
-export interface HeldLeasesDeps extends OwnerContext {
+export interface HeldLeasesDeps extends MeshContext {
   readonly pool: Pick<Pool, 'send'>
-  readonly replica: Replica
-  readonly copies: ConsistentCopies
+  readonly claims: Terms
+  readonly replica: ReceivedWrites
+  readonly copies: Pick<ConsistentCopies, 'compareEach' | 'forget' | 'hasSlot'>
 }
 
 const VALID_MS = LEASE_MS * CLOCK_RATE_MIN
@@ -111,6 +112,7 @@ export class HeldLeases {
     if (isFirstKey && (isStable || !isValid)) lease.reads++
     if (nowMs >= lease.renewAtMs && !lease.isRequested) this.#request(lease, nowMs)
     if (!isValid) return undefined
+    if (lease.missing !== 0 && lease.missing > replica.receivedUpTo(primaryId)) return undefined
     if (copies.hasSlot(slot) && claims.holderOf(slot) === primaryId) return isStable ? lease : undefined
     if (nowMs >= lease.compareAtMs) {
       lease.compareAtMs = nowMs + COMPARE_MS

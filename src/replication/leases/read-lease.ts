@@ -38,28 +38,22 @@ import type { IdleMode } from '../../scheduling/idle-mode.ts'
 import { LEASE_MS, PAUSE_MS } from '../ownership/failover-timing.ts'
 import type { Group } from '../ownership/owners-table.ts'
 import { ELSEWHERE, SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
-import type { ReadIndex } from '../reads/read-index.ts'
+import type { LeasePorts, ReadConfirmations, ServingLease } from '../ports.ts'
 import { type GracePeriods, quorumGraceUntilMs } from './quorum-grace.ts'
 
-export interface LeaseDeps {
+export interface LeaseDeps extends LeasePorts {
   readonly roles: SlotRoles
-  readonly readIndex: Pick<ReadIndex, 'confirm'>
+  readonly readIndex: Pick<ReadConfirmations, 'confirm'>
   readonly clock: Clock
   readonly pool: GracePeriods
   readonly node: { readonly idleMode: IdleMode }
-  /** True if the background thread sent keepalives to the peers during the pause. */
-  wasReportedBusy(pauseMs: number): boolean
-  /** Called when the whole process resumes after being suspended. */
-  onProcessResumed(): void
-  /** Set on an edge (forwarding-only) node, which has no slots and detects process pauses itself in this callback. */
-  readonly edge?: { onTurn(): void } | undefined
 }
 
 const RENEW_INTERVAL_MS = 100
 /** If the wall clock gains this much on the monotonic clock, the machine may have been suspended. */
 const SUSPENSION_MS = 20
 
-export class ReadLease {
+export class ReadLease implements ServingLease {
   /** True from a long command until a quorum has confirmed this primary. Meanwhile, all reads need votes. */
   isExpired = false
   /** Whether the lease of any slot had lapsed at the last check. */

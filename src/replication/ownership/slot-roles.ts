@@ -53,6 +53,14 @@ export interface RoleEvents {
   onLost(slots: readonly number[]): void
 }
 
+/** What the consensus of a shard has decided for all slots (shard-host/role-tracker.ts). */
+export interface ShardRole
+  extends Pick<SlotRoles, 'table' | 'isWritePaused' | 'lacksWriteQuorum' | 'lacksVoter'> {
+  readonly primaryId: string | undefined
+  readonly role: number
+  readonly isQuorumLost: boolean
+}
+
 export class SlotRoles {
   readonly roles = new Uint8Array(SLOT_COUNT).fill(NO_PRIMARY)
   /** Member index of each slot's primary, or NO_MEMBER. */
@@ -84,6 +92,12 @@ export class SlotRoles {
   ownsAll = false
   /** Whether some group has no reachable quorum. If so, each command must check its own group. */
   hasQuorumLoss = false
+  /** This primary serves reads, but writes must wait: for backpressure, or for the reason below. */
+  isWritePaused = false
+  /** Too few voters have a whole copy to commit a write. */
+  lacksWriteQuorum = false
+  /** Some voter cannot acknowledge writes, so level ALL fails. */
+  lacksVoter = false
   /** A node recently joined, left or became unreachable, so slots may soon change primary. */
   isInTransition = false
   #topologyChangedMs = Number.NEGATIVE_INFINITY
@@ -175,6 +189,48 @@ export class SlotRoles {
     if (recovering.length > 0) this.#events.onRecovering(recovering)
   }
 
+  /** Whether some requests must not run although their slot is SERVING. */
+  get isRestricted(): boolean {
+    return this.hasQuorumLoss || this.isWritePaused
+  }
+
+  /** Replaces `update` and all other transitions if a shard decides the roles. The caller tells the listeners. */
+  follow(decided: ShardRole, nowMs: number): void {
+    const { isQuorumLost, primaryId, role, table } = decided
+    const { counters } = this
+    const wasPrimary = this.primaryId(0) === this.#selfId
+    const hasMoved = primaryId !== this.primaryId(0)
+    if (
+      hasMoved ||
+      role !== this.roles[0] ||
+      (isQuorumLost && !this.hasQuorumLoss) ||
+      (decided.isWritePaused && !this.isWritePaused)
+    )
+      this.onTopologyChange(nowMs)
+    if (hasMoved) counters.changes++
+    if (hasMoved && wasPrimary) counters.primariesLost += SLOT_COUNT
+    if (hasMoved && primaryId === this.#selfId) counters.primariesGained += SLOT_COUNT
+    if (role === SERVING && this.roles[0] !== SERVING) counters.recoveries++
+    if (isQuorumLost !== this.hasQuorumLoss) counters[isQuorumLost ? 'lapses' : 'quorumsRegained']++
+    counters.updates++
+    this.version++
+    if (table !== this.table) this.#adopt(table)
+    const primary = primaryId === undefined ? -1 : table.members.indexOf(primaryId)
+    this.primaries.fill(primary === -1 ? NO_MEMBER : primary)
+    this.roles.fill(primary === -1 ? NO_PRIMARY : role)
+    this.#recoveringFrom = role === RECOVERING ? 0 : SLOT_COUNT
+    this.#quorumLost.fill(isQuorumLost ? 1 : 0)
+    this.hasQuorumLoss = isQuorumLost
+    this.isWritePaused = decided.isWritePaused
+    this.lacksWriteQuorum = decided.lacksWriteQuorum
+    this.lacksVoter = decided.lacksVoter
+  }
+
+  /** Ends the time in which requests wait for a primary. */
+  checkTransition(nowMs: number): void {
+    this.isInTransition = nowMs - this.#topologyChangedMs < TRANSITION_MS
+  }
+
   #isFastAndEligible(id: string): boolean {
     return this.#liveness.mayBePrimary(id) && !this.#liveness.isSlow?.(id)
   }
@@ -208,7 +264,7 @@ export class SlotRoles {
     }
     this.hasQuorumLoss = hasQuorumLoss
     this.counters.quorumsRegained += recovered.size
-    this.isInTransition = nowMs - this.#topologyChangedMs < TRANSITION_MS
+    this.checkTransition(nowMs)
     // The unreachable owners may have followed another primary in the meantime.
     if (recovered.size > 0) this.recoverGroups(recovered)
   }
@@ -244,7 +300,7 @@ export class SlotRoles {
   /** Does any node serve the slot, as far as this node knows? */
   isServed(slot: number): boolean {
     const role = this.roles[slot]
-    return role === ELSEWHERE || (role === SERVING && !this.isQuorumLost(slot))
+    return role === ELSEWHERE || (role === SERVING && !this.isQuorumLost(slot) && !this.isWritePaused)
   }
 
   isQuorumLost(slot: number): boolean {
@@ -253,7 +309,7 @@ export class SlotRoles {
 
   /** Can each of the slot's other owners be written to now? */
   hasAll(slot: number): boolean {
-    return this.peersOf(slot).every((id) => this.#isWritable(id))
+    return !this.lacksVoter && this.peersOf(slot).every((id) => this.#isWritable(id))
   }
 
   #isWritable(id: string): boolean {

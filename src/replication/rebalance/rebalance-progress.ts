@@ -4,8 +4,14 @@
  */
 import type { Plan, PlanRange } from '../../placement/plan.ts'
 import type { Span } from '../../tracing/spans.ts'
-import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
+import type { MeshContext } from '../ownership/context.ts'
+
+export interface RebalanceDeps extends Pick<MeshContext, 'clock' | 'node' | 'selfId'> {
+  readonly completeSlots: Pick<CompleteSlots, 'areComplete' | 'isComplete'>
+  /** What this node has received from other copies so far. */
+  received(): { readonly keys: number; readonly bytes: number }
+}
 
 export type RangeState = 'planned' | 'moving' | 'done'
 
@@ -40,7 +46,7 @@ const RATE_MS = 2000
 export class Rebalance {
   readonly counters = { plans: 0, copiesGained: 0, copiesLost: 0, completed: 0, completedMs: 0, lastMs: 0 }
   #span: Span | null = null
-  readonly #deps: OwnerDeps
+  readonly #deps: RebalanceDeps
   #gains: readonly PlanRange[] = []
   #primariesChanged = 0
   #startMs = 0
@@ -54,12 +60,12 @@ export class Rebalance {
   #keysPerSecond = 0
   #bytesPerSecond = 0
 
-  constructor(deps: OwnerDeps) {
+  constructor(deps: RebalanceDeps) {
     this.#deps = deps
   }
 
   onPlaced(plan: Plan): void {
-    const { clock, completeSlots, exchange, selfId } = this.#deps
+    const { clock, completeSlots, received, selfId } = this.#deps
     this.counters.plans++
     for (const { end, gained, lost, start } of plan.ranges) {
       if (gained.includes(selfId)) this.counters.copiesGained += end - start + 1
@@ -73,8 +79,8 @@ export class Rebalance {
     if (kept.length === 0) {
       this.#endSpan()
       this.#startMs = clock.monotonicMs()
-      this.#keysAtStart = exchange.counters.keysPulled
-      this.#bytesAtStart = exchange.counters.bytesPulled
+      this.#keysAtStart = received().keys
+      this.#bytesAtStart = received().bytes
     }
     this.#gains = [...kept, ...gained]
     this.#primariesChanged = plan.primariesChanged
@@ -86,8 +92,8 @@ export class Rebalance {
   onTick(nowMs: number): void {
     if (nowMs - this.#sampledMs >= RATE_MS) {
       const seconds = (nowMs - this.#sampledMs) / 1000
-      const keys = this.#deps.exchange.counters.keysPulled
-      const bytes = this.#deps.exchange.counters.bytesPulled
+      const keys = this.#deps.received().keys
+      const bytes = this.#deps.received().bytes
       this.#keysPerSecond = Math.round((keys - this.#keysSeen) / seconds)
       this.#bytesPerSecond = Math.round((bytes - this.#bytesSeen) / seconds)
       this.#keysSeen = keys
@@ -142,8 +148,8 @@ export class Rebalance {
       rangesMoving: counts.moving,
       rangesDone: counts.done,
       primariesChanged: this.#primariesChanged,
-      keys: this.#deps.exchange.counters.keysPulled - this.#keysAtStart,
-      bytes: this.#deps.exchange.counters.bytesPulled - this.#bytesAtStart,
+      keys: this.#deps.received().keys - this.#keysAtStart,
+      bytes: this.#deps.received().bytes - this.#bytesAtStart,
       keysPerSecond: this.#keysPerSecond,
       bytesPerSecond: this.#bytesPerSecond,
       elapsedMs: Math.round(elapsedMs),
@@ -158,7 +164,7 @@ export class Rebalance {
   }
 }
 
-function countComplete(first: number, last: number, completeSlots: CompleteSlots): number {
+function countComplete(first: number, last: number, completeSlots: RebalanceDeps['completeSlots']): number {
   let count = 0
   for (let slot = first; slot <= last; slot++) if (completeSlots.isComplete(slot)) count++
   return count

@@ -39,6 +39,7 @@ export class MeshEviction implements RemoteEvictor {
   pendingBytes = 0
   readonly #eviction: Eviction
   readonly #deps: MeshContext
+  readonly #sharesEvictions: () => boolean
   readonly #debts = new Map<string, EvictionDebt>()
   /** Peers that have reported being full. The value is true if their disk is full. */
   readonly #full = new Map<string, boolean>()
@@ -50,7 +51,9 @@ export class MeshEviction implements RemoteEvictor {
   #isFull = false
   #isDiskFull = false
 
-  constructor(eviction: Eviction, deps: MeshContext) {
+  /** `sharesEvictions` is false while this node neither evicts nor receives the deletions of its primary. */
+  constructor(eviction: Eviction, deps: MeshContext, sharesEvictions = () => true) {
+    this.#sharesEvictions = sharesEvictions
     this.#eviction = eviction
     this.#deps = deps
     deps.handlers.bind('evict', (from, { correlation, fields }) => {
@@ -71,7 +74,7 @@ export class MeshEviction implements RemoteEvictor {
   request(slot: number, bytes: number): boolean {
     const id = this.#deps.roles.primaryId(slot)
     // A withdrawn node receives no deletions, so it would keep asking until the primary is empty.
-    if (id === undefined || this.#deps.node.disk?.isWithdrawn) return false
+    if (id === undefined || this.#deps.node.disk?.isWithdrawn || !this.#sharesEvictions()) return false
     const debt = this.#debtOf(id)
     if (this.#deps.clock.monotonicMs() < debt.retryAtMs) return false
     debt.dueBytes += bytes
@@ -131,7 +134,7 @@ export class MeshEviction implements RemoteEvictor {
   /** Called at the end of each event loop iteration. */
   flush(): void {
     const eviction = this.#eviction
-    const isOver = eviction.isOverLimit()
+    const isOver = eviction.isOverLimit() && this.#sharesEvictions()
     this.#setFull(isOver && !eviction.reclaimMemory())
     if (this.pendingBytes === 0) return
     for (const [id, debt] of this.#debts) {

@@ -14,6 +14,8 @@ const IS_WRITE = 1
 const WANTS_ALL = 2
 /** A read that waits for batches instead of a ReadIndex confirmation. */
 const JOINS_BATCHES = 4
+/** A script or transaction, which may have published messages that no rollback takes back. */
+export const MAY_PUBLISH = 8
 
 export interface BarrierOwner {
   onConfirmed(): void
@@ -35,6 +37,8 @@ export class Barrier {
   #forAll: Barrier | null = null
   #waitingFor = 0
   #isSealed = false
+  /** Some of the writes have taken effect, or may still do so. */
+  #mayHaveEffect = false
 
   /** With `wantsAll`, every owner must acknowledge, not just a quorum. */
   constructor(wantsAll: boolean, owner: BarrierOwner) {
@@ -49,7 +53,7 @@ export class Barrier {
     this.isAwaited = true
     this.deadlineMs = undefined
     this.#forAll = null
-    this.#isSealed = false
+    this.#isSealed = this.#mayHaveEffect = false
   }
 
   /** Returns the barrier for a reply with these `waitOf` flags: this one, or the nested one for level ALL. */
@@ -71,6 +75,12 @@ export class Barrier {
     return (wait & (IS_WRITE | JOINS_BATCHES)) === 0 ? barrier.hasRefusedReads : barrier.hasUnknownOutcome
   }
 
+  /** Whether a failed write with these `waitOf` flags has had no effect at all, so that its client may repeat it. */
+  isDiscarded(wait: number): boolean {
+    const barrier = (wait & WANTS_ALL) === 0 ? this : (this.#forAll ?? this)
+    return (wait & MAY_PUBLISH) === 0 && !barrier.#mayHaveEffect
+  }
+
   expectOneMore(): void {
     if (this.#isSealed && this.#waitingFor === 0) assertionFailed('A barrier must complete only once.')
     this.#waitingFor++
@@ -89,7 +99,19 @@ export class Barrier {
     if (this.#isSealed && this.#waitingFor === 0) this.#release()
   }
 
+  onWritesCommitted(): void {
+    this.#mayHaveEffect = true
+    this.onBatchConfirmed()
+  }
+
+  /** A later primary has committed a log without these writes. */
+  onWritesDiscarded(): void {
+    this.hasUnknownOutcome = true
+    this.onBatchConfirmed()
+  }
+
   onBatchFailed(): void {
+    this.#mayHaveEffect = true
     this.hasUnknownOutcome = true
     this.onBatchConfirmed()
   }

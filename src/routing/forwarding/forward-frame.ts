@@ -17,6 +17,8 @@ export interface Tries {
   readonly unresponsiveId: string | undefined
   /** The primary that crashed before this write was replicated to any other node (in-doubt-frames.ts). */
   readonly crashedId?: string
+  /** The primary that has lost this write once, as a later one has established (resolver.ts). */
+  readonly lostById?: string
   /** How often a primary has refused the write because its permit was no longer valid (fencing.ts). */
   readonly fencedCount?: number
   /** The `order` of the first attempt. Set only on retries. */
@@ -143,6 +145,8 @@ export class Frame {
   /** How long its writes may take to start, and when their permit has certainly expired (fencing.ts). */
   permitWindowMs = 0
   permitExpiresMs = 0
+  /** What was known to be committed when the frame was sent (resolver.ts). */
+  readonly mark = { epoch: 0, index: 0 }
   readonly items: ForwardItem[] = []
   readonly heads = new ByteWriter()
   readonly raws = new ByteWriter()

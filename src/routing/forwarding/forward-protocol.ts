@@ -14,10 +14,8 @@ import type { Dispatch } from '../../commands/dispatch.ts'
 import type { Executor } from '../../commands/execute.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { HeldLeases } from '../../replication/leases/held-leases.ts'
-import type { Claims } from '../../replication/ownership/claims.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
-import type { ReadIndex } from '../../replication/reads/read-index.ts'
-import type { Replica } from '../../replication/writes/replica.ts'
+import type { ReadConfirmations, ReceivedWrites, Terms } from '../../replication/ports.ts'
 import { dropFirst } from '../../scheduling/reused-lists.ts'
 import type { ScriptCache } from '../../scripting/script-cache.ts'
 import type { RequestRouter } from '../../session/request-router.ts'
@@ -59,6 +57,7 @@ import { FrameOrder } from './frame-order.ts'
 import { InDoubtFrames } from './in-doubt-frames.ts'
 import { ReplyBacklog } from './reply-backlog.ts'
 import { type ForwardOutcome, fetchDepthFor } from './reply-fetcher.ts'
+import { type ReceiptLog, Resolver } from './resolver.ts'
 import { MALFORMED_FRAME, NO_LEASE, ServedFrame } from './served-frame.ts'
 import { parseRequest, tryParseRequest } from './sub-request-sender.ts'
 import { unwrapRequest } from './user-wrapper.ts'
@@ -68,9 +67,11 @@ export interface ProtocolDeps extends MeshContext {
   readonly pool: Pool
   readonly executor: Executor
   readonly dispatch: Dispatch
-  readonly replica: Replica
-  readonly claims: Claims
-  readonly readIndex: ReadIndex
+  readonly replica: ReceivedWrites
+  readonly claims: Terms
+  readonly readIndex: ReadConfirmations
+  /** Undefined on the old core, which has no log. */
+  readonly receipts?: ReceiptLog | undefined
   readonly leases: GrantedLeases
   readonly held: HeldLeases
   readonly tracer: ForwardTracer | null
@@ -82,6 +83,7 @@ export interface ProtocolDeps extends MeshContext {
 /** Calls to the components that are built on `Forwards`. None is made before the first request. */
 export interface RequestListeners extends Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> {
   onCapacity(): void
+  onResolved(): void
   /** Called before the replies in a frame from this peer are delivered. */
   onReplies(peerId: string, bytes: Buffer, start: number, end: number): void
   divide(item: ForwardItem, request: Buffer): boolean
@@ -112,6 +114,7 @@ export class ForwardProtocol {
   readonly refused: RefusedClients
   readonly inDoubt: InDoubtFrames
   readonly fencing: Fencing
+  readonly resolver: Resolver | undefined
   readonly #deps: ProtocolDeps
   readonly #listeners: RequestListeners
   readonly #early: EarlyReplies
@@ -148,6 +151,8 @@ export class ForwardProtocol {
     this.refused = new RefusedClients(roles, clock.pausableMs)
     this.inDoubt = new InDoubtFrames(deps)
     this.fencing = new Fencing(deps)
+    this.resolver =
+      deps.receipts && new Resolver({ ...deps, receipts: deps.receipts, onResolved: listeners.onResolved })
     this.forwards = this.#makeForwards(deps, this.inDoubt, this.fencing)
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES, new SlabPool(SLABS_MAX, SMALL_SLAB_BYTES)),
@@ -186,9 +191,10 @@ export class ForwardProtocol {
       ...deps,
       inDoubt,
       fences,
+      resolver: this.resolver,
       pausableMs: deps.clock.pausableMs,
       // In sharded mode, every node would have to broadcast which frames it has accepted from every other node.
-      mayRepeat: () => roles.isSinglePrimary && !pool.context.identity.isEdge,
+      mayRepeat: () => this.resolver === undefined && roles.isSinglePrimary && !pool.context.identity.isEdge,
       votesFor: (peerId, slot) =>
         roles.isSinglePrimary && roles.ownsAll
           ? claims.allSlotsTermOf(peerId) !== 0
@@ -426,6 +432,10 @@ export class ForwardProtocol {
     const forwarded = new Forwarded(this.host, this.#deps.clock.wallMs(), respond)
     forwarded.refused = this.refused
     forwarded.permit = permit
+    if (from !== this.#deps.selfId) {
+      forwarded.origin.coordinatorId = from
+      forwarded.origin.generation = this.#deps.pool.upLink(from)?.peer.generation ?? 0
+    }
     forwarded.begin(from, body, 0, body.length, flow).run()
   }
 }

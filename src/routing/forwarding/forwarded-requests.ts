@@ -47,7 +47,8 @@ import {
   writeReplies,
 } from './forward-codec.ts'
 import { NOTHING } from './merge-replies.ts'
-import { FENCED, FENCED_REPLY, NOT_PRIMARY, STALE, UNCOMMITTED } from './refusals.ts'
+import { type FrameOrigin, type ReceiptWriter, UNKNOWN_FRAME } from './receipts.ts'
+import { DISCARDED, FENCED, FENCED_REPLY, NOT_PRIMARY, STALE, UNCOMMITTED } from './refusals.ts'
 import { isNotPrimary, markSignal, refuseOrSignal } from './signals.ts'
 import { LOCAL_PERMIT, type WritePermit } from './write-permit.ts'
 
@@ -148,6 +149,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
    * granted-leases.ts).
    */
   includesLastBatch = false
+  /** Names the frame in the receipts of its writes. Its coordinator is empty if no reply can be lost. */
+  readonly origin: FrameOrigin = { coordinatorId: '', generation: 0, frame: UNKNOWN_FRAME }
   readonly #host: ForwardedHost
   readonly #respond: RespondForwarded
   /** Null once all requests have been read. */
@@ -364,6 +367,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     return this.#barrier.at(wait)
   }
 
+  /** Records the current request's reply, which begins at `start`. */
+  addReceipt(receipts: ReceiptWriter, start: number): void {
+    const { clientNumber, writer } = this.session
+    if (this.origin.coordinatorId !== '')
+      receipts.add(this.origin, this.#ends.length, clientNumber, writer.bytes, start, writer.length)
+  }
+
   onConfirmed(): void {
     if (this.#isSentEarly) this.#end(NOTHING)
     else this.#sendReplies()
@@ -376,7 +386,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     for (const [i, at] of this.#held.entries()) {
       const wait = this.#waits[i]!
       if (this.#barrier.hasFailed(wait) && errors.get(at) !== UNCOMMITTED)
-        errors.set(at, isWriteWait(wait) ? UNCOMMITTED : STALE_SIGNAL)
+        errors.set(at, isWriteWait(wait) ? writeErrorOf(this.#barrier, wait) : STALE_SIGNAL)
     }
     for (const at of this.#deferred) errors.delete(at)
     const replies: Buffer[] = []
@@ -527,6 +537,11 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.session.writer.reset(!isRetained)
     this.#respond(body, length)
   }
+}
+
+/** The reply to a write whose barrier has failed. */
+export function writeErrorOf(barrier: Barrier, wait: number): Buffer {
+  return barrier.isDiscarded(wait) ? DISCARDED : UNCOMMITTED
 }
 
 /** Returns the permit of the session's current request, or undefined if that is not a forwarded write. */

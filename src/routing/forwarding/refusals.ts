@@ -62,6 +62,10 @@ export const UNCOMMITTED = errorReply(
   'TIMEOUT the write was run but not acknowledged by enough owners in time: its outcome is unknown',
 )
 
+/** The primary ran the write, but was replaced before a quorum had it. */
+export const DISCARDED = errorReply(
+  'TRYAGAIN the primary was replaced, and the write was rolled back: nothing was changed',
+)
 /** A peer sent a reply that cannot be merged with those of the other sub-requests. */
 export const MALFORMED = errorReply('ERR another node has sent a malformed reply: send the request again')
 

@@ -5,27 +5,32 @@
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
-import type { ConsistentCopies } from '../../replication/atomic/consistent-copies.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
-import type { ReadIndex } from '../../replication/reads/read-index.ts'
-import type { Batches } from '../../replication/writes/batches.ts'
-import type { Replica } from '../../replication/writes/replica.ts'
+import type {
+  PendingWrites,
+  ReadableCopies,
+  ReadConfirmations,
+  ReceivedWrites,
+} from '../../replication/ports.ts'
 import type { Session } from '../../session/session.ts'
 import type { Forwards } from '../forwarding.ts'
 import type { Fencing } from './fencing.ts'
 import type { ForwardedHost } from './forwarded-requests.ts'
 import type { Parking } from './parking.ts'
+import type { ReceiptLog } from './resolver.ts'
 import type { RouterSettings } from './router-settings.ts'
 
 export interface RoutingDeps extends MeshContext {
   readonly call: Call
   readonly dispatch: Dispatch
-  readonly batches: Batches
-  readonly replica: Replica
-  readonly readIndex: ReadIndex
+  readonly batches: PendingWrites
+  readonly replica: ReceivedWrites
+  readonly readIndex: ReadConfirmations
+  /** Undefined on the old core, which has no log. */
+  readonly receipts?: ReceiptLog | undefined
   readonly leases: GrantedLeases
-  readonly copies: ConsistentCopies
+  readonly copies: ReadableCopies
   readonly forwards: Forwards
   readonly fences: Fencing
   readonly parking: Parking

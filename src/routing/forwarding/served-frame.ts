@@ -74,6 +74,9 @@ export class ServedFrame {
     this.#flow = this.#deps.backlog.flowOf(from.peer, frameNumberOf(bytes, start), this.#flow)
     this.#isInUse = session.maySuspend = true
     session.tracer = this.#traced
+    forwarded.origin.coordinatorId = id
+    forwarded.origin.generation = from.peer.generation
+    forwarded.origin.frame = frameNumberOf(bytes, start)
     forwarded.permit.set(from.fencing, permitGeneration, permitDeadlineMs)
     forwarded.begin(id, bytes, start, end, this.#flow).run()
     session.maySuspend = false

@@ -7,15 +7,21 @@ import { type Args, ObjectPool } from '../../../resp/index.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
-import type { ReadLease } from '../../replication/leases/read-lease.ts'
-import { Barrier, type BarrierOwner, isWriteWait, waitOf } from '../../replication/writes/reply-barrier.ts'
+import type { ServingLease } from '../../replication/ports.ts'
+import {
+  Barrier,
+  type BarrierOwner,
+  isWriteWait,
+  MAY_PUBLISH,
+  waitOf,
+} from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'
 import { clientFlagsOf } from './forward-codec.ts'
 import { type ForwardItem, newItem } from './forward-frame.ts'
-import { Forwarded } from './forwarded-requests.ts'
+import { Forwarded, writeErrorOf } from './forwarded-requests.ts'
 import { NOTHING } from './merge-replies.ts'
-import { STALE, UNCOMMITTED } from './refusals.ts'
+import { STALE } from './refusals.ts'
 import { RequestKeys } from './request-keys.ts'
 import type { RoutingDeps } from './routing-deps.ts'
 
@@ -29,7 +35,7 @@ export interface TurnBarriersDeps extends RoutingDeps {
    * Refreshed before each turn. While the lease has expired, even reads at level ONE need confirmation from other
    * owners.
    */
-  readonly lease: Pick<ReadLease, 'check' | 'hasLapsed' | 'isExpired' | 'lastCheckMs' | 'needsVotes'>
+  readonly lease: Pick<ServingLease, 'check' | 'hasLapsed' | 'isExpired' | 'lastCheckMs' | 'needsVotes'>
 }
 
 export class TurnBarriers {
@@ -97,16 +103,19 @@ export class TurnBarriers {
   }
 
   onWritten(session: Session, length: number): void {
-    const { batches, leases, readIndex } = this.#deps
+    const { batches, call, leases, readIndex, receipts } = this.#deps
     const { connection } = session
     const forwarded = connection instanceof Forwarded ? connection : undefined
     const wantsAll = session.writeLevel === 'all'
+    if (forwarded !== undefined && batches.hasTouched && receipts?.writer)
+      forwarded.addReceipt(receipts.writer, length)
     if (session.writeLevel === 'one') batches.forgetTouched()
     const isWrite = batches.hasTouched
     const isReadConfirmed =
       readIndex.hasNoted && !wantsAll && readIndex.joinWithoutRound(isWrite, forwarded?.voterId)
     if (batches.hasTouched || readIndex.hasNoted) {
-      const wait = waitOf(wantsAll, isWrite, isReadConfirmed)
+      const mayPublish = call.spec.script !== undefined || call.spec.name === 'exec'
+      const wait = waitOf(wantsAll, isWrite, isReadConfirmed) | (mayPublish ? MAY_PUBLISH : 0)
       const barrier =
         forwarded === undefined
           ? this.#turnFor(session, length, !isWrite).hold(length, wait)
@@ -237,7 +246,7 @@ export class HeldReplies implements BarrierOwner {
     const waits = this.#waits
     if (waits.length === 1 && this.#runAgain?.(this)) return
     const failed = waits.map((wait) => this.barrier.hasFailed(wait))
-    const errors = waits.map((wait) => (isWriteWait(wait) ? UNCOMMITTED : STALE))
+    const errors = waits.map((wait) => (isWriteWait(wait) ? writeErrorOf(this.barrier, wait) : STALE))
     this.#replace(
       this.#distances.filter((_, at) => failed[at]),
       errors.filter((_, at) => failed[at]),

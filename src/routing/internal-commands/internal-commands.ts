@@ -86,10 +86,22 @@ const EQUIVALENTS = (
     [name, requests.map((request) => request.split(' ')), first, last] as const,
 )
 
+/** Detects changes that a key's version does not show (shard-host/watch-history.ts). */
+export interface WatchTokens {
+  /** Returns the token for a WATCH of a key that has this version token now. */
+  extend(versionToken: string): string
+  isTouched(database: number, key: Buffer, token: string, versionToken: string): boolean
+}
+
+export interface InternalCommandsDeps extends RoutingDeps {
+  /** Undefined on the old core. */
+  readonly watchTokens?: WatchTokens | undefined
+}
+
 export class InternalCommands {
   readonly queued: QueuedKeys
   readonly #writes: ConditionalStore
-  readonly #deps: RoutingDeps
+  readonly #deps: InternalCommandsDeps
   readonly #keyState: KeyState
   readonly #entry = new ByteWriter()
   /** Parses a transaction's queued requests. Replaced after a malformed request. */
@@ -97,7 +109,7 @@ export class InternalCommands {
   readonly #queuedArgs = new Args()
   readonly #resume: Resume = (session, args) => void this.tryHandle(session, args)
 
-  constructor(deps: RoutingDeps) {
+  constructor(deps: InternalCommandsDeps) {
     this.#deps = deps
     this.queued = new QueuedKeys(deps.call)
     this.#writes = new ConditionalStore(deps.call, deps.dispatch)
@@ -176,6 +188,10 @@ export class InternalCommands {
       const isQuorumLost = roles.hasQuorumLoss && roles.isQuorumLost(slot)
       if (isQuorumLost && isWrite) return TOO_FEW_OWNERS
       if (isQuorumLost && !settings.allowsStaleReads) return DOWN
+      if (isWrite && roles.isWritePaused)
+        return roles.isInTransition && parking.park(session, args, slot, TOO_FEW_OWNERS)
+          ? 'parked'
+          : TOO_FEW_OWNERS
       if (isWrite && session.writeLevel === 'all' && !roles.hasAll(slot)) return TOO_FEW_OWNERS
     }
     return undefined
@@ -214,6 +230,8 @@ export class InternalCommands {
   /** Whether the key has changed since it had this version token. `database` is a logical index. */
   isTouched(database: number, key: Buffer, token: string): boolean {
     const now = this.#watchToken(database, key, 0, key.length)
+    const { watchTokens } = this.#deps
+    if (watchTokens !== undefined) return watchTokens.isTouched(database, key, token, now)
     // A key that was missing and still is has not changed, even if its tombstone was purged meanwhile.
     return now !== token && !(token.startsWith('none') && now === UNKNOWN_KEY_TOKEN)
   }
@@ -299,9 +317,10 @@ export class InternalCommands {
     writer.array(slots.length)
     this.#deps.space.touchesAccess = !session.isNoTouch
     for (let i = 1; i < args.count; i++) {
-      if (!wantsEntries)
-        writer.bulkText(this.#watchToken(session.database, args.bytes, args.starts[i]!, args.ends[i]!))
-      else if ((bytes += this.#writeEntry(session, args, i, longBytes)) > FETCHED_BYTES_MAX) {
+      if (!wantsEntries) {
+        const token = this.#watchToken(session.database, args.bytes, args.starts[i]!, args.ends[i]!)
+        writer.bulkText(this.#deps.watchTokens?.extend(token) ?? token)
+      } else if ((bytes += this.#writeEntry(session, args, i, longBytes)) > FETCHED_BYTES_MAX) {
         // The coordinator would refuse this too, but only after both nodes had buffered all entries.
         writer.truncate(start)
         return refuseOrSignal(session, TOO_LARGE)

@@ -15,7 +15,7 @@
  */
 
 import type { MeshServices } from '../../membership/services.ts'
-import type { EffectFrames } from '../../replication/writes/effect-frames.ts'
+
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { ReplicaCounter } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
@@ -31,19 +31,16 @@ export interface ReplicaWaitsDeps
     | 'batches'
     | 'clock'
     | 'handlers'
-    | 'hints'
+    | 'core'
     | 'members'
     | 'node'
     | 'peerStatuses'
     | 'pool'
-    | 'recovery'
     | 'roles'
     | 'selfId'
     | 'soon'
     | 'wake'
-  > {
-  readonly writes: EffectFrames
-}
+  > {}
 
 interface Wait {
   readonly session: Session
@@ -76,7 +73,7 @@ export class ReplicaWaits implements ReplicaCounter {
   #inSyncCache = { countedMs: -NEVER, count: 0 }
 
   constructor(deps: ReplicaWaitsDeps) {
-    const { handlers, recovery, roles, writes } = deps
+    const { core, handlers, roles } = deps
     this.#deps = deps
     this.#primaries = new Primaries(roles)
     handlers.bind('count-replicas', (from, { correlation, fields }) => {
@@ -90,9 +87,9 @@ export class ReplicaWaits implements ReplicaCounter {
     })
     handlers.bind('is-complete', (from, { correlation, fields }) => {
       const [fingerprint, isAof] = fields
-      writes.acknowledge(from.peer.id)
+      core.acknowledge(from.peer.id)
       const { disk } = deps.node
-      const qualifies = fingerprint === this.#fingerprint && recovery.missingCount === 0
+      const qualifies = fingerprint === this.#fingerprint && core.missingCount === 0
       if (disk === null) from.reply(correlation, [qualifies && !isAof])
       else if (disk.isWithdrawn) from.reply(correlation, [false])
       else if (isAof) disk.whenSynced(() => from.reply(correlation, [qualifies]))
@@ -114,7 +111,7 @@ export class ReplicaWaits implements ReplicaCounter {
     const isOnlyPrimary = this.#primaries.all().every(({ id }) => id === selfId)
     const { lastSent } = batches
     return isOnlyPrimary
-      ? this.#minReplicaCount((id) => roles.mayBePrimary(id) && this.#hasReplicated(id, lastSent))
+      ? this.#minReplicaCount((id) => roles.mayBePrimary(id) && this.#deps.core.hasReplicated(id, lastSent))
       : 0
   }
 
@@ -246,7 +243,7 @@ export class ReplicaWaits implements ReplicaCounter {
         REPLICA_DEADLINE_MS,
         (outcome) => {
           if (remaining === 0) return
-          if (outcome.kind === 'reply' && outcome.fields[0] && this.#hasReplicated(id, lastSent))
+          if (outcome.kind === 'reply' && outcome.fields[0] && this.#deps.core.hasReplicated(id, lastSent))
             upToDateIds.add(id)
           const count =
             fingerprint === this.#fingerprint ? this.#minReplicaCount((peerId) => upToDateIds.has(peerId)) : 0
@@ -255,12 +252,6 @@ export class ReplicaWaits implements ReplicaCounter {
         },
       )
     }
-  }
-
-  /** True if the peer has all writes up to `batch`. Writes that it refused or missed remain as hints until delivered. */
-  #hasReplicated(peerId: string, batch: number): boolean {
-    const { batches, hints } = this.#deps
-    return !batches.awaits(peerId, batch) && !hints.isBehind(peerId)
   }
 
   /** Returns the minimum number of matching replicas over all slots for which this node is the primary. */

@@ -78,6 +78,11 @@ export class FlushAndSwap {
     this.#deps = deps
     this.#holds = new FlushHolds(deps)
     this.order = new DatabaseOrder(deps.node, deps.onDatabasesSwapped)
+    // With a log, both commands are ordinary writes. Only edge nodes still need to be told the order.
+    if (!deps.effects.recordsDatabaseChanges) this.#bindHandlers(deps)
+  }
+
+  #bindHandlers(deps: RoutingDeps): void {
     deps.handlers.bind('flush', (from, { correlation, fields }) => {
       const [number, version, permitGeneration, permitDeadlineMs] = fields
       if (number > DATABASE_COUNT) return from.fail(correlation, 'no such database')
@@ -112,7 +117,8 @@ export class FlushAndSwap {
   /** The peer is reachable again, and may have missed the latest order of the databases. */
   onLinkUp(peerId: string): void {
     this.onTick()
-    if (this.order.version > 0) this.#sendOrder(peerId, () => {})
+    if (this.order.version > 0 && !this.#deps.effects.recordsDatabaseChanges)
+      this.#sendOrder(peerId, () => {})
   }
 
   /**
@@ -121,7 +127,7 @@ export class FlushAndSwap {
    */
   onTick(): void {
     const hasChanged = this.order.adoptLocalChange(this.#deps.clock.wallMs)
-    if (!hasChanged && this.#unconfirmed.size === 0) return
+    if (this.#deps.effects.recordsDatabaseChanges || (!hasChanged && this.#unconfirmed.size === 0)) return
     const peers = this.#deps.reachablePeers().filter((id) => hasChanged || this.#unconfirmed.has(id))
     this.#unconfirmed.clear()
     for (const peerId of peers) this.#sendOrder(peerId, () => {})
@@ -324,7 +330,7 @@ export class FlushAndSwap {
       space.nowMs = nowMs
       batches.flush()
       if (version === 0) space.clear(database)
-      else replica.onFlush(database, version, nowMs)
+      else replica.onFlush!(database, version, nowMs)
     }
     return this.#flushVersionOf(database)
   }
@@ -339,7 +345,7 @@ export class FlushAndSwap {
 
   #drainLocal(drained: () => void): void {
     const { batches } = this.#deps
-    batches.expectFlush(EXPECTED_MS)
+    batches.expectFlush!(EXPECTED_MS)
     const barrier = new Barrier(false, { onConfirmed: drained, onUnconfirmed: drained })
     batches.flush()
     batches.joinWaiting(barrier)

@@ -1,14 +1,16 @@
 /**
  * The entries of a shard's log. Only a batch changes keys.
  */
+
 import type { ShardId } from '../descriptor.ts'
 import type { SlotSet } from '../slot-set.ts'
+import type { Payload } from '../store.ts'
 import type { Position } from './position.ts'
 
 /** The effects of whole requests, which the primary has already executed. Only the store can decode them. */
 interface Batch {
   readonly kind: 'batch'
-  readonly bytes: Uint8Array
+  readonly bytes: Payload
 }
 
 /** A new primary's first entry. Its commit decides which entries of earlier terms take effect. */

@@ -2,6 +2,7 @@
  * The names of the keys that trimmed entries changed (hinted handoff). With them, a member that has fallen behind the log
  * needs to compare only these keys, instead of descending the Merkle tree.
  */
+import type { Counters } from '../counters.ts'
 import type { Effect, Key } from '../store.ts'
 
 /** Approximate memory of a hint without the name. */
@@ -14,18 +15,33 @@ export class Hints {
   /** The index of the last trimmed entry that changed each key. */
   readonly #lastChanges = new Map<Key, number>()
 
-  constructor(coveredAfter: number) {
+  readonly #counters: Counters
+
+  constructor(coveredAfter: number, counters: Counters) {
+    this.#counters = counters
     this.coveredAfter = coveredAfter
+  }
+
+  get count(): number {
+    return this.#lastChanges.size
   }
 
   add(index: number, effects: Iterable<Effect>, bytesMax: number): void {
     for (const effect of effects) {
       // A flush does not name the keys that it removes.
-      if (effect.kind === 'flush') return this.dropThrough(index)
-      if (!this.#lastChanges.has(effect.key)) this.bytes += OVERHEAD_BYTES + effect.key.length
+      if (effect.kind === 'flush') return this.#giveUp(index)
+      if (!this.#lastChanges.has(effect.key)) {
+        this.bytes += OVERHEAD_BYTES + effect.key.length
+        this.#counters.hintsQueued++
+      }
       this.#lastChanges.set(effect.key, index)
-      if (this.bytes > bytesMax) return this.dropThrough(index)
+      if (this.bytes > bytesMax) return this.#giveUp(index)
     }
+  }
+
+  #giveUp(index: number): void {
+    this.#counters.hintsDropped += this.count
+    this.dropThrough(index)
   }
 
   /** Drops all hints. `index` is that of the last trimmed entry. */

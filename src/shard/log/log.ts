@@ -8,7 +8,9 @@
  *
  * Uncommitted entries are never trimmed, so a member always knows which keys a rollback affects.
  */
+
 import { assertionFailed } from '../../assertion.ts'
+import type { Counters } from '../counters.ts'
 import type { ShardId } from '../descriptor.ts'
 import type { Limits } from '../limits.ts'
 import type { Key, Store } from '../store.ts'
@@ -25,6 +27,11 @@ export interface LogBase {
   /** It ends at a committed entry. */
   readonly history: History
   readonly seal: Seal | null
+}
+
+interface LogPorts {
+  readonly store: Pick<Store, 'effectsOf'>
+  readonly counters: Counters
 }
 
 const EMPTY: LogBase = { history: { terms: [], lastIndex: 0 }, seal: null }
@@ -46,13 +53,13 @@ export class Log implements History {
   #seal: Seal | null
   #committedSeal: Seal | null
 
-  constructor(store: Pick<Store, 'effectsOf'>, { history, seal }: LogBase = EMPTY) {
+  constructor({ counters, store }: LogPorts, { history, seal }: LogBase = EMPTY) {
     const { lastIndex, terms } = history
     this.#store = store
     this.terms = [...terms]
     this.last = lastIndex === 0 ? NO_POSITION : { term: terms.at(-1)!.term, index: lastIndex }
     this.baseIndex = this.commitIndex = this.#offset = lastIndex
-    this.hints = new Hints(lastIndex)
+    this.hints = new Hints(lastIndex, counters)
     this.#seal = this.#committedSeal = seal
   }
 

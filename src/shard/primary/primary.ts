@@ -5,23 +5,28 @@
  * The caller executes requests against the store first, and then proposes their effects, with no other call into the core in
  * between. The store is therefore always at the end of the log, and replies must wait for `Shard.outcomeOf`.
  */
+
 import { assertionFailed } from '../../assertion.ts'
 import { hasMajority, reachedByMajority } from '../../placement/majority.ts'
 import { type Configuration, type ConfigurationStamp, compareStamps, membersOf } from '../descriptor.ts'
 import type { EntryContent } from '../log/entry.ts'
 import type { Position } from '../log/position.ts'
 import { type Member, nodeOf } from '../member.ts'
-import type { Ack, SyncReply } from '../messages.ts'
+import type { Ack, FetchReply, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
-import { TIMINGS } from '../timings.ts'
+import type { Payload } from '../store.ts'
+import { NEVER, TIMINGS } from '../timings.ts'
+import { AntiEntropy } from './anti-entropy.ts'
 import { type Appender, Progress } from './progress.ts'
 import { type MemberHealth, nextLearners, nextVoters } from './reconfiguration.ts'
+import { Restoration } from './restoration.ts'
 
 /** Why a request must wait, or be refused, before it is executed. */
 export type Obstacle =
   | 'starting'
   | 'no-quorum'
   | 'resharding'
+  | 'restoring'
   | 'awaiting-second-copy'
   | 'transferring'
   | 'backpressure'
@@ -44,9 +49,13 @@ export class Primary implements Appender, MemberHealth {
   wantedSequence = 0
   /** Set while a frozen shard waits for this one, which must stay available to the same voters. */
   isMergePending = false
+  /** Set by the node while a replica may serve reads under a lease, which a new primary would not know of. */
+  hasLeaseHolders = false
+  readonly antiEntropy: AntiEntropy
   readonly #state: ShardState
   readonly #startIndex: number
   readonly #followers = new Map<Member, Progress>()
+  readonly #restoration: Restoration
   #sequence = 0
   /** The configuration is committed once a majority of its voters has this stamp and the entries up to this index. */
   #barrier: ConfigurationStamp & { readonly index: number }
@@ -58,15 +67,32 @@ export class Primary implements Appender, MemberHealth {
     if (!state.isWhole || log.last.term >= term)
       assertionFailed('A new primary must be whole, and in a new term.', { term, isWhole: state.isWhole })
     this.#state = state
+    this.antiEntropy = new AntiEntropy(state, this.#followers)
+    this.#restoration = new Restoration(state, this.#followers)
+    host.counters.electionsWon++
     this.#tenureEndMs = host.monotonicMs() + TIMINGS.tenureMs
     this.#startIndex = this.append({ kind: 'start' }).index
     this.#barrier = { term, version: 0, index: this.#startIndex }
     this.#setConfiguration({ ...configuration, term, version: 0, primary: host.self, isCommitted: false })
   }
 
+  get followers(): Iterable<Progress> {
+    return this.#followers.values()
+  }
+
+  /**
+   * Whether the store may be changed at all. The other obstacles keep clients from waiting for a commit that is unlikely, but
+   * do not concern expiry and eviction.
+   */
+  get mayPropose(): boolean {
+    const { damage, log, seal } = this.#state
+    return log.commitIndex >= this.#startIndex && seal === null && damage === null && this.#transfer === null
+  }
+
   get readObstacle(): Obstacle | null {
     if (!this.isClaiming) return 'no-quorum'
     if (this.#state.seal !== null) return 'resharding'
+    if (this.#state.damage !== null) return 'restoring'
     return this.#state.log.commitIndex < this.#startIndex ? 'starting' : null
   }
 
@@ -91,17 +117,44 @@ export class Primary implements Appender, MemberHealth {
     return [...this.#followers.values()].every(({ advancingSync }) => advancingSync === null)
   }
 
+  get areAllVotersReplicating(): boolean {
+    for (const voter of this.#state.configuration.voters) if (!this.isReplicating(voter)) return false
+    return true
+  }
+
+  /** Whether a flush may have something to send. */
+  get hasUnsent(): boolean {
+    if (this.#transfer !== null || this.#state.damage !== null) return true
+    for (const progress of this.#followers.values()) if (progress.hasUnsent) return true
+    return false
+  }
+
   get replicatedIndex(): number {
     let lowest = this.#state.log.commitIndex
     for (const { matchIndex } of this.#followers.values()) lowest = Math.min(lowest, matchIndex)
     return lowest
   }
 
-  /** Appends the effects of executed requests. There must have been no `writeObstacle` when they were executed. */
-  propose(bytes: Uint8Array): Position {
-    if (this.readObstacle !== null || this.#transfer !== null)
+  /** Appends the effects of executed requests. `mayPropose` must have been true since they were executed. */
+  propose(bytes: Payload): Position {
+    const { log, term } = this.#state
+    if (!this.mayPropose)
       assertionFailed('A write must not be executed now.', { obstacle: this.writeObstacle })
-    return this.append({ kind: 'batch', bytes })
+    log.append({ kind: 'batch', bytes, term, index: log.lastIndex + 1 })
+    return log.last
+  }
+
+  /**
+   * A node without replicas need not record its writes. It calls this, with an empty batch, when it stops recording and when it
+   * resumes. No other copy then has this position, or can reach it without a Merkle descent.
+   */
+  breakLog(emptyBatch: Payload): void {
+    const { configuration, log } = this.#state
+    if (membersOf(configuration).length > 1)
+      assertionFailed('Only the sole member may leave writes out of the log.')
+    const { index } = this.propose(emptyBatch)
+    this.#advanceCommit()
+    log.trimThrough(index)
   }
 
   append(content: EntryContent): Position {
@@ -129,6 +182,16 @@ export class Primary implements Appender, MemberHealth {
     return index <= this.#state.log.commitIndex && this.#isTermConfirmed(sequence)
   }
 
+  /** For level ALL. A sequence of 0 needs no read round. */
+  isConfirmedByAll({ index, sequence }: ReadIndex): boolean {
+    const { configuration, host } = this.#state
+    return configuration.voters.every(
+      (voter) =>
+        voter === host.self ||
+        (this.matchIndexOf(voter) >= index && this.#followers.get(voter)!.confirmedSequence >= sequence),
+    )
+  }
+
   /** Pauses writes and hands over to `target`. Returns false if it is not a voter that has caught up. */
   transferTo(target: Member): boolean {
     const { configuration, host, seal } = this.#state
@@ -145,6 +208,10 @@ export class Primary implements Appender, MemberHealth {
     const { host, log } = this.#state
     if (member === host.self) return log.lastIndex
     return host.membership.isGone(member) ? 0 : this.#followers.get(member)!.matchIndex
+  }
+
+  hasAcceptedClaim(member: Member): boolean {
+    return this.isClaiming && this.#followers.get(member)?.hasAcceptedClaim === true
   }
 
   isReplicating(member: Member): boolean {
@@ -170,6 +237,10 @@ export class Primary implements Appender, MemberHealth {
     this.#advanceCommit()
   }
 
+  onFetchReply(reply: FetchReply): void {
+    this.#restoration.onReply(reply)
+  }
+
   onLinkChanged(member: Member): void {
     this.#followers.get(member)?.onLinkChanged()
     this.#updateClaim()
@@ -183,7 +254,13 @@ export class Primary implements Appender, MemberHealth {
     if (this.#state.seal === null && this.#transfer === null && !this.isMergePending) this.#reconfigure()
     if (nowMs >= this.#tenureEndMs && this.#state.transferBackoff.isDue(nowMs))
       this.#transferToPreferred(nowMs)
-    for (const progress of this.#followers.values()) progress.tick(nowMs)
+    this.antiEntropy.tick(nowMs)
+    const { throttleMsMax } = this.#state.host.limits
+    for (const progress of this.#followers.values()) {
+      progress.tick(nowMs)
+      const isAvoidable = this.#isPausingWriters(progress) && this.#canCommitWithout(progress)
+      progress.throttle.sample(nowMs, isAvoidable, throttleMsMax)
+    }
   }
 
   /** Call after `tick`, which removes voters that are gone if that is still possible. */
@@ -197,11 +274,13 @@ export class Primary implements Appender, MemberHealth {
     const state = this.#state
     const { configuration, log } = state
     this.#advanceCommit()
+    if (state.damage !== null) this.#restore()
     for (const progress of this.#followers.values())
       progress.flush(configuration.voters.includes(progress.member))
+    this.antiEntropy.flush()
     this.#trimLog()
     const transfer = this.#transfer
-    if (transfer === null || transfer.isTakeOverSent) return
+    if (transfer === null || transfer.isTakeOverSent || this.hasLeaseHolders) return
     // Waiting for the commit too lets this node answer all of its clients before it is deposed.
     if (Math.min(this.matchIndexOf(transfer.target), log.commitIndex) < log.lastIndex) return
     transfer.isTakeOverSent = true
@@ -213,13 +292,19 @@ export class Primary implements Appender, MemberHealth {
     for (const member of this.#followers.keys()) this.#state.send(member, { type: 'withdraw' })
   }
 
+  #restore(): void {
+    this.#restoration.flush((member) => this.transferTo(member))
+  }
+
   #advanceCommit(): void {
     const state = this.#state
-    const index = reachedByMajority(state.configuration.voters, (voter) => this.matchIndexOf(voter))
+    const index = reachedByMajority(state.configuration.voters, this.#matchIndexOf)
     // An entry of an earlier term can still be replaced although a majority has it (the Raft paper, figure 8).
     if (index > state.log.commitIndex && index >= this.#startIndex)
       state.learnCommit({ term: state.term, index })
   }
+
+  readonly #matchIndexOf = (member: Member): number => this.matchIndexOf(member)
 
   #isTermConfirmed(sequence: number): boolean {
     const { configuration, host } = this.#state
@@ -248,10 +333,26 @@ export class Primary implements Appender, MemberHealth {
     log.trimToFit(host.limits, this.replicatedIndex, keepAfter)
   }
 
+  #isPausingWriters(progress: Progress): boolean {
+    const { host, log } = this.#state
+    const holdsFullLog =
+      log.bytes > host.limits.logBytes && (progress.neededAfterIndex ?? NEVER) <= log.baseIndex
+    return (holdsFullLog || progress.advancingSync?.needsPause === true) && this.#maySlowWriters(progress)
+  }
+
+  #canCommitWithout({ member }: Progress): boolean {
+    return hasMajority(
+      this.#state.configuration.voters,
+      (voter) => voter !== member && this.isReplicating(voter),
+    )
+  }
+
   /** Writers may be throttled to restore redundancy, but not to rebalance. */
-  #maySlowWriters({ member }: Progress): boolean {
+  #maySlowWriters(progress: Progress): boolean {
     const state = this.#state
+    const { member, throttle } = progress
     const { voters } = state.configuration
+    if (throttle.isSuspended && this.#canCommitWithout(progress)) return false
     if (voters.includes(member)) return true
     const desiredCount = state.host.membership.desiredOwners(state.descriptor.slots).length
     return voters.filter((voter) => state.isReachable(voter)).length < desiredCount

@@ -7,6 +7,7 @@
  *
  * Unlike in Raft, a probe takes a single round trip, because the member reports its position and never truncates its log.
  */
+
 import { Backoff } from '../backoff.ts'
 import type { ConfigurationStamp } from '../descriptor.ts'
 import type { Entry } from '../log/entry.ts'
@@ -14,7 +15,9 @@ import type { Member } from '../member.ts'
 import type { Ack, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import { SyncSender } from '../sync/sync-sender.ts'
-import { TIMINGS } from '../timings.ts'
+import { NEVER, TIMINGS } from '../timings.ts'
+import { InFlightAppends } from './in-flight-appends.ts'
+import { Throttle } from './throttle.ts'
 
 /** The state of the primary that its appends carry. */
 export interface Appender {
@@ -37,6 +40,9 @@ export class Progress {
   confirmedSequence = 0
   /** The newest configuration that the member has reported in this term. */
   stamp: ConfigurationStamp = { term: 0, version: 0 }
+  /** When the member last acknowledged something new, or this term began. */
+  behindSinceMs: number
+  readonly throttle = new Throttle()
   readonly #state: ShardState
   readonly #primary: Appender
   /** Acks up to this number were meant for an earlier Progress of the same member. */
@@ -45,8 +51,9 @@ export class Progress {
   #sentSequence = 0
   /** Acks up to this number predate the last change of mode, or a later ack. */
   #staleSequence: number
-  /** The sequence numbers of the unanswered appends that carry entries. */
-  #inFlight: number[] = []
+  readonly #inFlight = new InFlightAppends()
+  /** The first append that made the current claim on the current link. */
+  #claimSequence = NEVER
   /** What the last append told the member. */
   readonly #sent = { isClaim: false, commitIndex: 0, replicatedIndex: 0, version: 0, atMs: 0 }
   #isAppendDue = true
@@ -60,6 +67,7 @@ export class Progress {
     this.#state = state
     this.#primary = primary
     this.member = member
+    this.behindSinceMs = state.host.monotonicMs()
     this.#firstSequence = this.#staleSequence = primary.nextSequence()
   }
 
@@ -71,6 +79,22 @@ export class Progress {
   /** At most one window behind. */
   get isCaughtUp(): boolean {
     return this.isReplicating && this.#nextIndex > this.#state.log.commitIndex
+  }
+
+  /** The member will be at the end of the log once it has processed what has been sent. */
+  get isFullySent(): boolean {
+    return this.isReplicating && this.#nextIndex > this.#state.log.lastIndex
+  }
+
+  /** The member refuses to vote for anybody else until this link fails. The primary's read lease rests on that. */
+  get hasAcceptedClaim(): boolean {
+    return this.confirmedSequence >= this.#claimSequence
+  }
+
+  get hasUnsent(): boolean {
+    const hasEntries = this.mode === 'replicate' && this.#nextIndex <= this.#state.log.lastIndex
+    const isSyncDue = this.mode === 'sync' && this.#sync === null
+    return (hasEntries || isSyncDue || this.#isAppendDue) && this.#state.isReachable(this.member)
   }
 
   get advancingSync(): SyncSender | null {
@@ -92,7 +116,13 @@ export class Progress {
     return this.#state.host.monotonicMs() - this.#lastProgressMs < TIMINGS.stallMs
   }
 
+  /** Starts a sync of a member whose position is right, but whose data is not. */
+  repair(): void {
+    if (this.mode === 'replicate') this.#setMode('sync')
+  }
+
   onLinkChanged(): void {
+    this.#claimSequence = NEVER
     this.#isAppendDue = true
     if (this.#sync === null) this.#probe()
     else this.#sync.resend()
@@ -107,12 +137,11 @@ export class Progress {
     const isPrefix = isWhole && log.contains(position)
     if (isPrefix && position.index > this.matchIndex) {
       this.matchIndex = position.index
-      this.#lastProgressMs = host.monotonicMs()
+      this.#lastProgressMs = this.behindSinceMs = host.monotonicMs()
     }
     if (sequence <= this.#staleSequence || this.mode === 'sync') return
-    if (this.mode === 'replicate' && isAccepted) {
-      while (this.#inFlight.length > 0 && this.#inFlight[0]! <= sequence) this.#inFlight.shift()
-    } else if (isPrefix && position.index >= log.baseIndex) {
+    if (this.mode === 'replicate' && isAccepted) this.#inFlight.onAck(sequence)
+    else if (isPrefix && position.index >= log.baseIndex) {
       this.#setMode('replicate')
       this.#nextIndex = position.index + 1
       // The member has ignored the commit index of a refused append.
@@ -127,6 +156,7 @@ export class Progress {
     this.#lastProgressMs = this.#state.host.monotonicMs()
     if (reply.result !== 'whole') return sync.onNeeds(reply.result)
     this.#syncBackoff.reset()
+    this.#state.host.counters.syncsCompleted++
     this.matchIndex = Math.max(this.matchIndex, sync.lastIndex)
     this.#setMode('replicate')
     this.#nextIndex = sync.lastIndex + 1
@@ -156,13 +186,13 @@ export class Progress {
       this.#probe()
     }
     if (this.mode === 'replicate') {
-      while (this.#nextIndex <= log.lastIndex && this.#inFlight.length < host.limits.inFlightMessages)
+      while (this.#nextIndex <= log.lastIndex && this.#inFlight.hasRoom(host.limits))
         this.#sendAppend(log.slice(this.#nextIndex, host.limits.messageBytes))
     }
     const isConfirmationWanted = isVoter && this.#sentSequence < this.#primary.wantedSequence
     if (this.#isAppendDue || isConfirmationWanted || this.#sent.isClaim !== this.#primary.isClaiming)
       this.#sendAppend(this.mode === 'probe' ? this.#probeEntries : NO_ENTRIES)
-    if (this.mode === 'sync') this.#flushSync()
+    if (this.mode === 'sync' && this.#state.damage === null) this.#flushSync()
   }
 
   /** After an election, most members lack only `start`. Sending it at once saves a round trip of the failover. */
@@ -190,8 +220,11 @@ export class Progress {
       this.mode === 'replicate' ? this.#nextIndex - 1 : log.lastIndex - entries.length,
     )
     this.#state.send(this.member, { type: 'append', sequence, previous, entries, replicatedIndex, isClaim })
-    if (entries.length > 0) this.#inFlight.push(sequence)
-    this.#nextIndex += entries.length
+    if (this.mode === 'replicate' && entries.length > 0) {
+      this.#inFlight.add(sequence, entries)
+      this.#nextIndex += entries.length
+    }
+    this.#claimSequence = isClaim ? Math.min(this.#claimSequence, sequence) : NEVER
     this.#sentSequence = sequence
     this.#isAppendDue = false
     const sent = this.#sent
@@ -204,6 +237,7 @@ export class Progress {
 
   /** The member may have become whole after all, with only its reply lost, so the next step is a probe. */
   #onSyncFailed(): void {
+    this.#state.host.counters.syncsFailed++
     this.#syncBackoff.pause(this.#state.host.monotonicMs())
     this.#probe()
   }
@@ -216,7 +250,7 @@ export class Progress {
   #setMode(mode: Progress['mode']): void {
     this.mode = mode
     this.#staleSequence = this.#sentSequence
-    this.#inFlight = []
+    this.#inFlight.clear()
     this.#sync = null
   }
 }

@@ -19,16 +19,14 @@ import { comparePositions, type Position } from '../log/position.ts'
 import type { Needs, RangeDigest, Sync, SyncFrame, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Range } from '../slot-set.ts'
-import { ABSENT, type Effect, isSameVersion, type Key, type KeyVersion } from '../store.ts'
+import { ABSENT, type Effect, type Image, isSameVersion, type Key, type KeyVersion } from '../store.ts'
 import { BufferedCopy } from './buffered-copy.ts'
 
 type Result = SyncReply['result']
 
-interface GrowingNeeds extends Needs {
-  missingKeys: Key[]
-  differingRanges: Range[]
-  emptyRanges: Range[]
-  commonIndex: number | null
+/** The reply that a frame accumulates. */
+type GrowingNeeds = {
+  -readonly [Name in keyof Needs]: Needs[Name] extends readonly (infer Item)[] ? Item[] : Needs[Name]
 }
 
 export class SyncReceiver {
@@ -48,8 +46,11 @@ export class SyncReceiver {
     const { store } = state.host
     this.#state = state
     this.#copy = new BufferedCopy(store, state.descriptor.slots)
-    this.#log = new Log(store, base)
-    if (!state.isWhole) this.#copy.apply()
+    this.#log = new Log(state.host, base)
+    if (state.isWhole) return
+    this.#copy.apply()
+    // The last sync has run out of memory. Its keys would stay in the way of this one, even if the data fits by now.
+    if (store.isFull) store.clear(state.descriptor.slots)
   }
 
   /** Returns the reply, or null for a frame that is out of order. */
@@ -84,10 +85,8 @@ export class SyncReceiver {
         this.#onVersions(frame.versions, frame.range, needs)
         break
       case 'images':
-        for (const image of frame.images) {
-          this.#copy.install(image)
-          this.#missingKeys.delete(image.key)
-        }
+        if (this.#state.host.store.isFull) return 'aborted'
+        this.#onImages(frame.images)
         break
       case 'end':
         return this.#onEnd(frame.digests, needs)
@@ -97,9 +96,9 @@ export class SyncReceiver {
 
   /** Only this member knows which keys its own entries after the common position have changed. */
   #onBegin(history: History, needs: GrowingNeeds): void {
-    const { isWhole, log } = this.#state
+    const { isIntact, log } = this.#state
     const common = commonIndex(log, history)
-    const ownKeys = isWhole ? log.keysChanged(common, log.lastIndex) : null
+    const ownKeys = isIntact ? log.keysChanged(common, log.lastIndex) : null
     if (ownKeys === null) return
     needs.commonIndex = this.#appliedIndex = common
     for (const key of ownKeys) this.#reportMissing(key, needs)
@@ -147,6 +146,16 @@ export class SyncReceiver {
     }
   }
 
+  #onImages(images: readonly Image[]): void {
+    const { counters } = this.#state.host
+    for (const image of images) {
+      this.#copy.install(image)
+      this.#missingKeys.delete(image.key)
+      counters.keysReceived++
+      counters.bytesReceived += image.bytes.length
+    }
+  }
+
   #onEnd(digests: readonly RangeDigest[], needs: GrowingNeeds): 'whole' | 'aborted' | undefined {
     const state = this.#state
     if (comparePositions(this.#log.last, state.log.last) < 0) return 'aborted'
@@ -160,6 +169,7 @@ export class SyncReceiver {
     state.isWhole = needs.differingRanges.length + needs.emptyRanges.length === 0
     if (!state.isWhole) return undefined
     state.log = this.#log
+    state.damage = null
     return 'whole'
   }
 

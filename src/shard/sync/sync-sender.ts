@@ -142,8 +142,15 @@ export class SyncSender {
   #chooseMethod(commonIndex: number | null): void {
     const { descriptor, log } = this.#state
     const keys = commonIndex === null ? null : log.keysChanged(commonIndex, this.lastIndex)
-    if (keys === null) this.#differingRanges.push(...pointsOf(descriptor.slots))
-    else this.#keysToCompare = [...keys]
+    const { counters } = this.#state.host
+    if (keys === null) {
+      counters.syncsByMerkleTree++
+      this.#differingRanges.push(...pointsOf(descriptor.slots))
+    } else {
+      counters.syncsByChangedKeys++
+      counters.hintsReplayed += keys.size
+      this.#keysToCompare = [...keys]
+    }
   }
 
   /** A large key that is being written would otherwise be sent once for each report. */
@@ -216,7 +223,7 @@ export class SyncSender {
   }
 
   #takeImages(): Image[] {
-    const { limits, store } = this.#state.host
+    const { counters, limits, store } = this.#state.host
     const images: Image[] = []
     let bytes = 0
     while (this.#keysToSend.size > 0) {
@@ -227,11 +234,16 @@ export class SyncSender {
       bytes += key.length + image.bytes.length
       if (bytes >= limits.messageBytes || images.length === limits.keysPerMessage) break
     }
+    counters.keysSent += images.length
+    counters.bytesSent += bytes
     return images
   }
 
   #versionsOf(keys: Iterable<Key>): KeyVersion[] {
-    return Array.from(keys, (key) => ({ key, version: this.#state.host.store.versionOf(key) }))
+    const { counters, store } = this.#state.host
+    const versions = Array.from(keys, (key) => ({ key, version: store.versionOf(key) }))
+    counters.keysCompared += versions.length
+    return versions
   }
 
   #digestsOf(ranges: readonly Range[]): RangeDigest[] {

@@ -12,6 +12,9 @@ export const EFFECT_REMOVE = 3
 export const EFFECT_EXPIRE = 4
 export const EFFECT_TAKE = 5
 export const EFFECT_EDIT = 6
+/** These two change whole databases. Only the log of a shard has them, and Replay does not apply them. */
+export const EFFECT_FLUSH = 7
+export const EFFECT_DATABASE_ORDER = 8
 export const EFFECT_HEADER_BYTES = 30
 
 const COUNT_AT = 2

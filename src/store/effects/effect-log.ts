@@ -10,6 +10,8 @@
  *   EXPIRE  sets the key's absolute expiry (f64, 0 = never)
  *   TAKE    moves or copies the value of another key with the same owners (Origin)
  *   EDIT    changes to a stream (key, then edits in stream-edits.ts format)
+ *   FLUSH   empties a physical database (one byte, -1 for all)
+ *   DATABASE_ORDER   sets the physical database of each logical one (SWAPDB)
  *
  * While the log is off (no replicas and no disk), nothing is recorded. If a route is set, each effect goes to the
  * writer for its key's slot.
@@ -21,8 +23,10 @@ import { writeEntry } from '../entry-codec.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 import {
+  EFFECT_DATABASE_ORDER,
   EFFECT_EDIT,
   EFFECT_EXPIRE,
+  EFFECT_FLUSH,
   EFFECT_HEADER_BYTES,
   EFFECT_PUT,
   EFFECT_REMOVE,
@@ -59,6 +63,8 @@ export interface Origin {
 
 export class EffectLog {
   isOn = false
+  /** Whether FLUSH and DATABASE_ORDER effects can be replicated. If not, such commands must change key by key. */
+  recordsDatabaseChanges = false
   route: EffectRoute | null = null
   out = new ByteWriter()
   /** Effects recorded since start. Comparing it before and after a command shows whether the handler recorded any. */
@@ -218,6 +224,24 @@ export class EffectLog {
     this.#recordWithTime(EFFECT_EXPIRE, entries.databaseOf(ref), key, start, end, entries.expiryOf(ref))
   }
 
+  /** Call after `space.clear`. */
+  flush(database: number): void {
+    this.#recordDatabaseChange(EFFECT_FLUSH, Uint8Array.of(database))
+  }
+
+  /** Call after `space.swapDatabases`. */
+  databaseOrder(): void {
+    this.#recordDatabaseChange(EFFECT_DATABASE_ORDER, this.#space.databaseMap)
+  }
+
+  #recordDatabaseChange(verb: number, argument: Uint8Array): void {
+    if (!this.isOn || !this.recordsDatabaseChanges) return
+    const { hlc, nowMs, terms } = this.#space
+    if (this.route !== null) this.#setWriter(this.route.writerFor(0))
+    this.count++
+    writeDatabaseChange(verb, argument, hlc.next(nowMs, 0), terms[0]!, this.out)
+  }
+
   /** Records an effect whose only argument after the key is a point in time. */
   #recordWithTime(
     verb: number,
@@ -279,6 +303,17 @@ export class EffectLog {
     head.version = space.newVersion
     head.term = space.newTerm
   }
+}
+
+export function writeDatabaseChange(
+  verb: number,
+  argument: Uint8Array,
+  version: number,
+  term: number,
+  out: ByteWriter,
+): void {
+  Object.assign(new EffectHeader(), { verb, argumentCount: 1, version, term }).write(out)
+  out.sized(argument, 0, argument.length)
 }
 
 /** The bits that a plain string's entry may set in its meta word: key length and database. */

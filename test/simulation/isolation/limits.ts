@@ -1,6 +1,9 @@
 /*
  * Small limits, which a run of a few thousand requests can reach.
  */
+
+import type { Limits } from '../../../src/shard/limits.ts'
+import type { ShardHost } from '../../../src/shard-host/shard-host.ts'
 import type { DataNode } from '../data-node.ts'
 
 export const LIMITS = ['tombstones', 'hint-count', 'hint-age', 'transfer-rate', 'window', 'frames'] as const
@@ -23,8 +26,9 @@ export function shrinkInternalLimits(
   limits: readonly Limit[],
   valueBytesMax: number,
 ): void {
-  const { contents, ownerReplies, transfers, writes } = mesh.replication
   if (limits.includes('tombstones')) mesh.tombstones.limits.countMax = 16
+  if (mesh.raft !== undefined) return shrinkShardLimits(mesh.raft.host, limits, valueBytesMax)
+  const { contents, ownerReplies, transfers, writes } = mesh.replication
   // A window that overflowed without any fault would keep repair busy forever.
   if (limits.includes('window')) writes.batches.limits.unconfirmedBytesMax = 4000 + 4 * valueBytesMax
   if (limits.includes('frames')) {
@@ -33,4 +37,20 @@ export function shrinkInternalLimits(
     ownerReplies.limits.entriesBytes = 1
     contents.limits.frameBytes = 1
   }
+}
+
+/** The memory budget sets some of these again, so they are frozen. */
+function shrinkShardLimits(host: ShardHost, limits: readonly Limit[], valueBytesMax: number): void {
+  const shrunk: Partial<Limits> = {
+    ...(limits.includes('window') && { logBytes: 4000 + 4 * valueBytesMax, inFlightMessages: 2 }),
+    ...((limits.includes('hint-count') || limits.includes('hint-age')) && {
+      logBytes: 2000 + 2 * valueBytesMax,
+    }),
+    ...(limits.includes('hint-count') && { hintBytes: 500 }),
+    ...(limits.includes('transfer-rate') && { syncBufferBytes: 200 }),
+    ...(limits.includes('frames') && { messageBytes: 200, keysPerMessage: 4, merkleFanOut: 8 }),
+  }
+  for (const [name, value] of Object.entries(shrunk))
+    Object.defineProperty(host.limits, name, { get: () => value, set: () => {} })
+  if (limits.includes('frames')) host.links.limits.fragmentBytes = 1000
 }

@@ -78,7 +78,7 @@ export class Recorder {
       const node = nodes[number]
       if (node === undefined) continue
       const { isSinglePrimary, roles } = node.mesh.roles
-      const { renewed } = node.mesh.replication.uncommitted.counters
+      const renewed = node.mesh.legacy?.uncommitted.counters.renewed ?? 0
       if (renewed > (this.#recommitCounts[number] ?? 0)) this.#lastRecommitMs = nowMs
       this.#recommitCounts[number] = renewed
       this.#lastPrimaryMs[number] ??= SLOTS.map(() => NEVER)

@@ -7,6 +7,7 @@
 import type { Args } from '../../../resp/index.ts'
 import { MeshRouting, type MeshRoutingDeps } from '../../../src/mesh/routing.ts'
 import { singlePrimaryPlacement } from '../../../src/placement/single-primary.ts'
+import { ReadLease } from '../../../src/replication/leases/read-lease.ts'
 import { LEASE_MS } from '../../../src/replication/ownership/failover-timing.ts'
 import type { OwnersTable } from '../../../src/replication/ownership/owners-table.ts'
 import { writeLiveEntry } from '../../../src/replication/writes/entry-transfer.ts'
@@ -349,6 +350,7 @@ export class HarnessNode extends ProtocolNode {
       evictionSettings: node.eviction.settings,
       copies: replication.atomic.copies,
       leases: replication.leases,
+      createLease: (ports) => new ReadLease({ ...this.context, ...ports, pool, readIndex }),
       held: replication.held,
       soon: (run) => this.#harness.deliver(run),
       wasReportedBusy: () => this.sendsBusyNotices,

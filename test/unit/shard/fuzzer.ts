@@ -29,6 +29,7 @@ import { describeMessage } from './transcript.ts'
 const NODE_IDS = 'ABCDEFG'
 const CHAOS_MS = 20_000
 const PROGRESS_MS_MAX = 60_000
+const BACKLOG_ENTRIES_MIN = 20
 
 const FAULTS = {
   isolate: (run, id) => run.cluster.cut(id, undefined, run.keptCount),
@@ -61,6 +62,10 @@ const FAULTS = {
   transfer(run, id) {
     for (const { primary, state } of run.cluster.node(id).table.shards)
       primary?.transferTo(run.prng.pick(state.configuration.voters))
+  },
+
+  check(run, id) {
+    for (const { primary } of run.cluster.node(id).table.shards) primary?.antiEntropy.checkAll()
   },
   /** No link does this, but safety must not depend on the order of messages. */
   garble(run, id) {
@@ -158,7 +163,7 @@ class FuzzRun {
     const { cluster, prng } = this
     cluster.plan = { ...cluster.plan, ...change }
     if (prng.chance(0.1)) this.#copyCount = prng.between(1, 5)
-    const drawOwners = (): NodeId[] => shuffled(this.liveIds, prng).slice(0, this.#copyCount)
+    const drawOwners = (): NodeId[] => prng.shuffled(this.liveIds).slice(0, this.#copyCount)
     const common = drawOwners()
     const shards = cluster.plan.shards.map(({ slots }) => ({
       slots,
@@ -270,7 +275,12 @@ class FuzzRun {
       if (this.#faults.includes('garble')) cluster.cut(id, ids.join(''))
     }
     cluster.heal(ids.join(''))
-    cluster.limits = { ...cluster.limits, syncBufferBytesMax: Number.POSITIVE_INFINITY }
+    // The links of some seeds carry a fraction of the load, so their syncs end only if writers may be slowed without limit.
+    cluster.limits = {
+      ...cluster.limits,
+      syncBufferBytesMax: Number.POSITIVE_INFINITY,
+      throttleMsMax: Number.POSITIVE_INFINITY,
+    }
   }
 
   /** I7: a connected majority commits although the other nodes stay away. */
@@ -336,7 +346,17 @@ class FuzzRun {
         this.#load()
       },
     )
+    this.#drainBacklog()
     cluster.converge(PROGRESS_MS_MAX)
+  }
+
+  /** A full log takes minutes to pass through the smallest window at the longest latency. That is no lack of progress. */
+  #drainBacklog(): void {
+    const { cluster } = this
+    const shards = (): Shard[] => [...cluster.nodes.values()].flatMap(({ table }) => [...table.shards])
+    const isBacklogged = ({ primary, state }: Shard): boolean =>
+      primary !== null && state.log.lastIndex - primary.replicatedIndex > BACKLOG_ENTRIES_MIN
+    cluster.runUntil('the backlog is replicated', () => !shards().some(isBacklogged), 10 * PROGRESS_MS_MAX)
   }
 
   #checkSilence(): void {
@@ -368,6 +388,7 @@ function randomLimits(prng: Prng): Limits {
     syncBufferBytesMax: prng.pick([2000, 1_000_000]),
     keysPerMessage: prng.pick([2, 8, 64]),
     merkleFanOut: prng.pick([2, 4, 16]),
+    throttleMsMax: prng.pick([100, 2000]),
   }
 }
 
@@ -380,9 +401,4 @@ function rareEventOf(message: Message): string | null {
     return body.frame.kind === 'begin' || body.frame.kind === 'end' ? `sync ${body.frame.kind}` : null
   if (body.type === 'sync-reply') return typeof body.result === 'string' ? `sync ${body.result}` : null
   return body.type === 'take-over' ? body.type : null
-}
-
-function shuffled<Item>(items: readonly Item[], prng: Prng): Item[] {
-  const remaining = [...items]
-  return items.map(() => remaining.splice(prng.below(remaining.length), 1)[0]!)
 }

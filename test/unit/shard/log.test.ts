@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'
+import { createCounters } from '../../../src/shard/counters.ts'
 import { commonIndex, type History, termAt } from '../../../src/shard/log/history.ts'
 import { Log, OLD_TERMS_MAX } from '../../../src/shard/log/log.ts'
 import { SlotSet } from '../../../src/shard/slot-set.ts'
@@ -19,7 +20,7 @@ function historyOf(text: string): History {
 /** A log whose entries are all committed and trimmed. */
 function trimmedLog(commands: readonly Command[], hintBytes: number): Log {
   const store = new ToyStore()
-  const log = new Log(store)
+  const log = new Log({ counters: createCounters(), store })
   for (const [at, command] of commands.entries())
     log.append({ kind: 'batch', bytes: store.execute([command], ALL_SLOTS, 1, at), term: 1, index: at + 1 })
   log.commitThrough(log.lastIndex)
@@ -43,7 +44,7 @@ test('two histories are equal up to the end of their last common term', () => {
 })
 
 test('a log remembers a limited number of trimmed terms', () => {
-  const log = new Log(new ToyStore())
+  const log = new Log({ counters: createCounters(), store: new ToyStore() })
   for (let term = 1; term <= 200; term++) log.append({ kind: 'start', term, index: term })
   log.commitThrough(200)
   log.trimThrough(200)

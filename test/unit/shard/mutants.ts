@@ -78,7 +78,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'WITNESS',
-    edits: [['follower.ts', 'state.isWhole && comparePositions', 'comparePositions']],
+    edits: [['follower.ts', 'this.#state.isIntact && comparePositions', 'comparePositions']],
     test: ['sync', 'a syncing member acknowledges no entry'],
   },
   {

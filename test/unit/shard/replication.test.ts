@@ -145,7 +145,7 @@ test('a member that has missed entries gets them from the log', () => {
 })
 
 test('a stalled member is sent no more than the window', () => {
-  const cluster = new Scenario({ limits: { inFlightMessages: 3 } })
+  const cluster = new Scenario({ limits: { inFlightMessages: 3, messageBytes: 1 } })
   cluster.hold('A', 'C')
   cluster.fill('A', 20)
   assert.equal(cluster.network.channel('A', 'C').queue.length, 3)

@@ -28,6 +28,7 @@ export const ROOMY_LIMITS: Limits = {
   syncBufferBytesMax: 1_000_000,
   keysPerMessage: 8,
   merkleFanOut: 3,
+  throttleMsMax: Number.POSITIVE_INFINITY,
 }
 
 export interface ClusterOptions {

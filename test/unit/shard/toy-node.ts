@@ -1,6 +1,7 @@
 /*
  * One process of a toy cluster: the consensus core, a toy store, and what gossip would tell it.
  */
+import { createCounters } from '../../../src/shard/counters.ts'
 import type { Host, Membership } from '../../../src/shard/host.ts'
 import type { Limits } from '../../../src/shard/limits.ts'
 import { type Member, memberOf, type NodeId, nodeOf } from '../../../src/shard/member.ts'
@@ -32,6 +33,7 @@ export class ToyNode implements Host, Membership {
   readonly self: Member
   readonly store = new ToyStore()
   readonly membership: Membership = this
+  readonly counters = createCounters()
   readonly table: ShardTable
   plan: Plan
   isFrozen = false
@@ -81,8 +83,12 @@ export class ToyNode implements Host, Membership {
     return this.#links.get(nodeId)
   }
 
+  isLinked(member: Member): boolean {
+    return this.#links.get(nodeOf(member)) === member
+  }
+
   send(to: Member, message: Message): void {
-    if (this.#links.get(nodeOf(to)) === to) this.#world.send(this, to, message)
+    if (this.isLinked(to)) this.#world.send(this, to, message)
   }
 
   dataNodes(): NodeId[] {

@@ -11,6 +11,7 @@ import {
   type Image,
   isInRange,
   type Key,
+  type Payload,
   POINTS_PER_SLOT,
   type Store,
   type Summary,
@@ -41,6 +42,7 @@ export function slotOf(key: Key): number {
 export class ToyStore implements Store {
   /** Counts changes, so that a checker can skip a store that has none. */
   changeCount = 0
+  isFull = false
   readonly #slots = Array.from({ length: SLOT_COUNT }, () => new Map<Key, Value>())
   readonly #checksums: (number | undefined)[] = []
 
@@ -68,11 +70,12 @@ export class ToyStore implements Store {
     return encode(operations)
   }
 
-  applyBatch(bytes: Uint8Array, slots: SlotSet): void {
+  applyBatch(bytes: Payload, slots: SlotSet): boolean {
     for (const operation of decode<Operation[]>(bytes)) this.#apply(operation, slots)
+    return true
   }
 
-  effectsOf(bytes: Uint8Array): (Effect & { operation: Operation })[] {
+  effectsOf(bytes: Payload): (Effect & { operation: Operation })[] {
     return decode<Operation[]>(bytes).map((operation) => {
       const [command, version, baseVersion] = operation
       if (command[0] === 'flush')
@@ -166,6 +169,6 @@ function encode(value: unknown): Uint8Array {
   return Buffer.from(JSON.stringify(value), 'latin1')
 }
 
-function decode<Decoded>(bytes: Uint8Array): Decoded {
+function decode<Decoded>(bytes: Payload): Decoded {
   return JSON.parse((bytes as Buffer).toString('latin1')) as Decoded
 }

@@ -1,0 +1,91 @@
+/**
+ * What routing and the mesh-wide features ask of replication. Two cores provide it for now: the Raft core (mesh/raft-core.ts)
+ * and the legacy core that it is replacing (mesh/legacy-core.ts). Only mesh/node.ts and the status reports know which one runs.
+ */
+import type { PlacementSwitch } from '../replication/atomic/placement-switch.ts'
+import type { GrantedLeases } from '../replication/leases/granted-leases.ts'
+import type { HeldLeases } from '../replication/leases/held-leases.ts'
+import type {
+  PendingWrites,
+  ReadableCopies,
+  ReadConfirmations,
+  ReceivedWrites,
+  Terms,
+} from '../replication/ports.ts'
+import type { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
+import type { Scrubber } from '../replication/scrub/scrubber.ts'
+import type { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
+import type { MeshInterface, RepairState } from '../session/mesh-interface.ts'
+import type { Rollback } from '../session/scripting.ts'
+
+/** Anti-entropy, as an operator starts and watches it. */
+export interface RepairControl {
+  /** Whether a comparison is running or queued, and so needs ticks. */
+  readonly isActive: boolean
+  readonly summary: {
+    readonly pending: number
+    readonly slotsLeft: number
+    readonly failed: number
+    readonly keysRepaired: number
+  }
+  /** Compares one slot, or all (-1), with the other copies soon. Returns the number of comparisons. */
+  enqueue(slot: number): number
+  state(): RepairState
+}
+
+export interface ReplicationCore {
+  readonly batches: PendingWrites
+  readonly replica: ReceivedWrites
+  readonly claims: Terms
+  readonly readIndex: ReadConfirmations
+  readonly copies: ReadableCopies
+  readonly leases: GrantedLeases
+  readonly held: HeldLeases
+  readonly offsets: ReplicationOffsets
+  readonly rebalance: Rebalance
+  readonly scrub: Scrubber
+  readonly repair: RepairControl
+  /** Undefined if this core cannot shard. */
+  readonly placementSwitch: PlacementSwitch | undefined
+
+  /** True if this node has all the data that it should have, and serves if it is the primary. */
+  readonly hasRecovered: boolean
+  /** Like `hasRecovered`, but also true while a switch of the placement holds up requests. */
+  readonly hasCopies: boolean
+  /** The number of slots that this node should store, but has no complete copy of. */
+  readonly missingCount: number
+  /** The number of slots that this node has yet to hand over. */
+  readonly migratingCount: number
+  /** The number of slots that this node has handed over, but not yet deleted. */
+  readonly droppingCount: number
+  /** Absent nodes without which some slot cannot be served, besides its owners. */
+  readonly awaitedIds: Iterable<string>
+  /** Whether a write has been executed here whose outcome is still open. */
+  readonly hasUnsettledWrites: boolean
+  /** Changes whenever this node learns that another one has been elected. */
+  readonly electionCount: number
+  /** Whole keys that were transferred outside the stream of writes. */
+  readonly keysSent: number
+  readonly keysReceived: number
+  /** Changes while this node is spending time on such transfers. */
+  readonly transferProgress: number
+  /** How long after one planned move of the primary the next may begin. */
+  readonly moveIntervalMs: number
+
+  isComplete(slot: number): boolean
+  isMigrating(slot: number): boolean
+  /** On the primary: whether the peer lacks writes that are no longer simply in flight. */
+  isBehind(peerId: string): boolean
+  /** On the primary: whether the peer has all writes up to this batch. */
+  hasReplicated(peerId: string, batch: number): boolean
+  /** Sends the acknowledgment that this replica is holding back, if any. */
+  acknowledge(primaryId: string): void
+  /** One row for each peer that lacks writes. */
+  hints(): ReturnType<MeshInterface['hints']>
+  /** Called when the mesh-wide settings name a new preferred primary. */
+  onPreferred(nodeId: string): void
+  /** Stops waiting for a node that has left or was forgotten. Returns false if nothing was waiting for it. */
+  markDataLost(nodeId: string): boolean
+  /** `isUpToDate` tells whether a peer is alive and has missed no write, also while this node is paused. */
+  createRollback(isUpToDate: (peerId: string) => boolean): Rollback
+}

@@ -1,0 +1,110 @@
+/**
+ * Tells the components that are built on replication when the role of this node or its databases change.
+ */
+import type { MeshDisk } from '../disk/mesh-disk.ts'
+import type { MeshEventLog } from '../membership/event-log.ts'
+import type { MeshServices } from '../membership/services.ts'
+import type { Node } from '../node/node.ts'
+import { SERVING } from '../replication/ownership/slot-roles.ts'
+import type { ChangedKeys } from '../routing/mesh-wide/changed-keys.ts'
+import type { ReplicaWaits } from '../routing/mesh-wide/replica-waits.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import type { OtherMeshes } from './control/other-meshes.ts'
+import type { MeshReadiness } from './control/readiness.ts'
+import type { RaftCore, RaftListeners } from './raft-core.ts'
+import type { MeshReplication } from './replication.ts'
+import type { MeshRouting } from './routing.ts'
+
+/** The mesh node. It is still under construction when the listeners are created, so they must not read it before they are called. */
+export interface CoreObservers
+  extends Pick<MeshServices, 'core' | 'forwards' | 'members' | 'meshTime' | 'roles' | 'wake'> {
+  readonly node: Node
+  readonly changedKeys: ChangedKeys
+  readonly disk: MeshDisk | undefined
+  readonly eventLog: MeshEventLog
+  readonly otherMeshes: OtherMeshes
+  readonly raft: RaftCore | undefined
+  readonly readiness: MeshReadiness
+  readonly replicaWaits: ReplicaWaits
+  readonly replication: MeshReplication
+  readonly routing: MeshRouting
+}
+
+const everySlot = (): number[] => Array.from({ length: SLOT_COUNT }, (_, slot) => slot)
+
+export class CoreEvents {
+  readonly #mesh: CoreObservers
+
+  constructor(mesh: CoreObservers) {
+    this.#mesh = mesh
+  }
+
+  onPrimariesChanged(): void {
+    this.#mesh.forwards.order.onPrimariesChanged()
+    this.#mesh.replicaWaits.onPrimariesChanged()
+    this.#mesh.changedKeys.onPrimariesChanged()
+    this.#mesh.routing.replyCache.onPrimariesChanged()
+    this.#mesh.routing.cacheSubscribers.onPrimariesChanged()
+  }
+
+  onDatabasesChanged(): void {
+    this.#mesh.routing.replyCache.onDatabasesChanged()
+    this.#mesh.routing.cacheSubscribers.onGap()
+  }
+
+  beforeServing(slots: readonly number[]): void {
+    this.#mesh.meshTime.start()
+    this.#mesh.routing.replyCache.onRecovered()
+    this.#mesh.routing.cacheSubscribers.onRecovered(slots)
+    this.#mesh.disk?.onRecovered()
+    this.#mesh.routing.requests.fencing.onRecovered(slots)
+  }
+
+  onCaughtUp(): boolean {
+    const isReady = this.#mesh.members.becomeReady()
+    this.#mesh.readiness.onCaughtUp()
+    return isReady
+  }
+
+  /** Whether this node is the only owner of every slot, and nothing else needs the router. */
+  get #isAlone(): boolean {
+    // The router tracks remote blocked clients until they are served, even if their keys are local by now.
+    const isQuiet = this.#mesh.core.hasRecovered && this.#mesh.routing.waits.remote.count === 0
+    return this.#mesh.members.isAlone && isQuiet && this.#mesh.otherMeshes.refusal === undefined
+  }
+
+  /** Enables the router only while other nodes may own slots, so that a single node has no routing overhead. */
+  updateRouting(): void {
+    const { node, raft, routing } = this.#mesh
+    const isAlone = raft?.host.isUnlogged ?? this.#isAlone
+    node.state.router = isAlone ? null : routing.router
+    node.state.servedSlots = isAlone ? null : this.#mesh.roles.roles
+    if (this.#mesh.disk !== undefined)
+      this.#mesh.disk.disk.log.route = isAlone
+        ? null
+        : (this.#mesh.replication.tracer ?? this.#mesh.replication.writes.batches)
+  }
+
+  raftListeners(): RaftListeners {
+    return {
+      needsLog: () => !this.#isAlone,
+      beforeServing: () => this.beforeServing(everySlot()),
+      onSuspended: () => {
+        this.#mesh.node.state.tracking.onPrimaryInDoubt()
+        this.#mesh.node.state.watches.touchMissingKeys()
+        this.#mesh.routing.waits.onSlots(everySlot())
+      },
+      onRolesChanged: (hasPrimaryChanged) => {
+        if (hasPrimaryChanged) this.onPrimariesChanged()
+        this.updateRouting()
+        this.#mesh.eventLog.onMembersChanged()
+        this.#mesh.readiness.refresh()
+        this.#mesh.routing.releaseServed()
+        if (this.#mesh.roles.roles[0] === SERVING) this.#mesh.readiness.onRecovered()
+        this.#mesh.wake()
+      },
+      onDatabasesChanged: () => this.onDatabasesChanged(),
+      onCaughtUp: () => this.onCaughtUp(),
+    }
+  }
+}

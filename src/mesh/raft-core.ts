@@ -1,0 +1,448 @@
+/**
+ * Wires together the Raft core of a node: the shard and its host, replica leases, WATCH history, anti-entropy and scrubbing.
+ * docs/internals/consensus.md explains the protocol. So far it runs a single-primary mesh without persistence.
+ *
+ * An edge node has the same parts, but never becomes a member. It only follows the primary's notices.
+ */
+import type { ReplicationCore } from '../membership/replication-core.ts'
+import { GrantedLeases } from '../replication/leases/granted-leases.ts'
+import { HeldLeases } from '../replication/leases/held-leases.ts'
+import { ELSEWHERE, RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
+import type { LeasePorts } from '../replication/ports.ts'
+import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
+import { Scrubber } from '../replication/scrub/scrubber.ts'
+import { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
+import type { Rollback } from '../session/scripting.ts'
+import { membersOf } from '../shard/descriptor.ts'
+import { nodeOf } from '../shard/member.ts'
+import type { Message } from '../shard/messages.ts'
+import type { Progress } from '../shard/primary/progress.ts'
+import type { Shard } from '../shard/shard.ts'
+import type { LogWriter } from '../shard-host/log-writer.ts'
+import { LoggedReceipts } from '../shard-host/logged-receipts.ts'
+import type { Envelope } from '../shard-host/member-links.ts'
+import { PrimaryExpiry } from '../shard-host/primary-expiry.ts'
+import { PrimaryLease } from '../shard-host/primary-lease.ts'
+import { PrimaryNotices } from '../shard-host/primary-notices.ts'
+import { ReadRounds } from '../shard-host/read-rounds.ts'
+import { RepairSchedule } from '../shard-host/repair-schedule.ts'
+import { ReplicaView } from '../shard-host/replica-view.ts'
+import { type RoleListeners, RoleTracker } from '../shard-host/role-tracker.ts'
+import { ShardRollback } from '../shard-host/script-rollback.ts'
+import { type HostListeners, ShardHost, type ShardHostDeps } from '../shard-host/shard-host.ts'
+import { WatchHistory, type WatchHistoryDeps } from '../shard-host/watch-history.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import type { Link } from '../transport/link.ts'
+import { verbs } from '../transport/verbs.ts'
+import { FrameContexts } from './tracing/frame-contexts.ts'
+import { LogSpans } from './tracing/log-spans.ts'
+
+export interface RaftCoreDeps extends ShardHostDeps, WatchHistoryDeps {}
+
+/** Calls to the components that are built on the core. None is made during construction. */
+export interface RaftListeners
+  extends Pick<HostListeners, 'needsLog'>,
+    Pick<RoleListeners, 'beforeServing' | 'onSuspended'> {
+  /** The roles have changed, or whether this node is alone. Parked requests may run now. */
+  onRolesChanged(hasPrimaryChanged: boolean): void
+  /** A flush or swap is changing this node's databases. */
+  onDatabasesChanged(): void
+  /** This node has become a voter with a complete copy. */
+  onCaughtUp(): void
+}
+
+/** How long a primary keeps trying to hand over to a newly preferred node, before that is left to the shard's own backoff. */
+const HANDOVER_TIMEOUT_MS = 5000
+
+export class RaftCore implements ReplicationCore {
+  readonly host: ShardHost
+  readonly batches: LogWriter
+  readonly replica: ReplicaView
+  readonly claims: ReplicaView
+  readonly copies: ReplicaView
+  readonly readIndex: ReadRounds
+  readonly receipts: LoggedReceipts
+  readonly watchHistory: WatchHistory
+  readonly leases: GrantedLeases
+  readonly held: HeldLeases
+  readonly offsets: ReplicationOffsets
+  readonly rebalance: Rebalance
+  readonly scrub: Scrubber
+  readonly repair: RepairSchedule
+  readonly placementSwitch = undefined
+  readonly moveIntervalMs = 0
+  readonly #deps: RaftCoreDeps
+  readonly #listeners: RaftListeners
+  readonly #notices: PrimaryNotices
+  readonly #roleTracker: RoleTracker
+  readonly #tracer: LogSpans | null
+  #lease: PrimaryLease | undefined
+  #wasUnlogged = false
+  #handover: { readonly nodeId: string; readonly untilMs: number } | undefined
+
+  constructor(deps: RaftCoreDeps, listeners: RaftListeners) {
+    const { handlers, members, node, pool, selfId } = deps
+    this.#deps = deps
+    this.#listeners = listeners
+    const host = (this.host = new ShardHost(deps, this.#hostListeners()))
+    const batches = (this.batches = host.writer)
+    const { shard } = this
+    const isMember = (nodeId: string): boolean => members.agreed.has(nodeId)
+    const isBehind = (peerId: string): boolean => this.isBehind(peerId)
+    this.#notices = new PrimaryNotices({
+      ...deps,
+      shard,
+      isMember,
+      onNotice: () => this.#roleTracker.update(),
+    })
+    this.#roleTracker = new RoleTracker(
+      { ...deps, shard, notice: () => this.#notices.latest, desiredTable: () => members.placement },
+      this.#roleListeners(),
+    )
+    const view = (this.replica = this.claims = this.copies = new ReplicaView(selfId, host, this.#roleTracker))
+    const linkedMember = (nodeId: string) => host.links.atNode(nodeId)?.member
+    this.readIndex = new ReadRounds({ ...deps, shard, linkedMember, replies: host.replies, writer: batches })
+    this.receipts = new LoggedReceipts(host, this.#notices)
+    this.watchHistory = new WatchHistory(deps)
+    this.leases = new GrantedLeases({
+      ...deps,
+      batches,
+      isBehind,
+      mayBeReplaced: () => !this.#lease!.outlastsReplicaLease(),
+    })
+    // The log tells whether a copy is complete, so a lease needs no comparison of digests.
+    const copies = { hasSlot: () => view.isReadable, compareEach: () => {}, forget: () => {} }
+    this.held = new HeldLeases({ ...deps, claims: view, replica: view, copies })
+    this.offsets = new ReplicationOffsets({
+      ...deps,
+      isBehind,
+      isMember,
+      streamedBytes: () => batches.counters.bytes + host.store.counters.bytes,
+      hasRecovered: () => this.hasRecovered,
+    })
+    this.rebalance = new Rebalance({
+      ...deps,
+      completeSlots: { isComplete: () => view.isReadable, areComplete: () => view.isReadable },
+      received: () => ({ keys: host.counters.keysReceived, bytes: host.counters.bytesReceived }),
+    })
+    this.scrub = new Scrubber({ ...deps, batches })
+    this.repair = new RepairSchedule(deps, host)
+    this.#tracer =
+      node.spans && new LogSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), host)
+  }
+
+  readonly shard = (): Shard | undefined => this.host.shard
+
+  /** Installs the core's hooks in the store. */
+  attach(): void {
+    const { effects, isEdge, roles, space } = this.#deps
+    effects.route = this.#tracer ?? this.batches
+    effects.isOn = !isEdge
+    space.expiryClock = new PrimaryExpiry(roles)
+    space.databaseObserver = this.watchHistory
+    space.onExpired = (ref) => this.batches.recordExpiry(ref)
+    space.onUnreplicated = (slot) => {
+      if (slot !== undefined) return
+      // Leases track changes by slot, and a flush or swap names none.
+      this.#endLeases()
+      this.#listeners.onDatabasesChanged()
+    }
+  }
+
+  createLease(ports: LeasePorts): PrimaryLease {
+    this.#lease = new PrimaryLease({ ...this.#deps, ...ports, shard: this.shard })
+    return this.#lease
+  }
+
+  createRollback(): Rollback {
+    const onDamaged = (): void => {
+      this.#roleTracker.update()
+      this.host.requestTick()
+    }
+    return new ShardRollback({ ...this.#deps, writer: this.batches, shard: this.shard, onDamaged })
+  }
+
+  // State
+
+  get hasRecovered(): boolean {
+    return this.missingCount === 0 && this.#deps.roles.roles[0] !== RECOVERING
+  }
+
+  get hasCopies(): boolean {
+    return this.hasRecovered
+  }
+
+  get missingCount(): number {
+    const { members, selfId } = this.#deps
+    return members.placement.numberOf(selfId) >= 0 && !this.#isCompleteVoter ? SLOT_COUNT : 0
+  }
+
+  /** A voter is needed until its removal is committed. The last nodes of a mesh have nobody to hand over to. */
+  get migratingCount(): number {
+    const { members, selfId } = this.#deps
+    const configuration = this.host.shard?.state.configuration
+    const isUndesired = members.placement.copies > 0 && members.placement.numberOf(selfId) < 0
+    const isNeeded = this.#isVoter || (this.copies.isReadable && configuration?.isCommitted === false)
+    return isUndesired && isNeeded ? SLOT_COUNT : 0
+  }
+
+  get droppingCount(): number {
+    const { links, shard } = this.host
+    const isRemoved = shard !== undefined && !membersOf(shard.state.configuration).includes(links.self)
+    return isRemoved && this.copies.isReadable && this.migratingCount === 0 ? SLOT_COUNT : 0
+  }
+
+  get awaitedIds(): string[] {
+    return this.#deps.isEdge ? [] : this.host.awaitedIds
+  }
+
+  get hasUnsettledWrites(): boolean {
+    return this.batches.hasOpen || this.batches.waitingCount > 0
+  }
+
+  get electionCount(): number {
+    return this.claims.termOf()
+  }
+
+  get keysSent(): number {
+    return this.host.counters.keysSent
+  }
+
+  get keysReceived(): number {
+    return this.host.counters.keysReceived
+  }
+
+  get transferProgress(): number {
+    return this.keysSent + this.keysReceived
+  }
+
+  /** Whether this node evicts, or gets the primary's evictions. Otherwise its memory must not cause eviction or -OOM. */
+  get sharesEvictions(): boolean {
+    const [role] = this.#deps.roles.roles
+    return role === SERVING || (role === ELSEWHERE && this.#isCompleteVoter && this.#hasEntryOfTerm)
+  }
+
+  isComplete(): boolean {
+    return this.copies.isReadable
+  }
+
+  isMigrating(): boolean {
+    return this.migratingCount > 0
+  }
+
+  isBehind(peerId: string): boolean {
+    return this.#progressOf(peerId)?.isReplicating === false
+  }
+
+  hasReplicated(peerId: string, index: number): boolean {
+    const progress = this.#progressOf(peerId)
+    return progress?.isReplicating === true && progress.matchIndex >= index
+  }
+
+  /** Entries that are kept for an absent member count as hints too, one each. */
+  hints(): ReturnType<ReplicationCore['hints']> {
+    const { shard } = this.host
+    const nowMs = this.#deps.clock.monotonicMs()
+    return [...(shard?.primary?.followers ?? [])].flatMap(
+      ({ behindSinceMs, isReplicating, matchIndex, member }) => {
+        const { log } = shard!.state
+        const hasNames = matchIndex < log.baseIndex && matchIndex >= log.hints.coveredAfter
+        const count = log.lastIndex - Math.max(matchIndex, log.baseIndex) + (hasNames ? log.hints.count : 0)
+        const bytes = log.bytesAfter(matchIndex) + (hasNames ? log.hints.bytes : 0)
+        return isReplicating || matchIndex === log.lastIndex
+          ? []
+          : { nodeId: nodeOf(member), count, bytes, oldestMs: Math.round(nowMs - behindSinceMs) }
+      },
+    )
+  }
+
+  get #isVoter(): boolean {
+    const state = this.host.shard?.state
+    return state?.configuration.voters.includes(state.host.self) === true
+  }
+
+  get #isCompleteVoter(): boolean {
+    return this.#isVoter && this.copies.isReadable
+  }
+
+  get #hasEntryOfTerm(): boolean {
+    const { log, term } = this.host.shard!.state
+    return log.last.term === term
+  }
+
+  #progressOf(nodeId: string): Progress | undefined {
+    const followers = [...(this.host.shard?.primary?.followers ?? [])].filter(
+      ({ member }) => nodeOf(member) === nodeId,
+    )
+    // The predecessor of a restarted node may still be in the configuration.
+    return followers.find(({ isReplicating }) => isReplicating) ?? followers[0]
+  }
+
+  // Events
+
+  acknowledge(primaryId: string): void {
+    this.host.outbox.sendAck(primaryId)
+  }
+
+  onPreferred(nodeId: string): void {
+    const { clock, selfId } = this.#deps
+    this.#handover =
+      nodeId === selfId ? undefined : { nodeId, untilMs: clock.monotonicMs() + HANDOVER_TIMEOUT_MS }
+    this.#deps.wake()
+  }
+
+  markDataLost(nodeId: string): boolean {
+    this.#requestTick()
+    return this.host.registry.onDeparture(nodeId)
+  }
+
+  /** Called when the members, the placement or the status of a peer have changed. */
+  onMembers(): void {
+    this.#requestTick()
+  }
+
+  /** Also called for a link that replaces one whose end the peer may have seen. */
+  onLinkUp(link: Link): void {
+    if (this.#deps.isEdge) return
+    this.#notices.onLinkUp(link)
+    if (link.peer.isEdge) return
+    this.held.end(link.peer.id)
+    this.host.links.onLinkUp(link.peer.id)
+  }
+
+  onLinkRenewed(link: Link): void {
+    if (!this.#deps.isEdge) this.#notices.onLinkUp(link)
+  }
+
+  onLinkDown(nodeId: string): void {
+    this.#notices.onLinkDown(nodeId)
+    this.host.links.onLinkDown(nodeId)
+    this.#deps.wake()
+  }
+
+  /** This node has left its mesh, or was told that the mesh has forgotten it. */
+  forgetMesh(): void {
+    this.#roleTracker.forgetMesh()
+    this.host.registry.forgetMesh()
+    if (!this.#deps.isEdge) this.host.renew()
+  }
+
+  /** `share` is the fraction of its budget that background work may currently use. */
+  onTick(nowMs: number, share: number): void {
+    this.held.onTick()
+    this.offsets.onTick(nowMs)
+    if (this.#deps.isEdge) return
+    this.host.onTick(nowMs)
+    this.#notices.onTick(nowMs)
+    this.watchHistory.onTick()
+    this.repair.onTick(nowMs)
+    this.scrub.onTick(nowMs, share)
+    this.rebalance.onTick(nowMs)
+  }
+
+  /** Called at the end of each event loop iteration, before the replies to forwarded requests are sent. */
+  flush(): void {
+    const primary = this.host.shard?.primary
+    if (primary) primary.hasLeaseHolders = this.leases.count > 0
+    if (this.#handover !== undefined) this.#handOver(this.#handover)
+    this.host.flush()
+  }
+
+  #requestTick(): void {
+    if (!this.#deps.isEdge) this.host.requestTick()
+    this.#deps.wake()
+  }
+
+  /** An operator is waiting, so this skips the tenure and the backoff of the shard's own transfers. */
+  #handOver({ nodeId, untilMs }: { nodeId: string; untilMs: number }): void {
+    const { clock, members } = this.#deps
+    const { links, shard } = this.host
+    const target = links.atNode(nodeId)?.member
+    this.batches.propose()
+    const isOver = members.preferredId !== nodeId || !shard?.primary || clock.monotonicMs() >= untilMs
+    if (isOver || (target !== undefined && shard.primary!.transferTo(target))) this.#handover = undefined
+  }
+
+  #endLeases(): void {
+    this.held.end()
+    this.leases.revokeAll()
+  }
+
+  #beforeReceive(nodeId: string, message: Message, { stableIndex }: Envelope): void {
+    if (message.type !== 'shard' || message.header.term < this.claims.termOf()) return
+    const { body } = message
+    // This very message may depose this node, and a replica must keep no tombstones.
+    this.watchHistory.stop()
+    // A sync changes keys without telling the lease which ones.
+    if (body.type !== 'append') return this.held.end()
+    this.held.onBatchProgress(nodeId, stableIndex)
+    this.#tracer?.beforeApply(nodeId, body)
+  }
+
+  #afterStep(): void {
+    const { isUnlogged } = this.host
+    this.#roleTracker.update()
+    this.#tracer?.afterStep()
+    if (isUnlogged !== this.#wasUnlogged) {
+      this.#wasUnlogged = isUnlogged
+      this.#updateWatchHistory()
+      this.#listeners.onRolesChanged(false)
+    }
+    if (!this.#deps.members.isReady && this.#hasCaughtUp) this.#listeners.onCaughtUp()
+  }
+
+  /** Rolling restarts rely on this: once it holds, any other node may be stopped. */
+  get #hasCaughtUp(): boolean {
+    if (!this.#isCompleteVoter || !this.#hasEntryOfTerm || this.#deps.roles.roles[0] === RECOVERING)
+      return false
+    const { hasWorkingPrimary, state } = this.host.shard!
+    return hasWorkingPrimary && state.configuration.isCommitted && !state.configuration.awaitsSecondCopy
+  }
+
+  #updateWatchHistory(): void {
+    if (this.#deps.roles.roles[0] === SERVING && !this.host.isUnlogged) this.watchHistory.start()
+    else this.watchHistory.stop()
+  }
+
+  // The methods below run during construction, so they use `this` only inside callbacks.
+
+  #hostListeners(): HostListeners {
+    return {
+      afterStep: () => this.#afterStep(),
+      beforeReceive: (nodeId, message, envelope) => this.#beforeReceive(nodeId, message, envelope),
+      afterReceive: ({ nodeId }) => {
+        if (this.leases.count > 0)
+          this.leases.onAcknowledged(nodeId, this.#progressOf(nodeId)?.matchIndex ?? 0)
+      },
+      beforeAppend: (nodeId, append) => this.#tracer?.beforeAppend(nodeId, append),
+      onLinkChanged: () => this.#lease!.update(),
+      needsLog: () => this.#listeners.needsLog(),
+    }
+  }
+
+  #roleListeners(): RoleListeners {
+    return {
+      onElected: () => {
+        // The indexes of an earlier term may be higher than those of this log.
+        this.leases.batchOf.fill(0)
+        this.#notices.onElected()
+      },
+      beforeServing: () => {
+        this.#deps.space.terms.fill(this.claims.termOf())
+        this.#listeners.beforeServing()
+      },
+      onSuspended: () => {
+        this.watchHistory.stop()
+        this.leases.revokeAll()
+        this.#listeners.onSuspended()
+      },
+      onChanged: (hasPrimaryChanged, haveVotersChanged) => {
+        if (hasPrimaryChanged || haveVotersChanged) this.#endLeases()
+        if (!this.host.isUnlogged) this.#updateWatchHistory()
+        this.#lease!.update()
+        this.#notices.announce()
+        this.#listeners.onRolesChanged(hasPrimaryChanged)
+      },
+    }
+  }
+}

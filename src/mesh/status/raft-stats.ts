@@ -1,0 +1,70 @@
+/**
+ * The stats of the Raft core, in the format of stats.ts. A stat keeps the name that it has on the legacy core if it has the
+ * same meaning.
+ */
+import { metrics } from '../../metrics/mesh-metrics.ts'
+import type { Stat } from '../../session/mesh-interface.ts'
+import type { RaftCore } from '../raft-core.ts'
+
+export function raftStats(core: RaftCore): Stat[] {
+  return [...shardStats(core), ...writeStats(core), ...syncStats(core), ...repairStats(core)]
+}
+
+function shardStats({ host: { counters, shard } }: RaftCore): Stat[] {
+  const state = shard?.state
+  return [
+    ['mesh_shard_role', shard?.role ?? 'none'],
+    ['mesh_shard_copy', state?.isWhole === false ? 'syncing' : state?.damage ? 'damaged' : 'whole'],
+    ['mesh_shard_epoch', shard?.descriptor.epoch ?? 0],
+    ['mesh_shard_term', state?.term ?? 0],
+    ['mesh_shard_voters', state?.configuration.voters.length ?? 0],
+    ['mesh_shard_learners', state?.configuration.learners.length ?? 0],
+    ['mesh_log_first_index', (state?.log.baseIndex ?? 0) + 1],
+    ['mesh_log_commit_index', state?.log.commitIndex ?? 0],
+    ['mesh_log_last_index', state?.log.lastIndex ?? 0],
+    ['mesh_elections_won', counters.electionsWon],
+    ['mesh_elections_forced', counters.forcedElectionsWon],
+  ]
+}
+
+function writeStats({ host: { counters, replies, store, writer } }: RaftCore): Stat[] {
+  return [
+    ['mesh_batches_sent', writer.counters.batches, metrics.batches_sent_total],
+    ['mesh_batches_unconfirmed', replies.counters.expired, metrics.batches_unconfirmed_total, 'expired'],
+    ['mesh_batches_refused', replies.counters.discarded, metrics.batches_unconfirmed_total, 'refused'],
+    ['mesh_effects_applied', store.counters.applied, metrics.effects_applied_total],
+    ['mesh_effects_gaps', counters.entriesNotApplied, metrics.effects_gaps_total],
+  ]
+}
+
+function syncStats({ host: { counters } }: RaftCore): Stat[] {
+  return [
+    ['mesh_syncs_by_changed_keys', counters.syncsByChangedKeys],
+    ['mesh_syncs_by_merkle_tree', counters.syncsByMerkleTree],
+    ['mesh_syncs_completed', counters.syncsCompleted],
+    ['mesh_syncs_failed', counters.syncsFailed],
+    ['mesh_sync_keys_compared', counters.keysCompared],
+    ['mesh_rebalance_keys_in', counters.keysReceived, metrics.rebalance_keys_total, 'in'],
+    ['mesh_rebalance_bytes_in', counters.bytesReceived, metrics.rebalance_bytes_total, 'in'],
+    ['mesh_rebalance_keys_out', counters.keysSent, metrics.rebalance_keys_total, 'out'],
+    ['mesh_rebalance_bytes_out', counters.bytesSent, metrics.rebalance_bytes_total, 'out'],
+    ['mesh_hints_queued', counters.hintsQueued, metrics.hints_total, 'queued'],
+    ['mesh_hints_replayed', counters.hintsReplayed, metrics.hints_total, 'replayed'],
+    ['mesh_hints_dropped', counters.hintsDropped, metrics.hints_total, 'dropped'],
+  ]
+}
+
+function repairStats({ host: { counters }, repair }: RaftCore): Stat[] {
+  const { bytes, clean, dirty, failed, keysRepaired, lastMs } = repair.counters
+  return [
+    ['mesh_read_repairs_compared', counters.readKeysChecked, metrics.read_repairs_total, 'compared'],
+    ['mesh_read_repairs_repaired', counters.readRepairs, metrics.read_repairs_total, 'repaired'],
+    ['mesh_repair_cycles', clean + dirty + failed],
+    ['mesh_repair_cycles_clean', clean, metrics.repair_cycles_total, 'clean'],
+    ['mesh_repair_cycles_dirty', dirty, metrics.repair_cycles_total, 'dirty'],
+    ['mesh_repair_cycles_failed', failed, metrics.repair_cycles_total, 'failed'],
+    ['mesh_repair_keys_pushed', keysRepaired, metrics.repair_keys_total, 'out'],
+    ['mesh_repair_bytes', bytes, metrics.repair_bytes_total],
+    ['mesh_repair_last_ms', lastMs, metrics.repair_last_seconds],
+  ]
+}

@@ -1,0 +1,210 @@
+/**
+ * Finds out what became of forwarded requests whose replies were lost with a link or a primary.
+ *
+ * PROBLEM. The coordinator cannot tell whether such a write has run. Sending it again could run it twice, and reporting an
+ * unknown outcome closes the client's connection, which some applications do not survive.
+ *
+ * RULES.
+ *   1. The primary logs a receipt with each forwarded write (receipts.ts).
+ *   2. The coordinator notes a commit index when it sends a frame. Any entry for that frame comes after it, in every history.
+ *   3. After the frame has been fenced (fencing.ts), the coordinator asks the current primary for its receipts after that index.
+ *   4. The primary replies once it has confirmed its term and committed its log. A write without a receipt then never takes effect.
+ *   5. If the log has been trimmed past the index, or no primary replies in time, the outcome stays unknown.
+ *
+ * EXAMPLE. C forwards INCR a and INCR b in frames 7 and 8. A replicates the first to B, and is killed. B is elected, and has a
+ * receipt for frame 7 only. C delivers the reply in it, and sends INCR b to B. Neither client notices the failover.
+ */
+import type { MeshContext, StableWrites } from '../../replication/ownership/context.ts'
+import type { ReadConfirmations } from '../../replication/ports.ts'
+import { EMPTY_BODY, type PeerIdentity } from '../../transport/link-ports.ts'
+import { isAfter } from '../../transport/pending-requests.ts'
+import type { Pool } from '../../transport/pool.ts'
+import { verbs } from '../../transport/verbs.ts'
+import { type Receipt, ReceiptWriter, readReceipts, UNKNOWN_FRAME } from './receipts.ts'
+
+/** A committed position in the log of a shard. */
+export interface LogMark {
+  epoch: number
+  index: number
+}
+
+export interface ReceiptLog {
+  /** The receipts of the open batch. Null while no effects are recorded. */
+  readonly writer: ReceiptWriter | null
+  /** Sets `mark` to the latest position that this node knows to be committed. */
+  markCommit(mark: LogMark): void
+  /** The encoded receipts of the entries after the mark, or undefined if this node does not have all of them. */
+  after(
+    mark: LogMark,
+  ): Iterable<{ readonly bytes: Buffer; readonly start: number; readonly end: number }> | undefined
+}
+
+export interface ResolverDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
+  readonly pool: Pick<Pool, 'context' | 'isUp' | 'request'>
+  readonly readIndex: Pick<ReadConfirmations, 'confirm'>
+  readonly leases: StableWrites
+  readonly receipts: ReceiptLog
+  /** Called before replies are delivered that have bypassed the invalidations of the reply cache. */
+  onResolved(): void
+}
+
+/** The receipts of one coordinator, from the oldest frame in doubt on. */
+export class Resolution {
+  readonly #byRequest = new Map<string, Receipt>()
+  readonly #lastByClient = new Map<number, Receipt>()
+  readonly #clientsWithDeferred = new Set<number>()
+
+  constructor(receipts: Iterable<Receipt>) {
+    for (const receipt of receipts) {
+      const { client, frame, request } = receipt
+      if (frame === UNKNOWN_FRAME) this.#clientsWithDeferred.add(client)
+      else {
+        this.#byRequest.set(`${frame} ${request}`, receipt)
+        if (!this.hasLaterWrite(client, frame, request)) this.#lastByClient.set(client, receipt)
+      }
+    }
+  }
+
+  receiptOf(frame: number, request: number): Receipt | undefined {
+    return this.#byRequest.get(`${frame} ${request}`)
+  }
+
+  /** Whether a write of this client has run that cannot be matched to a request. */
+  hasUnmatchedWrite(client: number): boolean {
+    return this.#clientsWithDeferred.has(client)
+  }
+
+  hasLaterWrite(client: number, frame: number, request: number): boolean {
+    const last = this.#lastByClient.get(client)
+    return last !== undefined && (last.frame === frame ? last.request > request : isAfter(last.frame, frame))
+  }
+}
+
+type ResolutionCallback = (resolution: Resolution | undefined) => void
+
+interface Query {
+  readonly frame: number
+  readonly mark: LogMark
+  readonly deadlineMs: number
+  readonly done: ResolutionCallback
+}
+
+/** From the loss of the reply. It is as long as a request waits for a primary. */
+const RESOLVE_TIMEOUT_MS = 3000
+const REQUEST_TIMEOUT_MS = 1000
+const RETRY_MS = 10
+
+export class Resolver {
+  readonly counters = { delivered: 0, resent: 0, unknown: 0 }
+  readonly #deps: ResolverDeps
+  /** For each peer, the number of its frames that are in doubt. */
+  readonly #openCounts = new Map<string, number>()
+  /** Fenced frames for the next request. */
+  #queries: Query[] = []
+
+  constructor(deps: ResolverDeps) {
+    this.#deps = deps
+    deps.handlers.bind('resolve', (from, { correlation, fields: [epoch, index, firstFrame] }) =>
+      this.#search(from.peer, { epoch, index }, firstFrame, (found) => {
+        if (found === 'not-primary') from.fail(correlation, 'this node is not the primary')
+        else from.reply(correlation, [found !== undefined], found)
+        deps.wake()
+      }),
+    )
+  }
+
+  markCommit(mark: LogMark): void {
+    this.#deps.receipts.markCommit(mark)
+  }
+
+  /** While this holds, a new frame to the peer could overtake a request that is about to be sent again. */
+  isResolving(peerId: string): boolean {
+    return this.#openCounts.has(peerId)
+  }
+
+  /** Call when a frame has got no reply. Call the result once the frame is fenced. `done` is called asynchronously. */
+  open(peerId: string, frame: number, mark: LogMark, done: ResolutionCallback): () => void {
+    const { clock } = this.#deps
+    const deadlineMs = clock.pausableMs() + RESOLVE_TIMEOUT_MS
+    this.#openCounts.set(peerId, (this.#openCounts.get(peerId) ?? 0) + 1)
+    const close: ResolutionCallback = (resolution) => {
+      const count = this.#openCounts.get(peerId)! - 1
+      if (count === 0) this.#openCounts.delete(peerId)
+      else this.#openCounts.set(peerId, count)
+      done(resolution)
+    }
+    return () => this.#enqueue([{ frame, mark, deadlineMs, done: close }], 0)
+  }
+
+  #enqueue(queries: readonly Query[], delayMs: number): void {
+    if (this.#queries.length === 0) this.#deps.clock.after(delayMs, () => this.#ask())
+    this.#queries = [...this.#queries, ...queries]
+  }
+
+  #ask(): void {
+    const { pool, roles, selfId, wake } = this.#deps
+    const queries = this.#queries
+    this.#queries = []
+    const oldest = queries.reduce((a, b) => (isAfter(a.frame, b.frame) ? b : a))
+    const index = queries.reduce((lowest, { mark }) => Math.min(lowest, mark.index), oldest.mark.index)
+    const { epoch } = oldest.mark
+    const primaryId = roles.primaryId(0)
+    if (primaryId === selfId)
+      this.#search(pool.context.identity, { epoch, index }, oldest.frame, (found) =>
+        this.#onFound(queries, found),
+      )
+    else if (primaryId === undefined || !pool.isUp(primaryId)) this.#onFound(queries, 'not-primary')
+    else {
+      pool.request(
+        primaryId,
+        verbs.resolve,
+        [epoch, index, oldest.frame],
+        EMPTY_BODY,
+        REQUEST_TIMEOUT_MS,
+        (outcome) => {
+          if (outcome.kind === 'failed') this.#onFound(queries, 'not-primary')
+          else this.#onFound(queries, outcome.fields[0] ? Buffer.from(outcome.body) : undefined)
+        },
+      )
+    }
+    wake()
+  }
+
+  #onFound(queries: readonly Query[], found: Buffer | 'not-primary' | undefined): void {
+    const { clock, onResolved, wake } = this.#deps
+    if (found === 'not-primary' && clock.pausableMs() < queries[0]!.deadlineMs)
+      return this.#enqueue(queries, RETRY_MS)
+    const resolution =
+      found instanceof Buffer ? new Resolution(readReceipts(found, 0, found.length)) : undefined
+    // The confirmation may arrive in the middle of a group commit, when clients must not be resumed.
+    clock.after(0, () => {
+      onResolved()
+      for (const { done } of queries) done(resolution)
+      wake()
+    })
+  }
+
+  #search(
+    { generation, id }: Pick<PeerIdentity, 'generation' | 'id'>,
+    mark: LogMark,
+    firstFrame: number,
+    done: (found: Buffer | 'not-primary' | undefined) => void,
+  ): void {
+    const { leases, readIndex, receipts } = this.#deps
+    readIndex.confirm([0], (isConfirmed) => {
+      if (!isConfirmed) return done('not-primary')
+      const batches = receipts.after(mark)
+      if (batches === undefined) return done(undefined)
+      const found = new ReceiptWriter()
+      for (const { bytes, end, start } of batches) {
+        for (const receipt of readReceipts(bytes, start, end)) {
+          const { client, frame, reply, request } = receipt
+          const isWanted = frame === UNKNOWN_FRAME || !isAfter(firstFrame, frame)
+          if (isWanted && receipt.coordinatorId === id && receipt.generation === generation)
+            found.add(receipt, request, client, reply, 0, reply?.length ?? 0)
+        }
+      }
+      leases.whenStable(() => done(found.out.copy()))
+    })
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Collects the effects of the requests that the primary executes, and appends them to the log as one entry.
+ *
+ * The store is ahead of the log while a batch is open, so the batch is proposed before every other call into the consensus
+ * core. It is never proposed in the middle of a request, which is what makes transactions and scripts atomic on every copy.
+ */
+import type { MeshContext } from '../replication/ownership/context.ts'
+import type { PendingWrites } from '../replication/ports.ts'
+import type { LeaseHolders } from '../replication/writes/batches.ts'
+import { writeRemovalOf } from '../replication/writes/entry-transfer.ts'
+import type { Barrier } from '../replication/writes/reply-barrier.ts'
+import { ReceiptWriter } from '../routing/forwarding/receipts.ts'
+import type { Member } from '../shard/member.ts'
+import type { Shard } from '../shard/shard.ts'
+import { ByteWriter } from '../store/byte-writer.ts'
+import type { EffectRoute } from '../store/effects/effect-log.ts'
+import type { PendingReplies } from './pending-replies.ts'
+import { finishBatch } from './store/batch-layout.ts'
+import { Slabs } from './store/span.ts'
+
+export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'space' | 'wake'> {
+  readonly replies: PendingReplies
+  shard(): Shard | undefined
+  linkedMember(nodeId: string): Member | undefined
+  /** Sends the entries that have been proposed. With `isUrgent`, none of them is delayed. */
+  send(isUrgent: boolean): void
+}
+
+export class LogWriter implements EffectRoute, PendingWrites {
+  readonly counters = { batches: 0, bytes: 0, strayWrites: 0 }
+  /** The effects of the open batch. */
+  readonly out = new ByteWriter()
+  readonly receipts = new ReceiptWriter()
+  hasTouched = false
+  lastSlot = 0
+  #holders: LeaseHolders | null = null
+  readonly #deps: LogWriterDeps
+  readonly #slabs = new Slabs()
+
+  constructor(deps: LogWriterDeps) {
+    this.#deps = deps
+  }
+
+  get holders(): LeaseHolders | null {
+    return this.#holders
+  }
+
+  /** A leadership transfer may be waiting for the last lease to end. */
+  set holders(holders: LeaseHolders | null) {
+    this.#holders = holders
+    this.#deps.wake()
+  }
+
+  get hasOpen(): boolean {
+    return this.out.length > 0
+  }
+
+  get lastSent(): number {
+    return this.#deps.shard()?.state.log.lastIndex ?? 0
+  }
+
+  get lastNumber(): number {
+    return this.lastSent + (this.hasOpen ? 1 : 0)
+  }
+
+  /** Every member gets every entry. */
+  lastTo(): number {
+    return this.lastSent
+  }
+
+  get waitingCount(): number {
+    return this.#deps.replies.count
+  }
+
+  get isStalled(): boolean {
+    return this.#deps.replies.isStalled
+  }
+
+  get unconfirmedBytes(): number {
+    const log = this.#deps.shard()?.state.log
+    return log?.bytesAfter(log.commitIndex) ?? 0
+  }
+
+  writerFor(slot: number): ByteWriter {
+    this.hasTouched = true
+    this.lastSlot = slot
+    return this.#open(slot)
+  }
+
+  haveSameOwners(): boolean {
+    return true
+  }
+
+  /** Logs the removal of an expired key, without making a write of the request that has found it. */
+  recordExpiry(ref: number): void {
+    const { effects, space } = this.#deps
+    // A replica removes the key because it is replaying this very effect.
+    if (!effects.isOn || space.forcedVersion !== 0) return
+    writeRemovalOf(space.entries, ref, 0, this.#open(this.holders === null ? 0 : space.slotOfRef(ref)))
+  }
+
+  /** Makes the next `joinTouched` wait for the entries that are not committed yet. */
+  touchUncommitted(): void {
+    this.hasTouched ||= this.lastNumber > this.#deps.shard()!.state.log.commitIndex
+  }
+
+  forgetTouched(): void {
+    this.hasTouched = false
+  }
+
+  joinTouched(barrier: Barrier): void {
+    if (this.hasTouched) this.joinWaiting(barrier)
+    this.hasTouched = false
+  }
+
+  joinWaiting(barrier: Barrier): void {
+    const { replies, wake } = this.#deps
+    const shard = this.#deps.shard()
+    if (shard?.primary?.mayPropose) replies.addWrite(barrier, shard, this.lastNumber)
+    else {
+      barrier.expectOneMore()
+      barrier.onBatchFailed()
+    }
+    wake()
+  }
+
+  lastSharedWith(peerId: string): number {
+    const coordinator = this.#deps.linkedMember(peerId)
+    const primary = this.#deps.shard()?.primary
+    const isShared =
+      coordinator !== undefined && primary?.mayPropose && primary.allowsEarlyReplyAt(coordinator)
+    return isShared ? this.lastNumber : 0
+  }
+
+  /** Asks for acks at once, with a read round. */
+  remindNow(): void {
+    this.#deps.shard()?.primary?.readIndex()
+    this.#deps.wake()
+  }
+
+  flush(): void {
+    this.#deps.send(false)
+    this.#deps.wake()
+  }
+
+  expedite(): void {
+    this.#deps.send(true)
+    this.#deps.wake()
+  }
+
+  /** Closes the open batch, if there is one. */
+  propose(): void {
+    const { out, receipts } = this
+    if (out.length === 0) return
+    const shard = this.#deps.shard()
+    finishBatch(out, receipts.out)
+    if (shard?.primary?.mayPropose) {
+      shard.primary.propose(this.#slabs.copy(out.bytes, 0, out.length))
+      this.counters.batches++
+      this.counters.bytes += out.length
+    } else {
+      // The router prevents this, but DEBUG commands bypass it. No other copy will ever have these changes.
+      this.counters.strayWrites++
+      shard?.state.markDamaged(null)
+    }
+    out.clear()
+    receipts.clear()
+  }
+
+  #open(slot: number): ByteWriter {
+    if (this.out.length === 0) this.#deps.wake()
+    if (this.holders !== null) this.holders.batchOf[slot] = this.lastSent + 1
+    return this.out
+  }
+}

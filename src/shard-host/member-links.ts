@@ -1,0 +1,293 @@
+/**
+ * Carries the messages of the consensus core over the node's links, and finds out which member is at the other end of each.
+ *
+ * PROBLEM. A link names a node, but the core talks to members. A node becomes a new member whenever it forgets its votes and
+ * its log, which can happen while its links stay up.
+ *
+ * RULES.
+ *   1. A link counts as up once the two ends have exchanged their storage IDs in `shard-identify`.
+ *   2. Every frame names both storage IDs. A frame for or from another member is dropped, and the exchange is repeated.
+ *   3. A member is gone once another member of its node replies to a request that was sent after the first one was known.
+ *   4. A member that is told that it is gone draws a new storage ID.
+ *
+ * EXAMPLE. B and C restart together, and connect to each other first. B' then receives a descriptor from A that names C. It
+ * cannot tell whether C or C' is the later one, so it asks again. C' replies, so C is gone.
+ */
+import type { MeshContext } from '../replication/ownership/context.ts'
+import type { Configuration, ShardId } from '../shard/descriptor.ts'
+import { type Member, memberOf, type NodeId } from '../shard/member.ts'
+import type { Header, Message } from '../shard/messages.ts'
+import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
+import type { HashSecret } from '../store/index/hash-slot.ts'
+import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../transport/link-ports.ts'
+import type { Pool } from '../transport/pool.ts'
+import { type ReplyFields, verbs } from '../transport/verbs.ts'
+import type { MemberRegistry } from './member-registry.ts'
+import { Slabs, Span } from './store/span.ts'
+import { Fragments } from './wire/fragments.ts'
+import { decodeMessage, encodeMessage } from './wire/message-codec.ts'
+
+export interface LinkedMember {
+  readonly nodeId: NodeId
+  readonly member: Member
+  readonly storageId: number
+  /** The secret by which the member hashes its keys. */
+  readonly secret: HashSecret
+  /** The header of its last message. */
+  received: Header | null
+  readonly fragments: Fragments
+}
+
+/** What a frame says besides its message. */
+export interface Envelope {
+  /** A reply is waiting for the ack of this append. */
+  isAwaited: boolean
+  /** All other lease holders have the entries up to this index (replication/leases/granted-leases.ts). */
+  stableIndex: number
+}
+
+/** None of these is called in the middle of a request. */
+export interface LinkListeners {
+  onLinkUp(member: Member): void
+  onLinkDown(peer: LinkedMember): void
+  /** The envelope is valid only during the call. */
+  onMessage(peer: LinkedMember, message: Message, envelope: Envelope): void
+  onSelfGone(): void
+}
+
+export interface MemberLinksDeps
+  extends Pick<MeshContext, 'clock' | 'handlers' | 'selfId' | 'space' | 'wake'> {
+  readonly pool: Pool
+  readonly registry: MemberRegistry
+  configurationOf(id: ShardId): Configuration | undefined
+}
+
+const IDENTIFY_TIMEOUT_MS = 2000
+
+export class MemberLinks {
+  readonly counters = { malformed: 0 }
+  readonly limits = { fragmentBytes: 16 * 2 ** 20 }
+  storageId: number
+  readonly #deps: MemberLinksDeps
+  readonly #listeners: LinkListeners
+  /** The data nodes with a link, and the request to each that is in flight. */
+  readonly #connected = new Map<NodeId, { isAsked: boolean }>()
+  readonly #byNode = new Map<NodeId, LinkedMember>()
+  readonly #byMember = new Map<Member, LinkedMember>()
+  /** A link can close in the middle of a request, when the core must not run. */
+  readonly #closed = new Set<NodeId>()
+  readonly #out = new ByteWriter()
+  readonly #slabs = new Slabs()
+  readonly #envelope: Envelope = { isAwaited: false, stableIndex: 0 }
+
+  constructor(deps: MemberLinksDeps, listeners: LinkListeners) {
+    this.#deps = deps
+    this.#listeners = listeners
+    this.storageId = this.#drawStorageId()
+    deps.handlers.bind('shard-identify', (from, frame) => this.#onIdentify(from, frame))
+    deps.handlers.bind('shard', (from, frame) => this.#onFrame(from, frame))
+  }
+
+  get self(): Member {
+    return memberOf(this.#deps.selfId, this.storageId.toString(16))
+  }
+
+  get peers(): Iterable<LinkedMember> {
+    return this.#byNode.values()
+  }
+
+  atNode(nodeId: NodeId): LinkedMember | undefined {
+    return this.#byNode.get(nodeId)
+  }
+
+  get(member: Member): LinkedMember | undefined {
+    return this.#byMember.get(member)
+  }
+
+  /** Call for a new link to a data node, also if it replaces one that the peer may have seen close. */
+  onLinkUp(nodeId: NodeId): void {
+    this.#connected.set(nodeId, { isAsked: false })
+    this.#closed.add(nodeId)
+    this.#deps.wake()
+  }
+
+  onLinkDown(nodeId: NodeId): void {
+    if (!this.#connected.delete(nodeId)) return
+    this.#closed.add(nodeId)
+    this.#deps.wake()
+  }
+
+  /** Reports the links that have opened or closed since the last call. */
+  reportChanges(): void {
+    if (this.#closed.size === 0) return
+    for (const nodeId of this.#closed) {
+      this.#closed.delete(nodeId)
+      this.#drop(nodeId)
+      this.#identify(nodeId)
+    }
+  }
+
+  /** Makes this node a new member. The old core must not be used any more, so the listeners are not told. */
+  renew(): void {
+    this.storageId = this.#drawStorageId()
+    this.#byNode.clear()
+    this.#byMember.clear()
+    this.reset()
+  }
+
+  /** Starts over on every link, so that the peers send their descriptors again. */
+  reset(): void {
+    for (const nodeId of this.#connected.keys()) this.onLinkUp(nodeId)
+  }
+
+  onTick(): void {
+    const { registry } = this.#deps
+    for (const nodeId of this.#connected.keys()) {
+      const member = this.#byNode.get(nodeId)?.member
+      if (member === undefined || registry.isGone(member) || registry.rivalsOf(member).length > 0)
+        this.#identify(nodeId)
+    }
+  }
+
+  /** The core bounds what is in flight, and a frame that was shed would cost it a retry, so the link's limit does not apply. */
+  send(peer: LinkedMember, message: Message, { isAwaited, stableIndex }: Envelope): void {
+    const link = this.#deps.pool.upLink(peer.nodeId)
+    if (link === undefined || !link.isUsable) return
+    const out = this.#out
+    const { fragmentBytes } = this.limits
+    encodeMessage(message, peer.received, out)
+    if (out.length <= fragmentBytes)
+      link.forceSend(
+        verbs.shard,
+        [this.storageId, peer.storageId, isAwaited, stableIndex, 0, 0, true],
+        out.bytes,
+        out.length,
+      )
+    else {
+      const serial = peer.fragments.nextSerial()
+      for (let start = 0; start < out.length; start += fragmentBytes) {
+        const fields = [
+          this.storageId,
+          peer.storageId,
+          isAwaited,
+          stableIndex,
+          serial,
+          out.length - start,
+          start === 0,
+        ] as const
+        link.forceSend(
+          verbs.shard,
+          fields,
+          out.bytes.subarray(start),
+          Math.min(fragmentBytes, out.length - start),
+        )
+      }
+    }
+    out.clear()
+  }
+
+  #drawStorageId(): number {
+    return 1 + Math.floor(this.#deps.pool.ports.random() * 2 ** 48)
+  }
+
+  get #identity(): ReplyFields<'shard-identify'> {
+    const { key0, key1 } = this.#deps.space.secret
+    return [this.storageId, key0 >>> 0, key1 >>> 0]
+  }
+
+  #identify(nodeId: NodeId): void {
+    const { pool, registry, wake } = this.#deps
+    const connection = this.#connected.get(nodeId)
+    if (connection === undefined || connection.isAsked) return
+    const known = this.#byNode.get(nodeId)
+    const candidates = registry.rivalsOf(memberOf(nodeId, ''))
+    const isGone = known !== undefined && registry.isGone(known.member)
+    connection.isAsked = true
+    pool.request(
+      nodeId,
+      verbs.shardIdentify,
+      [...this.#identity, known?.storageId ?? 0, isGone],
+      EMPTY_BODY,
+      IDENTIFY_TIMEOUT_MS,
+      (outcome) => {
+        connection.isAsked = false
+        if (outcome.kind !== 'reply' || this.#connected.get(nodeId) !== connection) return
+        const { member } = this.#learn(nodeId, outcome.fields)
+        if (!registry.isGone(member))
+          for (const other of candidates) if (other !== member) registry.markGone(other)
+      },
+    )
+    wake()
+  }
+
+  #onIdentify(from: PeerChannel, { correlation, fields }: FrameOf<'shard-identify'>): void {
+    const [storageId, key0, key1, addressee, isAddresseeGone] = fields
+    const { id } = from.peer
+    this.reportChanges()
+    if (!this.#connected.has(id)) return from.fail(correlation, 'not a linked data node')
+    if (isAddresseeGone && addressee === this.storageId) this.#listeners.onSelfGone()
+    this.reportChanges()
+    from.reply(correlation, this.#identity)
+    // The peer has started over, so it has dropped messages and forgotten any claim.
+    if (addressee !== this.storageId) this.#drop(id)
+    this.#learn(id, [storageId, key0, key1])
+  }
+
+  #learn(nodeId: NodeId, [storageId, key0, key1]: ReplyFields<'shard-identify'>): LinkedMember {
+    this.reportChanges()
+    const known = this.#byNode.get(nodeId)
+    if (known?.storageId === storageId) return known
+    this.#drop(nodeId)
+    const member = memberOf(nodeId, storageId.toString(16))
+    const peer = {
+      nodeId,
+      member,
+      storageId,
+      secret: { key0: key0 | 0, key1: key1 | 0 },
+      received: null,
+      fragments: new Fragments(),
+    }
+    this.#byNode.set(nodeId, peer)
+    this.#byMember.set(member, peer)
+    this.#listeners.onLinkUp(member)
+    return peer
+  }
+
+  #drop(nodeId: NodeId): void {
+    const peer = this.#byNode.get(nodeId)
+    if (peer === undefined) return
+    this.#byNode.delete(nodeId)
+    this.#byMember.delete(peer.member)
+    this.#listeners.onLinkDown(peer)
+  }
+
+  #onFrame({ peer: { id } }: PeerChannel, { bytes, end, fields, start }: FrameOf<'shard'>): void {
+    const {
+      0: sender,
+      1: addressee,
+      2: isAwaited,
+      3: stableIndex,
+      4: serial,
+      5: remainingBytes,
+      6: isFirst,
+    } = fields
+    this.reportChanges()
+    const peer = this.#byNode.get(id)
+    if (peer === undefined || peer.storageId !== sender || addressee !== this.storageId)
+      return this.#identify(id)
+    // Entries and images outlive the frame.
+    const span =
+      serial === 0
+        ? this.#slabs.copy(bytes, start, end)
+        : peer.fragments.add(serial, remainingBytes, isFirst, new Span(bytes, start, end - start))
+    if (span === undefined) return
+    const input = new ByteReader(span.bytes, span.start, span.end)
+    const message = decodeMessage(input, peer.received?.shardId ?? '', this.#deps.configurationOf)
+    if (input.isBroken) this.counters.malformed++
+    if (message === undefined) return
+    if (message.type === 'shard') peer.received = message.header
+    this.#envelope.isAwaited = isAwaited
+    this.#envelope.stableIndex = stableIndex
+    this.#listeners.onMessage(peer, message, this.#envelope)
+  }
+}

@@ -1,0 +1,187 @@
+/**
+ * Tells the consensus core what gossip and the links know: which nodes should own the shard, and which members are gone.
+ *
+ * Gossip only states wishes here. A node that it has removed stays a voter until the shard's own consensus removes it, and a
+ * node that has lost its gossip state keeps acting on the last one that it had.
+ */
+import type { MeshMembers } from '../membership/members.ts'
+import { priorityOf, weightOf } from '../membership/settings.ts'
+import { type Configuration, membersOf } from '../shard/descriptor.ts'
+import type { Membership } from '../shard/host.ts'
+import { type Member, type NodeId, nodeOf } from '../shard/member.ts'
+import { SlotSet } from '../shard/slot-set.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+
+export const ALL_SLOTS = SlotSet.of({ start: 0, end: SLOT_COUNT })
+
+const ONE_SHARD = [ALL_SLOTS]
+/** Older records concern members that no configuration names any more. */
+const RECORDS_MAX = 4096
+/** Stands for the nodes that gossip has not told of yet. It has no link, so no forced election can be won. */
+const UNKNOWN_NODES: NodeId = '?'
+
+export interface RegistryDeps {
+  readonly selfId: NodeId
+  readonly members: MeshMembers
+  configuration(): Configuration | undefined
+  linkedMember(nodeId: NodeId): Member | undefined
+  /** The node that now runs at this address, which may be this one. */
+  idAt(address: string): NodeId | undefined
+}
+
+export class MemberRegistry implements Membership {
+  readonly #deps: RegistryDeps
+  readonly #gone = new Set<Member>()
+  /** The nodes that were seen leaving or being forgotten. */
+  readonly #reportedDepartures = new Set<NodeId>()
+  /** Derived by `refresh`. */
+  #departedMembers: ReadonlySet<Member> = new Set()
+  #dataNodes: readonly NodeId[] = [UNKNOWN_NODES]
+  #desired: readonly NodeId[] = []
+  #needsSecondCopy = true
+
+  constructor(deps: RegistryDeps) {
+    this.#deps = deps
+  }
+
+  /** The nodes that this node knows of, and that have neither left nor been forgotten. */
+  get expectedNodes(): NodeId[] {
+    const known = [...this.#dataNodes, ...this.#formerNodes, ...this.#configuredMembers.map(nodeOf)]
+    return [...new Set(known)].filter((id) => id !== UNKNOWN_NODES && !this.hasDeparted(id))
+  }
+
+  dataNodes(): readonly NodeId[] {
+    return this.#dataNodes
+  }
+
+  desiredShards(): readonly SlotSet[] {
+    return ONE_SHARD
+  }
+
+  desiredOwners(): readonly NodeId[] {
+    return this.#desired
+  }
+
+  /** A node with a link is running, whatever gossip says about an earlier process of it. */
+  hasDeparted(nodeId: NodeId): boolean {
+    const { idAt, linkedMember, members, selfId } = this.#deps
+    if (nodeId === selfId || linkedMember(nodeId) !== undefined) return false
+    if (this.#reportedDepartures.has(nodeId)) return true
+    const { state } = members.membership.generation.agreement
+    const member = state.members.get(nodeId)
+    const removal = member === undefined ? state.removals.get(nodeId) : undefined
+    const address = (member ?? removal)?.address
+    if (member?.status === 'exiting' || removal?.hasLeft === true || address === '') return true
+    // Without a disk, nothing is left of a process whose address another one has taken.
+    return address !== undefined && (idAt(address) ?? nodeId) !== nodeId
+  }
+
+  isGone(member: Member): boolean {
+    return this.#gone.has(member) || this.#departedMembers.has(member)
+  }
+
+  markGone(member: Member): void {
+    remember(this.#gone, member)
+  }
+
+  /** Storage IDs have no order. But a link proves that its process runs, so no unknown predecessor can send anything later. */
+  markPredecessorsGone(member: Member): void {
+    for (const other of this.rivalsOf(member)) this.markGone(other)
+  }
+
+  /** The other members of the same node that the configuration names, and that are not known to be gone. */
+  rivalsOf(member: Member): Member[] {
+    const nodeId = nodeOf(member)
+    return this.#configuredMembers.filter(
+      (other) => other !== member && nodeOf(other) === nodeId && !this.#gone.has(other),
+    )
+  }
+
+  needsSecondCopy(): boolean {
+    return this.#needsSecondCopy
+  }
+
+  onLinkUp(member: Member): void {
+    this.#reportedDepartures.delete(nodeOf(member))
+  }
+
+  /** The node has left, or the operator has forgotten it. Returns false if nothing depended on it. */
+  onDeparture(nodeId: NodeId): boolean {
+    const wasExpected = this.expectedNodes.includes(nodeId)
+    remember(this.#reportedDepartures, nodeId)
+    return wasExpected
+  }
+
+  forgetMesh(): void {
+    this.#reportedDepartures.clear()
+    this.#dataNodes = [UNKNOWN_NODES]
+    this.#desired = []
+  }
+
+  /** Call before each tick of the core. */
+  refresh(): void {
+    const { configuration, members, selfId } = this.#deps
+    const { agreed } = members
+    if (members.isUp || agreed.get(selfId)?.status === 'leaving') this.#desired = this.#rank(this.#owners)
+    else this.#desired = this.#rank(this.#desired)
+    if (agreed.size > 0) {
+      // If the descriptors seem to be lost, a removed node may be the one that has them.
+      const former = configuration()?.voters.length === 0 ? this.#formerNodes : []
+      this.#dataNodes = [...agreed.keys(), ...former].filter((id) => !this.hasDeparted(id))
+    }
+    this.#departedMembers = new Set(
+      this.#configuredMembers.filter((member) => this.hasDeparted(nodeOf(member))),
+    )
+    const isStaying = (id: NodeId): boolean => id !== selfId && agreed.get(id)?.status !== 'leaving'
+    this.#needsSecondCopy = members.replicationFactor > 1 && this.expectedNodes.some(isStaying)
+  }
+
+  get #configuredMembers(): Member[] {
+    const configuration = this.#deps.configuration()
+    return configuration === undefined ? [] : membersOf(configuration)
+  }
+
+  /** The nodes that gossip has removed because they were unreachable. */
+  get #formerNodes(): NodeId[] {
+    const { formerMembers } = this.#deps.members.membership.generation.agreement
+    return formerMembers.filter(({ hasLeft }) => !hasLeft).map(({ id }) => id)
+  }
+
+  /** Gossip admits nobody while a member is unreachable, but that is when a missing copy is most urgent. */
+  get #owners(): NodeId[] {
+    const { linkedMember, members } = this.#deps
+    const { agreed, placement, replicationFactor } = members
+    const placed =
+      placement.copies === 0 ? [] : Array.from(placement.ownersOf(0), (owner) => placement.members[owner]!)
+    const joining = [...agreed.values()].filter(
+      ({ id, roles, status }) =>
+        JOINING.includes(status) && weightOf(roles) > 0 && linkedMember(id) !== undefined,
+    )
+    return [...placed, ...joining.map(({ id }) => id).sort()].slice(0, replicationFactor)
+  }
+
+  /** Every move of the primary pauses clients, so the role stays where it is unless the operator prefers another node. */
+  #rank(owners: readonly NodeId[]): NodeId[] {
+    const { configuration, members } = this.#deps
+    const primary = configuration()?.primary
+    const primaryId = primary ? nodeOf(primary) : undefined
+    const slowness = (id: NodeId): number => Number(members.peerStatuses.isSlow(id))
+    const priority = (id: NodeId): number =>
+      id === members.preferredId
+        ? 0
+        : priorityOf(members.agreed.get(id)?.roles ?? []) || Number.MAX_SAFE_INTEGER
+    return owners.toSorted(
+      (a, b) =>
+        slowness(a) - slowness(b) ||
+        priority(a) - priority(b) ||
+        Number(b === primaryId) - Number(a === primaryId),
+    )
+  }
+}
+
+const JOINING: readonly string[] = ['joining', 'weakly-up']
+
+function remember<Item>(records: Set<Item>, item: Item): void {
+  records.add(item)
+  if (records.size > RECORDS_MAX) records.delete(records.values().next().value!)
+}

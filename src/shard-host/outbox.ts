@@ -1,0 +1,172 @@
+/**
+ * Decides when appends and acks leave the node. A system call costs more than a small batch does, so a message that nobody
+ * waits for shares the next one on its link, or leaves a few milliseconds later.
+ *
+ *   append   urgent for the fastest majority, if a reply waits for it, and for lease holders
+ *   ack      urgent if its append was awaited. It replaces an earlier ack that has not left, because acks are cumulative.
+ *
+ * With an early reply nothing is awaited: the append rides with the reply, and the ack with the coordinator's next request.
+ */
+import { peersForMajority } from '../placement/majority.ts'
+import type { MeshContext } from '../replication/ownership/context.ts'
+import { RERANK_INTERVAL_MS } from '../replication/ownership/owners-table.ts'
+import type { LeaseHolders } from '../replication/writes/batches.ts'
+import { empty } from '../scheduling/reused-lists.ts'
+import type { Member } from '../shard/member.ts'
+import type { Append, Message, ShardMessage } from '../shard/messages.ts'
+import type { Shard } from '../shard/shard.ts'
+import type { Pool } from '../transport/pool.ts'
+import type { Envelope, LinkedMember, MemberLinks } from './member-links.ts'
+
+export interface OutboxDeps extends Pick<MeshContext, 'clock' | 'wake'> {
+  readonly pool: Pool
+  readonly links: MemberLinks
+  shard(): Shard | undefined
+  holders(): LeaseHolders | null
+  /** Called before entries are sent to a node. */
+  beforeAppend(nodeId: string, append: Append): void
+}
+
+/** Who must acknowledge the entries that are being sent before a reply can leave. */
+export type Demand = 'nobody' | 'majority' | 'all'
+
+interface HeldAck {
+  readonly peer: LinkedMember
+  message: ShardMessage
+  isUrgent: boolean
+}
+
+const DELAY_MS = 5
+const PLAIN: Envelope = { isAwaited: true, stableIndex: 0 }
+
+export class Outbox {
+  demand: Demand = 'majority'
+  /** Set while an append is processed whose ack is awaited. */
+  isAckAwaited = true
+  readonly #deps: OutboxDeps
+  readonly #acks: HeldAck[] = []
+  /** The nodes whose links have delayed appends. */
+  readonly #unsent: string[] = []
+  /** The member whose ack has last advanced the commit index. */
+  fastest: Member | null = null
+  readonly #envelope: Envelope = { isAwaited: false, stableIndex: 0 }
+  #hasTimer = false
+  #rerankedMs = 0
+
+  constructor(deps: OutboxDeps) {
+    this.#deps = deps
+  }
+
+  send(to: Member, message: Message): void {
+    const { links, wake } = this.#deps
+    const peer = links.get(to)
+    if (peer === undefined) return
+    if (message.type === 'shard' && message.body.type === 'ack') return this.#holdAck(peer, message)
+    if (this.#acks.length > 0) this.sendAck(peer.nodeId)
+    if (message.type === 'shard' && message.body.type === 'append')
+      this.#sendAppend(peer, message, message.body)
+    else {
+      links.send(peer, message, PLAIN)
+      wake()
+    }
+  }
+
+  /** Sends the held ack for this node, if there is one. */
+  sendAck(nodeId: string): void {
+    const acks = this.#acks
+    for (let at = 0; at < acks.length; at++) {
+      const { message, peer } = acks[at]!
+      if (peer.nodeId !== nodeId) continue
+      acks[at] = acks.at(-1)!
+      acks.pop()
+      if (this.#deps.links.get(peer.member) === peer) this.#deps.links.send(peer, message, PLAIN)
+      return
+    }
+  }
+
+  /** Called at the end of each event loop iteration, after everything else that may write to the same links. */
+  flush(): void {
+    for (let at = this.#acks.length - 1; at >= 0; at--) {
+      const { isUrgent, peer } = this.#acks[at]!
+      if (isUrgent || (this.#deps.pool.upLink(peer.nodeId)?.queuedBytes ?? 0) > 0) this.sendAck(peer.nodeId)
+    }
+  }
+
+  /** Sends the delayed appends now. */
+  expedite(): void {
+    const { pool } = this.#deps
+    for (const nodeId of this.#unsent) {
+      const link = pool.upLink(nodeId)
+      if (link !== undefined && link.queuedBytes > 0) pool.context.onOutput(link)
+    }
+    empty(this.#unsent)
+  }
+
+  #holdAck(peer: LinkedMember, message: ShardMessage): void {
+    const isUrgent = this.isAckAwaited || !isAcceptance(message)
+    let held: HeldAck | undefined
+    for (const other of this.#acks) if (other.peer.nodeId === peer.nodeId) held = other
+    if (held?.peer === peer && isAcceptance(held.message) && isAcceptance(message)) {
+      held.message = message
+      held.isUrgent ||= isUrgent
+    } else {
+      this.sendAck(peer.nodeId)
+      this.#acks.push({ peer, message, isUrgent })
+    }
+    if (isUrgent) this.#deps.wake()
+    else this.#startTimer()
+  }
+
+  #sendAppend(peer: LinkedMember, message: ShardMessage, append: Append): void {
+    const { beforeAppend, links, pool } = this.#deps
+    const { entries, previous } = append
+    const { nodeId } = peer
+    const holders = this.#deps.holders()
+    const isHolder = holders?.awaits(nodeId, previous.index + entries.length) === true
+    // Without a new batch, it is a probe, a read round or a member that is catching up.
+    const isRoutine =
+      entries.length > 0 &&
+      entries.at(-1)!.kind === 'batch' &&
+      this.#deps.shard()!.state.log.lastIndex === previous.index + entries.length
+    const isUrgent = !isRoutine || isHolder || this.#isNeeded(peer.member)
+    this.#envelope.isAwaited = isUrgent || this.demand !== 'nobody'
+    this.#envelope.stableIndex = holders?.stableFor(nodeId) ?? 0
+    pool.context.isFlushDelayed = !isUrgent
+    beforeAppend(nodeId, append)
+    links.send(peer, message, this.#envelope)
+    pool.context.isFlushDelayed = false
+    if (isUrgent) return
+    if (!this.#unsent.includes(nodeId)) this.#unsent.push(nodeId)
+    this.#startTimer()
+  }
+
+  /** A member that has stopped responding loses its rank as soon as a delayed one commits an entry in its place. */
+  #isNeeded(member: Member): boolean {
+    if (this.demand !== 'majority') return this.demand === 'all'
+    const { voters } = this.#deps.shard()!.state.configuration
+    // With more than three voters, several acks make a majority, and only the last of them is known.
+    if (peersForMajority(voters.length - 1) !== 1 || this.fastest === null) return voters.includes(member)
+    return this.fastest === member
+  }
+
+  /** The head start of the fastest member would keep it in front, so now and then all members get the same chance. */
+  onTick(nowMs: number): void {
+    if (nowMs - this.#rerankedMs < RERANK_INTERVAL_MS) return
+    this.#rerankedMs = nowMs
+    this.fastest = null
+  }
+
+  #startTimer(): void {
+    if (this.#hasTimer) return
+    this.#hasTimer = true
+    this.#deps.clock.after(DELAY_MS, () => {
+      this.#hasTimer = false
+      while (this.#acks.length > 0) this.sendAck(this.#acks[0]!.peer.nodeId)
+      this.expedite()
+    })
+  }
+}
+
+function isAcceptance({ body }: ShardMessage): boolean {
+  return body.type === 'ack' && body.isAccepted
+}

@@ -1,0 +1,26 @@
+/**
+ * Lets only the primary remove expired keys, which it logs like any deletion. Replicas merely hide them from their clients.
+ * A replica that removed a key by its own clock could miss a PERSIST that is still on its way.
+ */
+import { SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
+import type { ExpiryClock } from '../store/keyspace.ts'
+
+const NO_TIME = Number.NEGATIVE_INFINITY
+
+export class PrimaryExpiry implements ExpiryClock {
+  readonly #roles: SlotRoles
+
+  constructor(roles: SlotRoles) {
+    this.#roles = roles
+  }
+
+  /** Background expiry pauses with the writers, because its deletions could not be committed either. */
+  timeIn(slot: number, wallMs: number, isCommand: boolean): number {
+    const { isRestricted, roles } = this.#roles
+    return roles[slot] === SERVING && (isCommand || !isRestricted) ? wallMs : NO_TIME
+  }
+
+  latestMs(wallMs: number): number {
+    return this.timeIn(0, wallMs, false)
+  }
+}

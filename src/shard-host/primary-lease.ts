@@ -1,0 +1,112 @@
+/**
+ * Decides whether the primary may serve reads at level ONE without a read round.
+ *
+ * PROBLEM. A primary that is cut off may be replaced before it notices, and would then return an old value.
+ *
+ * RULES.
+ *   1. A voter that has accepted the primary's claim votes for nobody else until their link fails (shard/shard.ts).
+ *   2. The reply to a ping promises that the peer will not time the link out for a while (transport/failure-detector.ts).
+ *   3. The lease lasts while the voters for which both hold are a majority with the primary. It is renewed unless the node is idle.
+ *   4. Without the lease, the primary keeps serving, but reads wait for a round.
+ *
+ * EXAMPLE. A is an idle primary, and is cut off. B and C elect B, which acknowledges `SET k new`. A has noticed nothing when it
+ * gets `GET k`, but its lease has lapsed. The read round fails, so the old value is never sent.
+ */
+import { majorityOf } from '../placement/majority.ts'
+import type { MeshContext } from '../replication/ownership/context.ts'
+import { LEASE_MS, PAUSE_MS } from '../replication/ownership/failover-timing.ts'
+import type { LeasePorts, ServingLease } from '../replication/ports.ts'
+import { nodeOf } from '../shard/member.ts'
+import type { Shard } from '../shard/shard.ts'
+import type { Pool } from '../transport/pool.ts'
+
+export interface PrimaryLeaseDeps extends LeasePorts, Pick<MeshContext, 'clock' | 'node' | 'roles'> {
+  readonly pool: Pool
+  shard(): Shard | undefined
+}
+
+const RENEW_INTERVAL_MS = 100
+/** If the wall clock gains this much on the monotonic clock, the machine may have been suspended. */
+const SUSPENSION_MS = 20
+
+export class PrimaryLease implements ServingLease {
+  /** A pause needs no special treatment, because the lease lapses during it. */
+  readonly isExpired = false
+  hasLapsed = false
+  lastCheckMs: number
+  readonly #deps: PrimaryLeaseDeps
+  #untilMs = Number.POSITIVE_INFINITY
+  #renewAtMs = Number.NEGATIVE_INFINITY
+  #lastCheckWallMs: number
+
+  constructor(deps: PrimaryLeaseDeps) {
+    this.#deps = deps
+    this.lastCheckMs = deps.clock.monotonicMs()
+    this.#lastCheckWallMs = deps.clock.wallMs()
+  }
+
+  check(): void {
+    const { clock, edge, node, onProcessResumed, pool, roles, wasReportedBusy } = this.#deps
+    edge?.onTurn()
+    const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()]
+    const pauseMs = nowMs - this.lastCheckMs
+    // In a suspended virtual machine the monotonic clock stops, and only the wall clock reveals the pause.
+    const suspendedMs = wallMs - this.#lastCheckWallMs - pauseMs
+    this.lastCheckMs = nowMs
+    this.#lastCheckWallMs = wallMs
+    if ((pauseMs > PAUSE_MS && !wasReportedBusy(pauseMs)) || suspendedMs > PAUSE_MS) onProcessResumed()
+    if (suspendedMs > SUSPENSION_MS) pool.discardGrace()
+    if (nowMs >= this.#renewAtMs && !node.idleMode.isOn) this.#renew()
+    if (suspendedMs > SUSPENSION_MS || nowMs + LEASE_MS >= this.#untilMs) this.update()
+    if (roles.isInTransition) roles.checkTransition(nowMs)
+    this.hasLapsed = nowMs >= this.#untilMs
+  }
+
+  needsVotes(): boolean {
+    return this.hasLapsed
+  }
+
+  holdsAt(nowMs: number): boolean {
+    return nowMs < this.#untilMs
+  }
+
+  outlastsReplicaLease(): boolean {
+    this.check()
+    return this.lastCheckMs + LEASE_MS < this.#untilMs
+  }
+
+  onDisconnected(): void {
+    this.onReconnected()
+    this.#renew()
+  }
+
+  /** The core learns of the change a moment later. Until then, it would vouch for a claim that has ended. */
+  onReconnected(): void {
+    if (this.#deps.shard()?.primary) this.#untilMs = Number.NEGATIVE_INFINITY
+  }
+
+  /** Call whenever the role, the voters or a link have changed. */
+  update(): void {
+    const { pool } = this.#deps
+    const shard = this.#deps.shard()
+    const primary = shard?.primary
+    if (shard === undefined || !primary) this.#untilMs = Number.POSITIVE_INFINITY
+    else {
+      const { configuration, host } = shard.state
+      const latestFirst = Float64Array.from(configuration.voters, (voter) => {
+        if (voter === host.self) return Number.POSITIVE_INFINITY
+        return primary.hasAcceptedClaim(voter) ? pool.graceUntilMs(nodeOf(voter)) : Number.NEGATIVE_INFINITY
+      })
+        .sort()
+        .reverse()
+      this.#untilMs = latestFirst[majorityOf(latestFirst.length) - 1]!
+    }
+    this.hasLapsed = this.lastCheckMs >= this.#untilMs
+  }
+
+  #renew(): void {
+    const { pool, roles } = this.#deps
+    this.#renewAtMs = this.lastCheckMs + RENEW_INTERVAL_MS
+    if (this.#deps.shard()?.primary) for (const id of roles.peersOf(0)) pool.renewGrace(id)
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * Rolls back the writes of a script or transaction that must be aborted.
+ *
+ * Its effects are still in the open batch, so no other node has seen them. The primary cuts them off, drops the keys that they
+ * changed, and gets those keys back from a replica (shard/primary/restoration.ts).
+ */
+import type { MeshContext } from '../replication/ownership/context.ts'
+import type { Rollback } from '../session/scripting.ts'
+import { nodeOf } from '../shard/member.ts'
+import type { Shard } from '../shard/shard.ts'
+import type { Key } from '../shard/store.ts'
+import { payloadBytesMax } from '../transport/frame.ts'
+import type { Pool } from '../transport/pool.ts'
+import type { LogWriter } from './log-writer.ts'
+import { effectsIn } from './store/encoded-effect.ts'
+
+export interface ShardRollbackDeps extends Pick<MeshContext, 'node'> {
+  readonly writer: LogWriter
+  readonly pool: Pick<Pool, 'isUp'>
+  shard(): Shard | undefined
+  /** Keeps the following requests from running. */
+  onDamaged(): void
+}
+
+/** A script that repeatedly updates one small key can produce more effect bytes than a small node has data. */
+const EFFECT_BYTES_MIN = 64 * 2 ** 20
+/** More names would take too much of the JavaScript heap. A Merkle descent finds the keys then. */
+const KEYS_MAX = 100_000
+
+export class ShardRollback implements Rollback {
+  readonly #deps: ShardRollbackDeps
+
+  constructor(deps: ShardRollbackDeps) {
+    this.#deps = deps
+  }
+
+  get hasTooManyEffects(): boolean {
+    const { node, writer } = this.#deps
+    const bytesMax = Math.max(node.config.number('maxmemory') / 2 || payloadBytesMax, EFFECT_BYTES_MIN)
+    return writer.out.length > Math.min(bytesMax, payloadBytesMax)
+  }
+
+  /** The core is paused during a long script, so only the pool knows whether a link has failed meanwhile. */
+  get areKeysHeld(): boolean {
+    const followers = [...(this.#deps.shard()?.primary?.followers ?? [])]
+    return followers.some(
+      ({ isReplicating, member }) => isReplicating && this.#deps.pool.isUp(nodeOf(member)),
+    )
+  }
+
+  /** The log tells which members have the keys, so nobody needs to be asked. */
+  queryOwners(): void {}
+
+  areOwnersUpToDate(): boolean {
+    return this.areKeysHeld
+  }
+
+  run(after: number): void {
+    const { onDamaged, writer } = this.#deps
+    const { state } = this.#deps.shard()!
+    const { out } = writer
+    let keys: Set<Key> | null = new Set()
+    let keptBytes = out.length
+    for (const effect of effectsIn(out.bytes, 0, out.length)) {
+      if (effect.timestamp > after) keptBytes = Math.min(keptBytes, effect.bytes.start)
+      if (effect.bytes.start < keptBytes) continue
+      if (effect.kind === 'flush' || keys?.size === KEYS_MAX) keys = null
+      if (effect.kind === 'flush') continue
+      keys?.add(effect.key)
+      state.host.store.remove(effect.key)
+    }
+    if (keptBytes === out.length) return
+    out.length = keptBytes
+    writer.propose()
+    state.markDamaged(keys)
+    onDamaged()
+  }
+}

@@ -1,0 +1,235 @@
+/**
+ * The node's keyspace, as the consensus core sees it (shard/store.ts).
+ *
+ * An image is an effect without a base, so one decoder serves batches and syncs. Expired keys count like any other here: only
+ * the primary decides when a key is gone, and it logs that.
+ */
+import type { Replay } from '../../commands/replay.ts'
+import { nameOf } from '../../replication/peer-port.ts'
+import { writeLiveEntry, writeRemoval } from '../../replication/writes/entry-transfer.ts'
+import type { NodeState } from '../../session/node-state.ts'
+import type { Range, SlotSet } from '../../shard/slot-set.ts'
+import {
+  ABSENT,
+  type Effect,
+  type Image,
+  isSameVersion,
+  type Key,
+  type Payload,
+  type Store,
+  type Summary,
+  type Version,
+} from '../../shard/store.ts'
+import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { EFFECT_DATABASE_ORDER, EFFECT_FLUSH } from '../../store/effects/effect-header.ts'
+import { writeDatabaseChange } from '../../store/effects/effect-log.ts'
+import { EffectScan } from '../../store/effects/effect-scan.ts'
+import { ALL_DATABASES } from '../../store/entry.ts'
+import type { Eviction } from '../../store/eviction/eviction.ts'
+import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
+import { type HashSecret, SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
+import { effectsEndOf } from './batch-layout.ts'
+import { applyOrder, INITIAL_ORDER, ORDER_KEY, versionOfOrder } from './database-order.ts'
+import { argumentOf, type EncodedEffect, effectsIn, flushedDatabaseOf, readEffect } from './encoded-effect.ts'
+import { pointOfName, refsIn, summarizeRange } from './point-ranges.ts'
+import { Slabs, type Span, spanOf } from './span.ts'
+
+export interface KeyspaceStoreDeps {
+  readonly node: NodeState
+  readonly replay: Replay
+  readonly eviction: Pick<Eviction, 'isOverCeiling'>
+  wallMs(): number
+  /** The index of the entry that is being applied. */
+  nextIndex(): number
+}
+
+export class KeyspaceStore implements Store {
+  /** For each slot, the last entry from a primary that changed it (replication/leases/held-leases.ts). */
+  readonly batchOf = new Float64Array(SLOT_COUNT)
+  readonly counters = { applied: 0, bytes: 0 }
+  readonly #deps: KeyspaceStoreDeps
+  readonly #space: Keyspace
+  readonly #scan = new EffectScan()
+  readonly #scratch = new ByteWriter()
+  readonly #slabs = new Slabs()
+
+  constructor(deps: KeyspaceStoreDeps) {
+    this.#deps = deps
+    this.#space = deps.node.space
+  }
+
+  get isFull(): boolean {
+    return this.#deps.eviction.isOverCeiling()
+  }
+
+  /** Makes the points of keys equal to the primary's. Returns false if keys are already indexed under another secret. */
+  adoptSecret(secret: HashSecret): boolean {
+    const space = this.#space
+    if (secret.key0 === space.secret.key0 && secret.key1 === space.secret.key1) return true
+    if (space.totalKeyCount() > 0) return false
+    space.replaceSecret(secret)
+    return true
+  }
+
+  applyBatch(payload: Payload, slots: SlotSet): boolean {
+    const batch = spanOf(payload)
+    const { replay } = this.#deps
+    const { lookAhead } = this.#space
+    const input = new ByteReader(batch.bytes, batch.start, effectsEndOf(batch))
+    const index = this.#deps.nextIndex()
+    const nowMs = this.#deps.wallMs()
+    const scan = this.#scan
+    let isComplete = true
+    this.counters.bytes += batch.length
+    scan.until = lookAhead.shouldScan() ? 0 : input.end
+    while (!input.isAtEnd && isComplete) {
+      if (input.position >= scan.until) {
+        scan.scan(input)
+        lookAhead.expect(scan)
+      }
+      if (input.bytes[input.position]! >= EFFECT_FLUSH)
+        isComplete = this.#applyDatabaseChange(readEffect(input), slots)
+      else if (replay.read(input)) {
+        this.batchOf[lookAhead.slotOf(input.bytes, replay.keyStart, replay.keyEnd)] = index
+        isComplete = this.#applyRead(nowMs)
+      } else isComplete = false
+      this.counters.applied++
+    }
+    lookAhead.forget()
+    replay.release()
+    return isComplete
+  }
+
+  effectsOf(payload: Payload): Iterable<EncodedEffect> {
+    const batch = spanOf(payload)
+    return effectsIn(batch.bytes, batch.start, effectsEndOf(batch))
+  }
+
+  applyEffect(effect: Effect, slots: SlotSet): void {
+    const encoded = effect as EncodedEffect
+    if (encoded.kind === 'flush') this.#applyDatabaseChange(encoded, slots)
+    else this.#overwrite(encoded.key, encoded.bytes, encoded.base?.key !== encoded.key)
+  }
+
+  versionOf(key: Key): Version {
+    const { databaseMap, entries } = this.#space
+    if (key === ORDER_KEY) return versionOfOrder(databaseMap)
+    const ref = this.#find(key)
+    return ref === 0 ? ABSENT : { term: entries.termOf(ref), timestamp: entries.versionOf(ref) }
+  }
+
+  imageOf(key: Key): Image {
+    const space = this.#space
+    const ref = key === ORDER_KEY ? 0 : this.#find(key)
+    const version =
+      ref === 0
+        ? this.versionOf(key)
+        : { term: space.entries.termOf(ref), timestamp: space.entries.versionOf(ref) }
+    const out = this.#scratch
+    out.length = 0
+    if (ref !== 0) writeLiveEntry(space, ref, out)
+    else if (key === ORDER_KEY) writeDatabaseChange(EFFECT_DATABASE_ORDER, space.databaseMap, 1, 0, out)
+    else writeRemoval(key.charCodeAt(0), Buffer.from(key, 'latin1'), 1, key.length, 1, 0, out)
+    const bytes = this.#slabs.copy(out.bytes, 0, out.length)
+    out.clear()
+    return { key, version, bytes }
+  }
+
+  install({ bytes, key, version }: Image): void {
+    if (isSameVersion(version, ABSENT)) this.remove(key)
+    else this.#overwrite(key, spanOf(bytes), true)
+  }
+
+  remove(key: Key): void {
+    if (key === ORDER_KEY) return applyOrder(this.#deps.node, INITIAL_ORDER)
+    const ref = this.#find(key)
+    if (ref !== 0) this.#space.forgetEntry(ref)
+    else this.#space.tombstones?.drop(key.charCodeAt(0), Buffer.from(key, 'latin1'), 1, key.length)
+  }
+
+  clear(slots: SlotSet): void {
+    this.#flush(ALL_DATABASES, slots)
+    if (slots.has(0)) this.remove(ORDER_KEY)
+  }
+
+  pointOf(key: Key): number {
+    return key === ORDER_KEY
+      ? 0
+      : pointOfName(this.#space, this.#bytesOf(key), NAME_START, this.#scratch.length)
+  }
+
+  summarize(points: Range): Summary {
+    const { digest, keyCount } = summarizeRange(this.#space, points)
+    const rank = this.#orderRankIn(points)
+    return { digest: digest + rank, keyCount: keyCount + Math.sign(rank) }
+  }
+
+  keysIn(points: Range): Key[] {
+    const { entries } = this.#space
+    const keys = refsIn(this.#space, points).map((ref) => {
+      const start = entries.keyStart(ref)
+      return nameOf(entries.databaseOf(ref), entries.keyBuffer(ref), start, start + entries.keyLength(ref))
+    })
+    if (this.#orderRankIn(points) !== 0) keys.push(ORDER_KEY)
+    return keys
+  }
+
+  #orderRankIn({ start }: Range): number {
+    return start === 0 ? versionOfOrder(this.#space.databaseMap).timestamp : 0
+  }
+
+  /** The name is at NAME_START. Valid until the scratch buffer is used again. */
+  #bytesOf(key: Key): Buffer {
+    this.#scratch.length = 0
+    this.#scratch.sizedText(key)
+    return this.#scratch.bytes
+  }
+
+  #find(key: Key): number {
+    return this.#space.findStored(key.charCodeAt(0), this.#bytesOf(key), NAME_START, this.#scratch.length)
+  }
+
+  #applyRead(nowMs: number): boolean {
+    const { replay } = this.#deps
+    if (!isPossibleVersion(replay.version)) return false
+    this.#space.hlc.observe(replay.version)
+    return replay.applyRead(nowMs) === 'applied'
+  }
+
+  /**
+   * A failure needs no handling here, because the digests at the end of the sync reveal it. `isReplaced` means that the effect
+   * does not read the key's present value.
+   */
+  #overwrite(key: Key, effect: Span, isReplaced: boolean): void {
+    if (key === ORDER_KEY) return applyOrder(this.#deps.node, argumentOf(effect))
+    const { replay, wallMs } = this.#deps
+    if (!replay.read(new ByteReader(effect.bytes, effect.start, effect.end))) return
+    // Replay refuses to go back to an older version, but that is what a rollback does.
+    if (!this.#applyRead(wallMs()) && isReplaced) {
+      this.remove(key)
+      this.#applyRead(wallMs())
+    }
+    replay.release()
+  }
+
+  #applyDatabaseChange(effect: EncodedEffect | undefined, slots: SlotSet): boolean {
+    if (effect === undefined) return false
+    if (effect.kind === 'flush') this.#flush(flushedDatabaseOf(effect.bytes), slots)
+    else applyOrder(this.#deps.node, argumentOf(effect.bytes))
+    return true
+  }
+
+  #flush(database: number, { ranges }: SlotSet): void {
+    const { space, tracking, waiters, watches } = this.#deps.node
+    watches.onClearing(database === ALL_DATABASES ? ALL_DATABASES : space.logicalDatabase(database))
+    waiters.onClearing()
+    tracking.onGap()
+    if (ranges[0]!.end - ranges[0]!.start === SLOT_COUNT) return space.clear(database)
+    for (const { start, end } of ranges)
+      for (let slot = start; slot < end; slot++) space.clearSlot(slot, database)
+  }
+}
+
+/** After the length and the database. */
+const NAME_START = 5

@@ -1,0 +1,105 @@
+/**
+ * Encodes the messages of the consensus core.
+ *
+ *   u8 0 | descriptors
+ *   u8 1 | shard ID | u32 term | commit position | u32 configuration term | u32 version | u8 0                 | body
+ *                                                                                       | u8 1 | configuration | body
+ *
+ * Every message carries its sender's configuration, but only the stamp is sent if the receiver is known to be as up to date.
+ * That knowledge comes from the receiver's own messages, so losing or repeating a frame does no harm.
+ */
+import { type Configuration, compareStamps, type ShardId } from '../../shard/descriptor.ts'
+import type { Entry } from '../../shard/log/entry.ts'
+import type { Body, Header, Message } from '../../shard/messages.ts'
+import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { count, flag, reject } from './codec.ts'
+import * as layouts from './layouts.ts'
+
+const [DESCRIPTORS, SHARD] = [0, 1]
+const SHARD_ID_BYTES = 16
+
+/** `received` is the header of the last message from the receiver. */
+export function encodeMessage(message: Message, received: Header | null, out: ByteWriter): void {
+  if (message.type === 'descriptors') {
+    out.u8(DESCRIPTORS)
+    return layouts.descriptors.write(out, message)
+  }
+  const { commit, configuration, shardId, term } = message.header
+  const isKnown = received?.shardId === shardId && compareStamps(received.configuration, configuration) >= 0
+  out.u8(SHARD)
+  for (let at = 0; at < SHARD_ID_BYTES; at++) out.u8(shardId.charCodeAt(at))
+  out.u32(term)
+  out.u32(commit.term)
+  out.f64(commit.index)
+  out.u32(configuration.term)
+  out.u32(configuration.version)
+  flag.write(out, !isKnown)
+  if (!isKnown) layouts.configuration.write(out, configuration)
+  layouts.body.write(out, message.body)
+}
+
+/**
+ * The result refers to the input's buffer. It is undefined if the input is malformed, which sets `isBroken`, or if it needs a
+ * configuration that this node does not have. `lastId` is a likely shard ID, which saves making a string.
+ */
+export function decodeMessage(
+  input: ByteReader,
+  lastId: ShardId,
+  configurationOf: (id: ShardId) => Configuration | undefined,
+): Message | undefined {
+  if (input.u8() === DESCRIPTORS) {
+    const content = layouts.descriptors.read(input)
+    return isComplete(input) ? { type: 'descriptors', ...content } : undefined
+  }
+  const shardId = readShardId(input, lastId)
+  const term = input.u32()
+  const commit = { term: input.u32(), index: count.read(input) }
+  const configuration = readConfiguration(input, configurationOf(shardId))
+  const body = layouts.body.read(input)
+  if (!isComplete(input) || configuration === undefined) return undefined
+  // A member enters a term before it learns anything from that term.
+  if (Math.max(configuration.term, lastTermIn(body)) > term || term >= TERM_MAX) reject(input)
+  return input.isBroken
+    ? undefined
+    : { type: 'shard', header: { shardId, term, configuration, commit }, body }
+}
+
+/** Leaves room for the elections after it. */
+const TERM_MAX = 2 ** 31
+
+function isComplete(input: ByteReader): boolean {
+  if (!input.isAtEnd) reject(input)
+  return !input.isBroken
+}
+
+function readShardId(input: ByteReader, lastId: ShardId): ShardId {
+  const { bytes, position } = input
+  if (!input.skip(SHARD_ID_BYTES)) return ''
+  for (let at = 0; at < SHARD_ID_BYTES; at++)
+    if (bytes[position + at] !== lastId.charCodeAt(at))
+      return bytes.toString('latin1', position, position + SHARD_ID_BYTES)
+  return lastId
+}
+
+function readConfiguration(input: ByteReader, own: Configuration | undefined): Configuration | undefined {
+  const term = input.u32()
+  const version = input.u32()
+  if (flag.read(input)) return layouts.configuration.read(input)
+  if (own === undefined) return undefined
+  const age = own.term - term || own.version - version
+  if (age < 0) return undefined
+  // Nothing but the stamp is ever read of an older configuration.
+  return age === 0 ? own : { ...own, term, version }
+}
+
+function lastTermIn(body: Body): number {
+  if (body.type === 'append') return lastTermOf(body.entries)
+  if (body.type !== 'sync') return 0
+  const { frame } = body
+  if (frame.kind === 'begin') return frame.base.history.terms.at(-1)?.term ?? 0
+  return frame.kind === 'entries' ? lastTermOf(frame.entries) : 0
+}
+
+function lastTermOf(entries: readonly Entry[]): number {
+  return entries.at(-1)?.term ?? 0
+}

@@ -1,0 +1,35 @@
+/**
+ * What the consensus core counts for metrics and tests. All shards of a node share one set, and no decision depends on it.
+ */
+export function createCounters() {
+  return {
+    electionsWon: 0,
+    forcedElectionsWon: 0,
+    /** The syncs of this primary, by how they found the differences, and by their end. */
+    syncsByChangedKeys: 0,
+    syncsByMerkleTree: 0,
+    syncsCompleted: 0,
+    syncsFailed: 0,
+    /** Names with versions, and whole keys, that syncs have sent. */
+    keysCompared: 0,
+    keysSent: 0,
+    bytesSent: 0,
+    keysReceived: 0,
+    bytesReceived: 0,
+    hintsQueued: 0,
+    hintsReplayed: 0,
+    hintsDropped: 0,
+    /** Comparisons of whole copies (primary/anti-entropy.ts), by their result. */
+    checksEqual: 0,
+    checksDiffering: 0,
+    checksIncomplete: 0,
+    readKeysChecked: 0,
+    readRepairs: 0,
+    /** Entries that did not fit this member's copy, although their position did. */
+    entriesNotApplied: 0,
+    /** This primary has kept a damaged copy, because no member had a better one. */
+    damageKept: 0,
+  }
+}
+
+export type Counters = ReturnType<typeof createCounters>

@@ -1,0 +1,68 @@
+/** Verbs of the consensus core (src/shard-host). */
+import { type FieldCheck, isCount, isFlag, isId, isListOf, isU32 } from '../../../gossip/index.ts'
+import { bodyBytesMax, longBodyBytesMax } from '../frame.ts'
+import { empty, tuple } from '../verb-spec.ts'
+
+const isVoterList = isListOf(isId, 1024) as FieldCheck<readonly string[]>
+
+export const shardVerbs = {
+  /**
+   * A message of the core (wire/message-codec.ts), or a fragment of one if `serial` is not 0. The sender and the addressee are
+   * storage IDs.
+   */
+  shard: {
+    number: 35,
+    name: 'shard',
+    fields: tuple<
+      [
+        sender: number,
+        addressee: number,
+        isAwaited: boolean,
+        stableIndex: number,
+        serial: number,
+        remainingBytes: number,
+        isFirst: boolean,
+      ]
+    >(isCount, isCount, isFlag, isCount, isCount, isCount, isFlag),
+    bodyBytesMax,
+    reply: undefined,
+  },
+  /** Exchanges storage IDs and hash secrets (member-links.ts). The addressee is 0 if the sender knows of none. */
+  shardIdentify: {
+    number: 36,
+    name: 'shard-identify',
+    isPausable: true,
+    fields: tuple<
+      [storageId: number, key0: number, key1: number, addressee: number, isAddresseeGone: boolean]
+    >(isCount, isU32, isU32, isCount, isFlag),
+    bodyBytesMax: 0,
+    reply: {
+      fields: tuple<[storageId: number, key0: number, key1: number]>(isCount, isU32, isU32),
+      bodyBytesMax: 0,
+    },
+  },
+  /** The sender is the primary or, without voters, no longer is (primary-notices.ts). */
+  shardPrimary: {
+    number: 37,
+    name: 'shard-primary',
+    isRoutine: true,
+    fields: tuple<[epoch: number, term: number, commitIndex: number, voterIds: readonly string[]]>(
+      isU32,
+      isU32,
+      isCount,
+      isVoterList,
+    ),
+    bodyBytesMax: 0,
+    reply: empty,
+  },
+  /** Asks the primary for the receipts of the sender's frames from this one on (routing/forwarding/resolver.ts). */
+  resolve: {
+    number: 38,
+    name: 'resolve',
+    isForEdgeKeys: true,
+    isPausable: true,
+    fields: tuple<[epoch: number, afterIndex: number, firstFrame: number]>(isU32, isCount, isU32),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[isKnown: boolean]>(isFlag), bodyBytesMax: longBodyBytesMax },
+  },
+} as const

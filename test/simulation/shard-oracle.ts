@@ -1,0 +1,55 @@
+/*
+ * Looks inside the Raft core of a simulated node.
+ */
+import type { MeshNode } from '../../src/mesh/node.ts'
+import { nodeOf } from '../../src/shard/member.ts'
+
+/** Whether the voters are the desired owners, and the primary has nothing left to do about its members or its role. */
+export function isShardSettled({ placement, raft, roles }: MeshNode): boolean {
+  const { registry, shard } = raft!.host
+  if (shard === undefined) return false
+  const { isCommitted, learners, voters } = shard.state.configuration
+  const desired = String(placement.members.toSorted())
+  const areOwners = String(voters.map(nodeOf).sort()) === desired && String(roles.table.members) === desired
+  if (!isCommitted || !areOwners || learners.length > 0 || raft!.droppingCount > 0) return false
+  const { primary } = shard
+  const isPreferred = registry.desiredOwners()[0] === roles.primaryId(0)
+  return primary === null || (primary.areAllVotersReplicating && primary.isSteady && isPreferred)
+}
+
+/** What the core survives, but only a bug can cause in a simulation. */
+export function shardFaultsOf({ raft }: MeshNode): string[] {
+  if (raft === undefined) return []
+  const { counters, links, writer } = raft.host
+  const counts = {
+    'writes were executed without a log': writer.counters.strayWrites,
+    'entries did not fit the copy': counters.entriesNotApplied,
+    'messages were malformed': links.counters.malformed,
+  }
+  return Object.entries(counts).flatMap(([what, count]) => (count === 0 ? [] : `${count} ${what}`))
+}
+
+export function describeShard({ eventLog, isReady, placement, raft, roles }: MeshNode): string {
+  const readiness = `${isReady ? 'ready' : 'not ready'} of ${placement.members.length}`
+  const { shard } = raft!.host
+  if (shard === undefined) return `${readiness} without a shard`
+  const { configuration, damage, descriptor, isWhole, log, term } = shard.state
+  const namesOf = (members: typeof configuration.voters): string =>
+    members
+      .map(
+        (member) => eventLog.names.of(nodeOf(member)) + (raft!.host.registry.isGone(member) ? '(gone)' : ''),
+      )
+      .join()
+  return [
+    `${readiness} ${shard.role} role ${roles.roles[0]} epoch ${descriptor.epoch} term ${term}`,
+    `at ${log.last.term}:${log.lastIndex} commit ${log.commitIndex} voters ${namesOf(configuration.voters)}`,
+    configuration.learners.length > 0 && `learners ${namesOf(configuration.learners)}`,
+    !configuration.isCommitted && 'uncommitted',
+    configuration.awaitsSecondCopy && 'awaits a second copy',
+    !isWhole && 'syncing',
+    damage !== null && 'damaged',
+    shard.primary?.writeObstacle,
+  ]
+    .filter(Boolean)
+    .join(' ')
+}
