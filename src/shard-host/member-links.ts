@@ -18,10 +18,9 @@ import type { Configuration, ShardId } from '../shard/descriptor.ts'
 import { type Member, memberOf, type NodeId } from '../shard/member.ts'
 import type { Header, Message } from '../shard/messages.ts'
 import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
-import type { HashSecret } from '../store/index/hash-slot.ts'
 import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../transport/link-ports.ts'
 import type { Pool } from '../transport/pool.ts'
-import { type ReplyFields, verbs } from '../transport/verbs.ts'
+import { verbs } from '../transport/verbs.ts'
 import type { MemberRegistry } from './member-registry.ts'
 import { Slabs, Span } from './store/span.ts'
 import { Fragments } from './wire/fragments.ts'
@@ -31,8 +30,8 @@ export interface LinkedMember {
   readonly nodeId: NodeId
   readonly member: Member
   readonly storageId: number
-  /** The secret by which the member hashes its keys. */
-  readonly secret: HashSecret
+  /** The secret by which the member hashes its keys, as of its last message. */
+  readonly secret: { key0: number; key1: number }
   /** The header of its last message. */
   received: Header | null
   readonly fragments: Fragments
@@ -155,44 +154,33 @@ export class MemberLinks {
     if (link === undefined || !link.isUsable) return
     const out = this.#out
     const { fragmentBytes } = this.limits
+    const { key0, key1 } = this.#deps.space.secret
     encodeMessage(message, peer.received, out)
-    if (out.length <= fragmentBytes)
+    const serial = out.length <= fragmentBytes ? 0 : peer.fragments.nextSerial()
+    for (let start = 0; start < out.length; start += fragmentBytes) {
+      const remainingBytes = out.length - start
       link.forceSend(
         verbs.shard,
-        [this.storageId, peer.storageId, isAwaited, stableIndex, 0, 0, true],
-        out.bytes,
-        out.length,
-      )
-    else {
-      const serial = peer.fragments.nextSerial()
-      for (let start = 0; start < out.length; start += fragmentBytes) {
-        const fields = [
+        [
           this.storageId,
           peer.storageId,
           isAwaited,
           stableIndex,
           serial,
-          out.length - start,
+          remainingBytes,
           start === 0,
-        ] as const
-        link.forceSend(
-          verbs.shard,
-          fields,
-          out.bytes.subarray(start),
-          Math.min(fragmentBytes, out.length - start),
-        )
-      }
+          key0 >>> 0,
+          key1 >>> 0,
+        ],
+        start === 0 ? out.bytes : out.bytes.subarray(start),
+        Math.min(fragmentBytes, remainingBytes),
+      )
     }
     out.clear()
   }
 
   #drawStorageId(): number {
     return 1 + Math.floor(this.#deps.pool.ports.random() * 2 ** 48)
-  }
-
-  get #identity(): ReplyFields<'shard-identify'> {
-    const { key0, key1 } = this.#deps.space.secret
-    return [this.storageId, key0 >>> 0, key1 >>> 0]
   }
 
   #identify(nodeId: NodeId): void {
@@ -206,13 +194,13 @@ export class MemberLinks {
     pool.request(
       nodeId,
       verbs.shardIdentify,
-      [...this.#identity, known?.storageId ?? 0, isGone],
+      [this.storageId, known?.storageId ?? 0, isGone],
       EMPTY_BODY,
       IDENTIFY_TIMEOUT_MS,
       (outcome) => {
         connection.isAsked = false
         if (outcome.kind !== 'reply' || this.#connected.get(nodeId) !== connection) return
-        const { member } = this.#learn(nodeId, outcome.fields)
+        const { member } = this.#learn(nodeId, outcome.fields[0])
         if (!registry.isGone(member))
           for (const other of candidates) if (other !== member) registry.markGone(other)
       },
@@ -221,19 +209,19 @@ export class MemberLinks {
   }
 
   #onIdentify(from: PeerChannel, { correlation, fields }: FrameOf<'shard-identify'>): void {
-    const [storageId, key0, key1, addressee, isAddresseeGone] = fields
+    const [storageId, addressee, isAddresseeGone] = fields
     const { id } = from.peer
     this.reportChanges()
     if (!this.#connected.has(id)) return from.fail(correlation, 'not a linked data node')
     if (isAddresseeGone && addressee === this.storageId) this.#listeners.onSelfGone()
     this.reportChanges()
-    from.reply(correlation, this.#identity)
+    from.reply(correlation, [this.storageId])
     // The peer has started over, so it has dropped messages and forgotten any claim.
     if (addressee !== this.storageId) this.#drop(id)
-    this.#learn(id, [storageId, key0, key1])
+    this.#learn(id, storageId)
   }
 
-  #learn(nodeId: NodeId, [storageId, key0, key1]: ReplyFields<'shard-identify'>): LinkedMember {
+  #learn(nodeId: NodeId, storageId: number): LinkedMember {
     this.reportChanges()
     const known = this.#byNode.get(nodeId)
     if (known?.storageId === storageId) return known
@@ -243,7 +231,7 @@ export class MemberLinks {
       nodeId,
       member,
       storageId,
-      secret: { key0: key0 | 0, key1: key1 | 0 },
+      secret: { key0: 0, key1: 0 },
       received: null,
       fragments: new Fragments(),
     }
@@ -270,6 +258,8 @@ export class MemberLinks {
       4: serial,
       5: remainingBytes,
       6: isFirst,
+      7: key0,
+      8: key1,
     } = fields
     this.reportChanges()
     const peer = this.#byNode.get(id)
@@ -286,6 +276,8 @@ export class MemberLinks {
     if (input.isBroken) this.counters.malformed++
     if (message === undefined) return
     if (message.type === 'shard') peer.received = message.header
+    peer.secret.key0 = key0 | 0
+    peer.secret.key1 = key1 | 0
     this.#envelope.isAwaited = isAwaited
     this.#envelope.stableIndex = stableIndex
     this.#listeners.onMessage(peer, message, this.#envelope)

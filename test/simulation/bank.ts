@@ -137,7 +137,10 @@ export class Bank implements Workload {
   }
 }
 
-function shrinkFrames({ mesh: { replication } }: DataNode): void {
+function shrinkFrames({ mesh }: DataNode): void {
+  if (mesh.raft !== undefined)
+    return void Object.assign(mesh.raft.host.limits, { messageBytes: 1, keysPerMessage: 2 })
+  const { replication } = mesh
   replication.transfers.limits.frameBytes = 1
   replication.ownerReplies.limits.entriesBytes = 1
   replication.contents.limits.frameBytes = 1

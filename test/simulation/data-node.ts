@@ -14,7 +14,7 @@ import { DiskFailure } from '../../src/disk/data-directory.ts'
 import { Disk } from '../../src/disk/disk.ts'
 import { Log } from '../../src/log/log.ts'
 import { scriptEngine } from '../../src/lua/index.ts'
-import type { CoreName } from '../../src/membership/core-switch.ts'
+import { type CoreName, coreIn } from '../../src/membership/core-switch.ts'
 import { meshSettings } from '../../src/membership/settings.ts'
 import { MeshNode } from '../../src/mesh/node.ts'
 import { MeshStatus } from '../../src/mesh/status/status.ts'
@@ -126,7 +126,7 @@ export class DataNode {
       host,
       [host],
       disk?.manifest.current?.owner.id,
-      options.core,
+      options.core ?? coreIn(process.env),
     )
     this.mesh = new MeshNode(this.node, settings, {
       monotonicMs: () => ports.monotonicMs(),

@@ -4,6 +4,7 @@
  *
  *   form mesh -> a few permanent faults -> served? terms stable? nobody removed? health true? -> heal -> data.ts
  */
+import { coreIn } from '../../src/membership/core-switch.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { LivenessChecker } from './liveness-checker.ts'
@@ -40,7 +41,8 @@ export type FaultScript = (faults: LivenessFaults, runFor: (durationMs: number) 
 export function runLiveness(options: RunOptions, kindNames?: readonly string[]): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const size = [3, 3, 4, 5, 5, 5][rng.below(6)]!
-  const kinds = drawKinds(rng, options.size ?? size, kindNames)
+  const isSupported = (kind: string): boolean => kind !== 'disk' || coreIn(process.env) === 'legacy'
+  const kinds = drawKinds(rng, options.size ?? size, kindNames ?? LIVENESS_FAULTS.filter(isSupported))
   const isPersistent = options.isPersistent ?? (kinds.includes('disk') || undefined)
   return runScript({ size, ...options, isPersistent }, SERVE_WITHIN_MS, (faults, runFor) => {
     for (const [at, kind] of kinds.entries()) {

@@ -211,7 +211,7 @@ export class RandomFaults {
       ? undefined
       : this.#mesh.nodes[number]?.mesh.placementController
     const mode = placing?.status.mode === 'sharded' ? 'single-primary' : 'sharded'
-    if (!placing?.setMode(mode)) return
+    if (this.#mesh.core === 'raft' || !placing?.setMode(mode)) return
     this.#logEvent(`placement ${mode} at ${nameOf(number)}`)
     const untilMs = this.#world.nowMs + SEAL_WAIT_MS
     const injectWhenSealed = (): void => {

@@ -208,12 +208,14 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'uncommitted-keys',
+    core: 'legacy',
     whenExceeded:
       'the keys of a transaction or script are repaired one by one: if its primary fails at that moment, it may be partially applied',
     read: ({ atomic: { tails } }) => [tails.keyCount, tails.limits.keysMax, tails.counters.givenUp],
   },
   {
     name: 'waiting-batch-bytes',
+    core: 'legacy',
     whenExceeded: 'further writes are dropped, and their primary stores hints for them',
     read: ({ atomic: { incoming } }) => [
       incoming.waitingBytes,

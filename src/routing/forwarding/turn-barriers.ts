@@ -109,7 +109,9 @@ export class TurnBarriers {
     const wantsAll = session.writeLevel === 'all'
     if (forwarded !== undefined && batches.hasTouched && receipts?.writer)
       forwarded.addReceipt(receipts.writer, length)
-    if (session.writeLevel === 'one') batches.forgetTouched()
+    // A request that has changed data must never wait as a read, because a failed read is refused and repeated. So if a
+    // script or transaction at level ONE has read above that level, its commit confirms those reads.
+    if (session.writeLevel === 'one' && !readIndex.hasNoted) batches.forgetTouched()
     const isWrite = batches.hasTouched
     const isReadConfirmed =
       readIndex.hasNoted && !wantsAll && readIndex.joinWithoutRound(isWrite, forwarded?.voterId)

@@ -8,7 +8,8 @@ const isVoterList = isListOf(isId, 1024) as FieldCheck<readonly string[]>
 export const shardVerbs = {
   /**
    * A message of the core (wire/message-codec.ts), or a fragment of one if `serial` is not 0. The sender and the addressee are
-   * storage IDs.
+   * storage IDs. `key0` and `key1` are the secret by which the sender hashes its keys, which changes when it adopts its
+   * primary's.
    */
   shard: {
     number: 35,
@@ -22,22 +23,22 @@ export const shardVerbs = {
         serial: number,
         remainingBytes: number,
         isFirst: boolean,
+        key0: number,
+        key1: number,
       ]
-    >(isCount, isCount, isFlag, isCount, isCount, isCount, isFlag),
+    >(isCount, isCount, isFlag, isCount, isCount, isCount, isFlag, isU32, isU32),
     bodyBytesMax,
     reply: undefined,
   },
-  /** Exchanges storage IDs and hash secrets (member-links.ts). The addressee is 0 if the sender knows of none. */
+  /** Exchanges storage IDs  (member-links.ts). The addressee is 0 if the sender knows of none. */
   shardIdentify: {
     number: 36,
     name: 'shard-identify',
     isPausable: true,
-    fields: tuple<
-      [storageId: number, key0: number, key1: number, addressee: number, isAddresseeGone: boolean]
-    >(isCount, isU32, isU32, isCount, isFlag),
+    fields: tuple<[storageId: number, addressee: number, isAddresseeGone: boolean]>(isCount, isCount, isFlag),
     bodyBytesMax: 0,
     reply: {
-      fields: tuple<[storageId: number, key0: number, key1: number]>(isCount, isU32, isU32),
+      fields: tuple<[storageId: number]>(isCount),
       bodyBytesMax: 0,
     },
   },
