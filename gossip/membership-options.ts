@@ -43,6 +43,11 @@ export interface MembershipOptions {
   readonly settings?: Readonly<Record<string, string>>
   /** A mesh in which a member has held data never joins another one (mesh-identity.ts). Default: no data. */
   readonly holdsData?: () => boolean
+  /**
+   * True if the application's own consensus in this mesh is still alive, although gossip may never have admitted this node.
+   * A bootstrap then forms the member list again under the same mesh ID.
+   */
+  readonly isMeshAlive?: () => boolean
   /** True while the application cannot switch meshes, even if the current one is empty. */
   readonly isBusy?: () => boolean
   /** Called before this node joins the mesh of the node at `address`. Default: any mesh with the same name is allowed. */

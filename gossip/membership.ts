@@ -127,7 +127,7 @@ export class Membership {
     timings: Partial<MembershipTimings> = {},
   ) {
     this.#options = options
-    this.#mesh = new LocalMesh(options.holdsData ?? (() => false))
+    this.#mesh = new LocalMesh(options.holdsData ?? (() => false), options.isMeshAlive)
     this.#ports = ports
     this.timings = { ...MEMBERSHIP_TIMINGS, ...timings }
     this.events = new EventBus(options)
@@ -258,9 +258,11 @@ export class Membership {
         bootstrap.removalsAfter(this.#formerState, removalTimeMs(this.#ports)),
       )
     const formerMeshId = this.#mesh.meshId
-    this.#mesh.enter(newMeshId(this.#ports.wallMs(), this.#ports.random()), this.#ports.monotonicMs())
+    const isNewMesh = formerMeshId === NO_MESH_ID || this.#options.isMeshAlive?.() !== true
+    if (isNewMesh)
+      this.#mesh.enter(newMeshId(this.#ports.wallMs(), this.#ports.random()), this.#ports.monotonicMs())
     this.#mesh.isMember = true
-    this.events.emit({ type: 'mesh_changed', meshId: this.#mesh.meshId, formerMeshId })
+    if (isNewMesh) this.events.emit({ type: 'mesh_changed', meshId: this.#mesh.meshId, formerMeshId })
     const initialSettings = Object.entries(this.#options.settings ?? {})
     agreement.form(new Map(initialSettings.map(([name, value]) => [name, { value, version: 1 }])))
   }

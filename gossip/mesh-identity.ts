@@ -63,7 +63,10 @@ export class LocalMesh {
   #dissolvedId = NO_MESH_ID
   readonly #holdsData: () => boolean
 
-  constructor(holdsData: () => boolean) {
+  readonly #isAlive: () => boolean
+
+  constructor(holdsData: () => boolean, isAlive = () => false) {
+    this.#isAlive = isAlive
     this.#holdsData = holdsData
   }
 
@@ -108,7 +111,9 @@ export class LocalMesh {
   /** True if this node should switch to the other mesh. */
   prefers({ meshId, stage }: MeshIdentity, nowMs: number): boolean {
     if (stage === 'joining' || meshId === this.#dissolvedId) return false
-    if (!this.isMember && nowMs - this.lastSeenMs > SILENCE_MS) return true
+    // A node that was never admitted may still have the last copy of the data.
+    const isAbandoned = nowMs - this.lastSeenMs > SILENCE_MS && !(this.#holdsData() && this.#isAlive())
+    if (!this.isMember && isAbandoned) return true
     const isOlder = meshId < this.meshId
     if (this.identity.stage !== 'written' && !this.#isWritten) return stage === 'written' || isOlder
     // Both meshes send beacons to a restarted node, and the younger mesh may admit it first.

@@ -1,5 +1,7 @@
 /** Log lines and refusals about moving the primary role. */
 
+import { pluralize } from './operator-log.ts'
+
 export const FAILOVER_REFUSALS = {
   notAMember: 'this node is not a member of the mesh: send the request to a data node',
   sharded:
@@ -50,4 +52,8 @@ export function takingOver(
       ? 'could not commit writes. Check its log'
       : `needed ${primaryMs} ms for a commit, against ${ownMs} ms here. Check its network, CPU limit and disk`
   return `this node has taken over from ${primary}, which ${cause}.`
+}
+
+export function forcedElection(keyCount: number): string {
+  return `most copies of the data are gone, so the mesh continues from the best remaining one, with ${pluralize(keyCount, 'key')} on this node: acknowledged writes may have been lost`
 }

@@ -68,6 +68,8 @@ export interface MembersCallbacks {
   /** The number of slots that this node has handed over, but not yet deleted. */
   droppingCount(): number
   owesReplies(): boolean
+  /** True if this node is a voter of the Raft core, or has a link to one. */
+  reachesVoter(): boolean
   /** True while a conflict with another mesh keeps this node from serving. */
   hasMeshConflict(): boolean
   verifyMesh(meshId: number, address: Address): JoinVerdict
@@ -154,6 +156,7 @@ export class MeshMembers {
         needsAllSeeds: settings.needsAllSeeds,
         settings: bootstrapSettings(settings),
         holdsData: () => node.space.keyCount.some((count) => count > 0) || node.scripting.libraries.count > 0,
+        isMeshAlive: deps.reachesVoter,
         isBusy: () => pause.isOn,
         verifyMesh: deps.verifyMesh,
         seedless: () =>

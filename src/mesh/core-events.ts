@@ -1,7 +1,9 @@
 /**
  * Tells the components that are built on replication when the role of this node or its databases change.
  */
+
 import type { MeshDisk } from '../disk/mesh-disk.ts'
+import { forcedElection } from '../log/failover-messages.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
 import type { Node } from '../node/node.ts'
@@ -104,6 +106,10 @@ export class CoreEvents {
         this.#mesh.wake()
       },
       onDatabasesChanged: () => this.onDatabasesChanged(),
+      onForcedElection: () => {
+        const keys = this.#mesh.node.space.totalKeyCount()
+        this.#mesh.eventLog.report('warning', 'forced-election', forcedElection(keys), { keys })
+      },
       onCaughtUp: () => this.onCaughtUp(),
     }
   }

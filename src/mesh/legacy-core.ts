@@ -37,6 +37,9 @@ export function createLegacyCore(replication: MeshReplication, deps: LegacyCoreD
     get missingCount() {
       return recovery.missingCount
     },
+    get missingBytes() {
+      return replication.importing.missingBytes
+    },
     get migratingCount() {
       return migrating.pendingCount
     },

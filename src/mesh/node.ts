@@ -591,6 +591,7 @@ export class MeshNode {
       migratingCount: () => this.core.migratingCount,
       droppingCount: () => this.core.droppingCount,
       owesReplies: () => this.routing.requests.backlog.isBeingFetched,
+      reachesVoter: () => this.raft?.host.reachesVoter === true,
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
       verifyMesh: (meshId, address) => this.otherMeshes.seedCheck.verify(meshId, address),
       markDataLost: (id) => this.core.markDataLost(id),

@@ -4,11 +4,13 @@
  *
  * An edge node has the same parts, but never becomes a member. It only follows the primary's notices.
  */
+
 import type { ReplicationCore } from '../membership/replication-core.ts'
 import { GrantedLeases } from '../replication/leases/granted-leases.ts'
 import { HeldLeases } from '../replication/leases/held-leases.ts'
 import { ELSEWHERE, RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
 import type { LeasePorts } from '../replication/ports.ts'
+import { INSUFFICIENT_CAPACITY_MESSAGE } from '../replication/rebalance/import-capacity.ts'
 import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import { Scrubber } from '../replication/scrub/scrubber.ts'
 import { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
@@ -36,6 +38,7 @@ import type { Link } from '../transport/link.ts'
 import { verbs } from '../transport/verbs.ts'
 import { FrameContexts } from './tracing/frame-contexts.ts'
 import { LogSpans } from './tracing/log-spans.ts'
+import { SyncSpans } from './tracing/sync-spans.ts'
 
 export interface RaftCoreDeps extends ShardHostDeps, WatchHistoryDeps {}
 
@@ -47,6 +50,8 @@ export interface RaftListeners
   onRolesChanged(hasPrimaryChanged: boolean): void
   /** A flush or swap is changing this node's databases. */
   onDatabasesChanged(): void
+  /** This node has become the only voter, because most of the others have lost their data. */
+  onForcedElection(): void
   /** This node has become a voter with a complete copy. */
   onCaughtUp(): void
 }
@@ -76,8 +81,11 @@ export class RaftCore implements ReplicationCore {
   readonly #notices: PrimaryNotices
   readonly #roleTracker: RoleTracker
   readonly #tracer: LogSpans | null
+  readonly #syncSpans: SyncSpans | null
   #lease: PrimaryLease | undefined
   #wasUnlogged = false
+  #forcedElectionCount = 0
+  readonly #outOfMemory = { count: 0, excessBytes: 0 }
   #handover: { readonly nodeId: string; readonly untilMs: number } | undefined
 
   constructor(deps: RaftCoreDeps, listeners: RaftListeners) {
@@ -127,6 +135,7 @@ export class RaftCore implements ReplicationCore {
     })
     this.scrub = new Scrubber({ ...deps, batches })
     this.repair = new RepairSchedule(deps, host)
+    this.#syncSpans = node.spans && new SyncSpans(node.spans)
     this.#tracer =
       node.spans && new LogSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), host)
   }
@@ -175,6 +184,11 @@ export class RaftCore implements ReplicationCore {
   get missingCount(): number {
     const { members, selfId } = this.#deps
     return members.placement.numberOf(selfId) >= 0 && !this.#isCompleteVoter ? SLOT_COUNT : 0
+  }
+
+  /** Nobody knows how large the copy would become, so this is the amount by which the last attempt exceeded `maxmemory`. */
+  get missingBytes(): number {
+    return this.missingCount === 0 ? 0 : this.#outOfMemory.excessBytes
   }
 
   /** A voter is needed until its removal is committed. The last nodes of a mesh have nobody to hand over to. */
@@ -330,6 +344,7 @@ export class RaftCore implements ReplicationCore {
   /** `share` is the fraction of its budget that background work may currently use. */
   onTick(nowMs: number, share: number): void {
     this.held.onTick()
+    if (this.missingCount === 0) this.#outOfMemory.excessBytes = 0
     this.offsets.onTick(nowMs)
     if (this.#deps.isEdge) return
     this.host.onTick(nowMs)
@@ -380,15 +395,30 @@ export class RaftCore implements ReplicationCore {
   }
 
   #afterStep(): void {
-    const { isUnlogged } = this.host
+    const { counters, isUnlogged, shard } = this.host
     this.#roleTracker.update()
     this.#tracer?.afterStep()
+    this.#syncSpans?.afterStep(shard?.primary ?? null)
+    if (counters.forcedElectionsWon !== this.#forcedElectionCount) {
+      this.#forcedElectionCount = counters.forcedElectionsWon
+      this.#listeners.onForcedElection()
+    }
+    if (counters.syncsOutOfMemory !== this.#outOfMemory.count) this.#onOutOfMemory()
     if (isUnlogged !== this.#wasUnlogged) {
       this.#wasUnlogged = isUnlogged
       this.#updateWatchHistory()
       this.#listeners.onRolesChanged(false)
     }
     if (!this.#deps.members.isReady && this.#hasCaughtUp) this.#listeners.onCaughtUp()
+  }
+
+  #onOutOfMemory(): void {
+    const { node, space } = this.#deps
+    const [maxmemory, used] = [node.config.number('maxmemory'), Math.ceil(space.usedBytes())]
+    if (this.#outOfMemory.excessBytes === 0)
+      node.log.warning(INSUFFICIENT_CAPACITY_MESSAGE, { maxmemory, used })
+    this.#outOfMemory.count = this.host.counters.syncsOutOfMemory
+    this.#outOfMemory.excessBytes = Math.max(1, used - maxmemory)
   }
 
   /** Rolling restarts rely on this: once it holds, any other node may be stopped. */

@@ -34,6 +34,8 @@ export class MemberRegistry implements Membership {
   readonly #gone = new Set<Member>()
   /** The nodes that were seen leaving or being forgotten. */
   readonly #reportedDepartures = new Set<NodeId>()
+  /** The unreachable nodes that had already been replaced as voters when another voter departed. */
+  readonly #abandoned = new Set<NodeId>()
   /** Derived by `refresh`. */
   #departedMembers: ReadonlySet<Member> = new Set()
   #dataNodes: readonly NodeId[] = [UNKNOWN_NODES]
@@ -46,7 +48,11 @@ export class MemberRegistry implements Membership {
 
   /** The nodes that this node knows of, and that have neither left nor been forgotten. */
   get expectedNodes(): NodeId[] {
-    const known = [...this.#dataNodes, ...this.#formerNodes, ...this.#configuredMembers.map(nodeOf)]
+    const known = [
+      ...this.#dataNodes,
+      ...this.#formerNodes.filter((id) => !this.#abandoned.has(id)),
+      ...this.#configuredMembers.map(nodeOf),
+    ]
     return [...new Set(known)].filter((id) => id !== UNKNOWN_NODES && !this.hasDeparted(id))
   }
 
@@ -103,17 +109,22 @@ export class MemberRegistry implements Membership {
 
   onLinkUp(member: Member): void {
     this.#reportedDepartures.delete(nodeOf(member))
+    this.#abandoned.delete(nodeOf(member))
   }
 
   /** The node has left, or the operator has forgotten it. Returns false if nothing depended on it. */
   onDeparture(nodeId: NodeId): boolean {
     const wasExpected = this.expectedNodes.includes(nodeId)
     remember(this.#reportedDepartures, nodeId)
+    // An operator who gives up a voter accepts fewer copies, and need not also forget every node that failed before it.
+    if (this.#configuredMembers.some((member) => nodeOf(member) === nodeId))
+      for (const id of this.#formerNodes) remember(this.#abandoned, id)
     return wasExpected
   }
 
   forgetMesh(): void {
     this.#reportedDepartures.clear()
+    this.#abandoned.clear()
     this.#dataNodes = [UNKNOWN_NODES]
     this.#desired = []
   }

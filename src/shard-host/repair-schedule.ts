@@ -2,12 +2,14 @@
  * Starts anti-entropy (shard/primary/anti-entropy.ts) every `repair-interval` and on request, and reports its progress.
  * Only the primary compares copies, so the other nodes have nothing to do.
  */
+
 import type { RepairControl } from '../membership/replication-core.ts'
 import { DurationHistogram } from '../replication/anti-entropy/schedule.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { RepairState } from '../session/mesh-interface.ts'
 import { nodeOf } from '../shard/member.ts'
 import type { Progress } from '../shard/primary/progress.ts'
+import type { Span } from '../tracing/spans.ts'
 import type { ShardHost } from './shard-host.ts'
 
 type Outcome = 'clean' | 'dirty' | 'failed'
@@ -18,7 +20,9 @@ export class RepairSchedule implements RepairControl {
   readonly #deps: Pick<MeshContext, 'clock' | 'node' | 'wake'>
   readonly #host: ShardHost
   /** The comparison in progress, with the core's counters at its start. */
-  #run: { readonly startedMs: number; readonly before: ShardHost['counters'] } | undefined
+  #run:
+    | { readonly startedMs: number; readonly before: ShardHost['counters']; readonly span: Span | null }
+    | undefined
   #last: { readonly endedMs: number; readonly outcome: Outcome } | undefined
   #idleSinceMs: number
   #isRequested = false
@@ -58,7 +62,11 @@ export class RepairSchedule implements RepairControl {
       this.#idleSinceMs = nowMs
     } else if (this.#run === undefined && (this.#isRequested || nowMs >= this.#dueMs)) {
       this.#isRequested = false
-      this.#run = { startedMs: nowMs, before: { ...this.#host.counters } }
+      this.#run = {
+        startedMs: nowMs,
+        before: { ...this.#host.counters },
+        span: this.#deps.node.spans?.start('AntiEntropy', 'internal', null) ?? null,
+      }
       primary!.antiEntropy.checkAll()
     }
   }
@@ -108,7 +116,7 @@ export class RepairSchedule implements RepairControl {
   }
 
   #finish(nowMs: number): void {
-    const { before, startedMs } = this.#run!
+    const { before, span, startedMs } = this.#run!
     const { bytesSent, checksDiffering, checksEqual, keysSent } = this.#host.counters
     const { counters } = this
     let outcome: Outcome = checksEqual > before.checksEqual ? 'clean' : 'failed'
@@ -118,6 +126,7 @@ export class RepairSchedule implements RepairControl {
       counters.bytes += bytesSent - before.bytesSent
     }
     counters[outcome]++
+    span?.end(outcome === 'failed' ? 'incomplete' : undefined, { 'mesh.outcome': outcome })
     counters.lastMs = Math.round(nowMs - startedMs)
     this.#durations.add(counters.lastMs)
     this.#last = { endedMs: nowMs, outcome }

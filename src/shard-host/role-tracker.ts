@@ -48,6 +48,7 @@ export class RoleTracker {
   #followed: { readonly member: Member; readonly nodeId: string; readonly term: number } | undefined
   #voters: readonly string[] | undefined
   #table: OwnersTable | undefined
+  #desired: OwnersTable | undefined
 
   constructor(deps: RoleTrackerDeps, listeners: RoleListeners) {
     this.#deps = deps
@@ -133,14 +134,18 @@ export class RoleTracker {
     return primary.mayPropose ? SERVING : RECOVERING
   }
 
-  /** Returns the same table as long as the same nodes are the voters. */
+  /** Returns the same table as long as the same nodes are the voters. It is the desired one if possible, for its ranks. */
   #tableOf(voters: readonly string[] | undefined, areMembers: boolean): OwnersTable {
-    if (voters === undefined || voters.length === 0) return this.#table ?? this.#deps.desiredTable()
-    if (voters === this.#voters) return this.#table!
+    const desired = this.#deps.desiredTable()
+    if (voters === undefined || voters.length === 0) return this.#table ?? desired
+    if (voters === this.#voters && desired === this.#desired) return this.#table!
     this.#voters = voters
+    this.#desired = desired
     const ids = [...new Set(areMembers ? (voters as Member[]).map(nodeOf) : voters)]
-    if (String(ids.toSorted()) !== String(this.#table?.members)) this.#table = uniformPlacement(ids)
-    return this.#table!
+    const hasTheseOwners = (table: OwnersTable | undefined): boolean =>
+      String(table?.members) === String(ids.toSorted())
+    this.#table = [desired, this.#table].find(hasTheseOwners) ?? uniformPlacement(ids)
+    return this.#table
   }
 
   forgetMesh(): void {

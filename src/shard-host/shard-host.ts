@@ -333,6 +333,11 @@ export class ShardHost {
     this.replies.settle()
   }
 
+  get reachesVoter(): boolean {
+    const state = this.shard?.state
+    return state?.configuration.voters.some((voter) => state.isReachable(voter)) === true
+  }
+
   /** The nodes whose absence keeps the shard from serving. */
   get awaitedIds(): NodeId[] {
     const { links, registry, shard } = this

@@ -10,6 +10,8 @@ export function createCounters() {
     syncsByMerkleTree: 0,
     syncsCompleted: 0,
     syncsFailed: 0,
+    /** The syncs that this member has given up for lack of memory. */
+    syncsOutOfMemory: 0,
     /** Names with versions, and whole keys, that syncs have sent. */
     keysCompared: 0,
     keysSent: 0,

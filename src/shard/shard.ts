@@ -229,13 +229,12 @@ export class Shard {
 
   /** The number of reachable nodes that are preferred as primary. All are preferred to a damaged copy. */
   get #rank(): number {
-    const { descriptor, host } = this.state
-    let rank = 0
-    for (const nodeId of host.membership.desiredOwners(descriptor.slots)) {
-      if (nodeId === nodeOf(host.self) && this.state.damage === null) break
-      if (host.linkedMember(nodeId) !== undefined) rank++
-    }
-    return rank
+    const { configuration, damage, descriptor, host } = this.state
+    const desired = host.membership.desiredOwners(descriptor.slots)
+    const position = damage === null ? desired.indexOf(nodeOf(host.self)) : -1
+    const preferred =
+      position === -1 ? [...desired, ...configuration.voters.map(nodeOf)] : desired.slice(0, position)
+    return [...new Set(preferred)].filter((nodeId) => host.linkedMember(nodeId) !== undefined).length
   }
 
   #stand(kind: ElectionKind): void {

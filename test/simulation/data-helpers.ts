@@ -2,7 +2,9 @@
  * Helpers for scripted tests on a simulated mesh of full nodes. A test specifies every fault and request, so its result
  * does not depend on the seed. Set SEED to run it with different latencies.
  */
+
 import assert from 'node:assert/strict'
+import type { CoreName } from '../../src/membership/core-switch.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -27,8 +29,9 @@ export function runUntilStable(mesh: DataMesh): void {
 }
 
 /** Creates a stable three-node mesh in which every node has a copy of every key. */
-export function threeNodes(directives: Readonly<Record<string, string>> = {}): DataMesh {
+export function threeNodes(directives: Readonly<Record<string, string>> = {}, core?: CoreName): DataMesh {
   const mesh = new DataMesh({
+    core,
     seed: Number(process.env.SEED ?? 1),
     size: 3,
     replicationFactor: 3,

@@ -36,7 +36,7 @@ export interface DataMeshOptions {
   readonly size: number
   readonly replicationFactor: number
   /** By default, the one that the environment selects. */
-  readonly core?: CoreName
+  readonly core?: CoreName | undefined
   /** Simulates a firewall that allows TCP but blocks UDP. */
   readonly areDatagramsBlocked: boolean
   /** By default each node has its name as `id`, and all nodes as seeds. */

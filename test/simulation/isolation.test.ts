@@ -86,17 +86,22 @@ test('it finds that a SWAPDB which timed out moves writes that were acknowledged
   )
 })
 
-test('it finds that at level ONE a refused script is applied, and a script runs twice', () => {
-  const missing = new Set(['refused but applied', 'applied twice'])
-  search(
-    { features: ['scripts', 'write-one'], faults: ['deaf'], pacing: 'brief', edgeCount: 1 },
-    (report) => {
-      for (const { kind, transactions } of report.anomalies) {
-        if (transactions[0]!.description.includes('write one')) missing.delete(kind)
-      }
-      return missing.size === 0
-    },
-  )
+// Before the fix in routing/forwarding/turn-barriers.ts, every one of these seeds failed.
+test('at level ONE, no refused script is applied, and none runs twice', () => {
+  const swarm: Partial<Swarm> = {
+    features: ['scripts', 'write-one'],
+    faults: ['deaf'],
+    limits: [],
+    pacing: 'brief',
+    edgeCount: 1,
+  }
+  for (const seed of firstSeeds(3)) {
+    const { anomalies } = runIsolation({ seed, ...THREE_NODES }, swarm)
+    assert.deepEqual(
+      anomalies.filter(({ kind }) => kind === 'refused but applied' || kind === 'applied twice'),
+      [],
+    )
+  }
 })
 
 test('it finds that repair does not end at the tombstone limit', () => {

@@ -332,7 +332,7 @@ test('14: eviction on the primary accounts for reads on replicas', () => {
 
 test('15: a holder that stays slow delays only a few writes', () => {
   const { A, at, awaitLocal, C, keepReading, nodeOf, P, slow, timeOf, world } = scenarioWith()
-  nodeOf(P).replication.leases.limits.readsPerWriteMin = 0
+  nodeOf(P).core.leases.limits.readsPerWriteMin = 0
   for (const number of [A, C]) keepReading(number)
   awaitLocal(C)
   slow(C, P, 26)
@@ -343,7 +343,7 @@ test('15: a holder that stays slow delays only a few writes', () => {
     world.runFor(50)
   }
   assert.ok(delayed <= 12, `${delayed} of 100 writes have waited`)
-  assert.ok(delayed > 0 && nodeOf(P).replication.leases.counters.late > 0)
+  assert.ok(delayed > 0 && nodeOf(P).core.leases.counters.late > 0)
 })
 
 test('a lease is granted only while it saves more than it costs', () => {

@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import type { CoreName } from '../../src/membership/core-switch.ts'
 import { ScriptRollback } from '../../src/replication/atomic/script-rollback.ts'
 import { REFUSED_MS } from '../../src/scripting/refused-scripts.ts'
 import type { ScriptThread } from '../../src/scripting/script.ts'
@@ -24,6 +25,12 @@ const WRITER = `redis.call('rpush',KEYS[1],'half')redis.call('set',KEYS[1]..'new
 const ROLLED_BACK = /^ERR Script killed.*Nothing was written/
 const REFUSED = /^ERR Script refused/
 
+interface ScenarioOptions {
+  readonly hasThread?: boolean
+  readonly placement?: string
+  readonly core?: CoreName
+}
+
 class Scenario {
   readonly mesh: DataMesh
   /** A list whose primary is node 0. */
@@ -35,8 +42,8 @@ class Scenario {
   isEnding = false
   moveCount = 0
 
-  constructor({ hasThread = true, placement = 'sharded' } = {}) {
-    this.mesh = threeNodes({ 'busy-timeout': '1', placement })
+  constructor({ hasThread = true, placement = 'sharded', core }: ScenarioOptions = {}) {
+    this.mesh = threeNodes({ 'busy-timeout': '1', placement }, core)
     if (placement === 'single-primary') this.mesh.nodes.sort((a, b) => this.#rankOf(a!) - this.#rankOf(b!))
     this.key = `{${keyAt(this.mesh, 0)}}`
     for (const node of this.mesh.up) this.#equip(node, hasThread)
@@ -146,7 +153,7 @@ class Scenario {
     runUntilStable(mesh)
     const replies = this.say(2, `LLEN ${key}`, `EXISTS ${key}old`, `EXISTS ${key}new`)
     assert.deepEqual(replies, [String(length), '1', '0'])
-    const keepsTombstones = mesh.up.every(({ node }) => node.space.tombstones!.limits.countMax > 0)
+    const keepsTombstones = mesh.up.every(({ node }) => node.space.tombstones?.limits.countMax !== 0)
     runUntil(mesh, 'the owners are equal', () => mesh.slotsThatDiffer(keepsTombstones).length === 0, 1000)
   }
 }
@@ -164,6 +171,36 @@ for (const options of [{}, { placement: 'single-primary' }, { hasThread: false }
     }
   })
 }
+
+for (const hasThread of [true, false]) {
+  test(`on the Raft core, a runaway script is rolled back without an election while a replica is down: ${hasThread ? 'in' : 'without'} a thread`, () => {
+    const scenario = new Scenario({ core: 'raft', placement: 'single-primary', hasThread })
+    const { key, mesh } = scenario
+    const { claims } = mesh.nodes[0]!.mesh.core
+    const term = claims.termOf(0)
+    mesh.crash(2, false)
+    mesh.world.runFor(100)
+    const [reply, length] = scenario.say(1, `EVAL ${WRITER} 1 ${key}`, `LLEN ${key}`)
+    assert.match(reply!, ROLLED_BACK)
+    assert.deepEqual([length, claims.termOf(0)], ['1', term])
+    mesh.start(2)
+    scenario.assertRolledBack(1)
+  })
+}
+
+test('on the Raft core, a long script causes no election, and its writes commit when it ends', () => {
+  const scenario = new Scenario({ core: 'raft', placement: 'single-primary' })
+  const { key, mesh } = scenario
+  const termsNow = (): number[] => mesh.up.map((node) => node.mesh.core.claims.termOf(0))
+  const terms = termsNow()
+  for (const { node } of mesh.up) node.state.config.set('busy-timeout', '60')
+  const client = scenario.begin(1, `EVAL ${WRITER} 1 ${key}`)
+  mesh.world.runFor(3000)
+  assert.ok(scenario.isScriptRunning)
+  scenario.isEnding = true
+  assert.deepEqual(scenario.repliesOf(client), ['ended'])
+  assert.deepEqual(termsNow(), terms)
+})
 
 test('keys discarded by a rollback do not count as deleted, even if a later tombstone was purged', () => {
   const scenario = new Scenario()

@@ -39,7 +39,7 @@ export interface ManagedMesh
   readonly udpProbes: UdpProbes
   readonly eviction: { readonly isFull: boolean }
   readonly core: MeshServices['core']
-  readonly legacy: { readonly importing: { readonly missingBytes: number } } | undefined
+
   /** The names of the nodes that were still running when an operator forgot them. */
   returnedAfterForget(): readonly string[]
 }
@@ -107,7 +107,7 @@ export class Agent implements AgentMethods {
       awaited: mesh?.readiness.awaited ?? [],
       isFull: mesh?.eviction.isFull === true,
       isImporting: this.#node.space.isExpirySuspended,
-      missingBytes: mesh?.legacy?.importing.missingBytes ?? 0,
+      missingBytes: mesh?.core.missingBytes ?? 0,
       differingKeys: mesh?.core.scrub.unresolvedCount ?? 0,
       clockSkewMs: mesh?.clockReports.skewMs ?? 0,
       relayedLinks: mesh?.relayedLinks.list() ?? [],

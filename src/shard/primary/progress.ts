@@ -97,6 +97,10 @@ export class Progress {
     return (hasEntries || isSyncDue || this.#isAppendDue) && this.#state.isReachable(this.member)
   }
 
+  get sync(): SyncSender | null {
+    return this.#sync
+  }
+
   get advancingSync(): SyncSender | null {
     return this.#isAdvancing ? this.#sync : null
   }

@@ -85,9 +85,7 @@ export class SyncReceiver {
         this.#onVersions(frame.versions, frame.range, needs)
         break
       case 'images':
-        if (this.#state.host.store.isFull) return 'aborted'
-        this.#onImages(frame.images)
-        break
+        return this.#onImages(frame.images)
       case 'end':
         return this.#onEnd(frame.digests, needs)
     }
@@ -146,14 +144,19 @@ export class SyncReceiver {
     }
   }
 
-  #onImages(images: readonly Image[]): void {
-    const { counters } = this.#state.host
+  #onImages(images: readonly Image[]): 'aborted' | undefined {
+    const { counters, store } = this.#state.host
+    if (store.isFull) {
+      counters.syncsOutOfMemory++
+      return 'aborted'
+    }
     for (const image of images) {
       this.#copy.install(image)
       this.#missingKeys.delete(image.key)
       counters.keysReceived++
       counters.bytesReceived += image.bytes.length
     }
+    return undefined
   }
 
   #onEnd(digests: readonly RangeDigest[], needs: GrowingNeeds): 'whole' | 'aborted' | undefined {

@@ -46,6 +46,9 @@ export class SyncSender {
   lastIndex: number
   /** The last entry that the member has processed. */
   answeredIndex: number
+  /** How the differences are found. Null until the member has replied to `begin`. */
+  method: 'changed-keys' | 'merkle-tree' | null = null
+  readonly sent = { keys: 0, bytes: 0 }
   readonly #state: ShardState
   readonly #member: Member
   readonly #session: number
@@ -143,6 +146,7 @@ export class SyncSender {
     const { descriptor, log } = this.#state
     const keys = commonIndex === null ? null : log.keysChanged(commonIndex, this.lastIndex)
     const { counters } = this.#state.host
+    this.method = keys === null ? 'merkle-tree' : 'changed-keys'
     if (keys === null) {
       counters.syncsByMerkleTree++
       this.#differingRanges.push(...pointsOf(descriptor.slots))
@@ -236,6 +240,8 @@ export class SyncSender {
     }
     counters.keysSent += images.length
     counters.bytesSent += bytes
+    this.sent.keys += images.length
+    this.sent.bytes += bytes
     return images
   }
 

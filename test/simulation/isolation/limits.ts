@@ -5,6 +5,7 @@
 import type { Limits } from '../../../src/shard/limits.ts'
 import type { ShardHost } from '../../../src/shard-host/shard-host.ts'
 import type { DataNode } from '../data-node.ts'
+import { fixLimits } from '../raft/scene.ts'
 
 export const LIMITS = ['tombstones', 'hint-count', 'hint-age', 'transfer-rate', 'window', 'frames'] as const
 export type Limit = (typeof LIMITS)[number]
@@ -39,7 +40,6 @@ export function shrinkInternalLimits(
   }
 }
 
-/** The memory budget sets some of these again, so they are frozen. */
 function shrinkShardLimits(host: ShardHost, limits: readonly Limit[], valueBytesMax: number): void {
   const shrunk: Partial<Limits> = {
     ...(limits.includes('window') && { logBytes: 4000 + 4 * valueBytesMax, inFlightMessages: 2 }),
@@ -50,7 +50,6 @@ function shrinkShardLimits(host: ShardHost, limits: readonly Limit[], valueBytes
     ...(limits.includes('transfer-rate') && { syncBufferBytes: 200 }),
     ...(limits.includes('frames') && { messageBytes: 200, keysPerMessage: 4, merkleFanOut: 8 }),
   }
-  for (const [name, value] of Object.entries(shrunk))
-    Object.defineProperty(host.limits, name, { get: () => value, set: () => {} })
+  fixLimits(host, shrunk)
   if (limits.includes('frames')) host.links.limits.fragmentBytes = 1000
 }

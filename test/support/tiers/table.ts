@@ -326,6 +326,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/failure-domains.test.ts',
       'test/simulation/interrupted-failovers.test.ts',
       'test/simulation/isolation.test.ts',
+      'test/simulation/raft/',
       'test/simulation/disk-majority.test.ts',
       'test/simulation/liveness.test.ts',
       'test/simulation/one-address.test.ts',

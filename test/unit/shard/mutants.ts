@@ -40,6 +40,36 @@ export const MUTANTS: readonly Mutant[] = [
     test: ['replication', 'a member that freezes does not slow writers'],
   },
   {
+    name: 'a damaged primary serves',
+    edits: [['primary/primary.ts', "if (this.#state.damage !== null) return 'restoring'", '']],
+    test: ['damage', 'a damaged primary serves nothing'],
+  },
+  {
+    name: 'a damaged primary syncs',
+    edits: [['primary/progress.ts', ' && this.#state.damage === null', '']],
+    test: ['damage', 'a damaged primary sends no sync'],
+  },
+  {
+    name: 'a damaged replica acknowledges',
+    edits: [['shard-state.ts', 'this.isWhole && this.damage === null', 'this.isWhole']],
+    test: ['damage', 'a damaged replica acknowledges nothing'],
+  },
+  {
+    name: 'an outvoted primary wins',
+    edits: [['primary/anti-entropy.ts', 'if (isOutvoted)', 'if (false)']],
+    test: ['damage', 'a primary that anti-entropy outvotes'],
+  },
+  {
+    name: 'unlimited throttling',
+    edits: [['primary/throttle.ts', 'this.#debtMs > debtMsMax', 'false']],
+    test: ['sync', 'a slow member may pause writers only'],
+  },
+  {
+    name: 'a transfer despite leases',
+    edits: [['primary/primary.ts', ' || this.hasLeaseHolders', '']],
+    test: ['replication', 'a transfer waits until no replica holds'],
+  },
+  {
     name: 'two votes in a term',
     edits: [['shard.ts', ' && (state.votedFor ?? from) === from', '']],
     test: ['elections', 'a voter grants one vote per term'],

@@ -198,3 +198,15 @@ test('a voter that keeps falling behind the log slows writers, unless it has sta
   cluster.runFor(TIMINGS.stallMs)
   assert.equal(cluster.primary('A').writeObstacle, null)
 })
+
+test('a transfer waits until no replica holds a lease', () => {
+  const cluster = new Scenario()
+  const primary = cluster.primary('A')
+  primary.hasLeaseHolders = true
+  assert.ok(primary.transferTo(cluster.node('B').self))
+  cluster.runFor(200)
+  assert.equal(cluster.shard('B').primary, null)
+  primary.hasLeaseHolders = false
+  cluster.runFor(20)
+  assert.notEqual(cluster.shard('B').primary, null)
+})

@@ -329,3 +329,18 @@ test('a sync ends although writers keep renaming a missing key', () => {
     rename,
   )
 })
+
+test('a slow member may pause writers only for a while, if the other voters can commit without it', () => {
+  const cluster = new Scenario({
+    limits: { ...NO_LOG, hintBytes: 0, throttleMsMax: 200, keysPerMessage: 1, inFlightMessages: 1 },
+  })
+  cluster.fill('A', 60)
+  cluster.moveAway('C', 500)
+  cluster.start('C')
+  let refusals = 0
+  for (let count = 0; count < 800; count++) {
+    if (cluster.tryWrite('A', [['set', X, count]], 0) === null) refusals++
+    cluster.tick()
+  }
+  assert.ok(refusals > 0 && refusals < 200, `${refusals} of 800 writes were refused`)
+})

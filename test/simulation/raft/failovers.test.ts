@@ -1,0 +1,172 @@
+/*
+ * The primary is cut off, paused or killed while requests are in flight.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { connect } from '../client-fixture.ts'
+import { runUntil, runUntilStable } from '../data-helpers.ts'
+import { EdgeNodes } from '../edge-nodes.ts'
+import { failOver } from '../failover-helpers.ts'
+import { Scene, testIdleAndLoaded } from './scene.ts'
+
+const WITHDRAW = `
+  if redis.call('GET', KEYS[1]) + redis.call('GET', KEYS[2]) < 100 then return 'refused' end
+  return redis.call('DECRBY', KEYS[1], 100)`
+
+function isolate({ mesh }: Scene, number: number, isCut: boolean): void {
+  mesh.isolate(mesh.addresses[number]!, isCut)
+}
+
+/** Loses the messages of the other nodes to this one, which still reaches them. */
+function deafen({ mesh: { addresses, world } }: Scene, number: number): void {
+  for (const address of addresses) if (address !== addresses[number]) world.cut(address, addresses[number]!)
+}
+
+test('a guarded script that timed out in a failover never takes effect once its guard is false', () => {
+  const scene = new Scene()
+  const [primary, replica] = scene.roles
+  scene.call(primary, 'MSET a 50 b 50')
+  const client = scene.connect(primary)
+  isolate(scene, primary, true)
+  assert.match(client.call(['EVAL', WITHDRAW, '2', 'a', 'b']), /^-TIMEOUT/)
+  assert.equal(scene.call(replica, ['EVAL', WITHDRAW, '2', 'b', 'a']), ':-50')
+  isolate(scene, primary, false)
+  scene.assertHealed()
+  assert.equal(failOver(scene.mesh, primary, primary), 'OK')
+  assert.equal(scene.call(primary, 'MGET a b'), '["50", "-50"]')
+})
+
+test('a SWAPDB that timed out at an isolated primary never happens', () => {
+  const scene = new Scene()
+  const [primary, replica] = scene.roles
+  const client = scene.connect(primary)
+  isolate(scene, primary, true)
+  assert.match(client.call('SWAPDB 0 1'), /^-TIMEOUT/)
+  assert.equal(scene.call(replica, 'SET key acknowledged'), '+OK')
+  isolate(scene, primary, false)
+  scene.assertHealed()
+  assert.equal(failOver(scene.mesh, primary, primary), 'OK')
+  for (const number of scene.roles) assert.equal(scene.call(number, 'READONLY', 'GET key'), '"acknowledged"')
+})
+
+for (const entry of ['the primary', 'an edge node']) {
+  test(`at write level ONE, a script that reads and writes through ${entry} is neither refused nor repeated`, () => {
+    const scene = new Scene({ directives: { 'write-consistency': 'one', 'read-consistency': 'quorum' } })
+    const [primary, replica] = scene.roles
+    const edges = new EdgeNodes(scene.mesh, 1)
+    runUntil(scene.mesh, 'the edge node is ready', () => edges.areStable)
+    const client = entry === 'the primary' ? scene.connect(primary) : connect(scene.mesh, edges.nodes[0]!)
+    deafen(scene, primary)
+    client.send(['EVAL', "redis.call('RPUSH', KEYS[1], 'x') return redis.call('LLEN', KEYS[1])", '1', 'list'])
+    scene.runFor(6000)
+    scene.mesh.world.heal()
+    scene.assertHealed()
+    // The replicas have received the entry, so the next primary has committed it.
+    assert.equal(scene.call(replica, 'LLEN list'), ':1')
+    assert.match(client.replies[0] ?? 'closed', /^(:1|-TIMEOUT|closed)/)
+  })
+}
+
+test('an election between replicas that are caught up compares and transfers no key', () => {
+  const scene = new Scene()
+  const [primary, ...replicas] = scene.roles
+  scene.fill('key', 2000)
+  for (let count = 0; count < 50; count++)
+    scene.call(primary, `SET expiring${count} value PX ${300 + 10 * count}`)
+  scene.runFor(100)
+  const before = replicas.map((number) => scene.countersAt(number).keysReceived)
+  scene.mesh.crash(primary, false)
+  assert.ok(scene.awaitService(replicas[0]) < 300)
+  scene.runFor(2000)
+  for (const [at, number] of replicas.entries()) {
+    const { keysCompared, keysReceived, keysSent, syncsByChangedKeys, syncsByMerkleTree } =
+      scene.countersAt(number)
+    assert.deepEqual(
+      [keysCompared, keysSent, syncsByChangedKeys, syncsByMerkleTree, keysReceived],
+      [0, 0, 0, 0, before[at]],
+    )
+  }
+  assert.equal(scene.call(replicas[0], 'DBSIZE'), ':2001')
+})
+
+testIdleAndLoaded(
+  'a paused primary returns without an election or a stale read, and gets only the keys that differ',
+  {},
+  (scene) => {
+    const [primary, replica] = scene.roles
+    const { addresses, world } = scene.mesh
+    scene.fill('key', 2000)
+    const client = scene.connect(primary)
+    world.pause(addresses[primary]!)
+    scene.awaitService(replica)
+    scene.call(replica, 'SET key1 new')
+    const { term } = scene.shardAt(replica).state
+    client.send('GET key1')
+    scene.runFor(10)
+    world.resume(addresses[primary]!)
+    assert.equal(client.take(), '"new"')
+    scene.assertHealed()
+    assert.equal(scene.shardAt(primary).state.term, term)
+    assert.ok(scene.countersAt(primary).keysReceived <= scene.writers.length + 2)
+  },
+)
+
+test('if the primary dies while one replica lags, the other is elected, and sends it the entries that it lacks', () => {
+  const scene = new Scene()
+  const [primary, lagging, other] = scene.roles
+  const { addresses, world } = scene.mesh
+  world.pause(addresses[lagging]!)
+  scene.runFor(3000)
+  scene.fill('key', 5000)
+  scene.mesh.crash(primary, false)
+  world.resume(addresses[lagging]!)
+  assert.ok(scene.awaitService(other) < 1000)
+  assert.equal(scene.countersAt(other).keysSent, 0)
+  assert.equal(scene.call(lagging, 'READONLY', 'GET key5000'), '"value"')
+})
+
+test('the successor settles the plain writes that were in flight, and never runs a script again', () => {
+  const scene = new Scene({ size: 4 })
+  const [primary, , , standby] = scene.roles
+  const { addresses, world } = scene.mesh
+  const [replicated, unsent, script] = [0, 1, 2].map(() => scene.connect(standby!))
+  // The first write reaches the replicas, but its reply is lost.
+  world.cut(addresses[primary]!, addresses[standby!]!)
+  replicated!.send('INCR replicated')
+  scene.runFor(20)
+  // As if the script had exhausted the primary.
+  world.pause(addresses[primary]!)
+  unsent!.send('INCR unsent')
+  script!.send(['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'script'])
+  scene.runFor(20)
+  scene.mesh.crash(primary, false)
+  assert.deepEqual([replicated!.take(), unsent!.take()], [':1', ':1'])
+  assert.equal(scene.call(standby!, 'MGET replicated unsent script'), '["1", "1", (nil)]')
+})
+
+testIdleAndLoaded(
+  'in a partition of two against three, only the side with most voters serves, also after joins and restarts',
+  { size: 5 },
+  (scene) => {
+    const [primary, replica, other, ...standbys] = scene.roles
+    const { addresses, world } = scene.mesh
+    const { epoch } = scene.shardAt(primary).descriptor
+    const sideOf = (...numbers: number[]): string[] => numbers.map((number) => addresses[number]!)
+    scene.call(primary, 'SET key before')
+    world.partition(sideOf(primary, replica), sideOf(other, ...standbys))
+    scene.runFor(25_000)
+    const joined = scene.mesh.addNode()
+    world.partition(sideOf(primary, replica), sideOf(other, joined, ...standbys))
+    scene.restart(standbys[0]!)
+    scene.runFor(25_000)
+    for (const number of [other, joined, ...standbys])
+      assert.match(scene.call(number, 'SET key minority'), /^-/)
+    assert.equal(scene.call(replica, 'SET key majority'), '+OK')
+    world.heal()
+    runUntilStable(scene.mesh)
+    scene.drain(primary)
+    scene.assertHealed()
+    assert.equal(scene.call(joined, 'GET key'), '"majority"')
+    assert.equal(scene.shardAt(joined).descriptor.epoch, epoch)
+  },
+)

@@ -1,0 +1,107 @@
+/*
+ * Large keys and full caches. The sizes are small, and the limits are scaled down with them.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { Scene, testIdleAndLoaded } from './scene.ts'
+
+const ADD_MEMBERS = "for i = 1, 20000 do redis.call('ZADD', KEYS[1], i, 'member' .. i) end return 1"
+const PUSH_ELEMENTS = "for i = 1, 5000 do redis.call('RPUSH', KEYS[1], string.rep('x', 100)) end return 1"
+const VALUE = 'x'.repeat(1000)
+
+/** `maxmemory` includes what an empty node uses. */
+function limitMemory(scene: Scene, number: number, dataBytes: number): void {
+  const { space, state } = scene.nodeAt(number).node
+  state.config.set('maxmemory', String(Math.ceil(space.usedBytes()) + dataBytes))
+}
+
+test('a replica that has missed one ZINCRBY on a large sorted set gets that command, and not the set', () => {
+  const scene = new Scene()
+  const [primary, replica] = scene.roles
+  const address = scene.mesh.addresses[replica]!
+  scene.call(primary, ['EVAL', ADD_MEMBERS, '1', 'board'])
+  scene.runFor(100)
+  const { bytes } = scene.nodeAt(replica).mesh.raft!.host.store.counters
+  scene.mesh.isolate(address, true)
+  scene.runFor(3000)
+  assert.equal(scene.call(primary, 'ZINCRBY board 5 member1'), '"6"')
+  scene.mesh.isolate(address, false)
+  scene.assertHealed()
+  assert.equal(scene.call(replica, 'READONLY', 'ZSCORE board member1'), '"6"')
+  assert.equal(scene.countersAt(primary).bytesSent, 0)
+  assert.ok(scene.nodeAt(replica).mesh.raft!.host.store.counters.bytes - bytes < 500)
+})
+
+test('a sync ends at full load and with frequent link resets, and sends a hot list once', () => {
+  const limits = {
+    logBytes: 20_000,
+    keysPerMessage: 2,
+    inFlightMessages: 2,
+    messageBytes: 4000,
+    syncBufferBytes: 100,
+  }
+  const scene = new Scene({ isLoaded: true, limits })
+  const [primary, replica] = scene.roles
+  const { addresses, wires } = scene.mesh
+  scene.call(primary, ['EVAL', PUSH_ELEMENTS, '1', 'list'])
+  scene.fill('key', 2000)
+  const pusher = scene.connect(primary)
+  scene.restart(replica)
+  let resetCount = 0
+  for (let round = 1; !scene.nodeAt(replica).mesh.isReady; round++) {
+    assert.ok(round < 20_000, 'the sync does not end')
+    assert.equal(pusher.call('RPUSH list y'), `:${5000 + round}`)
+    if (round % 100 !== 0 || scene.countersAt(replica).keysReceived === 0) continue
+    wires.resetConnections(addresses[primary]!, addresses[replica]!, true)
+    resetCount++
+  }
+  assert.ok(resetCount >= 2)
+  assert.ok(scene.countersAt(primary).bytesSent < 1.5 * 5000 * 100)
+  assert.ok(scene.writers[primary]!.slowestMs < 150)
+  scene.assertHealed()
+})
+
+testIdleAndLoaded(
+  'the restart of a replica of a full LRU cache causes no election and no -OOM',
+  { directives: { 'maxmemory-policy': 'volatile-lru' } },
+  (scene) => {
+    const [primary, replica] = scene.roles
+    const client = scene.connect(primary)
+    const { term } = scene.shardAt(primary).state
+    let count = 0
+    const write = (): void => assert.equal(client.call(`SET key${count++} ${VALUE} EX 3600`), '+OK')
+    for (const number of scene.roles) limitMemory(scene, number, 500_000)
+    while (scene.nodeAt(primary).node.space.stats.evicted < 100) write()
+    scene.restart(replica)
+    limitMemory(scene, replica, 500_000)
+    while (!scene.nodeAt(replica).mesh.readiness.isReady) write()
+    for (let more = 0; more < 200; more++) write()
+    scene.assertHealed()
+    assert.equal(scene.shardAt(primary).state.term, term)
+    assert.ok(scene.nodeAt(primary).node.space.totalKeyCount() > 300)
+  },
+)
+
+test('a replica with less memory makes the primary evict', () => {
+  const scene = new Scene({ directives: { 'maxmemory-policy': 'allkeys-lru' } })
+  const [primary, replica] = scene.roles
+  limitMemory(scene, replica, 300_000)
+  const client = scene.connect(primary)
+  for (let count = 0; count < 1000; count++) assert.equal(client.call(`SET key${count} ${VALUE}`), '+OK')
+  scene.assertHealed()
+  assert.ok(scene.nodeAt(primary).node.space.totalKeyCount() < 400)
+})
+
+test('a full replica causes -OOM, and a DEL still commits with the third node down', () => {
+  const scene = new Scene({ directives: { 'maxmemory-policy': 'noeviction' } })
+  const [primary, replica, other] = scene.roles
+  limitMemory(scene, replica, 300_000)
+  scene.mesh.crash(other, false)
+  const client = scene.connect(primary)
+  let count = 0
+  while (client.call(`SET key${count} ${VALUE}`) === '+OK') assert.ok(++count < 1000)
+  assert.match(client.call(`SET key ${VALUE}`), /^-OOM/)
+  for (let deleted = 0; deleted < 100; deleted++) assert.equal(client.call(`DEL key${deleted}`), ':1')
+  scene.runFor(100)
+  assert.equal(client.call(`SET key ${VALUE}`), '+OK')
+})

@@ -1,0 +1,281 @@
+/*
+ * Nodes of a diskless mesh start, crash, restart and leave. Unless a test says otherwise, there is no operator.
+ */
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { connect } from '../client-fixture.ts'
+import { runUntil, runUntilStable } from '../data-helpers.ts'
+import { DataMesh } from '../data-mesh.ts'
+import { Scene, testIdleAndLoaded, Writer } from './scene.ts'
+
+/** A sync of a thousand keys then takes many round trips, so that a fault can interrupt it. */
+const SLOW_SYNC = { limits: { logBytes: 8000, keysPerMessage: 2, inFlightMessages: 1, syncBufferBytes: 100 } }
+
+function newMesh(seed: number, seedsOf?: (number: number) => string[]): DataMesh {
+  return new DataMesh({
+    seed,
+    core: 'raft',
+    size: 3,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+    ...(seedsOf && { seedsOf }),
+  })
+}
+
+function shardIdsOf(mesh: DataMesh): Set<string | undefined> {
+  return new Set(mesh.up.map((node) => node.mesh.raft!.host.shard?.descriptor.id))
+}
+
+function awaitSyncing(scene: Scene, number: number): void {
+  scene.runUntil('the restarted node is a syncing voter', () => {
+    const state = scene.nodeAt(number).mesh.raft!.host.shard?.state
+    return (
+      state?.isWhole === false &&
+      state.configuration.isCommitted &&
+      state.configuration.voters.includes(state.host.self)
+    )
+  })
+}
+
+test('if the founder dies once the others have its shard, they serve in that shard', () => {
+  const mesh = newMesh(1)
+  const isVoterOfThree = (number: number): boolean =>
+    mesh.nodes[number]!.mesh.raft!.host.shard?.state.configuration.voters.length === 3
+  runUntil(mesh, 'there are three voters', () => [0, 1, 2].every(isVoterOfThree), 0.1)
+  const ids = shardIdsOf(mesh)
+  mesh.crash(0, false)
+  const writers = [1, 2].map((number) => new Writer(mesh, number, 'counter'))
+  runUntil(mesh, 'both serve', () => writers.every(({ acknowledged }) => acknowledged > 0))
+  assert.equal(ids.size, 1)
+  assert.deepEqual(shardIdsOf(mesh), ids)
+})
+
+test('nodes that start at the same time with common seeds form one shard, while clients write', () => {
+  for (const seed of [1, 2, 3, 5]) {
+    const mesh = newMesh(seed)
+    const writers = [0, 1, 2].map((number) => new Writer(mesh, number, 'counter'))
+    runUntilStable(mesh)
+    runUntil(mesh, 'all serve', () => writers.every(({ acknowledged }) => acknowledged > 0))
+    for (const writer of writers) writer.isStopped = true
+    mesh.world.runFor(500)
+    assert.equal(shardIdsOf(mesh).size, 1)
+    const acknowledged = writers.reduce((sum, writer) => sum + writer.acknowledged, 0)
+    assert.equal(connect(mesh, mesh.nodes[0]!).call('INCRBY counter 0'), `:${acknowledged}`)
+  }
+})
+
+testIdleAndLoaded(
+  'a primary that is killed and back in 100 ms pauses clients for less than a second',
+  {},
+  (scene) => {
+    const [primary, replica] = scene.roles
+    const writer = scene.startWriter(replica)
+    scene.runFor(50)
+    scene.restart(primary)
+    scene.assertHealed()
+    assert.ok(writer.slowestMs < 1000, `${writer.slowestMs} ms`)
+    assert.deepEqual([writer.errors, writer.unknown], [[], 0])
+  },
+)
+
+testIdleAndLoaded(
+  'a replica that is killed and back in 100 ms delays nobody, and causes no election',
+  {},
+  (scene) => {
+    const [primary, replica, other] = scene.roles
+    const { term } = scene.shardAt(primary).state
+    const writers = [primary, other].map((number) => scene.startWriter(number))
+    scene.restart(replica)
+    scene.assertHealed()
+    for (const { errors, slowestMs } of writers)
+      assert.ok(errors.length === 0 && slowestMs < 100, `${slowestMs} ms`)
+    assert.equal(scene.shardAt(primary).state.term, term)
+  },
+)
+
+testIdleAndLoaded('a rolling restart that waits for readiness causes no error', {}, (scene) => {
+  scene.fill('key', 500)
+  for (const number of scene.roles) {
+    const writer = scene.startWriter((number + 1) % 3)
+    scene.drain(number)
+    scene.mesh.start(number)
+    scene.awaitReady(number)
+    writer.isStopped = true
+    scene.runFor(50)
+    assert.deepEqual([writer.errors, writer.unknown], [[], 0])
+  }
+  scene.assertHealed()
+  assert.equal(scene.call(0, 'GET key500'), '"value"')
+})
+
+for (const [victim, rank] of [
+  ['the other replica', 2],
+  ['the primary', 0],
+] as const) {
+  const outcome = rank === 0 ? 'the remaining replica takes over, and serves' : 'the mesh serves'
+  testIdleAndLoaded(
+    `if ${victim} dies while a restarted voter syncs, ${outcome} once that voter is whole`,
+    SLOW_SYNC,
+    (scene) => {
+      const { roles } = scene
+      scene.fill('key', 1000)
+      scene.restart(roles[1])
+      awaitSyncing(scene, roles[1])
+      scene.mesh.crash(roles[rank], false)
+      scene.assertNothingLost(roles[1])
+      assert.ok(scene.shardAt(roles[1]).state.isWhole)
+      assert.equal(scene.call(roles[1], 'GET key1000'), '"value"')
+    },
+  )
+}
+
+test('a restarted node that gossip has not admitted yet keeps the last copy when the others restart', () => {
+  const scene = new Scene()
+  const [primary, restarted, dead] = scene.roles
+  scene.call(primary, 'SET key value')
+  scene.mesh.crash(dead, true)
+  scene.restart(restarted)
+  scene.runUntil('it has a copy', () => scene.nodeAt(restarted).node.space.totalKeyCount() === 1)
+  assert.equal(scene.nodeAt(restarted).mesh.membership.identity.stage, 'joining')
+  scene.restart(primary)
+  scene.mesh.start(dead)
+  runUntilStable(scene.mesh)
+  assert.equal(scene.call(primary, 'GET key'), '"value"')
+})
+
+for (const remedy of ['restart', 'forget'] as const) {
+  testIdleAndLoaded(
+    `if the primary dies while there are only two voters, the mesh waits for its ${remedy}`,
+    {},
+    (scene) => {
+      const [primary, replica, other] = scene.roles
+      const { id } = scene.nodeAt(primary).mesh.settings
+      scene.call(primary, 'SET key value')
+      scene.drain(replica)
+      scene.mesh.crash(primary, false)
+      scene.mesh.start(replica)
+      scene.runFor(30_000)
+      assert.match(scene.call(other, 'SET refused 1'), /^-(CLUSTERDOWN|NOREPLICAS)/)
+      assert.deepEqual(
+        scene.nodeAt(other).mesh.readiness.awaited.map((node) => node.id),
+        [id],
+      )
+      if (remedy === 'restart') scene.mesh.start(primary)
+      else assert.equal(scene.call(other, `CLUSTER FORGET ${id}`), '+OK')
+      scene.assertNothingLost(other)
+      assert.equal(scene.call(other, 'GET key'), '"value"')
+    },
+  )
+}
+
+testIdleAndLoaded(
+  'with one node dead for long, the restart of another is over after one sync',
+  {},
+  (scene) => {
+    for (const rank of [0, 1]) {
+      const [, , dead] = scene.roles
+      scene.call(scene.primary, `SET key ${rank}`)
+      if (rank === 0) scene.mesh.crash(dead, true)
+      // Gossip removes the node after 12 s, and nothing changes after that.
+      if (rank === 0) scene.runFor(40_000)
+      const restarted = scene.roles[rank]!
+      scene.restart(restarted)
+      scene.assertNothingLost(restarted)
+      scene.awaitReady(restarted)
+      assert.equal(scene.call(restarted, 'GET key'), `"${rank}"`)
+    }
+  },
+)
+
+testIdleAndLoaded('draining from three nodes to one and growing again causes no error', {}, (scene) => {
+  const [primary, replica, last] = scene.roles
+  const writer = scene.startWriter(last)
+  scene.fill('key', 500)
+  for (const number of [primary, replica]) scene.drain(number)
+  scene.runFor(5000)
+  assert.ok(scene.nodeAt(last).mesh.raft!.host.isUnlogged)
+  for (const number of [primary, replica]) {
+    scene.mesh.start(number)
+    scene.awaitReady(number)
+  }
+  scene.assertHealed()
+  assert.deepEqual([writer.errors, writer.unknown], [[], 0])
+})
+
+test('with one copy, a crash empties the mesh, which says so', () => {
+  const lines: string[] = []
+  const scene = new Scene({ replicationFactor: 1, onLine: (_node, line) => lines.push(line) })
+  const [owner, standby] = scene.roles
+  scene.call(standby, 'SET key value')
+  scene.restart(owner)
+  scene.awaitService(standby)
+  assert.equal(scene.call(standby, 'GET key'), '(nil)')
+  assert.ok(lines.some((line) => line.includes('acknowledged writes may have been lost')))
+})
+
+for (const [victim, rank] of [
+  ['primary', 0],
+  ['replica', 1],
+] as const) {
+  testIdleAndLoaded(
+    `with two copies, writes resume only once the restarted ${victim} has been synced`,
+    { ...SLOW_SYNC, size: 2, replicationFactor: 2 },
+    (scene) => {
+      const { roles } = scene
+      const [restarted, survivor] = [roles[rank], roles[1 - rank]!]
+      scene.fill('key', 1000)
+      scene.restart(restarted)
+      scene.awaitService(survivor)
+      assert.ok(scene.nodeAt(restarted).node.space.totalKeyCount() > 1000)
+      scene.assertHealed()
+    },
+  )
+}
+
+testIdleAndLoaded(
+  'a replica that is killed again and again during its sync causes no election',
+  SLOW_SYNC,
+  (scene) => {
+    const [primary, replica, other] = scene.roles
+    const { term } = scene.shardAt(primary).state
+    scene.fill('key', 1000)
+    const writer = scene.startWriter(other)
+    for (let round = 0; round < 5; round++) {
+      scene.restart(replica)
+      awaitSyncing(scene, replica)
+    }
+    scene.assertHealed()
+    assert.equal(scene.shardAt(primary).state.term, term)
+    assert.deepEqual(writer.errors, [])
+  },
+)
+
+test('if two nodes crash while the third syncs, the keys that it has survive, and the loss is reported', () => {
+  const lines: string[] = []
+  const scene = new Scene({ ...SLOW_SYNC, onLine: (_node, line) => lines.push(line) })
+  const [primary, syncing, other] = scene.roles
+  const keyCountAt = (number: number): number => scene.nodeAt(number).node.space.totalKeyCount()
+  scene.fill('key', 1000)
+  scene.restart(syncing)
+  scene.runUntil('half of the keys have arrived', () => keyCountAt(syncing) >= 500)
+  for (const number of [primary, other]) scene.mesh.crash(number, false)
+  scene.runFor(100)
+  const survivingCount = keyCountAt(syncing)
+  for (const number of [primary, other]) scene.mesh.start(number)
+  runUntilStable(scene.mesh)
+  assert.deepEqual([0, 1, 2].map(keyCountAt), [survivingCount, survivingCount, survivingCount])
+  assert.ok(lines.some((line) => line.includes('acknowledged writes may have been lost')))
+})
+
+testIdleAndLoaded('a node that joins while a voter is dead restores the third copy', {}, (scene) => {
+  const [primary, dead, other] = scene.roles
+  scene.fill('key', 500)
+  scene.mesh.abandon(dead)
+  const joined = scene.mesh.addNode()
+  scene.runUntil('the new node has a whole copy', () => scene.nodeAt(joined).mesh.core.copies.isReadable)
+  runUntilStable(scene.mesh)
+  scene.mesh.crash(primary, false)
+  scene.assertNothingLost(other)
+  assert.equal(scene.call(joined, 'GET key500'), '"value"')
+})

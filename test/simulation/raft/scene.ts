@@ -1,0 +1,223 @@
+/*
+ * A simulated mesh on the Raft core with the default configuration, and clients that check what it acknowledges.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import type { Counters } from '../../../src/shard/counters.ts'
+import type { Shard } from '../../../src/shard/shard.ts'
+import type { ShardHost } from '../../../src/shard-host/shard-host.ts'
+import { connect, type Directives } from '../client-fixture.ts'
+import { runUntil, runUntilStable } from '../data-helpers.ts'
+import { DataMesh, type DataMeshOptions } from '../data-mesh.ts'
+import { primaryOf } from '../failover-helpers.ts'
+import { LocalConnection } from '../local-reads/connection.ts'
+
+export interface SceneOptions extends Partial<DataMeshOptions> {
+  readonly directives?: Directives
+  /** Limits of the shard that differ from the defaults, on every node. */
+  readonly limits?: Partial<ShardHost['limits']>
+  readonly isLoaded?: boolean
+}
+
+const FILL = "for i = ARGV[2], ARGV[3] do redis.call('SET', ARGV[1] .. i, ARGV[4]) end return 1"
+const FILL_STEP = 200
+
+export class Scene {
+  readonly mesh: DataMesh
+  /** One at each node of a loaded scene. */
+  readonly writers: Writer[] = []
+
+  constructor({ directives = {}, isLoaded = false, limits = {}, ...options }: SceneOptions = {}) {
+    this.mesh = new DataMesh({
+      seed: Number(process.env.SEED ?? 1),
+      core: 'raft',
+      size: 3,
+      replicationFactor: 3,
+      areDatagramsBlocked: false,
+      directivesOf: () => directives,
+      onNode: ({ mesh }) => fixLimits(mesh.raft!.host, limits),
+      ...options,
+    })
+    runUntilStable(this.mesh)
+    if (isLoaded) for (const number of this.mesh.nodes.keys()) this.startWriter(number)
+    this.runFor(200)
+  }
+
+  get primary(): number {
+    return primaryOf(this.mesh)
+  }
+
+  /** The primary, followed by the other voters and then the standbys. */
+  get roles(): [primary: number, replica: number, other: number, ...standbys: number[]] {
+    const { primary } = this
+    const rankOf = (number: number): number =>
+      number === primary ? 0 : this.nodeAt(number).mesh.roles.ownsAll ? 1 : 2
+    const running = [...this.mesh.nodes.keys()].filter((number) => this.mesh.isUp(number))
+    return running.sort((a, b) => rankOf(a) - rankOf(b)) as [number, number, number]
+  }
+
+  nodeAt(number: number) {
+    return this.mesh.nodes[number]!
+  }
+
+  shardAt(number: number): Shard {
+    return this.nodeAt(number).mesh.raft!.host.shard!
+  }
+
+  countersAt(number: number): Counters {
+    return this.nodeAt(number).mesh.raft!.host.counters
+  }
+
+  /** A field of MESH INFO. */
+  statAt(number: number, name: string): number {
+    return Number(
+      this.nodeAt(number)
+        .node.state.mesh.stats()
+        .find(([other]) => other === name)![1],
+    )
+  }
+
+  connect(number: number): ReturnType<typeof connect> {
+    return connect(this.mesh, this.nodeAt(number))
+  }
+
+  /** Sends the requests on a new connection, and returns the last reply. */
+  call(number: number, ...requests: (string | string[])[]): string {
+    const client = this.connect(number)
+    const replies = requests.map((request) => client.call(request))
+    client.close()
+    return replies.at(-1)!
+  }
+
+  /** Sets the keys from `${prefix}1` to `${prefix}${count}`. */
+  fill(prefix: string, count: number, value = 'value'): void {
+    const client = this.connect(this.primary)
+    for (let first = 1; first <= count; first += FILL_STEP) {
+      const last = Math.min(count, first + FILL_STEP - 1)
+      assert.equal(client.call(['EVAL', FILL, '0', prefix, String(first), String(last), value]), ':1')
+    }
+    client.close()
+  }
+
+  startWriter(number: number): Writer {
+    const writer = new Writer(this.mesh, number, `counter${this.writers.length}`)
+    this.writers.push(writer)
+    return writer
+  }
+
+  runFor(durationMs: number): void {
+    this.mesh.world.runFor(durationMs)
+  }
+
+  runUntil(what: string, condition: () => boolean): void {
+    runUntil(this.mesh, what, condition, 1)
+  }
+
+  restart(number: number, downMs = 100): void {
+    this.mesh.crash(number, false)
+    this.runFor(downMs)
+    this.mesh.start(number)
+  }
+
+  awaitReady(number: number): void {
+    this.runUntil(`n${number} is ready`, () => this.nodeAt(number).mesh.readiness.isReady)
+  }
+
+  /** Stops a node as SIGTERM does, and waits until it has exited. */
+  drain(number: number): void {
+    this.mesh.leave(number, 20_000)
+    this.runUntil(`n${number} has left`, () => !this.mesh.isUp(number))
+  }
+
+  /** Repeats a write until it is acknowledged, and returns how long that took. */
+  awaitService(number: number): number {
+    const startMs = this.mesh.world.nowMs
+    const writer = new Writer(this.mesh, number, 'probe')
+    this.runUntil(`n${number} serves`, () => writer.acknowledged > 0)
+    writer.isStopped = true
+    return this.mesh.world.nowMs - startMs
+  }
+
+  /** Stops the writers, and checks through this node that each acknowledged increment was applied exactly once. */
+  assertNothingLost(number: number): void {
+    for (const writer of this.writers) writer.isStopped = true
+    this.awaitService(number)
+    this.runFor(100)
+    for (const { acknowledged, key, unknown } of this.writers) {
+      const value = Number(this.call(number, 'MESH CONSISTENCY READ QUORUM', `INCRBY ${key} 0`).slice(1))
+      assert.ok(
+        value >= acknowledged && value <= acknowledged + unknown,
+        `${key} is ${value}, after ${acknowledged} acknowledged and ${unknown} unknown`,
+      )
+    }
+    assert.deepEqual(this.mesh.faults, [])
+  }
+
+  /** Like `assertNothingLost`, once all nodes are back and have equal copies. */
+  assertHealed(): void {
+    runUntilStable(this.mesh)
+    this.assertNothingLost(this.primary)
+    runUntil(this.mesh, 'the copies are equal', () => this.mesh.slotsThatDiffer().length === 0)
+  }
+}
+
+/** Increments a counter through one node, one request at a time, and reconnects when that node restarts. */
+export class Writer {
+  readonly key: string
+  acknowledged = 0
+  /** Requests that timed out, or whose connection was closed. */
+  unknown = 0
+  readonly errors: string[] = []
+  /** The longest wait for a reply. */
+  slowestMs = 0
+  isStopped = false
+  readonly #mesh: DataMesh
+  readonly #number: number
+  #connection: LocalConnection | undefined
+
+  constructor(mesh: DataMesh, number: number, key: string) {
+    this.#mesh = mesh
+    this.#number = number
+    this.key = key
+    this.#poll()
+  }
+
+  #poll(): void {
+    const mesh = this.#mesh
+    const connection = this.#connection
+    if (this.isStopped) return
+    mesh.world.at(mesh.world.nowMs + 5, () => this.#poll())
+    if (connection?.state === 'open' && connection.pendingCount === 0) this.#send(connection)
+    else if ((connection?.state ?? 'closed') === 'closed' && mesh.isUp(this.#number))
+      this.#connection = new LocalConnection(mesh, mesh.addresses[this.#number]!)
+  }
+
+  #send(connection: LocalConnection): void {
+    const { world } = this.#mesh
+    const sentMs = world.nowMs
+    this.unknown++
+    connection.send([
+      [
+        ['INCR', this.key],
+        ({ type, value }) => {
+          this.slowestMs = Math.max(this.slowestMs, world.nowMs - sentMs)
+          if (type === 'error') this.errors.push(String(value))
+          else this.acknowledged++
+          if (!String(value).startsWith('TIMEOUT')) this.unknown--
+        },
+      ],
+    ])
+  }
+}
+
+/** The memory budget would set some of the limits again. */
+export function fixLimits({ limits }: ShardHost, fixed: Partial<ShardHost['limits']>): void {
+  for (const [name, value] of Object.entries(fixed))
+    Object.defineProperty(limits, name, { get: () => value, set: () => {} })
+}
+
+/** Declares one test on an idle mesh, and one with a writer at every node. */
+export function testIdleAndLoaded(name: string, options: SceneOptions, run: (scene: Scene) => void): void {
+  test(`${name} (idle)`, () => run(new Scene(options)))
+  test(`${name} (under load)`, () => run(new Scene({ ...options, isLoaded: true })))
+}
