@@ -19,6 +19,7 @@ export interface DiscoveryPorts extends Pick<Timing, 'monotonicMs' | 'after'> {
   canonicalAddress(address: Address): string
   /** When a member of a mesh that this node would join was last seen. */
   memberSeenMs(): number
+  leadsMesh(): boolean
   bootstrap(): void
 }
 
@@ -141,6 +142,7 @@ export class Discovery {
       expectedCount: this.expectedCount,
       needsAllSeeds: this.needsAllSeeds,
       memberSeenMs: this.#ports.memberSeenMs(),
+      leadsMesh: this.#ports.leadsMesh(),
     }
   }
 }
@@ -161,6 +163,8 @@ export interface DiscoveryView {
   readonly expectedCount: number
   readonly needsAllSeeds: boolean
   readonly memberSeenMs: number
+  /** See `MembershipOptions.leadsMesh`. */
+  readonly leadsMesh?: boolean
 }
 
 /** Maximum number of nodes to query. If none of them has a mesh, the others are assumed to have none either. */
@@ -302,7 +306,8 @@ export class BootstrapPolicy {
     if (formerMembers === undefined) return this.#isInitialBootstrapDue(nowMs, view)
     const { aliveIds, isFirstSeed, selfId } = view
     const { rebootstrapAfterMs, seedsSeenMs, discoveryMs } = this.#timings
-    const areEnough = isMajority(aliveIds, formerMembers) && isMajority(aliveIds, this.#survivors)
+    const areEnough =
+      view.leadsMesh || (isMajority(aliveIds, formerMembers) && isMajority(aliveIds, this.#survivors))
     if (!areEnough) this.#waitingSinceMs = nowMs
     const aheadCount = aliveIds.filter((id) => id < selfId).length
     const waitedMs = nowMs - this.#waitingSinceMs

@@ -48,6 +48,11 @@ export interface MembershipOptions {
    * A bootstrap then forms the member list again under the same mesh ID.
    */
   readonly isMeshAlive?: () => boolean
+  /**
+   * True on at most one node at a time, which the application's own consensus has elected. If the mesh has removed that node,
+   * it may form the member list again without a majority of the former members.
+   */
+  readonly leadsMesh?: () => boolean
   /** True while the application cannot switch meshes, even if the current one is empty. */
   readonly isBusy?: () => boolean
   /** Called before this node joins the mesh of the node at `address`. Default: any mesh with the same name is allowed. */

@@ -719,6 +719,7 @@ export class Membership {
         monotonicMs: () => this.#ports.monotonicMs(),
         after: (delayMs, run) => this.#ports.after(delayMs, run),
         canonicalAddress,
+        leadsMesh: () => this.#options.leadsMesh?.() === true,
         memberSeenMs: () => this.#mesh.lastSeenMs,
         bootstrap: () => this.bootstrap(),
       },

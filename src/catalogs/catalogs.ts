@@ -15,7 +15,7 @@ import { isPossibleVersion, wallMsOf } from '../store/hybrid-logical-clock.ts'
 
 export type CatalogsDeps = Pick<
   MeshServices,
-  'clock' | 'forwards' | 'handlers' | 'members' | 'meshTime' | 'node' | 'pool' | 'settings' | 'wake'
+  'roles' | 'clock' | 'forwards' | 'handlers' | 'members' | 'meshTime' | 'node' | 'pool' | 'settings' | 'wake'
 >
 
 /** A client's request that changes a catalog. */
@@ -162,7 +162,7 @@ export class MeshCatalogs {
 
   /** True if this node and these peers are more than half of the nodes that own slots. */
   isMajority(peerIds: ReadonlySet<string>, countsSelf = true): boolean {
-    const { members } = this.#deps.members.placement
+    const { members } = this.#deps.roles.table
     return hasMajority(members, (id) => (countsSelf && id === this.#deps.settings.id) || peerIds.has(id))
   }
 }

@@ -68,8 +68,10 @@ export interface MembersCallbacks {
   /** The number of slots that this node has handed over, but not yet deleted. */
   droppingCount(): number
   owesReplies(): boolean
-  /** True if this node is a voter of the Raft core, or has a link to one. */
-  reachesVoter(): boolean
+  /** True if this node is a member of a shard of the Raft core, or has a link to one. */
+  reachesMember(): boolean
+  /** True if this node is the primary of the Raft core, and can commit. */
+  leadsMajority(): boolean
   /** True while a conflict with another mesh keeps this node from serving. */
   hasMeshConflict(): boolean
   verifyMesh(meshId: number, address: Address): JoinVerdict
@@ -156,7 +158,8 @@ export class MeshMembers {
         needsAllSeeds: settings.needsAllSeeds,
         settings: bootstrapSettings(settings),
         holdsData: () => node.space.keyCount.some((count) => count > 0) || node.scripting.libraries.count > 0,
-        isMeshAlive: deps.reachesVoter,
+        isMeshAlive: deps.reachesMember,
+        leadsMesh: deps.leadsMajority,
         isBusy: () => pause.isOn,
         verifyMesh: deps.verifyMesh,
         seedless: () =>
@@ -367,6 +370,15 @@ export class MeshMembers {
     return this.#edgeMemberList !== undefined || this.membership.generation.agreement.status === 'up'
   }
 
+  /** True from when the mesh has removed this node against its will until it is admitted again. */
+  get isDowned(): boolean {
+    const { generation, identity } = this.membership
+    return (
+      identity.stage !== 'joining' &&
+      !['up', 'leaving', 'exiting'].includes(generation.agreement.status ?? 'down')
+    )
+  }
+
   /**
    * True if this node is the only owner of every slot. Having no writes to replicate does not imply this: the same is
    * true of a node without slots, and of any node when the replication factor is 1.
@@ -400,9 +412,12 @@ export class MeshMembers {
     if (this.#placementOf(['up']).fingerprint !== this.placement.fingerprint) this.onAgreed()
   }
 
-  /** Announces that this node has caught up with the other owners of its slots. Returns false if it is not a member yet. */
-  becomeReady(): boolean {
-    if (this.isReady || !this.isUp || this.hasResigned) return this.isReady
+  /**
+   * Announces that this node has caught up with the other owners of its slots. Returns false if it is not a member yet. A voter
+   * of the Raft core need not be one, because gossip admits nobody while a member is unreachable.
+   */
+  becomeReady(isVoter = false): boolean {
+    if (this.isReady || !(this.isUp || isVoter) || this.hasResigned) return this.isReady
     if (this.hasSteppedDown) return false
     this.isReady = true
     if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })

@@ -64,6 +64,8 @@ export interface ReplicationCore {
   readonly awaitedIds: Iterable<string>
   /** Whether a write has been executed here whose outcome is still open. */
   readonly hasUnsettledWrites: boolean
+  /** The error for all requests, if the core forbids serving whatever the roles say. */
+  readonly refusal: string | undefined
   /** Changes whenever this node learns that another one has been elected. */
   readonly electionCount: number
   /** Whole keys that were transferred outside the stream of writes. */

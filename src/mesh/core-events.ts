@@ -63,7 +63,7 @@ export class CoreEvents {
   }
 
   onCaughtUp(): boolean {
-    const isReady = this.#mesh.members.becomeReady()
+    const isReady = this.#mesh.members.becomeReady(this.#mesh.raft !== undefined)
     this.#mesh.readiness.onCaughtUp()
     return isReady
   }

@@ -28,6 +28,7 @@ export function createLegacyCore(replication: MeshReplication, deps: LegacyCoreD
     scrub: replication.scrub,
     repair: repairControlOf(replication.repair),
     placementSwitch: replication.placementSwitch,
+    refusal: undefined,
     get hasRecovered() {
       return replication.hasRecovered
     },

@@ -14,6 +14,7 @@ import { INSUFFICIENT_CAPACITY_MESSAGE } from '../replication/rebalance/import-c
 import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import { Scrubber } from '../replication/scrub/scrubber.ts'
 import { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
+import { DOWN } from '../routing/forwarding/refusals.ts'
 import type { Rollback } from '../session/scripting.ts'
 import { membersOf } from '../shard/descriptor.ts'
 import { nodeOf } from '../shard/member.ts'
@@ -104,7 +105,15 @@ export class RaftCore implements ReplicationCore {
       onNotice: () => this.#roleTracker.update(),
     })
     this.#roleTracker = new RoleTracker(
-      { ...deps, shard, notice: () => this.#notices.latest, desiredTable: () => members.placement },
+      {
+        ...deps,
+        shard,
+        notice: () => this.#notices.latest,
+        desiredTable: () => members.placement,
+        preferredId: () => members.preferredId,
+        rankedIds: () => host.registry.desiredOwners(),
+        isLinked: (id) => this.#reachesVoterAt(id),
+      },
       this.#roleListeners(),
     )
     const view = (this.replica = this.claims = this.copies = new ReplicaView(selfId, host, this.#roleTracker))
@@ -123,8 +132,9 @@ export class RaftCore implements ReplicationCore {
     this.held = new HeldLeases({ ...deps, claims: view, replica: view, copies })
     this.offsets = new ReplicationOffsets({
       ...deps,
-      isBehind,
       isMember,
+      // A report is exact only if it follows all entries on the link.
+      isBehind: (peerId) => this.#progressOf(peerId)?.isFullySent !== true,
       streamedBytes: () => batches.counters.bytes + host.store.counters.bytes,
       hasRecovered: () => this.hasRecovered,
     })
@@ -195,7 +205,9 @@ export class RaftCore implements ReplicationCore {
   get migratingCount(): number {
     const { members, selfId } = this.#deps
     const configuration = this.host.shard?.state.configuration
-    const isUndesired = members.placement.copies > 0 && members.placement.numberOf(selfId) < 0
+    const { agreed, isDowned, placement } = members
+    const isUndesired =
+      agreed.has(selfId) && !isDowned && placement.copies > 0 && placement.numberOf(selfId) < 0
     const isNeeded = this.#isVoter || (this.copies.isReadable && configuration?.isCommitted === false)
     return isUndesired && isNeeded ? SLOT_COUNT : 0
   }
@@ -212,6 +224,16 @@ export class RaftCore implements ReplicationCore {
 
   get hasUnsettledWrites(): boolean {
     return this.batches.hasOpen || this.batches.waitingCount > 0
+  }
+
+  /** With the default strategy, only the voters decide who serves. An operator who chose another one wants it enforced. */
+  get refusal(): string | undefined {
+    const { members, node } = this.#deps
+    return members.isDowned && node.config.text('split-brain-strategy') !== 'keep-majority' ? DOWN : undefined
+  }
+
+  get leadsMajority(): boolean {
+    return this.host.shard?.primary?.readObstacle === null && this.refusal === undefined
   }
 
   get electionCount(): number {
@@ -237,7 +259,7 @@ export class RaftCore implements ReplicationCore {
   }
 
   isComplete(): boolean {
-    return this.copies.isReadable
+ return this.#isCompleteVoter
   }
 
   isMigrating(): boolean {
@@ -282,6 +304,13 @@ export class RaftCore implements ReplicationCore {
   get #hasEntryOfTerm(): boolean {
     const { log, term } = this.host.shard!.state
     return log.last.term === term
+  }
+
+  /** A node that has just restarted has a link, but is not the voter that its predecessor was. */
+  #reachesVoterAt(nodeId: string): boolean {
+    const { links, shard } = this.host
+    if (shard === undefined) return this.#deps.pool.isUp(nodeId)
+    return shard.state.configuration.voters.some((voter) => voter === links.atNode(nodeId)?.member)
   }
 
   #progressOf(nodeId: string): Progress | undefined {

@@ -85,6 +85,7 @@ export class MemberLinks {
     this.storageId = this.#drawStorageId()
     deps.handlers.bind('shard-identify', (from, frame) => this.#onIdentify(from, frame))
     deps.handlers.bind('shard', (from, frame) => this.#onFrame(from, frame))
+    deps.handlers.bind('shard-check', (from, frame) => this.#onFrame(from, frame))
   }
 
   get self(): Member {
@@ -160,7 +161,7 @@ export class MemberLinks {
     for (let start = 0; start < out.length; start += fragmentBytes) {
       const remainingBytes = out.length - start
       link.forceSend(
-        verbs.shard,
+        isCheck(message) ? verbs.shardCheck : verbs.shard,
         [
           this.storageId,
           peer.storageId,
@@ -282,4 +283,8 @@ export class MemberLinks {
     this.#envelope.stableIndex = stableIndex
     this.#listeners.onMessage(peer, message, this.#envelope)
   }
+}
+
+function isCheck(message: Message): boolean {
+  return message.type === 'shard' && (message.body.type === 'check' || message.body.type === 'check-reply')
 }

@@ -158,17 +158,29 @@ export class MemberRegistry implements Membership {
     return formerMembers.filter(({ hasLeft }) => !hasLeft).map(({ id }) => id)
   }
 
-  /** Gossip admits nobody while a member is unreachable, but that is when a missing copy is most urgent. */
+  /**
+   * Gossip admits nobody while a member is unreachable, but that is when a missing copy is most urgent. And a node that it has
+   * removed in a partition needs a while to rejoin, during which its copy must not be thrown away.
+   */
   get #owners(): NodeId[] {
     const { linkedMember, members } = this.#deps
     const { agreed, placement, replicationFactor } = members
+    const isRunning = (id: NodeId): boolean =>
+      linkedMember(id) !== undefined || members.peerStatuses.get(id)?.isAlive === true
     const placed =
       placement.copies === 0 ? [] : Array.from(placement.ownersOf(0), (owner) => placement.members[owner]!)
     const joining = [...agreed.values()].filter(
-      ({ id, roles, status }) =>
-        JOINING.includes(status) && weightOf(roles) > 0 && linkedMember(id) !== undefined,
+      ({ id, roles, status }) => JOINING.includes(status) && weightOf(roles) > 0 && isRunning(id),
     )
-    return [...placed, ...joining.map(({ id }) => id).sort()].slice(0, replicationFactor)
+    const rejoining = this.#configuredMembers.map(nodeOf).filter((id) => {
+      const { removals } = members.membership.generation.agreement.state
+      const status = agreed.get(id)?.status ?? (removals.get(id)?.hasLeft ? 'exiting' : 'down')
+      return isRunning(id) && (status === 'down' || JOINING.includes(status))
+    })
+    return [...new Set([...placed, ...rejoining, ...joining.map(({ id }) => id).sort()])].slice(
+      0,
+      replicationFactor,
+    )
   }
 
   /** Every move of the primary pauses clients, so the role stays where it is unless the operator prefers another node. */

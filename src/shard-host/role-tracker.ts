@@ -1,10 +1,13 @@
 /**
  * Translates the state of the shard into the table by which the router decides (replication/ownership/slot-roles.ts).
  *
- *   the primary, and may change its store             SERVING
+ *   the primary, and may change its store                SERVING
  *   the primary, but starting, transferring or damaged   RECOVERING: requests are parked
- *   another node is known to be the primary           ELSEWHERE
- *   otherwise                                         NO_PRIMARY: requests are parked for a while, then refused
+ *   another node is the primary                          ELSEWHERE
+ *   otherwise                                            NO_PRIMARY: requests are refused
+ *
+ * For a few seconds after a primary is lost, the table names the likely winner of the election instead of none. Requests then
+ * wait at that node, or are refused by it and sent again. Nothing but latency depends on this guess.
  *
  * A replica may still serve reads under a lease of the previous primary. A new primary therefore stays in RECOVERING until every
  * such replica has acknowledged the new term, or until that lease must have ended.
@@ -12,7 +15,7 @@
 
 import { uniformPlacement } from '../placement/single-primary.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
-import { LEASE_MS } from '../replication/ownership/failover-timing.ts'
+import { LEASE_MS, TRANSITION_MS } from '../replication/ownership/failover-timing.ts'
 import type { OwnersTable } from '../replication/ownership/owners-table.ts'
 import { ELSEWHERE, NO_PRIMARY, RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
 import { type Member, nodeOf } from '../shard/member.ts'
@@ -35,6 +38,10 @@ export interface RoleTrackerDeps extends Pick<MeshContext, 'clock' | 'roles' | '
   notice(): PrimaryNotice | undefined
   /** The owners to show while the voters are not known. */
   desiredTable(): OwnersTable
+  preferredId(): string
+  /** The nodes that should be the voters, with the best primary first. */
+  rankedIds(): readonly string[]
+  isLinked(nodeId: string): boolean
 }
 
 export class RoleTracker {
@@ -46,6 +53,8 @@ export class RoleTracker {
   /** When the leases of the previous primary have ended, or 0 once that is established. */
   #oldLeasesEndMs = 0
   #followed: { readonly member: Member; readonly nodeId: string; readonly term: number } | undefined
+  /** Until when the table names a likely primary. Undefined while the real one is known. */
+  #electionEndsMs: number | undefined = Number.NEGATIVE_INFINITY
   #voters: readonly string[] | undefined
   #table: OwnersTable | undefined
   #desired: OwnersTable | undefined
@@ -68,10 +77,11 @@ export class RoleTracker {
     const hasTermChanged = this.#trackPrimary(primary) || this.#trackFollowed(shard)
     const notice =
       primary !== null || this.#followed !== undefined || isVoter(shard) ? undefined : this.#deps.notice()
-    const primaryId = primary === null ? (this.#followed?.nodeId ?? notice?.primaryId) : selfId
+    const knownId = primary === null ? (this.#followed?.nodeId ?? notice?.primaryId) : selfId
     const table = this.#tableOf(notice?.voterIds ?? shard?.state.configuration.voters, notice === undefined)
-    const role =
-      primary === null ? (primaryId === undefined ? NO_PRIMARY : ELSEWHERE) : this.#ownRole(shard!, primary)
+    if (knownId !== undefined) this.#electionEndsMs = undefined
+    const primaryId = knownId ?? this.#likelyPrimary(shard, table)
+    const role = primary === null ? roleUnder(primaryId, selfId) : this.#ownRole(shard!, primary)
     const obstacle = primary?.writeObstacle ?? null
     const isQuorumLost = primary !== null && !primary.isClaiming
     const isWritePaused = role === SERVING && obstacle !== null
@@ -94,8 +104,22 @@ export class RoleTracker {
       { table, primaryId, role, isQuorumLost, isWritePaused, lacksWriteQuorum, lacksVoter },
       clock.monotonicMs(),
     )
+    roles.preferred = table.members.indexOf(this.#deps.preferredId())
     if (isSuspended) this.#listeners.onSuspended()
     this.#listeners.onChanged(hasPrimaryChanged, haveVotersChanged)
+  }
+
+  #likelyPrimary(shard: Shard | undefined, table: OwnersTable): string | undefined {
+    const { clock, isLinked, preferredId, rankedIds, selfId } = this.#deps
+    this.#electionEndsMs ??= clock.monotonicMs() + TRANSITION_MS
+    if (clock.monotonicMs() >= this.#electionEndsMs) return undefined
+    const { isWhole = false, log, term, votedFor } = shard?.state ?? {}
+    // A vote is no hint any more once its winner has appended an entry.
+    const candidateIds = votedFor && log!.last.term < term! ? [nodeOf(votedFor)] : []
+    const ownerIds = Array.from(table.owners.subarray(0, table.copies), (owner) => table.members[owner]!)
+    return [...candidateIds, preferredId(), ...rankedIds(), ...ownerIds].find(
+      (id) => ownerIds.includes(id) && (id === selfId ? isWhole : isLinked(id)),
+    )
   }
 
   #trackPrimary(primary: Primary | null): boolean {
@@ -151,7 +175,13 @@ export class RoleTracker {
   forgetMesh(): void {
     this.#voters = this.#table = undefined
     this.#predecessor = null
+    this.#electionEndsMs = Number.NEGATIVE_INFINITY
   }
+}
+
+function roleUnder(primaryId: string | undefined, selfId: string): number {
+  if (primaryId === undefined) return NO_PRIMARY
+  return primaryId === selfId ? RECOVERING : ELSEWHERE
 }
 
 function isVoter(shard: Shard | undefined): boolean {

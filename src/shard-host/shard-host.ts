@@ -333,9 +333,10 @@ export class ShardHost {
     this.replies.settle()
   }
 
-  get reachesVoter(): boolean {
+  /** Whether this node or one that it has a link to may have a copy of the shard. */
+  get reachesMember(): boolean {
     const state = this.shard?.state
-    return state?.configuration.voters.some((voter) => state.isReachable(voter)) === true
+    return state !== undefined && membersOf(state.configuration).some((member) => state.isReachable(member))
   }
 
   /** The nodes whose absence keeps the shard from serving. */

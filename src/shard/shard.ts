@@ -41,6 +41,8 @@ export class Shard {
   readonly #electionTimeout = new Backoff(TIMINGS.electionTimeoutMs, TIMINGS.electionTimeoutMsMax)
   /** When to stand for election, or to give up the current one. */
   #electionDueMs = NEVER
+  /** When this member last refused a vote because it still had a working primary. */
+  #refusedMs = Number.NEGATIVE_INFINITY
   /** The entries that all members had at this time. */
   #retention = { index: 0, sinceMs: 0 }
   /** Set when the shard is retired. Its log may live on in its successor, whose commits settle nothing here. */
@@ -89,8 +91,10 @@ export class Shard {
     const { state } = this
     if (this.#finalCommitIndex !== null) assertionFailed('A retired shard must receive no message.')
     this.adoptConfiguration(header.configuration)
-    if (body.type === 'vote-request' && this.#isDisruptive(from, header, body))
+    if (body.type === 'vote-request' && this.#isDisruptive(from, header, body)) {
+      this.#refusedMs = state.host.monotonicMs()
       return state.send(from, { type: 'vote-reply', round: body.round, isGranted: false })
+    }
     // The late reply to an abandoned pre-vote may have a higher term, which would end a claim that the primary relies on.
     if (body.type === 'vote-reply' && this.primary === null && this.hasWorkingPrimary) return
     if (header.term > state.term) this.#enterTerm(header.term)
@@ -213,7 +217,11 @@ export class Shard {
     if (this.hasWorkingPrimary) this.#resetBackoffs()
     const kind = this.hasWorkingPrimary ? null : eligibilityOf(this.state)
     if (kind === null) return this.#cancelElection()
-    if (this.#electionDueMs === NEVER) this.#electionDueMs = nowMs + this.#rank * TIMINGS.electionStaggerMs
+    if (this.#electionDueMs === NEVER) {
+      // A voter that noticed the failure a moment earlier has been refused, and will not stand again before its timeout.
+      const hasRefused = nowMs - this.#refusedMs < TIMINGS.electionStaggerMs
+      this.#electionDueMs = nowMs + (hasRefused ? 0 : this.#rank * TIMINGS.electionStaggerMs)
+    }
     if (nowMs < this.#electionDueMs) return
     if (this.#election !== null) this.#electionTimeout.lengthen()
     this.#stand(kind)
@@ -234,7 +242,9 @@ export class Shard {
     const position = damage === null ? desired.indexOf(nodeOf(host.self)) : -1
     const preferred =
       position === -1 ? [...desired, ...configuration.voters.map(nodeOf)] : desired.slice(0, position)
-    return [...new Set(preferred)].filter((nodeId) => host.linkedMember(nodeId) !== undefined).length
+    const mayStand = (member: Member | undefined): boolean =>
+      member !== undefined && (configuration.voters.includes(member) || !this.state.hasSurvivingMajority)
+    return [...new Set(preferred)].filter((nodeId) => mayStand(host.linkedMember(nodeId))).length
   }
 
   #stand(kind: ElectionKind): void {

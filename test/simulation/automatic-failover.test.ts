@@ -69,7 +69,7 @@ test('without clients, a distant node that restarts made the primary is replaced
 for (const periodMs of [100, 400, 1000, 3000]) {
   test(`a primary that runs for 5 % of every ${periodMs} ms loses the role permanently`, () => {
     const { errors, faults, mesh, primary, replica, writeFor } = createFixture()
-    const termOf = (): number => mesh.nodes[replica]!.mesh.replication.claims.highestTerm
+    const termOf = (): number => mesh.nodes[replica]!.mesh.core.claims.termOf(0)
     faults.throttle(primary, 0.95 * periodMs, 0.05 * periodMs)
     writeFor(15_000)
     const [term, errorCount] = [termOf(), errors.length]

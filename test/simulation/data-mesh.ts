@@ -372,6 +372,9 @@ export class DataMesh {
 
   /** Names two nodes that are both up although each has removed the other, if such a pair exists. */
   get splitBrainPair(): string | undefined {
+    // On the Raft core, the side with most voters forms a member list of its own, unless the operator chose a strategy.
+    const strategy = this.up[0]?.node.state.config.text('split-brain-strategy')
+    if (this.core === 'raft' && strategy === 'keep-majority') return undefined
     const members = this.up
       .map(({ mesh }) => mesh.membership)
       .filter(({ generation }) => generation.agreement.status === 'up')

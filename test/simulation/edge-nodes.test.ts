@@ -182,7 +182,12 @@ test('a resumed node discards writes from disconnected clients and flushes reque
   const { atData, atEdge, connect, edge, edges, world } = createScenario(1)
   const gone = connect(edge)
   atEdge.send('FLUSHALL')
-  while (![...edge.node.state.clients.all()].some(({ isBlocked }) => isBlocked)) world.step()
+  // On the Raft core, a flush is forwarded like any other write.
+  const isFlushing = (): boolean =>
+    edge.mesh.raft
+      ? edge.mesh.forwards.count > 0
+      : [...edge.node.state.clients.all()].some(({ isBlocked }) => isBlocked)
+  while (!isFlushing()) world.step()
   edges.freeze()
   gone.send('SET k abandoned')
   gone.close()

@@ -235,7 +235,7 @@ test('a replaced primary that reconnects gets no lease under its old term', () =
 test('a replica that is cut off together with the primary loses its lease before the others elect a new one', () => {
   const { at, mesh } = createClientFixture((number) => ({ 'replica-priority': String(number + 1) }), 5, 5)
   const reader = at(4)
-  const holder = mesh.nodes[4]!.mesh.replication.held
+  const holder = mesh.nodes[4]!.mesh.core.held
   reader.call('SET k old')
   for (let i = 0; i < 200; i++) reader.call('GET k')
   assert.equal(holder.count, 1)

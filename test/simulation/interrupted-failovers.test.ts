@@ -39,7 +39,7 @@ test('a target that is cut off while it catches up does not take over when the p
   const { faults, mesh, primary, replica, writeFor } = createFixture()
   const { failover, settings } = mesh.nodes[replica]!.mesh
   const results: FailoverResult[] = []
-  mesh.nodes[primary]!.mesh.replication.hints.isBehind = () => results.length === 0
+  mesh.nodes[primary]!.mesh.core.isBehind = () => results.length === 0
   failover.request(settings.id, false, (result) => results.push(result))
   writeFor(200)
   faults.isolate(replica)

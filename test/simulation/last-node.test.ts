@@ -17,7 +17,7 @@ function loneNode(placement: string): DataMesh {
     runUntil(mesh, `n${number} is removed`, () => ownerCountAt(mesh, 0) === 3 - number)
     mesh.world.runFor(5000)
   }
-  assert.equal(send(mesh, 0, 'SET k alone'), '-CLUSTERDOWN')
+  assert.equal(send(mesh, 0, 'SET k alone'), mesh.core === 'raft' ? '-NOREPLICAS' : '-CLUSTERDOWN')
   return mesh
 }
 

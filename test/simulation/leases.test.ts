@@ -348,7 +348,7 @@ test('15: a holder that stays slow delays only a few writes', () => {
 
 test('a lease is granted only while it saves more than it costs', () => {
   const { A, at, awaitLocal, C, every, keepReading, nodeOf, P, world } = scenarioWith()
-  const { leases } = nodeOf(P).replication
+  const { leases } = nodeOf(P).core
   world.runFor(1000)
   assert.equal(leases.count, 0)
   keepReading(A)

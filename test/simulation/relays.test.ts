@@ -32,7 +32,8 @@ for (const [name, size, inject] of FAULTS) {
     fixture.startClients(200)
     inject(faults)
     mesh.world.runFor(DETOUR_MS)
-    const terms = () => mesh.up.map((node) => node.mesh.replication.claims.highestTerm)
+    const terms = () =>
+      mesh.up.map((node) => node.mesh.legacy?.claims.highestTerm ?? node.mesh.core.claims.termOf(0))
     const before = terms()
     // Long enough for the split-brain resolver to remove a node.
     fixture.assertServes(() => mesh.world.runFor(size === 5 ? 20_000 : 3000))

@@ -53,17 +53,18 @@ for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{
     mesh.crash(2, false)
     mesh.start(2)
     const { mesh: small, node } = mesh.nodes[2]!
-    const { importing } = small.replication
+    const { core } = small
     mesh.world.runFor(15_000)
     // The memory ceiling plus the frames that were in flight.
     assert.ok(node.space.usedBytes() < 1.25 * MAXMEMORY + MB, `${node.space.usedBytes()} bytes`)
-    assert.deepEqual([small.isReady, warnings.length, importing.missingBytes > 0], [false, 1, true])
-    assert.equal(keysAtWarning, 0)
-    assert.match(warnings[0]!, /maxmemory\D+2097152.*needed\D+\d{7}/)
+    assert.deepEqual([small.isReady, warnings.length, core.missingBytes > 0], [false, 1, true])
+    // Only the legacy core knows the size of the copy in advance.
+    if (mesh.core === 'legacy') assert.equal(keysAtWarning, 0)
+    assert.match(warnings[0]!, /maxmemory\D+2097152.*(needed|used)\D+\d{7}/)
     assert.match(status(mesh, 0).summary, /n2 cannot hold its share of the keys/)
     assert.equal(send(mesh, 0, `STRLEN ${prefix}1`), String(VALUE.length))
     assert.equal(send(mesh, 2, 'CONFIG SET maxmemory 100mb'), 'OK')
     runUntilStable(mesh)
-    assert.deepEqual([importing.missingBytes, mesh.slotsThatDiffer()], [0, []])
+    assert.deepEqual([core.missingBytes, mesh.slotsThatDiffer()], [0, []])
   })
 }

@@ -82,10 +82,10 @@ test('with rebalance disabled, a joining node gets no slots until it is enabled,
   const joined = mesh.nodes[number]!
   assert.equal(joined.mesh.placement.members.length, 4, 'it is a member')
   assert.equal(joined.mesh.isReady, false)
-  assert.ok(joined.mesh.replication.recovery.missingCount > 0)
+  assert.ok(joined.mesh.core.missingCount > 0)
   request(mesh, 'GET', 'reader')
   request(mesh, 'SET', 'writer')
   set(mesh, 'rebalance', 'yes')
-  awaits(mesh, () => mesh.isStable && joined.mesh.replication.recovery.missingCount === 0, 60_000)
+  awaits(mesh, () => mesh.isStable && joined.mesh.core.missingCount === 0, 60_000)
   assert.equal(joined.mesh.isReady, true)
 })

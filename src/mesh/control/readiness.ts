@@ -236,7 +236,11 @@ export class MeshReadiness {
     const { detachment } = members.membership
     // Once the node rejoins, it parks requests as at startup.
     if (detachment !== undefined) this.#knowsOwners = false
-    router.refusal = (detachment && DETACHED[detachment]) ?? otherMeshes.refusal ?? coldStart?.refusal
+    router.refusal =
+      (detachment && DETACHED[detachment]) ??
+      otherMeshes.refusal ??
+      coldStart?.refusal ??
+      this.#deps.core.refusal
     const isLinking = edge?.mustWait(roles.isSinglePrimary ? roles.primaryId(0) : undefined) === true
     router.isClosed = !this.#knowsOwners || isLinking || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])

@@ -43,7 +43,7 @@ export function membersOf(mesh: MeshInterface): Member[] {
 
 /** A node without any quorum ranks the owners that it reaches first, but cannot know which ones were elected. */
 function knowsPrimaries({ problem, unservedSlots }: LocalMeshView): boolean {
-  return problem?.cause !== 'quorum' || unservedSlots < SLOT_COUNT
+  return unservedSlots < SLOT_COUNT || (problem?.cause !== 'quorum' && problem?.cause !== 'starting')
 }
 
 function memberOf({

@@ -200,12 +200,9 @@ export class SlotRoles {
     const { counters } = this
     const wasPrimary = this.primaryId(0) === this.#selfId
     const hasMoved = primaryId !== this.primaryId(0)
-    if (
-      hasMoved ||
-      role !== this.roles[0] ||
-      (isQuorumLost && !this.hasQuorumLoss) ||
-      (decided.isWritePaused && !this.isWritePaused)
-    )
+    const beginsWait = (isQuorumLost && !this.hasQuorumLoss) || (decided.isWritePaused && !this.isWritePaused)
+    // A primary that is still missing after an election is no reason to keep requests waiting.
+    if (role !== NO_PRIMARY && (hasMoved || role !== this.roles[0] || beginsWait))
       this.onTopologyChange(nowMs)
     if (hasMoved) counters.changes++
     if (hasMoved && wasPrimary) counters.primariesLost += SLOT_COUNT

@@ -178,7 +178,7 @@ export class Resolver {
       found instanceof Buffer ? new Resolution(readReceipts(found, 0, found.length)) : undefined
     // The confirmation may arrive in the middle of a group commit, when clients must not be resumed.
     clock.after(0, () => {
-      onResolved()
+      if (resolution !== undefined) onResolved()
       for (const { done } of queries) done(resolution)
       wake()
     })

@@ -66,6 +66,9 @@ export class SyncSender {
   /** The keys whose images are in unanswered frames, with the number of the last such frame. */
   readonly #imagesInStream = new Map<Key, number>()
 
+  /** Entries keep these current, so a range that the member has earlier reported as empty need not send them again. */
+  readonly #sentLargeKeys = new Set<Key>()
+
   constructor(state: ShardState, member: Member, session: number) {
     const { log } = state
     this.#state = state
@@ -107,7 +110,12 @@ export class SyncSender {
     }
     this.#differingRanges.push(...needs.differingRanges)
     this.#rangesToSend.push(...needs.emptyRanges)
-    for (const key of needs.missingKeys) if (!this.#isImageComing(key)) this.#keysToSend.set(key, true)
+    for (const key of needs.missingKeys) {
+      // A large key that is being written would otherwise be sent once for each report.
+      if (this.#imagesInStream.has(key)) continue
+      this.#sentLargeKeys.delete(key)
+      if (!this.#isInRangeToSend(key)) this.#keysToSend.set(key, true)
+    }
   }
 
   resend(): void {
@@ -157,10 +165,9 @@ export class SyncSender {
     }
   }
 
-  /** A large key that is being written would otherwise be sent once for each report. */
-  #isImageComing(key: Key): boolean {
+  #isInRangeToSend(key: Key): boolean {
     const point = this.#state.host.store.pointOf(key)
-    return this.#imagesInStream.has(key) || this.#rangesToSend.some((range) => isInRange(point, range))
+    return this.#rangesToSend.some((range) => isInRange(point, range))
   }
 
   #extendStream(): void {
@@ -221,7 +228,9 @@ export class SyncSender {
     while (this.#keysToSend.size < limits.keysPerMessage && this.#rangesToSend.length > 0) {
       const range = this.#rangesToSend.pop()!
       if (isLeaf(range, store.summarize(range).keyCount, limits.keysPerMessage))
-        for (const key of store.keysIn(range)) this.#keysToSend.set(key, true)
+        for (const key of store.keysIn(range)) {
+          if (!this.#sentLargeKeys.has(key)) this.#keysToSend.set(key, true)
+        }
       else this.#rangesToSend.push(...childrenOf(range, limits.merkleFanOut))
     }
   }
@@ -235,6 +244,7 @@ export class SyncSender {
       this.#keysToSend.delete(key)
       const image = store.imageOf(key)
       images.push(image)
+      if (image.bytes.length >= limits.messageBytes) this.#sentLargeKeys.add(key)
       bytes += key.length + image.bytes.length
       if (bytes >= limits.messageBytes || images.length === limits.keysPerMessage) break
     }

@@ -5,6 +5,24 @@ import { empty, tuple } from '../verb-spec.ts'
 
 const isVoterList = isListOf(isId, 1024) as FieldCheck<readonly string[]>
 
+const shardMessage = {
+  fields: tuple<
+    [
+      sender: number,
+      addressee: number,
+      isAwaited: boolean,
+      stableIndex: number,
+      serial: number,
+      remainingBytes: number,
+      isFirst: boolean,
+      key0: number,
+      key1: number,
+    ]
+  >(isCount, isCount, isFlag, isCount, isCount, isCount, isFlag, isU32, isU32),
+  bodyBytesMax,
+  reply: undefined,
+} as const
+
 export const shardVerbs = {
   /**
    * A message of the core (wire/message-codec.ts), or a fragment of one if `serial` is not 0. The sender and the addressee are
@@ -14,22 +32,10 @@ export const shardVerbs = {
   shard: {
     number: 35,
     name: 'shard',
-    fields: tuple<
-      [
-        sender: number,
-        addressee: number,
-        isAwaited: boolean,
-        stableIndex: number,
-        serial: number,
-        remainingBytes: number,
-        isFirst: boolean,
-        key0: number,
-        key1: number,
-      ]
-    >(isCount, isCount, isFlag, isCount, isCount, isCount, isFlag, isU32, isU32),
-    bodyBytesMax,
-    reply: undefined,
+    ...shardMessage,
   },
+  /** The same for the checks of anti-entropy, which must not end idle mode. */
+  shardCheck: { number: 39, name: 'shard-check', isRoutine: true, ...shardMessage },
   /** Exchanges storage IDs  (member-links.ts). The addressee is 0 if the sender knows of none. */
   shardIdentify: {
     number: 36,

@@ -56,7 +56,7 @@ test('a sync ends at full load and with frequent link resets, and sends a hot li
     resetCount++
   }
   assert.ok(resetCount >= 2)
-  assert.ok(scene.countersAt(primary).bytesSent < 1.5 * 5000 * 100)
+  assert.ok(scene.countersAt(primary).bytesSent < 1.5 * 5000 * 100, JSON.stringify(scene.countersAt(primary)))
   assert.ok(scene.writers[primary]!.slowestMs < 150)
   scene.assertHealed()
 })

@@ -186,3 +186,12 @@ test('voters do not wait for a candidate that has died', () => {
   cluster.stop('B')
   cluster.runUntil('C is the primary', () => cluster.shard('C').primary !== null, 100)
 })
+
+test('a voter that has just refused a pre-vote stands at once when it loses the primary too', () => {
+  const cluster = new Scenario()
+  cluster.cut('A', 'B')
+ cluster.runFor(20)
+ cluster.stop('A')
+ cluster.runFor(30)
+  assert.notEqual(cluster.shard('C').primary, null)
+})
