@@ -153,11 +153,12 @@ export class LogWriter implements EffectRoute, PendingWrites {
     const { out, receipts } = this
     if (out.length === 0) return
     const shard = this.#deps.shard()
+    const effectBytes = out.length
     finishBatch(out, receipts.out)
     if (shard?.primary?.mayPropose) {
       shard.primary.propose(this.#slabs.copy(out.bytes, 0, out.length))
       this.counters.batches++
-      this.counters.bytes += out.length
+      this.counters.bytes += effectBytes
     } else {
       // The router prevents this, but DEBUG commands bypass it. No other copy will ever have these changes.
       this.counters.strayWrites++

@@ -63,6 +63,14 @@ export function recordReply(
   else throw new Error(`${operation.args.join(' ')} was answered with ${reply.value as string}`)
 }
 
+/**
+ * Whether a deposed primary has refused the write after running it. Like any write that is not committed yet, it was visible
+ * to reads at level ONE meanwhile.
+ */
+export function wasRolledBack({ outcome, reply }: Operation): boolean {
+  return outcome === 'failed' && String(reply?.value).includes('the write was rolled back')
+}
+
 export function byKey(history: readonly Operation[]): Map<string, Operation[]> {
   const keys = new Map<string, Operation[]>()
   for (const operation of history) {

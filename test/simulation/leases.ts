@@ -6,6 +6,7 @@
  * - It sees every write that an earlier reply exposed, unless the primary has changed, which may lose uncommitted
  *   writes.
  */
+
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
@@ -14,7 +15,7 @@ import { checkHistory } from './check-history.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { byKey, formatOperation, type Operation } from './history.ts'
+import { byKey, formatOperation, type Operation, wasRolledBack } from './history.ts'
 import { readOf } from './models.ts'
 import { type FaultKind, MEMBERSHIP_FAULTS, type Pacing } from './random-faults.ts'
 import type { Request, Workload } from './workload.ts'
@@ -94,7 +95,11 @@ class MostlyReads implements Workload {
     const current = history.filter((operation) => !mayBeStale(operation))
     for (const [key, operations] of byKey(current.map((operation) => ({ ...operation, isOrdered: true })))) {
       // The first check of each key type considers acknowledged writes only.
-      const missed = BOUNDS[key[0]!]![0]!(operations)
+      const missed = BOUNDS[key[0]!]![0]!(
+        operations.map((operation) =>
+          wasRolledBack(operation) ? { ...operation, outcome: 'open' } : operation,
+        ),
+      )
       found.push(missed && `${key}: at level ONE, ${missed}`)
       if (key[0] === 'c') found.push(this.#checkMonotonicReads(operations))
     }

@@ -156,10 +156,10 @@ export class MeshStatus implements MeshInterface {
   }
 
   explainSlot(slot: number): SlotStatus {
-    const { members, roles } = this.#mesh
-    const ranked = roles
-      .ownersOf(slot)
-      .toSorted((a, b) => Number(b === members.preferredId) - Number(a === members.preferredId))
+    const { members, raft, roles } = this.#mesh
+    // On the Raft core, an elected primary keeps its role whatever its rank.
+    const firstId = raft === undefined ? members.preferredId : roles.primaryId(slot)
+    const ranked = roles.ownersOf(slot).toSorted((a, b) => Number(b === firstId) - Number(a === firstId))
     const owners = ranked.map((id) => ({ id, name: this.#nameOf(id), health: this.#healthOf(id) }))
     const primaryId = roles.primaryId(slot)
     const role = roles.roles[slot]!

@@ -81,7 +81,7 @@ export class KeyspaceStore implements Store {
     const nowMs = this.#deps.wallMs()
     const scan = this.#scan
     let isComplete = true
-    this.counters.bytes += batch.length
+    this.counters.bytes += input.end - batch.start
     scan.until = lookAhead.shouldScan() ? 0 : input.end
     while (!input.isAtEnd && isComplete) {
       if (input.position >= scan.until) {

@@ -1,18 +1,22 @@
 /*
  * Measures an aged mesh and Valkey, one after the other: npm run bench:aged -- --help
  */
+
 import { writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Command, InvalidArgumentError } from 'commander'
+import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { hasServer } from '../../support/real-redis.ts'
 import { OUR_PROGRAM, programIn } from '../bench/sides.ts'
-import { type AgedReport, startAgedMesh } from './aged-cache.ts'
+import { type AgedCache, type AgedReport, type Deployment, startAgedMesh } from './aged-cache.ts'
+import { FAULTS, measureFault } from './faults.ts'
 import { DEFAULT_PROFILE, type Profile } from './profile.ts'
 import { startAgedValkey } from './valkey.ts'
 
 interface Options extends Profile {
   readonly sides: string
   readonly seconds: number
+  readonly faults?: string
   readonly memoryLimitBytes: number
   readonly json?: string
 }
@@ -20,6 +24,10 @@ interface Options extends Profile {
 function parseNumber(text: string): number {
   if (!(Number(text) >= 0)) throw new InvalidArgumentError('Use a number such as 0.5, 3000 or 10e6.')
   return Number(text)
+}
+
+function isMesh(aged: AgedCache<Deployment>): aged is AgedCache<MeshProcesses> {
+  return aged.deployment instanceof MeshProcesses
 }
 
 function print({
@@ -57,12 +65,13 @@ const command = new Command('npm run bench:aged --')
   .option('--sides <list>', 'mesh, valkey, or directories of other built checkouts', 'mesh,valkey')
   .option('--seconds <n>', 'how long to measure each side', parseNumber, 30)
   .option('--memory-limit-bytes <n>', 'kill mesh nodes above this resident memory', parseNumber)
+  .option('--faults <list>', `then inject these into each mesh, in turn: ${Object.keys(FAULTS).join(', ')}`)
   .option('--json <file>', 'also write the reports to this file')
 for (const [name, value] of Object.entries(DEFAULT_PROFILE)) {
   const flag = name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
   command.option(`--${flag} <n>`, 'see test/perf/aged/profile.ts', parseNumber, value)
 }
-const { json, memoryLimitBytes, seconds, sides, ...profile } = command.parse().opts<Options>()
+const { faults, json, memoryLimitBytes, seconds, sides, ...profile } = command.parse().opts<Options>()
 // Check all sides first, because each takes minutes.
 const starters = sides.split(',').map((side) => {
   if (side === 'valkey' && !hasServer('valkey-9')) process.exit(1)
@@ -82,6 +91,7 @@ for (const { side, start } of starters) {
   try {
     reports[side] = await aged.measure(() => sleep(seconds * 1000))
     print(reports[side])
+    for (const name of faults?.split(',') ?? []) if (isMesh(aged)) await measureFault(aged, name)
   } finally {
     await aged.stop()
   }

@@ -14,7 +14,16 @@ import { type LoadShape, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE } from './load.ts'
 import { bytesPerKey, geometricMean, measureAlternating, median, medianBy, startMs } from './measures.ts'
 import type { Report } from './report.ts'
-import { fill, OUR_PROGRAM, programIn, startNode, startShardedMesh, withFreshMesh } from './sides.ts'
+import {
+  fill,
+  OUR_PROGRAM,
+  primaryOf,
+  programIn,
+  startDefaultMesh,
+  startNode,
+  startShardedMesh,
+  withFreshMesh,
+} from './sides.ts'
 import { nameOf, requestsOf, runsOf } from './workloads.ts'
 
 export interface AgainstOptions {
@@ -86,6 +95,7 @@ export async function measureAgainst(
 async function* measureAll(task: Task): AsyncGenerator<Measurement> {
   yield* measureNodeLoads(task)
   yield* measureMeshLoads(task)
+  yield* measureDefaultMeshLoads(task)
   yield* measureStartup(task)
   yield* memory(task)
 }
@@ -117,6 +127,40 @@ async function* measureMeshLoads({ isWanted, rounds, theirs }: Task): AsyncGener
       row,
       requests: MESH_REQUESTS[shape.pipeline]!,
       contestants: sides.map((side, i) => closedLoopContestant(side, maps[i]!, shape)),
+    }))
+    for (const { contestants, requests } of loads)
+      for (const { run } of contestants) await run(requests * WARM_UP_ROUNDS)
+    for (const { contestants, requests, row } of loads)
+      yield load(row, await contest(contestants, requests, rounds))
+  } finally {
+    await Promise.all(sides.map((side) => side.kill()))
+  }
+}
+
+/** The default mesh at the default levels. With `MESH_CORE=raft`, an older checkout provides the legacy core. */
+async function* measureDefaultMeshLoads({ isWanted, rounds, theirs }: Task): AsyncGenerator<Measurement> {
+  const wanted = PIPELINES.flatMap((pipeline) =>
+    (['SET', 'GET'] as const).flatMap((command) =>
+      ['at the primary', 'through a replica'].map((entry) => ({
+        row: `default mesh: ${command} ${entry}, pipeline ${pipeline}`,
+        isAtPrimary: entry === 'at the primary',
+        shape: { command, connections: CONNECTIONS, pipeline, routing: 'any' } as const,
+      })),
+    ),
+  ).filter(({ row }) => isWanted(row))
+  if (wanted.length === 0) return
+  const sides = [await startDefaultMesh(), await startDefaultMesh([], theirs)]
+  try {
+    const primaries = await Promise.all(sides.map(primaryOf))
+    const maps = await Promise.all(primaries.map(slotMapOf))
+    for (const side of sides) await fill(side, KEY_SPACE, ['key:'])
+    const loads = wanted.map(({ isAtPrimary, row, shape }) => ({
+      row,
+      requests: 2 * MESH_REQUESTS[shape.pipeline]!,
+      contestants: sides.map((side, i) => {
+        const port = side.ports.find((one) => (one === primaries[i]) === isAtPrimary)!
+        return closedLoopContestant(side, maps[i]!, shape, [port])
+      }),
     }))
     for (const { contestants, requests } of loads)
       for (const { run } of contestants) await run(requests * WARM_UP_ROUNDS)

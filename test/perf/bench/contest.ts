@@ -94,8 +94,13 @@ export async function compareNodes(
 }
 
 /** A contestant driven by the closed-loop client, for workloads that redis-benchmark cannot produce. */
-export function closedLoopContestant(side: Side, map: SlotMap, shape: LoadShape): Contestant {
-  const lanes = lanesOf(side.ports, map, shape)
+export function closedLoopContestant(
+  side: Side,
+  map: SlotMap,
+  shape: LoadShape,
+  ports = side.ports,
+): Contestant {
+  const lanes = lanesOf(ports, map, shape)
   return {
     side,
     async run(requests) {

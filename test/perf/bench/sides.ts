@@ -127,7 +127,7 @@ export async function primaryOf({ ports }: Side): Promise<number> {
     const client = await RespSocket.connect(port)
     const stats = parseStats(await client.call('MESH', 'INFO'))
     client.destroy()
-    if (Number(stats.get('mesh_slots_serving')) === SLOT_COUNT) return port
+    if (Number(stats.get('mesh_slots_serving') ?? stats.get('mesh_slots_acting')) === SLOT_COUNT) return port
   }
   throw new Error('no node is the primary of all slots')
 }

@@ -6,7 +6,9 @@
  * The rate is in jobs per second. `--logs` prints the node logs. Exits with 1 if a job shows one of the anomalies in
  * job-ledger.ts, or if too few jobs were acknowledged.
  *
- * `--blackouts N` enables persistence and kills all three nodes simultaneously N times. Clients also increment
+ * `--primary-kills N` kills the primary N times instead, however long that takes.
+ *
+ * `--blackouts N` enables  persistence and kills all three nodes simultaneously N times. Clients also increment
  * counters.
  */
 
@@ -42,6 +44,7 @@ const { values: flags } = parseArgs({
     minutes: { type: 'string', default: '10' },
     placement: { type: 'string', default: 'auto' },
     rate: { type: 'string', default: '60' },
+    'primary-kills': { type: 'string', default: '0' },
     blackouts: { type: 'string', default: '0' },
     logs: { type: 'boolean', default: false },
   },
@@ -72,8 +75,9 @@ function checkNode({ name, isRunning, server }: MeshMember): void {
 async function killInTurn(mesh: MeshProcesses, endMs: number): Promise<number> {
   for (let kills = 0; ; kills++) {
     await sleep(KILL_INTERVAL_MS)
-    if (performance.now() >= endMs) return kills
-    const victim = mesh.at(kills % mesh.members.length)
+    const primaryKills = Number(flags['primary-kills'])
+    if (primaryKills > 0 ? kills === primaryKills : performance.now() >= endMs) return kills
+    const victim = primaryKills > 0 ? (await mesh.byRank())[0]! : mesh.at(kills % mesh.members.length)
     const downMs = DOWN_MS[kills % DOWN_MS.length]!
     checkNode(victim)
     await victim.kill()

@@ -10,7 +10,7 @@
  * In sharded mode, the last two cover only acknowledged writes to the same key. A write must return a version above
  * all that were seen before it began, which exposes a cached write that was later lost.
  */
-import { formatOperation, type Operation } from '../history.ts'
+import { formatOperation, type Operation, wasRolledBack } from '../history.ts'
 import { numbersIn, type Request } from './requests.ts'
 
 export interface CheckedOperation extends Operation {
@@ -101,7 +101,7 @@ class Checker {
     this.#boundMs = boundMs
     this.#done = history.filter(({ mayBeFromOwnCopy, outcome }) => outcome === 'done' && !mayBeFromOwnCopy)
     for (const write of history) {
-      if (!write.isWrite || write.outcome === 'failed') continue
+      if (!write.isWrite || (write.outcome === 'failed' && !wasRolledBack(write))) continue
       const count = this.#attempted.of(write.key)
       count.raise(write.invokedMs, (count.before(Number.POSITIVE_INFINITY)?.value ?? 0) + 1, write)
     }
