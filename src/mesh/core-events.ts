@@ -101,7 +101,7 @@ export class CoreEvents {
         this.updateRouting()
         this.#mesh.eventLog.onMembersChanged()
         this.#mesh.readiness.refresh()
-        this.#mesh.routing.releaseServed()
+        if (this.#mesh.roles.isServed(0)) this.#mesh.routing.parking.releaseAllSlots()
         if (this.#mesh.roles.roles[0] === SERVING) this.#mesh.readiness.onRecovered()
         this.#mesh.wake()
       },

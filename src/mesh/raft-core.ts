@@ -259,7 +259,7 @@ export class RaftCore implements ReplicationCore {
   }
 
   isComplete(): boolean {
- return this.#isCompleteVoter
+    return this.#isCompleteVoter
   }
 
   isMigrating(): boolean {

@@ -207,15 +207,11 @@ export class MeshRouting {
     if (!this.parking.isIdle) this.parking.release(new Set(slots))
   }
 
-  /** Resumes the requests whose slots have a serving primary by now. */
-  releaseServed(): void {
-    if (this.parking.count > 0)
-      this.release([...this.parking.slots].filter((slot) => this.#roles.isServed(slot)))
-  }
-
   onTick(nowMs: number): void {
     this.lease.check()
-    this.releaseServed()
+    // Resume requests whose slots have a serving primary by now.
+    if (this.parking.count > 0)
+      this.release([...this.parking.slots].filter((slot) => this.#roles.isServed(slot)))
     this.parking.onTick()
     this.replyCache.onTick()
     this.cacheSubscribers.onTick(nowMs)

@@ -171,7 +171,10 @@ function metricFromStats([name, metric]: [string, StatMetric]): Metric {
     const stats = mesh.filter((stat) => stat[2] === metric)
     const values = stats.map(([, value, , labelValue = '']) => [labelValue, Number(value) * scale] as const)
     values.sort(([a], [b]) => sequence.indexOf(a) - sequence.indexOf(b))
-    return label === undefined ? singleSample(values[0]![1]) : labeledSamples(label, values)
+    // Some stats exist on only one of the replication cores.
+    return label === undefined && values.length > 0
+      ? singleSample(values[0]![1])
+      : labeledSamples(label ?? '', values)
   }
   const labelNames = label === undefined ? [] : [label]
   return { name, labelNames, kind: name.endsWith('_total') ? 'counter' : 'gauge', help, read }

@@ -267,6 +267,12 @@ export class Parking {
       if (slots.has(parked.slot)) this.#resume(parked, () => this.#run(parked.session, parked.args))
   }
 
+  /** Like `release`, for all slots. */
+  releaseAllSlots(): void {
+    if (!this.isIdle)
+      this.release(new Set([...this.slots, ...this.#failFastSlots].filter((slot) => slot >= 0)))
+  }
+
   /** Resumes requests parked as NO_CAPACITY, in order, while capacity lasts. */
   releaseOnCapacity(hasCapacity: () => boolean): void {
     this.#failFastSlots.delete(NO_CAPACITY)

@@ -125,6 +125,20 @@ test('if the primary dies while one replica lags, the other is elected, and send
   assert.equal(scene.call(lagging, 'READONLY', 'GET key5000'), '"value"')
 })
 
+test('a key whose request has timed out in an outage waits for the primary again in the next failover', () => {
+  const scene = new Scene()
+  const [primary, replica] = scene.roles
+  isolate(scene, replica, true)
+  assert.match(scene.call(replica, 'GET key'), /^-CLUSTERDOWN/)
+  isolate(scene, replica, false)
+  scene.assertHealed()
+  const writer = scene.startWriter(replica, 'key')
+  scene.runFor(50)
+  scene.mesh.world.setLinks({ latencyMsMin: 10, latencyMsMax: 11 })
+  assert.equal(failOver(scene.mesh, primary, replica), 'OK')
+  assert.deepEqual(writer.errors, [])
+})
+
 test('the successor settles the plain writes that were in flight, and never runs a script again', () => {
   const scene = new Scene({ size: 4 })
   const [primary, , , standby] = scene.roles

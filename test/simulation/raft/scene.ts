@@ -99,8 +99,8 @@ export class Scene {
     client.close()
   }
 
-  startWriter(number: number): Writer {
-    const writer = new Writer(this.mesh, number, `counter${this.writers.length}`)
+  startWriter(number: number, key = `counter${this.writers.length}`): Writer {
+    const writer = new Writer(this.mesh, number, key)
     this.writers.push(writer)
     return writer
   }

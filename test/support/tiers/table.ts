@@ -60,6 +60,12 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['lost-machine', 'lost-machine', 8, 200],
   ['local-reads', 'local-reads --slots 32', 16, 300],
   ['hosts', 'hosts --slots 32', 2, 60],
+  ['raft-isolation', 'isolation --core raft --slots 32', 4, 200],
+  ['raft-liveness', 'liveness --core raft --slots 32', 8, 200],
+  ['raft-data', 'data --core raft --slots 32', 10, 400],
+  ['raft-bank', 'bank --core raft --slots 32', 4, 100],
+  ['raft-leases', 'leases --core raft --slots 32', 6, 100],
+  ['raft-local-reads', 'local-reads --core raft --slots 32', 6, 100],
 ]
 
 /** These KPIs target speeds and slopes at full size, so a quick run cannot evaluate them. */
@@ -111,6 +117,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
         'disk-bytes': ['test/perf/soak/disk-bytes.ts'],
       }),
       ...simulations(randomSeed, true),
+      'raft-suite': ['test/support/raft-suite/run.ts'],
       rules: ['test/simulation/many.ts', 'rules', '--slots', '32'],
       kpi: [
         'test/perf/kpi/run.ts',

@@ -13,10 +13,13 @@ import { Membership } from '../../../gossip/index.ts'
 import { connect } from '../../../resp/index.ts'
 import { AssertionFailure, assertionFailed } from '../../../src/assertion.ts'
 import { type EmbeddedNode, startMesh } from '../../../src/index.ts'
+import { type CoreName, coreIn } from '../../../src/membership/core-switch.ts'
 import { MeshNode } from '../../../src/mesh/node.ts'
 import { Batches } from '../../../src/replication/writes/batches.ts'
 import { Replica } from '../../../src/replication/writes/replica.ts'
 import { Router } from '../../../src/routing/router.ts'
+import { Shard } from '../../../src/shard/shard.ts'
+import { ShardHost } from '../../../src/shard-host/shard-host.ts'
 import { eventually } from '../../support/eventually.ts'
 import { byRank } from './ranks.ts'
 
@@ -34,7 +37,22 @@ const write: Trigger = (node) => call(node, 'SET', 'key', 'new')
 const wait: Trigger = async () => {}
 
 /** The method fails once, at the node that calls it first. The trigger is sent to the primary. */
-const ENTRIES: readonly (readonly [where: string, prototype: object, method: string, trigger: Trigger])[] = [
+type Entry = readonly [where: string, prototype: object, method: string, trigger: Trigger]
+
+const CORE_ENTRIES: Readonly<Record<CoreName, readonly Entry[]>> = {
+  legacy: [
+    ['the frame of a peer', Replica.prototype, 'onEffects', write],
+    ['the end of a round', Batches.prototype, 'flush', write],
+    ['a timer', Batches.prototype, 'onTick', wait],
+  ],
+  raft: [
+    ['the frame of a peer', Shard.prototype, 'step', write],
+    ['the end of a round', ShardHost.prototype, 'flush', write],
+    ['a timer', ShardHost.prototype, 'onTick', wait],
+  ],
+}
+
+const ENTRIES: readonly Entry[] = [
   ['the request of a client', Router.prototype, 'onWritten', write],
   [
     'a REST request',
@@ -42,9 +60,7 @@ const ENTRIES: readonly (readonly [where: string, prototype: object, method: str
     'onWritten',
     (node) => fetch(`${node.httpUrl}/set/key/new`, { method: 'POST' }),
   ],
-  ['the frame of a peer', Replica.prototype, 'onEffects', write],
-  ['the end of a round', Batches.prototype, 'flush', write],
-  ['a timer', Batches.prototype, 'onTick', wait],
+  ...CORE_ENTRIES[coreIn(process.env)],
   ['a datagram', MeshNode.prototype, 'onDatagram', wait],
 ]
 

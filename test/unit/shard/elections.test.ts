@@ -190,8 +190,8 @@ test('voters do not wait for a candidate that has died', () => {
 test('a voter that has just refused a pre-vote stands at once when it loses the primary too', () => {
   const cluster = new Scenario()
   cluster.cut('A', 'B')
- cluster.runFor(20)
- cluster.stop('A')
- cluster.runFor(30)
+  cluster.runFor(20)
+  cluster.stop('A')
+  cluster.runFor(30)
   assert.notEqual(cluster.shard('C').primary, null)
 })
