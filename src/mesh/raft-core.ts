@@ -111,7 +111,7 @@ export class RaftCore implements ReplicationCore {
         notice: () => this.#notices.latest,
         desiredTable: () => members.placement,
         preferredId: () => members.preferredId,
-        rankedIds: () => host.registry.desiredOwners(),
+        rankedIds: () => host.directory.desiredOwners(),
         isLinked: (id) => this.#reachesVoterAt(id),
       },
       this.#roleListeners(),
@@ -336,7 +336,7 @@ export class RaftCore implements ReplicationCore {
 
   markDataLost(nodeId: string): boolean {
     this.#requestTick()
-    return this.host.registry.onDeparture(nodeId)
+    return this.host.directory.onDeparture(nodeId)
   }
 
   /** Called when the members, the placement or the status of a peer have changed. */
@@ -366,7 +366,7 @@ export class RaftCore implements ReplicationCore {
   /** This node has left its mesh, or was told that the mesh has forgotten it. */
   forgetMesh(): void {
     this.#roleTracker.forgetMesh()
-    this.host.registry.forgetMesh()
+    this.host.directory.forgetMesh()
     if (!this.#deps.isEdge) this.host.renew()
   }
 

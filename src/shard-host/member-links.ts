@@ -21,7 +21,7 @@ import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
 import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../transport/link-ports.ts'
 import type { Pool } from '../transport/pool.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MemberRegistry } from './member-registry.ts'
+import type { MemberDirectory } from './member-directory.ts'
 import { Slabs, Span } from './store/span.ts'
 import { Fragments } from './wire/fragments.ts'
 import { decodeMessage, encodeMessage } from './wire/message-codec.ts'
@@ -57,7 +57,7 @@ export interface LinkListeners {
 export interface MemberLinksDeps
   extends Pick<MeshContext, 'clock' | 'handlers' | 'selfId' | 'space' | 'wake'> {
   readonly pool: Pool
-  readonly registry: MemberRegistry
+  readonly directory: MemberDirectory
   configurationOf(id: ShardId): Configuration | undefined
 }
 
@@ -141,10 +141,10 @@ export class MemberLinks {
   }
 
   onTick(): void {
-    const { registry } = this.#deps
+    const { directory } = this.#deps
     for (const nodeId of this.#connected.keys()) {
       const member = this.#byNode.get(nodeId)?.member
-      if (member === undefined || registry.isGone(member) || registry.rivalsOf(member).length > 0)
+      if (member === undefined || directory.isGone(member) || directory.rivalsOf(member).length > 0)
         this.#identify(nodeId)
     }
   }
@@ -185,12 +185,12 @@ export class MemberLinks {
   }
 
   #identify(nodeId: NodeId): void {
-    const { pool, registry, wake } = this.#deps
+    const { pool, directory, wake } = this.#deps
     const connection = this.#connected.get(nodeId)
     if (connection === undefined || connection.isAsked) return
     const known = this.#byNode.get(nodeId)
-    const candidates = registry.rivalsOf(memberOf(nodeId, ''))
-    const isGone = known !== undefined && registry.isGone(known.member)
+    const candidates = directory.rivalsOf(memberOf(nodeId, ''))
+    const isGone = known !== undefined && directory.isGone(known.member)
     connection.isAsked = true
     pool.request(
       nodeId,
@@ -202,8 +202,8 @@ export class MemberLinks {
         connection.isAsked = false
         if (outcome.kind !== 'reply' || this.#connected.get(nodeId) !== connection) return
         const { member } = this.#learn(nodeId, outcome.fields[0])
-        if (!registry.isGone(member))
-          for (const other of candidates) if (other !== member) registry.markGone(other)
+        if (!directory.isGone(member))
+          for (const other of candidates) if (other !== member) directory.markGone(other)
       },
     )
     wake()

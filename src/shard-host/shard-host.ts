@@ -21,8 +21,8 @@ import { ShardTable } from '../shard/shard-table.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
 import type { Pool } from '../transport/pool.ts'
 import { LogWriter } from './log-writer.ts'
+import { ALL_SLOTS, MemberDirectory } from './member-directory.ts'
 import { type Envelope, type LinkedMember, MemberLinks } from './member-links.ts'
-import { ALL_SLOTS, MemberRegistry } from './member-registry.ts'
 import { Outbox } from './outbox.ts'
 import { PendingReplies } from './pending-replies.ts'
 import { EMPTY_BATCH } from './store/batch-layout.ts'
@@ -51,7 +51,7 @@ export interface HostListeners {
 /** A node that has been in a mesh for this long without descriptors asks for them again, and then suspects that they are lost. */
 const [ASK_AGAIN_MS, SUSPECT_LOSS_MS] = [1000, 3000]
 
-export function defaultShardLimits(): { -readonly [Name in keyof Limits]: Limits[Name] } {
+function defaultShardLimits(): { -readonly [Name in keyof Limits]: Limits[Name] } {
   return {
     logBytes: 64 * 2 ** 20,
     hintBytes: 8 * 2 ** 20,
@@ -69,7 +69,7 @@ export class ShardHost {
   readonly counters = createCounters()
   readonly limits = defaultShardLimits()
   readonly store: KeyspaceStore
-  readonly registry: MemberRegistry
+  readonly directory: MemberDirectory
   readonly links: MemberLinks
   readonly outbox: Outbox
   readonly replies: PendingReplies
@@ -98,7 +98,7 @@ export class ShardHost {
       wallMs: clock.wallMs,
       nextIndex: () => this.shard!.state.log.lastIndex + 1,
     })
-    this.registry = new MemberRegistry({
+    this.directory = new MemberDirectory({
       ...deps,
       linkedMember,
       configuration: () => this.shard?.state.configuration,
@@ -107,7 +107,7 @@ export class ShardHost {
     this.links = new MemberLinks(
       {
         ...deps,
-        registry: this.registry,
+        directory: this.directory,
         configurationOf: (id) => this.#table.shardWithId(id)?.state.configuration,
       },
       {
@@ -169,7 +169,7 @@ export class ShardHost {
   renew(): void {
     this.writer.propose()
     this.shard?.retire()
-    this.registry.markGone(this.links.self)
+    this.directory.markGone(this.links.self)
     this.links.renew()
     this.#table = this.#createTable()
     this.#setUnlogged(false)
@@ -178,13 +178,13 @@ export class ShardHost {
 
   #createTable(): ShardTable {
     const { clock, pool } = this.#deps
-    const { counters, limits, links, outbox, registry, store } = this
+    const { counters, limits, links, outbox, directory, store } = this
     const host: Host = {
       self: links.self,
       counters,
       limits,
       store,
-      membership: registry,
+      membership: directory,
       monotonicMs: clock.monotonicMs,
       random: () => pool.ports.random(),
       linkedMember: (nodeId) => links.atNode(nodeId)?.member,
@@ -195,7 +195,7 @@ export class ShardHost {
   }
 
   #onLinkUp(member: Member): void {
-    this.registry.onLinkUp(member)
+    this.directory.onLinkUp(member)
     this.#onLinkChanged(() => this.#table.onLinkUp(member))
   }
 
@@ -245,8 +245,8 @@ export class ShardHost {
 
   #tick(): void {
     this.#isTickDue = false
-    this.registry.markPredecessorsGone(this.links.self)
-    this.registry.refresh()
+    this.directory.markPredecessorsGone(this.links.self)
+    this.directory.refresh()
     if (this.#isFounder) this.#bootstrap()
     this.#updateLogging()
     this.#table.tick()
@@ -257,7 +257,7 @@ export class ShardHost {
     const { members, selfId } = this.#deps
     if (!members.isUp || this.shard !== undefined) return
     this.#isFounder = false
-    const others = this.registry
+    const others = this.directory
       .desiredOwners()
       .filter((id) => id !== selfId)
       .slice(0, members.replicationFactor - 1)
@@ -288,14 +288,14 @@ export class ShardHost {
   /** Must run before the tick that adds a learner. */
   #updateLogging(): void {
     const { members, selfId } = this.#deps
-    const { registry, shard } = this
+    const { directory, shard } = this
     const isSoleMember =
       shard?.primary?.mayPropose === true && membersOf(shard.state.configuration).length === 1
     const isAlone =
       isSoleMember &&
       shard.primary!.writeObstacle === null &&
       !members.hasOthers &&
-      registry.desiredOwners().every((id) => id === selfId) &&
+      directory.desiredOwners().every((id) => id === selfId) &&
       !this.#listeners.needsLog()
     if (isAlone === this.isUnlogged) return
     if (isSoleMember) shard.primary!.breakLog(EMPTY_BATCH)
@@ -341,13 +341,13 @@ export class ShardHost {
 
   /** The nodes whose absence keeps the shard from serving. */
   get awaitedIds(): NodeId[] {
-    const { links, registry, shard } = this
+    const { links, directory, shard } = this
     const needsEverybody =
       shard === undefined || !shard.state.hasSurvivingMajority || shard.state.configuration.awaitsSecondCopy
     if (!needsEverybody && shard.hasWorkingPrimary) return []
-    const needed = needsEverybody ? registry.expectedNodes : shard.state.configuration.voters.map(nodeOf)
+    const needed = needsEverybody ? directory.expectedNodes : shard.state.configuration.voters.map(nodeOf)
     return needed.filter(
-      (id) => id !== this.#deps.selfId && links.atNode(id) === undefined && !registry.hasDeparted(id),
+      (id) => id !== this.#deps.selfId && links.atNode(id) === undefined && !directory.hasDeparted(id),
     )
   }
 }

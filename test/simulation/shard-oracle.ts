@@ -6,14 +6,14 @@ import { nodeOf } from '../../src/shard/member.ts'
 
 /** Whether the voters are the desired owners, and the primary has nothing left to do about its members or its role. */
 export function isShardSettled({ placement, raft, roles }: MeshNode): boolean {
-  const { registry, shard } = raft!.host
+  const { directory, shard } = raft!.host
   if (shard === undefined) return false
   const { isCommitted, learners, voters } = shard.state.configuration
   const desired = String(placement.members.toSorted())
   const areOwners = String(voters.map(nodeOf).sort()) === desired && String(roles.table.members) === desired
   if (!isCommitted || !areOwners || learners.length > 0 || raft!.droppingCount > 0) return false
   const { primary } = shard
-  const isPreferred = registry.desiredOwners()[0] === roles.primaryId(0)
+  const isPreferred = directory.desiredOwners()[0] === roles.primaryId(0)
   return primary === null || (primary.areAllVotersReplicating && primary.isSteady && isPreferred)
 }
 
@@ -37,7 +37,7 @@ export function describeShard({ eventLog, isReady, placement, raft, roles }: Mes
   const namesOf = (members: typeof configuration.voters): string =>
     members
       .map(
-        (member) => eventLog.names.of(nodeOf(member)) + (raft!.host.registry.isGone(member) ? '(gone)' : ''),
+        (member) => eventLog.names.of(nodeOf(member)) + (raft!.host.directory.isGone(member) ? '(gone)' : ''),
       )
       .join()
   return [

@@ -20,7 +20,7 @@ const RECORDS_MAX = 4096
 /** Stands for the nodes that gossip has not told of yet. It has no link, so no forced election can be won. */
 const UNKNOWN_NODES: NodeId = '?'
 
-export interface RegistryDeps {
+export interface DirectoryDeps {
   readonly selfId: NodeId
   readonly members: MeshMembers
   configuration(): Configuration | undefined
@@ -29,8 +29,8 @@ export interface RegistryDeps {
   idAt(address: string): NodeId | undefined
 }
 
-export class MemberRegistry implements Membership {
-  readonly #deps: RegistryDeps
+export class MemberDirectory implements Membership {
+  readonly #deps: DirectoryDeps
   readonly #gone = new Set<Member>()
   /** The nodes that were seen leaving or being forgotten. */
   readonly #reportedDepartures = new Set<NodeId>()
@@ -42,7 +42,7 @@ export class MemberRegistry implements Membership {
   #desired: readonly NodeId[] = []
   #needsSecondCopy = true
 
-  constructor(deps: RegistryDeps) {
+  constructor(deps: DirectoryDeps) {
     this.#deps = deps
   }
 
