@@ -184,3 +184,19 @@ testIdleAndLoaded(
     assert.equal(scene.shardAt(joined).descriptor.epoch, epoch)
   },
 )
+
+test('an idle primary that was cut off and replaced never returns the old value', () => {
+  // The phases of the nodes' timers decide whether the primary has noticed anything when it gets the read.
+  for (let seed = 1; seed <= 8; seed++) {
+    const scene = new Scene({ seed })
+    const [primary, replica] = scene.roles
+    const reader = scene.connect(primary)
+    assert.equal(reader.call('SET key old'), '+OK')
+    scene.runUntil('all nodes are idle', () => scene.mesh.up.every(({ node }) => node.state.idleMode.isOn))
+    scene.runFor(seed * 125)
+    isolate(scene, primary, true)
+    scene.awaitService(replica)
+    assert.equal(scene.call(replica, 'SET key new'), '+OK')
+    assert.match(reader.call('GET key'), /^-/, `seed ${seed}`)
+  }
+})

@@ -50,11 +50,7 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
   ],
   'expects a particular error, or an unknown outcome that the log resolves': [
     'a coordinator that has just been isolated flushes nothing',
-    'back-to-back flushes do not starve other requests',
     'a resumed node discards writes from disconnected clients and flushes requested before the freeze',
-    'status predicts the outcome: a host with most nodes, single-primary',
-    'status predicts the outcome: half of the nodes, with the lowest address, single-primary',
-    'a replaced primary that reconnects gets no lease under its old term',
     'hits continue after the last replica has refused',
     'a write is not retried if only another replica knows that the killed primary ran it',
     'scripts, messages and large writes are not retried',
@@ -63,7 +59,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
     'the outcome of a write at a killed primary is reported after the failover, not after the deadline (single-primary)',
     'a new term fences a delayed write, even if the monotonic clock of the primary has stood still',
     'after a link was reset, the same primary confirms the fence on the next link',
-    'an idle node that is cut off stops serving before another node serves its slots',
     'a SWAPDB that was lost on open circuits still reaches all nodes',
   ],
   'expects a defect of the legacy core': [
@@ -83,10 +78,22 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
     'every mesh metric has a sample that matches MESH INFO',
   ],
   'sends malformed frames, which the shard oracle counts as a fault': ['no peer frame makes a node throw'],
-  'is not understood yet': [
-    'concurrent changes on two nodes converge, and conflicting timeouts crash no node',
-    'a node that restarts with different key-groups cannot join',
-    'keys can be read and written as JSON at any node of a mesh',
+  'reads the table of roles, which does not show the lease (raft/failovers.test.ts checks what clients read)':
+    [
+      'a replaced primary that reconnects gets no lease under its old term',
+      'an idle node that is cut off stops serving before another node serves its slots',
+    ],
+  'finds that the status command predicts the behavior of the legacy core': [
+    'status predicts the outcome: a host with most nodes, single-primary',
+    'status predicts the outcome: half of the nodes, with the lowest address, single-primary',
   ],
+  'expects one request to be still in progress when it sends the next': [
+    'back-to-back flushes do not starve other requests',
+    'concurrent changes on two nodes converge, and conflicting timeouts crash no node',
+  ],
+  'expects a log line that does not name the core': [
+    'a node that restarts with different key-groups cannot join',
+  ],
+  'writes an item with a version of its own': ['keys can be read and written as JSON at any node of a mesh'],
   'finds that a write still allocates': ['GET and SET allocate no objects on any node'],
 }
