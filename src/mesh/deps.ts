@@ -95,6 +95,7 @@ export function dataPathOf({ core, legacy, raft }: Cores, routing: MeshRouting) 
     raft,
     batches: core.batches,
     leases: core.leases,
+    recovery: legacy?.recovery,
     routing,
     databaseOrder: routing.scatterGather.databases.order,
     forwards: routing.requests.forwards,

@@ -128,7 +128,8 @@ export class RaftCore implements ReplicationCore {
       mayBeReplaced: () => !this.#lease!.outlastsReplicaLease(),
     })
     // The log tells whether a copy is complete, so a lease needs no comparison of digests.
-    const copies = { hasSlot: () => view.isReadable, compareEach: () => {}, forget: () => {} }
+    const hasSlot = (slot: number): boolean => view.isReadable && !this.held.lacksBatch(slot)
+    const copies = { hasSlot, compareEach: () => {}, forget: () => {} }
     this.held = new HeldLeases({ ...deps, claims: view, replica: view, copies })
     this.offsets = new ReplicationOffsets({
       ...deps,

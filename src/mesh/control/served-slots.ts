@@ -36,7 +36,7 @@ export interface ServedSlotsDeps
   extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'roles' | 'selfId'> {
   readonly routing: Pick<MeshRouting, 'router'>
   /** Only the legacy core recovers slots one by one, and has blocked replicas. */
-  readonly recovery?: SlotRecovery
+  readonly recovery: SlotRecovery | undefined
 }
 
 /** Longer than a failover, and shorter than the three seconds for which a request waits for a primary. */

@@ -112,13 +112,20 @@ export class HeldLeases {
     if (isFirstKey && (isStable || !isValid)) lease.reads++
     if (nowMs >= lease.renewAtMs && !lease.isRequested) this.#request(lease, nowMs)
     if (!isValid) return undefined
-    if (lease.missing !== 0 && lease.missing > replica.receivedUpTo(primaryId)) return undefined
     if (copies.hasSlot(slot) && claims.holderOf(slot) === primaryId) return isStable ? lease : undefined
     if (nowMs >= lease.compareAtMs) {
       lease.compareAtMs = nowMs + COMPARE_MS
       copies.compareEach(primaryId)
     }
     return undefined
+  }
+
+  /** Whether the slot's primary has reported a batch that has still not arrived. */
+  lacksBatch(slot: number): boolean {
+    const { replica, roles } = this.#deps
+    const primaryId = roles.primaryId(slot)!
+    const missing = this.#find(primaryId)?.missing ?? 0
+    return missing !== 0 && missing > replica.receivedUpTo(primaryId)
   }
 
   /** Records a local read of the key, to be reported to the primary. */
