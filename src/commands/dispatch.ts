@@ -204,7 +204,7 @@ export class Dispatch {
       session.maySuspend = maySuspend
       const { length } = session.writer
       try {
-        resume(session, args)
+        if (node.router?.rejectIfStale(session) !== true) resume(session, args)
       } catch (error) {
         this.onFault(session, length, error)
       }

@@ -27,7 +27,7 @@ import { acceptsStaleReads, type Session } from '../session/session.ts'
 import type { WaitCheck } from '../session/waiters.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
-import { writePermitOf } from './forwarding/forwarded-requests.ts'
+import { Forwarded, writePermitOf } from './forwarding/forwarded-requests.ts'
 import { LeaseReads, type LeaseReadsDeps } from './forwarding/lease-reads.ts'
 import { EARLIER, NO_CAPACITY, NO_OWNERS, POSTPONED, tryAwaitPrimary } from './forwarding/parking.ts'
 import {
@@ -251,6 +251,10 @@ export class Router implements RequestRouter {
     script: ScriptScope,
   ): string | undefined {
     return this.#scripts.refusalOf(session, spec, args, script)
+  }
+
+  rejectIfStale({ connection }: Session): boolean {
+    return connection instanceof Forwarded && connection.rejectResumedIfStale()
   }
 
   onTurnStart(): void {

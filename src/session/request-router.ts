@@ -91,6 +91,11 @@ export interface RequestRouter {
   forgetWritten(): void
   /** Size of the changes recorded for replication in this turn. */
   readonly turnEffectBytes: number
+  /**
+   * Call before a held request runs. Returns true, after writing the reply, if it was forwarded and must no longer run,
+   * because its coordinator may have sent it again or reported a timeout.
+   */
+  rejectIfStale(session: Session): boolean
   onTurnStart(): void
   onTurnEnd(session: Session): void
   /** Implements CLIENT UNBLOCK. Returns false if the session is not blocked on another node. */

@@ -86,7 +86,7 @@ test('it finds that a SWAPDB which timed out moves writes that were acknowledged
   )
 })
 
-// Before the fix in routing/forwarding/turn-barriers.ts, every one of these seeds failed.
+// A regression test for routing/forwarding/turn-barriers.ts.
 test('at level ONE, no refused script is applied, and none runs twice', () => {
   const swarm: Partial<Swarm> = {
     features: ['scripts', 'write-one'],

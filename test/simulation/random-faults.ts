@@ -7,6 +7,7 @@
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { isPrimary } from './data-helpers.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
+import { LocalConnection } from './local-reads/connection.ts'
 
 const PAUSE_MS_MAX = 9000
 /** Interval at which a node's background thread sends busy notices. */
@@ -57,6 +58,8 @@ export type FaultKind =
   | 'freeze'
   /** A command blocks the event loop while the background thread sends busy notices. */
   | 'busy'
+  /** CLIENT PAUSE on one node, which also holds the writes that other nodes forward to it. */
+  | 'client-pause'
   /** Links stall repeatedly, as TCP does under packet loss (MESH CHAOS DROP). */
   | 'frames'
   /** Links between running nodes are reset, and often only one end notices. */
@@ -112,7 +115,7 @@ const SEAL_WAIT_MS = 5000
 const FAILOVER_MS = 40
 
 export function isFaultKind(name: string): name is FaultKind {
-  const others: FaultKind[] = ['switch', 'deaf', 'long-split']
+  const others: FaultKind[] = ['switch', 'deaf', 'long-split', 'client-pause']
   return [...MEMBERSHIP_FAULTS, ...BUSY_FAULTS, ...LINK_STALL_FAULTS, ...others].some((kind) => kind === name)
 }
 
@@ -188,6 +191,7 @@ export class RandomFaults {
   #inject(kind: FaultKind, number = this.#pickVictim()): void {
     if (kind === 'kill' || kind === 'power') this.#crash(number, kind === 'power')
     else if (kind === 'freeze' || kind === 'busy') this.#freeze(number, kind === 'busy')
+    else if (kind === 'client-pause') this.#pauseClients(number)
     else if (kind === 'clock') this.#shiftClock(number)
     else if (kind === 'slow') this.#slow(number)
     else if (kind === 'loss' || kind === 'delay') this.#degradeLinks(kind)
@@ -282,6 +286,17 @@ export class RandomFaults {
       this.#logEvent(`thaw ${nameOf(number)}`)
       if (this.#mesh.isUp(number)) this.#world.resume(address)
     })
+  }
+
+  #pauseClients(number: number): void {
+    const mesh = this.#mesh
+    const send = (command: string): void => {
+      if (!mesh.isUp(number)) return
+      this.#logEvent(`${command} at ${nameOf(number)}`)
+      new LocalConnection(mesh, mesh.addresses[number]!, ['MESH SCOPE NODE', command, 'QUIT'])
+    }
+    send(`CLIENT PAUSE ${PAUSE_MS_MAX} WRITE`)
+    this.#scheduleUndo(PAUSE_MS_MAX, () => send('CLIENT UNPAUSE'))
   }
 
   /** Returns a function that stops the notices. */

@@ -330,7 +330,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     return true
   }
 
-  /** Called before a parked request resumes. Returns true, after writing the error reply, if it must not run. */
+  /** Called before a parked or held request resumes. Returns true, after writing the error reply, if it must not run. */
   rejectResumedIfStale(): boolean {
     return this.#rejectIfStale(this.permit.isValidAt(this.#host.monotonicMs()), false)
   }

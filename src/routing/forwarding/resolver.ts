@@ -8,7 +8,8 @@
  *   1. The primary logs a receipt with each forwarded write (receipts.ts).
  *   2. The coordinator notes a commit index when it sends a frame. Any entry for that frame comes after it, in every history.
  *   3. After the frame has been fenced (fencing.ts), the coordinator asks the current primary for its receipts after that index.
- *   4. The primary replies once it has confirmed its term and committed its log. A write without a receipt then never takes effect.
+ *   4. The primary replies once it has confirmed its term and committed its log. A write without a receipt then never takes effect,
+ *      because one that is parked or held checks its permit again before it runs.
  *   5. If the log has been trimmed past the index, or no primary replies in time, the outcome stays unknown.
  *
  * EXAMPLE. C forwards INCR a and INCR b in frames 7 and 8. A replicates the first to B, and is killed. B is elected, and has a

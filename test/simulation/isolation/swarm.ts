@@ -33,7 +33,18 @@ const PARTITIONS: readonly Fault[] = ['alone', 'deaf', 'split', 'flapping', 'lon
 const FAULTS: readonly Fault[] = [
   ...PARTITIONS,
   ...(['one-way', 'bridge', 'loss', 'delay', 'slow', 'frames', 'reset'] as const),
-  ...(['kill', 'power', 'freeze', 'busy', 'clock', 'join', 'leave', 'failover', 'edge'] as const),
+  ...([
+    'kill',
+    'power',
+    'freeze',
+    'busy',
+    'client-pause',
+    'clock',
+    'join',
+    'leave',
+    'failover',
+    'edge',
+  ] as const),
 ]
 
 export const PACINGS = {

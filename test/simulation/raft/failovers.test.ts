@@ -200,3 +200,20 @@ test('an idle primary that was cut off and replaced never returns the old value'
     assert.match(reader.call('GET key'), /^-/, `seed ${seed}`)
   }
 })
+
+for (const requests of [['INCR counter'], ['MULTI', 'INCR counter', 'EXEC']]) {
+  test(`${requests[0]} runs at most once if CLIENT PAUSE holds it on the primary beyond its deadline`, () => {
+    for (const pauseMs of [3700, 6000, 10_000, 30_000]) {
+      const scene = new Scene()
+      const [primary, replica] = scene.roles
+      const client = scene.connect(replica)
+      for (const request of requests.slice(0, -1)) client.call(request)
+      assert.equal(scene.call(primary, 'MESH SCOPE NODE', `CLIENT PAUSE ${pauseMs} WRITE`), '+OK')
+      client.send(requests.at(-1)!)
+      scene.runFor(pauseMs + 1000)
+      const reply = client.take()
+      const outcome = `${reply} ${scene.call(primary, 'GET counter')}`
+      assert.match(outcome, /^(\[?:1]? "1"|-.* nil)$/, `${outcome} after ${pauseMs} ms`)
+    }
+  })
+}
