@@ -25,7 +25,9 @@ export class LoggedReceipts implements ReceiptLog {
     const { shard } = this.#host
     const notice = shard?.hasWorkingPrimary ? undefined : this.#notices.latest
     mark.epoch = notice?.epoch ?? shard?.descriptor.epoch ?? 0
-    mark.index = notice?.commitIndex ?? shard?.state.commit.index ?? 0
+    // The notices to voters carry no commit index.
+    const ownIndex = shard?.descriptor.epoch === mark.epoch ? shard.state.commit.index : 0
+    mark.index = Math.max(notice?.commitIndex ?? 0, ownIndex)
   }
 
   after({ epoch, index }: LogMark): Span[] | undefined {

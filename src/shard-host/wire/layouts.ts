@@ -50,6 +50,8 @@ import {
 } from './codec.ts'
 
 const MEMBERS_MAX = 1024
+/** Far more than any mesh reaches, and small enough that the next term still fits its field. */
+export const TERM_MAX = 2 ** 31
 
 const member = checked<string, Member>(text, (name) => /^[!-~]{1,128}\/[0-9a-f]{1,16}$/.test(name))
 const members = checked(list(member), (all) => all.length <= MEMBERS_MAX && new Set(all).size === all.length)
@@ -84,7 +86,7 @@ export const configuration = checked(
 
 const resharded = { parentId: shardId, seal: position, term: u32 }
 
-const descriptor = record<Descriptor>({
+const anyDescriptor = record<Descriptor>({
   id: shardId,
   slots,
   epoch: u32,
@@ -96,6 +98,13 @@ const descriptor = record<Descriptor>({
   }),
   configuration,
 })
+
+/** A shard elects only in terms above that of its origin, in which its inherited log ends. */
+const descriptor = checked(
+  anyDescriptor,
+  ({ configuration: { term }, origin }) =>
+    term < TERM_MAX && (origin.kind === 'bootstrap' || origin.term <= term),
+)
 
 export const descriptors = checked(
   record<Omit<DescriptorsMessage, 'type'>>({ descriptors: list(descriptor), isReplyWanted: flag }),
@@ -166,7 +175,8 @@ const entry: Codec<Entry> = {
   },
 }
 
-const entries = list(entry)
+/** No primary has term 0. */
+const entries = checked(list(entry), (all) => all.every(({ term }) => term > 0))
 const seal = checked<Entry, Seal>(anyEntry, (value) => 'shardId' in value)
 
 const history = checked(

@@ -58,14 +58,11 @@ export function decodeMessage(
   const body = layouts.body.read(input)
   if (!isComplete(input) || configuration === undefined) return undefined
   // A member enters a term before it learns anything from that term.
-  if (Math.max(configuration.term, lastTermIn(body)) > term || term >= TERM_MAX) reject(input)
+  if (Math.max(configuration.term, lastTermIn(body)) > term || term >= layouts.TERM_MAX) reject(input)
   return input.isBroken
     ? undefined
     : { type: 'shard', header: { shardId, term, configuration, commit }, body }
 }
-
-/** Leaves room for the elections after it. */
-const TERM_MAX = 2 ** 31
 
 function isComplete(input: ByteReader): boolean {
   if (!input.isAtEnd) reject(input)

@@ -29,6 +29,11 @@ export interface Appender {
 }
 
 const NO_ENTRIES: readonly Entry[] = []
+/**
+ * A voter whose acks lag by this many sequence numbers is left out of read rounds. The others may keep confirming them, so
+ * nothing else would bound its queue.
+ */
+const SEQUENCE_LAG_MAX = 2048
 const LONG_AGO = Number.NEGATIVE_INFINITY
 
 export class Progress {
@@ -193,7 +198,8 @@ export class Progress {
       while (this.#nextIndex <= log.lastIndex && this.#inFlight.hasRoom(host.limits))
         this.#sendAppend(log.slice(this.#nextIndex, host.limits.messageBytes))
     }
-    const isConfirmationWanted = isVoter && this.#sentSequence < this.#primary.wantedSequence
+    const isLagging = this.#sentSequence - this.confirmedSequence >= SEQUENCE_LAG_MAX
+    const isConfirmationWanted = isVoter && !isLagging && this.#sentSequence < this.#primary.wantedSequence
     if (this.#isAppendDue || isConfirmationWanted || this.#sent.isClaim !== this.#primary.isClaiming)
       this.#sendAppend(this.mode === 'probe' ? this.#probeEntries : NO_ENTRIES)
     if (this.mode === 'sync' && this.#state.damage === null) this.#flushSync()

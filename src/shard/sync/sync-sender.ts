@@ -108,8 +108,9 @@ export class SyncSender {
       for (const { key } of frame.images)
         if (this.#imagesInStream.get(key) === number) this.#imagesInStream.delete(key)
     }
-    this.#differingRanges.push(...needs.differingRanges)
-    this.#rangesToSend.push(...needs.emptyRanges)
+    // The member decides how long these lists are, and spreading a long one would overflow the stack.
+    for (const range of needs.differingRanges) this.#differingRanges.push(range)
+    for (const range of needs.emptyRanges) this.#rangesToSend.push(range)
     for (const key of needs.missingKeys) {
       // A large key that is being written would otherwise be sent once for each report.
       if (this.#imagesInStream.has(key)) continue

@@ -153,6 +153,21 @@ test('a stalled member is sent no more than the window', () => {
   cluster.converge()
 })
 
+test('read rounds do not pile up for a stalled member, which confirms reads again once it responds', () => {
+  const cluster = new Scenario()
+  cluster.hold('A', 'C')
+  for (let count = 0; count < 2000; count++) {
+    cluster.tryRead('A')
+    cluster.tick()
+  }
+  assert.ok(cluster.network.channel('A', 'C').queue.length < 1500)
+  cluster.heal()
+  cluster.hold('A', 'B')
+  const read = cluster.tryRead('A')!
+  cluster.runFor(20)
+  assert.ok(read.isConfirmed)
+})
+
 test('uncommitted entries are never trimmed, and cause backpressure', () => {
   const cluster = new Scenario({ limits: { logBytes: 1000 } })
   cluster.hold('A', 'BC')

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { Configuration } from '../../../src/shard/descriptor.ts'
 import { memberOf } from '../../../src/shard/member.ts'
-import type { Body, Header, Message, SyncFrame } from '../../../src/shard/messages.ts'
+import type { Append, Body, Header, Message, SyncFrame } from '../../../src/shard/messages.ts'
 import { ALL_SLOTS } from '../../../src/shard-host/member-directory.ts'
 import { EMPTY_BATCH } from '../../../src/shard-host/store/batch-layout.ts'
 import { Span } from '../../../src/shard-host/store/span.ts'
@@ -135,6 +135,15 @@ test('a message whose entries or configuration are from a later term than its he
   assert.equal(decode(encode({ type: 'shard', header: { ...header, term: 2 }, body: ack })), undefined)
   const older = { ...header, term: 2, configuration: { ...configuration, term: 2 } }
   assert.equal(decode(encode({ type: 'shard', header: older, body: append })), undefined)
+})
+
+test('terms that no election can have produced are rejected', () => {
+  for (const term of [1, 2 ** 32 - 1]) {
+    const descriptors = [{ ...descriptor, configuration: { ...configuration, term } }]
+    assert.equal(decode(encode({ type: 'descriptors', descriptors, isReplyWanted: false })), undefined)
+  }
+  const body: Body = { ...(BODIES[0] as Append), entries: [{ kind: 'start', term: 0, index: 1 }] }
+  assert.equal(decode(encode({ type: 'shard', header, body })), undefined)
 })
 
 test('damaged bytes never make the decoder throw', () => {
