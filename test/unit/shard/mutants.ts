@@ -237,7 +237,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'WHOLE_WITHOUT_SEAL',
-    edits: [['epochs.ts', 'parent?.isWhole && parent.log.contains(origin.seal)', 'true']],
+    edits: [['epochs.ts', 'parent?.isIntact && parent.log.contains(origin.seal)', 'true']],
     test: ['resharding', 'a member that has missed a split is not whole'],
   },
   {
@@ -326,8 +326,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       [
         'epochs.ts',
-        'return { log: new Log(host.store), isWhole',
-        "if (retired.some((old) => old.state.isWhole && slots.isSubsetOf(old.descriptor.slots)) && origin.kind === 'merge') return wholeCopyAtBase(host, origin.term)\nreturn { log: new Log(host.store), isWhole",
+        'return { log: new Log(host), isWhole',
+        "if (retired.some((old) => old.state.isWhole && slots.isSubsetOf(old.descriptor.slots)) && origin.kind === 'merge') return wholeCopyAtBase(host, origin.term)\nreturn { log: new Log(host), isWhole",
       ],
     ],
     test: ['resharding', 'a member that has missed a split and a merge'],

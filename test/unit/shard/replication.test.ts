@@ -191,7 +191,7 @@ test('entries are freed some time after all members have them, and kept while on
 })
 
 test('a member that freezes does not slow writers when it falls behind the log', () => {
-  const cluster = new Scenario({ limits: { logBytes: 1000, inFlightMessages: 1 } })
+  const cluster = new Scenario({ limits: { logBytes: 1000, inFlightMessages: 1, messageBytes: 1 } })
   cluster.node('C').isFrozen = true
   assert.equal(cluster.fill('A', 50).length, 50)
   cluster.node('C').isFrozen = false
