@@ -425,15 +425,18 @@ test('a restarted node gets none of the replies that its previous process reques
     'MESH SCOPE NODE',
     'CLIENT PAUSE 60000 WRITE',
   )
-  // The reads wait at the primary behind the write. Each process gives its first client and its first frame the same numbers.
-  new Client(mesh, standby).send('SET k v', ...new Array<string>(count).fill('GET long'))
+  // The reads wait at the primary behind PFCOUNT, which the pause holds like a write, but which is not fenced like one.
+  // Each process gives its first client and its first frame the same numbers.
+  new Client(mesh, standby).send('PFCOUNT k', ...new Array<string>(count).fill('GET long'))
   mesh.world.runFor(100)
   mesh.crash(standby, false)
   mesh.start(standby)
   runUntilStable(mesh)
-  assert.deepEqual(operator.say('EXISTS k', 'CLIENT UNPAUSE'), [':0', '+OK'])
+  const hitCount = (): number => Number(/keyspace_hits:(\d+)/.exec(operator.say('INFO stats')[0]!)![1])
+  assert.equal(hitCount(), 0)
+  assert.deepEqual(operator.say('CLIENT UNPAUSE'), ['+OK'])
   mesh.world.runFor(100)
-  assert.deepEqual(operator.say('EXISTS k'), [':1'])
+  assert.ok(hitCount() > 0)
   const replies = new Client(mesh, standby).say(...new Array<string>(count).fill('GET short'))
   assert.deepEqual(new Set(replies.map((reply) => reply.slice(0, 10))), new Set(['"v"']))
 })
