@@ -9,7 +9,7 @@ import type { LogBase } from './log/log.ts'
 import type { Position } from './log/position.ts'
 import type { Member } from './member.ts'
 import type { Range } from './slot-set.ts'
-import type { Image, Key, KeyVersion } from './store.ts'
+import type { Chunk, Image, Key, KeyVersion } from './store.ts'
 
 /** Raft's AppendEntries. Without entries, it probes the member's position or confirms the term for a read. */
 export interface Append {
@@ -89,6 +89,8 @@ export type SyncFrame =
   /** With a range, these are all keys in it. */
   | { readonly kind: 'versions'; readonly versions: readonly KeyVersion[]; readonly range: Range | null }
   | { readonly kind: 'images'; readonly images: readonly Image[] }
+  /** Keys in ranges that the member has reported as empty. */
+  | { readonly kind: 'chunk'; readonly chunk: Chunk }
   | { readonly kind: 'end'; readonly digests: readonly RangeDigest[] }
 
 export interface Sync {
@@ -106,7 +108,7 @@ export interface Sync {
 export interface Needs {
   readonly missingKeys: readonly Key[]
   readonly differingRanges: readonly Range[]
-  /** Differing ranges in which the member has no key, so that comparing them further is pointless. */
+  /** Ranges in which the member has no key, so that comparing them is pointless. */
   readonly emptyRanges: readonly Range[]
   /** In reply to `begin`: the member's copy differs from the history up to this index only in `missingKeys`. */
   readonly commonIndex: number | null

@@ -51,6 +51,12 @@ interface FlushEffect {
 
 export type Effect = KeyEffect | FlushEffect
 
+/** Many whole keys as one batch, which costs far less than an image of each. */
+export interface Chunk {
+  readonly bytes: Payload
+  readonly keyCount: number
+}
+
 export interface Summary {
   /** A checksum of the names and versions. */
   readonly digest: number
@@ -69,6 +75,10 @@ export interface Store {
   versionOf(key: Key): Version
   imageOf(key: Key): Image
   install(image: Image): void
+  /** Encodes the keys in these ranges. Those that do not fit into about `bytesMax` are only named. */
+  chunkOf(points: readonly Range[], bytesMax: number): { chunk: Chunk; omittedKeys: Key[] }
+  /** The store must have none of the chunk's keys, except in versions from the same history. */
+  installChunk(chunk: Chunk): void
   remove(key: Key): void
   clear(slots: SlotSet): void
   pointOf(key: Key): number

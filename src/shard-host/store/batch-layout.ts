@@ -11,9 +11,9 @@ const TRAILER_BYTES = 4
 export const EMPTY_BATCH = new Span(Buffer.alloc(TRAILER_BYTES), 0, TRAILER_BYTES)
 
 /** Turns the effects in `out` into a batch. */
-export function finishBatch(out: ByteWriter, receipts: ByteWriter): void {
-  out.raw(receipts.bytes, 0, receipts.length)
-  out.u32(receipts.length)
+export function finishBatch(out: ByteWriter, receipts?: ByteWriter): void {
+  if (receipts !== undefined) out.raw(receipts.bytes, 0, receipts.length)
+  out.u32(receipts?.length ?? 0)
 }
 
 export function isBatch(span: Span): boolean {

@@ -11,6 +11,7 @@ import type { NodeState } from '../../session/node-state.ts'
 import type { Range, SlotSet } from '../../shard/slot-set.ts'
 import {
   ABSENT,
+  type Chunk,
   type Effect,
   type Image,
   isSameVersion,
@@ -29,7 +30,7 @@ import type { Eviction } from '../../store/eviction/eviction.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { type HashSecret, SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import { effectsEndOf } from './batch-layout.ts'
+import { effectsEndOf, finishBatch } from './batch-layout.ts'
 import { applyOrder, INITIAL_ORDER, ORDER_KEY, versionOfOrder } from './database-order.ts'
 import { argumentOf, type EncodedEffect, effectsIn, flushedDatabaseOf, readEffect } from './encoded-effect.ts'
 import { pointOfName, refsIn, summarizeRange } from './point-ranges.ts'
@@ -131,14 +132,44 @@ export class KeyspaceStore implements Store {
     if (ref !== 0) writeLiveEntry(space, ref, out)
     else if (key === ORDER_KEY) writeDatabaseChange(EFFECT_DATABASE_ORDER, space.databaseMap, 1, 0, out)
     else writeRemoval(key.charCodeAt(0), Buffer.from(key, 'latin1'), 1, key.length, 1, 0, out)
-    const bytes = this.#slabs.copy(out.bytes, 0, out.length)
-    out.clear()
-    return { key, version, bytes }
+    return { key, version, bytes: this.#takeScratch() }
   }
 
   install({ bytes, key, version }: Image): void {
     if (isSameVersion(version, ABSENT)) this.remove(key)
     else this.#overwrite(key, spanOf(bytes), true)
+  }
+
+  chunkOf(points: readonly Range[], bytesMax: number): { chunk: Chunk; omittedKeys: Key[] } {
+    const space = this.#space
+    const out = this.#scratch
+    const omittedKeys: Key[] = []
+    let keyCount = 0
+    out.length = 0
+    for (const range of points) {
+      const refs = refsIn(space, range)
+      space.lookAhead.expectEntries(refs)
+      for (const ref of refs) {
+        if (out.length + space.entries.bytesOf(ref) > bytesMax) omittedKeys.push(this.#nameOf(ref))
+        else {
+          writeLiveEntry(space, ref, out)
+          keyCount++
+        }
+      }
+      if (this.#orderRankIn(range) !== 0) omittedKeys.push(ORDER_KEY)
+    }
+    finishBatch(out)
+    return { chunk: { bytes: this.#takeScratch(), keyCount }, omittedKeys }
+  }
+
+  /** A failure needs no handling here, because the digests at the end of the sync reveal it. */
+  installChunk({ bytes }: Chunk): void {
+    const batch = spanOf(bytes)
+    const { replay, wallMs } = this.#deps
+    const input = new ByteReader(batch.bytes, batch.start, effectsEndOf(batch))
+    const nowMs = wallMs()
+    while (!input.isAtEnd && replay.read(input)) this.#applyRead(nowMs)
+    replay.release()
   }
 
   remove(key: Key): void {
@@ -166,13 +197,21 @@ export class KeyspaceStore implements Store {
   }
 
   keysIn(points: Range): Key[] {
-    const { entries } = this.#space
-    const keys = refsIn(this.#space, points).map((ref) => {
-      const start = entries.keyStart(ref)
-      return nameOf(entries.databaseOf(ref), entries.keyBuffer(ref), start, start + entries.keyLength(ref))
-    })
+    const keys = refsIn(this.#space, points).map((ref) => this.#nameOf(ref))
     if (this.#orderRankIn(points) !== 0) keys.push(ORDER_KEY)
     return keys
+  }
+
+  #nameOf(ref: number): Key {
+    const { entries } = this.#space
+    const start = entries.keyStart(ref)
+    return nameOf(entries.databaseOf(ref), entries.keyBuffer(ref), start, start + entries.keyLength(ref))
+  }
+
+  #takeScratch(): Span {
+    const span = this.#slabs.copy(this.#scratch.bytes, 0, this.#scratch.length)
+    this.#scratch.clear()
+    return span
   }
 
   #orderRankIn({ start }: Range): number {

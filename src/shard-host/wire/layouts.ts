@@ -20,6 +20,7 @@ import type {
 } from '../../shard/messages.ts'
 import { type Range, SlotSet } from '../../shard/slot-set.ts'
 import {
+  type Chunk,
   type Image,
   type KeyVersion,
   type Payload,
@@ -197,6 +198,7 @@ const syncFrame = union<SyncFrame, 'kind'>('kind', {
   digests: { digests },
   versions: { versions: list(record<KeyVersion>({ key, version })), range: nullable(points) },
   images: { images: list(image) },
+  chunk: { chunk: record<Chunk>({ bytes: batch, keyCount: u32 }) },
   end: { digests },
 })
 

@@ -13,7 +13,8 @@ import { assertionFailed } from '../../assertion.ts'
 import type { Counters } from '../counters.ts'
 import type { ShardId } from '../descriptor.ts'
 import type { Limits } from '../limits.ts'
-import type { Key, Store } from '../store.ts'
+import type { Payload, Store } from '../store.ts'
+import { ChangedKeys } from './changed-keys.ts'
 import { bytesOf, type Entry, type Seal } from './entry.ts'
 import { Hints } from './hints.ts'
 import { type History, termAt } from './history.ts'
@@ -148,19 +149,15 @@ export class Log implements History {
   }
 
   /** The keys that the entries in (after, through] changed, and perhaps some later ones. Null if they are not known. */
-  keysChanged(after: number, through: number): Set<Key> | null {
-    if (after >= through) return new Set()
+  keysChanged(after: number, through: number): ChangedKeys | null {
+    if (after >= through) return new ChangedKeys(this.#store, [], [])
     if (after < this.hints.coveredAfter) return null
-    const keys = new Set(this.hints.keysChangedAfter(after))
+    const batches: Payload[] = []
     for (let index = Math.max(after, this.baseIndex) + 1; index <= through; index++) {
       const entry = this.entryAt(index)
-      if (entry.kind !== 'batch') continue
-      for (const effect of this.#store.effectsOf(entry.bytes)) {
-        if (effect.kind === 'flush') return null
-        keys.add(effect.key)
-      }
+      if (entry.kind === 'batch') batches.push(entry.bytes)
     }
-    return keys
+    return new ChangedKeys(this.#store, [...this.hints.keysChangedAfter(after)], batches)
   }
 
   /** Trims entries up to `keepAfter` until the log fits its limit. All members have those up to `replicatedIndex`. */

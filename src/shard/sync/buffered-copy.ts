@@ -5,6 +5,7 @@
 import type { Range, SlotSet } from '../slot-set.ts'
 import {
   ABSENT,
+  type Chunk,
   type Effect,
   type Image,
   isInRange,
@@ -79,6 +80,12 @@ export class BufferedCopy {
   install(image: Image): void {
     if (this.isBuffering) this.bytes += image.bytes.length
     this.#change(image.key, image.version, () => this.#store.install(image))
+  }
+
+  installChunk(chunk: Chunk): void {
+    if (!this.isBuffering) return this.#store.installChunk(chunk)
+    this.bytes += chunk.bytes.length
+    for (const effect of this.#store.effectsOf(chunk.bytes)) this.applyEffect(effect)
   }
 
   remove(key: Key): void {

@@ -19,8 +19,17 @@ import { comparePositions, type Position } from '../log/position.ts'
 import type { Needs, RangeDigest, Sync, SyncFrame, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Range } from '../slot-set.ts'
-import { ABSENT, type Effect, type Image, isSameVersion, type Key, type KeyVersion } from '../store.ts'
+import {
+  ABSENT,
+  type Chunk,
+  type Effect,
+  type Image,
+  isSameVersion,
+  type Key,
+  type KeyVersion,
+} from '../store.ts'
 import { BufferedCopy } from './buffered-copy.ts'
+import { emptySlotsOf } from './merkle-tree.ts'
 
 type Result = SyncReply['result']
 
@@ -86,6 +95,8 @@ export class SyncReceiver {
         break
       case 'images':
         return this.#onImages(frame.images)
+      case 'chunk':
+        return this.#onChunk(frame.chunk)
       case 'end':
         return this.#onEnd(frame.digests, needs)
     }
@@ -94,10 +105,14 @@ export class SyncReceiver {
 
   /** Only this member knows which keys its own entries after the common position have changed. */
   #onBegin(history: History, needs: GrowingNeeds): void {
-    const { isIntact, log } = this.#state
+    const { descriptor, host, isIntact, log } = this.#state
     const common = commonIndex(log, history)
-    const ownKeys = isIntact ? log.keysChanged(common, log.lastIndex) : null
-    if (ownKeys === null) return
+    const ownKeys = isIntact && log.lastIndex > 0 ? log.keysChanged(common, log.lastIndex)?.takeAll() : null
+    if (!ownKeys) {
+      // By the time that the descent got to them, the streamed entries would have put a key into most slots.
+      needs.emptyRanges = emptySlotsOf(host.store, descriptor.slots)
+      return
+    }
     needs.commonIndex = this.#appliedIndex = common
     for (const key of ownKeys) this.#reportMissing(key, needs)
   }
@@ -146,10 +161,7 @@ export class SyncReceiver {
 
   #onImages(images: readonly Image[]): 'aborted' | undefined {
     const { counters, store } = this.#state.host
-    if (store.isFull) {
-      counters.syncsOutOfMemory++
-      return 'aborted'
-    }
+    if (store.isFull) return this.#abortForMemory()
     for (const image of images) {
       this.#copy.install(image)
       this.#missingKeys.delete(image.key)
@@ -157,6 +169,20 @@ export class SyncReceiver {
       counters.bytesReceived += image.bytes.length
     }
     return undefined
+  }
+
+  #onChunk(chunk: Chunk): 'aborted' | undefined {
+    const { counters, store } = this.#state.host
+    if (store.isFull) return this.#abortForMemory()
+    this.#copy.installChunk(chunk)
+    counters.keysReceived += chunk.keyCount
+    counters.bytesReceived += chunk.bytes.length
+    return undefined
+  }
+
+  #abortForMemory(): 'aborted' {
+    this.#state.host.counters.syncsOutOfMemory++
+    return 'aborted'
   }
 
   #onEnd(digests: readonly RangeDigest[], needs: GrowingNeeds): 'whole' | 'aborted' | undefined {

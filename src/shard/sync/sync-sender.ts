@@ -11,7 +11,7 @@
  *   2. The primary always wins, also with an older version or an absent key.
  *   3. The entries start after the commit index, so that the member's new log has every uncommitted entry.
  *   4. If both sides know which keys they changed after their common position, from their logs and hints, only those keys are
- *      compared. Otherwise the primary descends the Merkle tree, and sends ranges that the member lacks without comparing.
+ *      compared. Otherwise the primary descends the Merkle tree, and sends ranges that the member lacks in chunks.
  *   5. An effect applies only to exactly its base version. Otherwise the member reports the key as missing, and gets its
  *      image. This includes the target of a RENAME, which could otherwise carry an uncopied key behind the scan.
  *   6. The member is whole when it processes `end` with no key missing.
@@ -28,11 +28,12 @@
  *     B -> A   images: y, then end   A applies both images in one step.
  */
 import { QueueMap } from '../../scheduling/queue-map.ts'
+import type { ChangedKeys } from '../log/changed-keys.ts'
 import type { Member } from '../member.ts'
 import type { Needs, RangeDigest, SyncFrame, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Range } from '../slot-set.ts'
-import { type Image, isInRange, type Key, type KeyVersion, pointsOf } from '../store.ts'
+import { type Image, type Key, type KeyVersion, pointsOf } from '../store.ts'
 import { TIMINGS } from '../timings.ts'
 import { childrenOf, isLeaf } from './merkle-tree.ts'
 
@@ -40,6 +41,8 @@ import { childrenOf, isLeaf } from './merkle-tree.ts'
 const FAILED_ENDS_MAX = 2
 /** A window of data frames waits behind at most this many windows of entries, so the data gets a quarter of the link. */
 const LAG_WINDOWS_MAX = 3
+/** Writes to keys that the member lacks can outpace their images. They are paused once this many frames are queued. */
+const QUEUED_FRAMES_MAX = 128
 
 export class SyncSender {
   /** The last entry in the stream. */
@@ -58,14 +61,13 @@ export class SyncSender {
   #sentCount = 0
   #retryAtMs = 0
   #failedEnds = 0
-  #keysToCompare: Key[] = []
+  #keysToCompare: ChangedKeys | null = null
   readonly #keysToSend = new QueueMap<Key, true>()
   /** Stacks, so that the descent is depth-first and they stay small. */
   readonly #differingRanges: Range[] = []
   readonly #rangesToSend: Range[] = []
   /** The keys whose images are in unanswered frames, with the number of the last such frame. */
   readonly #imagesInStream = new Map<Key, number>()
-
   /** Entries keep these current, so a range that the member has earlier reported as empty need not send them again. */
   readonly #sentLargeKeys = new Set<Key>()
 
@@ -85,6 +87,7 @@ export class SyncSender {
     const windowBytes = host.limits.inFlightMessages * host.limits.messageBytes
     return (
       this.#failedEnds >= FAILED_ENDS_MAX ||
+      this.#keysToSend.size > QUEUED_FRAMES_MAX * host.limits.keysPerMessage ||
       log.bytesAfter(this.answeredIndex) > LAG_WINDOWS_MAX * windowBytes
     )
   }
@@ -101,7 +104,7 @@ export class SyncSender {
     const number = ++this.#answeredCount
     this.#sentCount = Math.max(this.#sentCount - 1, 0)
     this.#retryAtMs = this.#state.host.monotonicMs() + TIMINGS.retryMs
-    if (frame.kind === 'begin') this.#chooseMethod(needs.commonIndex)
+    if (frame.kind === 'begin') this.#chooseMethod(needs)
     else if (frame.kind === 'entries') this.answeredIndex = frame.entries.at(-1)!.index
     else if (frame.kind === 'end') this.#failedEnds++
     else if (frame.kind === 'images') {
@@ -115,7 +118,7 @@ export class SyncSender {
       // A large key that is being written would otherwise be sent once for each report.
       if (this.#imagesInStream.has(key)) continue
       this.#sentLargeKeys.delete(key)
-      if (!this.#isInRangeToSend(key)) this.#keysToSend.set(key, true)
+      this.#keysToSend.set(key, true)
     }
   }
 
@@ -151,24 +154,21 @@ export class SyncSender {
     if (at === 0) this.#retryAtMs = this.#state.host.monotonicMs() + TIMINGS.retryMs
   }
 
-  #chooseMethod(commonIndex: number | null): void {
-    const { descriptor, log } = this.#state
-    const keys = commonIndex === null ? null : log.keysChanged(commonIndex, this.lastIndex)
-    const { counters } = this.#state.host
-    this.method = keys === null ? 'merkle-tree' : 'changed-keys'
-    if (keys === null) {
-      counters.syncsByMerkleTree++
-      this.#differingRanges.push(...pointsOf(descriptor.slots))
-    } else {
-      counters.syncsByChangedKeys++
-      counters.hintsReplayed += keys.size
-      this.#keysToCompare = [...keys]
-    }
+  #chooseMethod({ commonIndex, emptyRanges }: Needs): void {
+    const { host, log } = this.#state
+    this.#keysToCompare = commonIndex === null ? null : log.keysChanged(commonIndex, this.lastIndex)
+    if (this.#keysToCompare === null) return this.#startDescent(emptyRanges)
+    this.method = 'changed-keys'
+    host.counters.syncsByChangedKeys++
   }
 
-  #isInRangeToSend(key: Key): boolean {
-    const point = this.#state.host.store.pointOf(key)
-    return this.#rangesToSend.some((range) => isInRange(point, range))
+  #startDescent(emptyRanges: readonly Range[]): void {
+    const { descriptor, host } = this.#state
+    const hasKeys = (root: Range): boolean =>
+      !emptyRanges.some(({ start, end }) => start === root.start && end === root.end)
+    this.method = 'merkle-tree'
+    host.counters.syncsByMerkleTree++
+    this.#differingRanges.push(...pointsOf(descriptor.slots).filter(hasKeys))
   }
 
   #extendStream(): void {
@@ -203,17 +203,25 @@ export class SyncSender {
   }
 
   #nextDataFrame(): SyncFrame | null {
+    return this.#nextImages() ?? this.#nextChunk() ?? this.#nextChangedKeys() ?? this.#nextOfDescent()
+  }
+
+  #nextChangedKeys(): SyncFrame | null {
+    const { counters, limits } = this.#state.host
+    const changed = this.#keysToCompare
+    if (changed === null) return null
+    const keys = changed.take(limits.keysPerMessage)
+    if (keys === null || changed.isDone) this.#keysToCompare = null
+    if (keys === null) this.#startDescent([])
+    if (keys === null || (keys.length === 0 && changed.isDone)) return null
+    counters.hintsReplayed += keys.length
+    return { kind: 'versions', versions: this.#versionsOf(keys), range: null }
+  }
+
+  /** Returns `end` once nothing is left to compare. */
+  #nextOfDescent(): SyncFrame | null {
     const { descriptor, host } = this.#state
     const { keysPerMessage, merkleFanOut } = host.limits
-    this.#scanRangesToSend()
-    if (this.#keysToSend.size > 0) return { kind: 'images', images: this.#takeImages() }
-    if (this.#keysToCompare.length > 0)
-      return {
-        kind: 'versions',
-        versions: this.#versionsOf(this.#keysToCompare.splice(-keysPerMessage)),
-        range: null,
-      }
-
     const range = this.#differingRanges.pop()
     if (range === undefined) {
       const isComparing = this.#unanswered.some(({ kind }) => kind === 'digests' || kind === 'versions')
@@ -224,20 +232,42 @@ export class SyncSender {
     return { kind: 'digests', digests: this.#digestsOf(childrenOf(range, merkleFanOut)) }
   }
 
-  #scanRangesToSend(): void {
+  #nextChunk(): SyncFrame | null {
     const { limits, store } = this.#state.host
-    while (this.#keysToSend.size < limits.keysPerMessage && this.#rangesToSend.length > 0) {
-      const range = this.#rangesToSend.pop()!
-      if (isLeaf(range, store.summarize(range).keyCount, limits.keysPerMessage))
-        for (const key of store.keysIn(range)) {
-          if (!this.#sentLargeKeys.has(key)) this.#keysToSend.set(key, true)
-        }
-      else this.#rangesToSend.push(...childrenOf(range, limits.merkleFanOut))
-    }
+    const ranges = this.#takeRangesToSend()
+    if (ranges.length === 0) return null
+    const { chunk, omittedKeys } = store.chunkOf(ranges, limits.messageBytes)
+    for (const key of omittedKeys) if (!this.#sentLargeKeys.has(key)) this.#keysToSend.set(key, true)
+    this.#countSent(chunk.keyCount, chunk.bytes.length)
+    return { kind: 'chunk', chunk }
   }
 
-  #takeImages(): Image[] {
-    const { counters, limits, store } = this.#state.host
+  /** Takes as many leaves as fit into one message. */
+  #takeRangesToSend(): Range[] {
+    const { limits, store } = this.#state.host
+    const { keysPerMessage, merkleFanOut } = limits
+    const stack = this.#rangesToSend
+    const taken: Range[] = []
+    for (let room = keysPerMessage; stack.length > 0; ) {
+      const range = stack.pop()!
+      const { keyCount } = store.summarize(range)
+      if (!isLeaf(range, keyCount, keysPerMessage)) {
+        // Each part of a slot costs a scan of its index, so the parts should not be much smaller than a message.
+        stack.push(...childrenOf(range, Math.min(merkleFanOut, Math.ceil(keyCount / keysPerMessage))))
+      } else if (keyCount > room && taken.length > 0) {
+        stack.push(range)
+        break
+      } else if (keyCount > 0) {
+        taken.push(range)
+        room -= keyCount
+      }
+    }
+    return taken
+  }
+
+  #nextImages(): SyncFrame | null {
+    if (this.#keysToSend.size === 0) return null
+    const { limits, store } = this.#state.host
     const images: Image[] = []
     let bytes = 0
     while (this.#keysToSend.size > 0) {
@@ -249,11 +279,16 @@ export class SyncSender {
       bytes += key.length + image.bytes.length
       if (bytes >= limits.messageBytes || images.length === limits.keysPerMessage) break
     }
-    counters.keysSent += images.length
+    this.#countSent(images.length, bytes)
+    return { kind: 'images', images }
+  }
+
+  #countSent(keyCount: number, bytes: number): void {
+    const { counters } = this.#state.host
+    counters.keysSent += keyCount
     counters.bytesSent += bytes
-    this.sent.keys += images.length
+    this.sent.keys += keyCount
     this.sent.bytes += bytes
-    return images
   }
 
   #versionsOf(keys: Iterable<Key>): KeyVersion[] {

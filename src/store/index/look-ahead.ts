@@ -107,6 +107,14 @@ export class LookAhead {
     this.#readEntries(bytes)
   }
 
+  /** Prefetches entries that are about to be copied. */
+  expectEntries(refs: readonly number[]): void {
+    const segments = this.#entries.arena.u32
+    let sum = 0
+    for (const ref of refs) sum ^= segments[ref >>> SEGMENT_SHIFT]![((ref & SEGMENT_MASK) << 2) + ENTRY_WORD]!
+    this.sink = sum
+  }
+
   /** Drops the prefetched results: the bytes may change from now on. */
   forget(): void {
     this.keys.forget()

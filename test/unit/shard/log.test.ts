@@ -54,11 +54,11 @@ test('a log remembers a limited number of trimmed terms', () => {
 
 test('hints name the keys of trimmed entries, until a flush or their limit', () => {
   const sets = ['a', 'b', 'c'].map((name): Command => ['set', `0:0:${name}`, 1])
-  assert.deepEqual([...trimmedLog(sets, 1000).keysChanged(1, 3)!], ['0:0:b', '0:0:c'])
+  assert.deepEqual([...trimmedLog(sets, 1000).keysChanged(1, 3)!.takeAll()!], ['0:0:b', '0:0:c'])
   assert.equal(trimmedLog(sets, 100).keysChanged(1, 3), null)
   const flushed = trimmedLog([sets[0]!, ['flush', 0], sets[2]!], 1000)
   assert.equal(flushed.keysChanged(1, 3), null)
-  assert.deepEqual([...flushed.keysChanged(2, 3)!], ['0:0:c'])
+  assert.deepEqual([...flushed.keysChanged(2, 3)!.takeAll()!], ['0:0:c'])
 })
 
 test('slot sets behave like sets of numbers', () => {
@@ -80,4 +80,18 @@ test('slot sets behave like sets of numbers', () => {
     }),
   )
   assert.equal(`${setOf([0, 1, 2, 5])}`, '0-2,5')
+})
+
+test('changed keys are listed in bounded steps, each once, also if the log is trimmed meanwhile', () => {
+  const store = new ToyStore()
+  const log = new Log({ counters: createCounters(), store })
+  for (let index = 1; index <= 2500; index++) {
+    const bytes = store.execute([['set', index < 2500 ? '0:0:hot' : '0:0:last', 1]], ALL_SLOTS, 1, index)
+    log.append({ kind: 'batch', bytes, term: 1, index })
+  }
+  const changed = log.keysChanged(0, 2500)!
+  log.commitThrough(2500)
+  log.trimThrough(2500)
+  assert.deepEqual([changed.take(10), changed.take(10), changed.take(10)], [['0:0:hot'], [], ['0:0:last']])
+  assert.ok(changed.isDone)
 })

@@ -167,6 +167,16 @@ export const MUTANTS: readonly Mutant[] = [
     test: ['sync', 'a sync ends although writers keep renaming'],
   },
   {
+    name: 'no limit for missing keys',
+    edits: [['sync/sync-sender.ts', 'QUEUED_FRAMES_MAX = 128', 'QUEUED_FRAMES_MAX = Infinity']],
+    test: ['sync', 'writers wait while a member has reported more missing keys'],
+  },
+  {
+    name: 'no report of empty slots',
+    edits: [['sync/sync-receiver.ts', 'emptySlotsOf(host.store, descriptor.slots)', '[]']],
+    test: ['sync', 'an empty member is sent each key once'],
+  },
+  {
     name: 'no share of the link for a sync',
     edits: [['sync/sync-sender.ts', 'LAG_WINDOWS_MAX = 3', 'LAG_WINDOWS_MAX = Infinity']],
     test: ['sync', 'a sync that restores a voter ends at full load'],

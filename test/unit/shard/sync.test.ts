@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { Limits } from '../../../src/shard/limits.ts'
 import type { Body } from '../../../src/shard/messages.ts'
+import { keyCountOf } from '../../../src/shard/store.ts'
 import { assertTranscript, Scenario, X, Y, Z } from './scenario.ts'
 
 /** The log keeps no committed entry, so that any absence needs a sync. */
@@ -97,13 +98,45 @@ test('a replica keeps hints too, and uses them once it is the primary', () => {
   assert.deepEqual(keysIn(lines, 'versions').sort(), ['history', 'x', 'y'])
 })
 
-test('an empty member is sent each key once, without comparing names', () => {
-  const cluster = new Scenario({ limits: { ...NO_LOG, hintBytes: 0 } })
-  const keys = cluster.fill('A', 60)
+/** C has restarted, and its reply to `begin` is being held. */
+function withEmptyC(keyCount: number, limits: Partial<Limits> = {}): [Scenario, string[]] {
+  const cluster = new Scenario({ limits: { ...NO_LOG, ...limits } })
+  const keys = cluster.fill('A', keyCount)
+  cluster.tick()
+  cluster.limits = { ...cluster.limits, logBytes: 1_000_000 }
   cluster.start('C')
+  cluster.hold('C', 'A', /sync/)
+  cluster.runFor(200)
+  return [cluster, keys]
+}
+
+test('an empty member is sent each key once, without comparing names, although writes reach it first', () => {
+  const [cluster, keys] = withEmptyC(60)
+  for (const key of keys.slice(0, 12)) cluster.write('A', ['set', key, 1])
   const lines = recordSync(cluster)
-  assert.equal(keysIn(lines, 'images').filter((name) => name !== 'history').length, keys.length)
+  const counts = lines.map((line) => Number(/chunk of (\d+)/.exec(line)?.[1] ?? 0))
+  const { store } = cluster.node('A')
+  assert.equal(
+    counts.reduce((sum, count) => sum + count),
+    keyCountOf(store, cluster.shard('A').descriptor.slots),
+  )
+  assert.deepEqual(
+    keysIn(lines, 'images').filter((name) => name !== 'history'),
+    [],
+  )
   assert.deepEqual(keysIn(lines, 'versions'), [])
+})
+
+test('writers wait while a member has reported more missing keys than the sync can send', () => {
+  const [cluster, keys] = withEmptyC(200, { keysPerMessage: 1, messageBytes: 100_000 })
+  const primary = cluster.shard('A').primary!
+  for (const key of keys) cluster.write('A', ['add', key, 1])
+  cluster.heal()
+  cluster.hold('A', 'C', /sync images/)
+  cluster.tick()
+  assert.equal(primary.writeObstacle, 'backpressure')
+  recordSync(cluster)
+  assert.equal(primary.writeObstacle, null)
 })
 
 test('the primary wins against a newer version', () => {

@@ -4,9 +4,10 @@
  * `add` and `copy` compute the new value from what this store has, without checking any version. A sync that applies an effect
  * to the wrong base therefore produces a wrong value under the right version, which only a comparison of the values reveals.
  */
-import type { Range, SlotSet } from '../../../src/shard/slot-set.ts'
+import { type Range, SlotSet } from '../../../src/shard/slot-set.ts'
 import {
   ABSENT,
+  type Chunk,
   type Effect,
   type Image,
   isInRange,
@@ -19,6 +20,8 @@ import {
 } from '../../../src/shard/store.ts'
 
 export const SLOT_COUNT = 6
+/** About the encoded size of a `set`. */
+const OPERATION_BYTES = 80
 
 export type Command =
   | readonly ['set', Key, number]
@@ -102,6 +105,19 @@ export class ToyStore implements Store {
   install({ bytes, key, version }: Image): void {
     const value = decode<number | null>(bytes)
     this.#write(key, value === null ? undefined : { version, value })
+  }
+
+  chunkOf(points: readonly Range[], bytesMax: number): { chunk: Chunk; omittedKeys: Key[] } {
+    const keys = points.flatMap((range) => this.keysIn(range))
+    const omittedKeys = keys.splice(Math.floor(bytesMax / OPERATION_BYTES))
+    const operations = keys.map(
+      (key): Operation => [['set', key, this.get(key)!], this.versionOf(key), ABSENT],
+    )
+    return { chunk: { bytes: encode(operations), keyCount: keys.length }, omittedKeys }
+  }
+
+  installChunk({ bytes }: Chunk): void {
+    this.applyBatch(bytes, SlotSet.of())
   }
 
   remove(key: Key): void {

@@ -80,6 +80,8 @@ function describeFrame(frame: SyncFrame): string {
       )
       return `images ${keysText(keys)}`
     }
+    case 'chunk':
+      return `chunk of ${frame.chunk.keyCount} keys`
     default:
       return frame.kind
   }

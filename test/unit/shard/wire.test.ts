@@ -48,6 +48,7 @@ const FRAMES: SyncFrame[] = [
   { kind: 'digests', digests: [{ range, digest: 2 ** 50 }] },
   { kind: 'versions', versions: [{ key: keys[0]!, version: { term: 2, timestamp: 2 ** 52 } }], range },
   { kind: 'images', images: [] },
+  { kind: 'chunk', chunk: { bytes: EMPTY_BATCH, keyCount: 0 } },
   { kind: 'end', digests: [] },
 ]
 
