@@ -224,8 +224,9 @@ export class ShardHost {
     // Elections and reconfigurations advance in ticks, and should not wait for the next regular one.
     const isRoutine = (type === 'ack' || type === 'append') && configuration?.isCommitted === true
     if (!isRoutine || shard?.state.configuration !== configuration) this.requestTick()
-    // An ack may have opened the window, or completed a transfer.
-    else if (type === 'ack' && shard!.primary?.hasUnsent) this.#deps.wake()
+    // An ack may have opened the window, completed a transfer, or made room in the log.
+    else if (type === 'ack' && (shard!.primary?.hasUnsent || this.#deps.roles.isWritePaused))
+      this.#deps.wake()
     this.#listeners.afterReceive(peer, message)
     this.#afterStep()
   }

@@ -141,6 +141,8 @@ export class Primary implements Appender, MemberHealth {
     if (!this.mayPropose)
       assertionFailed('A write must not be executed now.', { obstacle: this.writeObstacle })
     log.append({ kind: 'batch', bytes, term, index: log.lastIndex + 1 })
+    // A busy log is always full, and would otherwise report backpressure after every entry.
+    this.#trimLog()
     return log.last
   }
 

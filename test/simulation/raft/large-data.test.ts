@@ -105,3 +105,14 @@ test('a full replica causes -OOM, and a DEL still commits with the third node do
   scene.runFor(100)
   assert.equal(client.call(`SET key ${VALUE}`), '+OK')
 })
+
+test('a full log does not pause writers while its entries can be trimmed', () => {
+  const scene = new Scene({ limits: { logBytes: 20_000 } })
+  const [primary, replica] = scene.roles
+  for (let count = 0; count < 8; count++) scene.startWriter(replica)
+  const { counters } = scene.nodeAt(primary).mesh.roles
+  const { updates } = counters
+  scene.runFor(3000)
+  assert.ok(scene.shardAt(primary).state.log.baseIndex > 100)
+  assert.equal(counters.updates, updates)
+})
