@@ -17,7 +17,6 @@ import { ReplicationOffsets } from '../replication/writes/replication-offsets.ts
 import { DOWN } from '../routing/forwarding/refusals.ts'
 import type { Rollback } from '../session/scripting.ts'
 import { membersOf } from '../shard/descriptor.ts'
-import { nodeOf } from '../shard/member.ts'
 import type { Message } from '../shard/messages.ts'
 import type { Progress } from '../shard/primary/progress.ts'
 import type { Shard } from '../shard/shard.ts'
@@ -117,7 +116,7 @@ export class RaftCore implements ReplicationCore {
       this.#roleListeners(),
     )
     const view = (this.replica = this.claims = this.copies = new ReplicaView(selfId, host, this.#roleTracker))
-    const linkedMember = (nodeId: string) => host.links.atNode(nodeId)?.member
+    const linkedMember = host.links.memberAt
     this.readIndex = new ReadRounds({ ...deps, shard, linkedMember, replies: host.replies, writer: batches })
     this.receipts = new LoggedReceipts(host, this.#notices)
     this.watchHistory = new WatchHistory(deps)
@@ -281,21 +280,20 @@ export class RaftCore implements ReplicationCore {
     const { shard } = this.host
     const nowMs = this.#deps.clock.monotonicMs()
     return [...(shard?.primary?.followers ?? [])].flatMap(
-      ({ behindSinceMs, isReplicating, matchIndex, member }) => {
+      ({ behindSinceMs, isReplicating, matchIndex, nodeId }) => {
         const { log } = shard!.state
         const hasNames = matchIndex < log.baseIndex && matchIndex >= log.hints.coveredAfter
         const count = log.lastIndex - Math.max(matchIndex, log.baseIndex) + (hasNames ? log.hints.count : 0)
         const bytes = log.bytesAfter(matchIndex) + (hasNames ? log.hints.bytes : 0)
         return isReplicating || matchIndex === log.lastIndex
           ? []
-          : { nodeId: nodeOf(member), count, bytes, oldestMs: Math.round(nowMs - behindSinceMs) }
+          : { nodeId, count, bytes, oldestMs: Math.round(nowMs - behindSinceMs) }
       },
     )
   }
 
   get #isVoter(): boolean {
-    const state = this.host.shard?.state
-    return state?.configuration.voters.includes(state.host.self) === true
+    return this.host.shard?.state.isVoter === true
   }
 
   get #isCompleteVoter(): boolean {
@@ -311,15 +309,16 @@ export class RaftCore implements ReplicationCore {
   #reachesVoterAt(nodeId: string): boolean {
     const { links, shard } = this.host
     if (shard === undefined) return this.#deps.pool.isUp(nodeId)
-    return shard.state.configuration.voters.some((voter) => voter === links.atNode(nodeId)?.member)
+    return shard.state.configuration.voters.some((voter) => voter === links.memberAt(nodeId))
   }
 
   #progressOf(nodeId: string): Progress | undefined {
-    const followers = [...(this.host.shard?.primary?.followers ?? [])].filter(
-      ({ member }) => nodeOf(member) === nodeId,
-    )
-    // The predecessor of a restarted node may still be in the configuration.
-    return followers.find(({ isReplicating }) => isReplicating) ?? followers[0]
+    let found: Progress | undefined
+    for (const progress of this.host.shard?.primary?.followers ?? []) {
+      // The predecessor of a restarted node may still be in the configuration.
+      if (progress.nodeId === nodeId && (found === undefined || progress.isReplicating)) found = progress
+    }
+    return found
   }
 
   // Events
@@ -402,7 +401,7 @@ export class RaftCore implements ReplicationCore {
   #handOver({ nodeId, untilMs }: { nodeId: string; untilMs: number }): void {
     const { clock, members } = this.#deps
     const { links, shard } = this.host
-    const target = links.atNode(nodeId)?.member
+    const target = links.memberAt(nodeId)
     this.batches.propose()
     const isOver = members.preferredId !== nodeId || !shard?.primary || clock.monotonicMs() >= untilMs
     if (isOver || (target !== undefined && shard.primary!.transferTo(target))) this.#handover = undefined

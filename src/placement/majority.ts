@@ -26,7 +26,7 @@ export function reachedByMajority<Voter>(
   voters: readonly Voter[],
   reachedBy: (voter: Voter) => number,
 ): number {
-  let highest = 0
+  let highest = Number.NEGATIVE_INFINITY
   for (const candidate of voters) {
     const value = reachedBy(candidate)
     if (value > highest && hasMajority(voters, (voter) => reachedBy(voter) >= value)) highest = value

@@ -167,8 +167,10 @@ export class MemberDirectory implements Membership {
     const { agreed, placement, replicationFactor } = members
     const isRunning = (id: NodeId): boolean =>
       linkedMember(id) !== undefined || members.peerStatuses.get(id)?.isAlive === true
-    const placed =
-      placement.copies === 0 ? [] : Array.from(placement.ownersOf(0), (owner) => placement.members[owner]!)
+    const placed: NodeId[] = []
+    for (let rank = 0; rank < placement.copies; rank++)
+      placed.push(placement.members[placement.owners[rank]!]!)
+    if (placed.length === replicationFactor) return placed
     const joining = [...agreed.values()].filter(
       ({ id, roles, status }) => JOINING.includes(status) && weightOf(roles) > 0 && isRunning(id),
     )

@@ -96,9 +96,8 @@ export class MemberLinks {
     return this.#byNode.values()
   }
 
-  atNode(nodeId: NodeId): LinkedMember | undefined {
-    return this.#byNode.get(nodeId)
-  }
+  /** The member at the other end of the link to this node. */
+  readonly memberAt = (nodeId: NodeId): Member | undefined => this.#byNode.get(nodeId)?.member
 
   get(member: Member): LinkedMember | undefined {
     return this.#byMember.get(member)
@@ -127,7 +126,7 @@ export class MemberLinks {
     }
   }
 
-  /** Makes this node a new member. The old core must not be used any more, so the listeners are not told. */
+  /** Makes this node a new member. Its former shard table must not be used any more, so the listeners are not told. */
   renew(): void {
     this.storageId = this.#drawStorageId()
     this.#byNode.clear()

@@ -12,11 +12,11 @@
  * EXAMPLE. A is an idle primary, and is cut off. B and C elect B, which acknowledges `SET k new`. A has noticed nothing when it
  * gets `GET k`, but its lease has lapsed. The read round fails, so the old value is never sent.
  */
-import { majorityOf } from '../placement/majority.ts'
+import { reachedByMajority } from '../placement/majority.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
-import { LEASE_MS, PAUSE_MS } from '../replication/ownership/failover-timing.ts'
+import { LEASE_MS, PAUSE_MS, SUSPENSION_MS } from '../replication/ownership/failover-timing.ts'
 import type { LeasePorts, ServingLease } from '../replication/ports.ts'
-import { nodeOf } from '../shard/member.ts'
+import { type Member, nodeOf } from '../shard/member.ts'
 import type { Shard } from '../shard/shard.ts'
 import type { Pool } from '../transport/pool.ts'
 
@@ -26,8 +26,6 @@ export interface PrimaryLeaseDeps extends LeasePorts, Pick<MeshContext, 'clock' 
 }
 
 const RENEW_INTERVAL_MS = 100
-/** If the wall clock gains this much on the monotonic clock, the machine may have been suspended. */
-const SUSPENSION_MS = 20
 
 export class PrimaryLease implements ServingLease {
   /** A pause needs no special treatment, because the lease lapses during it. */
@@ -87,21 +85,19 @@ export class PrimaryLease implements ServingLease {
 
   /** Call whenever the role, the voters or a link have changed. */
   update(): void {
-    const { pool } = this.#deps
     const shard = this.#deps.shard()
-    const primary = shard?.primary
-    if (shard === undefined || !primary) this.#untilMs = Number.POSITIVE_INFINITY
-    else {
-      const { configuration, host } = shard.state
-      const latestFirst = Float64Array.from(configuration.voters, (voter) => {
-        if (voter === host.self) return Number.POSITIVE_INFINITY
-        return primary.hasAcceptedClaim(voter) ? pool.graceUntilMs(nodeOf(voter)) : Number.NEGATIVE_INFINITY
-      })
-        .sort()
-        .reverse()
-      this.#untilMs = latestFirst[majorityOf(latestFirst.length) - 1]!
-    }
+    this.#untilMs = shard?.primary
+      ? reachedByMajority(shard.state.configuration.voters, this.#promisedUntilMs)
+      : Number.POSITIVE_INFINITY
     this.hasLapsed = this.lastCheckMs >= this.#untilMs
+  }
+
+  readonly #promisedUntilMs = (voter: Member): number => {
+    const { primary, state } = this.#deps.shard()!
+    if (voter === state.host.self) return Number.POSITIVE_INFINITY
+    return primary!.hasAcceptedClaim(voter)
+      ? this.#deps.pool.graceUntilMs(nodeOf(voter))
+      : Number.NEGATIVE_INFINITY
   }
 
   #renew(): void {

@@ -36,8 +36,8 @@ const REPLY_TIMEOUT_MS = 2000
 export class PrimaryNotices {
   readonly #deps: PrimaryNoticesDeps
   readonly #received = new Map<string, PrimaryNotice>()
-  /** For each linked node, what it was last told. That is empty if it may have been lost. */
-  readonly #sent = new Map<string, { readonly link: Link; text: string }>()
+  /** For each linked node, what it was last told. That is null if it may have been lost. */
+  readonly #sent = new Map<string, { readonly link: Link; fields: Fields | null }>()
   #commit = { index: 0, atMs: 0 }
 
   constructor(deps: PrimaryNoticesDeps) {
@@ -66,7 +66,7 @@ export class PrimaryNotices {
   }
 
   onLinkUp(link: Link): void {
-    this.#sent.set(link.peer.id, { link, text: '' })
+    this.#sent.set(link.peer.id, { link, fields: null })
     this.#send(link.peer.id, this.#fields)
   }
 
@@ -104,12 +104,17 @@ export class PrimaryNotices {
     const [epoch, term, , voterIds] = notice
     // A voter needs no commit index. It gets the rest because it may have restarted, and not be a member yet.
     const fields: Fields = voterIds.includes(nodeId) ? [epoch, term, 0, voterIds] : notice
-    const text = String(fields)
-    if (text === sent.text) return
-    sent.text = text
+    if (sent.fields !== null && isSameNotice(fields, sent.fields)) return
+    sent.fields = fields
     sent.link.request(verbs.shardPrimary, fields, EMPTY_BODY, REPLY_TIMEOUT_MS, (outcome) => {
-      if (outcome.kind === 'failed') sent.text = ''
+      if (outcome.kind === 'failed') sent.fields = null
     })
     this.#deps.wake()
   }
+}
+
+function isSameNotice([epoch, term, commitIndex, voterIds]: Fields, other: Fields): boolean {
+  const [otherEpoch, otherTerm, otherIndex, otherIds] = other
+  const hasSameVoters = voterIds.length === otherIds.length && voterIds.every((id, at) => id === otherIds[at])
+  return epoch === otherEpoch && term === otherTerm && commitIndex === otherIndex && hasSameVoters
 }

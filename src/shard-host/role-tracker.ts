@@ -76,7 +76,9 @@ export class RoleTracker {
     const primary = shard?.primary ?? null
     const hasTermChanged = this.#trackPrimary(primary) || this.#trackFollowed(shard)
     const notice =
-      primary !== null || this.#followed !== undefined || isVoter(shard) ? undefined : this.#deps.notice()
+      primary !== null || this.#followed !== undefined || shard?.state.isVoter
+        ? undefined
+        : this.#deps.notice()
     const knownId = primary === null ? (this.#followed?.nodeId ?? notice?.primaryId) : selfId
     const table = this.#tableOf(notice?.voterIds ?? shard?.state.configuration.voters, notice === undefined)
     if (knownId !== undefined) this.#electionEndsMs = undefined
@@ -182,8 +184,4 @@ export class RoleTracker {
 function roleUnder(primaryId: string | undefined, selfId: string): number {
   if (primaryId === undefined) return NO_PRIMARY
   return primaryId === selfId ? RECOVERING : ELSEWHERE
-}
-
-function isVoter(shard: Shard | undefined): boolean {
-  return shard?.state.configuration.voters.includes(shard.state.host.self) === true
 }

@@ -90,7 +90,6 @@ export class ShardHost {
   constructor(deps: ShardHostDeps, listeners: HostListeners) {
     const { busAddress, clock, pool, selfId } = deps
     const shard = (): Shard | undefined => this.shard
-    const linkedMember = (nodeId: NodeId): Member | undefined => this.links.atNode(nodeId)?.member
     this.#deps = deps
     this.#listeners = listeners
     this.store = new KeyspaceStore({
@@ -100,7 +99,7 @@ export class ShardHost {
     })
     this.directory = new MemberDirectory({
       ...deps,
-      linkedMember,
+      linkedMember: (nodeId) => this.links.memberAt(nodeId),
       configuration: () => this.shard?.state.configuration,
       idAt: (address) => (address === busAddress ? selfId : pool.idAt(address)),
     })
@@ -122,7 +121,7 @@ export class ShardHost {
       ...deps,
       replies: this.replies,
       shard,
-      linkedMember,
+      linkedMember: this.links.memberAt,
       send: (isUrgent) => this.#send(isUrgent),
     })
     this.outbox = new Outbox({
@@ -187,7 +186,7 @@ export class ShardHost {
       membership: directory,
       monotonicMs: clock.monotonicMs,
       random: () => pool.ports.random(),
-      linkedMember: (nodeId) => links.atNode(nodeId)?.member,
+      linkedMember: links.memberAt,
       isLinked: (member) => links.get(member) !== undefined,
       send: (to, message) => outbox.send(to, message),
     }
@@ -264,7 +263,7 @@ export class ShardHost {
       .slice(0, members.replicationFactor - 1)
     this.#table.bootstrap(ALL_SLOTS, [
       this.links.self,
-      ...others.flatMap((id) => this.links.atNode(id)?.member ?? []),
+      ...others.flatMap((id) => this.links.memberAt(id) ?? []),
     ])
     this.#findShard()
     // The founder has no primary to wait for.
@@ -348,7 +347,7 @@ export class ShardHost {
     if (!needsEverybody && shard.hasWorkingPrimary) return []
     const needed = needsEverybody ? directory.expectedNodes : shard.state.configuration.voters.map(nodeOf)
     return needed.filter(
-      (id) => id !== this.#deps.selfId && links.atNode(id) === undefined && !directory.hasDeparted(id),
+      (id) => id !== this.#deps.selfId && links.memberAt(id) === undefined && !directory.hasDeparted(id),
     )
   }
 }

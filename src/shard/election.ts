@@ -31,7 +31,7 @@ import { keyCountOf } from './store.ts'
 /** The kind of election in which this member could stand, if any. */
 export function eligibilityOf(state: ShardState): 'ordinary' | 'forced' | null {
   if (!state.hasSurvivingMajority) return 'forced'
-  return state.isWhole && state.configuration.voters.includes(state.host.self) ? 'ordinary' : null
+  return state.isWhole && state.isVoter ? 'ordinary' : null
 }
 
 export class Election {

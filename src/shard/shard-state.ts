@@ -72,6 +72,10 @@ export class ShardState implements Copy {
     return this.log.sealOf(this.descriptor.id)
   }
 
+  get isVoter(): boolean {
+    return this.configuration.voters.includes(this.host.self)
+  }
+
   /** Whole and not damaged. */
   get isIntact(): boolean {
     return this.isWhole && this.damage === null

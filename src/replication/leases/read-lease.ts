@@ -35,7 +35,7 @@
 
 import type { Clock } from '../../scheduling/clock.ts'
 import type { IdleMode } from '../../scheduling/idle-mode.ts'
-import { LEASE_MS, PAUSE_MS } from '../ownership/failover-timing.ts'
+import { LEASE_MS, PAUSE_MS, SUSPENSION_MS } from '../ownership/failover-timing.ts'
 import type { Group } from '../ownership/owners-table.ts'
 import { ELSEWHERE, SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
 import type { LeasePorts, ReadConfirmations, ServingLease } from '../ports.ts'
@@ -50,8 +50,6 @@ export interface LeaseDeps extends LeasePorts {
 }
 
 const RENEW_INTERVAL_MS = 100
-/** If the wall clock gains this much on the monotonic clock, the machine may have been suspended. */
-const SUSPENSION_MS = 20
 
 export class ReadLease implements ServingLease {
   /** True from a long command until a quorum has confirmed this primary. Meanwhile, all reads need votes. */

@@ -21,6 +21,8 @@ export const PRESENCE_INTERVAL_MS = 100
 export const TRANSITION_MS = 3000
 /** A node that stalled for this long may have been replaced. Longer than any stall of a healthy node. */
 export const PAUSE_MS = 1500
+/** If the wall clock gains this much on the monotonic clock, the machine may have been suspended. */
+export const SUSPENSION_MS = 20
 
 /**
  * Duration of a replica read lease (leases/granted-leases.ts), and so the longest a write waits for a stalled lease

@@ -57,8 +57,11 @@ export type Entry = Position & EntryContent
 /** An entry after which the shard `shardId` accepts no requests and keeps its voters (../resharding.ts). */
 export type Seal = Position & (Split | Freeze | Merge)
 
-/** Approximate memory of an entry without its batch. It also bounds the number of entries in a log. */
-const OVERHEAD_BYTES = 64
+/**
+ * Approximate memory of an entry without its batch: two objects, their places in the log, and at a replica the header of the
+ * message that carried it. It also bounds the number of entries in a log.
+ */
+const OVERHEAD_BYTES = 224
 
 export function bytesOf(entry: Entry): number {
   return OVERHEAD_BYTES + (entry.kind === 'batch' ? entry.bytes.length : 0)

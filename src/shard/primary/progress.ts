@@ -11,7 +11,7 @@
 import { Backoff } from '../backoff.ts'
 import type { ConfigurationStamp } from '../descriptor.ts'
 import type { Entry } from '../log/entry.ts'
-import type { Member } from '../member.ts'
+import { type Member, type NodeId, nodeOf } from '../member.ts'
 import type { Ack, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import { SyncSender } from '../sync/sync-sender.ts'
@@ -38,6 +38,7 @@ const LONG_AGO = Number.NEGATIVE_INFINITY
 
 export class Progress {
   readonly member: Member
+  readonly nodeId: NodeId
   mode: 'probe' | 'replicate' | 'sync' = 'probe'
   /** The member has had the entries up to this index as a whole copy. */
   matchIndex = 0
@@ -72,6 +73,7 @@ export class Progress {
     this.#state = state
     this.#primary = primary
     this.member = member
+    this.nodeId = nodeOf(member)
     this.behindSinceMs = state.host.monotonicMs()
     this.#firstSequence = this.#staleSequence = primary.nextSequence()
   }

@@ -380,9 +380,9 @@ class FuzzRun {
 
 function randomLimits(prng: Prng): Limits {
   return {
-    logBytes: prng.pick([300, 1500, 8000, 100_000]),
+    logBytes: prng.pick([500, 2500, 13_000, 160_000]),
     hintBytes: prng.pick([0, 400, 100_000]),
-    messageBytes: prng.pick([1, 600, 10_000]),
+    messageBytes: prng.pick([1, 1000, 16_000]),
     inFlightMessages: prng.pick([1, 3, 16]),
     syncBufferBytes: prng.pick([0, 0, 1000, 20_000]),
     syncBufferBytesMax: prng.pick([2000, 1_000_000]),
