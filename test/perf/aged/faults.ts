@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../../support/eventually.ts'
 import { type MeshMember, type MeshProcesses, parseStats } from '../../support/mesh-processes.ts'
-import type { AgedCache } from './aged-cache.ts'
+import type { AgedCache, AgedReport } from './aged-cache.ts'
 import { call } from './fill.ts'
 
 interface Fault {
@@ -15,7 +15,7 @@ interface Fault {
 /** Long enough for a failover, and for the clients to reconnect. */
 const OBSERVATION_MS = 8000
 const PAUSE_MS = 3000
-const REJOIN_MS = 20 * 60_000
+export const REJOIN_MS = 20 * 60_000
 
 export const FAULTS: Readonly<Record<string, Fault>> = {
   crash: { inject: (_mesh, primary) => primary.kill().then(() => sleep(OBSERVATION_MS)) },
@@ -57,10 +57,13 @@ export async function measureFault(aged: AgedCache<MeshProcesses>, name: string)
   const mesh = aged.deployment
   const [primary, , replica] = await mesh.primaryAndReplicas()
   const startMs = performance.now()
-  const { clientPauseMs, errors, latencyMs, outageMs } = await aged.measure(() =>
-    FAULTS[name]!.inject(mesh, primary, replica),
-  )
+  const report = await aged.measure(() => FAULTS[name]!.inject(mesh, primary, replica))
   await rejoin(mesh)
+  printFault(name, report, startMs)
+}
+
+export function printFault(name: string, report: AgedReport, startMs: number): void {
+  const { clientPauseMs, errors, latencyMs, outageMs } = report
   const waits = `outage ${outageMs.toFixed(0)} ms, slowest request ${latencyMs.max.toFixed(0)} ms (the client itself paused for ${clientPauseMs.toFixed(0)} ms)`
   console.log(
     `${name}: ${waits}, errors ${JSON.stringify(errors)}, whole after ${((performance.now() - startMs) / 1000).toFixed(0)} s`,

@@ -11,7 +11,7 @@ import { OUR_PROGRAM, programIn } from '../bench/sides.ts'
 import { type AgedCache, type AgedReport, type Deployment, startAgedMesh } from './aged-cache.ts'
 import { FAULTS, measureFault } from './faults.ts'
 import { DEFAULT_PROFILE, type Profile } from './profile.ts'
-import { startAgedValkey } from './valkey.ts'
+import { measureFullSync, startAgedValkey } from './valkey.ts'
 
 interface Options extends Profile {
   readonly sides: string
@@ -91,7 +91,10 @@ for (const { side, start } of starters) {
   try {
     reports[side] = await aged.measure(() => sleep(seconds * 1000))
     print(reports[side])
-    for (const name of faults?.split(',') ?? []) if (isMesh(aged)) await measureFault(aged, name)
+    for (const name of faults?.split(',') ?? []) {
+      if (isMesh(aged)) await measureFault(aged, name)
+      else if (name === 'restart') await measureFullSync(aged)
+    }
   } finally {
     await aged.stop()
   }
