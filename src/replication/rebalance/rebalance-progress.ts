@@ -79,8 +79,9 @@ export class Rebalance {
     if (kept.length === 0) {
       this.#endSpan()
       this.#startMs = clock.monotonicMs()
-      this.#keysAtStart = received().keys
-      this.#bytesAtStart = received().bytes
+      const { bytes, keys } = received()
+      this.#keysAtStart = keys
+      this.#bytesAtStart = bytes
     }
     this.#gains = [...kept, ...gained]
     this.#primariesChanged = plan.primariesChanged
@@ -92,8 +93,7 @@ export class Rebalance {
   onTick(nowMs: number): void {
     if (nowMs - this.#sampledMs >= RATE_MS) {
       const seconds = (nowMs - this.#sampledMs) / 1000
-      const keys = this.#deps.received().keys
-      const bytes = this.#deps.received().bytes
+      const { bytes, keys } = this.#deps.received()
       this.#keysPerSecond = Math.round((keys - this.#keysSeen) / seconds)
       this.#bytesPerSecond = Math.round((bytes - this.#bytesSeen) / seconds)
       this.#keysSeen = keys
@@ -141,6 +141,7 @@ export class Rebalance {
       ranges.length === 0 ? 0 : (this.#endMs || this.#deps.clock.monotonicMs()) - this.#startMs
     const left = slotsPlanned - slotsDone
     const paceMs = slotsDone === 0 ? -1 : (elapsedMs / slotsDone) * left
+    const received = this.#deps.received()
     return {
       slotsPlanned,
       slotsDone,
@@ -148,8 +149,8 @@ export class Rebalance {
       rangesMoving: counts.moving,
       rangesDone: counts.done,
       primariesChanged: this.#primariesChanged,
-      keys: this.#deps.received().keys - this.#keysAtStart,
-      bytes: this.#deps.received().bytes - this.#bytesAtStart,
+      keys: received.keys - this.#keysAtStart,
+      bytes: received.bytes - this.#bytesAtStart,
       keysPerSecond: this.#keysPerSecond,
       bytesPerSecond: this.#bytesPerSecond,
       elapsedMs: Math.round(elapsedMs),

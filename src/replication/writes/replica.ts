@@ -14,6 +14,7 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { Replay, ReplayOutcome } from '../../commands/replay.ts'
+import { retain } from '../../scheduling/reused-lists.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { supersedes } from '../../store/conflict-rule.ts'
 import { EFFECT_PUT, EFFECT_REMOVE } from '../../store/effects/effect-header.ts'
@@ -520,17 +521,15 @@ class MissingEntries {
 
   /** The key now has this version: ends the waits for it and for older ones, and adds their senders to `ackDue`. */
   resolveWaits(pull: Pull, version: number, term: number, ackDue: Set<string>): number {
-    let kept = 0
-    const waits = pull.waits
-    for (const wait of waits) {
-      if (supersedes(wait.version, wait.term, version, term)) waits[kept++] = wait
-      else {
-        wait.received.endWait(wait.batch)
-        ackDue.add(wait.sender)
-      }
-    }
-    const healed = waits.length - kept
-    waits.length = kept
+    const { waits } = pull
+    const countBefore = waits.length
+    retain(waits, (wait) => {
+      if (supersedes(wait.version, wait.term, version, term)) return true
+      wait.received.endWait(wait.batch)
+      ackDue.add(wait.sender)
+      return false
+    })
+    const healed = countBefore - waits.length
     this.waitCount -= healed
     return healed
   }

@@ -47,8 +47,9 @@ export function randomPartitionedMesh(prng: Prng): PartitionedMesh {
   const sideCount = prng.between(2, Math.min(4, count))
   const isAllUp = prng.chance(0.3)
   const hasDcs = prng.chance(0.2)
-  const ages = shuffled(count, prng)
-  const hosts = shuffled(count, prng)
+  const numbers = Array.from({ length: count }, (_, index) => index)
+  const ages = prng.shuffled(numbers)
+  const hosts = prng.shuffled(numbers)
   const members: StateMember[] = []
   const sides: number[] = []
   for (let index = 0; index < count; index++) {
@@ -60,17 +61,6 @@ export function randomPartitionedMesh(prng: Prng): PartitionedMesh {
     sides.push(index < sideCount ? index : prng.below(sideCount))
   }
   return { members, sides, sideCount }
-}
-
-function shuffled(count: number, prng: Prng): number[] {
-  const numbers = Array.from({ length: count }, (_, index) => index)
-  for (let at = count - 1; at > 0; at--) {
-    const other = prng.below(at + 1)
-    const kept = numbers[at]!
-    numbers[at] = numbers[other]!
-    numbers[other] = kept
-  }
-  return numbers
 }
 
 /** Builds each side's views: one per data center, or a single one with `isOnePerSide`. */

@@ -140,12 +140,7 @@ test('the placement does not depend on the order of the members', () => {
       fc.integer({ min: 0, max: 1e6 }),
       (count, zones, seed) => {
         const members = membersOf(count, seed, { zones, weights: [1, 2, 0] })
-        const shuffled = [...members]
-        const rng = new Prng(seed + 1)
-        for (let at = count - 1; at > 0; at--) {
-          const other = rng.below(at + 1)
-          ;[shuffled[at], shuffled[other]] = [shuffled[other]!, shuffled[at]!]
-        }
+        const shuffled = new Prng(seed + 1).shuffled(members)
         const one = placementOf(members, THREE)
         const two = placementOf(shuffled, THREE)
         assert.deepEqual(one.owners, two.owners)
