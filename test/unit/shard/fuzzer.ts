@@ -2,24 +2,18 @@
  * Runs the consensus core under random faults, and checks its invariants throughout (invariants.ts).
  *
  * Each seed draws its own kinds of faults, pacing, latency and limits, because a uniform mix of everything hides the bugs that
- * need one fault many times. Faults also strike right after rare messages, such as a vote or a seal. Then progress is checked:
- *
- *   1. Only some nodes are healed. Every shard that has a majority among them must commit, under load.
- *   2. All nodes are healed. Every voter must become whole, under load.
- *   3. The load ends. The cluster must reach the plan, fall silent, and free its logs.
+ * need one fault many times. Faults also strike right after rare messages, such as a vote or a seal. Then progress is checked
+ * (progress-checks.ts).
  */
-import assert from 'node:assert/strict'
-import { hasMajority } from '../../../src/placement/majority.ts'
-import { compareStamps } from '../../../src/shard/descriptor.ts'
 import type { Limits } from '../../../src/shard/limits.ts'
 import { type NodeId, nodeOf } from '../../../src/shard/member.ts'
 import type { Message } from '../../../src/shard/messages.ts'
 import type { Shard } from '../../../src/shard/shard.ts'
 import { SlotSet } from '../../../src/shard/slot-set.ts'
 import type { Key } from '../../../src/shard/store.ts'
-import { TIMINGS } from '../../../src/shard/timings.ts'
 import { Prng } from '../../support/prng.ts'
 import { ALL_SLOT_NUMBERS, slotNumbersOf, type Write } from './invariants.ts'
+import { type CheckedRun, ProgressChecks } from './progress-checks.ts'
 import { TICK_MS, ToyCluster } from './toy-cluster.ts'
 import type { Delivery } from './toy-network.ts'
 import type { Plan } from './toy-node.ts'
@@ -28,8 +22,6 @@ import { describeMessage } from './transcript.ts'
 
 const NODE_IDS = 'ABCDEFG'
 const CHAOS_MS = 20_000
-const PROGRESS_MS_MAX = 60_000
-const BACKLOG_ENTRIES_MIN = 20
 
 const FAULTS = {
   isolate: (run, id) => run.cluster.cut(id, undefined, run.keptCount),
@@ -87,12 +79,13 @@ export function fuzz(seed: number, coverage: Coverage = new Map(), trace?: (line
   new FuzzRun(seed, coverage, trace).run()
 }
 
-class FuzzRun {
+class FuzzRun implements CheckedRun {
   readonly prng: Prng
   readonly cluster: ToyCluster
   readonly delayed: { item: Delivery; queue: Delivery[] }[] = []
+  readonly trace: ((line: string) => void) | undefined
+  messageCount = 0
   readonly #coverage: Coverage
-  readonly #trace: ((line: string) => void) | undefined
   readonly #faults: Fault[]
   readonly #faultsPerSecond: number
   readonly #repairsPerSecond: number
@@ -103,12 +96,11 @@ class FuzzRun {
   readonly #hasFlushes: boolean
   readonly #isPlacementUniform: boolean
   #copyCount: number
-  #messageCount = 0
 
   constructor(seed: number, coverage: Coverage, trace: ((line: string) => void) | undefined) {
     const prng = (this.prng = new Prng(seed))
     this.#coverage = coverage
-    this.#trace = trace
+    this.trace = trace
     const nodeCount = prng.pick([2, 3, 3, 3, 3, 4, 5, 5])
     this.#copyCount = Math.min(nodeCount, prng.pick([1, 2, 3, 3, 3, 3, 4, 5]))
     const nodes = NODE_IDS.slice(0, nodeCount)
@@ -137,6 +129,10 @@ class FuzzRun {
 
   get liveIds(): NodeId[] {
     return this.cluster.nodeIds.filter((id) => !this.cluster.plan.departed.includes(id))
+  }
+
+  get hasGarbledLinks(): boolean {
+    return this.#faults.includes('garble')
   }
 
   readonly keptCount = (count: number): number => this.prng.between(0, count)
@@ -190,8 +186,8 @@ class FuzzRun {
     const { cluster, prng } = this
     let isChaos = true
     cluster.onDelivery = (from, to, message) => {
-      this.#messageCount++
-      this.#trace?.(`${cluster.nowMs} ${describeMessage(from, to.self, message)}`)
+      this.messageCount++
+      this.trace?.(`${cluster.nowMs} ${describeMessage(from, to.self, message)}`)
       const event = rareEventOf(message)
       if (event !== null) this.#count(event)
       if (event !== null && isChaos && prng.chance(this.#ambushChance))
@@ -201,14 +197,12 @@ class FuzzRun {
       if (prng.chance((this.#faultsPerSecond * TICK_MS) / 1000)) this.#inject(this.anyNode())
       if (prng.chance((this.#repairsPerSecond * TICK_MS) / 1000)) this.#repair()
       for (const node of cluster.nodes.values()) if (prng.chance(0.03)) node.plan = cluster.plan
-      this.#load()
+      this.load()
       cluster.tick()
     }
     isChaos = false
     cluster.desire({})
-    this.#checkProgressOf([...cluster.nodes.keys()].filter(() => prng.chance(0.7)))
-    this.#checkRecovery()
-    this.#checkSilence()
+    new ProgressChecks(this).checkAll()
     if (cluster.invariants.forcedElectionCount > 0) this.#count('run with a forced election')
   }
 
@@ -219,21 +213,21 @@ class FuzzRun {
   #inject(id: NodeId): void {
     if (!this.cluster.nodes.has(id)) return
     const fault = this.prng.pick(this.#faults)
-    this.#trace?.(`${this.cluster.nowMs} FAULT ${fault} ${id}\n${this.cluster.describe()}`)
+    this.trace?.(`${this.cluster.nowMs} FAULT ${fault} ${id}\n${this.cluster.describe()}`)
     FAULTS[fault](this, id)
   }
 
   #repair(): void {
     const { cluster, prng } = this
     const id = this.anyNode()
-    this.#trace?.(`${cluster.nowMs} REPAIR ${id}`)
+    this.trace?.(`${cluster.nowMs} REPAIR ${id}`)
     if (!cluster.nodes.has(id)) cluster.start(id)
     cluster.node(id).isFrozen = false
     cluster.heal(prng.chance(0.4) ? undefined : id + this.someNodes().join(''))
     for (const { item, queue } of this.delayed.splice(0)) if (!item.link.isBroken) queue.push(item)
   }
 
-  #load(): void {
+  load(): void {
     const { cluster, prng } = this
     for (const node of cluster.nodes.values()) {
       for (const shard of node.isFrozen ? [] : node.table.shards) {
@@ -265,116 +259,6 @@ class FuzzRun {
       slots[0]!,
       coordinator === state.host.self ? undefined : coordinator,
     )
-  }
-
-  /** New links among these nodes end the effects of stalled and garbled ones. */
-  #reconnect(ids: readonly NodeId[]): void {
-    const { cluster } = this
-    for (const id of ids) {
-      cluster.node(id).isFrozen = false
-      if (this.#faults.includes('garble')) cluster.cut(id, ids.join(''))
-    }
-    cluster.heal(ids.join(''))
-    // The links of some seeds carry a fraction of the load, so their syncs end only if writers may be slowed without limit.
-    cluster.limits = {
-      ...cluster.limits,
-      syncBufferBytesMax: Number.POSITIVE_INFINITY,
-      throttleMsMax: Number.POSITIVE_INFINITY,
-    }
-  }
-
-  /** I7: a connected majority commits although the other nodes stay away. */
-  #checkProgressOf(ids: readonly NodeId[]): void {
-    const { cluster } = this
-    this.#trace?.(`${cluster.nowMs} HEAL ONLY ${ids}`)
-    for (const id of cluster.nodeIds) if (!ids.includes(id)) cluster.cut(id)
-    // The transport would report these links as closed by now.
-    for (const channel of cluster.network.channels) channel.isHeld = null
-    this.#reconnect(ids)
-    // The others may be reachable through single links, which must not keep the majority from committing.
-    const running = [...cluster.nodes.keys()]
-    for (const id of running.filter((other) => !ids.includes(other) && this.prng.chance(0.5)))
-      this.#reconnect([id, this.prng.pick(running)])
-    const members = ids.map((id) => cluster.node(id).self)
-    const probes = new Map<number, Write | null>()
-    const isServedOrExcused = (slot: number): boolean => {
-      if (probes.get(slot)?.outcome === 'committed') return true
-      const shards = ids.map((id) => cluster.node(id).shardOf(slot)).filter((shard) => shard !== undefined)
-      const newest = shards
-        .map(({ descriptor }) => descriptor)
-        .sort((a, b) => a.epoch - b.epoch || compareStamps(a.configuration, b.configuration))
-        .at(-1)
-      if (newest === undefined || newest.configuration.awaitsSecondCopy) return true
-      return !hasMajority(newest.configuration.voters, (voter) => members.includes(voter))
-    }
-    const probe = (): void => {
-      for (const slot of ALL_SLOT_NUMBERS) {
-        const last = probes.get(slot)
-        if (last?.outcome === 'committed' || (last?.outcome === 'pending' && last.shard.primary?.isClaiming))
-          continue
-        for (const id of running.filter((other) => !cluster.node(other).isFrozen))
-          probes.set(
-            slot,
-            cluster.tryWrite(id, [['add', `0:${slot}:k0`, 1]], slot) ?? probes.get(slot) ?? null,
-          )
-      }
-      this.#load()
-    }
-    cluster.runUntil(`${ids} commit`, () => ALL_SLOT_NUMBERS.every(isServedOrExcused), PROGRESS_MS_MAX, probe)
-  }
-
-  #checkRecovery(): void {
-    const { cluster } = this
-    this.#trace?.(`${cluster.nowMs} HEAL ALL`)
-    for (const id of this.liveIds) if (!cluster.nodes.has(id)) cluster.start(id)
-    this.#reconnect(this.liveIds)
-    const isRestored = (slot: number): boolean =>
-      [...cluster.nodes.values()].some((node) => {
-        const { primary, state } = node.shardOf(slot) ?? {}
-        return (
-          primary?.readObstacle === null &&
-          state!.configuration.voters.every((voter) => primary.isReplicating(voter))
-        )
-      })
-    const unrestored = new Set(ALL_SLOT_NUMBERS)
-    cluster.runUntil(
-      'all voters are whole',
-      () => unrestored.size === 0,
-      PROGRESS_MS_MAX,
-      () => {
-        for (const slot of unrestored) if (isRestored(slot)) unrestored.delete(slot)
-        this.#load()
-      },
-    )
-    this.#drainBacklog()
-    cluster.converge(PROGRESS_MS_MAX)
-  }
-
-  /** A full log takes minutes to pass through the smallest window at the longest latency. That is no lack of progress. */
-  #drainBacklog(): void {
-    const { cluster } = this
-    const shards = (): Shard[] => [...cluster.nodes.values()].flatMap(({ table }) => [...table.shards])
-    const isBacklogged = ({ primary, state }: Shard): boolean =>
-      primary !== null && state.log.lastIndex - primary.replicatedIndex > BACKLOG_ENTRIES_MIN
-    cluster.runUntil('the backlog is replicated', () => !shards().some(isBacklogged), 10 * PROGRESS_MS_MAX)
-  }
-
-  #checkSilence(): void {
-    const { cluster } = this
-    // A vote that was still in flight may depose the primary once more.
-    cluster.runFor(1000)
-    cluster.converge(PROGRESS_MS_MAX)
-    cluster.runFor(1000)
-    const messageCount = this.#messageCount
-    // Nothing is due during this time, so few ticks are enough.
-    for (let step = 0; step < 30; step++) {
-      cluster.nowMs += TIMINGS.retentionMs / 10
-      cluster.tick()
-    }
-    assert.equal(this.#messageCount, messageCount, `an idle cluster is not silent\n${cluster.describe()}`)
-    for (const { table } of cluster.nodes.values())
-      for (const { state } of table.shards)
-        assert.equal(state.log.bytes + state.log.hints.bytes, 0, 'a log was not freed')
   }
 }
 
