@@ -29,7 +29,14 @@ import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
 import { Forwarded, writePermitOf } from './forwarding/forwarded-requests.ts'
 import { LeaseReads, type LeaseReadsDeps } from './forwarding/lease-reads.ts'
-import { EARLIER, NO_CAPACITY, NO_OWNERS, POSTPONED, tryAwaitPrimary } from './forwarding/parking.ts'
+import {
+  EARLIER,
+  NO_CAPACITY,
+  NO_OWNERS,
+  POSTPONED,
+  tryAwaitPrimary,
+  tryAwaitWriteQuorum,
+} from './forwarding/parking.ts'
 import {
   crossSlot,
   DOWN,
@@ -526,20 +533,15 @@ export class Router implements RequestRouter {
       const isRead = !isWrite && this.settings.allowsStaleReads
       return isRead || this.#parkOrRefuse(session, args, slot, isWrite ? TOO_FEW_OWNERS : DOWN)
     }
-    if (isWrite && roles.isWritePaused) return this.#awaitWriteQuorum(session, args, slot)
+    if (isWrite && roles.isWritePaused)
+      return tryAwaitWriteQuorum(this.#deps, session, args, slot)
+        ? false
+        : this.#refuse(session, TOO_FEW_OWNERS)
     if (isWrite) {
       const isOwnerMissing = session.writeLevel === 'all' && !roles.hasAll(slot)
       return isOwnerMissing ? this.#refuse(session, TOO_FEW_OWNERS) : true
     }
     return session.readLevel !== 'all' || roles.hasAll(slot) || this.#refuse(session, DOWN)
-  }
-
-  /** The primary serves reads, but a write could not be committed yet. It is refused before it runs if that lasts. */
-  #awaitWriteQuorum(session: Session, args: Args, slot: number): false {
-    const { parking, roles } = this.#deps
-    return roles.isInTransition && parking.park(session, args, slot, TOO_FEW_OWNERS)
-      ? false
-      : this.#refuse(session, TOO_FEW_OWNERS)
   }
 
   /** The slot has no primary now: park the request, or let its coordinator route it again. */

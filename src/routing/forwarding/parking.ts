@@ -22,7 +22,7 @@ import type { Pause } from '../../scheduling/pause.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import type { Session } from '../../session/session.ts'
 import { ParkedFrames } from './parked-frames.ts'
-import { DOWN, NO_MESH, OVERLOADED } from './refusals.ts'
+import { DOWN, NO_MESH, OVERLOADED, TOO_FEW_OWNERS } from './refusals.ts'
 
 /** Pseudo-slot: waiting for forwarding capacity. */
 export const NO_CAPACITY = -2
@@ -330,18 +330,36 @@ export class Parking {
   }
 }
 
+interface TransitionDeps {
+  readonly parking: Parking
+  readonly roles: { readonly isInTransition: boolean }
+}
+
 /**
  * Parks the request during a membership change, when the slot will soon have a primary. Returns whether it did so. On
  * timeout, the request fails with `refusal`.
  */
 export function tryAwaitPrimary(
-  { parking, roles }: { readonly parking: Parking; readonly roles: { readonly isInTransition: boolean } },
+  { parking, roles }: TransitionDeps,
   session: Session,
   args: Args,
   slot: number,
   refusal: string,
 ): boolean {
   return roles.isInTransition && !session.isProxied && parking.park(session, args, slot, refusal)
+}
+
+/**
+ * Parks a write that the primary could not commit yet, although it serves reads. Returns whether it did so. If the pause
+ * lasts, the write is refused before it runs.
+ */
+export function tryAwaitWriteQuorum(
+  { parking, roles }: TransitionDeps,
+  session: Session,
+  args: Args,
+  slot: number,
+): boolean {
+  return roles.isInTransition && parking.park(session, args, slot, TOO_FEW_OWNERS)
 }
 
 /** The error for a request that has waited too long. */

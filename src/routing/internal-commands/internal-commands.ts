@@ -32,7 +32,7 @@ import { TYPE_STREAM } from '../../store/entry.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { streamOf } from '../../store/streams/stream.ts'
 import { Forwarded, writePermitOf } from '../forwarding/forwarded-requests.ts'
-import { POSTPONED } from '../forwarding/parking.ts'
+import { POSTPONED, tryAwaitWriteQuorum } from '../forwarding/parking.ts'
 import {
   allNodesError,
   crossSlot,
@@ -189,9 +189,7 @@ export class InternalCommands {
       if (isQuorumLost && isWrite) return TOO_FEW_OWNERS
       if (isQuorumLost && !settings.allowsStaleReads) return DOWN
       if (isWrite && roles.isWritePaused)
-        return roles.isInTransition && parking.park(session, args, slot, TOO_FEW_OWNERS)
-          ? 'parked'
-          : TOO_FEW_OWNERS
+        return tryAwaitWriteQuorum(this.#deps, session, args, slot) ? 'parked' : TOO_FEW_OWNERS
       if (isWrite && session.writeLevel === 'all' && !roles.hasAll(slot)) return TOO_FEW_OWNERS
     }
     return undefined
