@@ -56,6 +56,7 @@ import { dueMs } from '../scheduling/background-steps.ts'
 import type { MeshClock } from '../scheduling/clock.ts'
 import { GroupCommit } from '../scheduling/group-commit.ts'
 import { IDLE_INTERVAL_MS, IDLE_PEER_TIMEOUT_MS } from '../scheduling/idle-mode.ts'
+import { notifyBeforeFlush } from '../session/database-changes.ts'
 import { ALL_DATABASES } from '../store/entry.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { Zlib } from '../transport/compression.ts'
@@ -519,9 +520,7 @@ export class MeshNode {
     const nowMs = this.clock.wallMs()
     this.legacy?.forgetMesh()
     this.raft?.forgetMesh()
-    state.watches.onClearing(ALL_DATABASES)
-    state.waiters.onClearing()
-    state.tracking.onGap()
+    notifyBeforeFlush(state, ALL_DATABASES)
     space.reset()
     this.disk?.onMeshChanged()
     this.routing.scatterGather.databases.order.forgetMesh()

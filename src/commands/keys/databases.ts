@@ -5,6 +5,7 @@
 
 import type { Args } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
+import { notifyAfterSwap, notifyBeforeFlush } from '../../session/database-changes.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { ALL_DATABASES } from '../../store/entry.ts'
 import { readEntry, writeEntry } from '../../store/entry-codec.ts'
@@ -25,11 +26,11 @@ function size(call: Call): void {
 }
 
 function flushDatabase(call: Call): void {
-  flush(call, call.session.database, call.database)
+  flush(call, call.database)
 }
 
 function flushAll(call: Call): void {
-  flush(call, ALL_DATABASES, ALL_DATABASES)
+  flush(call, ALL_DATABASES)
 }
 
 /** True if the request ends before argument `at`, or ends there with ASYNC or SYNC. */
@@ -38,7 +39,7 @@ export function isFlushMode(args: Args, at = 1): boolean {
 }
 
 /** ASYNC and SYNC behave identically because flushing is fast. */
-function flush(call: Call, logical: number, physical: number): void {
+function flush(call: Call, physical: number): void {
   const { args, node, space } = call
   if (!isFlushMode(args)) {
     call.reply.error(SYNTAX_ERROR)
@@ -46,9 +47,7 @@ function flush(call: Call, logical: number, physical: number): void {
   }
   if (node.router !== null && call.effects.isOn && !call.effects.recordsDatabaseChanges)
     return removeEach(call, physical)
-  node.watches.onClearing(logical)
-  node.waiters.onClearing()
-  node.tracking.onGap()
+  notifyBeforeFlush(node, physical)
   space.clear(physical)
   call.effects.flush(physical)
   call.reply.ok()
@@ -143,9 +142,7 @@ function swap(call: Call): void {
       return swapEach(call, space.databaseMap[first]!, space.databaseMap[second]!)
     space.swapDatabases(first, second)
     call.effects.databaseOrder()
-    node.watches.onSwapped(first, second)
-    node.tracking.onGap()
-    node.waiters.onDatabasesSwapped(space.databaseMap[first]!, space.databaseMap[second]!)
+    notifyAfterSwap(node, first, second)
   }
   call.reply.ok()
 }

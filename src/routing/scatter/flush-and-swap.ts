@@ -27,6 +27,7 @@ import type { OwnerLists } from '../../replication/ownership/owners-table.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { Barrier } from '../../replication/writes/reply-barrier.ts'
 import type { Level } from '../../session/consistency-level.ts'
+import { notifyAfterSwap, notifyBeforeFlush } from '../../session/database-changes.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
@@ -324,9 +325,7 @@ export class FlushAndSwap {
     const { batches, node, replica, space } = this.#deps
     const nowMs = this.#deps.clock.wallMs()
     if (version === 0 || version > this.#flushVersionOf(database)) {
-      node.waiters.onClearing()
-      node.tracking.onGap()
-      node.watches.onClearing(database === ALL_DATABASES ? ALL_DATABASES : space.logicalDatabase(database))
+      notifyBeforeFlush(node, database)
       space.nowMs = nowMs
       batches.flush()
       if (version === 0) space.clear(database)
@@ -536,11 +535,9 @@ export class DatabaseOrder {
   }
 
   #swapLocal(first: number, second: number): void {
-    const { space, tracking, waiters, watches } = this.#node
+    const { space } = this.#node
     space.swapDatabases(first, second)
-    tracking.onGap()
     this.#known.set(space.databaseMap)
-    watches.onSwapped(first, second)
-    waiters.onDatabasesSwapped(space.databaseMap[first]!, space.databaseMap[second]!)
+    notifyAfterSwap(this.#node, first, second)
   }
 }

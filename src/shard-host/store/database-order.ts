@@ -2,6 +2,8 @@
  * Presents the order of the databases, which SWAPDB changes, as one more key. Syncs and checksums then cover it without
  * knowing of it.
  */
+
+import { notifyAfterSwap } from '../../session/database-changes.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { Key, Version } from '../../shard/store.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
@@ -26,14 +28,12 @@ export function versionOfOrder(order: Uint8Array): Version {
 }
 
 /** Applies the order as a series of swaps, so that watches and blocked clients are notified as by SWAPDB. */
-export function applyOrder({ space, tracking, waiters, watches }: NodeState, order: Uint8Array): void {
-  const { databaseMap } = space
+export function applyOrder(node: NodeState, order: Uint8Array): void {
+  const { space } = node
   for (let logical = 0; logical < DATABASE_COUNT; logical++) {
-    const other = databaseMap.indexOf(order[logical]!)
+    const other = space.databaseMap.indexOf(order[logical]!)
     if (other === logical) continue
     space.swapDatabases(logical, other)
-    tracking.onGap()
-    watches.onSwapped(logical, other)
-    waiters.onDatabasesSwapped(databaseMap[logical]!, databaseMap[other]!)
+    notifyAfterSwap(node, logical, other)
   }
 }

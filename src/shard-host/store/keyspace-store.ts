@@ -7,6 +7,7 @@
 import type { Replay } from '../../commands/replay.ts'
 import { nameOf } from '../../replication/peer-port.ts'
 import { writeLiveEntry, writeRemoval } from '../../replication/writes/entry-transfer.ts'
+import { notifyBeforeFlush } from '../../session/database-changes.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { Range, SlotSet } from '../../shard/slot-set.ts'
 import {
@@ -260,10 +261,8 @@ export class KeyspaceStore implements Store {
   }
 
   #flush(database: number, { ranges }: SlotSet): void {
-    const { space, tracking, waiters, watches } = this.#deps.node
-    watches.onClearing(database === ALL_DATABASES ? ALL_DATABASES : space.logicalDatabase(database))
-    waiters.onClearing()
-    tracking.onGap()
+    const space = this.#space
+    notifyBeforeFlush(this.#deps.node, database)
     if (ranges[0]!.end - ranges[0]!.start === SLOT_COUNT) return space.clear(database)
     for (const { start, end } of ranges)
       for (let slot = start; slot < end; slot++) space.clearSlot(slot, database)
