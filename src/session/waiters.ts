@@ -99,7 +99,7 @@ export class Waiters<Spec = unknown> {
   constructor(space: Keyspace, clock: { monotonicUs(): number }) {
     this.#clock = clock
     this.#space = space
-    this.#secret = { ...space.secret }
+    this.#secret = space.secret
   }
 
   /** Lower bound on the next timeout (monotonic ms), or Infinity if there is none. */

@@ -43,7 +43,6 @@ export class Keyspace {
   readonly entries: Entries
   readonly index: HashIndex
   readonly arena = new Arena()
-  readonly secret: HashSecret
   readonly groups = new KeyGroups()
   readonly digest = new SlotDigest()
   readonly hlc = new Hlc()
@@ -107,20 +106,26 @@ export class Keyspace {
   #foundRef = 0
   #foundSlot = 0
   #foundHash = 0
+  #secret: HashSecret
 
   constructor(secret: HashSecret) {
-    this.secret = secret
+    this.#secret = secret
     this.entries = new Entries(this.arena)
     this.index = new HashIndex(new Arena(), SLOT_COUNT)
     this.expiries = new SlotExpiries(this.index)
     this.lookAhead = new LookAhead(this.index, this.entries, secret, this.groups)
   }
 
-  /** The keyspace must be empty. A table outside of it that hashes keys needs its own copy of the secret. */
-  replaceSecret(secret: HashSecret): void {
-    Object.assign(this.secret, secret)
-    this.tombstones?.clear()
-    this.lookAhead.forget()
+  /** The object never changes, so a table that keeps it is not affected by `replaceSecret`. */
+  get secret(): HashSecret {
+    return this.#secret
+  }
+
+  /** The keyspace must be empty. The secret is copied, because the caller may reuse its object. */
+  replaceSecret({ key0, key1 }: HashSecret): void {
+    this.#secret = { key0, key1 }
+    this.tombstones?.replaceSecret(this.#secret)
+    this.lookAhead.replaceSecret(this.#secret)
   }
 
   /** Number of keys across all databases. */

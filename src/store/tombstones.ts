@@ -94,7 +94,7 @@ export class Tombstones {
   readonly entries: Entries
   readonly arena = new Arena()
   readonly #index: HashIndex
-  readonly #secret: HashSecret
+  #secret: HashSecret
   readonly #groups: KeyGroups
   readonly #monotonicUs: () => number
   #oldest = 0
@@ -110,6 +110,12 @@ export class Tombstones {
     this.#monotonicUs = monotonicUs
     this.entries = new Entries(this.arena)
     this.#index = new HashIndex(this.arena, SLOT_COUNT)
+  }
+
+  /** Drops all tombstones, because they are indexed under the previous secret. */
+  replaceSecret(secret: HashSecret): void {
+    this.clear()
+    this.#secret = secret
   }
 
   usedBytes(): number {

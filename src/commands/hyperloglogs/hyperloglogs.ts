@@ -212,7 +212,7 @@ const TESTED_COUNT = 100_000
 
 /** Both encodings must give the same estimate, within six standard errors of the true count. */
 function pfselftest({ node, reply }: Call): void {
-  const space = new Keyspace({ ...node.space.secret })
+  const space = new Keyspace(node.space.secret)
   const element = Buffer.alloc(8)
   const create = (length: number): number => createHyperLogLog(space, 0, element, 0, length, value)
   const refs = [create(0), makeDense(space, create(1), value)]

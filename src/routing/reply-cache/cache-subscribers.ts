@@ -84,7 +84,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     const { call, handlers, space } = deps
     this.#deps = deps
     this.#cacheable = new CacheableReads(commandTableOf(call).byNumber)
-    this.keys = new TrackedKeys({ ...space.secret }, (subscriber, name) => this.#queue(subscriber, name))
+    this.keys = new TrackedKeys(space.secret, (subscriber, name) => this.#queue(subscriber, name))
     this.proofs = new ProofRounds(deps)
     handlers.bind('freshness-proof', (from, frame) => this.#onProofRequest(from, frame))
   }

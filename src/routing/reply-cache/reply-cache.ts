@@ -86,7 +86,7 @@ export class ReplyCache {
     this.#deps = deps
     this.#now = instantOf(clock)
     this.#cacheable = new CacheableReads(commandTableOf(call).byNumber)
-    this.table = new ReplyTable({ ...space.secret })
+    this.table = new ReplyTable(space.secret)
     this.hedges = new Hedges({
       isValid: ({ fill, proofAfterMs }) =>
         fill.entries.every((entry) => this.table.has(entry) && this.#isServable(entry, proofAfterMs)),

@@ -62,7 +62,7 @@ export class ScratchStore {
 
   constructor(node: NodeState, table: CommandTable) {
     this.#node = node
-    this.#space = new Keyspace({ ...node.space.secret })
+    this.#space = new Keyspace(node.space.secret)
     const scratchNode: NodeState = {
       ...node,
       space: this.#space,

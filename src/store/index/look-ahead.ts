@@ -55,7 +55,7 @@ export interface RequestArgs {
 export class LookAhead {
   readonly #index: HashIndex
   readonly #entries: Entries
-  readonly #secret: HashSecret
+  #secret: HashSecret
   readonly #groups: KeyGroups
   /** The keys of the next requests. */
   readonly keys = new ExpectedSpans()
@@ -113,6 +113,11 @@ export class LookAhead {
     let sum = 0
     for (const ref of refs) sum ^= segments[ref >>> SEGMENT_SHIFT]![((ref & SEGMENT_MASK) << 2) + ENTRY_WORD]!
     this.sink = sum
+  }
+
+  replaceSecret(secret: HashSecret): void {
+    this.#secret = secret
+    this.forget()
   }
 
   /** Drops the prefetched results: the bytes may change from now on. */
