@@ -22,10 +22,10 @@ import {
   BEAT,
   type Beat,
   HEARTBEAT_MESSAGE_SPECS,
-  HeartbeatMonitor,
-  type MonitorPeer,
+  type HeartbeatMonitor,
 } from './heartbeats/heartbeat-monitor.ts'
-import { MONITOR_DEFAULTS, type MonitorConfig } from './heartbeats/heartbeat-stages.ts'
+import type { MonitorConfig } from './heartbeats/heartbeat-stages.ts'
+import { MemberHeartbeats } from './heartbeats/member-heartbeats.ts'
 import { INVITATION, INVITATION_MESSAGE_SPECS, Invitations, isAcceptance } from './invitations.ts'
 import type { MemberRecord } from './member.ts'
 import type { Detachment, GossipEvent } from './membership-events.ts'
@@ -49,12 +49,6 @@ import { WireMessenger } from './wire/messenger.ts'
 
 /** Eviction delay for nodes that died before being admitted. Members are evicted when the mesh agrees on their removal. */
 const NON_MEMBER_EVICTION_MS = 3_600_000
-
-/**
- * Minimum interval between heartbeat replies to unknown nodes. Two mutually unknown nodes would otherwise reply
- * forever.
- */
-const UNKNOWN_PEER_REPLY_GAP_MS = 100
 
 /** How long to send beacons after `meet`, and after a member's link closes (long enough for SWIM to suspect it). */
 const [MEET_MS, LINK_DOWN_MS] = [60_000, 5000]
@@ -108,6 +102,7 @@ export class Membership {
   readonly #options: MembershipOptions
   readonly #mesh: LocalMesh
   readonly #beacons: Beacons
+  readonly #memberHeartbeats: MemberHeartbeats | undefined
   readonly #invitations: Invitations
   /** The last mesh state of the previous generation. */
   #formerState = EMPTY_STATE
@@ -118,7 +113,6 @@ export class Membership {
   readonly #discovery: Discovery
   /** Members or seeds have changed since the last tick. */
   #hasChanges = true
-  #unknownPeerReplyMs = Number.NEGATIVE_INFINITY
 
   constructor(
     self: NewMember,
@@ -175,7 +169,8 @@ export class Membership {
       roles: [...new Set(roles)].sort(),
       meta,
     })
-    this.heartbeats = options.heartbeats && this.#makeHeartbeats(id, options, options.heartbeats)
+    this.#memberHeartbeats = options.heartbeats && this.#makeHeartbeats(options.heartbeats)
+    this.heartbeats = this.#memberHeartbeats?.monitor
   }
 
   /** Applies immediately and to later generations. Like the constructor, throws on invalid timings. */
@@ -510,7 +505,7 @@ export class Membership {
     const isSameMesh = this.onMeshDiscovered(sender.address, identity)
     if (message[0] === BEACON) this.#onBeacon(sender, message[1] === true, isSameMesh)
     else if (!isSameMesh) this.counters.messagesFromOtherMeshes++
-    else if (message[0] === BEAT) this.#onBeat(sender, message as unknown as Beat)
+    else if (message[0] === BEAT) this.#memberHeartbeats?.onBeat(sender, message as unknown as Beat)
     else if (message[0] === USER) {
       this.counters.userReceived++
       this.#options.sink?.receive(userMessageOf(sender.id, message))
@@ -748,54 +743,9 @@ export class Membership {
     )
   }
 
-  #makeHeartbeats(
-    nodeId: string,
-    options: MembershipOptions,
-    config: Partial<MonitorConfig>,
-  ): HeartbeatMonitor {
-    const ports = {
-      monotonicMs: () => this.#ports.monotonicMs(),
-      wallMs: () => this.#ports.wallMs(),
-      after: (delayMs: number, run: () => void) => this.#ports.after(delayMs, run),
-      random: () => this.#ports.random(),
-      beat: (_channel: string, to: readonly MonitorPeer[]) => {
-        const { generation, incarnation } = this.self
-        for (const peer of to) this.messenger.send(peer.endpoint, [BEAT, generation, incarnation])
-      },
-      memberOf: (id: string) => this.#generation.swim.get(id)?.record ?? this.self,
-      onMissed: (id: string) => options.onHeartbeatMissed?.(id),
-    }
-    const monitor = new HeartbeatMonitor(
-      { clusterName: options.cluster, nodeId },
-      { ...MONITOR_DEFAULTS, ...config },
-      ports,
-    )
-    // Missed heartbeats only trigger a probe, so that SWIM can probe indirectly before suspecting the peer.
-    monitor.events.subscribe((event) => {
-      if (event.type === 'peer_suspect') this.#generation.swim.onLinkDown(event.id)
-    })
-    return monitor
-  }
-
-  /**
-   * Handles a heartbeat from an unknown node, which is a member that knows a previous generation of this node. We do
-   * not open streams to unknown peers, but a heartbeat reply causes no amplification. From it the sender learns of the
-   * new generation and starts a sync.
-   */
-  #onUnknownPeerBeat(sender: Sender): void {
-    this.#generation.swim.onUnknownSender(sender)
-    const nowMs = this.#ports.monotonicMs()
-    if (nowMs - this.#unknownPeerReplyMs < UNKNOWN_PEER_REPLY_GAP_MS) return
-    this.#unknownPeerReplyMs = nowMs
-    this.messenger.send(sender.address, [BEAT, this.self.generation, this.self.incarnation])
-  }
-
-  #onBeat(sender: Sender, [, generation, incarnation]: Beat): void {
-    const { heartbeats } = this
-    const member = this.#generation.swim.get(sender.id)
-    if (heartbeats === undefined) return
-    if (member === undefined) this.#onUnknownPeerBeat(sender)
-    else this.#generation.swim.onBeat(sender, generation, incarnation)
-    heartbeats.onHeartbeat(this.#options.cluster, sender.id, member?.record.address ?? sender.address)
+  #makeHeartbeats(config: Partial<MonitorConfig>): MemberHeartbeats {
+    const { messenger } = this
+    const swim = () => this.#generation.swim
+    return new MemberHeartbeats({ messenger, options: this.#options, ports: this.#ports, swim }, config)
   }
 }
