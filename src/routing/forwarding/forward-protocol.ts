@@ -70,7 +70,7 @@ export interface ProtocolDeps extends MeshContext {
   readonly replica: ReceivedWrites
   readonly claims: Terms
   readonly readIndex: ReadConfirmations
-  /** Undefined on the old core, which has no log. */
+  /** Undefined on the legacy core, which has no log. */
   readonly receipts?: ReceiptLog | undefined
   readonly leases: GrantedLeases
   readonly held: HeldLeases

@@ -27,7 +27,7 @@ export interface RoutingDeps extends MeshContext {
   readonly batches: PendingWrites
   readonly replica: ReceivedWrites
   readonly readIndex: ReadConfirmations
-  /** Undefined on the old core, which has no log. */
+  /** Undefined on the legacy core, which has no log. */
   readonly receipts?: ReceiptLog | undefined
   readonly leases: GrantedLeases
   readonly copies: ReadableCopies

@@ -94,7 +94,7 @@ export interface WatchTokens {
 }
 
 export interface InternalCommandsDeps extends RoutingDeps {
-  /** Undefined on the old core. */
+  /** Undefined on the legacy core. */
   readonly watchTokens?: WatchTokens | undefined
 }
 
