@@ -3,11 +3,18 @@
  * same meaning.
  */
 import { metrics } from '../../metrics/mesh-metrics.ts'
+import type { Resolver } from '../../routing/forwarding/resolver.ts'
 import type { Stat } from '../../session/mesh-interface.ts'
 import type { RaftCore } from '../raft-core.ts'
 
-export function raftStats(core: RaftCore): Stat[] {
-  return [...shardStats(core), ...writeStats(core), ...syncStats(core), ...repairStats(core)]
+export function raftStats(core: RaftCore, resolver: Resolver): Stat[] {
+  return [
+    ...shardStats(core),
+    ...writeStats(core),
+    ...replyStats(core, resolver),
+    ...syncStats(core),
+    ...repairStats(core),
+  ]
 }
 
 function shardStats({ host: { counters, shard } }: RaftCore): Stat[] {
@@ -34,6 +41,15 @@ function writeStats({ host: { counters, replies, store, writer } }: RaftCore): S
     ['mesh_batches_refused', replies.counters.discarded, metrics.batches_unconfirmed_total, 'refused'],
     ['mesh_effects_applied', store.counters.applied, metrics.effects_applied_total],
     ['mesh_effects_gaps', counters.entriesNotApplied, metrics.effects_gaps_total],
+  ]
+}
+
+function replyStats({ host: { replies } }: RaftCore, { counters }: Resolver): Stat[] {
+  return [
+    ['mesh_reads_refused', replies.counters.readsRefused],
+    ['mesh_lost_replies_delivered', counters.delivered],
+    ['mesh_lost_replies_resent', counters.resent],
+    ['mesh_lost_replies_unknown', counters.unknown],
   ]
 }
 

@@ -34,7 +34,7 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ['mesh_replication_factor', members.replicationFactor, metrics.replication_factor],
     ['mesh_slots_serving', countSlotsWithRole(roles.roles, SERVING), metrics.slots, 'serving'],
     ['mesh_slots_recovering', status.slotsSuspect, metrics.slots, 'recovering'],
-    ...(mesh.raft === undefined ? writeStats(mesh) : raftStats(mesh.raft)),
+    ...(mesh.raft === undefined ? writeStats(mesh) : raftStats(mesh.raft, mesh.routing.requests.resolver!)),
     ['mesh_promised', promisesOf(mesh)],
     ...failureStats(mesh),
     ...failoverStats(mesh),

@@ -156,6 +156,20 @@ test('the successor settles the plain writes that were in flight, and never runs
   scene.mesh.crash(primary, false)
   assert.deepEqual([replicated!.take(), unsent!.take()], [':1', ':1'])
   assert.equal(scene.call(standby!, 'MGET replicated unsent script'), '["1", "1", (nil)]')
+  for (const outcome of ['delivered', 'resent', 'unknown'])
+    assert.equal(scene.statAt(standby!, `mesh_lost_replies_${outcome}`), 1, outcome)
+})
+
+test('a deposed primary counts the reads that it could not confirm', () => {
+  const scene = new Scene({ directives: { 'read-consistency': 'quorum' } })
+  const [primary, replica] = scene.roles
+  const client = scene.connect(primary)
+  isolate(scene, primary, true)
+  client.send('GET key')
+  scene.awaitService(replica)
+  isolate(scene, primary, false)
+  scene.assertHealed()
+  assert.equal(scene.statAt(primary, 'mesh_reads_refused'), 1)
 })
 
 testIdleAndLoaded(
