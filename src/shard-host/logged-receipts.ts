@@ -1,12 +1,16 @@
 /**
  * Gives the resolver (routing/forwarding/resolver.ts) access to the receipts in the log.
  */
+
+import type { ReceiptBatches } from '../routing/forwarding/receipt-searches.ts'
 import type { ReceiptWriter } from '../routing/forwarding/receipts.ts'
 import type { LogMark, ReceiptLog } from '../routing/forwarding/resolver.ts'
+import type { Primary } from '../shard/primary/primary.ts'
+import type { Shard } from '../shard/shard.ts'
 import type { PrimaryNotices } from './primary-notices.ts'
 import type { ShardHost } from './shard-host.ts'
 import { receiptsOf } from './store/batch-layout.ts'
-import { type Span, spanOf } from './store/span.ts'
+import { spanOf } from './store/span.ts'
 
 export class LoggedReceipts implements ReceiptLog {
   readonly #host: ShardHost
@@ -30,13 +34,25 @@ export class LoggedReceipts implements ReceiptLog {
     mark.index = Math.max(notice?.commitIndex ?? 0, ownIndex)
   }
 
-  after({ epoch, index }: LogMark): Span[] | undefined {
+  after({ epoch, index }: LogMark): ReceiptBatches | undefined {
     const { isUnlogged, shard } = this.#host
     // A forced election begins a new epoch, and may have dropped entries that were committed.
-    if (isUnlogged || shard?.descriptor.epoch !== epoch) return undefined
+    if (isUnlogged || shard?.descriptor.epoch !== epoch || shard.primary === null) return undefined
     const { log } = shard.state
     if (index < log.baseIndex || index > log.lastIndex) return undefined
-    const entries = log.slice(index + 1, Number.POSITIVE_INFINITY)
-    return entries.flatMap((entry) => (entry.kind === 'batch' ? receiptsOf(spanOf(entry.bytes)) : []))
+    return receiptsIn(shard, shard.primary, index + 1, log.lastIndex)
+  }
+}
+
+/** The caller reads in steps. Meanwhile the log may be trimmed, or replaced if the primary is deposed. */
+function* receiptsIn(shard: Shard, primary: Primary, firstIndex: number, lastIndex: number): ReceiptBatches {
+  for (let index = firstIndex; index <= lastIndex; index++) {
+    const { log } = shard.state
+    if (shard.primary !== primary || index <= log.baseIndex) {
+      yield undefined
+      return
+    }
+    const entry = log.entryAt(index)
+    if (entry.kind === 'batch') yield receiptsOf(spanOf(entry.bytes))
   }
 }

@@ -10,7 +10,8 @@
  *   3. After the frame has been fenced (fencing.ts), the coordinator asks the current primary for its receipts after that index.
  *   4. The primary replies once it has confirmed its term and committed its log. A write without a receipt then never takes effect,
  *      because one that is parked or held checks its permit again before it runs.
- *   5. If the log has been trimmed past the index, or no primary replies in time, the outcome stays unknown.
+ *   5. If the log has been trimmed past the index, the search hits a limit (receipt-searches.ts), or no primary replies in
+ *      time, the outcome stays unknown.
  *
  * EXAMPLE. C forwards INCR a and INCR b in frames 7 and 8. A replicates the first to B, and is killed. B is elected, and has a
  * receipt for frame 7 only. C delivers the reply in it, and sends INCR b to B. Neither client notices the failover.
@@ -21,7 +22,8 @@ import { EMPTY_BODY, type PeerIdentity } from '../../transport/link-ports.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { type Receipt, ReceiptWriter, readReceipts, UNKNOWN_FRAME } from './receipts.ts'
+import { type ReceiptBatches, ReceiptSearches, SEARCH_TIMEOUT_MS } from './receipt-searches.ts'
+import { type Receipt, type ReceiptWriter, readReceipts, UNKNOWN_FRAME } from './receipts.ts'
 
 /** A committed position in the log of a shard. */
 export interface LogMark {
@@ -35,9 +37,7 @@ export interface ReceiptLog {
   /** Sets `mark` to the latest position that this node knows to be committed. */
   markCommit(mark: LogMark): void
   /** The encoded receipts of the entries after the mark, or undefined if this node does not have all of them. */
-  after(
-    mark: LogMark,
-  ): Iterable<{ readonly bytes: Buffer; readonly start: number; readonly end: number }> | undefined
+  after(mark: LogMark): ReceiptBatches | undefined
 }
 
 export interface ResolverDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
@@ -92,12 +92,12 @@ interface Query {
 
 /** From the loss of the reply. It is as long as a request waits for a primary. */
 const RESOLVE_TIMEOUT_MS = 3000
-const REQUEST_TIMEOUT_MS = 1000
 const RETRY_MS = 10
 
 export class Resolver {
   readonly counters = { delivered: 0, resent: 0, unknown: 0 }
   readonly #deps: ResolverDeps
+  readonly #searches: ReceiptSearches
   /** For each peer, the number of its frames that are in doubt. */
   readonly #openCounts = new Map<string, number>()
   /** Fenced frames for the next request. */
@@ -105,6 +105,7 @@ export class Resolver {
 
   constructor(deps: ResolverDeps) {
     this.#deps = deps
+    this.#searches = new ReceiptSearches(deps.clock)
     deps.handlers.bind('resolve', (from, { correlation, fields: [epoch, index, firstFrame] }) =>
       this.#search(from.peer, { epoch, index }, firstFrame, (found) => {
         if (found === 'not-primary') from.fail(correlation, 'this node is not the primary')
@@ -161,7 +162,7 @@ export class Resolver {
         verbs.resolve,
         [epoch, index, oldest.frame],
         EMPTY_BODY,
-        REQUEST_TIMEOUT_MS,
+        SEARCH_TIMEOUT_MS,
         (outcome) => {
           if (outcome.kind === 'failed') this.#onFound(queries, 'not-primary')
           else this.#onFound(queries, outcome.fields[0] ? Buffer.from(outcome.body) : undefined)
@@ -196,16 +197,8 @@ export class Resolver {
       if (!isConfirmed) return done('not-primary')
       const batches = receipts.after(mark)
       if (batches === undefined) return done(undefined)
-      const found = new ReceiptWriter()
-      for (const { bytes, end, start } of batches) {
-        for (const receipt of readReceipts(bytes, start, end)) {
-          const { client, frame, reply, request } = receipt
-          const isWanted = frame === UNKNOWN_FRAME || !isAfter(firstFrame, frame)
-          if (isWanted && receipt.coordinatorId === id && receipt.generation === generation)
-            found.add(receipt, request, client, reply, 0, reply?.length ?? 0)
-        }
-      }
-      leases.whenStable(() => done(found.out.copy()))
+      const first = { coordinatorId: id, generation, frame: firstFrame }
+      this.#searches.add(batches, first, (found) => leases.whenStable(() => done(found)))
     })
   }
 }

@@ -1,0 +1,90 @@
+/**
+ * Searches the primary's log for the receipts of a coordinator (resolver.ts).
+ *
+ * Any peer may ask, and the log may be long, so the searches take turns and run in steps. A write without a receipt is sent
+ * again, so a search that hits a limit has no result at all, rather than a partial one.
+ */
+import type { MeshContext } from '../../replication/ownership/context.ts'
+import { isAfter } from '../../transport/pending-requests.ts'
+import { type FrameOrigin, ReceiptWriter, readReceipts, UNKNOWN_FRAME } from './receipts.ts'
+
+/** The encoded receipts of consecutive log entries. Undefined stands for an entry that is no longer available. */
+export type ReceiptBatches = Iterable<
+  { readonly bytes: Buffer; readonly start: number; readonly end: number } | undefined
+>
+
+/** Yields the cost of its work in bytes, and returns the encoded receipts. */
+type Scan = Generator<number, Buffer | undefined>
+
+interface Search {
+  readonly scan: Scan
+  readonly deadlineMs: number
+  done(found: Buffer | undefined): void
+}
+
+/** How long a coordinator waits for a search. */
+export const SEARCH_TIMEOUT_MS = 1000
+const SEARCHES_MAX = 4096
+const STEP_BYTES = 2 ** 20
+/** What a step is charged for each entry and receipt, besides the replies that it copies. */
+const ITEM_BYTES = 64
+/** Beyond this size, a result only shows that the remaining writes have run. */
+const OMIT_REPLIES_BYTES = 4 * 2 ** 20
+const RESULT_BYTES_MAX = 8 * 2 ** 20
+
+export class ReceiptSearches {
+  readonly #clock: MeshContext['clock']
+  readonly #queue: Search[] = []
+
+  constructor(clock: MeshContext['clock']) {
+    this.#clock = clock
+  }
+
+  /** Finds the receipts of this frame and the later ones of its coordinator. */
+  add(batches: ReceiptBatches, first: FrameOrigin, done: Search['done']): void {
+    const clock = this.#clock
+    if (this.#queue.length >= SEARCHES_MAX) return done(undefined)
+    if (this.#queue.length === 0) clock.after(0, () => this.#step())
+    this.#queue.push({
+      scan: scanReceipts(batches, first),
+      deadlineMs: clock.pausableMs() + SEARCH_TIMEOUT_MS,
+      done,
+    })
+  }
+
+  #step(): void {
+    const queue = this.#queue
+    const nowMs = this.#clock.pausableMs()
+    while (queue.length > 0 && queue[0]!.deadlineMs <= nowMs) queue.shift()!.done(undefined)
+    let bytes = 0
+    while (queue.length > 0 && bytes < STEP_BYTES) {
+      const next = queue[0]!.scan.next()
+      if (next.done) queue.shift()!.done(next.value)
+      else bytes += next.value
+    }
+    if (queue.length > 0) this.#clock.after(0, () => this.#step())
+  }
+}
+
+function* scanReceipts(batches: ReceiptBatches, first: FrameOrigin): Scan {
+  const found = new ReceiptWriter()
+  for (const batch of batches) {
+    if (batch === undefined) return undefined
+    yield ITEM_BYTES
+    for (const receipt of readReceipts(batch.bytes, batch.start, batch.end)) {
+      yield ITEM_BYTES
+      if (!isWanted(receipt, first)) continue
+      const reply = found.out.length < OMIT_REPLIES_BYTES ? receipt.reply : undefined
+      const replyBytes = reply?.length ?? 0
+      found.add(receipt, receipt.request, receipt.client, reply, 0, replyBytes)
+      if (found.out.length > RESULT_BYTES_MAX) return undefined
+      yield replyBytes
+    }
+  }
+  return found.out.copy()
+}
+
+function isWanted({ coordinatorId, frame, generation }: FrameOrigin, first: FrameOrigin): boolean {
+  if (coordinatorId !== first.coordinatorId || generation !== first.generation) return false
+  return frame === UNKNOWN_FRAME || !isAfter(first.frame, frame)
+}
