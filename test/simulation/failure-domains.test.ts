@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { coreIn } from '../../src/membership/core-switch.ts'
 import { statusText } from '../../src/process/operator/views.ts'
 import { runUntil, runUntilStable, SHARDED, send } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -53,12 +54,16 @@ function servesAllKeys(mesh: DataMesh): boolean {
 
 const strategy = (name: string): Directives => ({ 'split-brain-strategy': name })
 
+/** The Raft core needs only a majority of the voters, which are on different hosts. */
+const WITHOUT_MAJORITY =
+  coreIn(process.env) === 'raft' ? /survives .* its 3 hosts/ : /loss of host x: .* keep-majority would stop/
+
 /** The domain `x` fails. It is of the first kind in the layout. */
 const CASES: readonly (readonly [title: string, Layout, prediction: RegExp, Directives?])[] = [
   ['three hosts in one zone', { host: 'xxxbbbccc', zone: 'zzzzzzzzz' }, /survives .* its 3 hosts/],
   ['two hosts', { host: 'xxxy' }, /loss of host x: keys would lose their quorum/],
-  ['a host with most nodes', { host: 'xxxxbc' }, /loss of host x: .* keep-majority would stop/],
-  ['half of the nodes, with the lowest address', { host: 'xxbc' }, /loss of host x: .* keep-majority/],
+  ['a host with most nodes', { host: 'xxxxbc' }, WITHOUT_MAJORITY],
+  ['half of the nodes, with the lowest address', { host: 'xxbc' }, WITHOUT_MAJORITY],
   ['half of the nodes, without the lowest address', { host: 'abxx' }, /survives .* its 3 hosts/],
   ['the host of the oldest node', { host: 'xxbbc' }, /host x: .* keep-oldest/, strategy('keep-oldest')],
   [

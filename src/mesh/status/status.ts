@@ -84,7 +84,7 @@ export class MeshStatus implements MeshInterface {
     const { members, placement, settings } = this.#mesh
     // An edge node does not know the split-brain strategy of the members.
     if (settings.isEdge || !members.isUp) return []
-    return failureDomainsOf([...this.#members()], placement, settings.membership.splitBrain)
+    return failureDomainsOf([...this.#members()], placement, settings.membership.splitBrain, settings.core)
   }
 
   get slotsServed(): number {

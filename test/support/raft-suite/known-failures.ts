@@ -83,10 +83,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
       'a replaced primary that reconnects gets no lease under its old term',
       'an idle node that is cut off stops serving before another node serves its slots',
     ],
-  'finds that the status command predicts the behavior of the legacy core': [
-    'status predicts the outcome: a host with most nodes, single-primary',
-    'status predicts the outcome: half of the nodes, with the lowest address, single-primary',
-  ],
   'expects one request to be still in progress when it sends the next': [
     'back-to-back flushes do not starve other requests',
     'concurrent changes on two nodes converge, and conflicting timeouts crash no node',
