@@ -50,6 +50,8 @@ export class MeshEventLog implements OperatorLog {
   readonly #events: MeshEvent[] = []
   /** Members whose removal was decided on this node, mapped to who decided: the split-brain resolver or an operator. */
   readonly #locallyRemoved = new Map<string, string>()
+  /** On the Raft core: the primary, and its predecessors in the current transition. A loss is logged after the failover. */
+  readonly #recentPrimaryIds = new Set<string>()
   #factor: number | undefined
   #hasMode = false
   #hasChanges = true
@@ -126,6 +128,7 @@ export class MeshEventLog implements OperatorLog {
 
   onTick(nowMs: number): void {
     this.#dropped.onTick(() => this.dropCounts, nowMs)
+    if (this.#deps.settings.core === 'raft') this.#trackPrimary()
     const isDue =
       this.#hasChanges || (nowMs - this.#lastPollMs >= POLL_INTERVAL_MS && this.memberMessages.isWaiting)
     // A leaving node does not report changes in other members.
@@ -210,7 +213,8 @@ export class MeshEventLog implements OperatorLog {
         !roles.hasQuorumLoss &&
         !roles.roles.includes(RECOVERING) &&
         !roles.roles.includes(NO_PRIMARY),
-      serversFor: (ids) => this.#serversFor(ids),
+      serversFor: (ids) =>
+        this.#deps.settings.core === 'raft' ? this.#successorsOf(ids) : this.#serversFor(ids),
       keysReceived: core.keysReceived,
       keysSent: this.keysSent,
     }
@@ -268,6 +272,21 @@ export class MeshEventLog implements OperatorLog {
     this.#lists = lists
     this.#slotCounts = counts
     return counts
+  }
+
+  #trackPrimary(): void {
+    const { roles } = this.#deps
+    const primaryId = roles.primaryId(0)
+    if (primaryId === undefined) return
+    if (!roles.isInTransition && this.#recentPrimaryIds.size > 1) this.#recentPrimaryIds.clear()
+    this.#recentPrimaryIds.add(primaryId)
+  }
+
+  /** The name of the primary if it has replaced one of these nodes. Ranks do not tell, because a Raft leader keeps its role. */
+  #successorsOf(ids: readonly string[]): string[] {
+    const primaryId = this.#deps.roles.primaryId(0)
+    if (primaryId === undefined || ids.includes(primaryId)) return []
+    return ids.some((id) => this.#recentPrimaryIds.has(id)) ? [this.names.of(primaryId)] : []
   }
 
   /** Names of the current primaries of the slots for which these nodes rank first. */
