@@ -124,7 +124,7 @@ export class Keyspace {
   /** The keyspace must be empty. The secret is copied, because the caller may reuse its object. */
   replaceSecret({ key0, key1 }: HashSecret): void {
     this.#secret = { key0, key1 }
-    this.tombstones?.replaceSecret(this.#secret)
+    this.tombstones?.clear()
     this.lookAhead.replaceSecret(this.#secret)
   }
 

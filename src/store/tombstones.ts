@@ -94,7 +94,8 @@ export class Tombstones {
   readonly entries: Entries
   readonly arena = new Arena()
   readonly #index: HashIndex
-  #secret: HashSecret
+  /** The keyspace passes in the hashes of its keys, so tombstones must follow when it replaces its secret. */
+  readonly #space: { readonly secret: HashSecret }
   readonly #groups: KeyGroups
   readonly #monotonicUs: () => number
   #oldest = 0
@@ -104,18 +105,12 @@ export class Tombstones {
   #cursor = 0
   #passEndedMs = Number.NEGATIVE_INFINITY
 
-  constructor({ groups, secret }: { groups: KeyGroups; secret: HashSecret }, monotonicUs: () => number) {
-    this.#secret = secret
-    this.#groups = groups
+  constructor(space: { readonly groups: KeyGroups; readonly secret: HashSecret }, monotonicUs: () => number) {
+    this.#space = space
+    this.#groups = space.groups
     this.#monotonicUs = monotonicUs
     this.entries = new Entries(this.arena)
     this.#index = new HashIndex(this.arena, SLOT_COUNT)
-  }
-
-  /** Drops all tombstones, because they are indexed under the previous secret. */
-  replaceSecret(secret: HashSecret): void {
-    this.clear()
-    this.#secret = secret
   }
 
   usedBytes(): number {
@@ -158,7 +153,7 @@ export class Tombstones {
     if (this.count === 0) return 0
     const slot = this.#groups.slotOf(key, start, end)
     if (this.countIn(slot) === 0) return 0
-    return this.#find(slot, hashOf(this.#secret, key, start, end), database, key, start, end)
+    return this.#find(slot, hashOf(this.#space.secret, key, start, end), database, key, start, end)
   }
 
   /** True if the key expired by this node's clock and no expiry was replicated. Clocks of other owners may be behind. */
@@ -198,7 +193,7 @@ export class Tombstones {
     const slot = this.#groups.slotOf(key, start, end)
     this.#add(
       slot,
-      hashOf(this.#secret, key, start, end),
+      hashOf(this.#space.secret, key, start, end),
       database,
       key,
       start,
@@ -443,7 +438,7 @@ export class Tombstones {
     const end = start + this.entries.keyLength(ref)
     const key = this.entries.keyBuffer(ref)
     const slot = this.#groups.slotOf(key, start, end)
-    this.#index.locate(slot, hashOf(this.#secret, key, start, end), ref)
+    this.#index.locate(slot, hashOf(this.#space.secret, key, start, end), ref)
     this.#removeFound(slot, ref)
   }
 

@@ -167,3 +167,15 @@ for (const removal of ['FLUSHDB', 'SWAPDB 0 1', 'PEXPIRE watched 1']) {
     assert.equal(client.call('EXEC'), '(nil-array)')
   })
 }
+
+test("a primary that has adopted its predecessor's hash secret finds its tombstones", () => {
+  const scene = new Scene()
+  const [, successor, replica] = scene.roles
+  assert.equal(scene.call(successor, 'CLUSTER FAILOVER'), '+OK')
+  scene.runFor(500)
+  const client = scene.connect(replica)
+  client.call('WATCH watched')
+  scene.call(successor, 'SET watched value', 'DEL watched')
+  for (const request of ['MULTI', 'SET result 1']) client.call(request)
+  assert.equal(client.call('EXEC'), '(nil-array)')
+})
