@@ -330,7 +330,11 @@ export class Executor {
     const { router } = this.#node
     if (router === null) return
     if ((spec.flags & MAY_WRITE) === 0 && call.session.readLevel === 'one' && !router.confirmsReads) return
-    if (!call.isBlocked && reply.bytes[before] !== ERROR_PREFIX) router.onUnchanged(call.session, spec, args)
+    if (call.isBlocked) return
+    // The commands of a script are confirmed one by one. One that was killed must not be retried at another primary.
+    const mayRevealData =
+      reply.bytes[before] !== ERROR_PREFIX || (router.confirmsErrors && spec.script === undefined)
+    if (mayRevealData) router.onUnchanged(call.session, spec, args)
   }
 
   /**

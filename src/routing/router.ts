@@ -140,6 +140,10 @@ export class Router implements RequestRouter {
     return lease.isExpired || lease.hasLapsed
   }
 
+  get confirmsErrors(): boolean {
+    return this.#deps.readIndex.confirmsErrors
+  }
+
   get mayHaveOrphans(): boolean {
     return this.#deps.readIndex.mayHaveOrphans
   }

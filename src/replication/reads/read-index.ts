@@ -134,6 +134,10 @@ export class ReadIndex {
     return this.#slots.length > 0
   }
 
+  get confirmsErrors(): boolean {
+    return false
+  }
+
   /** May another node hold a write that was never acknowledged, and that this node has not seen (orphaned-writes.ts)? */
   get mayHaveOrphans(): boolean {
     return this.#deps.orphans.mayExist
