@@ -318,11 +318,15 @@ export class Dispatch {
    * checks the slot's other owners.
    */
   ensureCapacity(slot?: number): string | undefined {
-    const { disk } = this.#node
+    const { disk, router } = this.#node
+    if (this.#eviction.hasOutgrownReplicas) {
+      this.#eviction.evictGrowth()
+      router?.forgetWritten()
+    }
     // A node that has stepped down only forwards writes, and their primary decides.
     const isDiskFull = disk?.isFull === true && !disk.hasSteppedDown
     const isFull = (this.#eviction.isOverLimit() && !this.#tryFreeMemory()) || isDiskFull
-    const isFullElsewhere = slot !== undefined && this.#node.router?.isFullAt(slot) === true
+    const isFullElsewhere = slot !== undefined && router?.isFullAt(slot) === true
     return isFull || isFullElsewhere ? outOfSpaceError(this.#node) : undefined
   }
 

@@ -43,7 +43,7 @@ import { ReadLease } from '../replication/leases/read-lease.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { Batches } from '../replication/writes/batches.ts'
-import { MeshEviction } from '../replication/writes/remote-eviction.ts'
+import { MeshEviction, type ReplicaPolicy } from '../replication/writes/remote-eviction.ts'
 import type { Replica } from '../replication/writes/replica.ts'
 import type { Forwards } from '../routing/forwarding.ts'
 import { ChangedKeys } from '../routing/mesh-wide/changed-keys.ts'
@@ -191,7 +191,7 @@ export class MeshNode {
     this.edge = settings.isEdge ? new EdgeNode({ ...view, ...this.#edgeCallbacks() }) : undefined
     this.roles = this.#legacyWiring.makeRoles(settings.id, this.edge ?? members.peerStatuses)
     const context = createContext({ ...view, roles: this.roles })
-    const eviction = (this.eviction = new MeshEviction(node.eviction, context, this.#sharesEvictions))
+    const eviction = (this.eviction = new MeshEviction(node.eviction, context, this.#replicaPolicy))
     const cores = (this.#cores = this.#makeCores(node, { ...view, ...context }))
     this.routing = this.#makeRouting(node, context, { ...cores, edge: this.edge, eviction, members, pool })
     const deps = { ...view, ...context, ...dataPathOf(cores, this.routing), edge: this.edge, eviction }
@@ -662,7 +662,10 @@ export class MeshNode {
     return { core: createLegacyCore(legacy, deps), legacy, raft: undefined }
   }
 
-  readonly #sharesEvictions = (): boolean => this.raft?.sharesEvictions ?? true
+  readonly #replicaPolicy: ReplicaPolicy = {
+    sharesEvictions: () => this.raft?.sharesEvictions ?? true,
+    acceptsAllWrites: () => this.raft !== undefined,
+  }
 
   #makeRouting(
     node: Node,

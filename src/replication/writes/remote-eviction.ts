@@ -34,12 +34,22 @@ interface EvictionDebt {
   retryAtMs: number
 }
 
+/** How the replication core treats a replica that is low on memory. */
+export interface ReplicaPolicy {
+  /** False while this node neither evicts nor receives the deletions of its primary. */
+  sharesEvictions(): boolean
+  /** Whether replicas apply every write, whatever their memory. The primary must then keep itself from outgrowing them. */
+  acceptsAllWrites(): boolean
+}
+
+const LEGACY_POLICY: ReplicaPolicy = { sharesEvictions: () => true, acceptsAllWrites: () => false }
+
 export class MeshEviction implements RemoteEvictor {
   readonly counters = { requested: 0 }
   pendingBytes = 0
   readonly #eviction: Eviction
   readonly #deps: MeshContext
-  readonly #sharesEvictions: () => boolean
+  readonly #policy: ReplicaPolicy
   readonly #debts = new Map<string, EvictionDebt>()
   /** Peers that have reported being full. The value is true if their disk is full. */
   readonly #full = new Map<string, boolean>()
@@ -51,15 +61,16 @@ export class MeshEviction implements RemoteEvictor {
   #isFull = false
   #isDiskFull = false
 
-  /** `sharesEvictions` is false while this node neither evicts nor receives the deletions of its primary. */
-  constructor(eviction: Eviction, deps: MeshContext, sharesEvictions = () => true) {
-    this.#sharesEvictions = sharesEvictions
+  constructor(eviction: Eviction, deps: MeshContext, policy = LEGACY_POLICY) {
+    this.#policy = policy
     this.#eviction = eviction
     this.#deps = deps
     deps.handlers.bind('evict', (from, { correlation, fields }) => {
       const [bytes] = fields
       const slots = this.#slotsSharedWith(from.peer.id)
-      from.reply(correlation, [eviction.evictFor(slots, bytes)])
+      const freedBytes = eviction.evictFor(slots, bytes)
+      if (policy.acceptsAllWrites()) eviction.limitGrowth(freedBytes)
+      from.reply(correlation, [freedBytes])
     })
     deps.handlers.bind('out-of-space', (from, { correlation, fields }) => {
       const [isFull, isDiskFull] = fields
@@ -74,7 +85,7 @@ export class MeshEviction implements RemoteEvictor {
   request(slot: number, bytes: number): boolean {
     const id = this.#deps.roles.primaryId(slot)
     // A withdrawn node receives no deletions, so it would keep asking until the primary is empty.
-    if (id === undefined || this.#deps.node.disk?.isWithdrawn || !this.#sharesEvictions()) return false
+    if (id === undefined || this.#deps.node.disk?.isWithdrawn || !this.#policy.sharesEvictions()) return false
     const debt = this.#debtOf(id)
     if (this.#deps.clock.monotonicMs() < debt.retryAtMs) return false
     debt.dueBytes += bytes
@@ -134,7 +145,7 @@ export class MeshEviction implements RemoteEvictor {
   /** Called at the end of each event loop iteration. */
   flush(): void {
     const eviction = this.#eviction
-    const isOver = eviction.isOverLimit() && this.#sharesEvictions()
+    const isOver = eviction.isOverLimit() && this.#policy.sharesEvictions()
     this.#setFull(isOver && !eviction.reclaimMemory())
     if (this.pendingBytes === 0) return
     for (const [id, debt] of this.#debts) {

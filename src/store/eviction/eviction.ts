@@ -26,6 +26,8 @@ const DRAWS_MAX = 16
 const EVICTIONS_PER_REQUEST_MAX = 128
 /** Evictions per replicated write that a replica rejected for lack of memory. */
 const RELIEF_EVICTIONS = 2
+/** A limit on growth ends once no replica has asked for an eviction for this long. */
+const GROWTH_LIMIT_MS = 2000
 /** Backoff after finding nothing to evict. */
 const EMPTY_BACKOFF_MS = 100
 /** Batch size when scanning for an entry with an expiry. */
@@ -73,6 +75,9 @@ export class Eviction {
   /** The limit at the last `refresh`, and the usage after the last `#stopOvershoot`. */
   #maxmemoryBytes = 0
   #toleratedBytes = Number.POSITIVE_INFINITY
+  /** The usage that the replicas can bear (`limitGrowth`), and the wall time of their last request. */
+  #growthLimitBytes = Number.POSITIVE_INFINITY
+  #growthLimitedAtMs = 0
   /** Wall time at which to search again after finding nothing to evict. */
   #backoffUntilMs = 0
   /** The parsed policy: its ranking criterion, and whether it evicts only entries with an expiry. */
@@ -106,7 +111,9 @@ export class Eviction {
     const { policy, lfuDecayMinutes, lfuLogFactor } = this.settings
     if (policy !== this.#policy) this.#applyPolicy(policy)
     if (this.settings.maxmemoryBytes !== this.#maxmemoryBytes || !this.#mayEvict())
-      this.#toleratedBytes = Number.POSITIVE_INFINITY
+      this.#toleratedBytes = this.#growthLimitBytes = Number.POSITIVE_INFINITY
+    if (Math.abs(nowMs - this.#growthLimitedAtMs) > GROWTH_LIMIT_MS)
+      this.#growthLimitBytes = Number.POSITIVE_INFINITY
     this.#maxmemoryBytes = this.settings.maxmemoryBytes
     if (!policy.endsWith('lfu')) space.nextLfuState = null
     else if (space.nextLfuState === null) {
@@ -155,6 +162,28 @@ export class Eviction {
   }
 
   /**
+   * Call after `evictFor`, if replicas cannot refuse a write. They ask for one batch of evictions per round trip, which clients
+   * can outpace. So while they keep asking, this node may overshoot only as far as it would its own limit.
+   */
+  limitGrowth(freedBytes: number): void {
+    const space = this.#space
+    if (!this.#mayEvict()) return
+    this.#growthLimitBytes = Math.min(this.#growthLimitBytes - freedBytes, withOvershoot(space.usedBytes()))
+    this.#growthLimitedAtMs = space.nowMs
+  }
+
+  get hasOutgrownReplicas(): boolean {
+    return (
+      this.#growthLimitBytes !== Number.POSITIVE_INFINITY && this.#space.usedBytes() > this.#growthLimitBytes
+    )
+  }
+
+  /** If nothing can be evicted, the replica reports that it is full, and only that causes -OOM. */
+  evictGrowth(): void {
+    if (this.#mayEvict()) this.#evictDownTo(this.#growthLimitBytes)
+  }
+
+  /**
    * Evicts entries, and asks other primaries to evict theirs, until usage is within the limit or `evictionsMax` is
    * reached. Returns false if memory is full and nothing can be evicted.
    */
@@ -178,12 +207,15 @@ export class Eviction {
    * settings is still worked off in the background.
    */
   #stopOvershoot(): void {
-    const space = this.#space
     const limit = this.settings.maxmemoryBytes
     if (limit === 0) return
-    const bytesMax = Math.max(limit * URGENT_RATIO, limit + OVERSHOOT_BYTES_MIN, this.#toleratedBytes)
+    this.#evictDownTo(Math.max(withOvershoot(limit), this.#toleratedBytes))
+    this.#toleratedBytes = this.#space.usedBytes()
+  }
+
+  #evictDownTo(bytesMax: number): void {
+    const space = this.#space
     while (space.usedBytes() > bytesMax && (space.entries.large.lazyFree.step() || this.#evictOne()));
-    this.#toleratedBytes = space.usedBytes()
   }
 
   /**
@@ -471,4 +503,8 @@ export class SlotSampler {
     )
     return true
   }
+}
+
+function withOvershoot(limitBytes: number): number {
+  return Math.max(limitBytes * URGENT_RATIO, limitBytes + OVERSHOOT_BYTES_MIN)
 }
