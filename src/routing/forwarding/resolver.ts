@@ -192,13 +192,17 @@ export class Resolver {
     firstFrame: number,
     done: (found: Buffer | 'not-primary' | undefined) => void,
   ): void {
-    const { leases, readIndex, receipts } = this.#deps
+    const { leases, readIndex, receipts, roles, selfId } = this.#deps
     readIndex.confirm([0], (isConfirmed) => {
       if (!isConfirmed) return done('not-primary')
       const batches = receipts.after(mark)
       if (batches === undefined) return done(undefined)
       const first = { coordinatorId: id, generation, frame: firstFrame }
-      this.#searches.add(batches, first, (found) => leases.whenStable(() => done(found)))
+      this.#searches.add(batches, first, (found) => {
+        // This node was deposed during the search, but its successor may have the receipts.
+        if (found === undefined && roles.primaryId(0) !== selfId) done('not-primary')
+        else leases.whenStable(() => done(found))
+      })
     })
   }
 }

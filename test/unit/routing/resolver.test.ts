@@ -14,6 +14,8 @@ class FakePrimary {
   readonly replies: (Buffer | undefined)[] = []
   entriesRead = 0
   isTrimmed = false
+  primaryId = 'self'
+  refusalCount = 0
   nowMs = 0
   readonly #timers: (() => void)[] = []
   #handler!: (from: object, request: object) => void
@@ -28,6 +30,8 @@ class FakePrimary {
       leases: { whenStable: (run: () => void) => run() },
       readIndex: { confirm: (_slots: number[], done: (isConfirmed: boolean) => void) => done(true) },
       receipts: { after: () => this.#entries(entryCount, replyBytes) },
+      roles: { primaryId: () => this.primaryId },
+      selfId: 'self',
       wake: () => {},
     } as unknown as ResolverDeps)
   }
@@ -46,7 +50,8 @@ class FakePrimary {
   ask(): void {
     const reply = (_correlation: number, [isKnown]: boolean[], body: Buffer) =>
       this.replies.push(isKnown ? body : undefined)
-    this.#handler({ peer: { id: 'peer', generation: 1 }, reply }, { correlation: 1, fields: [0, 0, 1] })
+    const fail = () => this.refusalCount++
+    this.#handler({ peer: { id: 'peer', generation: 1 }, reply, fail }, { correlation: 1, fields: [0, 0, 1] })
   }
 
   step(): void {
@@ -103,4 +108,13 @@ test('searches are dropped if too many wait, or if they have waited too long', (
   primary.finish()
   assert.equal(primary.replies.length, 5000)
   assert.equal(primary.entriesRead, 0)
+})
+
+test('a primary that is deposed during a search lets the coordinator ask its successor', () => {
+  const primary = new FakePrimary(3, 10)
+  primary.ask()
+  primary.isTrimmed = true
+  primary.primaryId = 'successor'
+  primary.finish()
+  assert.deepEqual([primary.refusalCount, primary.replies], [1, []])
 })
