@@ -8,10 +8,11 @@
 
 import { assertionFailed } from '../../assertion.ts'
 import { hasMajority, reachedByMajority } from '../../placement/majority.ts'
+import { Backoff } from '../backoff.ts'
 import { type Configuration, type ConfigurationStamp, compareStamps, membersOf } from '../descriptor.ts'
 import type { EntryContent } from '../log/entry.ts'
 import type { Position } from '../log/position.ts'
-import { type Member, nodeOf } from '../member.ts'
+import { type Member, type NodeId, nodeOf } from '../member.ts'
 import type { Ack, FetchReply, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Payload } from '../store.ts'
@@ -55,6 +56,7 @@ export class Primary implements Appender, MemberHealth {
   readonly #state: ShardState
   readonly #startIndex: number
   readonly #followers = new Map<Member, Progress>()
+  readonly #syncBackoffs = new Map<NodeId, Backoff>()
   readonly #restoration: Restoration
   #sequence = 0
   /** The configuration is committed once a majority of its voters has this stamp and the entries up to this index. */
@@ -398,15 +400,25 @@ export class Primary implements Appender, MemberHealth {
     if (!configuration.voters.includes(state.host.self)) assertionFailed('A primary must be a voter.')
     state.setConfiguration(configuration)
     const members = membersOf(configuration)
-    for (const member of this.#followers.keys()) {
+    for (const [member, progress] of this.#followers) {
       if (members.includes(member)) continue
+      progress.stop()
       this.#followers.delete(member)
       state.send(member, { type: 'withdraw' })
     }
     for (const member of members) {
       if (member !== state.host.self && !this.#followers.has(member))
-        this.#followers.set(member, new Progress(state, this, member))
+        this.#followers.set(member, new Progress(state, this, member, this.#syncBackoffOf(nodeOf(member))))
     }
+  }
+
+  #syncBackoffOf(nodeId: NodeId): Backoff {
+    const backoffs = this.#syncBackoffs
+    const dataNodes = this.#state.host.membership.dataNodes()
+    const backoff = backoffs.get(nodeId) ?? new Backoff(TIMINGS.syncBackoffMs, TIMINGS.syncBackoffMsMax)
+    for (const id of backoffs.keys()) if (!dataNodes.includes(id)) backoffs.delete(id)
+    backoffs.set(nodeId, backoff)
+    return backoff
   }
 
   #transferToPreferred(nowMs: number): void {

@@ -8,7 +8,7 @@
  * Unlike in Raft, a probe takes a single round trip, because the member reports its position and never truncates its log.
  */
 
-import { Backoff } from '../backoff.ts'
+import type { Backoff } from '../backoff.ts'
 import type { ConfigurationStamp } from '../descriptor.ts'
 import type { Entry } from '../log/entry.ts'
 import { type Member, type NodeId, nodeOf } from '../member.ts'
@@ -67,9 +67,13 @@ export class Progress {
   /** When the member fell behind the log the last two times. */
   #overrunsMs: [earlier: number, later: number] = [LONG_AGO, LONG_AGO]
   #sync: SyncSender | null = null
-  readonly #syncBackoff = new Backoff(TIMINGS.syncBackoffMs, TIMINGS.syncBackoffMsMax)
+  /** A comparison has found a difference that the member's log does not explain. */
+  #isDamaged = false
+  readonly #syncBackoff: Backoff
 
-  constructor(state: ShardState, primary: Appender, member: Member) {
+  /** `syncBackoff` belongs to the node, because one that a sync runs out of memory comes back as a new member. */
+  constructor(state: ShardState, primary: Appender, member: Member, syncBackoff: Backoff) {
+    this.#syncBackoff = syncBackoff
     this.#state = state
     this.#primary = primary
     this.member = member
@@ -129,7 +133,14 @@ export class Progress {
 
   /** Starts a sync of a member whose position is right, but whose data is not. */
   repair(): void {
-    if (this.mode === 'replicate') this.#setMode('sync')
+    if (this.mode !== 'replicate') return
+    this.#setMode('sync')
+    this.#isDamaged = true
+  }
+
+  /** Called when the member leaves the configuration. */
+  stop(): void {
+    if (this.#sync !== null) this.#onSyncFailed()
   }
 
   onLinkChanged(): void {
@@ -167,6 +178,7 @@ export class Progress {
     this.#lastProgressMs = this.#state.host.monotonicMs()
     if (reply.result !== 'whole') return sync.onNeeds(reply.result)
     this.#syncBackoff.reset()
+    this.#isDamaged = false
     this.#state.host.counters.syncsCompleted++
     this.matchIndex = Math.max(this.matchIndex, sync.lastIndex)
     this.#setMode('replicate')
@@ -189,7 +201,7 @@ export class Progress {
 
   flush(isVoter: boolean): void {
     const { host, log } = this.#state
-    if (this.#sync !== null && this.#sync.answeredIndex < log.baseIndex) this.#onSyncFailed()
+    if (this.#sync?.isOverrun) this.#onSyncFailed()
     if (!this.#state.isReachable(this.member)) return
     if (this.mode === 'replicate' && this.#nextIndex <= log.baseIndex) {
       this.#overrunsMs = [this.#overrunsMs[1], host.monotonicMs()]
@@ -218,7 +230,7 @@ export class Progress {
     if (this.#sync === null) {
       const nowMs = this.#state.host.monotonicMs()
       if (!this.#syncBackoff.isDue(nowMs)) return
-      this.#sync = new SyncSender(this.#state, this.member, this.#primary.nextSequence())
+      this.#sync = new SyncSender(this.#state, this.member, this.#primary.nextSequence(), this.#isDamaged)
       this.#lastProgressMs = nowMs
     }
     this.#sync.flush()

@@ -108,11 +108,9 @@ export class SyncReceiver {
     const { descriptor, host, isIntact, log } = this.#state
     const common = commonIndex(log, history)
     const ownKeys = isIntact && log.lastIndex > 0 ? log.keysChanged(common, log.lastIndex)?.takeAll() : null
-    if (!ownKeys) {
-      // By the time that the descent got to them, the streamed entries would have put a key into most slots.
-      needs.emptyRanges = emptySlotsOf(host.store, descriptor.slots)
-      return
-    }
+    // By the time that a descent got to them, the streamed entries would have put a key into most slots.
+    needs.emptyRanges = emptySlotsOf(host.store, descriptor.slots)
+    if (!ownKeys) return
     needs.commonIndex = this.#appliedIndex = common
     for (const key of ownKeys) this.#reportMissing(key, needs)
   }

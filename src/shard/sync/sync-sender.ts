@@ -42,7 +42,9 @@ const FAILED_ENDS_MAX = 2
 /** A window of data frames waits behind at most this many windows of entries, so the data gets a quarter of the link. */
 const LAG_WINDOWS_MAX = 3
 /** Writes to keys that the member lacks can outpace their images. They are paused once this many frames are queued. */
-const QUEUED_FRAMES_MAX = 128
+const QUEUED_FRAMES_PAUSE = 128
+/** Not every sync may pause writers, so the queue needs a limit of its own. */
+const QUEUED_FRAMES_MAX = 512
 
 export class SyncSender {
   /** The last entry in the stream. */
@@ -55,12 +57,16 @@ export class SyncSender {
   readonly #state: ShardState
   readonly #member: Member
   readonly #session: number
+  readonly #isDamaged: boolean
   /** The frames after number `#answeredCount`, of which the first `#sentCount` are on the link. */
   readonly #unanswered: SyncFrame[] = []
   #answeredCount = 0
   #sentCount = 0
   #retryAtMs = 0
   #failedEnds = 0
+  /** From the reply to `begin`: how many keys the member has to roll back, and the slots in which it had none. */
+  #ownKeyCount = 0
+  #emptySlots: readonly Range[] = []
   #keysToCompare: ChangedKeys | null = null
   readonly #keysToSend = new QueueMap<Key, true>()
   /** Stacks, so that the descent is depth-first and they stay small. */
@@ -71,11 +77,13 @@ export class SyncSender {
   /** Entries keep these current, so a range that the member has earlier reported as empty need not send them again. */
   readonly #sentLargeKeys = new Set<Key>()
 
-  constructor(state: ShardState, member: Member, session: number) {
+  /** With `isDamaged`, any key may differ, whatever the logs say. */
+  constructor(state: ShardState, member: Member, session: number, isDamaged: boolean) {
     const { log } = state
     this.#state = state
     this.#member = member
     this.#session = session
+    this.#isDamaged = isDamaged
     this.lastIndex = this.answeredIndex = log.commitIndex
     const history = { terms: [...log.terms], lastIndex: log.lastIndex }
     this.#unanswered.push({ kind: 'begin', base: log.committedBase, history })
@@ -87,9 +95,17 @@ export class SyncSender {
     const windowBytes = host.limits.inFlightMessages * host.limits.messageBytes
     return (
       this.#failedEnds >= FAILED_ENDS_MAX ||
-      this.#keysToSend.size > QUEUED_FRAMES_MAX * host.limits.keysPerMessage ||
+      this.#keysToSend.size > QUEUED_FRAMES_PAUSE * host.limits.keysPerMessage ||
       log.bytesAfter(this.answeredIndex) > LAG_WINDOWS_MAX * windowBytes
     )
+  }
+
+  /** Whether the writes have left this sync so far behind that it must start again. */
+  get isOverrun(): boolean {
+    const { host, log } = this.#state
+    const hasGrownTooLong =
+      this.#keysToSend.size - this.#ownKeyCount > QUEUED_FRAMES_MAX * host.limits.keysPerMessage
+    return hasGrownTooLong || this.answeredIndex < log.baseIndex
   }
 
   /** Replies are processed in order. If one was lost, the later ones are repeated with it. */
@@ -113,7 +129,7 @@ export class SyncSender {
     }
     // The member decides how long these lists are, and spreading a long one would overflow the stack.
     for (const range of needs.differingRanges) this.#differingRanges.push(range)
-    for (const range of needs.emptyRanges) this.#rangesToSend.push(range)
+    if (frame.kind !== 'begin') for (const range of needs.emptyRanges) this.#rangesToSend.push(range)
     for (const key of needs.missingKeys) {
       // A large key that is being written would otherwise be sent once for each report.
       if (this.#imagesInStream.has(key)) continue
@@ -154,20 +170,24 @@ export class SyncSender {
     if (at === 0) this.#retryAtMs = this.#state.host.monotonicMs() + TIMINGS.retryMs
   }
 
-  #chooseMethod({ commonIndex, emptyRanges }: Needs): void {
+  #chooseMethod({ commonIndex, emptyRanges, missingKeys }: Needs): void {
     const { host, log } = this.#state
-    this.#keysToCompare = commonIndex === null ? null : log.keysChanged(commonIndex, this.lastIndex)
-    if (this.#keysToCompare === null) return this.#startDescent(emptyRanges)
+    this.#ownKeyCount = missingKeys.length
+    this.#emptySlots = emptyRanges
+    if (commonIndex !== null && !this.#isDamaged)
+      this.#keysToCompare = log.keysChanged(commonIndex, this.lastIndex)
+    if (this.#keysToCompare === null) return this.#startDescent()
     this.method = 'changed-keys'
     host.counters.syncsByChangedKeys++
   }
 
-  #startDescent(emptyRanges: readonly Range[]): void {
+  #startDescent(): void {
     const { descriptor, host } = this.#state
     const hasKeys = (root: Range): boolean =>
-      !emptyRanges.some(({ start, end }) => start === root.start && end === root.end)
+      !this.#emptySlots.some(({ start, end }) => start === root.start && end === root.end)
     this.method = 'merkle-tree'
     host.counters.syncsByMerkleTree++
+    for (const range of this.#emptySlots) this.#rangesToSend.push(range)
     this.#differingRanges.push(...pointsOf(descriptor.slots).filter(hasKeys))
   }
 
@@ -212,7 +232,7 @@ export class SyncSender {
     if (changed === null) return null
     const keys = changed.take(limits.keysPerMessage)
     if (keys === null || changed.isDone) this.#keysToCompare = null
-    if (keys === null) this.#startDescent([])
+    if (keys === null) this.#startDescent()
     if (keys === null || (keys.length === 0 && changed.isDone)) return null
     counters.hintsReplayed += keys.length
     return { kind: 'versions', versions: this.#versionsOf(keys), range: null }

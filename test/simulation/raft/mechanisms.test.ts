@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { TracerPort } from '../../../src/tracing/spans.ts'
+import type { Attributes, TracerPort } from '../../../src/tracing/spans.ts'
 import { parseTraceparent } from '../../../src/tracing/traceparent.ts'
 import { failOver } from '../failover-helpers.ts'
 import { Scene, type SceneOptions } from './scene.ts'
@@ -13,11 +13,15 @@ import { Scene, type SceneOptions } from './scene.ts'
 const KEY_COUNT = 5000
 const CONTEXT = parseTraceparent(`00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`)!
 
-function createTracedScene({ directives, ...options }: SceneOptions): { scene: Scene; spans: string[] } {
-  const spans: string[] = []
+/** `spans` has the attributes of the last successful span of each name. */
+function createTracedScene({ directives, ...options }: SceneOptions) {
+  const spans = new Map<string, Attributes | undefined>()
   const tracer: TracerPort = {
     random: () => 0,
-    start: (name) => ({ context: CONTEXT, end: (error) => void (error === undefined && spans.push(name)) }),
+    start: (name) => ({
+      context: CONTEXT,
+      end: (error, attributes) => void (error === undefined && spans.set(name, attributes)),
+    }),
   }
   return { scene: new Scene({ ...options, tracer, directives: { ...directives, tracing: 'yes' } }), spans }
 }
@@ -36,7 +40,7 @@ function fallBehindLog(options: SceneOptions) {
   scene.fill('key', 1, 'x'.repeat(3000))
   const hintCount = scene.nodeAt(primary).node.state.mesh.hints()[0]!.count
   const before = { ...scene.countersAt(primary) }
-  spans.length = 0
+  spans.clear()
   scene.mesh.isolate(address, false)
   scene.assertHealed()
   const { keysCompared, keysSent } = scene.countersAt(primary)
@@ -74,10 +78,25 @@ test('without a write quorum, an acknowledged write is lost with its primary', (
   assert.deepEqual(outcomeAt('one'), ['+OK', '(nil)'])
 })
 
+test('the metrics and the span of a write show how many replicas have acknowledged it', () => {
+  const { scene, spans } = createTracedScene({ directives: { 'tracing-sample-every': '1' } })
+  const [primary, replica, other] = scene.roles
+  scene.mesh.crash(other, false)
+  assert.equal(scene.call(primary, 'SET key value'), '+OK')
+  scene.runFor(100)
+  assert.equal(spans.get('ReplicaFanout')?.['mesh.acks'], 1)
+  scene.mesh.isolate(scene.mesh.addresses[replica]!, true)
+  assert.match(scene.call(primary, 'SET key unconfirmed'), /^-TIMEOUT/)
+  assert.deepEqual(
+    ['sent', 'unconfirmed'].map((name) => scene.statAt(primary, `mesh_batches_${name}`)),
+    [2, 1],
+  )
+})
+
 test('without hints, a replica that is behind the log must compare far more keys', () => {
   const hinted = fallBehindLog({})
   assert.ok(hinted.hintCount >= 50 && hinted.replayed >= 50 && hinted.compared <= 52, JSON.stringify(hinted))
-  assert.ok(hinted.spans.includes('HintReplay'))
+  assert.equal(hinted.spans.get('HintReplay')?.['mesh.keys'], hinted.sent)
   const unhinted = fallBehindLog({ directives: { 'hinted-handoff': 'no' } })
   assert.equal(unhinted.replayed, 0)
   assert.ok(unhinted.compared > 20 * hinted.compared)
@@ -86,7 +105,7 @@ test('without hints, a replica that is behind the log must compare far more keys
 test('the Merkle descent sends only the keys that differ, where an empty replica needs all of them', () => {
   const { sent, spans } = fallBehindLog({ directives: { 'hinted-handoff': 'no' } })
   assert.ok(sent <= 27, `${sent} keys`)
-  assert.ok(spans.includes('MerkleSync'))
+  assert.equal(spans.get('MerkleSync')?.['mesh.keys'], sent)
   const scene = new Scene({ limits: { logBytes: 2000 } })
   const [primary, replica] = scene.roles
   scene.fill('key', KEY_COUNT)
@@ -104,7 +123,7 @@ test('without anti-entropy, a key that a replica has lost is gone after a failov
     damage(scene, replica, 'key7')
     scene.runFor(6000)
     const repaired = scene.statAt(primary, 'mesh_repair_keys_pushed')
-    return [repaired, spans.includes('AntiEntropy'), readAfterFailover(scene, replica, 'key7')]
+    return [repaired, spans.has('AntiEntropy'), readAfterFailover(scene, replica, 'key7')]
   }
   assert.deepEqual(outcomeWith('yes'), [1, true, '"value"'])
   assert.deepEqual(outcomeWith('no'), [0, false, '(nil)'])
@@ -123,17 +142,18 @@ test('if anti-entropy finds both replicas against the primary, the primary hands
 
 test('without read repair, a read at ALL leaves a damaged copy as it is', () => {
   const outcomeWith = (readRepair: string) => {
-    const scene = new Scene({ directives: { 'read-repair': readRepair, repair: 'no' } })
+    const { scene, spans } = createTracedScene({ directives: { 'read-repair': readRepair, repair: 'no' } })
     const [primary, replica] = scene.roles
     scene.fill('key', 500)
     scene.runFor(100)
     damage(scene, replica, 'key7')
     assert.equal(scene.call(primary, 'MESH CONSISTENCY READ ALL', 'GET key7'), '"value"')
     scene.runFor(500)
-    return [scene.statAt(primary, 'mesh_read_repairs_repaired'), readAfterFailover(scene, replica, 'key7')]
+    const repaired = scene.statAt(primary, 'mesh_read_repairs_repaired')
+    return [repaired, spans.get('MerkleSync')?.['mesh.keys'], readAfterFailover(scene, replica, 'key7')]
   }
-  assert.deepEqual(outcomeWith('yes'), [1, '"value"'])
-  assert.deepEqual(outcomeWith('no'), [0, '(nil)'])
+  assert.deepEqual(outcomeWith('yes'), [1, 1, '"value"'])
+  assert.deepEqual(outcomeWith('no'), [0, undefined, '(nil)'])
 })
 
 test('without its tombstone, WATCH of a missing key cannot tell which key was deleted, and must abort', () => {
@@ -178,4 +198,19 @@ test("a primary that has adopted its predecessor's hash secret finds its tombsto
   scene.call(successor, 'SET watched value', 'DEL watched')
   for (const request of ['MULTI', 'SET result 1']) client.call(request)
   assert.equal(client.call('EXEC'), '(nil-array)')
+})
+
+test('a replica keeps an expired key, because a PERSIST may be on its way', () => {
+  const scene = new Scene()
+  const [primary, replica] = scene.roles
+  const { addresses, world } = scene.mesh
+  scene.call(primary, 'SET key value PX 200')
+  scene.runFor(100)
+  world.setLink(addresses[primary]!, addresses[replica]!, { latencyMsMin: 400, latencyMsMax: 401 })
+  assert.equal(scene.call(primary, 'PERSIST key'), ':1')
+  scene.runFor(150)
+  assert.equal(scene.call(replica, 'READONLY', 'GET key'), '(nil)')
+  scene.runFor(300)
+  assert.equal(scene.call(replica, 'READONLY', 'GET key'), '"value"')
+  assert.equal(scene.statAt(replica, 'mesh_effects_gaps'), 0)
 })

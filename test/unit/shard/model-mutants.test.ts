@@ -11,7 +11,6 @@ import { MUTANTS } from './mutants.ts'
 const ONLY_IN_MODELS: Record<string, string> = {
   NO_DIRTY_PARTS: 'Not built yet: a sync sends each value as one image, and not in parts.',
   KEEP_REPLACED: 'Not built yet: a sync sends each value as one image, and not in parts.',
-  REPLICA_EXPIRES: 'Not built yet: the core has no expiry.',
   NO_RECORDS: 'Not built yet: two histories are not detected.',
   ONLY_NEWEST_RECORD: 'Not built yet: two histories are not detected.',
   CONFLICT_PER_SLOT: 'Not built yet: two histories are not detected.',

@@ -5,9 +5,9 @@
 
 export interface Mutant {
   readonly name: string
-  /** A file in src/shard/, a text that occurs once in it, and its replacement. */
+  /** A path relative to src/shard/, a text that occurs once in it, and its replacement. */
   readonly edits: readonly (readonly [file: string, text: string, replacement: string])[]
-  /** A file in this directory, and the beginning of a test's name. */
+  /** A test file relative to this directory, without its extension, and the beginning of a test's name. */
   readonly test: readonly [file: string, name: string]
 }
 
@@ -113,8 +113,23 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a syncing candidate',
-    edits: [['election.ts', 'state.isWhole && state.configuration', 'state.configuration']],
+    edits: [['election.ts', 'state.isWhole && state.isVoter', 'state.isVoter']],
     test: ['sync', 'a syncing member votes, but does not stand'],
+  },
+  {
+    name: 'REPLICA_EXPIRES',
+    edits: [['../shard-host/primary-expiry.ts', 'roles[slot] === SERVING && ', '']],
+    test: ['../../simulation/raft/mechanisms', 'a replica keeps an expired key'],
+  },
+  {
+    name: 'an unbounded queue of missing keys',
+    edits: [['sync/sync-sender.ts', 'QUEUED_FRAMES_MAX = 512', 'QUEUED_FRAMES_MAX = Infinity']],
+    test: ['sync', 'a sync starts again if'],
+  },
+  {
+    name: 'syncs do not back off across restarts',
+    edits: [['primary/primary.ts', 'progress.stop()', '']],
+    test: ['sync', 'the syncs of a node that dies'],
   },
   {
     name: 'SYNC_OUTLIVES_TERM',
@@ -168,7 +183,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no limit for missing keys',
-    edits: [['sync/sync-sender.ts', 'QUEUED_FRAMES_MAX = 128', 'QUEUED_FRAMES_MAX = Infinity']],
+    edits: [['sync/sync-sender.ts', 'QUEUED_FRAMES_PAUSE = 128', 'QUEUED_FRAMES_PAUSE = Infinity']],
     test: ['sync', 'writers wait while a member has reported more missing keys'],
   },
   {

@@ -139,6 +139,44 @@ test('writers wait while a member has reported more missing keys than the sync c
   assert.equal(primary.writeObstacle, null)
 })
 
+test('a sync starts again if writers that do not wait outpace it', () => {
+  const [cluster, keys] = withEmptyC(600, { keysPerMessage: 1, messageBytes: 1_000_000 })
+  cluster.write('A', ...keys.map((key) => ['add', key, 1] as const))
+  cluster.heal()
+  cluster.hold('A', 'C', /sync images/)
+  cluster.tick()
+  assert.equal(cluster.node('A').counters.syncsFailed, 1)
+  recordSync(cluster)
+})
+
+test('a whole member that has missed a bulk load is sent chunks for its empty slots', () => {
+  const cluster = new Scenario({ limits: { ...NO_LOG, hintBytes: 0 } })
+  cluster.write('A', ['set', X, 1])
+  cluster.cut('C')
+  const keys = cluster.fill('A', 60)
+  cluster.tick()
+  cluster.limits = { ...cluster.limits, logBytes: 1_000_000 }
+  cluster.heal()
+  cluster.hold('C', 'A', /sync/)
+  cluster.tick()
+  for (const key of keys.slice(0, 12)) cluster.write('A', ['set', key, 1])
+  assert.ok(keysIn(recordSync(cluster), 'versions').length < 30)
+})
+
+test('the syncs of a node that dies during each of them back off', () => {
+  const [cluster] = withEmptyC(60)
+  const restartOften = (): void => {
+    for (let count = 0; count < 40; count++) {
+      cluster.start('C')
+      cluster.hold('C', 'A', /sync/)
+      cluster.runFor(250)
+    }
+  }
+  const attempts = cluster.record(restartOften, /sync begin/).length
+  assert.ok(attempts > 2 && attempts < 10, `${attempts} attempts`)
+  recordSync(cluster)
+})
+
 test('the primary wins against a newer version', () => {
   const cluster = new Scenario()
   cluster.write('A', ['set', X, 1], ['set', '1:0:flushed', 1])
