@@ -62,6 +62,8 @@ export interface ReplicationCore {
   readonly droppingCount: number
   /** Absent nodes without which some slot cannot be served, besides its owners. */
   readonly awaitedIds: Iterable<string>
+  /** On the primary: replicas that cannot keep up with the writes, and are no longer allowed to slow them. */
+  readonly laggingIds: readonly string[]
   /** Whether a write has been executed here whose outcome is still open. */
   readonly hasUnsettledWrites: boolean
   /** The error for all requests, if the core forbids serving whatever the roles say. */

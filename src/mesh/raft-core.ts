@@ -222,6 +222,13 @@ export class RaftCore implements ReplicationCore {
     return this.#deps.isEdge ? [] : this.host.awaitedIds
   }
 
+  get laggingIds(): string[] {
+    const followers = [...(this.host.shard?.primary?.followers ?? [])]
+    return followers
+      .filter(({ isCaughtUp, throttle }) => throttle.isSuspended && !isCaughtUp)
+      .map(({ nodeId }) => nodeId)
+  }
+
   get hasUnsettledWrites(): boolean {
     return this.batches.hasOpen || this.batches.waitingCount > 0
   }

@@ -109,6 +109,7 @@ export class Agent implements AgentMethods {
       isImporting: this.#node.space.isExpirySuspended,
       missingBytes: mesh?.core.missingBytes ?? 0,
       differingKeys: mesh?.core.scrub.unresolvedCount ?? 0,
+      laggingReplicas: mesh?.core.laggingIds.map((id) => mesh.eventLog.names.of(id)) ?? [],
       clockSkewMs: mesh?.clockReports.skewMs ?? 0,
       relayedLinks: mesh?.relayedLinks.list() ?? [],
       hasSeeds: mesh?.membership.hasSeeds !== false,

@@ -44,6 +44,7 @@ const RULES: readonly Rule[] = [
   { state: 'degraded', check: 'disk', level: 'problem', find: withdrawnDisks },
   { state: 'degraded', check: 'keys', level: 'warning', find: underReplicated },
   { state: 'degraded', check: 'keys', level: 'warning', find: rebalancing },
+  { state: 'degraded', check: 'keys', level: 'problem', find: laggingReplicas },
   { state: 'degraded', check: 'keys', level: 'problem', find: differingCopies },
   { state: 'degraded', check: 'memory', level: 'problem', find: tooSmall },
   { state: 'degraded', check: 'memory', level: 'problem', find: full },
@@ -207,6 +208,15 @@ function rebalancing({ nodes }: Mesh): Text | undefined {
   const placements = new Set(nodes.map(({ condition }) => condition?.fingerprint))
   const isMoving = placements.size > 1 || nodes.some(({ condition }) => condition?.isRecovering)
   return isMoving ? { text: MOVING, advice: 'Do not stop any node until that is done.' } : undefined
+}
+
+function laggingReplicas({ nodes }: Mesh): Text | undefined {
+  const names = [...new Set(nodes.flatMap(({ condition }) => condition?.laggingReplicas ?? []))]
+  if (names.length === 0) return undefined
+  return {
+    text: `${formatList(names)} cannot keep up with the writes, and may not catch up at this load.`,
+    advice: 'Check the CPU and the network of each, or reduce the rate of writes.',
+  }
 }
 
 function differingCopies({ nodes }: Mesh): Text | undefined {

@@ -87,6 +87,7 @@ export const NODE_CONDITION = object({
   isImporting: flag('hypercache import has suspended expiry and eviction.'),
   missingBytes: count('Approximate amount by which its maxmemory falls short of its share of the keys.'),
   differingKeys: count('Keys of this primary whose copies the scrub found different, and has not repaired.'),
+  laggingReplicas: listOf(text(), 'Replicas of this primary that cannot keep up with its writes.'),
   clockSkewMs: number('Its wall clock minus the median of the data nodes.'),
   relayedLinks: listOf(
     object({ to: text(), via: listOf(text()) }),

@@ -59,6 +59,7 @@ function syncStats({ host: { counters } }: RaftCore): Stat[] {
     ['mesh_syncs_by_merkle_tree', counters.syncsByMerkleTree],
     ['mesh_syncs_completed', counters.syncsCompleted],
     ['mesh_syncs_failed', counters.syncsFailed],
+    ['mesh_damaged_copies_kept', counters.damageKept],
     ['mesh_sync_keys_compared', counters.keysCompared],
     ['mesh_rebalance_keys_in', counters.keysReceived, metrics.rebalance_keys_total, 'in'],
     ['mesh_rebalance_bytes_in', counters.bytesReceived, metrics.rebalance_bytes_total, 'in'],
