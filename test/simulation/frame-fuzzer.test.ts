@@ -5,6 +5,7 @@
  */
 
 import assert from 'node:assert/strict'
+import type { CoreName } from '../../src/membership/core-switch.ts'
 import { HeaderCodec, headerLengthBytes } from '../../src/transport/frame.ts'
 import { Link } from '../../src/transport/link.ts'
 import { headerIn } from '../support/frame-header.ts'
@@ -20,6 +21,8 @@ import { SingleKeys } from './workload.ts'
 
 const FUZZ_MS = 10_000
 const CHANGED_SHARE = 0.1
+/** A changed frame can be malformed, or leave copies with different values. The nodes are right to report that. */
+const EXPECTED_FAULTS = /^the scrub at |messages were malformed$|entries did not fit the copy$/
 const NUMBERS = [0, 1, 2, 15, 16, 255, 16_383, 16_384, 65_535, 2 ** 20, 2 ** 30, 2 ** 31, 2 ** 32 - 1]
 const DOUBLES = [Number.NaN, Number.POSITIVE_INFINITY, -1, 0.5, 2 ** 53]
 
@@ -60,11 +63,11 @@ function mutateFrame(frame: Buffer, random: Prng): Buffer {
   return Buffer.concat([Buffer.from([header.length >> 8, header.length & 255]), header, body])
 }
 
-function fuzz(seed: number): void {
+function fuzz(seed: number, core: CoreName): void {
   const random = new Prng(seed)
-  const placement = drawPlacement(seed)
+  const placement = core === 'raft' ? 'single-primary' : drawPlacement(seed)
   const bank = new Bank({ isSinglePrimary: placement !== 'sharded', hasSmallFrames: false })
-  const shape = { seed, size: 3 + (seed % 2), replicationFactor: 3, areDatagramsBlocked: false }
+  const shape = { seed, core, size: 3 + (seed % 2), replicationFactor: 3, areDatagramsBlocked: false }
   const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...bank.directives, placement }) })
   const { addresses, wires, world } = mesh
   assert.ok(world.runUntil(() => mesh.isStable, 60_000, 250))
@@ -92,9 +95,11 @@ function fuzz(seed: number): void {
   } finally {
     Link.prototype.onFrame = onFrame
   }
-  // A changed frame can leave copies with different values, and the scrub is right to report those.
-  assert.ifError(mesh.reportedFaults.find((fault) => !String(fault).startsWith('the scrub at ')))
+  assert.ifError(mesh.reportedFaults.find((fault) => !EXPECTED_FAULTS.test(String(fault))))
   assert.ok(changedCount > 20, `only ${changedCount} frames were changed`)
 }
 
-seeded('no peer frame makes a node throw', firstSeeds(sized(3, 200)), fuzz)
+for (const core of ['legacy', 'raft'] as const)
+  seeded(`no peer frame makes a node throw (${core} core)`, firstSeeds(sized(3, 200)), (seed) =>
+    fuzz(seed, core),
+  )

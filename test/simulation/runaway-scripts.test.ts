@@ -18,6 +18,7 @@ import { keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from './dat
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { EdgeNodes } from './edge-nodes.ts'
+import { Writer } from './raft/scene.ts'
 
 /** Requests are split at spaces, so the scripts have tabs. */
 const LOOP = 'while\ttrue\tdo\tend'
@@ -146,6 +147,14 @@ class Scenario {
     return this.mesh.nodes[0]!.node.state.scripting.refused.list().length > 0
   }
 
+  /** Stops the writers, and checks that each of their acknowledged increments was applied once. */
+  assertCounted(writers: readonly Writer[]): void {
+    for (const writer of writers) writer.isStopped = true
+    this.mesh.world.runFor(500)
+    for (const { acknowledged, key, unknown } of writers)
+      assert.deepEqual([this.say(0, `GET ${key}`), unknown], [[String(acknowledged)], 0])
+  }
+
   /** The mesh heals, and all owners have the keys as they were before the script. */
   assertRolledBack(length: number): void {
     const { key, mesh } = this
@@ -172,35 +181,49 @@ for (const options of [{}, { placement: 'single-primary' }, { hasThread: false }
   })
 }
 
-for (const hasThread of [true, false]) {
-  test(`on the Raft core, a runaway script is rolled back without an election while a replica is down: ${hasThread ? 'in' : 'without'} a thread`, () => {
-    const scenario = new Scenario({ core: 'raft', placement: 'single-primary', hasThread })
+for (const load of ['idle', 'under load']) {
+  const startWriters = (mesh: DataMesh): Writer[] =>
+    load === 'idle'
+      ? []
+      : [0, 1].map(
+          (number) =>
+            new Writer(mesh, mesh.addresses.indexOf(mesh.nodes[number]!.address), `counter${number}`),
+        )
+
+  for (const hasThread of [true, false]) {
+    test(`on the Raft core, a runaway script is rolled back without an election while a replica is down: ${hasThread ? 'in' : 'without'} a thread (${load})`, () => {
+      const scenario = new Scenario({ core: 'raft', placement: 'single-primary', hasThread })
+      const { key, mesh } = scenario
+      const { claims } = mesh.nodes[0]!.mesh.core
+      const term = claims.termOf(0)
+      const writers = startWriters(mesh)
+      mesh.crash(2, false)
+      mesh.world.runFor(100)
+      const [reply, length] = scenario.say(1, `EVAL ${WRITER} 1 ${key}`, `LLEN ${key}`)
+      assert.match(reply!, ROLLED_BACK)
+      assert.deepEqual([length, claims.termOf(0)], ['1', term])
+      mesh.start(2)
+      scenario.assertCounted(writers)
+      scenario.assertRolledBack(1)
+    })
+  }
+
+  test(`on the Raft core, a long script causes no election, and its writes commit when it ends (${load})`, () => {
+    const scenario = new Scenario({ core: 'raft', placement: 'single-primary' })
     const { key, mesh } = scenario
-    const { claims } = mesh.nodes[0]!.mesh.core
-    const term = claims.termOf(0)
-    mesh.crash(2, false)
-    mesh.world.runFor(100)
-    const [reply, length] = scenario.say(1, `EVAL ${WRITER} 1 ${key}`, `LLEN ${key}`)
-    assert.match(reply!, ROLLED_BACK)
-    assert.deepEqual([length, claims.termOf(0)], ['1', term])
-    mesh.start(2)
-    scenario.assertRolledBack(1)
+    const termsNow = (): number[] => mesh.up.map((node) => node.mesh.core.claims.termOf(0))
+    const terms = termsNow()
+    const writers = startWriters(mesh)
+    for (const { node } of mesh.up) node.state.config.set('busy-timeout', '60')
+    const client = scenario.begin(1, `EVAL ${WRITER} 1 ${key}`)
+    mesh.world.runFor(3000)
+    assert.ok(scenario.isScriptRunning)
+    scenario.isEnding = true
+    assert.deepEqual(scenario.repliesOf(client), ['ended'])
+    assert.deepEqual(termsNow(), terms)
+    scenario.assertCounted(writers)
   })
 }
-
-test('on the Raft core, a long script causes no election, and its writes commit when it ends', () => {
-  const scenario = new Scenario({ core: 'raft', placement: 'single-primary' })
-  const { key, mesh } = scenario
-  const termsNow = (): number[] => mesh.up.map((node) => node.mesh.core.claims.termOf(0))
-  const terms = termsNow()
-  for (const { node } of mesh.up) node.state.config.set('busy-timeout', '60')
-  const client = scenario.begin(1, `EVAL ${WRITER} 1 ${key}`)
-  mesh.world.runFor(3000)
-  assert.ok(scenario.isScriptRunning)
-  scenario.isEnding = true
-  assert.deepEqual(scenario.repliesOf(client), ['ended'])
-  assert.deepEqual(termsNow(), terms)
-})
 
 test('keys discarded by a rollback do not count as deleted, even if a later tombstone was purged', () => {
   const scenario = new Scenario()

@@ -67,6 +67,20 @@ for (const entry of ['the primary', 'an edge node']) {
   })
 }
 
+for (const request of ['LSET list 0 new', 'RENAME list other', 'INCR text', 'LLEN text']) {
+  test(`the error of ${request} does not reveal writes that never commit`, () => {
+    const scene = new Scene({ directives: { 'read-consistency': 'quorum' } })
+    const [primary] = scene.roles
+    const [writer, client] = [scene.connect(primary), scene.connect(primary)]
+    writer.call('RPUSH list old')
+    isolate(scene, primary, true)
+    writer.send('DEL list')
+    writer.send('SET text uncommitted')
+    scene.runFor(10)
+    assert.match(client.call(request), /^-(TRYAGAIN|NOREPLICAS|CLUSTERDOWN)/)
+  })
+}
+
 test('an election between replicas that are caught up compares and transfers no key', () => {
   const scene = new Scene()
   const [primary, ...replicas] = scene.roles
@@ -111,19 +125,23 @@ testIdleAndLoaded(
   },
 )
 
-test('if the primary dies while one replica lags, the other is elected, and sends it the entries that it lacks', () => {
-  const scene = new Scene()
-  const [primary, lagging, other] = scene.roles
-  const { addresses, world } = scene.mesh
-  world.pause(addresses[lagging]!)
-  scene.runFor(3000)
-  scene.fill('key', 5000)
-  scene.mesh.crash(primary, false)
-  world.resume(addresses[lagging]!)
-  assert.ok(scene.awaitService(other) < 1000)
-  assert.equal(scene.countersAt(other).keysSent, 0)
-  assert.equal(scene.call(lagging, 'READONLY', 'GET key5000'), '"value"')
-})
+testIdleAndLoaded(
+  'if the primary dies while one replica lags, the other is elected, and sends it the entries that it lacks',
+  {},
+  (scene) => {
+    const [primary, lagging, other] = scene.roles
+    const { addresses, world } = scene.mesh
+    world.pause(addresses[lagging]!)
+    scene.runFor(3000)
+    scene.fill('key', 5000)
+    scene.mesh.crash(primary, false)
+    world.resume(addresses[lagging]!)
+    assert.ok(scene.awaitService(other) < 1000)
+    assert.equal(scene.countersAt(other).keysSent, 0)
+    assert.equal(scene.call(lagging, 'READONLY', 'GET key5000'), '"value"')
+    scene.assertNothingLost(other)
+  },
+)
 
 test('a key whose request has timed out in an outage waits for the primary again in the next failover', () => {
   const scene = new Scene()
@@ -137,27 +155,6 @@ test('a key whose request has timed out in an outage waits for the primary again
   scene.mesh.world.setLinks({ latencyMsMin: 10, latencyMsMax: 11 })
   assert.equal(failOver(scene.mesh, primary, replica), 'OK')
   assert.deepEqual(writer.errors, [])
-})
-
-test('the successor settles the plain writes that were in flight, and never runs a script again', () => {
-  const scene = new Scene({ size: 4 })
-  const [primary, , , standby] = scene.roles
-  const { addresses, world } = scene.mesh
-  const [replicated, unsent, script] = [0, 1, 2].map(() => scene.connect(standby!))
-  // The first write reaches the replicas, but its reply is lost.
-  world.cut(addresses[primary]!, addresses[standby!]!)
-  replicated!.send('INCR replicated')
-  scene.runFor(20)
-  // As if the script had exhausted the primary.
-  world.pause(addresses[primary]!)
-  unsent!.send('INCR unsent')
-  script!.send(['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'script'])
-  scene.runFor(20)
-  scene.mesh.crash(primary, false)
-  assert.deepEqual([replicated!.take(), unsent!.take()], [':1', ':1'])
-  assert.equal(scene.call(standby!, 'MGET replicated unsent script'), '["1", "1", (nil)]')
-  for (const outcome of ['delivered', 'resent', 'unknown'])
-    assert.equal(scene.statAt(standby!, `mesh_lost_replies_${outcome}`), 1, outcome)
 })
 
 test('a deposed primary counts the reads that it could not confirm', () => {

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { status } from '../operator.ts'
 import { Scene, testIdleAndLoaded } from './scene.ts'
 
 const ADD_MEMBERS = "for i = 1, 20000 do redis.call('ZADD', KEYS[1], i, 'member' .. i) end return 1"
@@ -82,29 +83,57 @@ testIdleAndLoaded(
   },
 )
 
-test('a replica with less memory makes the primary evict', () => {
+testIdleAndLoaded(
+  'a replica with less memory makes the primary evict',
+  { directives: { 'maxmemory-policy': 'volatile-lru' } },
+  (scene) => {
+    const [primary, replica] = scene.roles
+    limitMemory(scene, replica, 300_000)
+    const client = scene.connect(primary)
+    for (let count = 0; count < 1000; count++)
+      assert.equal(client.call(`SET key${count} ${VALUE} EX 3600`), '+OK')
+    scene.assertHealed()
+    assert.ok(scene.nodeAt(primary).node.space.totalKeyCount() < 400)
+  },
+)
+
+test('a distant replica with less memory is not overrun, although it cannot ask for evictions as fast as clients write', () => {
   const scene = new Scene({ directives: { 'maxmemory-policy': 'allkeys-lru' } })
   const [primary, replica] = scene.roles
-  limitMemory(scene, replica, 300_000)
+  const { addresses, world } = scene.mesh
+  const { space } = scene.nodeAt(replica).node
   const client = scene.connect(primary)
-  for (let count = 0; count < 1000; count++) assert.equal(client.call(`SET key${count} ${VALUE}`), '+OK')
+  const value = VALUE.repeat(20)
+  limitMemory(scene, replica, 2 ** 20)
+  world.setLink(addresses[replica]!, addresses[primary]!, { latencyMsMin: 40, latencyMsMax: 41 })
+  let peakBytes = 0
+  for (let count = 0; count < 1500; count++) {
+    assert.equal(client.call(`SET key${count} ${value}`), '+OK')
+    peakBytes = Math.max(peakBytes, space.usedBytes())
+  }
+  // Of the 30 MB that were written, a primary may keep 8 MiB more than it had at the first request.
+  assert.ok(peakBytes < 13 * 2 ** 20, `${peakBytes} bytes`)
+  scene.runUntil('the replica is within its limit', () => !scene.nodeAt(replica).node.eviction.isOverLimit())
   scene.assertHealed()
-  assert.ok(scene.nodeAt(primary).node.space.totalKeyCount() < 400)
 })
 
-test('a full replica causes -OOM, and a DEL still commits with the third node down', () => {
-  const scene = new Scene({ directives: { 'maxmemory-policy': 'noeviction' } })
-  const [primary, replica, other] = scene.roles
-  limitMemory(scene, replica, 300_000)
-  scene.mesh.crash(other, false)
-  const client = scene.connect(primary)
-  let count = 0
-  while (client.call(`SET key${count} ${VALUE}`) === '+OK') assert.ok(++count < 1000)
-  assert.match(client.call(`SET key ${VALUE}`), /^-OOM/)
-  for (let deleted = 0; deleted < 100; deleted++) assert.equal(client.call(`DEL key${deleted}`), ':1')
-  scene.runFor(100)
-  assert.equal(client.call(`SET key ${VALUE}`), '+OK')
-})
+testIdleAndLoaded(
+  'a full replica causes -OOM, and a DEL still commits with the third node down',
+  { directives: { 'maxmemory-policy': 'noeviction' } },
+  (scene) => {
+    const [primary, replica, other] = scene.roles
+    limitMemory(scene, replica, 300_000)
+    scene.mesh.crash(other, false)
+    const client = scene.connect(primary)
+    let count = 0
+    while (client.call(`SET key${count} ${VALUE}`) === '+OK') assert.ok(++count < 1000)
+    assert.match(client.call(`SET key ${VALUE}`), /^-OOM/)
+    for (let deleted = 0; deleted < 100; deleted++) assert.equal(client.call(`DEL key${deleted}`), ':1')
+    scene.runFor(100)
+    assert.equal(client.call(`SET key ${VALUE}`), '+OK')
+    scene.assertNothingLost(primary)
+  },
+)
 
 test('a full log does not pause writers while its entries can be trimmed', () => {
   const scene = new Scene({ limits: { logBytes: 20_000 } })
@@ -115,4 +144,22 @@ test('a full log does not pause writers while its entries can be trimmed', () =>
   scene.runFor(3000)
   assert.ok(scene.shardAt(primary).state.log.baseIndex > 100)
   assert.equal(counters.updates, updates)
+})
+
+test('status names a replica that is too slow to catch up without stopping the writers', () => {
+  const limits = { logBytes: 4000, keysPerMessage: 1, inFlightMessages: 1, messageBytes: 500 }
+  const scene = new Scene({ isLoaded: true, limits })
+  const [primary, replica, other] = scene.roles
+  const { addresses, world } = scene.mesh
+  const isNamed = (): boolean => status(scene.mesh, other).summary.includes(`n${replica} cannot keep up`)
+  scene.fill('key', 500)
+  scene.runFor(500)
+  assert.ok(!isNamed())
+  world.setLink(addresses[primary]!, addresses[replica]!, { latencyMsMin: 100, latencyMsMax: 101 })
+  scene.restart(replica)
+  scene.runUntil('it may not slow writers', () => scene.nodeAt(primary).mesh.core.laggingIds.length > 0)
+  assert.ok(isNamed())
+  world.clearLink(addresses[primary]!, addresses[replica]!)
+  scene.assertHealed()
+  assert.ok(!isNamed())
 })

@@ -4,27 +4,40 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { pointsOf } from '../../../src/shard/store.ts'
+import { ALL_SLOTS } from '../../../src/shard-host/member-directory.ts'
 import { connect } from '../client-fixture.ts'
 import { runUntil, runUntilStable } from '../data-helpers.ts'
 import { DataMesh } from '../data-mesh.ts'
+import { deploymentNamed } from '../deployments.ts'
 import { Scene, testIdleAndLoaded, Writer } from './scene.ts'
 
 /** A sync of a thousand keys then takes many round trips, so that a fault can interrupt it. */
 const SLOW_SYNC = { limits: { logBytes: 8000, keysPerMessage: 2, inFlightMessages: 1, syncBufferBytes: 100 } }
 
-function newMesh(seed: number, seedsOf?: (number: number) => string[]): DataMesh {
+function newMesh(seed: number): DataMesh {
   return new DataMesh({
     seed,
     core: 'raft',
     size: 3,
     replicationFactor: 3,
     areDatagramsBlocked: false,
-    ...(seedsOf && { seedsOf }),
   })
 }
 
 function shardIdsOf(mesh: DataMesh): Set<string | undefined> {
   return new Set(mesh.up.map((node) => node.mesh.raft!.host.shard?.descriptor.id))
+}
+
+function assertCountedOnce(mesh: DataMesh, writers: readonly Writer[]): void {
+  for (const writer of writers) writer.isStopped = true
+  mesh.world.runFor(500)
+  const acknowledged = writers.reduce((sum, writer) => sum + writer.acknowledged, 0)
+  assert.equal(connect(mesh, mesh.up[0]!).call('INCRBY counter 0'), `:${acknowledged}`)
+}
+
+function hasReportedLoss({ logLines }: Scene): boolean {
+  return logLines.some((line) => line.includes('acknowledged writes may have been lost'))
 }
 
 function awaitSyncing(scene: Scene, number: number): void {
@@ -38,31 +51,50 @@ function awaitSyncing(scene: Scene, number: number): void {
   })
 }
 
-test('if the founder dies once the others have its shard, they serve in that shard', () => {
-  const mesh = newMesh(1)
-  const isVoterOfThree = (number: number): boolean =>
-    mesh.nodes[number]!.mesh.raft!.host.shard?.state.configuration.voters.length === 3
-  runUntil(mesh, 'there are three voters', () => [0, 1, 2].every(isVoterOfThree), 0.1)
-  const ids = shardIdsOf(mesh)
-  mesh.crash(0, false)
-  const writers = [1, 2].map((number) => new Writer(mesh, number, 'counter'))
-  runUntil(mesh, 'both serve', () => writers.every(({ acknowledged }) => acknowledged > 0))
-  assert.equal(ids.size, 1)
-  assert.deepEqual(shardIdsOf(mesh), ids)
-})
+for (const isLoaded of [false, true]) {
+  test(`if the founder dies once the others have its shard, they serve in that shard (${isLoaded ? 'under load' : 'idle'})`, () => {
+    const mesh = newMesh(1)
+    const startWriters = (): Writer[] => [1, 2].map((number) => new Writer(mesh, number, 'counter'))
+    const earlyWriters = isLoaded ? startWriters() : []
+    const isVoterOfThree = (number: number): boolean =>
+      mesh.nodes[number]!.mesh.raft!.host.shard?.state.configuration.voters.length === 3
+    runUntil(mesh, 'there are three voters', () => [0, 1, 2].every(isVoterOfThree), 0.1)
+    const ids = shardIdsOf(mesh)
+    mesh.crash(0, false)
+    const writers = [...earlyWriters, ...startWriters()]
+    runUntil(mesh, 'both serve', () => writers.every(({ acknowledged }) => acknowledged > 0))
+    assert.equal(ids.size, 1)
+    assert.deepEqual(shardIdsOf(mesh), ids)
+    assertCountedOnce(mesh, writers)
+  })
+}
 
+// ../starved-bootstrap.test.ts makes two of them bootstrap.
 test('nodes that start at the same time with common seeds form one shard, while clients write', () => {
   for (const seed of [1, 2, 3, 5]) {
     const mesh = newMesh(seed)
     const writers = [0, 1, 2].map((number) => new Writer(mesh, number, 'counter'))
     runUntilStable(mesh)
     runUntil(mesh, 'all serve', () => writers.every(({ acknowledged }) => acknowledged > 0))
-    for (const writer of writers) writer.isStopped = true
-    mesh.world.runFor(500)
     assert.equal(shardIdsOf(mesh).size, 1)
-    const acknowledged = writers.reduce((sum, writer) => sum + writer.acknowledged, 0)
-    assert.equal(connect(mesh, mesh.nodes[0]!).call('INCRBY counter 0'), `:${acknowledged}`)
+    assertCountedOnce(mesh, writers)
   }
+})
+
+test('a second mesh without writes joins the older one, and discards its own shard', () => {
+  const scene = new Scene({ deployment: deploymentNamed('grown') })
+  const { mesh } = scene
+  scene.call(0, 'SET key old')
+  mesh.crash(0, false)
+  const address = mesh.nextAddress(0)
+  mesh.isolate(address, true)
+  mesh.start(0, address)
+  scene.awaitReady(0)
+  assert.equal(shardIdsOf(mesh).size, 2)
+  mesh.isolate(address, false)
+  scene.assertHealed()
+  assert.equal(shardIdsOf(mesh).size, 1)
+  assert.equal(scene.call(0, 'READONLY', 'GET key'), '"old"')
 })
 
 testIdleAndLoaded(
@@ -203,16 +235,18 @@ testIdleAndLoaded('draining from three nodes to one and growing again causes no 
   assert.deepEqual([writer.errors, writer.unknown], [[], 0])
 })
 
-test('with one copy, a crash empties the mesh, which says so', () => {
-  const lines: string[] = []
-  const scene = new Scene({ replicationFactor: 1, onLine: (_node, line) => lines.push(line) })
-  const [owner, standby] = scene.roles
-  scene.call(standby, 'SET key value')
-  scene.restart(owner)
-  scene.awaitService(standby)
-  assert.equal(scene.call(standby, 'GET key'), '(nil)')
-  assert.ok(lines.some((line) => line.includes('acknowledged writes may have been lost')))
-})
+testIdleAndLoaded(
+  'with one copy, a crash empties the mesh, which says so',
+  { replicationFactor: 1 },
+  (scene) => {
+    const [owner, standby] = scene.roles
+    scene.call(standby, 'SET key value')
+    scene.restart(owner)
+    scene.awaitService(standby)
+    assert.equal(scene.call(standby, 'GET key'), '(nil)')
+    assert.ok(hasReportedLoss(scene))
+  },
+)
 
 for (const [victim, rank] of [
   ['primary', 0],
@@ -234,39 +268,51 @@ for (const [victim, rank] of [
 }
 
 testIdleAndLoaded(
-  'a replica that is killed again and again during its sync causes no election',
+  'a replica that is killed again and again during its sync causes no election, and its syncs back off',
   SLOW_SYNC,
   (scene) => {
     const [primary, replica, other] = scene.roles
     const { term } = scene.shardAt(primary).state
     scene.fill('key', 1000)
     const writer = scene.startWriter(other)
-    for (let round = 0; round < 5; round++) {
+    let waitMs = 0
+    for (let round = 0; round < 7; round++) {
       scene.restart(replica)
+      const startMs = scene.mesh.world.nowMs
       awaitSyncing(scene, replica)
+      waitMs = scene.mesh.world.nowMs - startMs
     }
+    assert.ok(waitMs > 3000, `${waitMs} ms`)
     scene.assertHealed()
     assert.equal(scene.shardAt(primary).state.term, term)
     assert.deepEqual(writer.errors, [])
   },
 )
 
-test('if two nodes crash while the third syncs, the keys that it has survive, and the loss is reported', () => {
-  const lines: string[] = []
-  const scene = new Scene({ ...SLOW_SYNC, onLine: (_node, line) => lines.push(line) })
-  const [primary, syncing, other] = scene.roles
-  const keyCountAt = (number: number): number => scene.nodeAt(number).node.space.totalKeyCount()
-  scene.fill('key', 1000)
-  scene.restart(syncing)
-  scene.runUntil('half of the keys have arrived', () => keyCountAt(syncing) >= 500)
-  for (const number of [primary, other]) scene.mesh.crash(number, false)
-  scene.runFor(100)
-  const survivingCount = keyCountAt(syncing)
-  for (const number of [primary, other]) scene.mesh.start(number)
-  runUntilStable(scene.mesh)
-  assert.deepEqual([0, 1, 2].map(keyCountAt), [survivingCount, survivingCount, survivingCount])
-  assert.ok(lines.some((line) => line.includes('acknowledged writes may have been lost')))
-})
+testIdleAndLoaded(
+  'if two nodes crash while the third syncs, the keys that it has survive, and the loss is reported',
+  SLOW_SYNC,
+  (scene) => {
+    const [primary, syncing, other] = scene.roles
+    const keyCountAt = (number: number): number => {
+      const { store } = scene.nodeAt(number).mesh.raft!.host
+      return store.keysIn(pointsOf(ALL_SLOTS)[0]!).filter((key) => key.includes('key')).length
+    }
+    scene.fill('key', 1000)
+    scene.restart(syncing)
+    scene.runUntil(
+      'half of the keys have arrived',
+      () => scene.nodeAt(syncing).node.space.totalKeyCount() >= 500,
+    )
+    for (const number of [primary, other]) scene.mesh.crash(number, false)
+    scene.runFor(100)
+    const survivingCount = keyCountAt(syncing)
+    for (const number of [primary, other]) scene.mesh.start(number)
+    runUntilStable(scene.mesh)
+    assert.deepEqual([0, 1, 2].map(keyCountAt), [survivingCount, survivingCount, survivingCount])
+    assert.ok(hasReportedLoss(scene))
+  },
+)
 
 testIdleAndLoaded('a node that joins while a voter is dead restores the third copy', {}, (scene) => {
   const [primary, dead, other] = scene.roles

@@ -26,6 +26,8 @@ export class Scene {
   readonly mesh: DataMesh
   /** One at each node of a loaded scene. */
   readonly writers: Writer[] = []
+  /** Of all nodes. */
+  readonly logLines: string[] = []
 
   constructor({ directives = {}, isLoaded = false, limits = {}, ...options }: SceneOptions = {}) {
     this.mesh = new DataMesh({
@@ -36,6 +38,7 @@ export class Scene {
       areDatagramsBlocked: false,
       directivesOf: () => directives,
       onNode: ({ mesh }) => fixLimits(mesh.raft!.host, limits),
+      onLine: (_node, line) => this.logLines.push(line),
       ...options,
     })
     runUntilStable(this.mesh)

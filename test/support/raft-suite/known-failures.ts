@@ -77,7 +77,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
     'HintReplay shows the keys that an absent replica has missed',
     'every mesh metric has a sample that matches MESH INFO',
   ],
-  'sends malformed frames, which the shard oracle counts as a fault': ['no peer frame makes a node throw'],
   'reads the table of roles, which does not show the lease (raft/failovers.test.ts checks what clients read)':
     [
       'a replaced primary that reconnects gets no lease under its old term',
