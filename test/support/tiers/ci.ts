@@ -62,6 +62,14 @@ export function fullRunJobs(): Job[] {
       'test/unit/resp/server.test.ts',
       'test/system/process/three-nodes.test.ts',
     ]),
+    commandJob('raft-conformance', 'foreground', [
+      'env',
+      'MESH_CORE=raft',
+      ...NODE_WITH_TSX,
+      '--test',
+      '--test-reporter=spec',
+      'test/system/conformance/single-primary.test.ts',
+    ]),
     commandJob('bench', 'exclusive', [
       ...NODE_WITH_TSX,
       'test/perf/bench/run.ts',
