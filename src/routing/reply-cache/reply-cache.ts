@@ -450,6 +450,9 @@ export class ReplyCache {
       this.#notePendingChange()
       return
     }
+    // While a node reconnects, it may briefly expect another primary. If this one was really replaced meanwhile, it says so
+    // itself, as it does to a node that has not noticed.
+    if (this.#move !== undefined && roles.primaryId(this.#move.slot) !== undefined) this.#move = undefined
   }
 
   /** This node is about to serve slots itself. */
