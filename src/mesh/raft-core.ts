@@ -380,7 +380,7 @@ export class RaftCore implements ReplicationCore {
   /** `share` is the fraction of its budget that background work may currently use. */
   onTick(nowMs: number, share: number): void {
     this.held.onTick()
-    if (this.missingCount === 0) this.#outOfMemory.excessBytes = 0
+    if (this.#isCompleteVoter) this.#outOfMemory.excessBytes = 0
     this.offsets.onTick(nowMs)
     if (this.#deps.isEdge) return
     this.host.onTick(nowMs)

@@ -163,12 +163,20 @@ export class Progress {
     }
     if (sequence <= this.#staleSequence || this.mode === 'sync') return
     if (this.mode === 'replicate' && isAccepted) this.#inFlight.onAck(sequence)
-    else if (isPrefix && position.index >= log.baseIndex) {
+    else if (isPrefix && this.#mayReplayAfter(position.index)) {
       this.#setMode('replicate')
       this.#nextIndex = position.index + 1
       // The member has ignored the commit index of a refused append.
       if (!isAccepted) this.#isAppendDue = true
     } else this.#setMode('sync')
+  }
+
+  /** A new member gets a long history as a sync, because only a sync stops if the data does not fit into its memory. */
+  #mayReplayAfter(index: number): boolean {
+    const { host, log } = this.#state
+    if (index > 0 || log.baseIndex > 0) return index >= log.baseIndex
+    const committedBytes = log.bytes - log.bytesAfter(log.commitIndex)
+    return committedBytes <= host.limits.inFlightMessages * host.limits.messageBytes
   }
 
   onSyncReply(reply: SyncReply): void {
