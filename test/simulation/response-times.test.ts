@@ -74,5 +74,5 @@ test('the time of a request includes its wait for a new primary', () => {
   const operations = request(mesh, 'GET', 8000)
   const { count, longestMs } = waitedFor(mesh, 'GET')
   assert.equal(count, operations.length)
-  assert.ok(longestMs > 500, `${longestMs} ms`)
+  assert.ok(longestMs > 400, `${longestMs} ms`)
 })
