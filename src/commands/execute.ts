@@ -333,7 +333,7 @@ export class Executor {
     if (call.isBlocked) return
     // The commands of a script are confirmed one by one. One that was killed must not be retried at another primary.
     const mayRevealData =
-      reply.bytes[before] !== ERROR_PREFIX || (router.confirmsErrors && spec.script === undefined)
+      reply.bytes[before] !== ERROR_PREFIX || (router.confirmsAllReplies && spec.script === undefined)
     if (mayRevealData) router.onUnchanged(call.session, spec, args)
   }
 

@@ -36,8 +36,8 @@ export interface PendingWrites {
 export interface ReadConfirmations {
   /** Whether the current request needs a confirmation. */
   readonly hasNoted: boolean
-  /** Whether a command that has failed needs one too. */
-  readonly confirmsErrors: boolean
+  /** Whether errors need one too, and so do reads without keys, such as DBSIZE. */
+  readonly confirmsAllReplies: boolean
   /** Whether another node may have an unacknowledged write that could still take effect. */
   readonly mayHaveOrphans: boolean
   note(

@@ -140,8 +140,8 @@ export class Router implements RequestRouter {
     return lease.isExpired || lease.hasLapsed
   }
 
-  get confirmsErrors(): boolean {
-    return this.#deps.readIndex.confirmsErrors
+  get confirmsAllReplies(): boolean {
+    return this.#deps.readIndex.confirmsAllReplies
   }
 
   get mayHaveOrphans(): boolean {

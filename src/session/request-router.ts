@@ -78,8 +78,8 @@ export interface RequestRouter {
   onWritten(session: Session, replyOffset: number): void
   /** Must even reads at level ONE be confirmed by other owners at the moment? */
   readonly confirmsReads: boolean
-  /** Whether the error of a command is confirmed like a read. Errors such as -WRONGTYPE reveal data too. */
-  readonly confirmsErrors: boolean
+  /** Whether errors are confirmed like reads, because those such as -WRONGTYPE reveal data too. */
+  readonly confirmsAllReplies: boolean
   /**
    * Whether a deposed primary may have left unacknowledged writes on other nodes. If so, a write must also bump the
    * version of keys that it does not change, to supersede them (orphaned-writes.ts).

@@ -19,7 +19,7 @@ export interface ReadRoundsDeps
 
 export class ReadRounds implements ReadConfirmations {
   hasNoted = false
-  readonly confirmsErrors = true
+  readonly confirmsAllReplies = true
   /** An entry that the primary lacks once it serves can never take effect. */
   readonly mayHaveOrphans = false
   readonly #deps: ReadRoundsDeps

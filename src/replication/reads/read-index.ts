@@ -134,7 +134,7 @@ export class ReadIndex {
     return this.#slots.length > 0
   }
 
-  get confirmsErrors(): boolean {
+  get confirmsAllReplies(): boolean {
     return false
   }
 

@@ -67,6 +67,8 @@ export class TurnBarriers {
     const keys = this.#keys
     keys.read(spec, args)
     this.#unchanged = keys.count === 0 ? null : args
+    const readsAllKeys = spec.crossNode === 'all-nodes' && readIndex.confirmsAllReplies
+    if (readsAllKeys && (!reliesOnLease || lease.needsVotes(0))) readIndex.noteSlot(0)
     if (reliesOnLease) {
       for (let i = 0; i < keys.count; i++)
         if (lease.needsVotes(keys.slots[i]!)) readIndex.noteSlot(keys.slots[i]!)

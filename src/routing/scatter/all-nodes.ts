@@ -70,6 +70,8 @@ export class AllNodes {
     const { roles, settings } = this.#deps
     const slot = roles.recoveringSlot
     if (slot >= 0) return this.#park(session, args, slot)
+    // The coordinator has expected this node to be elected. An empty result would pass for the whole keyspace.
+    if (roles.isSinglePrimary && roles.roles[0] !== SERVING) return refuseOrSignal(session, NOT_PRIMARY)
     return !roles.hasQuorumLoss || settings.allowsStaleReads || refuseOrSignal(session, DOWN)
   }
 
