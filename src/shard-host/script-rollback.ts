@@ -16,7 +16,7 @@ import { effectsIn } from './store/encoded-effect.ts'
 
 export interface ShardRollbackDeps extends Pick<MeshContext, 'node'> {
   readonly writer: LogWriter
-  readonly pool: Pick<Pool, 'isUp'>
+  readonly pool: Pick<Pool, 'upLink'>
   shard(): Shard | undefined
   /** Keeps the following requests from running. */
   onDamaged(): void
@@ -44,7 +44,8 @@ export class ShardRollback implements Rollback {
   get areKeysHeld(): boolean {
     const followers = [...(this.#deps.shard()?.primary?.followers ?? [])]
     return followers.some(
-      ({ isReplicating, member }) => isReplicating && this.#deps.pool.isUp(nodeOf(member)),
+      ({ isReplicating, member }) =>
+        isReplicating && this.#deps.pool.upLink(nodeOf(member))?.hasDeferredClose === false,
     )
   }
 

@@ -53,6 +53,8 @@ export class Link implements ReceivingLink, WireEvents {
   state: LinkState
   /** The nodes that relay this link, nearest first (relay/relays.ts). Empty for a direct link. */
   via = NO_ROUTE
+  /** The link has failed, but counts as up until a long script has ended. */
+  hasDeferredClose = false
   /** Why the peer has refused the handshake. */
   peerRefusal: string | undefined
   readonly gracefulClose: LinkClose
@@ -379,7 +381,7 @@ export class Link implements ReceivingLink, WireEvents {
     const wire = this.#wire
     if (this.#isCloseDeferred) {
       wire?.pause()
-      return this.context.pause.run('data', () => this.close(reason))
+      return this.#deferClose(() => this.close(reason))
     }
     if (wire !== undefined) {
       if (this.state === 'up' && !this.#isCorked) this.#exchange.output.flush(wire)
@@ -473,7 +475,7 @@ export class Link implements ReceivingLink, WireEvents {
 
   onClosed(end: WireCloseReason, detail = ''): void {
     if (this.state === 'closed') return this.#successor?.onClosed(end, detail)
-    if (this.#isCloseDeferred) return this.context.pause.run('data', () => this.onClosed(end, detail))
+    if (this.#isCloseDeferred) return this.#deferClose(() => this.onClosed(end, detail))
     this.#wire = undefined
     this.#reportTls(end, detail)
     const isDrained =
@@ -481,6 +483,11 @@ export class Link implements ReceivingLink, WireEvents {
     if (end === 'closed' && isDrained) this.#end('retired')
     // Any hop may have ended a relayed link. As after a timeout, the peer is lost, but may still be running.
     else this.#end(this.isRelayed && this.isUp ? 'silent' : end)
+  }
+
+  #deferClose(close: () => void): void {
+    this.hasDeferredClose = true
+    this.context.pause.run('data', close)
   }
 
   #reportTls(end: WireCloseReason, detail: string): void {

@@ -225,6 +225,19 @@ for (const load of ['idle', 'under load']) {
   })
 }
 
+test('on the Raft core, a script is not rolled back once all replicas have restarted without its keys', () => {
+  const scenario = new Scenario({ core: 'raft', placement: 'single-primary' })
+  const { key, mesh } = scenario
+  mesh.nodes[0]!.node.state.config.set('busy-timeout', '4')
+  const client = scenario.begin(0, `EVAL ${WRITER} 1 ${key}`)
+  runUntil(mesh, 'the script is in the thread', () => scenario.isScriptRunning, 10)
+  for (const number of [1, 2]) mesh.crash(number, false)
+  for (const number of [1, 2]) mesh.start(number)
+  mesh.world.runFor(6000)
+  assert.ok(scenario.isScriptRunning)
+  assert.equal(client.history[0]!.reply, undefined)
+})
+
 test('keys discarded by a rollback do not count as deleted, even if a later tombstone was purged', () => {
   const scenario = new Scenario()
   const { key, mesh } = scenario
