@@ -114,14 +114,18 @@ export class Discovery {
     }
   }
 
-  /** True if this generation is waiting to join a mesh that no longer has any up members. */
+  /**
+   * True if this generation is waiting to join a mesh that no longer has any up members. A node that leads the mesh does not
+   * wait for those that it cannot reach, because it may form the member list again without them.
+   */
   isMeshDead({ agreement, swim }: Generation): boolean {
+    const statusOfAbsent = !agreement.isMember && this.#ports.leadsMesh() ? 'over' : 'unseen'
     const generationStatusOf = ({ generation, id }: StateMember): GenerationStatus => {
       const view = swim.get(id)
       if (view !== undefined && view.record.generation > generation) return 'over'
       return view !== undefined && view.record.generation === generation && isPresent(view)
         ? 'seen'
-        : 'unseen'
+        : statusOfAbsent
     }
     return this.bootstrap.isOver(this.#ports.monotonicMs(), agreement.state, generationStatusOf)
   }

@@ -243,6 +243,10 @@ export class RaftCore implements ReplicationCore {
     return this.host.shard?.primary?.readObstacle === null && this.refusal === undefined
   }
 
+  get announcedPrimaryId(): string | undefined {
+    return this.#notices.latest?.primaryId
+  }
+
   get electionCount(): number {
     return this.claims.termOf()
   }

@@ -97,7 +97,9 @@ export class PlacementController {
     const phase = phaseOf(members.epoch)
     const mode = members.placementMode
     const primaryId = roles.isSinglePrimary ? roles.primaryId(0) : undefined
-    const standbyIds = this.#dataNodeIds.filter((id) => members.placement.numberOf(id) < 0)
+    const standbyIds = this.#dataNodeIds.filter(
+      (id) => members.placement.numberOf(id) < 0 && id !== primaryId,
+    )
     const dueMs = this.#shardingDueMs
     return {
       mode,

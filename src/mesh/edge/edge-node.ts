@@ -27,6 +27,8 @@ export interface EdgeCallbacks extends OperatorLog {
   onMemberListed(id: string): void
   /** The mesh has removed an unreachable member. */
   onMemberRemoved(id: string): void
+  /** On the Raft core: the linked node that says that it is the primary, and reaches most voters. */
+  workingPrimaryId(): string | undefined
 }
 
 export type EdgeDeps = EdgeCallbacks &
@@ -176,7 +178,7 @@ export class EdgeNode implements MemberLiveness {
     this.#detectResume()
     const [latest] = [...this.#lists.values()].sort((a, b) => b.orderVersion - a.orderVersion)
     if (latest !== undefined) this.#deps.onDatabaseOrder(latest.order)
-    const best = bestOf(this.#lists.values())
+    const best = this.#bestList()
     const former = this.#currentList
     // A restarted seed may briefly be a one-node mesh, so wait for the other members' lists first.
     const isEarly = best?.members.size === 1 && this.isLinking && former?.members.size !== 1
@@ -194,6 +196,15 @@ export class EdgeNode implements MemberLiveness {
       ms,
     })
     this.#resumedMs = undefined
+  }
+
+  /** In a partition, the side with most voters serves, which need not be the side with most members. */
+  #bestList(): MemberList | undefined {
+    const primaryId = this.#deps.workingPrimaryId()
+    const lists = [...this.#lists.values()]
+    if (primaryId === undefined) return bestOf(lists)
+    // There is no such list while the primary's side forms its member list again.
+    return bestOf(lists.filter(({ members }) => members.get(primaryId)?.mayHold)) ?? this.#currentList
   }
 
   #applyList(list: MemberList, former: MemberList | undefined): void {

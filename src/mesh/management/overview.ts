@@ -145,6 +145,7 @@ function stateOf({ health, status }: Member, report: Reply<'report'> | undefined
   const nodeState = outputOf(report)?.state
   if (nodeState === 'draining' || nodeState === 'left') return nodeState
   const isLost = health === 'failed' || health === 'suspect'
+  if (status === 'down' && nodeState !== undefined) return 'joining'
   if (status === 'down' || (nodeState === undefined && isLost && status !== 'exiting')) return 'unreachable'
   if (status in STATE_OF_STATUS) return STATE_OF_STATUS[status]!
   if (report === 'silent' || nodeState === 'busy') return 'slow'

@@ -67,8 +67,15 @@ for (const entry of ['the primary', 'an edge node']) {
   })
 }
 
-for (const request of ['LSET list 0 new', 'RENAME list other', 'INCR text', 'LLEN text']) {
-  test(`the error of ${request} does not reveal writes that never commit`, () => {
+for (const request of [
+  'LSET list 0 new',
+  'RENAME list other',
+  'INCR text',
+  'LLEN text',
+  'KEYS *',
+  'SCAN 0',
+]) {
+  test(`the reply to ${request} does not reveal writes that never commit`, () => {
     const scene = new Scene({ directives: { 'read-consistency': 'quorum' } })
     const [primary] = scene.roles
     const [writer, client] = [scene.connect(primary), scene.connect(primary)]
@@ -143,6 +150,24 @@ testIdleAndLoaded(
   },
 )
 
+test('a node that was expected to win an election, but has lost, does not report an empty keyspace', () => {
+  const scene = new Scene({ size: 4 })
+  const [primary, , , standby] = scene.roles
+  const { addresses, world } = scene.mesh
+  const [, successorId] = scene.nodeAt(standby!).mesh.raft!.host.directory.desiredOwners()
+  const lagging = scene.roles.find((number) => scene.nodeAt(number).mesh.settings.id === successorId)!
+  const client = scene.connect(standby!)
+  world.cut(addresses[primary]!, addresses[lagging]!)
+  scene.fill('key', 10)
+  world.setLinks({ latencyMsMin: 10, latencyMsMax: 11 })
+  scene.mesh.crash(primary, false)
+  world.heal()
+  scene.runFor(15)
+  client.send('DBSIZE')
+  assert.equal(client.take(), ':10')
+  assert.notEqual(scene.primary, lagging)
+})
+
 test('a key whose request has timed out in an outage waits for the primary again in the next failover', () => {
   const scene = new Scene()
   const [primary, replica] = scene.roles
@@ -195,6 +220,28 @@ testIdleAndLoaded(
     assert.equal(scene.shardAt(joined).descriptor.epoch, epoch)
   },
 )
+
+test('an edge node stays with a primary that has most voters, although most members are on the other side', () => {
+  const scene = new Scene({ size: 5 })
+  const [primary, replica, ...others] = scene.roles
+  const { addresses, world } = scene.mesh
+  const edges = new EdgeNodes(scene.mesh, 1)
+  runUntil(scene.mesh, 'the edge node is ready', () => edges.areStable)
+  const client = connect(scene.mesh, edges.nodes[0]!)
+  for (const near of [primary, replica]) {
+    for (const far of others) {
+      world.cut(addresses[near]!, addresses[far]!)
+      world.cut(addresses[far]!, addresses[near]!)
+    }
+  }
+  for (let count = 1; count <= 90; count++) {
+    assert.equal(client.call('INCR counter'), `:${count}`)
+    scene.runFor(1000)
+  }
+  world.heal()
+  scene.assertHealed()
+  runUntil(scene.mesh, 'the edge node knows all members', () => edges.areStable)
+})
 
 test('an idle primary that was cut off and replaced never returns the old value', () => {
   // The phases of the nodes' timers decide whether the primary has noticed anything when it gets the read.

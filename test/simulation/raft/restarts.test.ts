@@ -10,6 +10,7 @@ import { connect } from '../client-fixture.ts'
 import { runUntil, runUntilStable } from '../data-helpers.ts'
 import { DataMesh } from '../data-mesh.ts'
 import { deploymentNamed } from '../deployments.ts'
+import { status } from '../operator.ts'
 import { Scene, testIdleAndLoaded, Writer } from './scene.ts'
 
 /** A sync of a thousand keys then takes many round trips, so that a fault can interrupt it. */
@@ -324,4 +325,18 @@ testIdleAndLoaded('a node that joins while a voter is dead restores the third co
   scene.mesh.crash(primary, false)
   scene.assertNothingLost(other)
   assert.equal(scene.call(joined, 'GET key500'), '"value"')
+})
+
+testIdleAndLoaded('two voters of a mesh of five go on alone, and admit a new node', { size: 5 }, (scene) => {
+  const [primary, replica, ...others] = scene.roles
+  const writer = scene.startWriter(replica)
+  for (const number of others) scene.mesh.abandon(number)
+  scene.runFor(30_000)
+  assert.doesNotMatch(status(scene.mesh, primary).summary, new RegExp(`n${primary}[^;]* unreachable`))
+  const joined = scene.mesh.addNode()
+  scene.awaitReady(joined)
+  scene.assertHealed()
+  assert.ok(scene.shardAt(joined).state.isVoter)
+  assert.deepEqual(writer.errors, [])
+  assert.ok(!scene.logLines.some((line) => line.includes('is not serving: the mesh is waiting for n')))
 })
