@@ -50,7 +50,7 @@ export interface MembershipOptions {
   readonly isMeshAlive?: () => boolean
   /**
    * True on at most one node at a time, which the application's own consensus has elected. If the mesh has removed that node,
-   * it may form the member list again without a majority of the former members.
+   * it stops waiting for unreachable members, and may form the member list again without a majority of the former ones.
    */
   readonly leadsMesh?: () => boolean
   /** True while the application cannot switch meshes, even if the current one is empty. */

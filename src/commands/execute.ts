@@ -331,7 +331,7 @@ export class Executor {
     if (router === null) return
     if ((spec.flags & MAY_WRITE) === 0 && call.session.readLevel === 'one' && !router.confirmsReads) return
     if (call.isBlocked) return
-    // The commands of a script are confirmed one by one. One that was killed must not be retried at another primary.
+    // The error of a script reveals only what its commands have read, and those are confirmed one by one.
     const mayRevealData =
       reply.bytes[before] !== ERROR_PREFIX || (router.confirmsAllReplies && spec.script === undefined)
     if (mayRevealData) router.onUnchanged(call.session, spec, args)

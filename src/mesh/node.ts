@@ -631,7 +631,7 @@ export class MeshNode {
       onDatabaseOrder: (order) => this.routing.scatterGather.databases.order.follow(order),
       onMemberListed: (id) => this.eventLog.names.learn(id),
       onMemberRemoved: (id) => this.eventLog.memberMessages.onRemoved(id, 'the mesh'),
-      workingPrimaryId: () => this.raft?.announcedPrimaryId,
+      announcedPrimaryId: () => this.raft?.announcedPrimaryId,
     }
   }
 

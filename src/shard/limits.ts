@@ -20,3 +20,8 @@ export interface Limits {
   /** By how much a member may pause writers for longer than it lets them run, while the other voters could commit alone. */
   readonly throttleMsMax: number
 }
+
+/** How much may be in flight to one member. */
+export function windowBytesOf({ inFlightMessages, messageBytes }: Limits): number {
+  return inFlightMessages * messageBytes
+}

@@ -28,7 +28,7 @@ export interface EdgeCallbacks extends OperatorLog {
   /** The mesh has removed an unreachable member. */
   onMemberRemoved(id: string): void
   /** On the Raft core: the linked node that says that it is the primary, and reaches most voters. */
-  workingPrimaryId(): string | undefined
+  announcedPrimaryId(): string | undefined
 }
 
 export type EdgeDeps = EdgeCallbacks &
@@ -178,7 +178,7 @@ export class EdgeNode implements MemberLiveness {
     this.#detectResume()
     const [latest] = [...this.#lists.values()].sort((a, b) => b.orderVersion - a.orderVersion)
     if (latest !== undefined) this.#deps.onDatabaseOrder(latest.order)
-    const best = this.#bestList()
+    const best = this.#bestList
     const former = this.#currentList
     // A restarted seed may briefly be a one-node mesh, so wait for the other members' lists first.
     const isEarly = best?.members.size === 1 && this.isLinking && former?.members.size !== 1
@@ -198,13 +198,17 @@ export class EdgeNode implements MemberLiveness {
     this.#resumedMs = undefined
   }
 
-  /** In a partition, the side with most voters serves, which need not be the side with most members. */
-  #bestList(): MemberList | undefined {
-    const primaryId = this.#deps.workingPrimaryId()
+  get #bestList(): MemberList | undefined {
     const lists = [...this.#lists.values()]
-    if (primaryId === undefined) return bestOf(lists)
-    // There is no such list while the primary's side forms its member list again.
-    return bestOf(lists.filter(({ members }) => members.get(primaryId)?.mayHold)) ?? this.#currentList
+    // The primary's side has no list while it forms its member list again.
+    const hasPrimary = this.#deps.announcedPrimaryId() !== undefined
+    return hasPrimary ? (this.#bestWithPrimary(lists) ?? this.#currentList) : bestOf(lists)
+  }
+
+  /** In a partition, the side with most voters serves, which need not be the side with most members. */
+  #bestWithPrimary(lists: readonly MemberList[]): MemberList | undefined {
+    const primaryId = this.#deps.announcedPrimaryId()
+    return bestOf(lists.filter(({ members }) => primaryId !== undefined && members.get(primaryId)?.mayHold))
   }
 
   #applyList(list: MemberList, former: MemberList | undefined): void {
@@ -261,7 +265,7 @@ export class EdgeNode implements MemberLiveness {
       else responsiveLists.push(list)
     }
     if (stalled.length === 0) return
-    const members = bestOf(responsiveLists)?.members
+    const members = (this.#bestWithPrimary(responsiveLists) ?? bestOf(responsiveLists))?.members
     for (const link of stalled) if (members?.get(link.peer.id)?.mayHold === false) link.close('silent')
   }
 

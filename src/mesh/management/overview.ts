@@ -141,11 +141,15 @@ function roleOf(
   return member.isSelf && member.virtualNodes === 0 ? 'edge' : null
 }
 
-function stateOf({ health, status }: Member, report: Reply<'report'> | undefined): NodeOverview['state'] {
+function stateOf(
+  { health, status, totalSlots }: Member,
+  report: Reply<'report'> | undefined,
+): NodeOverview['state'] {
   const nodeState = outputOf(report)?.state
   if (nodeState === 'draining' || nodeState === 'left') return nodeState
   const isLost = health === 'failed' || health === 'suspect'
-  if (status === 'down' && nodeState !== undefined) return 'joining'
+  // A voter of the Raft core keeps its slots while gossip readmits it.
+  if (status === 'down' && nodeState !== undefined && totalSlots > 0) return 'joining'
   if (status === 'down' || (nodeState === undefined && isLost && status !== 'exiting')) return 'unreachable'
   if (status in STATE_OF_STATUS) return STATE_OF_STATUS[status]!
   if (report === 'silent' || nodeState === 'busy') return 'slow'

@@ -7,6 +7,7 @@ import { type Args, ObjectPool } from '../../../resp/index.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
+import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { ServingLease } from '../../replication/ports.ts'
 import {
   Barrier,
@@ -58,7 +59,7 @@ export class TurnBarriers {
     if (spec.actsAsClient) return
     const isWrite = needsWriteQuorum(this.#deps.call.node.scripting, spec, args)
     const level = isWrite ? session.writeLevel : session.readLevel
-    const { lease, readIndex, settings, space } = this.#deps
+    const { lease, readIndex, roles, settings, space } = this.#deps
     // A READONLY client accepts the copy of a replica, which has no lease.
     if (level === 'one' && session.isReadonly && !isWrite) return
     const reliesOnLease = level === 'one' && !lease.isExpired
@@ -67,7 +68,9 @@ export class TurnBarriers {
     const keys = this.#keys
     keys.read(spec, args)
     this.#unchanged = keys.count === 0 ? null : args
-    const readsAllKeys = spec.crossNode === 'all-nodes' && readIndex.confirmsAllReplies
+    // Any other node runs only a SCAN with an invalid cursor.
+    const readsAllKeys =
+      spec.crossNode === 'all-nodes' && readIndex.confirmsAllReplies && roles.roles[0] === SERVING
     if (readsAllKeys && (!reliesOnLease || lease.needsVotes(0))) readIndex.noteSlot(0)
     if (reliesOnLease) {
       for (let i = 0; i < keys.count; i++)

@@ -451,8 +451,8 @@ export class ReplyCache {
       return
     }
     // While a node reconnects, it may briefly expect another primary. If this one was really replaced meanwhile, it says so
-    // itself, as it does to a node that has not noticed.
-    if (this.#move !== undefined && roles.primaryId(this.#move.slot) !== undefined) this.#move = undefined
+    // itself, and data from the other one suspends hits (`onDataFrom`), though only in single-primary mode.
+    if (roles.isSinglePrimary && roles.primaryId(0) !== undefined) this.#move = undefined
   }
 
   /** This node is about to serve slots itself. */

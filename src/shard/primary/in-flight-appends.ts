@@ -1,7 +1,7 @@
 /**
  * The window of entries that a primary has sent to one member without an answer, like `Inflights` in etcd/raft.
  */
-import type { Limits } from '../limits.ts'
+import { type Limits, windowBytesOf } from '../limits.ts'
 import { bytesOf, type Entry } from '../log/entry.ts'
 
 export class InFlightAppends {
@@ -11,8 +11,8 @@ export class InFlightAppends {
   #bytes = 0
 
   /** Unpipelined clients cause thousands of tiny appends per second, so their number alone must not close the window. */
-  hasRoom({ inFlightMessages, messageBytes }: Limits): boolean {
-    return this.#sequences.length < inFlightMessages || this.#bytes < inFlightMessages * messageBytes
+  hasRoom(limits: Limits): boolean {
+    return this.#sequences.length < limits.inFlightMessages || this.#bytes < windowBytesOf(limits)
   }
 
   add(sequence: number, entries: readonly Entry[]): void {

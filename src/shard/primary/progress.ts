@@ -3,13 +3,14 @@
  *
  *     probe       The member's position is unknown. The primary asks for it, and sends no batches.
  *     replicate   The member is a prefix of the log. Entries are pipelined, up to a window.
- *     sync        The member has diverged, is not whole, or is behind the log (../sync/sync-sender.ts).
+ *     sync        The member has diverged, is not whole, is damaged, or is far behind (../sync/sync-sender.ts).
  *
  * Unlike in Raft, a probe takes a single round trip, because the member reports its position and never truncates its log.
  */
 
 import type { Backoff } from '../backoff.ts'
 import type { ConfigurationStamp } from '../descriptor.ts'
+import { windowBytesOf } from '../limits.ts'
 import type { Entry } from '../log/entry.ts'
 import { type Member, type NodeId, nodeOf } from '../member.ts'
 import type { Ack, SyncReply } from '../messages.ts'
@@ -71,7 +72,7 @@ export class Progress {
   #isDamaged = false
   readonly #syncBackoff: Backoff
 
-  /** `syncBackoff` belongs to the node, because one that a sync runs out of memory comes back as a new member. */
+  /** `syncBackoff` belongs to the node, because a node that is killed during a sync comes back as a new member. */
   constructor(state: ShardState, primary: Appender, member: Member, syncBackoff: Backoff) {
     this.#syncBackoff = syncBackoff
     this.#state = state
@@ -176,7 +177,7 @@ export class Progress {
     const { host, log } = this.#state
     if (index > 0 || log.baseIndex > 0) return index >= log.baseIndex
     const committedBytes = log.bytes - log.bytesAfter(log.commitIndex)
-    return committedBytes <= host.limits.inFlightMessages * host.limits.messageBytes
+    return committedBytes <= windowBytesOf(host.limits)
   }
 
   onSyncReply(reply: SyncReply): void {

@@ -11,7 +11,7 @@
  *   2. The primary always wins, also with an older version or an absent key.
  *   3. The entries start after the commit index, so that the member's new log has every uncommitted entry.
  *   4. If both sides know which keys they changed after their common position, from their logs and hints, only those keys are
- *      compared. Otherwise the primary descends the Merkle tree, and sends ranges that the member lacks in chunks.
+ *      compared. Otherwise, and for a damaged copy, the primary descends the Merkle tree. It sends ranges that the member lacks in chunks.
  *   5. An effect applies only to exactly its base version. Otherwise the member reports the key as missing, and gets its
  *      image. This includes the target of a RENAME, which could otherwise carry an uncopied key behind the scan.
  *   6. The member is whole when it processes `end` with no key missing.
@@ -28,6 +28,7 @@
  *     B -> A   images: y, then end   A applies both images in one step.
  */
 import { QueueMap } from '../../scheduling/queue-map.ts'
+import { windowBytesOf } from '../limits.ts'
 import type { ChangedKeys } from '../log/changed-keys.ts'
 import type { Member } from '../member.ts'
 import type { Needs, RangeDigest, SyncFrame, SyncReply } from '../messages.ts'
@@ -58,6 +59,7 @@ export class SyncSender {
   readonly #member: Member
   readonly #session: number
   readonly #isDamaged: boolean
+  readonly #startIndex: number
   /** The frames after number `#answeredCount`, of which the first `#sentCount` are on the link. */
   readonly #unanswered: SyncFrame[] = []
   #answeredCount = 0
@@ -84,7 +86,7 @@ export class SyncSender {
     this.#member = member
     this.#session = session
     this.#isDamaged = isDamaged
-    this.lastIndex = this.answeredIndex = log.commitIndex
+    this.lastIndex = this.answeredIndex = this.#startIndex = log.commitIndex
     const history = { terms: [...log.terms], lastIndex: log.lastIndex }
     this.#unanswered.push({ kind: 'begin', base: log.committedBase, history })
   }
@@ -92,20 +94,20 @@ export class SyncSender {
   /** Whether the sync might never end unless writers wait. */
   get needsPause(): boolean {
     const { host, log } = this.#state
-    const windowBytes = host.limits.inFlightMessages * host.limits.messageBytes
     return (
       this.#failedEnds >= FAILED_ENDS_MAX ||
       this.#keysToSend.size > QUEUED_FRAMES_PAUSE * host.limits.keysPerMessage ||
-      log.bytesAfter(this.answeredIndex) > LAG_WINDOWS_MAX * windowBytes
+      log.bytesAfter(this.answeredIndex) > LAG_WINDOWS_MAX * windowBytesOf(host.limits)
     )
   }
 
   /** Whether the writes have left this sync so far behind that it must start again. */
   get isOverrun(): boolean {
     const { host, log } = this.#state
-    const hasGrownTooLong =
-      this.#keysToSend.size - this.#ownKeyCount > QUEUED_FRAMES_MAX * host.limits.keysPerMessage
-    return hasGrownTooLong || this.answeredIndex < log.baseIndex
+    if (this.answeredIndex < log.baseIndex) return true
+    // If nothing commits without this member, another attempt would stream the same entries, and fail in the same way.
+    if (log.commitIndex === this.#startIndex) return false
+    return this.#keysToSend.size - this.#ownKeyCount > QUEUED_FRAMES_MAX * host.limits.keysPerMessage
   }
 
   /** Replies are processed in order. If one was lost, the later ones are repeated with it. */

@@ -167,8 +167,11 @@ export class Eviction {
    */
   limitGrowth(freedBytes: number): void {
     const space = this.#space
-    if (!this.#mayEvict()) return
-    this.#growthLimitBytes = Math.min(this.#growthLimitBytes - freedBytes, withOvershoot(space.usedBytes()))
+    if (freedBytes === 0) return
+    // The present usage is no measure of what a replica can hold if a flush has overtaken its request.
+    if (this.#growthLimitBytes === Number.POSITIVE_INFINITY)
+      this.#growthLimitBytes = withOvershoot(space.usedBytes())
+    else this.#growthLimitBytes -= freedBytes
     this.#growthLimitedAtMs = space.nowMs
   }
 

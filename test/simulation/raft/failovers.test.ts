@@ -88,6 +88,11 @@ for (const request of [
   })
 }
 
+test('a replica rejects an invalid cursor itself, also at read level QUORUM', () => {
+  const scene = new Scene({ directives: { 'read-consistency': 'quorum' } })
+  assert.equal(scene.call(scene.roles[1], 'SCAN x'), '-ERR invalid cursor')
+})
+
 test('an election between replicas that are caught up compares and transfers no key', () => {
   const scene = new Scene()
   const [primary, ...replicas] = scene.roles

@@ -117,6 +117,21 @@ test('a distant replica with less memory is not overrun, although it cannot ask 
   scene.assertHealed()
 })
 
+test('a request for evictions that a flush has overtaken does not limit the next load', () => {
+  const scene = new Scene({ directives: { 'maxmemory-policy': 'allkeys-lru' } })
+  const [primary, replica] = scene.roles
+  const { addresses, world } = scene.mesh
+  limitMemory(scene, replica, 300_000)
+  world.setLink(addresses[replica]!, addresses[primary]!, { latencyMsMin: 40, latencyMsMax: 41 })
+  scene.fill('old', 400, VALUE)
+  scene.runFor(10)
+  scene.call(primary, 'FLUSHALL')
+  scene.nodeAt(replica).node.state.config.set('maxmemory', '0')
+  scene.runFor(100)
+  scene.fill('new', 1000, VALUE.repeat(12))
+  assert.equal(scene.call(primary, 'DBSIZE'), ':1000')
+})
+
 testIdleAndLoaded(
   'a full replica causes -OOM, and a DEL still commits with the third node down',
   { directives: { 'maxmemory-policy': 'noeviction' } },

@@ -149,6 +149,15 @@ test('a sync starts again if writers that do not wait outpace it', () => {
   recordSync(cluster)
 })
 
+test('a sync that the quorum needs ends, however many keys the uncommitted entries have changed', () => {
+  const [cluster, keys] = withEmptyC(600, { keysPerMessage: 1, messageBytes: 1_000_000 })
+  cluster.hold('B', 'A', /ack/)
+  cluster.write('A', ...keys.map((key) => ['add', key, 1] as const))
+  cluster.stop('B')
+  cluster.heal()
+  cluster.runUntil('C is whole', () => cluster.primary('A').isReplicating(cluster.node('C').self))
+})
+
 test('a whole member that has missed a bulk load is sent chunks for its empty slots', () => {
   const cluster = new Scenario({ limits: { ...NO_LOG, hintBytes: 0 } })
   cluster.write('A', ['set', X, 1])
