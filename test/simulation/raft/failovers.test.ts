@@ -280,3 +280,18 @@ for (const requests of [['INCR counter'], ['MULTI', 'INCR counter', 'EXEC']]) {
     }
   })
 }
+
+test('a primary does not spin while a write waits for a lease holder that gets no appends', () => {
+  const scene = new Scene({ directives: { 'replica-leases': 'yes' } })
+  const [primary, replica] = scene.roles
+  const [reader, writer] = [scene.connect(replica), scene.connect(primary)]
+  scene.runUntil('the replica has a lease', () => {
+    reader.call('GET key')
+    return scene.nodeAt(primary).mesh.core.leases.count > 0
+  })
+  scene.mesh.world.pause(scene.mesh.addresses[replica]!)
+  // The link stays up, but the core sends nothing until the replica has identified itself again.
+  scene.nodeAt(primary).mesh.raft!.host.links.onLinkUp(scene.nodeAt(replica).mesh.settings.id)
+  scene.runFor(2)
+  assert.equal(writer.call('SET key value'), '+OK')
+})
