@@ -284,9 +284,10 @@ class DataRun {
 
   /** The current scrub pass may have begun during the faults, so wait for the following one too. */
   #scrubPassesFromNow(): () => boolean {
-    const counters = this.mesh.up.map(({ mesh }) => mesh.core.scrub.counters)
-    const before = counters.map(({ passes }) => passes)
-    return () => counters.every(({ passes }, at) => passes >= before[at]! + 2)
+    const passesAt = ({ mesh }: DataNode): number => mesh.core.scrub.counters.passes
+    const before = new Map(this.mesh.up.map((node) => [node, passesAt(node)]))
+    // A standby that is leaving does not keep the mesh from being stable, and may exit meanwhile.
+    return () => this.mesh.up.every((node) => passesAt(node) >= before.get(node)! + 2)
   }
 
   /** Sends the requests through each of the nodes, and waits for the replies. */

@@ -112,10 +112,10 @@ test('on assertion failure, the process logs the invariant and its state, and ex
     JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).href)
   const program = `
     const { Claims } = await import(${source('replication/ownership/claims.ts')})
-    const { Batches } = await import(${source('replication/writes/batches.ts')})
+    const { MeshReadiness } = await import(${source('mesh/control/readiness.ts')})
     const { freePorts } = await import(${source('embedding/free-ports.ts')})
     const { runNode } = await import(${source('process/run-node.ts')})
-    Batches.prototype.onTick = () => new Claims(() => {}).promise(5, 'a', 0)
+    MeshReadiness.prototype.onTick = () => new Claims(() => {}).promise(5, 'a', 0)
     const [port, bus] = await freePorts(2)
     await runNode(['--bind=127.0.0.1', '--http=no', '--port=' + port, '--bus-port=' + bus])`
   const cwd = fileURLToPath(new URL('../../../', import.meta.url))

@@ -40,6 +40,8 @@ async function doctor({ port }: MeshMember, check: string): Promise<string> {
   return findings.flatMap((one) => (one.check === check ? `${one.level} ${one.text}` : [])).join('\n')
 }
 
+const WORDS = ['telltale-key', 'telltale-value', 'telltale-mesh', 'node-1', hexIdOf('node-1'), 'probe from']
+
 /** Returns the marker strings found in a capture of writes, reads, a pub/sub message, probes and busy notices. */
 async function wordsCaptured(context: TestContext, flags: readonly string[]): Promise<string[]> {
   const paths: Buffer[][] = []
@@ -63,12 +65,11 @@ async function wordsCaptured(context: TestContext, flags: readonly string[]): Pr
   await client.call('DEBUG', 'SLEEP', '0.8')
   client.destroy()
   assert.equal(kinds.size, 2)
-  const args = ['telltale-key', 'telltale-value', 'telltale-mesh', 'node-1', hexIdOf('node-1'), 'probe from']
-  return args.filter((word) => paths.some((path) => Buffer.concat(path).includes(word)))
+  return WORDS.filter((word) => paths.some((path) => Buffer.concat(path).includes(word)))
 }
 
 test('without a secret, captured bus traffic exposes keys, values and names', async (context) => {
-  assert.equal((await wordsCaptured(context, [])).length, 6)
+  assert.deepEqual(await wordsCaptured(context, []), WORDS)
 })
 
 test('with a secret, captured bus traffic exposes no keys, values or names', async (context) => {
