@@ -127,13 +127,13 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
       observers.onLinkUp(peerId, false)
       routing.waits.onLinkUp(peerId, link.peer.generation)
     },
-    onLinkDown: (peerId) => {
+    onLinkDown: (peerId, _isLost, reason) => {
       deps.readiness.reports.onLinkDown(peerId)
       edge.onLinkDown(peerId)
       peerStatuses.onLinkDown(peerId, false)
       scripts.onLinkDown(peerId)
       observers.onLinkDown(peerId)
-      routing.waits.onLinkDown(peerId)
+      routing.waits.onLinkDown(peerId, reason === 'silent')
       edge.reconnect(peerId)
     },
     // Failed dials are retried. Only the time without a link determines whether a node is unreachable.
@@ -202,7 +202,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       deps.legacy?.atomic.incoming.onPeerGone(peerId)
       deps.legacy?.hints.onPeerDown(peerId)
       deps.routing.requests.backlog.forget(peerId)
-      deps.routing.waits.onLinkDown(peerId)
+      deps.routing.waits.onLinkDown(peerId, reason === 'silent')
       deps.scripts.onLinkDown(peerId)
       deps.membership.onLinkDown(peerId)
       deps.onMembers(false)

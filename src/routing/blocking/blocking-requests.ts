@@ -72,13 +72,13 @@ export class BlockingRequests {
 
   onLinkUp(peerId: string, generation: number): void {
     this.served.onLinkUp(peerId)
-    this.remote.onLinkUp(peerId)
+    this.remote.onLinkUp(peerId, generation)
     this.undelivered.onLinkUp(peerId, generation)
   }
 
-  onLinkDown(peerId: string): void {
+  onLinkDown(peerId: string, hasTimedOut: boolean): void {
     this.served.onLinkDown(peerId)
-    this.remote.onLinkDown(peerId)
+    this.remote.onLinkDown(peerId, hasTimedOut)
   }
 
   #restartMovedWaiters(): void {

@@ -15,6 +15,7 @@
  *
  * - A new link is up: `cancel-waits` fetches the reply or confirms that nothing was popped.
  * - The primary was killed: once a quorum confirms its successor, the request moves there unless a pop was announced.
+ *   On the Raft core, that requires that the link did not time out first, which may have lost the announcement.
  * - An unresponsive primary is replaced: it may have popped, so the outcome is reported as unknown.
  * - WAIT_MS_MAX elapses: the outcome is reported as unknown.
  */
@@ -68,6 +69,8 @@ interface Wait {
   mayPop: boolean
   /** State after the link closes: first probing for the primary or its successor, then fetching the outcome. */
   doubt: 'none' | 'probing' | 'fetching'
+  /** The process whose link has timed out. No other one can tell that nothing was popped. */
+  silentGeneration: number | undefined
   /** A node has dropped this wait, possibly by crashing while running the request. */
   hasFailedOver: boolean
   /** When the primary accepted the wait, or 0 if it has not. */
@@ -103,6 +106,8 @@ export class RemoteWaits {
   readonly #byId = new Map<number, Wait>()
   /** By peer: the highest wait ID that it may still hold from a closed link. */
   readonly #lastStaleIds = new Map<string, number>()
+  /** By linked peer: identifies its process. */
+  readonly #generations = new Map<string, number>()
   readonly #firstId: number
   #lastId: number
   #nextDueMs = Number.POSITIVE_INFINITY
@@ -152,6 +157,7 @@ export class RemoteWaits {
       isServed: false,
       mayPop: false,
       doubt: 'none',
+      silentGeneration: undefined,
       hasFailedOver: false,
       acceptedMs: 0,
       retryingSinceMs: 0,
@@ -201,13 +207,24 @@ export class RemoteWaits {
     }
   }
 
-  onLinkDown(peerId: string): void {
+  onLinkDown(peerId: string, hasTimedOut: boolean): void {
+    const isRaftCore = this.#deps.receipts !== undefined
+    const silentGeneration = hasTimedOut && isRaftCore ? this.#generations.get(peerId) : undefined
+    this.#generations.delete(peerId)
     this.#lastStaleIds.set(peerId, this.#lastId)
-    for (const wait of [...this.#byId.values()]) if (wait.peerId === peerId) this.#onLinkLost(wait)
+    for (const wait of [...this.#byId.values()]) {
+      if (wait.peerId !== peerId) continue
+      wait.silentGeneration ??= silentGeneration
+      this.#onLinkLost(wait)
+    }
   }
 
   /** Cancels waits that the peer still holds from closed links or from before this node restarted. */
-  onLinkUp(peerId: string): void {
+  onLinkUp(peerId: string, generation: number): void {
+    this.#generations.set(peerId, generation)
+    for (const wait of [...this.#byId.values()])
+      if (wait.peerId === peerId && (wait.silentGeneration ?? generation) !== generation)
+        this.#onUnknownOutcome(wait)
     const last = this.#lastStaleIds.get(peerId) ?? this.#firstId
     const cancel = (range: VerbFields<'cancel-waits'>): void =>
       this.#deps.peers.request(peerId, verbs.cancelWaits, range, NOTHING, DEADLINE_MS, () => {})
@@ -228,6 +245,7 @@ export class RemoteWaits {
     wait.peerId = peerId
     wait.isServed = false
     wait.doubt = 'none'
+    wait.silentGeneration = undefined
     this.#byId.set(waitId, wait)
     if (peerId !== selfId) {
       const { deadlineMs, generation } = this.#deps.fences.issue(peerId)
@@ -273,7 +291,7 @@ export class RemoteWaits {
     const { clock, isRefusing } = this.#deps
     const wait = this.#byId.get(waitId)
     if (wait === undefined) return
-    if (isRefusing(wait.peerId)) this.#onRefused(wait)
+    if (isRefusing(wait.peerId) && wait.silentGeneration === undefined) this.#onRefused(wait)
     else if (polls === REFUSAL_POLLS_MAX) this.#onUnknownOutcome(wait)
     else clock.after(RETRY_DELAY_MS, () => this.#onPrimaryReplaced(waitId, polls + 1))
   }

@@ -114,3 +114,21 @@ test('a write that changed nothing is refused rather than repeated after a later
   assert.equal(client.take(), '+OK')
   assert.equal(scene.call(standby, 'GET key'), '"value"')
 })
+
+for (const fate of ['stays down', 'restarts']) {
+  test(`a blocking pop that was served in a partition does not return nil if its primary then dies and ${fate}`, () => {
+    const scene = new Scene()
+    const [primary, replica] = scene.roles
+    const address = scene.mesh.addresses[replica]!
+    const client = scene.connect(replica)
+    client.send('BLPOP queue 0.8')
+    scene.runFor(100)
+    scene.mesh.isolate(address, true)
+    assert.equal(scene.call(primary, 'RPUSH queue job'), ':1')
+    scene.runFor(2000)
+    scene.mesh.crash(primary, false)
+    if (fate === 'restarts') scene.mesh.start(primary)
+    scene.mesh.isolate(address, false)
+    assertUnknownOutcome(scene, client)
+  })
+}
