@@ -319,13 +319,9 @@ export class Dispatch {
    */
   ensureCapacity(slot?: number): string | undefined {
     const { disk, router } = this.#node
-    if (this.#eviction.hasOutgrownReplicas) {
-      this.#eviction.evictGrowth()
-      router?.forgetWritten()
-    }
     // A node that has stepped down only forwards writes, and their primary decides.
     const isDiskFull = disk?.isFull === true && !disk.hasSteppedDown
-    const isFull = (this.#eviction.isOverLimit() && !this.#tryFreeMemory()) || isDiskFull
+    const isFull = (this.#eviction.isNeeded && !this.#tryFreeMemory()) || isDiskFull
     const isFullElsewhere = slot !== undefined && router?.isFullAt(slot) === true
     return isFull || isFullElsewhere ? outOfSpaceError(this.#node) : undefined
   }
@@ -520,7 +516,7 @@ export class Dispatch {
    * them to commit.
    */
   #tryFreeMemory(): boolean {
-    const hasFreedEnough = this.#eviction.reclaimMemory()
+    const hasFreedEnough = this.#eviction.makeRoom()
     this.#node.router?.forgetWritten()
     return hasFreedEnough
   }

@@ -36,8 +36,6 @@ export class LogWriter implements EffectRoute, PendingWrites {
   #holders: LeaseHolders | null = null
   readonly #deps: LogWriterDeps
   readonly #slabs = new Slabs()
-  /** The peers that have been asked to acknowledge this entry. */
-  readonly #reminded = { index: 0, peerIds: new Set<string>() }
 
   constructor(deps: LogWriterDeps) {
     this.#deps = deps
@@ -134,16 +132,9 @@ export class LogWriter implements EffectRoute, PendingWrites {
     return isShared ? this.lastNumber : 0
   }
 
-  /**
-   * Asks for acks at once, with a read round. The caller repeats this in every flush until the peer has been sent an append,
-   * which a removed or unreachable one never is, so a repetition must not schedule another flush.
-   */
+  /** A read round makes every voter acknowledge at once. */
   remindNow(peerId: string): void {
-    const reminded = this.#reminded
-    if (reminded.index !== this.lastSent) reminded.peerIds.clear()
-    if (reminded.peerIds.has(peerId)) return
-    reminded.index = this.lastSent
-    reminded.peerIds.add(peerId)
+    this.holders?.awaits(peerId, this.lastSent)
     this.#deps.shard()?.primary?.readIndex()
     this.#deps.wake()
   }

@@ -284,8 +284,8 @@ export class MeshReadiness {
     this.#lastServingMs ??= nowMs
     const isCutOff = !this.isServing && this.#isServedElsewhere
     // On the Raft core, a node that gossip has removed goes on serving if it reaches most voters.
-    const isAdmitted = (members.isUp && members.isReady) || (members.isDowned && this.isServing)
-    if (isAdmitted && !this.#slots.isStalled && !isCutOff) {
+    const isTakingPart = (members.isUp && members.isReady) || (members.isDowned && this.isServing)
+    if (isTakingPart && !this.#slots.isStalled && !isCutOff) {
       this.#lastServingMs = nowMs
       this.#lastWarning = ''
     } else if (nowMs - this.#lastServingMs >= WAIT_WARNING_DELAY_MS) this.#logWaitReason(nowMs)

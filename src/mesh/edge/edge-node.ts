@@ -201,14 +201,8 @@ export class EdgeNode implements MemberLiveness {
   get #bestList(): MemberList | undefined {
     const lists = [...this.#lists.values()]
     // The primary's side has no list while it forms its member list again.
-    const hasPrimary = this.#deps.announcedPrimaryId() !== undefined
-    return hasPrimary ? (this.#bestWithPrimary(lists) ?? this.#currentList) : bestOf(lists)
-  }
-
-  /** In a partition, the side with most voters serves, which need not be the side with most members. */
-  #bestWithPrimary(lists: readonly MemberList[]): MemberList | undefined {
     const primaryId = this.#deps.announcedPrimaryId()
-    return bestOf(lists.filter(({ members }) => primaryId !== undefined && members.get(primaryId)?.mayHold))
+    return primaryId === undefined ? bestOf(lists) : (bestWithMember(lists, primaryId) ?? this.#currentList)
   }
 
   #applyList(list: MemberList, former: MemberList | undefined): void {
@@ -265,7 +259,8 @@ export class EdgeNode implements MemberLiveness {
       else responsiveLists.push(list)
     }
     if (stalled.length === 0) return
-    const members = (this.#bestWithPrimary(responsiveLists) ?? bestOf(responsiveLists))?.members
+    const primaryId = this.#deps.announcedPrimaryId()
+    const members = (bestWithMember(responsiveLists, primaryId) ?? bestOf(responsiveLists))?.members
     for (const link of stalled) if (members?.get(link.peer.id)?.mayHold === false) link.close('silent')
   }
 
@@ -316,6 +311,11 @@ export class EdgeNode implements MemberLiveness {
     })
     this.#deps.clock.after(waitMs, () => this.#deps.soon(() => hasReply || link.close('dropped')))
   }
+}
+
+/** In a partition, the side with most voters has the primary, and need not be the side with most members. */
+function bestWithMember(lists: readonly MemberList[], id: string | undefined): MemberList | undefined {
+  return bestOf(lists.filter(({ members }) => id !== undefined && members.get(id)?.mayHold))
 }
 
 function isStalled({ lastReceivedAtMs, pings, roundTrip }: Link, nowMs: number): boolean {

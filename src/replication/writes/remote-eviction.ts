@@ -42,8 +42,6 @@ export interface ReplicaPolicy {
   acceptsAllWrites(): boolean
 }
 
-const LEGACY_POLICY: ReplicaPolicy = { sharesEvictions: () => true, acceptsAllWrites: () => false }
-
 export class MeshEviction implements RemoteEvictor {
   readonly counters = { requested: 0 }
   pendingBytes = 0
@@ -61,7 +59,7 @@ export class MeshEviction implements RemoteEvictor {
   #isFull = false
   #isDiskFull = false
 
-  constructor(eviction: Eviction, deps: MeshContext, policy = LEGACY_POLICY) {
+  constructor(eviction: Eviction, deps: MeshContext, policy: ReplicaPolicy) {
     this.#policy = policy
     this.#eviction = eviction
     this.#deps = deps

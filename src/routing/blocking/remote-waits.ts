@@ -69,7 +69,10 @@ interface Wait {
   mayPop: boolean
   /** State after the link closes: first probing for the primary or its successor, then fetching the outcome. */
   doubt: 'none' | 'probing' | 'fetching'
-  /** The process whose link has timed out. No other one can tell that nothing was popped. */
+  /**
+   * The generation of the primary's process, if its link has timed out. That process may have popped an element during the
+   * silence, so the outcome is unknown if it dies before it has been asked.
+   */
   silentGeneration: number | undefined
   /** A node has dropped this wait, possibly by crashing while running the request. */
   hasFailedOver: boolean

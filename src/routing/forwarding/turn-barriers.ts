@@ -68,7 +68,7 @@ export class TurnBarriers {
     const keys = this.#keys
     keys.read(spec, args)
     this.#unchanged = keys.count === 0 ? null : args
-    // Any other node runs only a SCAN with an invalid cursor.
+    // DBSIZE, KEYS and SCAN name no key. A node that does not serve gets here only with the error for an invalid cursor.
     const readsAllKeys =
       spec.crossNode === 'all-nodes' && readIndex.confirmsAllReplies && roles.roles[0] === SERVING
     if (readsAllKeys && (!reliesOnLease || lease.needsVotes(0))) readIndex.noteSlot(0)

@@ -450,8 +450,9 @@ export class ReplyCache {
       this.#notePendingChange()
       return
     }
-    // While a node reconnects, it may briefly expect another primary. If this one was really replaced meanwhile, it says so
-    // itself, and data from the other one suspends hits (`onDataFrom`), though only in single-primary mode.
+    // The primary is the origin of the entries again: a node that reconnects may briefly expect another one. Keeping them is
+    // safe even if the role did move in between, because the origin then ends the subscription, and any data from the other
+    // primary suspends hits (`onDataFrom`). That check exists only in single-primary mode.
     if (roles.isSinglePrimary && roles.primaryId(0) !== undefined) this.#move = undefined
   }
 

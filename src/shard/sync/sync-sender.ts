@@ -42,10 +42,10 @@ import { childrenOf, isLeaf } from './merkle-tree.ts'
 const FAILED_ENDS_MAX = 2
 /** A window of data frames waits behind at most this many windows of entries, so the data gets a quarter of the link. */
 const LAG_WINDOWS_MAX = 3
-/** Writes to keys that the member lacks can outpace their images. They are paused once this many frames are queued. */
-const QUEUED_FRAMES_PAUSE = 128
-/** Not every sync may pause writers, so the queue needs a limit of its own. */
-const QUEUED_FRAMES_MAX = 512
+/** Writes to keys that the member lacks can outpace their images. They are paused once the missing keys would fill this many frames. */
+const PAUSE_WRITERS_AT_FRAMES = 128
+/** Not every sync may pause writers, so the missing keys need a limit of their own. */
+const RESTART_AT_FRAMES = 512
 
 export class SyncSender {
   /** The last entry in the stream. */
@@ -96,7 +96,7 @@ export class SyncSender {
     const { host, log } = this.#state
     return (
       this.#failedEnds >= FAILED_ENDS_MAX ||
-      this.#keysToSend.size > QUEUED_FRAMES_PAUSE * host.limits.keysPerMessage ||
+      this.#keysToSend.size > PAUSE_WRITERS_AT_FRAMES * host.limits.keysPerMessage ||
       log.bytesAfter(this.answeredIndex) > LAG_WINDOWS_MAX * windowBytesOf(host.limits)
     )
   }
@@ -107,7 +107,7 @@ export class SyncSender {
     if (this.answeredIndex < log.baseIndex) return true
     // If nothing commits without this member, another attempt would stream the same entries, and fail in the same way.
     if (log.commitIndex === this.#startIndex) return false
-    return this.#keysToSend.size - this.#ownKeyCount > QUEUED_FRAMES_MAX * host.limits.keysPerMessage
+    return this.#keysToSend.size - this.#ownKeyCount > RESTART_AT_FRAMES * host.limits.keysPerMessage
   }
 
   /** Replies are processed in order. If one was lost, the later ones are repeated with it. */

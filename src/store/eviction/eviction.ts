@@ -163,27 +163,34 @@ export class Eviction {
 
   /**
    * Call after `evictFor`, if replicas cannot refuse a write. They ask for one batch of evictions per round trip, which clients
-   * can outpace. So while they keep asking, this node may overshoot only as far as it would its own limit.
+   * can outpace. So while they keep asking, this node treats its usage at the first request as a limit, and lowers that by
+   * what each further request has freed. A request that frees nothing sets no limit: it may be older than a flush, and the
+   * usage then says nothing about what the replica can hold.
    */
   limitGrowth(freedBytes: number): void {
     const space = this.#space
     if (freedBytes === 0) return
-    // The present usage is no measure of what a replica can hold if a flush has overtaken its request.
     if (this.#growthLimitBytes === Number.POSITIVE_INFINITY)
       this.#growthLimitBytes = withOvershoot(space.usedBytes())
     else this.#growthLimitBytes -= freedBytes
     this.#growthLimitedAtMs = space.nowMs
   }
 
-  get hasOutgrownReplicas(): boolean {
+  /** Whether a write must call `makeRoom` first. */
+  get isNeeded(): boolean {
+    return this.isOverLimit() || this.#hasOutgrownReplicas
+  }
+
+  /** Returns false if this node is still full. A replica that is still full reports that itself. */
+  makeRoom(): boolean {
+    if (this.#hasOutgrownReplicas && this.#mayEvict()) this.#evictDownTo(this.#growthLimitBytes)
+    return !this.isOverLimit() || this.reclaimMemory()
+  }
+
+  get #hasOutgrownReplicas(): boolean {
     return (
       this.#growthLimitBytes !== Number.POSITIVE_INFINITY && this.#space.usedBytes() > this.#growthLimitBytes
     )
-  }
-
-  /** If nothing can be evicted, the replica reports that it is full, and only that causes -OOM. */
-  evictGrowth(): void {
-    if (this.#mayEvict()) this.#evictDownTo(this.#growthLimitBytes)
   }
 
   /**

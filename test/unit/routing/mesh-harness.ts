@@ -151,7 +151,10 @@ export class HarnessNode extends ProtocolNode {
   readonly claims = this.replication.claims
   readonly readIndex = this.replication.readIndex
   readonly uncommitted = this.replication.uncommitted
-  readonly eviction = new MeshEviction(this.node.eviction, this.context)
+  readonly eviction = new MeshEviction(this.node.eviction, this.context, {
+    sharesEvictions: () => true,
+    acceptsAllWrites: () => false,
+  })
   readonly routing = this.#makeRouting()
   readonly backlog = this.routing.requests.backlog
   readonly forwards = this.routing.requests.forwards

@@ -123,7 +123,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'an unbounded queue of missing keys',
-    edits: [['sync/sync-sender.ts', 'QUEUED_FRAMES_MAX = 512', 'QUEUED_FRAMES_MAX = Infinity']],
+    edits: [['sync/sync-sender.ts', 'RESTART_AT_FRAMES = 512', 'RESTART_AT_FRAMES = Infinity']],
     test: ['sync', 'a sync starts again if'],
   },
   {
@@ -183,7 +183,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no limit for missing keys',
-    edits: [['sync/sync-sender.ts', 'QUEUED_FRAMES_PAUSE = 128', 'QUEUED_FRAMES_PAUSE = Infinity']],
+    edits: [['sync/sync-sender.ts', 'PAUSE_WRITERS_AT_FRAMES = 128', 'PAUSE_WRITERS_AT_FRAMES = Infinity']],
     test: ['sync', 'writers wait while a member has reported more missing keys'],
   },
   {
