@@ -70,6 +70,17 @@ export class LivenessFaults implements GroundTruth {
     this.#injectors[kind](target ?? this.#pick(healthy))
   }
 
+  /** Kills the standbys, and then one voter. In a mesh of four or five, the survivors are no majority of the members. */
+  killAllButQuorum(): void {
+    const healthy = [...this.mesh.nodes.keys()].filter((number) => this.isHealthy(number))
+    const isOwner = (number: number): boolean => this.mesh.nodes[number]!.mesh.roles.ownsAll
+    const owners = healthy.filter(isOwner)
+    const standbys = healthy.filter((number) => !isOwner(number))
+    if (owners.length < NODES_MIN || !this.mesh.canLoseNode) return
+    this.lastEventMs = Math.max(this.lastEventMs, this.mesh.world.nowMs)
+    for (const number of [...standbys, this.#pick(owners)]) this.#kill(number, false)
+  }
+
   /** Ends all faults, so that the safety checks can read every key. */
   heal(): void {
     this.network.heal()
@@ -165,7 +176,10 @@ export class LivenessFaults implements GroundTruth {
   }
 
   #crash(number: number, isPowerLost: boolean): void {
-    if (!this.mesh.canLoseNode) return
+    if (this.mesh.canLoseNode) this.#kill(number, isPowerLost)
+  }
+
+  #kill(number: number, isPowerLost: boolean): void {
     this.network.note(`${isPowerLost ? 'power of' : 'kill'} ${nameOf(number)}`)
     this.mesh.crash(number, isPowerLost)
     this.#dead.add(number)

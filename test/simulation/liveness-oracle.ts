@@ -3,6 +3,7 @@
  *
  * The rule: a healthy node serves each slot for which it, a majority of the members and a quorum of healthy owners
  * reach each other over two-way links, through at most three healthy relays. Such a set of nodes is called a core here.
+ * On the Raft core, a connected majority of the voters must serve even if most members are gone.
  *
  * Links and health come from the fault injector, never from the nodes. Members and owners change during a run, and are
  * read from the nodes with these precautions:
@@ -14,6 +15,7 @@
  */
 import type { StateMember } from '../../gossip/index.ts'
 import { hexIdOf } from '../../src/session/hex-id.ts'
+import { compareStamps } from '../../src/shard/descriptor.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 
@@ -60,14 +62,16 @@ export class LivenessOracle {
   /** Call after each fault, and a few times per second. */
   update(): void {
     this.#observeMembers()
-    const cores = this.#cores()
+    const connectedSets = this.#connectedSets()
+    const cores = connectedSets.filter((set) => this.#hasMajority(set))
+    const voterQuorum = this.#voterQuorumIn(connectedSets.filter((set) => !cores.includes(set)))
     this.#coreNodes = cores.reduce((all, core) => all | core, 0)
     const observers = numbersOf(this.#coreNodes).filter((number) => this.#nodeAt(number).members.isUp)
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       this.#observeOwners(slot, observers)
       const ownerSets = [...this.#ownerSets[slot]!]
       const serving = cores.filter((core) => ownerSets.every((owners) => this.#hasQuorum(core, owners, slot)))
-      this.#servers[slot] = serving.reduce((all, core) => all | core, 0)
+      this.#servers[slot] = serving.reduce((all, core) => all | core, voterQuorum)
     }
   }
 
@@ -106,8 +110,26 @@ export class LivenessOracle {
     return 2 * sizeOf(owners & core & ~this.#lacking[slot]!) > sizeOf(owners)
   }
 
-  /** Returns the maximal sets of healthy nodes that reach each other, if they contain a majority. */
-  #cores(): NodeSet[] {
+  /** The whole voters of the newest configuration in one of these sets, if they are a majority of the voters. */
+  #voterQuorumIn(sets: readonly NodeSet[]): NodeSet {
+    const stateAt = (number: number) => this.#mesh.nodes[number]?.mesh.raft?.host.shard?.state
+    const [newest] = [...this.#mesh.nodes.keys()]
+      .flatMap((number) => stateAt(number)?.descriptor ?? [])
+      .sort((a, b) => b.epoch - a.epoch || compareStamps(b.configuration, a.configuration))
+    if (newest === undefined || newest.configuration.awaitsSecondCopy) return 0
+    const { voters } = newest.configuration
+    const isWholeVoter = (number: number): boolean => {
+      const state = stateAt(number)
+      return state?.isWhole === true && state.log.lastIndex > 0 && voters.includes(state.host.self)
+    }
+    const quorum = sets
+      .map((set) => numbersOf(set).filter(isWholeVoter))
+      .find(({ length }) => 2 * length > voters.length)
+    return (quorum ?? []).reduce((set, number) => set | (1 << number), 0)
+  }
+
+  /** Returns the maximal sets of healthy nodes that reach each other. */
+  #connectedSets(): NodeSet[] {
     const healthy = [...this.#mesh.nodes.keys()].filter((number) => this.#truth.isHealthy(number))
     const reachable = new Map(healthy.map((number) => [number, this.#reachableFrom(number, healthy)]))
     const sets: NodeSet[] = []
@@ -116,7 +138,7 @@ export class LivenessOracle {
       if (sets.some((larger) => (larger & set) === set)) continue
       if (numbersOf(set).every((number) => ((reachable.get(number) ?? 0) & set) === set)) sets.push(set)
     }
-    return sets.filter((set) => this.#hasMajority(set))
+    return sets
   }
 
   #reachableFrom(start: number, healthy: readonly number[]): NodeSet {

@@ -16,6 +16,7 @@ const SETUP_SALT = -40
 const FAULTS_MAX = 5
 /** Without a majority, only health and safety can be checked, so few runs may take out more than a minority. */
 const UNLIMITED_SHARE = 0.2
+const MOST_MEMBERS_DIE_SHARE = 0.15
 const WARM_UP_MS = 2000
 /** Faults follow each other during a failover, during a removal, or after it. */
 const GAPS_MS_MAX = [500, 8000, 20_000]
@@ -41,7 +42,8 @@ export type FaultScript = (faults: LivenessFaults, runFor: (durationMs: number) 
 export function runLiveness(options: RunOptions, kindNames?: readonly string[]): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const size = [3, 3, 4, 5, 5, 5][rng.below(6)]!
-  const isSupported = (kind: string): boolean => kind !== 'disk' || coreIn(process.env) === 'legacy'
+  const isRaftCore = coreIn(process.env) === 'raft'
+  const isSupported = (kind: string): boolean => kind !== 'disk' || !isRaftCore
   const kinds = drawKinds(rng, options.size ?? size, kindNames ?? LIVENESS_FAULTS.filter(isSupported))
   const isPersistent = options.isPersistent ?? (kinds.includes('disk') || undefined)
   return runScript({ size, ...options, isPersistent }, SERVE_WITHIN_MS, (faults, runFor) => {
@@ -49,6 +51,8 @@ export function runLiveness(options: RunOptions, kindNames?: readonly string[]):
       runFor(rng.between(0, at === 0 ? WARM_UP_MS : GAPS_MS_MAX[rng.below(GAPS_MS_MAX.length)]!))
       faults.inject(kind)
     }
+    // The legacy core needs most members, so nothing could be checked there.
+    if (isRaftCore && kindNames === undefined && rng.chance(MOST_MEMBERS_DIE_SHARE)) faults.killAllButQuorum()
   })
 }
 

@@ -197,6 +197,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       features: { type: 'string' },
       limits: { type: 'string' },
       pacing: { type: 'string' },
+      'small-node': { type: 'string' },
       // Interpreted by many.ts, which spawns the workers and builds the bundle.
       workers: { type: 'string' },
       slots: { type: 'string' },
@@ -249,7 +250,7 @@ function kindNamesIn(args: string[]): string[] | undefined {
 
 /** An isolation run draws from its seed whatever these options leave open, so their defaults must not apply. */
 function swarmIn(args: string[]): Partial<Swarm> {
-  const names = ['features', 'kinds', 'limits', 'pacing', 'edges', 'chaos']
+  const names = ['features', 'kinds', 'limits', 'pacing', 'edges', 'chaos', 'small-node']
   const options = Object.fromEntries(names.map((name) => [name, { type: 'string' } as const]))
   return parseSwarm(parseArgs({ args, strict: false, options }).values)
 }

@@ -63,9 +63,12 @@ export interface Swarm {
   readonly pacing: PacingName
   readonly edgeCount: number
   readonly chaosMs: number
+  /** With eviction, this node has less memory than the others, if the mesh has a node with this number. */
+  readonly smallNode: number
 }
 
 const SWARM_SALT = -40
+const SMALL_NODE_CHOICES = 6
 const CHAOS_MS = 25_000
 const LONG_SPLIT_CHAOS_MS = 60_000
 
@@ -84,20 +87,29 @@ export function drawSwarm(seed: number, fixed: Partial<Swarm>): Swarm {
     pacing: pick(PACING_NAMES),
     edgeCount: pick([0, 1, 1]),
     chaosMs: (fixed.faults ?? faults).includes('long-split') ? LONG_SPLIT_CHAOS_MS : CHAOS_MS,
+    smallNode: rng.below(SMALL_NODE_CHOICES),
     ...fixed,
   }
 }
 
 /** The options of `npm run sim` that fix all choices. */
-export function formatSwarm({ chaosMs, edgeCount, faults, features, limits, pacing }: Swarm): string {
+export function formatSwarm({
+  chaosMs,
+  edgeCount,
+  faults,
+  features,
+  limits,
+  pacing,
+  smallNode,
+}: Swarm): string {
   const list = (names: readonly string[]): string => names.join(',') || 'none'
   const lists = `--features ${list(features)} --kinds ${list(faults)} --limits ${list(limits)}`
-  return `${lists} --pacing ${pacing} --edges ${edgeCount} --chaos ${chaosMs / 1000}`
+  return `${lists} --pacing ${pacing} --edges ${edgeCount} --chaos ${chaosMs / 1000} --small-node ${smallNode}`
 }
 
 /** The inverse of `formatSwarm`, for the options that are present. */
 export function parseSwarm(options: Readonly<Record<string, unknown>>): Partial<Swarm> {
-  const { chaos, edges, features, kinds, limits, pacing } = options
+  const { chaos, edges, features, kinds, limits, pacing, 'small-node': smallNode } = options
   return {
     ...(features !== undefined && { features: parseNames(features, FEATURES) }),
     ...(kinds !== undefined && { faults: parseNames(kinds, FAULTS) }),
@@ -105,6 +117,7 @@ export function parseSwarm(options: Readonly<Record<string, unknown>>): Partial<
     ...(pacing !== undefined && { pacing: parseName(String(pacing), PACING_NAMES) }),
     ...(edges !== undefined && { edgeCount: Number(edges) }),
     ...(chaos !== undefined && { chaosMs: Number(chaos) * 1000 }),
+    ...(smallNode !== undefined && { smallNode: Number(smallNode) }),
   }
 }
 

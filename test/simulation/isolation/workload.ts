@@ -34,7 +34,8 @@ const FINAL_READS_MS = 60_000
 
 /** Padding keeps the memory full. The keys without a TTL, including the large one, always fit. */
 const MAXMEMORY_BYTES = 1_440_000
-const EVICTION = { maxmemory: String(MAXMEMORY_BYTES), 'maxmemory-policy': 'volatile-lru' }
+/** A full copy of the other nodes exceeds this, but not its ceiling, so the node can still be synced. */
+const SMALL_MAXMEMORY_BYTES = 1_340_000
 const PADDING = 'x'.repeat(24_000)
 const PADDING_SHARE = 0.15
 
@@ -54,7 +55,7 @@ export function runIsolation(options: RunOptions, fixed: Partial<Swarm> = {}): I
     (feature) => !isSharded || (feature !== 'flush' && feature !== 'swap'),
   )
   const swarm = { ...drawn, features }
-  const { chaosMs, edgeCount, faults, limits, pacing } = swarm
+  const { chaosMs, edgeCount, faults, limits, pacing, smallNode } = swarm
   const kinds = faults.filter((fault) => fault !== 'edge')
   const workload = new Isolation(options.seed, swarm, isSharded)
   const report = runData(
@@ -63,6 +64,10 @@ export function runIsolation(options: RunOptions, fixed: Partial<Swarm> = {}): I
       placement,
       chaosMs,
       edgeCount,
+      directivesOf: (number) => ({
+        ...options.directivesOf?.(number),
+        ...(features.includes('eviction') && evictionOf(number === smallNode)),
+      }),
       hasEdgeFaults: faults.includes('edge'),
       onNode: (node) => {
         shrinkInternalLimits(node, limits, features.includes('eviction') ? PADDING.length : 0)
@@ -77,6 +82,11 @@ export function runIsolation(options: RunOptions, fixed: Partial<Swarm> = {}): I
     workload,
   )
   return { ...report, faults: [formatSwarm(swarm), ...report.faults], anomalies: workload.anomalies }
+}
+
+function evictionOf(isSmall: boolean): Record<string, string> {
+  const maxmemory = isSmall ? SMALL_MAXMEMORY_BYTES : MAXMEMORY_BYTES
+  return { maxmemory: String(maxmemory), 'maxmemory-policy': 'volatile-lru' }
 }
 
 class Isolation implements Workload {
@@ -112,7 +122,6 @@ class Isolation implements Workload {
       // With `placement auto`, a mesh must not shard under transactions that span slots.
       'shard-after': '86400',
       'repair-interval': String(REPAIR_INTERVAL_SECONDS),
-      ...(features.includes('eviction') && EVICTION),
       ...directivesOf(limits),
     }
   }
