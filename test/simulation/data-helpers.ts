@@ -104,3 +104,12 @@ export function replyOf({ reply }: Operation): string {
   if (reply.type === 'error') return `-${String(reply.value).split(' ', 1)[0]}`
   return reply.type === 'nil' ? 'nil' : String(reply.value)
 }
+
+/** Restarts a node without any link. Returns a function that restores them. */
+export function restartCutOff(mesh: DataMesh, number: number): () => void {
+  mesh.crash(number, false)
+  const address = mesh.nextAddress(number)
+  mesh.isolate(address, true)
+  mesh.start(number, address)
+  return () => mesh.isolate(address, false)
+}

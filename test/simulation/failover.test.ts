@@ -226,3 +226,20 @@ test('a failover that cannot work is refused with the reason, and has no later e
   assert.match(failOver(createClientFixture(() => SHARDED, 2).mesh, 0), /the mesh is sharded/)
   assert.match(failOver(createClientFixture(() => ({}), 1).mesh, 0), /no other owner/)
 })
+
+test('a DBSIZE that reaches the former primary after a failover counts the keys of the new one', () => {
+  const { at, mesh, other, primary, replica } = createClientFixture()
+  const client = at(other)
+  assert.equal(client.call('SET key value'), '+OK')
+  mesh.world.setLink(mesh.addresses[other]!, mesh.addresses[primary]!, {
+    latencyMsMin: 100,
+    latencyMsMax: 101,
+  })
+  mesh.nodes[primary]!.mesh.failover.request(mesh.nodes[replica]!.mesh.settings.id, false, () => {})
+  for (let count = 0; count < 100; count++) {
+    client.send('DBSIZE')
+    mesh.world.runFor(10)
+  }
+  assert.equal(primaryOf(mesh), replica)
+  for (let count = 0; count < 100; count++) assert.equal(client.take(), ':1')
+})

@@ -1,6 +1,7 @@
 /* Planned changes of the primary or of a link must go unnoticed by the clients of a distant caching edge node. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { primaryOf } from './failover-helpers.ts'
 import { setRoundTrip } from './local-reads/distance.ts'
 import { CacheFixture, NEW, OLD, ROUND_TRIP_MS, stepUntil } from './local-reads/fixture.ts'
@@ -47,3 +48,24 @@ test('a reply on a retiring link does not overtake the end of the subscription',
   assert.equal(atEdge.call('GET k'), NEW)
   fixture.assertNoFaults()
 })
+
+for (const [placement, outcome] of [
+  ['single-primary', 'hit'],
+  ['sharded', 'miss'],
+]) {
+  test(`after an edge node has briefly expected another primary, a cached read is a ${outcome} (${placement})`, (context) => {
+    const fixture = new CacheFixture({ directives: { placement: placement! } })
+    const { atEdge, edge, mesh, world } = fixture
+    const { roles, routing } = edge.mesh
+    atEdge.warm()
+    const originId = roles.primaryId(slotOf(Buffer.from('k'), 0, 1))
+    const otherId = mesh.up.map((node) => node.mesh.settings.id).find((id) => id !== originId)
+    const primaryId = context.mock.method(roles, 'primaryId', () => otherId)
+    routing.replyCache.onPrimariesChanged()
+    primaryId.mock.restore()
+    routing.replyCache.onPrimariesChanged()
+    world.runFor(10 * ROUND_TRIP_MS)
+    assert.equal(atEdge.probe('GET k'), outcome)
+    fixture.assertNoFaults()
+  })
+}

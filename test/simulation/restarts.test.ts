@@ -7,7 +7,7 @@ import test from 'node:test'
 import { BEACON_TARGETS_MAX } from '../../gossip/beacons.ts'
 import { FOREIGN_NODES_MAX } from '../../src/mesh/control/other-meshes.ts'
 import { noPeer } from '../../src/transport/link-ports.ts'
-import { runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
+import { restartCutOff, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 import { type DeploymentName, deploymentNamed } from './deployments.ts'
 import { EdgeNodes } from './edge-nodes.ts'
@@ -25,14 +25,6 @@ function deployed(name: DeploymentName, more: Partial<DataMeshOptions> = {}): Da
   assert.equal(send(mesh, 0, 'SET k old'), 'OK')
   runUntil(mesh, 'all owners have the key', () => mesh.slotsThatDiffer().length === 0)
   return mesh
-}
-
-function restartCutOff(mesh: DataMesh, number: number): () => void {
-  mesh.crash(number, false)
-  const address = mesh.nextAddress(number)
-  mesh.isolate(address, true)
-  mesh.start(number, address)
-  return () => mesh.isolate(address, false)
 }
 
 const meshIds = (mesh: DataMesh): number =>

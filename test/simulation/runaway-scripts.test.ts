@@ -18,7 +18,7 @@ import { keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from './dat
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { EdgeNodes } from './edge-nodes.ts'
-import { Writer } from './raft/scene.ts'
+import { assertCountedExactly, Writer } from './raft/scene.ts'
 
 /** Requests are split at spaces, so the scripts have tabs. */
 const LOOP = 'while\ttrue\tdo\tend'
@@ -147,14 +147,6 @@ class Scenario {
     return this.mesh.nodes[0]!.node.state.scripting.refused.list().length > 0
   }
 
-  /** Stops the writers, and checks that each of their acknowledged increments was applied once. */
-  assertCounted(writers: readonly Writer[]): void {
-    for (const writer of writers) writer.isStopped = true
-    this.mesh.world.runFor(500)
-    for (const { acknowledged, key, unknown } of writers)
-      assert.deepEqual([this.say(0, `GET ${key}`), unknown], [[String(acknowledged)], 0])
-  }
-
   /** The mesh heals, and all owners have the keys as they were before the script. */
   assertRolledBack(length: number): void {
     const { key, mesh } = this
@@ -203,7 +195,7 @@ for (const load of ['idle', 'under load']) {
       assert.match(reply!, ROLLED_BACK)
       assert.deepEqual([length, claims.termOf(0)], ['1', term])
       mesh.start(2)
-      scenario.assertCounted(writers)
+      assertCountedExactly(scenario.mesh, writers, 0)
       scenario.assertRolledBack(1)
     })
   }
@@ -221,7 +213,7 @@ for (const load of ['idle', 'under load']) {
     scenario.isEnding = true
     assert.deepEqual(scenario.repliesOf(client), ['ended'])
     assert.deepEqual(termsNow(), terms)
-    scenario.assertCounted(writers)
+    assertCountedExactly(scenario.mesh, writers, 0)
   })
 }
 

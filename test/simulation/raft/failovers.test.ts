@@ -239,9 +239,17 @@ test('an edge node stays with a primary that has most voters, although most memb
       world.cut(addresses[far]!, addresses[near]!)
     }
   }
+  const { address, mesh } = edges.nodes[0]!
+  const { id } = scene.nodeAt(primary).mesh.settings
+  const link = mesh.pool.upLink(id)
   for (let count = 1; count <= 90; count++) {
     assert.equal(client.call('INCR counter'), `:${count}`)
+    // The other side reports the primary as failed, which is no reason to give up a link that is briefly slow.
+    if (count % 10 === 4)
+      world.setLink(addresses[primary]!, address, { latencyMsMin: 400, latencyMsMax: 401 })
     scene.runFor(1000)
+    world.clearLink(addresses[primary]!, address)
+    assert.ok(mesh.pool.upLink(id) === link, `the link was replaced in round ${count}`)
   }
   world.heal()
   scene.assertHealed()

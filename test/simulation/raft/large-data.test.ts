@@ -83,19 +83,22 @@ testIdleAndLoaded(
   },
 )
 
-testIdleAndLoaded(
-  'a replica with less memory makes the primary evict',
-  { directives: { 'maxmemory-policy': 'volatile-lru' } },
-  (scene) => {
+// The counters of a loaded scene have no TTL, and must not be evicted.
+for (const [policy, isLoaded, expiry] of [
+  ['allkeys-lru', false, ''],
+  ['volatile-lru', true, ' EX 3600'],
+] as const) {
+  test(`a replica with less memory makes the primary evict (${policy}, ${isLoaded ? 'under load' : 'idle'})`, () => {
+    const scene = new Scene({ isLoaded, directives: { 'maxmemory-policy': policy } })
     const [primary, replica] = scene.roles
     limitMemory(scene, replica, 300_000)
     const client = scene.connect(primary)
     for (let count = 0; count < 1000; count++)
-      assert.equal(client.call(`SET key${count} ${VALUE} EX 3600`), '+OK')
+      assert.equal(client.call(`SET key${count} ${VALUE}${expiry}`), '+OK')
     scene.assertHealed()
     assert.ok(scene.nodeAt(primary).node.space.totalKeyCount() < 400)
-  },
-)
+  })
+}
 
 test('a distant replica with less memory is not overrun, although it cannot ask for evictions as fast as clients write', () => {
   const scene = new Scene({ directives: { 'maxmemory-policy': 'allkeys-lru' } })

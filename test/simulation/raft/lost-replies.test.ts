@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { Scene, testIdleAndLoaded } from './scene.ts'
 
 const WITH_STANDBY = { size: 4 }
@@ -43,8 +44,20 @@ testIdleAndLoaded(
     assert.deepEqual([replicated!.take(), unsent!.take()], [':1', ':1'])
     assertUnknownOutcome(scene, script!)
     assert.equal(scene.call(standby!, 'MGET replicated unsent script'), '["1", "1", (nil)]')
-    for (const outcome of ['delivered', 'resent', 'unknown'])
-      assert.ok(scene.statAt(standby!, `mesh_lost_replies_${outcome}`) >= 1, outcome)
+    const counts = ['delivered', 'resent', 'unknown'].map((outcome) =>
+      scene.statAt(standby!, `mesh_lost_replies_${outcome}`),
+    )
+    // The standby's own writer has one more request in flight.
+    const expected = scene.isLoaded
+      ? [
+          [2, 1, 1],
+          [1, 2, 1],
+        ]
+      : [[1, 1, 1]]
+    assert.ok(
+      expected.some((each) => isDeepStrictEqual(each, counts)),
+      counts.join(),
+    )
     scene.assertNothingLost(standby!)
   },
 )

@@ -6,12 +6,11 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { pointsOf } from '../../../src/shard/store.ts'
 import { ALL_SLOTS } from '../../../src/shard-host/member-directory.ts'
-import { connect } from '../client-fixture.ts'
-import { runUntil, runUntilStable } from '../data-helpers.ts'
+import { restartCutOff, runUntil, runUntilStable } from '../data-helpers.ts'
 import { DataMesh } from '../data-mesh.ts'
 import { deploymentNamed } from '../deployments.ts'
 import { status } from '../operator.ts'
-import { Scene, testIdleAndLoaded, Writer } from './scene.ts'
+import { assertCountedExactly, Scene, testIdleAndLoaded, Writer } from './scene.ts'
 
 /** A sync of a thousand keys then takes many round trips, so that a fault can interrupt it. */
 const SLOW_SYNC = { limits: { logBytes: 8000, keysPerMessage: 2, inFlightMessages: 1, syncBufferBytes: 100 } }
@@ -28,13 +27,6 @@ function newMesh(seed: number): DataMesh {
 
 function shardIdsOf(mesh: DataMesh): Set<string | undefined> {
   return new Set(mesh.up.map((node) => node.mesh.raft!.host.shard?.descriptor.id))
-}
-
-function assertCountedOnce(mesh: DataMesh, writers: readonly Writer[]): void {
-  for (const writer of writers) writer.isStopped = true
-  mesh.world.runFor(500)
-  const acknowledged = writers.reduce((sum, writer) => sum + writer.acknowledged, 0)
-  assert.equal(connect(mesh, mesh.up[0]!).call('INCRBY counter 0'), `:${acknowledged}`)
 }
 
 function hasReportedLoss({ logLines }: Scene): boolean {
@@ -55,18 +47,19 @@ function awaitSyncing(scene: Scene, number: number): void {
 for (const isLoaded of [false, true]) {
   test(`if the founder dies once the others have its shard, they serve in that shard (${isLoaded ? 'under load' : 'idle'})`, () => {
     const mesh = newMesh(1)
-    const startWriters = (): Writer[] => [1, 2].map((number) => new Writer(mesh, number, 'counter'))
-    const earlyWriters = isLoaded ? startWriters() : []
+    const startWriters = (prefix: string): Writer[] =>
+      [1, 2].map((number) => new Writer(mesh, number, `${prefix}${number}`))
+    const earlyWriters = isLoaded ? startWriters('early') : []
     const isVoterOfThree = (number: number): boolean =>
       mesh.nodes[number]!.mesh.raft!.host.shard?.state.configuration.voters.length === 3
     runUntil(mesh, 'there are three voters', () => [0, 1, 2].every(isVoterOfThree), 0.1)
     const ids = shardIdsOf(mesh)
     mesh.crash(0, false)
-    const writers = [...earlyWriters, ...startWriters()]
+    const writers = [...earlyWriters, ...startWriters('late')]
     runUntil(mesh, 'both serve', () => writers.every(({ acknowledged }) => acknowledged > 0))
     assert.equal(ids.size, 1)
     assert.deepEqual(shardIdsOf(mesh), ids)
-    assertCountedOnce(mesh, writers)
+    assertCountedExactly(mesh, writers, 1)
   })
 }
 
@@ -74,11 +67,11 @@ for (const isLoaded of [false, true]) {
 test('nodes that start at the same time with common seeds form one shard, while clients write', () => {
   for (const seed of [1, 2, 3, 5]) {
     const mesh = newMesh(seed)
-    const writers = [0, 1, 2].map((number) => new Writer(mesh, number, 'counter'))
+    const writers = [0, 1, 2].map((number) => new Writer(mesh, number, `counter${number}`))
     runUntilStable(mesh)
     runUntil(mesh, 'all serve', () => writers.every(({ acknowledged }) => acknowledged > 0))
     assert.equal(shardIdsOf(mesh).size, 1)
-    assertCountedOnce(mesh, writers)
+    assertCountedExactly(mesh, writers, 1)
   }
 })
 
@@ -86,13 +79,10 @@ test('a second mesh without writes joins the older one, and discards its own sha
   const scene = new Scene({ deployment: deploymentNamed('grown') })
   const { mesh } = scene
   scene.call(0, 'SET key old')
-  mesh.crash(0, false)
-  const address = mesh.nextAddress(0)
-  mesh.isolate(address, true)
-  mesh.start(0, address)
+  const mend = restartCutOff(mesh, 0)
   scene.awaitReady(0)
   assert.equal(shardIdsOf(mesh).size, 2)
-  mesh.isolate(address, false)
+  mend()
   scene.assertHealed()
   assert.equal(shardIdsOf(mesh).size, 1)
   assert.equal(scene.call(0, 'READONLY', 'GET key'), '"old"')
@@ -297,7 +287,8 @@ testIdleAndLoaded(
     const [primary, syncing, other] = scene.roles
     const keyCountAt = (number: number): number => {
       const { store } = scene.nodeAt(number).mesh.raft!.host
-      return store.keysIn(pointsOf(ALL_SLOTS)[0]!).filter((key) => key.includes('key')).length
+      // The writers of a loaded scene create their counters again.
+      return store.keysIn(pointsOf(ALL_SLOTS)[0]!).filter((key) => !key.includes('counter')).length
     }
     scene.fill('key', 1000)
     scene.restart(syncing)
@@ -339,4 +330,18 @@ testIdleAndLoaded('two voters of a mesh of five go on alone, and admit a new nod
   assert.ok(scene.shardAt(joined).state.isVoter)
   assert.deepEqual(writer.errors, [])
   assert.ok(!scene.logLines.some((line) => line.includes('is not serving: the mesh is waiting for n')))
+})
+
+test('a primary that is about to be replaced by a preferred node is not listed as a standby', () => {
+  const scene = new Scene({
+    size: 2,
+    replicationFactor: 1,
+    directivesOf: (number) => ({ 'replica-priority': String(10 - number) }),
+  })
+  const { primary } = scene
+  const { members, placementController, settings } = scene.nodeAt(primary).mesh
+  scene.mesh.addNode()
+  scene.runUntil('it should no longer be an owner', () => members.placement.numberOf(settings.id) < 0)
+  assert.equal(placementController.status.primary, `n${primary}`)
+  assert.ok(!placementController.status.standbys.includes(`n${primary}`))
 })

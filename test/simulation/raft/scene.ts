@@ -28,8 +28,10 @@ export class Scene {
   readonly writers: Writer[] = []
   /** Of all nodes. */
   readonly logLines: string[] = []
+  readonly isLoaded: boolean
 
   constructor({ directives = {}, isLoaded = false, limits = {}, ...options }: SceneOptions = {}) {
+    this.isLoaded = isLoaded
     this.mesh = new DataMesh({
       seed: Number(process.env.SEED ?? 1),
       core: 'raft',
@@ -146,13 +148,7 @@ export class Scene {
     for (const writer of this.writers) writer.isStopped = true
     this.awaitService(number)
     this.runFor(100)
-    for (const { acknowledged, key, unknown } of this.writers) {
-      const value = Number(this.call(number, 'MESH CONSISTENCY READ QUORUM', `INCRBY ${key} 0`).slice(1))
-      assert.ok(
-        value >= acknowledged && value <= acknowledged + unknown,
-        `${key} is ${value}, after ${acknowledged} acknowledged and ${unknown} unknown`,
-      )
-    }
+    for (const writer of this.writers) writer.assertCountedAt(number)
     assert.deepEqual(this.mesh.faults, [])
   }
 
@@ -185,6 +181,19 @@ export class Writer {
     this.#poll()
   }
 
+  /** Checks through this node that each acknowledged increment was applied exactly once. */
+  assertCountedAt(number: number): void {
+    const { acknowledged, key, unknown } = this
+    const client = connect(this.#mesh, this.#mesh.nodes[number]!)
+    client.call('MESH CONSISTENCY READ QUORUM')
+    const value = Number(client.call(`INCRBY ${key} 0`).slice(1))
+    client.close()
+    assert.ok(
+      value >= acknowledged && value <= acknowledged + unknown,
+      `${key} is ${value}, after ${acknowledged} acknowledged and ${unknown} unknown`,
+    )
+  }
+
   #poll(): void {
     const mesh = this.#mesh
     const connection = this.#connection
@@ -210,6 +219,16 @@ export class Writer {
         },
       ],
     ])
+  }
+}
+
+/** Stops the writers, and checks through this node that they know the outcome of every increment. */
+export function assertCountedExactly(mesh: DataMesh, writers: readonly Writer[], number: number): void {
+  for (const writer of writers) writer.isStopped = true
+  mesh.world.runFor(500)
+  for (const writer of writers) {
+    assert.equal(writer.unknown, 0)
+    writer.assertCountedAt(number)
   }
 }
 

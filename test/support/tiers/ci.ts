@@ -53,23 +53,12 @@ export function fullRunJobs(): Job[] {
     ...jobsOf('seeds'),
     ...jobsOf('system'),
     // A short check of the fallbacks for src/tuning. The GitHub workflow also runs everything with tuning off.
-    commandJob('without-tuning', 'foreground', [
-      'env',
-      'HYPERCACHE_TUNING=no',
-      ...NODE_WITH_TSX,
-      '--test',
-      '--test-reporter=spec',
+    testsWith('without-tuning', 'HYPERCACHE_TUNING=no', [
       'test/unit/resp/server.test.ts',
       'test/system/process/three-nodes.test.ts',
     ]),
-    commandJob('raft-conformance', 'foreground', [
-      'env',
-      'MESH_CORE=raft',
-      ...NODE_WITH_TSX,
-      '--test',
-      '--test-reporter=spec',
-      'test/system/conformance/single-primary.test.ts',
-    ]),
+    testsWith('raft-conformance', 'MESH_CORE=raft', ['test/system/conformance/single-primary.test.ts']),
+    testsWith('raft-small-node', 'MESH_CORE=raft', ['test/simulation/small-node.test.ts']),
     commandJob('bench', 'exclusive', [
       ...NODE_WITH_TSX,
       'test/perf/bench/run.ts',
@@ -119,4 +108,16 @@ export function stagesOf(jobs: readonly Job[]): Job[][] {
     isSetup: true,
   }
   return [jobs.includes(NPM_TEST) ? [install, NPM_TEST] : [install], others]
+}
+
+/** Runs test files with one more environment variable. */
+function testsWith(name: string, variable: string, files: readonly string[]): Job {
+  return commandJob(name, 'foreground', [
+    'env',
+    variable,
+    ...NODE_WITH_TSX,
+    '--test',
+    '--test-reporter=spec',
+    ...files,
+  ])
 }
