@@ -17,7 +17,10 @@ import type { UsersChange } from '../users/users.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 
 export interface UsersDeps
-  extends Pick<MeshServices, 'roles' | 'clock' | 'members' | 'node' | 'peerStatuses' | 'pool' | 'settings'> {
+  extends Pick<
+    MeshServices,
+    'roles' | 'clock' | 'core' | 'members' | 'node' | 'peerStatuses' | 'pool' | 'settings'
+  > {
   readonly catalogs: MeshCatalogs
   readonly dispatch: Dispatch
 }
@@ -59,11 +62,11 @@ export class MeshUsers implements UserPeers {
 
   /** Called at each tick, and when members or links have changed. */
   checkSynced(): void {
-    const { catalogs, clock, dispatch, members, node, peerStatuses, roles, settings } = this.#deps
+    const { catalogs, clock, core, dispatch, members, node, peerStatuses, roles, settings } = this.#deps
     const { users } = node
     if (users.isKnown) return
     const owners = roles.table.members
-    const isMember = settings.isEdge ? owners.length > 0 : members.isUp || roles.ownsAll
+    const isMember = settings.isEdge ? owners.length > 0 : members.isUp || roles.ownsAll || core.isStandby
     if (!isMember || !catalogs.isMajority(this.#receivedFrom)) return
     this.#majorityMs = Math.min(this.#majorityMs, clock.monotonicMs())
     const isAwaited = (id: string): boolean =>

@@ -413,11 +413,11 @@ export class MeshMembers {
   }
 
   /**
-   * Announces that this node has caught up with the other owners of its slots. Returns false if it is not a member yet. A voter
-   * of the Raft core need not be one, because gossip admits nobody while a member is unreachable.
+   * Announces that this node has caught up with the other owners of its slots. Returns false if it is not a member yet. On the
+   * Raft core it need not be one, because gossip admits nobody while a member is unreachable.
    */
-  becomeReady(isVoter = false): boolean {
-    if (this.isReady || !(this.isUp || isVoter) || this.hasResigned) return this.isReady
+  becomeReady(skipsAdmission = false): boolean {
+    if (this.isReady || !(this.isUp || skipsAdmission) || this.hasResigned) return this.isReady
     if (this.hasSteppedDown) return false
     this.isReady = true
     if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })

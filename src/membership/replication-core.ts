@@ -52,6 +52,8 @@ export interface ReplicationCore {
   readonly hasRecovered: boolean
   /** Like `hasRecovered`, but also true while a switch of the placement holds up requests. */
   readonly hasCopies: boolean
+  /** True if the owners are known, and this node is none of them, whether or not gossip has admitted it. */
+  readonly isStandby: boolean
   /** The number of slots that this node should store, but has no complete copy of. */
   readonly missingCount: number
   /** How much more memory this node needs for those slots, or 0 if they fit as far as it knows. */

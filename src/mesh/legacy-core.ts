@@ -29,6 +29,7 @@ export function createLegacyCore(replication: MeshReplication, deps: LegacyCoreD
     repair: repairControlOf(replication.repair),
     placementSwitch: replication.placementSwitch,
     refusal: undefined,
+    isStandby: false,
     laggingIds: [],
     get hasRecovered() {
       return replication.hasRecovered

@@ -52,7 +52,7 @@ export interface RaftListeners
   onDatabasesChanged(): void
   /** This node has become the only voter, because most of the others have lost their data. */
   onForcedElection(): void
-  /** This node has become a voter with a complete copy. */
+  /** This node has become a voter with a complete copy, or needs no copy. */
   onCaughtUp(): void
 }
 
@@ -189,6 +189,14 @@ export class RaftCore implements ReplicationCore {
 
   get hasCopies(): boolean {
     return this.hasRecovered
+  }
+
+  /** While a voter is missing, this node may be about to replace it. */
+  get isStandby(): boolean {
+    const { members, selfId } = this.#deps
+    const voterIds = this.#notices.latest?.voterIds ?? []
+    const isOwner = voterIds.includes(selfId) || members.placement.numberOf(selfId) >= 0
+    return voterIds.length >= members.replicationFactor && !isOwner
   }
 
   get missingCount(): number {
@@ -449,7 +457,8 @@ export class RaftCore implements ReplicationCore {
       this.#updateWatchHistory()
       this.#listeners.onRolesChanged(false)
     }
-    if (!this.#deps.members.isReady && this.#hasCaughtUp) this.#listeners.onCaughtUp()
+    const { isEdge, members } = this.#deps
+    if (!members.isReady && !isEdge && (this.#hasCaughtUp || this.isStandby)) this.#listeners.onCaughtUp()
   }
 
   #onOutOfMemory(): void {

@@ -345,3 +345,14 @@ test('a primary that is about to be replaced by a preferred node is not listed a
   assert.equal(placementController.status.primary, `n${primary}`)
   assert.ok(!placementController.status.standbys.includes(`n${primary}`))
 })
+
+test('a restarted standby serves and is ready, although gossip does not admit it while a member is unreachable', () => {
+  const scene = new Scene({ size: 4, directives: { 'split-brain-strategy': 'none' } })
+  const [primary, , frozen, standby] = scene.roles
+  scene.call(primary, 'SET key value')
+  scene.mesh.world.pause(scene.mesh.addresses[frozen]!)
+  scene.restart(standby!)
+  scene.awaitReady(standby!)
+  assert.equal(scene.call(standby!, 'GET key'), '"value"')
+  assert.ok(!scene.nodeAt(standby!).mesh.members.isUp)
+})
