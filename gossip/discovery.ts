@@ -205,6 +205,8 @@ type GenerationStatus = 'seen' | 'unseen' | 'over'
  * at different moments and would otherwise gossip it back to each other forever.
  */
 export class BootstrapPolicy {
+  /** The order of the members before this node restarted. Placements depend on it, so the new member list keeps it. */
+  oldestIds: readonly string[] = []
   readonly #timings: MembershipTimings
   /** The members that were ever up in the mesh that removed this node. */
   #formerMembers: Map<string, StateMember> | undefined
@@ -268,7 +270,14 @@ export class BootstrapPolicy {
       this.#noMeshReportedMs.delete(this.#noMeshReportedMs.keys().next().value!)
   }
 
-  onSelfRemoved({ members }: MeshState): void {
+  /** Takes the members that this node has stored for those of a mesh that has removed it. */
+  restore(members: readonly StateMember[]): void {
+    this.onSelfRemoved({ members: new Map(members.map((member) => [member.id, member])) })
+    this.oldestIds = members.toSorted((a, b) => a.upNumber - b.upNumber).map(({ id }) => id)
+  }
+
+  onSelfRemoved({ members }: Pick<MeshState, 'members'>): void {
+    this.oldestIds = []
     const all = [...members.values()]
     this.#formerMembers = new Map(
       all.filter(({ upNumber }) => upNumber > 0).map((member) => [member.id, member]),

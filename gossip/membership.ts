@@ -10,7 +10,7 @@
  */
 
 import { EMPTY_STATE, latestGenerationOf, limitRemovals, removalTimeMs } from './agreement/merge.ts'
-import type { MeshState } from './agreement/mesh-state.ts'
+import type { MeshState, StateMember } from './agreement/mesh-state.ts'
 import { AGREEMENT_MESSAGE_SPECS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
 import { assertionFailed } from './assertion.ts'
@@ -106,6 +106,10 @@ export class Membership {
   readonly #invitations: Invitations
   /** The last mesh state of the previous generation. */
   #formerState = EMPTY_STATE
+  /** What `restore` was given, until it has been merged into the agreed state. */
+  #restored:
+    | { readonly settings: MeshState['settings']; readonly members: readonly StateMember[] }
+    | undefined
   #generation: Generation
   #phase: 'new' | 'running' | 'leaving' | Detachment | 'stopped'
   /** Set while this node is leaving because of `reset`. */
@@ -251,6 +255,7 @@ export class Membership {
       return void agreement.form(
         this.#formerState.settings,
         bootstrap.removalsAfter(this.#formerState, removalTimeMs(this.#ports)),
+        bootstrap.oldestIds,
       )
     const formerMeshId = this.#mesh.meshId
     const isNewMesh = formerMeshId === NO_MESH_ID || this.#options.isMeshAlive?.() !== true
@@ -264,12 +269,13 @@ export class Membership {
 
   /**
    * Call before `start` if this node was a member of the given mesh, in the given generation, before it restarted.
-   * The node will rejoin that mesh and never bootstrap one automatically. `isWritten` means that the mesh has held
-   * data.
+   * The node will rejoin that mesh. `isWritten` means that the mesh has held data. Given its `members`, the node acts as if
+   * they had removed it, and so may form the member list again with them. Otherwise it never bootstraps by itself.
    */
   restore(
     { generation, isWritten, meshId }: { meshId: number; isWritten: boolean; generation: number },
     former: Pick<MeshState, 'removals' | 'settings'>,
+    members: readonly StateMember[] = [],
   ): void {
     if (this.#phase !== 'new') throw new Error('restore must be called before start')
     const nowMs = this.#ports.monotonicMs()
@@ -277,7 +283,11 @@ export class Membership {
     this.#mesh.onPeerSeen({ meshId, stage: isWritten ? 'written' : 'member' }, nowMs)
     this.#mesh.isMember = true
     this.#formerState = { ...EMPTY_STATE, ...former }
-    this.mayBootstrap = false
+    this.mayBootstrap = members.length > 0
+    if (members.length > 0) {
+      this.#restored = { settings: former.settings, members }
+      this.#discovery.bootstrap.restore(members)
+    }
     // The wall clock may have moved backward.
     if (this.self.generation <= generation)
       this.#generation = this.#newGeneration({ ...this.self, generation: generation + 1 })
@@ -550,6 +560,11 @@ export class Membership {
     if (!this.isRunning) return
     if (this.detachment !== undefined) return this.#scheduleTick()
     this.#generation.onTick()
+    if (
+      this.#restored &&
+      this.#generation.agreement.mergeStored(this.#restored.settings, this.#restored.members)
+    )
+      this.#restored = undefined
     if (!this.#generation.isRecovered || this.#hasChanges) this.#beacons.schedule()
     this.#hasChanges = false
     if (this.#phase === 'running') {
@@ -681,6 +696,7 @@ export class Membership {
     this.#generation.end()
     this.#discovery.bootstrap.forgetMesh()
     this.#formerState = EMPTY_STATE
+    this.#restored = undefined
     this.#startNextGeneration(this.#generation, known, {
       type: 'mesh_changed',
       meshId: this.#mesh.meshId,

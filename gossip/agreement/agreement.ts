@@ -295,6 +295,24 @@ export class Agreement {
     return true
   }
 
+  /**
+   * Adds what this node had stored before it restarted, because the node that formed the member list may have had older records.
+   * A member that has rejoined since its removal must not count as having left. Returns false if the state cannot be changed now.
+   */
+  mergeStored(settings: MeshState['settings'], members: readonly StateMember[]): boolean {
+    if (!this.#mayChange()) return false
+    const { state } = this
+    const hasRejoinedSince = ({ generation, id }: StateMember): boolean =>
+      !state.members.has(id) && generation > (state.removals.get(id)?.generation ?? generation)
+    const nowMs = removalTimeMs(this.#ports)
+    const removals = new Map(
+      members.filter(hasRejoinedSince).map((member) => [member.id, removalOf(member, nowMs)]),
+    )
+    const merged = mergeContent(state, { ...EMPTY_STATE, settings, removals })
+    if (removals.size > 0 || merged.state.settings !== state.settings) this.#change(merged)
+    return true
+  }
+
   /** Sends the state to the node at `address` by stream, for a change that cannot wait for the next gossip round. */
   push(address: string): void {
     this.#exchange.sendFullState(address)

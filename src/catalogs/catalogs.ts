@@ -97,12 +97,16 @@ export class MeshCatalogs {
 
   /**
    * Sends local changes to all peers. `done` waits for all linked data nodes rather than just a majority, because the
-   * client's next request may run on any of them. If there are none, it is called synchronously.
+   * client's next request may run on any of them. If there are none, it waits only for this node's disk, as a write does.
    */
   share(catalog: Catalog, entries: readonly CatalogEntry[], done: (isCommitted: boolean) => void): void {
     const sync = this.#syncs.get(catalog)!
     for (const peerId of this.#edges) sync.send(peerId, entries, () => {})
-    if (this.linkedDataNodes.size === 0) return done(this.hasMajority)
+    const { disk, pause } = this.#deps.node
+    if (this.linkedDataNodes.size === 0) {
+      if (disk === null || disk.isWithdrawn || pause.isOn) return done(this.hasMajority)
+      return disk.whenCommitted(() => done(this.hasMajority))
+    }
     // Earlier requests of a pipeline must reach their primary before the change does.
     this.#deps.forwards.flush()
     const acked = new Set<string>()
@@ -111,7 +115,6 @@ export class MeshCatalogs {
       sync.send(peerId, entries, (digest) => {
         if (digest !== undefined) acked.add(peerId)
         if (--pendingCount > 0) return
-        const { disk, pause } = this.#deps.node
         if (disk?.isWithdrawn) done(this.isMajority(acked, false))
         else if (disk === null || pause.isOn) done(this.isMajority(acked))
         else disk.whenSynced(() => done(this.isMajority(acked)))

@@ -33,15 +33,15 @@
  *   4. C requests the copies of D and E, and also of A and B. It starts serving once it has the newest version of each
  *      key.
  */
-import type { MeshState } from '../../gossip/index.ts'
 import { formatList } from '../log/operator-log.ts'
 import type { LegacyServices } from '../membership/services.ts'
 import { hasMajority, majorityOf } from '../placement/majority.ts'
+import { waitingForData } from '../routing/forwarding/refusals.ts'
 import { type ColdStartStage, verbs } from '../transport/verbs.ts'
 import { hasFields, parseJson } from './json-validation.ts'
 import { findWitnesses } from './majority-rule.ts'
 import { type History, isHistoryOrNull, type OwnerHistory } from './owner-history.ts'
-import { type Holder, isRoster, type RemovedMember, type Roster } from './roster.ts'
+import { type Holder, isRoster, type RemovedMember, type Roster, toGossipState } from './roster.ts'
 
 export interface ColdStartDeps
   extends Pick<
@@ -202,8 +202,7 @@ export class ColdStartRecovery {
   /** The error to return for requests with keys, or undefined if they should wait. */
   get refusal(): string | undefined {
     const names = this.#missingNames
-    if (names === '') return undefined
-    return `LOADING the mesh is waiting for the data of ${names.replace(/[^ -~]/g, '?')}: run hypercache status`
+    return names === '' ? undefined : waitingForData(names)
   }
 
   /** Empty while requests should wait instead of being refused. */
@@ -335,16 +334,5 @@ export class ColdStartRecovery {
       toGossipState(stored, removals.values()),
       oldestFirst.map(({ id }) => id),
     )
-  }
-}
-
-/** Converts persisted settings and removal records to gossip state. If a setting appears twice, the later entry wins. */
-export function toGossipState(
-  settings: Roster['settings'],
-  ended: Iterable<RemovedMember>,
-): Pick<MeshState, 'removals' | 'settings'> {
-  return {
-    settings: new Map(settings.map(({ name, ...setting }) => [name, setting])),
-    removals: new Map(Array.from(ended, ({ id, ...removal }) => [id, removal])),
   }
 }

@@ -33,10 +33,9 @@
 import { stableAfterFor } from '../../gossip/index.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
-import type { LegacyServices } from '../membership/services.ts'
+import type { MeshServices } from '../membership/services.ts'
 import { hasMajority } from '../placement/majority.ts'
 import { NO_PRIMARY } from '../replication/ownership/slot-roles.ts'
-import type { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
 import type { DiskCondition } from '../session/disk.ts'
 import type { Disk } from './disk.ts'
 import { DiskMonitor } from './disk-monitor.ts'
@@ -49,12 +48,16 @@ import {
 } from './participation.ts'
 
 export interface DiskFailoverDeps
-  extends Pick<
-    LegacyServices,
-    'clock' | 'members' | 'node' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'
-  > {
+  extends Pick<MeshServices, 'clock' | 'members' | 'node' | 'peerStatuses' | 'roles' | 'selfId'> {
   readonly eventLog: MeshEventLog
-  readonly migrating: MigratingSlots
+  readonly recovery: {
+    /** The slots of which this node has no complete copy, and those for which it is fetching writes that it has missed. */
+    readonly missingCount: number
+    readonly pendingCount: number
+    catchUp?(): void
+  }
+  /** The slots that their new owners must fetch from this node. */
+  readonly migrating?: { readonly pendingCount: number }
 }
 
 /** Time for the announcements of other nodes to arrive (rule 2). */
@@ -195,7 +198,7 @@ export class DiskFailover {
   #isCopyNeeded(nowMs: number): boolean {
     const { firstMs, lastMs } = this.#queries
     const isQueried = nowMs - lastMs <= NEEDED_AFTER_MS && lastMs - firstMs >= NEEDED_AFTER_MS
-    return isQueried || (this.#deps.migrating.pendingCount > 0 && !this.#canPostponeHandoff)
+    return isQueried || ((this.#deps.migrating?.pendingCount ?? 0) > 0 && !this.#canPostponeHandoff)
   }
 
   /** New owners fetch their data themselves, so a handoff is urgent only to free up disk space or to leave the mesh. */
@@ -237,7 +240,7 @@ export class DiskFailover {
     if (isHealthy) this.#returnedMs = nowMs
     if (this.#needsCatchUp && (isHealthy || target === UNRESTRICTED)) {
       this.#needsCatchUp = false
-      recovery.catchUp()
+      recovery.catchUp?.()
     }
     // An election would fetch the missed writes too, but clients would have to wait for it.
     const isBehind = recovery.pendingCount > 0 && !roles.roles.includes(NO_PRIMARY)

@@ -29,7 +29,7 @@ import {
   type Manifest,
   ManifestCopies,
 } from './manifest.ts'
-import { applyOperations, type Section } from './operations.ts'
+import { applyOperations, type EntryReplay, type Section } from './operations.ts'
 import { HEADER_BYTES, type RecordReader, RecordWriter } from './records.ts'
 import { type ScanResult, scan, truncateLog } from './scan.ts'
 import { type CatalogCodec, catalogSection, databasesSection, expiriesSection } from './sections.ts'
@@ -38,6 +38,8 @@ import { WriteAheadLog } from './write-ahead-log.ts'
 
 export interface DiskPorts extends Clock {
   readonly directory: DataDirectory
+  /** One of `FORMATS` (manifest.ts). Files of any other format are refused. */
+  readonly format: number
   /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
 }
@@ -81,6 +83,8 @@ export class Disk implements NodeDisk {
   readonly manifest: ManifestCopies
   /** All sections must be registered before `load`. */
   readonly sections: Section[] = []
+  /** Set on the Raft core, before `load`. */
+  entries: EntryReplay | undefined
   isLoading = true
   isFull = false
   isPeerFull = false
@@ -90,7 +94,11 @@ export class Disk implements NodeDisk {
   isWithdrawn = false
   /** Whether other nodes have copies of the keys. */
   hasPeers: () => boolean = () => false
+  /** The size of the effects that reach the log only when their request has ended. */
+  openBatchBytes: () => number = () => 0
   onFullChanged: () => void = () => {}
+  /** Called before the last sync of a clean shutdown. */
+  beforeFinish: () => void = () => {}
   readonly #node: StoredNode
   readonly #ports: DiskPorts
   readonly #progress = { sinceMs: 0, bytes: 0, totalBytes: 0 }
@@ -120,7 +128,7 @@ export class Disk implements NodeDisk {
     this.#node = node
     this.#ports = ports
     this.directory = ports.directory
-    this.manifest = new ManifestCopies(ports.directory)
+    this.manifest = new ManifestCopies(ports.directory, [ports.format])
     const reclaimSpace = (): boolean => this.#dropReserve()
     const { limits, sections } = this
     this.log = new WriteAheadLog({ ...ports, space, pause, sections, limits, reclaimSpace })
@@ -143,7 +151,7 @@ export class Disk implements NodeDisk {
 
   /**
    * `everysec` takes effect only after a sync. By then the log records that it may lack acknowledged writes
-   * (owner-history.ts).
+   * (member-section.ts, owner-history.ts).
    */
   #applyFsyncPolicy(): void {
     const syncsAlways = this.#node.state.config.text('appendfsync') === 'always'
@@ -155,6 +163,16 @@ export class Disk implements NodeDisk {
       this.log.syncsAlways = syncsAlways
       this.log.requestSync()
     })
+  }
+
+  /** Makes every later commit wait for its sync, whatever `appendfsync` says. */
+  syncFromNowOn(): void {
+    this.#fsyncPolicyChanges++
+    this.log.syncsAlways = true
+  }
+
+  sectionNamed(name: Section['name']): Section {
+    return this.sections.find((section) => section.name === name)!
   }
 
   addCatalog(
@@ -217,7 +235,7 @@ export class Disk implements NodeDisk {
 
   readonly #apply = ({ bytes, end, number, start }: RecordReader): void => {
     const { replay, state } = this.#node
-    const deps = { space: state.space, replay, sections: this.sections }
+    const deps = { space: state.space, replay, sections: this.sections, entries: this.entries }
     // Later log records may modify a key that has expired by now.
     state.space.isExpirySuspended = true
     if (applyOperations(deps, new ByteReader(bytes, start, end), this.#ports.wallMs())) return
@@ -337,7 +355,7 @@ export class Disk implements NodeDisk {
     if (log.isStuck) return 'MISCONF Errors writing to the AOF file: No space left on device'
     if (this.#runningSync.ms > this.limits.stalledMsMax && log.synced < this.#runningSync.lsn)
       return 'MISCONF The disk of the primary does not complete writes, and no other node can take over: check the disks'
-    if (log.backlogBytes <= this.limits.backlogBytesMax) return undefined
+    if (log.backlogBytes + this.openBatchBytes() <= this.limits.backlogBytesMax) return undefined
     return 'MISCONF Too many changes are waiting for the disk: write less in one script, or check the disk'
   }
 
@@ -416,6 +434,7 @@ export class Disk implements NodeDisk {
   finish(done: () => void): void {
     // The sync of a withdrawn node may never end.
     if (this.isLoading || this.isWithdrawn) return done()
+    this.beforeFinish()
     this.log.whenSynced(() => {
       this.log.onTick()
       done()

@@ -11,8 +11,11 @@ import { hashBytes } from '../store/xxhash.ts'
 import { type DataDirectory, DiskFailure, unlessOutOfDescriptors } from './data-directory.ts'
 import type { Roster } from './roster.ts'
 
-/** Format version of all files in the directory, including the encoding of effects and full entries. */
-const FORMAT = 3
+/**
+ * Format version of all files in the directory, including the encoding of effects and full entries. A standalone node uses that
+ * of the legacy core.
+ */
+export const FORMATS = { legacy: 3, raft: 4 } as const
 export const MANIFEST_NAMES = ['manifest.1', 'manifest.2'] as const
 /** File name prefix of quarantined files. */
 export const DAMAGED_PREFIX = 'damaged.'
@@ -71,9 +74,9 @@ export function canRecoverFromPeers({ owner, roll }: Manifest): boolean {
   return roll === null ? owner.id !== '' : Math.min(roll.replicationFactor, roll.holders.length) > 1
 }
 
-function encode(manifest: Manifest): Buffer {
+function encode(manifest: Manifest, format: number): Buffer {
   const json = Buffer.from(JSON.stringify(manifest))
-  const head = Buffer.from(`hypercache ${FORMAT} ${hashBytes(json, FORMAT)}\n`)
+  const head = Buffer.from(`hypercache ${format} ${hashBytes(json, format)}\n`)
   const padding = Buffer.alloc(BLOCK_BYTES - ((head.length + json.length) % BLOCK_BYTES), ' ').fill(
     '\n',
     0,
@@ -82,7 +85,11 @@ function encode(manifest: Manifest): Buffer {
   return Buffer.concat([head, json, padding])
 }
 
-function readCopy(directory: DataDirectory, name: string): Manifest | undefined {
+function readCopy(
+  directory: DataDirectory,
+  name: string,
+  formats: readonly number[],
+): { manifest: Manifest; format: number } | undefined {
   const file = directory.open(name)
   const bytes = Buffer.alloc(Math.min(file?.size ?? 0, BYTES_MAX))
   const isRead = file?.read(bytes, bytes.length, 0)
@@ -90,9 +97,10 @@ function readCopy(directory: DataDirectory, name: string): Manifest | undefined 
   const [, format, hash, json] = /^hypercache (\d{1,9}) (\d+)\n([^\n]*)\n/.exec(bytes.toString()) ?? []
   if (!isRead || json === undefined) return undefined
   if (hashBytes(Buffer.from(json), Number(format)) !== Number(hash)) return undefined
-  if (Number(format) === FORMAT) return JSON.parse(json) as Manifest
+  if (formats.includes(Number(format)))
+    return { manifest: JSON.parse(json) as Manifest, format: Number(format) }
   throw new DiskFailure(
-    `the files in ${directory.path} have format ${format}, and this version reads only format ${FORMAT}: start the version that wrote them and run 'hypercache export', then start this version with an empty directory and run 'hypercache import'`,
+    `the files in ${directory.path} have format ${format}, and this version reads only format ${formats.join(' or ')}: start the version that wrote them and run 'hypercache export', then start this version with an empty directory and run 'hypercache import'`,
   )
 }
 
@@ -104,18 +112,21 @@ export class ManifestCopies {
   readonly #directory: DataDirectory
   /** The older or damaged copy comes first, so the better one is not overwritten until the other is intact. */
   readonly #names: readonly string[]
+  readonly #format: number
   #isSaving = false
   #waiting: (() => void)[] = []
   /** A write that failed for lack of space or file descriptors, to be resumed by `retry`. */
   #pendingRetry: (() => void) | undefined
 
-  constructor(directory: DataDirectory) {
+  /** A new manifest gets the first of the accepted formats. */
+  constructor(directory: DataDirectory, formats: readonly number[] = Object.values(FORMATS)) {
     this.#directory = directory
-    const copies = MANIFEST_NAMES.map((name) => ({ name, manifest: readCopy(directory, name) }))
+    const copies = MANIFEST_NAMES.map((name) => ({ name, ...readCopy(directory, name, formats) }))
     copies.sort((a, b) => (a.manifest?.serial ?? 0) - (b.manifest?.serial ?? 0))
     this.#names = copies.map(({ name }) => name)
     this.unreadable = copies.flatMap(({ manifest, name }) => (manifest === undefined ? name : []))
     this.current = copies[1]!.manifest
+    this.#format = copies[1]!.format ?? formats[0]!
   }
 
   get isStuck(): boolean {
@@ -139,7 +150,7 @@ export class ManifestCopies {
   }
 
   #saveBoth(): void {
-    const [bytes, waiting] = [encode(this.current!), this.#waiting]
+    const [bytes, waiting] = [encode(this.current!, this.#format), this.#waiting]
     this.#waiting = []
     this.#isSaving = true
     this.#saveOne(this.#names[0]!, bytes, () =>

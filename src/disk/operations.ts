@@ -8,6 +8,7 @@
  *   FLUSH      u8 database + 1 | f64 version
  *   RESET
  *   SECTION    u8 number | u32 length | bytes (sections.ts)
+ *   ENTRY      an entry of the Raft core, whose effects are replayed like the others (shard-section.ts)
  *
  * Snapshots are fuzzy: commands keep running, so each key is captured at a different point after the start of the
  * snapshot's log. The log contains only what was applied, in order, so it is replayed verbatim rather than through
@@ -27,6 +28,7 @@ export const DROP_SLOT = 65
 export const FLUSH = 66
 export const RESET = 67
 const SECTION = 68
+export const ENTRY = 69
 
 /** The numbers are part of the stored format. `tails` holds the uncommitted writes of multi-key commands. */
 const SECTION_NUMBERS = {
@@ -40,6 +42,8 @@ const SECTION_NUMBERS = {
   tails: 8,
   expiries: 9,
   owners: 10,
+  member: 11,
+  shards: 12,
 } as const
 
 /** Persistent node state other than keys. Sections store values rather than deltas, so replay is idempotent. */
@@ -62,7 +66,13 @@ export function writeSection(section: Section, out: ByteWriter, isFull: boolean)
   out.endSized(mark)
 }
 
+export interface EntryReplay {
+  /** `applyEffect` replays the next effect. Both return false if their input is malformed. */
+  replayEntry(input: ByteReader, applyEffect: (effects: ByteReader) => boolean): boolean
+}
+
 export interface OperationDeps {
+  readonly entries: EntryReplay | undefined
   readonly space: Keyspace
   readonly replay: Replay
   readonly sections: readonly Section[]
@@ -74,7 +84,7 @@ export function applyOperations(deps: OperationDeps, input: ByteReader, nowMs: n
   let isValid = true
   while (isValid && !input.isAtEnd)
     isValid =
-      input.bytes[input.position]! < FORGET ? applyEffect(deps, input, nowMs) : applyOther(deps, input)
+      input.bytes[input.position]! < FORGET ? applyEffect(deps, input, nowMs) : applyOther(deps, input, nowMs)
   deps.replay.release()
   return isValid && !input.isBroken
 }
@@ -88,8 +98,11 @@ function applyEffect({ replay, space }: OperationDeps, input: ByteReader, nowMs:
   return replay.applyRead(nowMs) !== 'broken'
 }
 
-function applyOther({ sections, space }: OperationDeps, input: ByteReader): boolean {
+function applyOther(deps: OperationDeps, input: ByteReader, nowMs: number): boolean {
+  const { entries, sections, space } = deps
   const operation = input.u8()
+  if (operation === ENTRY)
+    return entries?.replayEntry(input, (effects) => applyEffect(deps, effects, nowMs)) === true
   if (operation === RESET) space.reset()
   else if (operation === DROP_SLOT) space.dropSlot(input.u16() % SLOT_COUNT)
   else if (operation === FLUSH) space.flush((input.u8() % (DATABASE_COUNT + 1)) - 1, input.f64())

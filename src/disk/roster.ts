@@ -11,6 +11,7 @@ import {
   isId,
   isListOf,
   isU32,
+  type MeshState,
 } from '../../gossip/index.ts'
 import { hasFields } from './json-validation.ts'
 
@@ -82,3 +83,38 @@ export const isRoster = hasFields({
   ended: isListOf(isRemovedMember, REMOVED_MEMBERS_MAX),
   settings: isListOf(hasFields({ name: isText, value: isText, version: isCount }), 32),
 })
+
+/** The members that are or have been up, and so may have data. */
+export function holdersIn(
+  { members }: MeshState,
+  names: { of(id: string, address: Address): string },
+): Holder[] {
+  return [...members.values()]
+    .filter(({ status, upNumber }) => upNumber > 0 && status !== 'down')
+    .map(({ address, generation, id, upNumber }) => ({
+      id,
+      name: names.of(id, address),
+      address,
+      generation,
+      upNumber,
+    }))
+}
+
+export function storedStateOf({ removals, settings }: MeshState): Pick<Roster, 'ended' | 'settings'> {
+  const ended = Array.from(removals, ([id, removal]) => ({ id, ...removal }))
+  return {
+    ended: ended.sort((a, b) => b.removedWallMs - a.removedWallMs).slice(0, REMOVED_MEMBERS_MAX),
+    settings: Array.from(settings, ([name, setting]) => ({ name, ...setting })),
+  }
+}
+
+/** Converts persisted settings and removal records to gossip state. If a setting appears twice, the later entry wins. */
+export function toGossipState(
+  settings: Roster['settings'],
+  ended: Iterable<RemovedMember>,
+): Pick<MeshState, 'removals' | 'settings'> {
+  return {
+    settings: new Map(settings.map(({ name, ...setting }) => [name, setting])),
+    removals: new Map(Array.from(ended, ({ id, ...removal }) => [id, removal])),
+  }
+}

@@ -144,7 +144,10 @@ export class Snapshot {
         writeLiveEntry(space, refs[at]!, out)
       }
       this.keyCount += refs.length
-    } else if (tombstones !== null) {
+    } else if (tombstones === null) {
+      // A primary of the Raft core drops its tombstones with its role, which may be between two steps.
+      this.#cursor = 0
+    } else {
       this.#cursor = tombstones.walk(this.#slot, this.#cursor, KEYS_PER_BATCH, refs)
       for (const ref of refs)
         if (!tombstones.isFlushed(ref))

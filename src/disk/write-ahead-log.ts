@@ -61,6 +61,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
    * parallel.
    */
   onWake = (): void => this.#deps.soon(this.#onIterationEnd)
+  /** Called before a record ends, and may add to it. */
+  beforeClose: () => void = () => {}
   readonly counters = { bytes: 0, syncs: 0, syncSeconds: 0, delays: 0 }
   readonly #deps: LogDeps
   #writer: RecordWriter | undefined
@@ -176,7 +178,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
    * renames it.
    */
   onValueMoved(ref: number): void {
-    if (!this.isSnapshotScanning) return
+    // The value may be one that the scan has missed, and that is not in the log yet.
+    if (!this.isSnapshotScanning && this.#movedKeys.size === 0) return
     const { entries } = this.#deps.space
     const start = entries.keyStart(ref)
     const key = entries.keyBuffer(ref).toString('latin1', start, start + entries.keyLength(ref))
@@ -189,8 +192,9 @@ export class WriteAheadLog implements Journal, EffectRoute {
     const keyState = new KeyState(space)
     for (const name of this.#movedKeys) {
       const bytes = Buffer.from(name, 'latin1')
-      keyState.load(bytes[0]!, bytes, 1, bytes.length)
-      // The key may have expired since, and the snapshot may have an older value of it.
+      // An ordinary lookup could expire the key, which is one more change.
+      keyState.loadRef(space.findStored(bytes[0]!, bytes, 1, bytes.length), bytes[0]!, bytes, 1, bytes.length)
+      // The key may have been removed since, and the snapshot may have an older value of it.
       if (!writeKeyState(space, keyState, bytes[0]!, bytes, 1, bytes.length, this.#open))
         this.onForgotten(bytes[0]!, bytes, 1, bytes.length)
     }
@@ -217,6 +221,17 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   onReset(): void {
     this.#out.u8(RESET)
+  }
+
+  /** The caller writes the operands (operations.ts). */
+  beginOperation(operation: number): ByteWriter {
+    this.#out.u8(operation)
+    return this.#open
+  }
+
+  /** Writes a section now instead of at the end of the record, because later operations depend on it. */
+  appendSection(section: Section): void {
+    writeSection(section, this.#out, false)
   }
 
   get #out(): ByteWriter {
@@ -336,6 +351,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
   #close(): void {
     if (this.isStuck) assertionFailed('Records must be written in order.')
     if (this.#deps.pause.isOn) assertionFailed('A record must not end in the middle of a script.')
+    this.beforeClose()
     this.copyEffects()
     const record = this.#open
     if (this.#movedKeys.size > 0) this.#writeMovedKeys()

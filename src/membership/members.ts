@@ -79,6 +79,8 @@ export interface MembersCallbacks {
   markDataLost(id: string): boolean
   /** An operator has abandoned a node's data. Returns false if nothing depended on that node. */
   onForget(id: string): boolean
+  /** Whether the node has come back without its data, and the mesh waits for the operator to accept that. */
+  hasLostDisk(id: string): boolean
   /** On an edge node: receives the epoch of the latest member list. */
   onListedEpoch(epoch: Epoch): void
   /** Called before the placement is recomputed. May advance the epoch. */
@@ -356,7 +358,10 @@ export class MeshMembers {
    * is unknown.
    */
   forget(id: string): boolean {
+    const hasLostDisk = this.#deps.hasLostDisk(id)
     const wasNeeded = this.#deps.onForget(id)
+    // Only its former data is given up. The node runs, and the mesh needs it for a new copy.
+    if (hasLostDisk) return true
     return this.membership.forget(id) || wasNeeded
   }
 

@@ -64,6 +64,8 @@ export interface ReplicationCore {
   readonly droppingCount: number
   /** Absent nodes without which some slot cannot be served, besides its owners. */
   readonly awaitedIds: Iterable<string>
+  /** Running nodes that have lost their disks. The mesh waits until the operator brings one back or gives one up. */
+  readonly lostDiskIds: readonly string[]
   /** On the primary: replicas that cannot keep up with the writes, and are no longer allowed to slow them. */
   readonly laggingIds: readonly string[]
   /** Whether a write has been executed here whose outcome is still open. */

@@ -39,7 +39,7 @@ export interface MeshServices extends MeshContext {
   onMembers(canDialChanged: boolean): void
 }
 
-/** Persistence works only with the legacy core so far, and uses its components directly. */
+/** The persistence of the legacy core uses its components directly. */
 export interface LegacyServices extends MeshServices {
   readonly atomic: AtomicWrites
   readonly batches: Batches

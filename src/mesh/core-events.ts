@@ -2,7 +2,7 @@
  * Tells the components that are built on replication when the role of this node or its databases change.
  */
 
-import type { MeshDisk } from '../disk/mesh-disk.ts'
+import type { LegacyDisk } from '../disk/legacy-disk.ts'
 import { forcedElection } from '../log/failover-messages.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
@@ -22,7 +22,7 @@ export interface CoreObservers
   extends Pick<MeshServices, 'core' | 'forwards' | 'members' | 'meshTime' | 'roles' | 'wake'> {
   readonly node: Node
   readonly changedKeys: ChangedKeys
-  readonly disk: MeshDisk | undefined
+  readonly legacyDisk: LegacyDisk | undefined
   readonly eventLog: MeshEventLog
   readonly otherMeshes: OtherMeshes
   readonly raft: RaftCore | undefined
@@ -58,7 +58,7 @@ export class CoreEvents {
     this.#mesh.meshTime.start()
     this.#mesh.routing.replyCache.onRecovered()
     this.#mesh.routing.cacheSubscribers.onRecovered(slots)
-    this.#mesh.disk?.onRecovered()
+    this.#mesh.legacyDisk?.onRecovered()
     this.#mesh.routing.requests.fencing.onRecovered(slots)
   }
 
@@ -81,8 +81,8 @@ export class CoreEvents {
     const isAlone = raft?.host.isUnlogged ?? this.#isAlone
     node.state.router = isAlone ? null : routing.router
     node.state.servedSlots = isAlone ? null : this.#mesh.roles.roles
-    if (this.#mesh.disk !== undefined)
-      this.#mesh.disk.disk.log.route = isAlone
+    if (this.#mesh.legacyDisk !== undefined)
+      this.#mesh.legacyDisk.disk.log.route = isAlone
         ? null
         : (this.#mesh.replication.tracer ?? this.#mesh.replication.writes.batches)
   }

@@ -7,7 +7,9 @@ import { joinAddress } from '../../gossip/index.ts'
 import { type ColdStartDeps, ColdStartRecovery } from '../disk/cold-start-recovery.ts'
 import type { Disk } from '../disk/disk.ts'
 import { DiskMajority, type DiskMajorityDeps } from '../disk/disk-majority.ts'
+import { LegacyDisk, type LegacyDiskDeps } from '../disk/legacy-disk.ts'
 import { MeshDisk, type MeshDiskDeps } from '../disk/mesh-disk.ts'
+import { RaftDisk, type RaftDiskDeps } from '../disk/raft-disk.ts'
 import type { ReplicationCore } from '../membership/replication-core.ts'
 import type { MeshServices } from '../membership/services.ts'
 import type { MeshSettings } from '../membership/settings.ts'
@@ -15,6 +17,7 @@ import type { Node } from '../node/node.ts'
 import { MeshTime } from '../replication/clocks/mesh-time.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { Clock, MeshClock } from '../scheduling/clock.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { Tombstones } from '../store/tombstones.ts'
 import { PausableClock } from '../transport/pausable-clock.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
@@ -114,14 +117,38 @@ type LegacyParts =
   | 'recovery'
   | 'replication'
 type PersistenceDeps = Omit<
-  MeshDiskDeps & DiskMajorityDeps & ColdStartDeps,
-  LegacyParts | 'coldStart' | 'history' | 'storedRoster'
+  MeshDiskDeps & LegacyDiskDeps & DiskMajorityDeps & ColdStartDeps & RaftDiskDeps,
+  LegacyParts | 'coldStart' | 'history' | 'host' | 'storedRoster'
 >
 
-/** Undefined on the Raft core. A node without a disk needs the first two components too, because its peers may have one. */
-export function createPersistence(meshDeps: PersistenceDeps & Pick<Cores, 'legacy'>, disk: Disk | undefined) {
-  const { legacy: replication } = meshDeps
-  if (replication === undefined) return undefined
+export interface Persistence {
+  readonly disk?: MeshDisk
+  /** The other components belong to the legacy core. A node without a disk needs two of them, because its peers may have one. */
+  readonly legacyDisk?: LegacyDisk
+  readonly coldStart?: ColdStartRecovery
+  readonly diskMajority?: DiskMajority
+}
+
+export function createPersistence(deps: PersistenceDeps & Cores, disk: Disk | undefined): Persistence {
+  const { legacy, raft } = deps
+  if (raft === undefined) return createLegacyPersistence(deps, legacy!, disk)
+  if (disk === undefined) return {}
+  const recovery = {
+    get missingCount() {
+      return raft.missingCount
+    },
+    get pendingCount() {
+      return raft.lacksCommitted ? SLOT_COUNT : raft.missingCount
+    },
+  }
+  return { disk: new MeshDisk({ ...deps, recovery }, disk, new RaftDisk({ ...deps, host: raft.host }, disk)) }
+}
+
+function createLegacyPersistence(
+  meshDeps: PersistenceDeps,
+  replication: MeshReplication,
+  disk: Disk | undefined,
+): Persistence {
   const { atomic, claims, migrating, past, placementSwitch, recovery, writes } = replication
   const deps = {
     ...meshDeps,
@@ -141,5 +168,7 @@ export function createPersistence(meshDeps: PersistenceDeps & Pick<Cores, 'legac
     history,
     storedRoster: () => disk?.manifest.current?.roll ?? null,
   })
-  return { diskMajority, coldStart, disk: disk && new MeshDisk({ ...deps, coldStart, history }, disk) }
+  if (disk === undefined) return { diskMajority, coldStart }
+  const legacyDisk = new LegacyDisk({ ...deps, coldStart, history }, disk)
+  return { diskMajority, coldStart, legacyDisk, disk: new MeshDisk(deps, disk, legacyDisk) }
 }

@@ -30,6 +30,7 @@ export function createLegacyCore(replication: MeshReplication, deps: LegacyCoreD
     placementSwitch: replication.placementSwitch,
     refusal: undefined,
     isStandby: false,
+    lostDiskIds: [],
     laggingIds: [],
     get hasRecovered() {
       return replication.hasRecovered

@@ -40,7 +40,7 @@ export class LegacyWiring {
     const { effects, space } = this.#mesh.node
     const { atomic, tracer } = this.#mesh.replication
     // With persistence, effects go to the write-ahead log first.
-    if (this.#mesh.disk === undefined) effects.route = tracer ?? this.#mesh.batches
+    if (this.#mesh.legacyDisk === undefined) effects.route = tracer ?? this.#mesh.batches
     effects.onMultipleEffects = (before) => atomic.marker.onCommand(before)
     space.expiryClock = this.#mesh.clockReports
   }
@@ -48,7 +48,7 @@ export class LegacyWiring {
   updateRoles(): void {
     // Any other member may be a former owner, whose old copy would bring deleted keys back.
     if (this.#mesh.members.hasOthers) this.#mesh.node.space.tombstones = this.#mesh.tombstones
-    this.#mesh.disk?.refreshRoster()
+    this.#mesh.legacyDisk?.refreshRoster()
     this.#mesh.diskMajority!.onMembers()
 
     const isNewPlacement = this.#mesh.placement !== this.#mesh.roles.table
@@ -62,7 +62,7 @@ export class LegacyWiring {
     if (isNewPlacement) {
       this.#mesh.batches.onGroups(this.#mesh.roles.groups, this.#mesh.roles.groupOf)
       // Without other owners, effects are only needed for persistence.
-      this.#mesh.node.effects.isOn = this.#mesh.roles.hasPeers || this.#mesh.disk !== undefined
+      this.#mesh.node.effects.isOn = this.#mesh.roles.hasPeers || this.#mesh.legacyDisk !== undefined
       this.#mesh.replication.onOwners()
     }
     for (const status of this.#mesh.peerStatuses.all()) this.#mesh.replication.onPeerStatus(status)

@@ -23,6 +23,7 @@ import { MeshUsers } from '../catalogs/users.ts'
 import type { ColdStartRecovery } from '../disk/cold-start-recovery.ts'
 import type { Disk } from '../disk/disk.ts'
 import type { DiskMajority } from '../disk/disk-majority.ts'
+import type { LegacyDisk } from '../disk/legacy-disk.ts'
 import type { MeshDisk } from '../disk/mesh-disk.ts'
 import { type BusyPort, MeshBusy } from '../membership/busy.ts'
 import { MeshEventLog } from '../membership/event-log.ts'
@@ -75,7 +76,14 @@ import { MeshReadiness } from './control/readiness.ts'
 import { RelayedLinks } from './control/relayed-links.ts'
 import { SentinelClients } from './control/sentinel-clients.ts'
 import { CoreEvents } from './core-events.ts'
-import { type Cores, createBase, createContext, createPersistence, dataPathOf } from './deps.ts'
+import {
+  type Cores,
+  createBase,
+  createContext,
+  createPersistence,
+  dataPathOf,
+  type Persistence,
+} from './deps.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeCallbacks } from './edge/edge-node.ts'
 import { EdgeNode } from './edge/edge-node.ts'
@@ -155,7 +163,7 @@ export class MeshNode {
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
   readonly #cores: Cores
-  readonly #persistence: ReturnType<typeof createPersistence>
+  readonly #persistence: Persistence
   readonly #automaticFailover: AutomaticFailover
   readonly #slowOwner: SlowOwner
   readonly #announcer: PrimaryAnnouncer
@@ -293,17 +301,21 @@ export class MeshNode {
     return this.#cores.legacy
   }
 
-  /** Persists the data and the roster (the nodes that hold data, for cold-start recovery). Undefined if persistence is off. */
+  /** Undefined if persistence is off. */
   get disk(): MeshDisk | undefined {
-    return this.#persistence?.disk
+    return this.#persistence.disk
+  }
+
+  get legacyDisk(): LegacyDisk | undefined {
+    return this.#persistence.legacyDisk
   }
 
   get coldStart(): ColdStartRecovery | undefined {
-    return this.#persistence?.coldStart
+    return this.#persistence.coldStart
   }
 
   get diskMajority(): DiskMajority | undefined {
-    return this.#persistence?.diskMajority
+    return this.#persistence.diskMajority
   }
 
   get membership(): Membership {
@@ -355,7 +367,7 @@ export class MeshNode {
     const { silentSeeds } = this.membership
     const logFields = { seeds: silentSeeds.join(', ') }
     if (silentSeeds.length > 0) this.node.state.log.notice('discovering the nodes of the mesh', logFields)
-    this.disk?.onStarted()
+    this.disk?.core.onStarted()
     this.#lastActiveMs = this.clock.monotonicMs()
     this.#tick()
   }
@@ -375,7 +387,7 @@ export class MeshNode {
     if (this.node.state.idleMode.isOn) this.#checkIdleMode()
     this.pool.context.expectFlush()
     this.clockReports.reportStep()
-    this.disk?.disk.log.flush()
+    this.disk?.flush()
     this.routing.replyCache.flush()
     this.forwards.flush()
     this.eviction.flush()
@@ -522,7 +534,7 @@ export class MeshNode {
     this.raft?.forgetMesh()
     notifyBeforeFlush(state, ALL_DATABASES)
     space.reset()
-    this.disk?.onMeshChanged()
+    this.disk?.core.onMeshChanged()
     this.routing.scatterGather.databases.order.forgetMesh()
     for (const { catalog } of [state.scripting.cache, state.scripting.libraries]) catalog.clear(nowMs)
     this.directives.onMeshChanged(nowMs)
@@ -595,10 +607,11 @@ export class MeshNode {
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
       verifyMesh: (meshId, address) => this.otherMeshes.seedCheck.verify(meshId, address),
       markDataLost: (id) => this.core.markDataLost(id),
+      hasLostDisk: (id) => this.core.lostDiskIds.includes(id),
       onForget: (id) => {
         this.forgotten.onForget(id)
         const wasAwaited = this.core.markDataLost(id)
-        const wasInRoster = this.disk?.release(id) === true
+        const wasInRoster = this.legacyDisk?.release(id) === true
         return wasAwaited || wasInRoster
       },
       onListedEpoch: (epoch) => this.core.placementSwitch?.follow(epoch),

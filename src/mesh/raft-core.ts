@@ -1,6 +1,6 @@
 /**
  * Wires together the Raft core of a node: the shard and its host, replica leases, WATCH history, anti-entropy and scrubbing.
- * docs/internals/consensus.md explains the protocol. So far it runs a single-primary mesh without persistence.
+ * docs/internals/consensus.md explains the protocol. So far it runs a single-primary mesh. disk/raft-disk.ts adds persistence.
  *
  * An edge node has the same parts, but never becomes a member. It only follows the primary's notices.
  */
@@ -17,7 +17,9 @@ import { ReplicationOffsets } from '../replication/writes/replication-offsets.ts
 import { DOWN } from '../routing/forwarding/refusals.ts'
 import type { Rollback } from '../session/scripting.ts'
 import { membersOf } from '../shard/descriptor.ts'
+import { comparePositions } from '../shard/log/position.ts'
 import type { Message } from '../shard/messages.ts'
+import type { Primary } from '../shard/primary/primary.ts'
 import type { Progress } from '../shard/primary/progress.ts'
 import type { Shard } from '../shard/shard.ts'
 import type { LogWriter } from '../shard-host/log-writer.ts'
@@ -230,6 +232,16 @@ export class RaftCore implements ReplicationCore {
     return this.#deps.isEdge ? [] : this.host.awaitedIds
   }
 
+  get lostDiskIds(): readonly string[] {
+    return this.host.shard?.lostDisks ?? []
+  }
+
+  /** Whether this node is a voter that lacks entries which it knows to be committed. */
+  get lacksCommitted(): boolean {
+    const state = this.host.shard?.state
+    return state?.isVoter === true && comparePositions(state.log.last, state.commit) < 0
+  }
+
   get laggingIds(): string[] {
     const followers = [...(this.host.shard?.primary?.followers ?? [])]
     return followers
@@ -343,6 +355,7 @@ export class RaftCore implements ReplicationCore {
   // Events
 
   acknowledge(primaryId: string): void {
+    this.host.releaseAcks()
     this.host.outbox.sendAck(primaryId)
   }
 
@@ -408,6 +421,7 @@ export class RaftCore implements ReplicationCore {
     const primary = this.host.shard?.primary
     if (primary) primary.hasLeaseHolders = this.leases.count > 0
     if (this.#handover !== undefined) this.#handOver(this.#handover)
+    if (primary) this.#resignIfUnfit(primary)
     this.host.flush()
   }
 
@@ -424,6 +438,18 @@ export class RaftCore implements ReplicationCore {
     this.batches.propose()
     const isOver = members.preferredId !== nodeId || !shard?.primary || clock.monotonicMs() >= untilMs
     if (isOver || (target !== undefined && shard.primary!.transferTo(target))) this.#handover = undefined
+  }
+
+  /** A node with a disk stays a voter when it shuts down, or when its disk is bad. Neither can wait for the end of a backoff. */
+  #resignIfUnfit(primary: Primary): void {
+    const { members, selfId } = this.#deps
+    if (!members.hasResigned && !members.hasSteppedDown) return
+    const { directory, links } = this.host
+    this.batches.propose()
+    for (const nodeId of directory.desiredOwners()) {
+      const target = links.memberAt(nodeId)
+      if (nodeId === selfId || (target !== undefined && primary.transferTo(target))) return
+    }
   }
 
   #endLeases(): void {
@@ -474,6 +500,7 @@ export class RaftCore implements ReplicationCore {
   get #hasCaughtUp(): boolean {
     if (!this.#isCompleteVoter || !this.#hasEntryOfTerm || this.#deps.roles.roles[0] === RECOVERING)
       return false
+    if (this.lacksCommitted) return false
     const { hasWorkingPrimary, state } = this.host.shard!
     return hasWorkingPrimary && state.configuration.isCommitted && !state.configuration.awaitsSecondCopy
   }

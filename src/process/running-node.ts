@@ -16,6 +16,7 @@ import { VERSION } from '../config/version.ts'
 import { publishedSecrets } from '../config/weaknesses.ts'
 import { DiskFailure } from '../disk/data-directory.ts'
 import { Disk } from '../disk/disk.ts'
+import { FORMATS } from '../disk/manifest.ts'
 import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
 import { containerTooSmall } from '../log/memory-messages.ts'
@@ -156,7 +157,8 @@ export class RunningNode {
     this.#directory = directory
     directory.make()
     await directory.lock()
-    this.#disk = new Disk(this.node, { directory, after, soon, monotonicMs, wallMs: ports.wallMs })
+    const format = FORMATS[config.is('mesh') ? coreIn(process.env) : 'legacy']
+    this.#disk = new Disk(this.node, { directory, format, after, soon, monotonicMs, wallMs: ports.wallMs })
   }
 
   /** Loads the persisted data, while clients get -LOADING. Returns false if the node was stopped in the meantime. */

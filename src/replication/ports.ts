@@ -17,6 +17,8 @@ export interface PendingWrites {
   readonly unconfirmedBytes: number
   /** Whether writes are failing for lack of a quorum. */
   readonly isStalled: boolean
+  /** Whether even a write at level ONE must wait for its commit. */
+  readonly awaitsAllCommits?: boolean
   forgetTouched(): void
   /** Makes the barrier wait for the writes that the current request has touched. */
   joinTouched(barrier: Barrier): void

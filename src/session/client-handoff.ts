@@ -110,7 +110,9 @@ export class ClientHandoff {
 export function isHandoffTarget(node: MeshNode, session: Session): boolean {
   const { circuit, health, isLinkUp, isReady, isSelf, status } = node
   const isHealthy = isReady && health === 'online' && isLinkUp && circuit !== 'open'
-  return !isSelf && status === 'up' && isHealthy && portOf(node, session) !== 0
+  // After a restart with its disk, a node may serve before gossip has admitted it again.
+  const isStaying = status !== 'leaving' && status !== 'exiting'
+  return !isSelf && isStaying && isHealthy && portOf(node, session) !== 0
 }
 
 /** Returns undefined if the client could not reach the node or parse its address. */

@@ -76,6 +76,12 @@ export class LogWriter implements EffectRoute, PendingWrites {
     return this.#deps.replies.isStalled
   }
 
+  /** A single node with `appendonly yes` replies after its disk has the write, as Redis does. */
+  get awaitsAllCommits(): boolean {
+    const state = this.#deps.shard()?.state
+    return state?.configuration.voters.length === 1 && state.host.disk !== null
+  }
+
   get unconfirmedBytes(): number {
     const log = this.#deps.shard()?.state.log
     return log?.bytesAfter(log.commitIndex) ?? 0
@@ -151,8 +157,18 @@ export class LogWriter implements EffectRoute, PendingWrites {
 
   /** Closes the open batch, if there is one. */
   propose(): void {
-    const { out, receipts } = this
-    if (out.length === 0) return
+    if (this.out.length > 0) this.#propose(this.out)
+  }
+
+  /** Proposes only the first bytes of the open batch. The caller must clear `out`, once it has undone the other effects. */
+  proposePrefix(length: number): void {
+    const prefix = new ByteWriter()
+    prefix.raw(this.out.bytes, 0, length)
+    if (length > 0) this.#propose(prefix)
+  }
+
+  #propose(out: ByteWriter): void {
+    const { receipts } = this
     const shard = this.#deps.shard()
     const effectBytes = out.length
     finishBatch(out, receipts.out)

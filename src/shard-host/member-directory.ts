@@ -6,23 +6,25 @@
  */
 import type { MeshMembers } from '../membership/members.ts'
 import { priorityOf, weightOf } from '../membership/settings.ts'
+import type { NodeState } from '../session/node-state.ts'
 import { type Configuration, membersOf } from '../shard/descriptor.ts'
 import type { Membership } from '../shard/host.ts'
 import { type Member, type NodeId, nodeOf } from '../shard/member.ts'
 import { SlotSet } from '../shard/slot-set.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import { hasDisk, type MemberIdentities, remember } from './member-identities.ts'
 
 export const ALL_SLOTS = SlotSet.of({ start: 0, end: SLOT_COUNT })
 
 const ONE_SHARD = [ALL_SLOTS]
-/** Older records concern members that no configuration names any more. */
-const RECORDS_MAX = 4096
 /** Stands for the nodes that gossip has not told of yet. It has no link, so no forced election can be won. */
 const UNKNOWN_NODES: NodeId = '?'
 
 export interface DirectoryDeps {
   readonly selfId: NodeId
   readonly members: MeshMembers
+  readonly node: Pick<NodeState, 'config' | 'disk'>
+  readonly identities: MemberIdentities
   configuration(): Configuration | undefined
   linkedMember(nodeId: NodeId): Member | undefined
   /** The node that now runs at this address, which may be this one. */
@@ -30,8 +32,8 @@ export interface DirectoryDeps {
 }
 
 export class MemberDirectory implements Membership {
+  readonly hasDisk = hasDisk
   readonly #deps: DirectoryDeps
-  readonly #gone = new Set<Member>()
   /** The nodes that were seen leaving or being forgotten. */
   readonly #reportedDepartures = new Set<NodeId>()
   /** The unreachable nodes that had already been replaced as voters when another voter departed. */
@@ -40,6 +42,7 @@ export class MemberDirectory implements Membership {
   #departedMembers: ReadonlySet<Member> = new Set()
   #dataNodes: readonly NodeId[] = [UNKNOWN_NODES]
   #desired: readonly NodeId[] = []
+  #hasPlacement = false
   #needsSecondCopy = true
 
   constructor(deps: DirectoryDeps) {
@@ -79,15 +82,18 @@ export class MemberDirectory implements Membership {
     const address = (member ?? removal)?.address
     if (member?.status === 'exiting' || removal?.hasLeft === true || address === '') return true
     // Without a disk, nothing is left of a process whose address another one has taken.
-    return address !== undefined && (idAt(address) ?? nodeId) !== nodeId
+    const mayHaveDisk =
+      this.#deps.node.disk !== null ||
+      this.#configuredMembers.some((each) => nodeOf(each) === nodeId && hasDisk(each))
+    return address !== undefined && !mayHaveDisk && (idAt(address) ?? nodeId) !== nodeId
   }
 
   isGone(member: Member): boolean {
-    return this.#gone.has(member) || this.#departedMembers.has(member)
+    return this.#deps.identities.isGone(member) || this.#departedMembers.has(member)
   }
 
   markGone(member: Member): void {
-    remember(this.#gone, member)
+    this.#deps.identities.markGone(member)
   }
 
   /** Storage IDs have no order. But a link proves that its process runs, so no unknown predecessor can send anything later. */
@@ -99,12 +105,26 @@ export class MemberDirectory implements Membership {
   rivalsOf(member: Member): Member[] {
     const nodeId = nodeOf(member)
     return this.#configuredMembers.filter(
-      (other) => other !== member && nodeOf(other) === nodeId && !this.#gone.has(other),
+      (other) => other !== member && nodeOf(other) === nodeId && !this.#deps.identities.isGone(other),
     )
   }
 
   needsSecondCopy(): boolean {
     return this.#needsSecondCopy
+  }
+
+  /** With `everysec`, a crash ends the member. Keeping it as a voter would then only make a forced election wait for its node. */
+  mayReturn(member: Member): boolean {
+    return hasDisk(member) && this.#deps.node.config.text('appendfsync') === 'always'
+  }
+
+  isWithdrawn(nodeId: NodeId): boolean {
+    return this.#deps.members.peerStatuses.isWithdrawn(nodeId)
+  }
+
+  acceptsLossOf(nodeId: NodeId): boolean {
+    const hasNeverHeldData = this.#deps.members.membership.identity.stage === 'member'
+    return hasNeverHeldData || this.#reportedDepartures.has(nodeId) || this.hasDeparted(nodeId)
   }
 
   onLinkUp(member: Member): void {
@@ -127,14 +147,19 @@ export class MemberDirectory implements Membership {
     this.#abandoned.clear()
     this.#dataNodes = [UNKNOWN_NODES]
     this.#desired = []
+    this.#hasPlacement = false
   }
 
   /** Call before each tick of the core. */
   refresh(): void {
-    const { configuration, members, selfId } = this.#deps
+    const { configuration, members, node, selfId } = this.#deps
     const { agreed } = members
-    if (members.isUp || agreed.get(selfId)?.status === 'leaving') this.#desired = this.#rank(this.#owners)
-    else this.#desired = this.#rank(this.#desired)
+    const isPlaced = members.isUp || agreed.get(selfId)?.status === 'leaving'
+    this.#hasPlacement ||= isPlaced
+    if (isPlaced) this.#desired = this.#rank(this.#owners)
+    else if (this.#hasPlacement || node.disk === null) this.#desired = this.#rank(this.#desired)
+    // After a restart, every copy should stay where it is until gossip says otherwise.
+    else this.#desired = this.#rank([...new Set([...this.#configuredMembers.map(nodeOf), selfId])])
     if (agreed.size > 0) {
       // If the descriptors seem to be lost, a removed node may be the one that has them.
       const former = configuration()?.voters.length === 0 ? this.#formerNodes : []
@@ -144,7 +169,8 @@ export class MemberDirectory implements Membership {
       this.#configuredMembers.filter((member) => this.hasDeparted(nodeOf(member))),
     )
     const isStaying = (id: NodeId): boolean => id !== selfId && agreed.get(id)?.status !== 'leaving'
-    this.#needsSecondCopy = members.replicationFactor > 1 && this.expectedNodes.some(isStaying)
+    const mayHaveOthers = this.#dataNodes.includes(UNKNOWN_NODES) || this.expectedNodes.some(isStaying)
+    this.#needsSecondCopy = members.replicationFactor > 1 && mayHaveOthers
   }
 
   get #configuredMembers(): Member[] {
@@ -160,7 +186,8 @@ export class MemberDirectory implements Membership {
 
   /**
    * Gossip admits nobody while a member is unreachable, but that is when a missing copy is most urgent. And a node that it has
-   * removed in a partition needs a while to rejoin, during which its copy must not be thrown away.
+   * removed in a partition needs a while to rejoin, during which its copy must not be thrown away. A silent voter that may
+   * return with its disk keeps its place until another node can take it.
    */
   get #owners(): NodeId[] {
     const { linkedMember, members } = this.#deps
@@ -179,15 +206,23 @@ export class MemberDirectory implements Membership {
       const status = agreed.get(id)?.status ?? (removals.get(id)?.hasLeft ? 'exiting' : 'down')
       return isRunning(id) && (status === 'down' || JOINING.includes(status))
     })
-    return [...new Set([...placed, ...rejoining, ...joining.map(({ id }) => id).sort()])].slice(
-      0,
-      replicationFactor,
-    )
+    const voters = this.#deps.configuration()?.voters ?? []
+    // If a voter leaves, the others could not commit with a silent one in its place.
+    const isShrinking = voters.some((voter) => agreed.get(nodeOf(voter))?.status === 'leaving')
+    const away = voters
+      .filter((voter) => this.mayReturn(voter) && !this.isGone(voter) && !isShrinking)
+      .map(nodeOf)
+      .filter((id) => id !== this.#deps.selfId && !isRunning(id))
+    const candidates = new Set([...placed, ...rejoining, ...joining.map(({ id }) => id).sort(), ...away])
+    return [...candidates].slice(0, replicationFactor)
   }
 
   /** Every move of the primary pauses clients, so the role stays where it is unless the operator prefers another node. */
   #rank(owners: readonly NodeId[]): NodeId[] {
-    const { configuration, members } = this.#deps
+    const { configuration, members, node } = this.#deps
+    // A node with a disk stays an owner while it shuts down, and while its disk is bad.
+    const unfitness = (id: NodeId): number =>
+      Number(node.disk !== null && !members.peerStatuses.mayBePrimary(id))
     const primary = configuration()?.primary
     const primaryId = primary ? nodeOf(primary) : undefined
     const slowness = (id: NodeId): number => Number(members.peerStatuses.isSlow(id))
@@ -197,6 +232,7 @@ export class MemberDirectory implements Membership {
         : priorityOf(members.agreed.get(id)?.roles ?? []) || Number.MAX_SAFE_INTEGER
     return owners.toSorted(
       (a, b) =>
+        unfitness(a) - unfitness(b) ||
         slowness(a) - slowness(b) ||
         priority(a) - priority(b) ||
         Number(b === primaryId) - Number(a === primaryId),
@@ -205,8 +241,3 @@ export class MemberDirectory implements Membership {
 }
 
 const JOINING: readonly string[] = ['joining', 'weakly-up']
-
-function remember<Item>(records: Set<Item>, item: Item): void {
-  records.add(item)
-  if (records.size > RECORDS_MAX) records.delete(records.values().next().value!)
-}

@@ -22,6 +22,7 @@ import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../transport/link-po
 import type { Pool } from '../transport/pool.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MemberDirectory } from './member-directory.ts'
+import { drawStorageId, type MemberIdentities } from './member-identities.ts'
 import { Slabs, Span } from './store/span.ts'
 import { Fragments } from './wire/fragments.ts'
 import { decodeMessage, encodeMessage } from './wire/message-codec.ts'
@@ -55,9 +56,10 @@ export interface LinkListeners {
 }
 
 export interface MemberLinksDeps
-  extends Pick<MeshContext, 'clock' | 'handlers' | 'selfId' | 'space' | 'wake'> {
+  extends Pick<MeshContext, 'clock' | 'handlers' | 'node' | 'selfId' | 'space' | 'wake'> {
   readonly pool: Pool
   readonly directory: MemberDirectory
+  readonly identities: MemberIdentities
   configurationOf(id: ShardId): Configuration | undefined
 }
 
@@ -180,11 +182,12 @@ export class MemberLinks {
   }
 
   #drawStorageId(): number {
-    return 1 + Math.floor(this.#deps.pool.ports.random() * 2 ** 48)
+    const { node, pool } = this.#deps
+    return drawStorageId(pool.ports.random(), node.disk !== null)
   }
 
   #identify(nodeId: NodeId): void {
-    const { pool, directory, wake } = this.#deps
+    const { directory, identities, pool, wake } = this.#deps
     const connection = this.#connected.get(nodeId)
     if (connection === undefined || connection.isAsked) return
     const known = this.#byNode.get(nodeId)
@@ -194,13 +197,13 @@ export class MemberLinks {
     pool.request(
       nodeId,
       verbs.shardIdentify,
-      [this.storageId, known?.storageId ?? 0, isGone],
+      [this.storageId, known?.storageId ?? 0, isGone, identities.starts],
       EMPTY_BODY,
       IDENTIFY_TIMEOUT_MS,
       (outcome) => {
         connection.isAsked = false
         if (outcome.kind !== 'reply' || this.#connected.get(nodeId) !== connection) return
-        const { member } = this.#learn(nodeId, outcome.fields[0])
+        const { member } = this.#learn(nodeId, ...outcome.fields)
         if (!directory.isGone(member))
           for (const other of candidates) if (other !== member) directory.markGone(other)
       },
@@ -209,24 +212,28 @@ export class MemberLinks {
   }
 
   #onIdentify(from: PeerChannel, { correlation, fields }: FrameOf<'shard-identify'>): void {
-    const [storageId, addressee, isAddresseeGone] = fields
-    const { id } = from.peer
+    const [storageId, addressee, isAddresseeGone, starts] = fields
+    const { generation, id } = from.peer
+    const { identities, pool } = this.#deps
     this.reportChanges()
-    if (!this.#connected.has(id)) return from.fail(correlation, 'not a linked data node')
+    // The late request of an earlier process lacks the latest start, and would pass for an old disk.
+    const isCurrent = generation === pool.upLink(id)?.peer.generation
+    if (!this.#connected.has(id) || !isCurrent) return from.fail(correlation, 'not a linked data node')
     if (isAddresseeGone && addressee === this.storageId) this.#listeners.onSelfGone()
     this.reportChanges()
-    from.reply(correlation, [this.storageId])
+    from.reply(correlation, [this.storageId, identities.starts])
     // The peer has started over, so it has dropped messages and forgotten any claim.
     if (addressee !== this.storageId) this.#drop(id)
-    this.#learn(id, storageId)
+    this.#learn(id, storageId, starts)
   }
 
-  #learn(nodeId: NodeId, storageId: number): LinkedMember {
+  #learn(nodeId: NodeId, storageId: number, starts: readonly number[]): LinkedMember {
     this.reportChanges()
     const known = this.#byNode.get(nodeId)
     if (known?.storageId === storageId) return known
     this.#drop(nodeId)
     const member = memberOf(nodeId, storageId.toString(16))
+    this.#deps.identities.onStarts(member, starts)
     const peer = {
       nodeId,
       member,

@@ -9,10 +9,11 @@ import type { Rollback } from '../session/scripting.ts'
 import { nodeOf } from '../shard/member.ts'
 import type { Shard } from '../shard/shard.ts'
 import type { Key } from '../shard/store.ts'
+import type { ByteWriter } from '../store/byte-writer.ts'
 import { payloadBytesMax } from '../transport/frame.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { LogWriter } from './log-writer.ts'
-import { effectsIn } from './store/encoded-effect.ts'
+import { effectsIn, flushedDatabaseOf } from './store/encoded-effect.ts'
 
 export interface ShardRollbackDeps extends Pick<MeshContext, 'node'> {
   readonly writer: LogWriter
@@ -57,23 +58,33 @@ export class ShardRollback implements Rollback {
   }
 
   run(after: number): void {
-    const { onDamaged, writer } = this.#deps
+    const { node, onDamaged, writer } = this.#deps
     const { state } = this.#deps.shard()!
     const { out } = writer
-    let keys: Set<Key> | null = new Set()
-    let keptBytes = out.length
-    for (const effect of effectsIn(out.bytes, 0, out.length)) {
-      if (effect.timestamp > after) keptBytes = Math.min(keptBytes, effect.bytes.start)
-      if (effect.bytes.start < keptBytes) continue
-      if (effect.kind === 'flush' || keys?.size === KEYS_MAX) keys = null
-      if (effect.kind === 'flush') continue
-      keys?.add(effect.key)
-      state.host.store.remove(effect.key)
-    }
+    const keptBytes = bytesUpTo(after, out)
     if (keptBytes === out.length) return
-    out.length = keptBytes
-    writer.propose()
+    // The write-ahead log must get the earlier requests before the removals, as the keyspace did.
+    writer.proposePrefix(keptBytes)
+    let keys: Set<Key> | null = new Set()
+    const flushedDatabases = new Set<number>()
+    for (const effect of effectsIn(out.bytes, keptBytes, out.length)) {
+      if (effect.kind === 'flush' || keys?.size === KEYS_MAX) keys = null
+      if (effect.kind === 'flush') flushedDatabases.add(flushedDatabaseOf(effect.bytes))
+      else {
+        keys?.add(effect.key)
+        state.host.store.remove(effect.key)
+      }
+    }
+    out.clear()
     state.markDamaged(keys)
+    // The sync that follows repairs what is missing in memory, so the same must be missing on disk.
+    for (const database of flushedDatabases) node.space.journal?.onFlushed(database, node.space.hlc.last)
     onDamaged()
   }
+}
+
+/** The length of the leading effects whose versions are not after this one. */
+function bytesUpTo(version: number, { bytes, length }: ByteWriter): number {
+  for (const effect of effectsIn(bytes, 0, length)) if (effect.timestamp > version) return effect.bytes.start
+  return length
 }

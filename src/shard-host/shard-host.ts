@@ -12,16 +12,19 @@ import type { MeshMembers } from '../membership/members.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { createCounters } from '../shard/counters.ts'
 import { membersOf } from '../shard/descriptor.ts'
-import type { Host } from '../shard/host.ts'
+import type { Disk, Host } from '../shard/host.ts'
 import type { Limits } from '../shard/limits.ts'
 import { type Member, type NodeId, nodeOf } from '../shard/member.ts'
 import type { Append, Message } from '../shard/messages.ts'
 import type { Shard } from '../shard/shard.ts'
 import { ShardTable } from '../shard/shard-table.ts'
+import { type StoredShard, storedShardOf } from '../shard/stored-shard.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
+import { TIMEOUT_MS_MAX } from '../transport/failure-detector.ts'
 import type { Pool } from '../transport/pool.ts'
 import { LogWriter } from './log-writer.ts'
 import { ALL_SLOTS, MemberDirectory } from './member-directory.ts'
+import { type KnownIdentities, MemberIdentities } from './member-identities.ts'
 import { type Envelope, type LinkedMember, MemberLinks } from './member-links.ts'
 import { Outbox } from './outbox.ts'
 import { PendingReplies } from './pending-replies.ts'
@@ -48,8 +51,19 @@ export interface HostListeners {
   needsLog(): boolean
 }
 
+export interface StoredHost {
+  readonly disk: Disk
+  /** Undefined if the node must be a new member. */
+  readonly storageId: number | undefined
+  readonly identities: KnownIdentities | undefined
+  readonly shards: readonly StoredShard[]
+}
+
 /** A node that has been in a mesh for this long without descriptors asks for them again, and then suspects that they are lost. */
 const [ASK_AGAIN_MS, SUSPECT_LOSS_MS] = [1000, 3000]
+
+/** How long a restored sole voter listens for peers, which have newer descriptors if its disk is an old backup. */
+const LISTEN_MS = 300
 
 function defaultShardLimits(): { -readonly [Name in keyof Limits]: Limits[Name] } {
   return {
@@ -74,14 +88,19 @@ export class ShardHost {
   readonly outbox: Outbox
   readonly replies: PendingReplies
   readonly writer: LogWriter
+  readonly identities = new MemberIdentities()
+  /** Replaced when this node becomes a new member. */
+  table: ShardTable
   /** The only shard, once this node has its descriptor. */
   shard: Shard | undefined
   /** This node is the only one, so it records no effects (`Primary.breakLog`). */
   isUnlogged = false
   readonly #deps: ShardHostDeps
   readonly #listeners: HostListeners
-  #table: ShardTable
+  #disk: Disk | null = null
   #isTickDue = false
+  /** No election begins before this time. Undefined until the first tick after a sole voter was restored. */
+  #listensUntilMs: number | undefined = Number.NEGATIVE_INFINITY
   /** This node has drawn the mesh ID, and has yet to create the shard. */
   #isFounder = false
   #lacksDescriptorsSinceMs: number | undefined
@@ -99,6 +118,7 @@ export class ShardHost {
     })
     this.directory = new MemberDirectory({
       ...deps,
+      identities: this.identities,
       linkedMember: (nodeId) => this.links.memberAt(nodeId),
       configuration: () => this.shard?.state.configuration,
       idAt: (address) => (address === busAddress ? selfId : pool.idAt(address)),
@@ -107,13 +127,14 @@ export class ShardHost {
       {
         ...deps,
         directory: this.directory,
-        configurationOf: (id) => this.#table.shardWithId(id)?.state.configuration,
+        identities: this.identities,
+        configurationOf: (id) => this.table.shardWithId(id)?.state.configuration,
       },
       {
         onLinkUp: (member) => this.#onLinkUp(member),
-        onLinkDown: ({ member }) => this.#onLinkChanged(() => this.#table.onLinkDown(member)),
+        onLinkDown: ({ member }) => this.#onLinkChanged(() => this.table.onLinkDown(member)),
         onMessage: (peer, message, envelope) => this.#receive(peer, message, envelope),
-        onSelfGone: () => this.renew(),
+        onSelfGone: () => this.renew(this.#disk !== null && !this.#isSoleVoter),
       },
     )
     this.replies = new PendingReplies(clock)
@@ -131,11 +152,35 @@ export class ShardHost {
       holders: () => this.writer.holders,
       beforeAppend: listeners.beforeAppend,
     })
-    this.#table = this.#createTable()
+    this.table = this.#createTable([])
     deps.members.membership.events.subscribe((event) => {
       if (event.type === 'mesh_changed')
         this.#isFounder = deps.members.membership.identity.stage !== 'joining'
     })
+  }
+
+  /** Called once the node's disk is loaded, and before it has any link. */
+  restore({ disk, identities, shards, storageId }: StoredHost): void {
+    this.#disk = disk
+    this.links.storageId = storageId ?? this.links.storageId
+    this.identities.restore(identities, this.#deps.pool.ports.random())
+    this.table = this.#createTable(shards)
+    this.#findShard()
+    if (this.#isSoleVoter) this.#listensUntilMs = undefined
+  }
+
+  /** Called when the disk has synced a record. */
+  onDurable(): void {
+    // A change of the voters may have been waiting for it.
+    if (this.shard?.state.configuration.isCommitted === false) this.#isTickDue = true
+    this.#deps.wake()
+  }
+
+  /** Releases the acks that were waiting for records which are durable by now. */
+  releaseAcks(): void {
+    // The sync has already gathered the acks, so they need no further delay.
+    this.outbox.isAckAwaited = true
+    this.table.heldMessages?.release()
   }
 
   /** Has the core look at its timers and at gossip at the end of this event loop iteration. */
@@ -156,26 +201,28 @@ export class ShardHost {
   flush(): void {
     this.links.reportChanges()
     this.writer.propose()
+    if (this.#disk !== null) this.releaseAcks()
     if (this.#isTickDue) this.#tick()
     this.#send(false)
     this.#afterStep()
   }
 
   /**
-   * Makes this node a new member, which has cast no votes and has no log. Its keys stay, but are not a whole copy of anything.
-   * They shorten its sync, and count in a forced election if nobody has a better copy.
+   * Makes this node a new member, which has cast no votes. Without its logs, its keys are not a whole copy of anything. They
+   * still shorten its sync, and count in a forced election if nobody has a better copy.
    */
-  renew(): void {
+  renew(keepsLogs = false): void {
     this.writer.propose()
+    const kept = keepsLogs ? Array.from(this.table.shards, ({ state }) => storedShardOf(state)) : []
     this.shard?.retire()
     this.directory.markGone(this.links.self)
     this.links.renew()
-    this.#table = this.#createTable()
+    this.table = this.#createTable(kept)
     this.#setUnlogged(false)
     this.#afterStep()
   }
 
-  #createTable(): ShardTable {
+  #createTable(shards: readonly StoredShard[]): ShardTable {
     const { clock, pool } = this.#deps
     const { counters, limits, links, outbox, directory, store } = this
     const host: Host = {
@@ -183,6 +230,7 @@ export class ShardHost {
       counters,
       limits,
       store,
+      disk: this.#disk,
       membership: directory,
       monotonicMs: clock.monotonicMs,
       random: () => pool.ports.random(),
@@ -190,12 +238,20 @@ export class ShardHost {
       isLinked: (member) => links.get(member) !== undefined,
       send: (to, message) => outbox.send(to, message),
     }
-    return new ShardTable(host)
+    const table = new ShardTable(host)
+    table.restore(shards, TIMEOUT_MS_MAX)
+    return table
+  }
+
+  /** Such a node needs nobody's vote, so an old copy of its disk can raise its term above that of the real primary. */
+  get #isSoleVoter(): boolean {
+    const voters = this.shard?.state.configuration.voters
+    return voters?.length === 1 && voters[0] === this.links.self
   }
 
   #onLinkUp(member: Member): void {
     this.directory.onLinkUp(member)
-    this.#onLinkChanged(() => this.#table.onLinkUp(member))
+    this.#onLinkChanged(() => this.table.onLinkUp(member))
   }
 
   #onLinkChanged(tell: () => void): void {
@@ -218,7 +274,7 @@ export class ShardHost {
     const commitIndex = shard?.state.log.commitIndex
     const configuration = shard?.state.configuration
     outbox.isAckAwaited = envelope.isAwaited
-    this.#table.receive(peer.member, message)
+    this.table.receive(peer.member, message)
     if (type === 'ack' && shard?.state.log.commitIndex !== commitIndex) outbox.fastest = peer.member
     // Elections and reconfigurations advance in ticks, and should not wait for the next regular one.
     const isRoutine = (type === 'ack' || type === 'append') && configuration?.isCommitted === true
@@ -238,8 +294,8 @@ export class ShardHost {
       message.header.shardId === shard?.descriptor.id &&
       message.header.term >= shard.state.term
     if (!isCurrent || this.store.adoptSecret(secret)) return true
-    this.store.clear(ALL_SLOTS)
     this.renew()
+    this.store.clear(ALL_SLOTS)
     return false
   }
 
@@ -249,7 +305,9 @@ export class ShardHost {
     this.directory.refresh()
     if (this.#isFounder) this.#bootstrap()
     this.#updateLogging()
-    this.#table.tick()
+    const nowMs = this.#deps.clock.monotonicMs()
+    this.#listensUntilMs ??= nowMs + LISTEN_MS
+    if (nowMs >= this.#listensUntilMs) this.table.tick()
     this.#findShard()
   }
 
@@ -261,7 +319,7 @@ export class ShardHost {
       .desiredOwners()
       .filter((id) => id !== selfId)
       .slice(0, members.replicationFactor - 1)
-    this.#table.bootstrap(ALL_SLOTS, [
+    this.table.bootstrap(ALL_SLOTS, [
       this.links.self,
       ...others.flatMap((id) => this.links.memberAt(id) ?? []),
     ])
@@ -278,7 +336,7 @@ export class ShardHost {
     }
     this.#lacksDescriptorsSinceMs ??= nowMs
     const waitedMs = nowMs - this.#lacksDescriptorsSinceMs
-    if (waitedMs >= SUSPECT_LOSS_MS) this.#table.suspectLostDescriptors(ALL_SLOTS)
+    if (waitedMs >= SUSPECT_LOSS_MS) this.table.suspectLostDescriptors(ALL_SLOTS)
     else if (waitedMs >= ASK_AGAIN_MS && !this.#hasAskedAgain) {
       this.#hasAskedAgain = true
       this.links.reset()
@@ -293,6 +351,7 @@ export class ShardHost {
       shard?.primary?.mayPropose === true && membersOf(shard.state.configuration).length === 1
     const isAlone =
       isSoleMember &&
+      this.#disk === null &&
       shard.primary!.writeObstacle === null &&
       !members.hasOthers &&
       directory.desiredOwners().every((id) => id === selfId) &&
@@ -315,14 +374,14 @@ export class ShardHost {
     // The entries have left with nobody waiting for them, so the members are holding back their acks.
     if (demand !== 'nobody' && shard?.primary?.hasUnsent === false) shard.primary.readIndex()
     outbox.demand = isUrgent ? 'all' : demand
-    this.#table.flush()
+    this.table.flush()
     if (isUrgent) outbox.expedite()
   }
 
   #findShard(): void {
     const { shard } = this
-    if (shard !== undefined && this.#table.shardWithId(shard.descriptor.id) === shard) return
-    const [found] = this.#table.shards
+    if (shard !== undefined && this.table.shardWithId(shard.descriptor.id) === shard) return
+    const [found] = this.table.shards
     this.shard = found
   }
 

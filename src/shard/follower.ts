@@ -5,7 +5,7 @@ import { checksumOf } from './checksum.ts'
 import { membersOf } from './descriptor.ts'
 import { Log } from './log/log.ts'
 import { comparePositions, type Position } from './log/position.ts'
-import type { Member } from './member.ts'
+import { type Member, nodeOf } from './member.ts'
 import type { Append, Check, Fetch, Sync } from './messages.ts'
 import type { ShardState } from './shard-state.ts'
 import type { Image } from './store.ts'
@@ -37,11 +37,12 @@ export class Follower {
           host.counters.entriesNotApplied++
           state.markDamaged(null)
         }
-        log.append(entry)
+        state.append(entry)
         // A buffered sync was computed against the copy as it was.
         this.#sync = null
       }
       log.commitThrough(Math.min(commit.index, log.lastIndex))
+      state.provisionalUntilMs = Number.NEGATIVE_INFINITY
       this.replicatedIndex = append.replicatedIndex
       log.trimToFit(host.limits, this.replicatedIndex)
     }
@@ -101,6 +102,12 @@ export class Follower {
     const isEmpty = state.isWhole && state.log.lastIndex === 0 && this.#sync === null
     const mayBeNeeded = !configuration.isCommitted || configuration.awaitsSecondCopy
     if (isEmpty || mayBeNeeded || membersOf(configuration).includes(host.self)) return
+    // A node that has restarted as a new member is about to be added again, and then needs only what it has missed.
+    if (
+      host.disk !== null &&
+      host.membership.desiredOwners(state.descriptor.slots).includes(nodeOf(host.self))
+    )
+      return
     host.store.clear(state.descriptor.slots)
     state.log = new Log(host)
     state.isWhole = true

@@ -2,7 +2,9 @@
  * Everything that the consensus core needs from its node. Calls into the host must not call back into the core.
  */
 import type { Counters } from './counters.ts'
+import type { ShardId } from './descriptor.ts'
 import type { Limits } from './limits.ts'
+import type { Entry } from './log/entry.ts'
 import type { Member, NodeId } from './member.ts'
 import type { Message } from './messages.ts'
 import type { SlotSet } from './slot-set.ts'
@@ -26,11 +28,33 @@ export interface Membership {
   markPredecessorsGone(member: Member): void
   /** False if one copy is desired, or if all other nodes have departed. */
   needsSecondCopy(): boolean
+  hasDisk(member: Member): boolean
+  /** True if the member's node, after a crash, is expected to restart as the same member. */
+  mayReturn(member: Member): boolean
+  /** True while the node's disk is too slow or too full to be sent entries. */
+  isWithdrawn(nodeId: NodeId): boolean
+  /** True if the node's disk held no data, or the operator has given it up. */
+  acceptsLossOf(nodeId: NodeId): boolean
+}
+
+/**
+ * The node's write-ahead log. Its records are numbered by LSN, and each ends between two calls into the core. A record has the
+ * changes to the store, the appended entries, and whatever else has changed of a `StoredShard` (stored-shard.ts).
+ */
+export interface Disk {
+  /** The record that covers every change so far. */
+  readonly lsn: number
+  /** The records up to this one satisfy `appendfsync`. The node calls `flush` after it has advanced. */
+  readonly durableLsn: number
+  /** Called just before the entry is appended. The store has already applied it. */
+  writeEntry(shardId: ShardId, entry: Entry): void
 }
 
 export interface Host {
   readonly self: Member
   readonly store: Store
+  /** Null without persistence. */
+  readonly disk: Disk | null
   readonly limits: Limits
   readonly membership: Membership
   readonly counters: Counters

@@ -70,10 +70,16 @@ export interface VoteRequest {
   readonly gone: readonly Member[]
 }
 
-export interface VoteReply {
+export interface Ballot {
+  readonly isGranted: boolean
+  /** The voter has just restarted, so its vote counts only if all voters agree (election.ts). */
+  readonly isProvisional: boolean
+  readonly copy: 'whole' | 'syncing' | 'empty'
+}
+
+export interface VoteReply extends Ballot {
   readonly type: 'vote-reply'
   readonly round: number
-  readonly isGranted: boolean
 }
 
 export interface RangeDigest {

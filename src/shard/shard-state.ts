@@ -7,17 +7,17 @@ import { hasMajority } from '../placement/majority.ts'
 import { Backoff } from './backoff.ts'
 import { type Configuration, compareStamps, type Descriptor, type ShardId } from './descriptor.ts'
 import type { Host } from './host.ts'
-import type { Seal } from './log/entry.ts'
+import type { Entry, Seal } from './log/entry.ts'
 import type { Log } from './log/log.ts'
 import { comparePositions, laterPosition, type Position } from './log/position.ts'
 import type { Member, NodeId } from './member.ts'
-import type { Body, Message } from './messages.ts'
+import type { Body, ShardMessage } from './messages.ts'
 import type { Key } from './store.ts'
 import { TIMINGS } from './timings.ts'
 
 /** What a shard needs from the node's table of shards. */
 export interface TablePorts {
-  send(to: Member, message: Message): void
+  send(to: Member, message: ShardMessage): void
   /** Whether a majority of the data nodes has a descriptor of this shard that names the node. */
   isWidelyKnown(shardId: ShardId, nodeId: NodeId): boolean
 }
@@ -51,6 +51,8 @@ export class ShardState implements Copy {
   damage: Damage | null = null
   /** The latest position known to be committed. Unlike `log.commitIndex`, it may lie beyond this copy. */
   commit: Position
+  /** After a restart as the same member: until when its votes are provisional, unless it follows a primary sooner. */
+  provisionalUntilMs = Number.NEGATIVE_INFINITY
   /** A failed transfer ends the term, so this must outlive the primary. */
   readonly transferBackoff = new Backoff(TIMINGS.voluntaryBackoffMs, TIMINGS.voluntaryBackoffMsMax)
 
@@ -102,6 +104,12 @@ export class ShardState implements Copy {
   /** `keys` is null if they are not known. */
   markDamaged(keys: Set<Key> | null): void {
     this.damage = { keys: this.damage === null ? keys : null }
+  }
+
+  /** The store must have applied the entry. */
+  append(entry: Entry): void {
+    this.host.disk?.writeEntry(this.descriptor.id, entry)
+    this.log.append(entry)
   }
 
   enterTerm(term: number): void {

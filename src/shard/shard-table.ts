@@ -11,6 +11,7 @@ import { assertionFailed } from '../assertion.ts'
 import { majorityOf } from '../placement/majority.ts'
 import { type Descriptor, membersOf, type ShardId } from './descriptor.ts'
 import { firstDescriptor, inheritCopy, placeholderDescriptor, successorsOf } from './epochs.ts'
+import { HeldMessages } from './held-messages.ts'
 import type { Host } from './host.ts'
 import { type Member, type NodeId, nodeOf } from './member.ts'
 import type { DescriptorsMessage, Message } from './messages.ts'
@@ -18,11 +19,14 @@ import { Resharding } from './resharding.ts'
 import { Shard } from './shard.ts'
 import { ShardState, type TablePorts } from './shard-state.ts'
 import { SlotSet } from './slot-set.ts'
+import type { StoredShard } from './stored-shard.ts'
 import { TIMINGS } from './timings.ts'
 
 export class ShardTable {
   /** Descriptors that belong to another history of these slots, and were ignored. */
   conflictCount = 0
+  /** Null without a disk. */
+  readonly heldMessages: HeldMessages | null
   readonly #host: Host
   readonly #shards = new Map<ShardId, Shard>()
   readonly #resharding: Resharding
@@ -37,11 +41,13 @@ export class ShardTable {
 
   constructor(host: Host) {
     this.#host = host
+    this.heldMessages = host.disk && new HeldMessages(host, host.disk)
     this.#resharding = new Resharding(host, this.#shards)
+    const sender = this.heldMessages ?? host
     this.#ports = {
       send: (to, message) => {
         this.#inform(to)
-        host.send(to, message)
+        sender.send(to, message)
       },
       isWidelyKnown: (shardId, nodeId) => this.#isWidelyKnown(shardId, nodeId),
     }
@@ -62,6 +68,23 @@ export class ShardTable {
     this.#broadcast()
   }
 
+  /**
+   * Continues with the shards from the node's disk, before any link is up. A new member keeps their logs too. `graceMs` is
+   * the longest time for which the node may have promised a primary not to vote.
+   */
+  restore(shards: readonly StoredShard[], graceMs: number): void {
+    const host = this.#host
+    if (this.#shards.size > 0) assertionFailed('Only an empty table may be restored.')
+    for (const stored of shards) {
+      const state = new ShardState(host, this.#ports, stored.descriptor, stored)
+      state.term = stored.term
+      state.votedFor = stored.votedFor
+      state.provisionalUntilMs = host.monotonicMs() + graceMs
+      if (stored.isDamaged) state.markDamaged(null)
+      this.#shards.set(stored.descriptor.id, new Shard(state))
+    }
+  }
+
   /** Call if this node is in a mesh, but has received no descriptors for a while. */
   suspectLostDescriptors(slots: SlotSet): void {
     if (this.#shards.size === 0) this.#replaceShards([placeholderDescriptor(slots)])
@@ -71,12 +94,12 @@ export class ShardTable {
     this.#links.set(member, { isInformed: false })
     // The member may have missed a broadcast, and with it the request to report what it knows.
     this.#sendDescriptors(member, true)
-    for (const shard of this.shards) shard.onLinkChanged(member)
+    this.#onLinkChanged(member)
   }
 
   onLinkDown(member: Member): void {
     this.#links.delete(member)
-    for (const shard of this.shards) shard.onLinkChanged(member)
+    this.#onLinkChanged(member)
   }
 
   receive(from: Member, message: Message): void {
@@ -102,10 +125,16 @@ export class ShardTable {
   }
 
   flush(): void {
+    this.heldMessages?.release()
     for (const shard of this.shards) {
-      shard.primary?.flush()
+      shard.flush()
       this.#replaceIfFinished(shard)
     }
+  }
+
+  #onLinkChanged(member: Member): void {
+    this.heldMessages?.onLinkChanged(member)
+    for (const shard of this.shards) shard.onLinkChanged(member)
   }
 
   get #descriptors(): Descriptor[] {

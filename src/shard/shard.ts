@@ -14,12 +14,19 @@
 import { assertionFailed } from '../assertion.ts'
 import { Backoff } from './backoff.ts'
 import { type Configuration, compareStamps, type Descriptor } from './descriptor.ts'
-import { Election, eligibilityOf, hasBetterCopy, ignoreGoneMembers, isAcceptable } from './election.ts'
+import {
+  ballotOf,
+  Election,
+  eligibilityOf,
+  hasBetterCopy,
+  ignoreGoneMembers,
+  isAcceptable,
+} from './election.ts'
 import { Follower } from './follower.ts'
 import { termAt } from './log/history.ts'
 import type { Position } from './log/position.ts'
-import { type Member, nodeOf } from './member.ts'
-import type { Body, ElectionKind, Header, VoteRequest } from './messages.ts'
+import { type Member, type NodeId, nodeOf } from './member.ts'
+import type { Body, ElectionKind, Header, VoteReply, VoteRequest } from './messages.ts'
 import { Primary } from './primary/primary.ts'
 import type { ShardState } from './shard-state.ts'
 import { NEVER, TIMINGS } from './timings.ts'
@@ -35,8 +42,15 @@ export class Shard {
   primary: Primary | null = null
   /** The table replaces a shard whose forced election has been won. */
   hasWonForcedElection = false
+  /** The nodes whose lost disks keep a forced election from being won, until the operator gives one of them up. */
+  lostDisks: readonly NodeId[] = []
   #follower: Follower
   #election: Election | null = null
+  /**
+   * The election for the current term. It stays open after its timeout, during the next pre-vote, because a vote that waits
+   * for a slow disk would otherwise always be too late.
+   */
+  #candidacy: Election | null = null
   #electionRound = 0
   readonly #electionTimeout = new Backoff(TIMINGS.electionTimeoutMs, TIMINGS.electionTimeoutMsMax)
   /** When to stand for election, or to give up the current one. */
@@ -93,7 +107,7 @@ export class Shard {
     this.adoptConfiguration(header.configuration)
     if (body.type === 'vote-request' && this.#isDisruptive(from, header, body)) {
       this.#refusedMs = state.host.monotonicMs()
-      return state.send(from, { type: 'vote-reply', round: body.round, isGranted: false })
+      return state.send(from, { type: 'vote-reply', round: body.round, ...ballotOf(state, false) })
     }
     // The late reply to an abandoned pre-vote may have a higher term, which would end a claim that the primary relies on.
     if (body.type === 'vote-reply' && this.primary === null && this.hasWorkingPrimary) return
@@ -101,10 +115,8 @@ export class Shard {
     state.learnCommit(header.commit)
 
     if (body.type === 'vote-request') this.#onVoteRequest(from, header, body)
-    else if (body.type === 'vote-reply') {
-      if (body.isGranted) this.#election?.onGranted(from, body.round)
-      this.#advanceElection()
-    } else if (header.term === state.term) this.#onCurrentTerm(from, header, body)
+    else if (body.type === 'vote-reply') this.#onVoteReply(from, body)
+    else if (header.term === state.term) this.#onCurrentTerm(from, header, body)
     else if (body.type === 'append' || body.type === 'sync') state.send(from, { type: 'outdated' })
   }
 
@@ -142,6 +154,12 @@ export class Shard {
     }
   }
 
+  flush(): void {
+    // The candidate's own vote may have become durable.
+    if (this.#candidacy !== null) this.#advanceElection()
+    this.primary?.flush()
+  }
+
   /** Becomes a follower. A primary can return only in a new term. */
   stepDown(): void {
     this.primary?.stop()
@@ -156,13 +174,14 @@ export class Shard {
   }
 
   #cancelElection(): void {
-    this.#election = null
+    this.#election = this.#candidacy = null
     this.#electionDueMs = NEVER
   }
 
   #enterTerm(term: number): void {
     this.state.enterTerm(term)
     this.#follower = new Follower(this.state)
+    this.#candidacy = null
     // A pre-vote belongs to no term.
     if (this.role === 'primary' || this.role === 'candidate') this.stepDown()
   }
@@ -201,16 +220,26 @@ export class Shard {
     const nowMs = state.host.monotonicMs()
     const isVoteFree = header.term === state.term && (state.votedFor ?? from) === from
     const isGranted = (isPreVote || isVoteFree) && isAcceptable(state, request, header.configuration)
+    // A provisional vote may have become final since this member asked for it.
+    const mayStandAgain =
+      this.role === 'follower' ||
+      (this.role === 'pre-candidate' && this.#election!.hasProvisionalVoteOf(from))
     if (isGranted && !isPreVote) {
       state.votedFor = from
       if (request.kind === 'forced') ignoreGoneMembers(state, request)
       this.#cancelElection()
       this.#electionDueMs = nowMs + TIMINGS.candidateWaitMs + this.#randomTimeoutMs()
-    } else if (isPreVote && this.role === 'follower' && hasBetterCopy(state, request)) {
+    } else if (isPreVote && mayStandAgain && hasBetterCopy(state, request)) {
       // Candidates fetch no entries, so waiting for better-ranked voters that lag would only lengthen the outage.
       this.#electionDueMs = nowMs
     }
-    state.send(from, { type: 'vote-reply', round, isGranted })
+    state.send(from, { type: 'vote-reply', round, ...ballotOf(state, isGranted) })
+  }
+
+  #onVoteReply(from: Member, reply: VoteReply): void {
+    this.#candidacy?.onReply(from, reply)
+    this.#election?.onReply(from, reply)
+    this.#advanceElection()
   }
 
   #tickElection(nowMs: number): void {
@@ -222,8 +251,10 @@ export class Shard {
       const hasRefused = nowMs - this.#refusedMs < TIMINGS.electionStaggerMs
       this.#electionDueMs = nowMs + (hasRefused ? 0 : this.#rank * TIMINGS.electionStaggerMs)
     }
+    if (this.#candidacy?.awaitsDisk) this.#electionDueMs = nowMs + this.#randomTimeoutMs()
     if (nowMs < this.#electionDueMs) return
-    if (this.#election !== null) this.#electionTimeout.lengthen()
+    // Provisional votes become final in a moment, and the next attempt should follow soon after.
+    if (this.#election !== null && nowMs >= this.state.provisionalUntilMs) this.#electionTimeout.lengthen()
     this.#stand(kind)
   }
 
@@ -263,7 +294,7 @@ export class Shard {
     const { state } = this
     this.#enterTerm(state.term + 1)
     state.votedFor = state.host.self
-    this.#election = election
+    this.#election = this.#candidacy = election
     // An ordinary candidate has just completed a pre-vote within its timeout. The target of a transfer may need longer.
     const timeoutMs = election.kind === 'transfer' ? TIMINGS.transferTimeoutMs : this.#randomTimeoutMs()
     this.#electionDueMs = state.host.monotonicMs() + timeoutMs
@@ -271,8 +302,10 @@ export class Shard {
   }
 
   #advanceElection(): void {
-    const election = this.#election
-    if (election?.isPreVote && election.isWon) this.#requestVotes(election)
+    const preVote = this.#election?.isPreVote ? this.#election : null
+    this.lostDisks = preVote?.lostDisks ?? this.lostDisks
+    if (preVote?.isWon && !this.#candidacy?.isWon) this.#requestVotes(preVote)
+    const election = this.#candidacy
     if (election === null || !election.isWon) return
     this.stepDown()
     this.#electionTimeout.reset()

@@ -21,7 +21,9 @@ export class BadDiskFixture extends DiskFixture {
   }
 
   get highestTerm(): number {
-    return Math.max(...this.mesh.up.map(({ mesh }) => mesh.replication.claims.highestTerm))
+    return Math.max(
+      ...this.mesh.up.map(({ mesh }) => mesh.legacy?.claims.highestTerm ?? mesh.core.claims.termOf(0)),
+    )
   }
 
   impair(fault: DiskFault, ...numbers: number[]): void {

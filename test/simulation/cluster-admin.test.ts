@@ -143,7 +143,11 @@ test('with disks, the mesh restarts without a reset node, which brings no delete
   assert.equal(send(mesh, replicas[0]!, 'DEL deleted'), '1')
   scenario.losePower(replicas)
   scenario.start(replicas)
-  runUntil(mesh, 'both are ready', () => replicas.every((at) => mesh.nodes[at]!.mesh.readiness.isReady))
+  const hasRejoined = (at: number): boolean => {
+    const { members, readiness } = mesh.nodes[at]!.mesh
+    return readiness.isReady && members.isUp
+  }
+  runUntil(mesh, 'both have rejoined', () => replicas.every(hasRejoined))
   assertDetached(mesh, primary, /CLUSTER RESET/)
   meet(mesh, primary, replicas[0]!)
   runUntilStable(mesh)

@@ -18,6 +18,7 @@ import { SimulatedWires } from '../support/simulated-wires.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 import { BUS_PORT, DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
+import { ReplayOracle } from './replay-oracle.ts'
 import { describeShard, isShardSettled, shardFaultsOf } from './shard-oracle.ts'
 import { keysWithDifferentValues } from './value-oracle.ts'
 
@@ -77,6 +78,7 @@ export class DataMesh {
   /** IDs of departed nodes that were partitioned or timed out before handing over their slots. */
   readonly #leftWithoutHandover = new Set<string>()
   readonly #isolated = new Set<string>()
+  readonly #replayOracle = new ReplayOracle()
   #movesCount = 0
   /** An external lease service that is always reachable. */
   readonly #lease: MemoryLease
@@ -173,7 +175,10 @@ export class DataMesh {
       name,
       disk: this.disks[number],
       onDiskFailure: (failure) => this.#onDiskFailure(number, failure),
-      onNode: this.options.onNode,
+      onNode: (node) => {
+        this.#replayOracle.watch(node)
+        this.options.onNode?.(node)
+      },
       host: splitAddress(address).host,
       replicationFactor,
       directives,

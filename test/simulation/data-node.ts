@@ -12,6 +12,7 @@ import { Args, Connection, RequestScan, type Sink, SlabPool, TurnQueue } from '.
 import { type Config, loadConfig } from '../../src/config/index.ts'
 import { DiskFailure } from '../../src/disk/data-directory.ts'
 import { Disk } from '../../src/disk/disk.ts'
+import { FORMATS } from '../../src/disk/manifest.ts'
 import { Log } from '../../src/log/log.ts'
 import { scriptEngine } from '../../src/lua/index.ts'
 import { type CoreName, coreIn } from '../../src/membership/core-switch.ts'
@@ -116,8 +117,9 @@ export class DataNode {
     const log = new Log({ sink, nowMs: () => ports.wallMs(), level })
     const nodePorts = { ...nodePortsOf(ports), openTracer: () => options.tracer! }
     this.node = new Node(config, log, nodePorts, hexIdOf(`run of ${name} ${ports.random()}`))
+    const core = options.core ?? coreIn(process.env)
     const disk = config.is('appendonly')
-      ? this.#openDisk(options.disk!, blockerOf(world, this.address))
+      ? this.#openDisk(options.disk!, blockerOf(world, this.address), FORMATS[core])
       : undefined
     const settings = meshSettings(
       config,
@@ -126,7 +128,7 @@ export class DataNode {
       host,
       [host],
       disk?.manifest.current?.owner.id,
-      options.core ?? coreIn(process.env),
+      core,
     )
     this.mesh = new MeshNode(this.node, settings, {
       monotonicMs: () => ports.monotonicMs(),
@@ -179,13 +181,14 @@ export class DataNode {
   }
 
   /** Uses small limits, so that even a few keys take many disk steps. */
-  #openDisk(device: SimulatedDisk, block: BlockProcess): Disk {
+  #openDisk(device: SimulatedDisk, block: BlockProcess, format: number): Disk {
     const { monotonicMs, wallMs } = this.#ports
     const after = (delayMs: number, run: () => void): void =>
       this.#ports.after(delayMs, () => this.#guard(run))
     const soon = (run: () => void): void => after(0, run)
     const disk = new Disk(this.node, {
       directory: device.directory(after, block),
+      format,
       after,
       soon,
       monotonicMs,

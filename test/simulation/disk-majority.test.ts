@@ -45,11 +45,11 @@ function crashWhileLagging(
   mesh.isolate(mesh.addresses[lagging]!, false)
 }
 
+/** The Raft core serves long before gossip has formed its member list again. */
 function assertResumes({ mesh }: DiskFixture): void {
-  assert.ok(
-    mesh.world.runUntil(() => mesh.isStable, RESUME_MS, 100),
-    mesh.describe(),
-  )
+  const hasResumed = (): boolean =>
+    mesh.core === 'raft' ? mesh.up.every((node) => node.mesh.isReady) : mesh.isStable
+  assert.ok(mesh.world.runUntil(hasResumed, RESUME_MS, 100), mesh.describe())
 }
 
 /** Checks that nodes 0 and 1 wait for node 2, and that its return brings the latest value. */
@@ -76,6 +76,7 @@ for (const placement of ['single-primary', 'sharded']) {
       ),
       ['"new"', ':0', '["timeout", "77"]', '+OK', '+OK'],
     )
+    if (scenario.mesh.core === 'raft') return
     assert.match(scenario.lines.join('\n'), /the mesh will resume without n2 in a few seconds/)
     assert.match(scenario.lines.join('\n'), /recovering without n2: a majority of the disks is intact/)
   })

@@ -13,7 +13,7 @@ import { MAJORITY_RULES } from './majority-rules.ts'
 const logOf = ({ mesh }: DataNode) => mesh.disk!.disk.log
 
 function withoutSection({ mesh }: DataNode, name: Section['name']): void {
-  const section = mesh.disk!.disk.sections.find((candidate) => candidate.name === name)!
+  const section = mesh.disk!.disk.sectionNamed(name)
   section.read = (input) => void input.skip(input.end - input.position)
 }
 

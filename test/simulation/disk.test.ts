@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DiskFailure } from '../../src/disk/data-directory.ts'
 import { MANIFEST_NAMES } from '../../src/disk/manifest.ts'
+import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { hashBytes } from '../../src/store/xxhash.ts'
 import { withFlippedBit } from '../support/simulated-disk.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
@@ -48,7 +49,11 @@ for (const size of [1, 3])
       replies.push(...scenario.call(...WRITES.slice(savedAfter ?? WRITES.length)))
       const before = scenario.call(...READS)
       assert.deepEqual([...replies, ...before].filter(isError), [])
-      const identityOf = () => [scenario.mesh.nodes[0]!.mesh.membership.identity.meshId, scenario.primary]
+      // On the Raft core, any voter may win the election.
+      const identityOf = () => [
+        scenario.mesh.nodes[0]!.mesh.membership.identity.meshId,
+        scenario.mesh.core === 'raft' || scenario.primary,
+      ]
       const identity = identityOf()
       for (let count = 0; count < 2; count++) {
         scenario.restart()
@@ -439,3 +444,26 @@ for (const format of [1, 2, 99])
     assert.throws(() => scenario.start([0]), new RegExp(`have format ${format}, .*hypercache export`))
     assert.deepEqual(disk.image, before)
   })
+
+test('a value that is renamed during the scan of a snapshot, and again just after it, survives a restart', () => {
+  const scenario = new DiskFixture({ size: 1 })
+  const { mesh } = scenario
+  const { log } = scenario.diskOf(0)
+  const names = Array.from({ length: 200 }, (_, number) => `key${number}`)
+  const slotOfName = (name: string): number => slotOf(Buffer.from(name), 0, name.length)
+  const [first, ...others] = names.sort((a, b) => slotOfName(a) - slotOfName(b))
+  const last = others.pop()!
+  scenario.call(...others.map((name) => `SET ${name} 1`), `SETRANGE ${last} 39999 x`)
+  scenario.mesh.nodes[0]!.save()
+  runUntil(mesh, 'the scan has begun', () => (scenario.diskOf(0).stats.saving?.keys ?? 0) > 5, 1)
+  // Both renames end up in one record, which stays open while the previous one is being synced.
+  mesh.disks[0]!.hangsAt = /^log/
+  for (const request of ['SET other 1', `RENAME ${last} ${first}`]) scenario.at(0).send(request)
+  runUntil(mesh, 'the scan has ended', () => !log.isSnapshotScanning, 1)
+  scenario.at(0).send(`RENAME ${first} final`)
+  scenario.runFor(5)
+  mesh.disks[0]!.recover()
+  runUntil(mesh, 'the snapshot is written', () => scenario.diskOf(0).stats.saves === 1)
+  scenario.restart()
+  assert.deepEqual(scenario.call('STRLEN final'), [':40000'])
+})

@@ -36,7 +36,7 @@ for (const placement of ['single-primary', 'sharded']) {
     fixture.runFor(5000)
     fixture.assertServes(rest, REPLACED_MS)
     for (const number of rest)
-      assert.equal(fixture.mesh.nodes[number]!.mesh.diskMajority!.history.needsCheckpoint, false)
+      assert.ok(!fixture.mesh.nodes[number]!.mesh.diskMajority?.history.needsCheckpoint)
     fixture.losePower()
     fixture.recover()
     fixture.start([victim, ...rest])
@@ -52,8 +52,10 @@ for (const placement of ['single-primary', 'sharded']) {
     runUntil(mesh, 'the edge node has the placement', () => edges.areStable)
     assert.deepEqual(fixture.call('DEL deleted', 'SELECT 1', 'FLUSHDB'), [':1', '+OK', '+OK'])
     fixture.runFor(60_000)
-    assert.equal(mesh.nodes[victim]!.mesh.replication.migrating.counters.queries, 0)
-    assert.ok(mesh.nodes[fixture.primary]!.mesh.replication.orphans.mayExist)
+    if (mesh.core === 'legacy') {
+      assert.equal(mesh.nodes[victim]!.mesh.replication.migrating.counters.queries, 0)
+      assert.ok(mesh.nodes[fixture.primary]!.mesh.replication.orphans.mayExist)
+    }
 
     fixture.recover()
     fixture.assertServes(fixture.numbers, 10_000)

@@ -43,8 +43,7 @@ export function runLiveness(options: RunOptions, kindNames?: readonly string[]):
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const size = [3, 3, 4, 5, 5, 5][rng.below(6)]!
   const isRaftCore = coreIn(process.env) === 'raft'
-  const isSupported = (kind: string): boolean => kind !== 'disk' || !isRaftCore
-  const kinds = drawKinds(rng, options.size ?? size, kindNames ?? LIVENESS_FAULTS.filter(isSupported))
+  const kinds = drawKinds(rng, options.size ?? size, kindNames)
   const isPersistent = options.isPersistent ?? (kinds.includes('disk') || undefined)
   return runScript({ size, ...options, isPersistent }, SERVE_WITHIN_MS, (faults, runFor) => {
     for (const [at, kind] of kinds.entries()) {

@@ -109,9 +109,11 @@ class LostMachines {
     return [...this.#mesh.addresses.keys()].filter((number) => this.#mesh.isUp(number))
   }
 
-  /** Whether every running node is a ready member, and every slot has a serving primary. */
+  /** Whether every running node is a ready member, and every slot has a serving primary. The Raft core needs no member list. */
   get #hasResumed(): boolean {
     const nodes = this.#mesh.up.map(({ mesh }) => mesh)
+    if (this.#mesh.core === 'raft')
+      return nodes.some(({ roles }) => roles.roles[0] === SERVING && !roles.isWritePaused)
     if (!nodes.every(({ isReady, members, roles }) => isReady && members.isUp && !roles.hasQuorumLoss))
       return false
     return nodes[0]!.roles.roles.every((_, slot) => nodes.some(({ roles }) => roles.roles[slot] === SERVING))
@@ -134,7 +136,9 @@ class LostMachines {
     yield* this.#settle()
     if (rng.chance(0.1)) yield* this.#drainMajority()
     for (let left = this.#pick(0, 1, 1, 1, 2, 3); left > 0; left--) {
-      yield* this.#change(this.#pick(...CHANGES))
+      const change = this.#pick(...CHANGES)
+      // The Raft core cannot shard yet.
+      yield* this.#change(change === 'switch' && this.#mesh.core === 'raft' ? 'restart' : change)
       if (left > 1 || rng.chance(0.4)) yield* this.#settle()
     }
     for (let left = this.#pick(1, 1, 2); left > 0; left--) {

@@ -1,6 +1,7 @@
 /*
  * Decides from the simulator's global view whether a mesh must resume after an outage. It watches only which members
- * and owners the nodes act on, and shares no code or state with src/disk/majority-rule.ts.
+ * and owners the nodes act on, and shares no code or state with src/disk/majority-rule.ts. On the Raft core, the owners
+ * are the voters, and the members do not matter.
  */
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
@@ -68,7 +69,8 @@ export class MajorityOracle {
       const current = generationsOf(node)
       const isUnaware = generationsAtOutage.get(node)?.every((generation) => current.includes(generation))
       const sets = [node.mesh.placement.members, ...node.mesh.roles.lists.all]
-      if (expectation === 'resume' && isUnaware && sets.some((ids) => ids.length > 0 && !hasMajority(ids)))
+      const mayChange = isUnaware || (node.mesh.raft !== undefined && generationsAtOutage.has(node))
+      if (expectation === 'resume' && mayChange && sets.some((ids) => ids.length > 0 && !hasMajority(ids)))
         expectation = 'either'
     }
     return () => expectation
@@ -86,11 +88,18 @@ export class MajorityOracle {
 
   #watch(node: DataNode): void {
     const { roles } = node.mesh
-    const update = roles.update.bind(roles)
-    roles.update = (...args) => {
-      update(...args)
+    const [update, follow] = [roles.update.bind(roles), roles.follow.bind(roles)]
+    const onChanged = (): void => {
       this.#record(node)
       this.#onPlacement?.(node)
+    }
+    roles.update = (...args) => {
+      update(...args)
+      onChanged()
+    }
+    roles.follow = (...args) => {
+      follow(...args)
+      onChanged()
     }
   }
 
@@ -98,12 +107,13 @@ export class MajorityOracle {
     const add = (sets: NodeSets, ids: readonly string[]): void => {
       if (ids.length > 0) sets.set(ids.toSorted().join(), ids)
     }
+    for (const ids of mesh.roles.lists.all) add(this.#ownerSets, ids)
+    if (mesh.raft !== undefined) return
     const members = [...mesh.members.agreed.values()].filter(({ upNumber }) => upNumber > 0)
     add(
       this.#memberSets,
       members.map(({ id }) => id),
     )
     add(this.#memberSets, mesh.placement.members)
-    for (const ids of mesh.roles.lists.all) add(this.#ownerSets, ids)
   }
 }

@@ -208,7 +208,9 @@ export function acceptEmptyDisks(all: DataMesh, logEvent: LogEvent): void {
   all.world.at(all.world.nowMs + OPERATOR_MS, () => {
     const { up } = all
     acceptEmptyDisks(all, logEvent)
-    const awaited = new Set(up.flatMap(({ mesh }) => mesh.coldStart!.awaited.map(({ id }) => id)))
+    const awaited = new Set(
+      up.flatMap(({ mesh }) => mesh.coldStart?.awaited.map(({ id }) => id) ?? mesh.core.lostDiskIds),
+    )
     for (const { mesh, name } of up.filter((node) => awaited.has(node.mesh.settings.id))) {
       logEvent(`forget the empty disk of ${name}`)
       for (const other of up) if (other.mesh !== mesh) other.mesh.members.forget(mesh.settings.id)
@@ -225,8 +227,10 @@ export function excludeFromMajorities(mesh: DataMesh, number: number): void {
   const { onStart } = mesh
   mesh.onStart = (node) => {
     onStart?.(node)
-    const { history } = node.mesh.diskMajority!
-    if (node.name === nameOf(number)) history.onLoaded = () => history.onDataDropped()
+    if (node.name !== nameOf(number)) return
+    const { core } = node.mesh.disk!
+    const restore = core.restore.bind(core)
+    core.restore = (_hasLostRecords, done) => restore(true, done)
   }
 }
 

@@ -30,7 +30,5 @@ export function drawPlacement(seed: number, singlePrimaryShare = SINGLE_PRIMARY_
 }
 
 export function drawPersistence(seed: number): boolean {
-  return (
-    coreIn(process.env) === 'legacy' && new SimulatedRandom(seed, PERSISTENCE_SALT).chance(PERSISTENT_SHARE)
-  )
+  return new SimulatedRandom(seed, PERSISTENCE_SALT).chance(PERSISTENT_SHARE)
 }

@@ -5,7 +5,7 @@
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
  *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--edges 4 [--balancer]] [--brief] [--json] [--workers 2] [--slots 1024]
  *                       [--placement auto|single-primary|sharded] [--appendonly yes|no]    by default both are drawn from the seed
- *                       [--core raft]    never sharded or persistent
+ *                       [--core raft]    never sharded
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
  *   npm run sim -- power|lost-machine [--without RULE] [the options of data]

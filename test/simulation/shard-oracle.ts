@@ -2,19 +2,30 @@
  * Looks inside the Raft core of a simulated node.
  */
 import type { MeshNode } from '../../src/mesh/node.ts'
-import { nodeOf } from '../../src/shard/member.ts'
+import { type Member, nodeOf } from '../../src/shard/member.ts'
 
-/** Whether the voters are the desired owners, and the primary has nothing left to do about its members or its role. */
-export function isShardSettled({ placement, raft, roles }: MeshNode): boolean {
+/**
+ * Whether the voters are the desired owners, and the primary has nothing left to do about its members or its role. A voter with a
+ * disk stays while it is away, unless another node can replace it.
+ */
+export function isShardSettled({ members, placement, raft, roles }: MeshNode): boolean {
   const { directory, shard } = raft!.host
   if (shard === undefined) return false
   const { isCommitted, learners, voters } = shard.state.configuration
-  const desired = String(placement.members.toSorted())
-  const areOwners = String(voters.map(nodeOf).sort()) === desired && String(roles.table.members) === desired
+  const isAway = (voter: Member): boolean =>
+    directory.mayReturn(voter) && !shard.state.isReachable(voter) && !members.agreed.has(nodeOf(voter))
+  const present =
+    voters.length > members.replicationFactor ? voters : voters.filter((voter) => !isAway(voter))
+  const idsOf = (list: readonly Member[]): string => String(list.map(nodeOf).sort())
+  const areOwners =
+    idsOf(present) === String(placement.members.toSorted()) && String(roles.table.members) === idsOf(voters)
   if (!isCommitted || !areOwners || learners.length > 0 || raft!.droppingCount > 0) return false
   const { primary } = shard
   const isPreferred = directory.desiredOwners()[0] === roles.primaryId(0)
-  return primary === null || (primary.areAllVotersReplicating && primary.isSteady && isPreferred)
+  return (
+    primary === null ||
+    (present.every((voter) => primary.isReplicating(voter)) && primary.isSteady && isPreferred)
+  )
 }
 
 /** What the core survives, but only a bug can cause in a simulation. */

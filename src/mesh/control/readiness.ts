@@ -14,12 +14,13 @@
 
 import { meshIdText } from '../../../gossip/index.ts'
 import type { ColdStartRecovery } from '../../disk/cold-start-recovery.ts'
+import { formatList } from '../../log/operator-log.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { majorityOf } from '../../placement/majority.ts'
 import { NO_PRIMARY, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { NO_OWNERS } from '../../routing/forwarding/parking.ts'
-import { WAS_FORGOTTEN, WAS_RESET } from '../../routing/forwarding/refusals.ts'
+import { WAS_FORGOTTEN, WAS_RESET, waitingForData } from '../../routing/forwarding/refusals.ts'
 import type { LocalMeshView, NamedNode, ServiceHealth, ServiceProblem } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { discoveryText, waitingFor } from '../management/health.ts'
@@ -63,6 +64,7 @@ export class MeshReadiness {
   #onReady: (() => void) | undefined
   /** Undefined until the first tick, because a node contacts no peers while it loads data from disk. */
   #lastServingMs: number | undefined
+  #firstTickMs = Number.POSITIVE_INFINITY
   #lastWarning = ''
 
   constructor(deps: ReadinessDeps) {
@@ -169,6 +171,7 @@ export class MeshReadiness {
         name,
         ...(coldStart!.hasReplied(id) && { isEmpty: true }),
       }))
+    if (core.lostDiskIds.length > 0) return core.lostDiskIds.map((id) => ({ ...named(id), isEmpty: true }))
     if (edge === undefined && !agreement.isMember) {
       const { members: absent } = membership.awaited
       return absent.map(({ address, id }) => ({ id, name: eventLog.names.of(id, address) }))
@@ -228,6 +231,15 @@ export class MeshReadiness {
     this.#deps.expediteTick()
   }
 
+  /** On the Raft core with persistence. Requests are parked at first, because the other nodes may be about to start. */
+  get #missingDataRefusal(): string | undefined {
+    const { clock, core, disk, eventLog } = this.#deps
+    if (disk === undefined || this.#knowsOwners) return undefined
+    if (clock.monotonicMs() - this.#firstTickMs < WAIT_WARNING_DELAY_MS) return undefined
+    const names = [...core.awaitedIds, ...core.lostDiskIds].map((id) => eventLog.names.of(id))
+    return names.length === 0 ? undefined : waitingForData(formatList(names.sort()))
+  }
+
   #updateRouter(): void {
     const { edge, members, otherMeshes, roles, coldStart, routing } = this.#deps
     const { router } = routing
@@ -239,7 +251,7 @@ export class MeshReadiness {
     router.refusal =
       (detachment && DETACHED[detachment]) ??
       otherMeshes.refusal ??
-      coldStart?.refusal ??
+      (coldStart === undefined ? this.#missingDataRefusal : coldStart.refusal) ??
       this.#deps.core.refusal
     const isLinking = edge?.mustWait(roles.isSinglePrimary ? roles.primaryId(0) : undefined) === true
     router.isClosed = !this.#knowsOwners || isLinking || router.refusal !== undefined
@@ -278,6 +290,7 @@ export class MeshReadiness {
 
   onTick(nowMs: number): void {
     const { members } = this.#deps
+    this.#firstTickMs = Math.min(this.#firstTickMs, nowMs)
     this.#updateRouter()
     this.#report()
     this.#hasReportedSinceTick = false

@@ -90,3 +90,8 @@ export function isOutageError(error: string): boolean {
 export function isOutageReply(reply: Buffer): boolean {
   return OUTAGE_REPLIES.some((refusal) => refusal.equals(reply))
 }
+
+/** For a persistent mesh that has not resumed since this node started. */
+export function waitingForData(nodeNames: string): string {
+  return `LOADING the mesh is waiting for the data of ${nodeNames.replace(/[^ -~]/g, '?')}: run hypercache status`
+}

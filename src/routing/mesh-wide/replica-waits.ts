@@ -90,10 +90,14 @@ export class ReplicaWaits implements ReplicaCounter {
       core.acknowledge(from.peer.id)
       const { disk } = deps.node
       const qualifies = fingerprint === this.#fingerprint && core.missingCount === 0
+      const replyAfterAck = (): void => {
+        core.acknowledge(from.peer.id)
+        from.reply(correlation, [qualifies])
+      }
       if (disk === null) from.reply(correlation, [qualifies && !isAof])
       else if (disk.isWithdrawn) from.reply(correlation, [false])
-      else if (isAof) disk.whenSynced(() => from.reply(correlation, [qualifies]))
-      else disk.whenCommitted(() => from.reply(correlation, [qualifies]))
+      else if (isAof) disk.whenSynced(replyAfterAck)
+      else disk.whenCommitted(replyAfterAck)
     })
   }
 

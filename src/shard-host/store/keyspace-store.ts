@@ -50,6 +50,10 @@ export class KeyspaceStore implements Store {
   /** For each slot, the last entry from a primary that changed it (replication/leases/held-leases.ts). */
   readonly batchOf = new Float64Array(SLOT_COUNT)
   readonly counters = { applied: 0, bytes: 0 }
+  /** While this is set, the changes to the keyspace are those of a log entry. */
+  isApplyingBatch = false
+  /** The last batch that did not fit, and the length of its effects before the one that failed. */
+  failure: { readonly batch: Payload; readonly appliedBytes: number } | undefined
   readonly #deps: KeyspaceStoreDeps
   readonly #space: Keyspace
   readonly #scan = new EffectScan()
@@ -71,6 +75,7 @@ export class KeyspaceStore implements Store {
     if (secret.key0 === space.secret.key0 && secret.key1 === space.secret.key1) return true
     if (space.totalKeyCount() > 0) return false
     space.replaceSecret(secret)
+    space.journal?.onReset()
     return true
   }
 
@@ -83,9 +88,12 @@ export class KeyspaceStore implements Store {
     const nowMs = this.#deps.wallMs()
     const scan = this.#scan
     let isComplete = true
+    this.isApplyingBatch = true
+    this.failure = undefined
     this.counters.bytes += input.end - batch.start
     scan.until = lookAhead.shouldScan() ? 0 : input.end
     while (!input.isAtEnd && isComplete) {
+      const appliedBytes = input.position - batch.start
       if (input.position >= scan.until) {
         scan.scan(input)
         lookAhead.expect(scan)
@@ -96,8 +104,10 @@ export class KeyspaceStore implements Store {
         this.batchOf[lookAhead.slotOf(input.bytes, replay.keyStart, replay.keyEnd)] = index
         isComplete = this.#applyRead(nowMs)
       } else isComplete = false
+      if (!isComplete) this.failure = { batch, appliedBytes }
       this.counters.applied++
     }
+    this.isApplyingBatch = false
     lookAhead.forget()
     replay.release()
     return isComplete
@@ -177,7 +187,7 @@ export class KeyspaceStore implements Store {
     if (key === ORDER_KEY) return applyOrder(this.#deps.node, INITIAL_ORDER)
     const ref = this.#find(key)
     if (ref !== 0) this.#space.forgetEntry(ref)
-    else this.#space.tombstones?.drop(key.charCodeAt(0), Buffer.from(key, 'latin1'), 1, key.length)
+    else this.#space.forget(key.charCodeAt(0), Buffer.from(key, 'latin1'), 1, key.length)
   }
 
   clear(slots: SlotSet): void {

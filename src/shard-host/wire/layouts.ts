@@ -54,9 +54,9 @@ const MEMBERS_MAX = 1024
 /** Far more than any mesh reaches, and small enough that the next term still fits its field. */
 export const TERM_MAX = 2 ** 31
 
-const member = checked<string, Member>(text, (name) => /^[!-~]{1,128}\/[0-9a-f]{1,16}$/.test(name))
+export const member = checked<string, Member>(text, (name) => /^[!-~]{1,128}\/[0-9a-f]{1,16}$/.test(name))
 const members = checked(list(member), (all) => all.length <= MEMBERS_MAX && new Set(all).size === all.length)
-const shardId = checked(text, (id) => /^[0-9a-f]{16}$/.test(id))
+export const shardId = checked(text, (id) => /^[0-9a-f]{16}$/.test(id))
 const position = record<Position>({ term: u32, index: count })
 const key = checked(text, (name) => name === ORDER_KEY || name.charCodeAt(0) < DATABASE_COUNT)
 
@@ -101,7 +101,7 @@ const anyDescriptor = record<Descriptor>({
 })
 
 /** A shard elects only in terms above that of its origin, in which its inherited log ends. */
-const descriptor = checked(
+export const descriptor = checked(
   anyDescriptor,
   ({ configuration: { term }, origin }) =>
     term < TERM_MAX && (origin.kind === 'bootstrap' || origin.term <= term),
@@ -159,7 +159,7 @@ const anyEntry = union<Entry, 'kind'>('kind', {
 const BATCH = 0
 
 /** Batches are written out by hand, because the generic code is several times slower. */
-const entry: Codec<Entry> = {
+export const entry: Codec<Entry> = {
   write(out, value) {
     if (value.kind !== 'batch') return anyEntry.write(out, value)
     out.u8(BATCH)
@@ -189,11 +189,13 @@ const history = checked(
   },
 )
 
+export const logBase = record<LogBase>({ history, seal: nullable(seal) })
+
 const digests = list(record<RangeDigest>({ range: points, digest: count }))
 const version = record<Version>({ term: u32, timestamp: count })
 
 const syncFrame = union<SyncFrame, 'kind'>('kind', {
-  begin: { base: record<LogBase>({ history, seal: nullable(seal) }), history },
+  begin: { base: logBase, history },
   entries: { entries: checked(entries, ({ length }) => length > 0) },
   digests: { digests },
   versions: { versions: list(record<KeyVersion>({ key, version })), range: nullable(points) },
@@ -231,7 +233,12 @@ const rareBody = union<Exclude<Body, Append | Ack>, 'type'>('type', {
     electorate: members,
     gone: members,
   },
-  'vote-reply': { round: count, isGranted: flag },
+  'vote-reply': {
+    round: count,
+    isGranted: flag,
+    isProvisional: flag,
+    copy: oneOf('whole', 'syncing', 'empty'),
+  },
   sync: { session: count, number: count, answered: count, frame: syncFrame },
   'sync-reply': { session: count, number: count, result: syncResult },
   check: { round: count, position, keys: nullable(list(key)) },

@@ -18,6 +18,7 @@ import type { ShardState } from '../shard-state.ts'
 import type { Payload } from '../store.ts'
 import { NEVER, TIMINGS } from '../timings.ts'
 import { AntiEntropy } from './anti-entropy.ts'
+import { OwnProgress } from './own-progress.ts'
 import { type Appender, Progress } from './progress.ts'
 import { type MemberHealth, nextLearners, nextVoters } from './reconfiguration.ts'
 import { Restoration } from './restoration.ts'
@@ -54,7 +55,9 @@ export class Primary implements Appender, MemberHealth {
   hasLeaseHolders = false
   readonly antiEntropy: AntiEntropy
   readonly #state: ShardState
+  readonly #nodeId: NodeId
   readonly #startIndex: number
+  readonly #own: OwnProgress
   readonly #followers = new Map<Member, Progress>()
   readonly #syncBackoffs = new Map<NodeId, Backoff>()
   readonly #restoration: Restoration
@@ -69,6 +72,8 @@ export class Primary implements Appender, MemberHealth {
     if (!state.isWhole || log.last.term >= term)
       assertionFailed('A new primary must be whole, and in a new term.', { term, isWhole: state.isWhole })
     this.#state = state
+    this.#nodeId = nodeOf(host.self)
+    this.#own = new OwnProgress(state)
     this.antiEntropy = new AntiEntropy(state, this.#followers)
     this.#restoration = new Restoration(state, this.#followers)
     host.counters.electionsWon++
@@ -142,7 +147,7 @@ export class Primary implements Appender, MemberHealth {
     const { log, term } = this.#state
     if (!this.mayPropose)
       assertionFailed('A write must not be executed now.', { obstacle: this.writeObstacle })
-    log.append({ kind: 'batch', bytes, term, index: log.lastIndex + 1 })
+    this.#state.append({ kind: 'batch', bytes, term, index: log.lastIndex + 1 })
     // A busy log is always full, and would otherwise report backpressure after every entry.
     this.#trimLog()
     return log.last
@@ -163,16 +168,17 @@ export class Primary implements Appender, MemberHealth {
 
   append(content: EntryContent): Position {
     const { log, term } = this.#state
-    log.append({ ...content, term, index: log.lastIndex + 1 })
+    this.#state.append({ ...content, term, index: log.lastIndex + 1 })
     return log.last
   }
 
   /**
    * Whether an entry that is proposed now is committed as soon as `coordinator` appends it in this term. The coordinator can
-   * then release the reply itself, which saves a round trip.
+   * then release the reply itself, which saves a round trip. With a disk, an entry in memory counts for nothing.
    */
   allowsEarlyReplyAt(coordinator: Member): boolean {
     const { configuration, host } = this.#state
+    if (host.disk !== null || host.membership.hasDisk(coordinator)) return false
     return hasMajority(configuration.voters, (voter) => voter === host.self || voter === coordinator)
   }
 
@@ -191,8 +197,8 @@ export class Primary implements Appender, MemberHealth {
     const { configuration, host } = this.#state
     return configuration.voters.every(
       (voter) =>
-        voter === host.self ||
-        (this.matchIndexOf(voter) >= index && this.#followers.get(voter)!.confirmedSequence >= sequence),
+        this.matchIndexOf(voter) >= index &&
+        (voter === host.self || this.#followers.get(voter)!.confirmedSequence >= sequence),
     )
   }
 
@@ -209,8 +215,8 @@ export class Primary implements Appender, MemberHealth {
 
   /** The acks of a member that is gone no longer count, because a forced election may be replacing it. */
   matchIndexOf(member: Member): number {
-    const { host, log } = this.#state
-    if (member === host.self) return log.lastIndex
+    const { host } = this.#state
+    if (member === host.self) return this.#own.matchIndex
     return host.membership.isGone(member) ? 0 : this.#followers.get(member)!.matchIndex
   }
 
@@ -219,7 +225,9 @@ export class Primary implements Appender, MemberHealth {
   }
 
   isReplicating(member: Member): boolean {
-    return member === this.#state.host.self || this.#followers.get(member)?.isReplicating === true
+    const { membership, self } = this.#state.host
+    if (member === self) return !membership.isWithdrawn(this.#nodeId)
+    return this.#followers.get(member)?.isReplicating === true
   }
 
   isCaughtUp(member: Member): boolean {
@@ -277,6 +285,7 @@ export class Primary implements Appender, MemberHealth {
   flush(): void {
     const state = this.#state
     const { configuration, log } = state
+    this.#own.update()
     this.#advanceCommit()
     if (state.damage !== null) this.#restore()
     for (const progress of this.#followers.values())
@@ -356,6 +365,7 @@ export class Primary implements Appender, MemberHealth {
     const state = this.#state
     const { member, throttle } = progress
     const { voters } = state.configuration
+    if (progress.isWithdrawn) return false
     if (throttle.isSuspended && this.#canCommitWithout(progress)) return false
     if (voters.includes(member)) return true
     const desiredCount = state.host.membership.desiredOwners(state.descriptor.slots).length
@@ -384,9 +394,10 @@ export class Primary implements Appender, MemberHealth {
     const { configuration, host } = this.#state
     const barrier = this.#barrier
     const hasReached = (voter: Member): boolean =>
-      voter === host.self ||
-      (this.matchIndexOf(voter) >= barrier.index &&
-        compareStamps(this.#followers.get(voter)!.stamp, barrier) >= 0)
+      this.matchIndexOf(voter) >= barrier.index &&
+      (voter === host.self
+        ? this.#own.version >= barrier.version
+        : compareStamps(this.#followers.get(voter)!.stamp, barrier) >= 0)
     return hasMajority(configuration.voters, hasReached)
   }
 

@@ -85,7 +85,12 @@ export class Progress {
 
   /** Whether the member can acknowledge new entries. */
   get isReplicating(): boolean {
-    return this.mode === 'replicate' && this.#state.isReachable(this.member)
+    return this.mode === 'replicate' && this.#state.isReachable(this.member) && !this.isWithdrawn
+  }
+
+  /** The member's disk is bad, so it gets claims and configurations, but no data. */
+  get isWithdrawn(): boolean {
+    return this.#state.host.membership.isWithdrawn(this.nodeId)
   }
 
   /** At most one window behind. */
@@ -106,7 +111,8 @@ export class Progress {
   get hasUnsent(): boolean {
     const hasEntries = this.mode === 'replicate' && this.#nextIndex <= this.#state.log.lastIndex
     const isSyncDue = this.mode === 'sync' && this.#sync === null
-    return (hasEntries || isSyncDue || this.#isAppendDue) && this.#state.isReachable(this.member)
+    const hasData = (hasEntries || isSyncDue) && !this.isWithdrawn
+    return (hasData || this.#isAppendDue) && this.#state.isReachable(this.member)
   }
 
   get sync(): SyncSender | null {
@@ -217,7 +223,8 @@ export class Progress {
       // A sync may slow writers, so it must not begin before the member has shown that it responds.
       this.#probe()
     }
-    if (this.mode === 'replicate') {
+    const { isWithdrawn } = this
+    if (this.mode === 'replicate' && !isWithdrawn) {
       while (this.#nextIndex <= log.lastIndex && this.#inFlight.hasRoom(host.limits))
         this.#sendAppend(log.slice(this.#nextIndex, host.limits.messageBytes))
     }
@@ -225,7 +232,7 @@ export class Progress {
     const isConfirmationWanted = isVoter && !isLagging && this.#sentSequence < this.#primary.wantedSequence
     if (this.#isAppendDue || isConfirmationWanted || this.#sent.isClaim !== this.#primary.isClaiming)
       this.#sendAppend(this.mode === 'probe' ? this.#probeEntries : NO_ENTRIES)
-    if (this.mode === 'sync' && this.#state.damage === null) this.#flushSync()
+    if (this.mode === 'sync' && this.#state.damage === null && !isWithdrawn) this.#flushSync()
   }
 
   /** After an election, most members lack only `start`. Sending it at once saves a round trip of the failover. */

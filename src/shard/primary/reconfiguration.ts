@@ -9,6 +9,8 @@
  *      It need not be synced first if the majority does not grow, as from two voters to three.
  *   5. A voter that is gone is removed at once. A silent one is removed once it is no longer desired, as long as two remain.
  *      Otherwise, with one of three nodes dead, the restart of another would stop the shard for good.
+ *   6. A silent voter that may return with its disk is removed only for a replacement that has caught up. Otherwise its return
+ *      would not help if another voter died meanwhile.
  *
  * EXAMPLE. C restarts as C'. The voters go from A B C to A B, and then to A B C'. C' is synced as a voter.
  */
@@ -74,13 +76,17 @@ function removalsOfUndesired(state: ShardState, health: MemberHealth): VoterChan
   const { voters } = state.configuration
   const desired = membership.desiredOwners(state.descriptor.slots)
   if (desired.length === 0) return []
+  // A desired voter that is away with its disk, or whose disk is bad, must not hold up the replacement of another.
+  const isExcused = (voter: Member): boolean =>
+    state.isReachable(voter) ? membership.isWithdrawn(nodeOf(voter)) : membership.mayReturn(voter)
   const areReplacementsReady = desired.every((nodeId) =>
-    voters.some((voter) => nodeOf(voter) === nodeId && health.isCaughtUp(voter)),
+    voters.some((voter) => nodeOf(voter) === nodeId && (health.isCaughtUp(voter) || isExcused(voter))),
   )
   const mayRemoveSilent = voters.length > 2 || !membership.needsSecondCopy()
+  const needsReplacement = (voter: Member): boolean => state.isReachable(voter) || membership.mayReturn(voter)
   return voters
     .filter((voter) => voter !== self && !desired.includes(nodeOf(voter)))
-    .filter((voter) => (state.isReachable(voter) ? areReplacementsReady : mayRemoveSilent))
+    .filter((voter) => (needsReplacement(voter) ? areReplacementsReady : mayRemoveSilent))
     .map((voter) => ({ voters: without(voters, voter) }))
 }
 

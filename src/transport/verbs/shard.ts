@@ -5,6 +5,10 @@ import { empty, tuple } from '../verb-spec.ts'
 
 const isVoterList = isListOf(isId, 1024) as FieldCheck<readonly string[]>
 
+/** How many of its latest starts a node with a disk presents (member-identities.ts). */
+export const STARTS_MAX = 64
+const isStartList = isListOf(isCount, STARTS_MAX) as FieldCheck<readonly number[]>
+
 const shardMessage = {
   fields: tuple<
     [
@@ -41,10 +45,12 @@ export const shardVerbs = {
     number: 36,
     name: 'shard-identify',
     isPausable: true,
-    fields: tuple<[storageId: number, addressee: number, isAddresseeGone: boolean]>(isCount, isCount, isFlag),
+    fields: tuple<
+      [storageId: number, addressee: number, isAddresseeGone: boolean, starts: readonly number[]]
+    >(isCount, isCount, isFlag, isStartList),
     bodyBytesMax: 0,
     reply: {
-      fields: tuple<[storageId: number]>(isCount),
+      fields: tuple<[storageId: number, starts: readonly number[]]>(isCount, isStartList),
       bodyBytesMax: 0,
     },
   },

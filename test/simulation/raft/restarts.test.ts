@@ -29,10 +29,6 @@ function shardIdsOf(mesh: DataMesh): Set<string | undefined> {
   return new Set(mesh.up.map((node) => node.mesh.raft!.host.shard?.descriptor.id))
 }
 
-function hasReportedLoss({ logLines }: Scene): boolean {
-  return logLines.some((line) => line.includes('acknowledged writes may have been lost'))
-}
-
 function awaitSyncing(scene: Scene, number: number): void {
   scene.runUntil('the restarted node is a syncing voter', () => {
     const state = scene.nodeAt(number).mesh.raft!.host.shard?.state
@@ -235,7 +231,7 @@ testIdleAndLoaded(
     scene.restart(owner)
     scene.awaitService(standby)
     assert.equal(scene.call(standby, 'GET key'), '(nil)')
-    assert.ok(hasReportedLoss(scene))
+    assert.ok(scene.hasReportedLoss)
   },
 )
 
@@ -302,7 +298,7 @@ testIdleAndLoaded(
     for (const number of [primary, other]) scene.mesh.start(number)
     runUntilStable(scene.mesh)
     assert.deepEqual([0, 1, 2].map(keyCountAt), [survivingCount, survivingCount, survivingCount])
-    assert.ok(hasReportedLoss(scene))
+    assert.ok(scene.hasReportedLoss)
   },
 )
 

@@ -61,6 +61,10 @@ export class Scene {
     return running.sort((a, b) => rankOf(a) - rankOf(b)) as [number, number, number]
   }
 
+  get hasReportedLoss(): boolean {
+    return this.logLines.some((line) => line.includes('acknowledged writes may have been lost'))
+  }
+
   nodeAt(number: number) {
     return this.mesh.nodes[number]!
   }

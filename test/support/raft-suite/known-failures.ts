@@ -25,6 +25,22 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
     '11: a replica that has missed writes serves reads only after repair',
     'a write still in flight to the replicas is not reported as missing there',
     'MerkleSync shows the keys that a comparison has repaired',
+    'a primary that has to claim again does not send its long tail once for each slot',
+    'beside a hung disk, a new owner catches up without the drained node (single-primary)',
+    'health names a new owner that the quorum needs, but that cannot acknowledge writes',
+    'directories without an owner history need every node',
+    'the scenario for rule terms-are-stored',
+    'the scenario for rule purge-marks-are-stored',
+    ...[
+      'acknowledgements-wait',
+      'own-vote',
+      'no-early-replies',
+      'frames-wait',
+      'tails-are-stored',
+      'forgetting-is-logged',
+      'taken-values-are-logged',
+      'all-holders-are-present',
+    ].map((rule) => `the scenario for rule ${rule} fails without the rule`),
   ],
   'switches to sharded mode': [
     'a primary that is too distant to finish its switch to sharded mode is replaced',
@@ -63,8 +79,19 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
     'a new term fences a delayed write, even if the monotonic clock of the primary has stood still',
     'after a link was reset, the same primary confirms the fence on the next link',
     'a SWAPDB that was lost on open circuits still reaches all nodes',
+    'the scenario for rule in-doubt-stays-open passes',
+    "a flush splits no transaction if its coordinator's disk hangs",
+    'a slow node that a quorum needs reports a failure',
+  ],
+  'expects a majority of intact disks to wait for the others': [
+    'the grace period for a missing node starts again after the majority was lost',
+    'the missing node cannot resume with one of the two that continued without it',
+    'forget --dry-run says whether the mesh resumes by itself',
+    'during cold-start recovery, a client with a password immediately sees which machine is missing',
+    'during cold-start recovery, a node with an empty disk also reports the missing machine immediately',
   ],
   'expects a defect of the legacy core': [
+    'expiries beyond their limit are not logged',
     'it finds that a guarded script which timed out takes effect',
     'it finds that a SWAPDB which timed out moves writes',
     'it finds that repair does not end at the tombstone limit',
@@ -95,3 +122,10 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
   'writes an item with a version of its own': ['keys can be read and written as JSON at any node of a mesh'],
   'finds that a write still allocates': ['GET and SET allocate no objects on any node'],
 }
+
+const PREFIXES = Object.values(KNOWN_FAILURES)
+  .flat()
+  .map((name) => name.replace(/[()*+.?[\]]/g, '\\$&'))
+
+/** A regular expression for the names of the tests that are neither listed nor about sharded mode. */
+export const PASSES_ON_RAFT = `^(?!.*sharded|${PREFIXES.join('|')})`

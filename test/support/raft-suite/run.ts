@@ -1,7 +1,7 @@
 /*
  * Runs the tests that were written for the legacy core on the Raft core: npm run test:long -- raft-suite
  *
- * A test may fail only if it needs persistence or sharding, or is in known-failures.ts. A listed test that passes is an error
+ * A test may fail only if it needs sharding, or is in known-failures.ts. A listed test that passes is an error
  * too, so the list can only shrink. Arguments select path prefixes.
  */
 import { spawnSync } from 'node:child_process'
@@ -67,6 +67,6 @@ for (const tier of ['quick', 'system'] as const) {
 }
 for (const problem of problems) console.log(problem)
 console.log(
-  `${counts.passed} passed, ${counts.listed} are known to fail, and ${counts.unsupported} need persistence or sharding`,
+  `${counts.passed} passed, ${counts.listed} are known to fail, and ${counts.unsupported} need sharding`,
 )
 process.exitCode = problems.length === 0 ? 0 : 1

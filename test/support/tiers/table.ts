@@ -66,6 +66,8 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['raft-bank', 'bank --core raft --slots 32', 4, 100],
   ['raft-leases', 'leases --core raft --slots 32', 6, 100],
   ['raft-local-reads', 'local-reads --core raft --slots 32', 6, 100],
+  ['raft-power', 'power --core raft --slots 32', 8, 200],
+  ['raft-lost-machine', 'lost-machine --core raft --slots 32', 8, 200],
 ]
 
 /** These KPIs target speeds and slopes at full size, so a quick run cannot evaluate them. */

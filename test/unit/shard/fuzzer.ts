@@ -14,7 +14,7 @@ import type { Key } from '../../../src/shard/store.ts'
 import { Prng } from '../../support/prng.ts'
 import { ALL_SLOT_NUMBERS, slotNumbersOf, type Write } from './invariants.ts'
 import { type CheckedRun, ProgressChecks } from './progress-checks.ts'
-import { TICK_MS, ToyCluster } from './toy-cluster.ts'
+import { type Restart, TICK_MS, ToyCluster } from './toy-cluster.ts'
 import type { Delivery } from './toy-network.ts'
 import type { Plan } from './toy-node.ts'
 import type { Command } from './toy-store.ts'
@@ -40,7 +40,7 @@ const FAULTS = {
   },
   crash: (run, id) => run.crash(id),
   restart(run, id) {
-    if (run.crash(id)) run.cluster.start(id)
+    if (run.crash(id)) run.start(id)
   },
   forget(run, id) {
     if (run.liveIds.length > 1 && run.crash(id)) run.replan({ departed: [...run.cluster.plan.departed, id] })
@@ -70,7 +70,23 @@ const FAULTS = {
   },
 } satisfies Record<string, (run: FuzzRun, id: NodeId) => unknown>
 
-type Fault = keyof typeof FAULTS
+const DISK_FAULTS = {
+  powerLoss(run) {
+    const ids = run.prng.chance(0.5) ? run.liveIds : run.someNodes()
+    for (const id of ids.filter((each) => run.crash(each))) if (run.prng.chance(0.7)) run.start(id)
+  },
+  hangDisk(run, id) {
+    run.cluster.node(id).disk!.isHung = true
+  },
+  withdraw(run, id) {
+    run.cluster.plan = { ...run.cluster.plan, withdrawn: [id] }
+  },
+} satisfies Record<string, (run: FuzzRun, id: NodeId) => unknown>
+
+type Fault = keyof typeof FAULTS | keyof typeof DISK_FAULTS
+
+/** The last digits of the seeds that run with disks. */
+const SEEDS_WITH_DISKS = [1, 2, 7, 9]
 
 /** How often things happened, which shows that the fuzzer still reaches them. */
 export type Coverage = Map<string, number>
@@ -95,6 +111,7 @@ class FuzzRun implements CheckedRun {
   readonly #namesPerSlot: number
   readonly #hasFlushes: boolean
   readonly #isPlacementUniform: boolean
+  readonly #restarts: readonly Restart[]
   #copyCount: number
 
   constructor(seed: number, coverage: Coverage, trace: ((line: string) => void) | undefined) {
@@ -109,6 +126,7 @@ class FuzzRun implements CheckedRun {
       nodes,
       owners: nodes.slice(0, this.#copyCount),
       limits: randomLimits(prng),
+      hasDisks: SEEDS_WITH_DISKS.includes(seed % 10),
     })
     const latencyMsMax = prng.pick([5, 15, 40, 100])
     const distantId = prng.chance(0.15) ? prng.pick([...nodes]) : null
@@ -125,6 +143,23 @@ class FuzzRun implements CheckedRun {
     this.#namesPerSlot = prng.pick([1, 3, 20])
     this.#hasFlushes = prng.chance(0.3)
     this.#isPlacementUniform = prng.chance(0.5)
+    this.#restarts = this.cluster.hasDisks ? this.#drawDisks() : []
+  }
+
+  /** In half of the runs, every restart keeps its member, so that no forced election excuses a lost write. */
+  #drawDisks(): Restart[] {
+    const { cluster, prng } = this
+    const syncMsMax = prng.pick([0, 10, 50, 300])
+    cluster.syncMs = () => prng.between(0, syncMsMax)
+    this.#faults.push(
+      'powerLoss',
+      ...(['hangDisk', 'withdraw', 'restart'] as const).filter(() => prng.chance(0.5)),
+    )
+    return prng.chance(0.5) ? ['same member'] : ['same member', 'same member', 'new member', 'empty']
+  }
+
+  start(id: NodeId): void {
+    this.cluster.start(id, this.cluster.hasDisks ? this.prng.pick(this.#restarts) : 'empty')
   }
 
   get liveIds(): NodeId[] {
@@ -148,8 +183,12 @@ class FuzzRun implements CheckedRun {
   /** If nobody is left who knows the descriptors, the mesh would be bootstrapped anew, which is not the core's business. */
   crash(id: NodeId): boolean {
     const { cluster } = this
-    if (![...cluster.nodes.values()].some((node) => node.id !== id && node.shardOf(0) !== undefined))
-      return false
+    const isKnownElsewhere = [...cluster.nodes.values()].some(
+      (node) => node.id !== id && node.shardOf(0) !== undefined,
+    )
+    const isStored =
+      !this.#restarts.includes('empty') && cluster.nodes.get(id)?.disk?.durable?.shards[0] !== undefined
+    if (!isKnownElsewhere && !(isStored && !this.#faults.includes('forget'))) return false
     cluster.stop(id, this.keptCount)
     return true
   }
@@ -201,7 +240,7 @@ class FuzzRun implements CheckedRun {
       cluster.tick()
     }
     isChaos = false
-    cluster.desire({})
+    cluster.desire({ withdrawn: [] })
     new ProgressChecks(this).checkAll()
     if (cluster.invariants.forcedElectionCount > 0) this.#count('run with a forced election')
   }
@@ -214,15 +253,17 @@ class FuzzRun implements CheckedRun {
     if (!this.cluster.nodes.has(id)) return
     const fault = this.prng.pick(this.#faults)
     this.trace?.(`${this.cluster.nowMs} FAULT ${fault} ${id}\n${this.cluster.describe()}`)
-    FAULTS[fault](this, id)
+    const inject = { ...FAULTS, ...DISK_FAULTS }[fault]
+    inject(this, id)
   }
 
   #repair(): void {
     const { cluster, prng } = this
     const id = this.anyNode()
     this.trace?.(`${cluster.nowMs} REPAIR ${id}`)
-    if (!cluster.nodes.has(id)) cluster.start(id)
-    cluster.node(id).isFrozen = false
+    if (!cluster.nodes.has(id)) this.start(id)
+    cluster.resume(id)
+    if (cluster.plan.withdrawn?.includes(id)) cluster.plan = { ...cluster.plan, withdrawn: [] }
     cluster.heal(prng.chance(0.4) ? undefined : id + this.someNodes().join(''))
     for (const { item, queue } of this.delayed.splice(0)) if (!item.link.isBroken) queue.push(item)
   }

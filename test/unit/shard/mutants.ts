@@ -373,4 +373,64 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     test: ['resharding', 'a voter whose frozen source is being synced'],
   },
+  {
+    name: 'acks before the sync',
+    edits: [['held-messages.ts', 'FROM_PRIMARY.has(message.body.type)', 'true']],
+    test: ['disks', 'a replica acknowledges an entry only once'],
+  },
+  {
+    name: 'held messages outlive their link',
+    edits: [['shard-table.ts', 'this.heldMessages?.onLinkChanged(member)', '']],
+    test: ['disks', 'a member whose disk hangs holds'],
+  },
+  {
+    name: 'a primary counts entries in memory',
+    edits: [['primary/own-progress.ts', 'host.disk === null ? log.lastIndex', 'true ? log.lastIndex']],
+    test: ['disks', 'a primary counts its own copy only once'],
+  },
+  {
+    name: 'a primary counts a configuration in memory',
+    edits: [['primary/primary.ts', 'this.#own.version >= barrier.version', 'true']],
+    test: ['disks', 'a primary does not count itself'],
+  },
+  {
+    name: 'early replies with a disk',
+    edits: [['primary/primary.ts', 'host.disk !== null || host.membership.hasDisk(coordinator)', 'false']],
+    test: ['disks', 'a coordinator with a disk'],
+  },
+  {
+    name: 'a candidate counts its vote in memory',
+    edits: [['election.ts', 'if (this.awaitsDisk) return false', '']],
+    test: ['disks', 'a sole voter is not elected'],
+  },
+  {
+    name: 'late votes do not count',
+    edits: [['shard.ts', 'this.#candidacy?.onReply(from, reply)', '']],
+    test: ['disks', 'an election succeeds although'],
+  },
+  {
+    name: 'no provisional votes',
+    edits: [['election.ts', 'host.monotonicMs() < provisionalUntilMs', 'false']],
+    test: ['disks', 'the best log wins after a power loss'],
+  },
+  {
+    name: 'a new member drops its copy',
+    edits: [['follower.ts', 'host.disk !== null &&', 'false &&']],
+    test: ['disks', 'a new member keeps its copy'],
+  },
+  {
+    name: 'removing a voter that may return',
+    edits: [['primary/reconfiguration.ts', ' || membership.mayReturn(voter)', '']],
+    test: ['disks', 'a silent voter that may return'],
+  },
+  {
+    name: 'a damaged copy wins a forced election',
+    edits: [['election.ts', "kind !== 'forced' || isIntact", 'true']],
+    test: ['disks', 'a damaged copy does not win'],
+  },
+  {
+    name: 'forcing an election despite lost disks',
+    edits: [['election.ts', 'this.lostDisks?.length === 0', 'true']],
+    test: ['disks', 'a forced election waits for the operator'],
+  },
 ]

@@ -26,6 +26,7 @@ export interface CheckedRun {
   readonly hasGarbledLinks: boolean
   readonly messageCount: number
   readonly trace: ((line: string) => void) | undefined
+  start(id: NodeId): void
   /** Sends the reads and writes of one tick. */
   load(): void
 }
@@ -48,7 +49,7 @@ export class ProgressChecks {
   #reconnect(ids: readonly NodeId[]): void {
     const { cluster } = this.#run
     for (const id of ids) {
-      cluster.node(id).isFrozen = false
+      cluster.resume(id)
       if (this.#run.hasGarbledLinks) cluster.cut(id, ids.join(''))
     }
     cluster.heal(ids.join(''))
@@ -103,7 +104,7 @@ export class ProgressChecks {
   #checkRecovery(): void {
     const { cluster } = this.#run
     this.#run.trace?.(`${cluster.nowMs} HEAL ALL`)
-    for (const id of this.#run.liveIds) if (!cluster.nodes.has(id)) cluster.start(id)
+    for (const id of this.#run.liveIds) if (!cluster.nodes.has(id)) this.#run.start(id)
     this.#reconnect(this.#run.liveIds)
     const isRestored = (slot: number): boolean =>
       [...cluster.nodes.values()].some((node) => {

@@ -10,6 +10,7 @@ import { SlotSet } from '../../../src/shard/slot-set.ts'
 import { keyCountOf } from '../../../src/shard/store.ts'
 import { Prng } from '../../support/prng.ts'
 import { historyKeyOf, Invariants, lastWriteIn, type Read, slotNumbersOf, type Write } from './invariants.ts'
+import type { DiskImage } from './toy-disk.ts'
 import { pairOf, ToyNetwork } from './toy-network.ts'
 import { type Plan, startOf, ToyNode, type World } from './toy-node.ts'
 import { type Command, SLOT_COUNT, slotOf } from './toy-store.ts'
@@ -37,16 +38,24 @@ export interface ClusterOptions {
   readonly owners?: string
   readonly limits?: Partial<Limits>
   readonly seed?: number
+  readonly hasDisks?: boolean
 }
+
+/** The last two keep what is on the node's disk. */
+export type Restart = 'empty' | 'new member' | 'same member'
 
 export class ToyCluster implements World {
   nowMs = 0
   limits: Limits
   /** Without latency, a message is answered within the tick in which it was sent. */
   latencyMs: (from: NodeId, to: NodeId) => number = () => 0
+  syncMs: (id: NodeId) => number = () => 0
   onDelivery: (from: Member, to: ToyNode, message: Message) => void = () => {}
   /** The latest plan, which a process gets when it starts. */
   plan: Plan
+  readonly hasDisks: boolean
+  /** The disks of the nodes that have stopped. */
+  readonly images = new Map<NodeId, DiskImage | undefined>()
   readonly nodeIds: NodeId[] = []
   /** The running processes. */
   readonly nodes = new Map<NodeId, ToyNode>()
@@ -56,7 +65,8 @@ export class ToyCluster implements World {
   readonly #cutPairs = new Set<string>()
   readonly #startCounts = new Map<NodeId, number>()
 
-  constructor({ limits, nodes = 'ABC', owners = nodes, seed = 1 }: ClusterOptions = {}) {
+  constructor({ hasDisks = false, limits, nodes = 'ABC', owners = nodes, seed = 1 }: ClusterOptions = {}) {
+    this.hasDisks = hasDisks
     this.prng = new Prng(seed)
     this.limits = { ...ROOMY_LIMITS, ...limits }
     this.plan = {
@@ -88,11 +98,14 @@ export class ToyCluster implements World {
     return this.node(id).shardOf(slot) ?? assert.fail(`${id} has no descriptors`)
   }
 
-  /** Starts a new node, or restarts one as a new member with an empty store. */
-  start(id: NodeId): void {
+  /** Starts a new node, or restarts one. */
+  start(id: NodeId, restart: Restart = 'empty'): void {
     this.stop(id)
     if (!this.nodeIds.includes(id)) this.nodeIds.push(id)
-    const node = new ToyNode(this, id, (this.#startCounts.get(id) ?? 0) + 1, this.plan)
+    const image = restart === 'empty' ? undefined : this.images.get(id)
+    const count = this.#startCounts.get(id) ?? 0
+    const isSameMember = restart === 'same member' && image !== undefined && startOf(image.self) === count
+    const node = new ToyNode(this, id, isSameMember ? count : count + 1, this.plan, image)
     this.#startCounts.set(id, startOf(node.self))
     this.nodes.set(id, node)
     this.#connectAll()
@@ -105,8 +118,17 @@ export class ToyCluster implements World {
       this.network.disconnect(id, other, keptCount)
       this.network.discardInput(other, id)
     }
+    const { durable, unsynced = [] } = node.disk ?? {}
+    if (this.hasDisks) this.images.set(id, unsynced[keptCount(unsynced.length) - 1]?.image ?? durable)
     this.invariants.onStopped(node)
     this.nodes.delete(id)
+  }
+
+  /** Ends a freeze of the process or of its disk. */
+  resume(id: NodeId): void {
+    const node = this.node(id)
+    node.isFrozen = false
+    if (node.disk !== null) node.disk.isHung = false
   }
 
   /** Breaks the links between each of these nodes and each of the others, until `heal`. */
@@ -264,7 +286,8 @@ export class ToyCluster implements World {
   }
 
   #flush(node: ToyNode): void {
-    node.table.flush()
+    do node.table.flush()
+    while (node.disk?.sync(this.nowMs, this.syncMs(node.id)))
     this.invariants.check(node)
   }
 

@@ -9,6 +9,8 @@ import type { Message } from '../../../src/shard/messages.ts'
 import type { Shard } from '../../../src/shard/shard.ts'
 import { ShardTable } from '../../../src/shard/shard-table.ts'
 import type { SlotSet } from '../../../src/shard/slot-set.ts'
+import { logOf } from '../../../src/shard/stored-shard.ts'
+import { type DiskImage, ToyDisk } from './toy-disk.ts'
 import { ToyStore } from './toy-store.ts'
 
 /** What the operator and the placement want. Each process has its own, possibly outdated, version. */
@@ -16,22 +18,30 @@ export interface Plan {
   readonly shards: readonly { readonly slots: SlotSet; readonly owners: readonly NodeId[] }[]
   readonly departed: readonly NodeId[]
   readonly needsSecondCopy: boolean
+  readonly withdrawn?: readonly NodeId[]
+  /** The nodes whose disks the operator has given up. By default, all. */
+  readonly acceptedLosses?: readonly NodeId[]
 }
 
 export interface World {
   readonly nowMs: number
   readonly limits: Limits
+  readonly hasDisks: boolean
   /** Every node that has ever joined. */
   readonly nodeIds: readonly NodeId[]
   random(): number
   send(from: ToyNode, to: Member, message: Message): void
 }
 
+export const RESTART_GRACE_MS = 2000
+
 export class ToyNode implements Host, Membership {
   readonly id: NodeId
-  /** The storage ID counts the starts of the node. */
+  /** The storage ID counts the members that the node has been. */
   readonly self: Member
-  readonly store = new ToyStore()
+  readonly store: ToyStore
+  readonly disk: ToyDisk | null
+  readonly gone: Set<Member>
   readonly membership: Membership = this
   readonly counters = createCounters()
   readonly table: ShardTable
@@ -40,15 +50,19 @@ export class ToyNode implements Host, Membership {
   readonly #world: World
   readonly #links = new Map<NodeId, Member>()
   readonly #latestStarts = new Map<NodeId, number>()
-  readonly #gone = new Set<Member>()
 
-  constructor(world: World, id: NodeId, start: number, plan: Plan) {
+  constructor(world: World, id: NodeId, start: number, plan: Plan, image?: DiskImage) {
     this.#world = world
     this.id = id
     this.self = memberOf(id, `${start}`)
     this.plan = plan
     this.#latestStarts.set(id, start)
+    this.store = image?.store.clone() ?? new ToyStore()
+    this.gone = new Set(image?.gone)
+    this.disk = world.hasDisks ? new ToyDisk(this, image) : null
     this.table = new ShardTable(this)
+    const shards = image?.shards.map((shard) => ({ ...shard, log: logOf(this, shard.tail) }))
+    this.table.restore(shards ?? [], RESTART_GRACE_MS)
   }
 
   get limits(): Limits {
@@ -110,14 +124,14 @@ export class ToyNode implements Host, Membership {
   isGone(member: Member): boolean {
     const nodeId = nodeOf(member)
     return (
-      this.#gone.has(member) ||
+      this.gone.has(member) ||
       this.hasDeparted(nodeId) ||
       startOf(member) < (this.#latestStarts.get(nodeId) ?? 0)
     )
   }
 
   markGone(member: Member): void {
-    this.#gone.add(member)
+    this.gone.add(member)
   }
 
   markPredecessorsGone(member: Member): void {
@@ -129,6 +143,22 @@ export class ToyNode implements Host, Membership {
 
   needsSecondCopy(): boolean {
     return this.plan.needsSecondCopy
+  }
+
+  hasDisk(): boolean {
+    return this.#world.hasDisks
+  }
+
+  mayReturn(): boolean {
+    return this.#world.hasDisks
+  }
+
+  isWithdrawn(nodeId: NodeId): boolean {
+    return this.plan.withdrawn?.includes(nodeId) === true
+  }
+
+  acceptsLossOf(nodeId: NodeId): boolean {
+    return this.plan.acceptedLosses?.includes(nodeId) ?? true
   }
 }
 

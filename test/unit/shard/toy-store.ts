@@ -53,6 +53,12 @@ export class ToyStore implements Store {
     return this.#slots[slotOf(key)]!.get(key)?.value
   }
 
+  clone(): ToyStore {
+    const copy = new ToyStore()
+    for (const [slot, keys] of this.#slots.entries()) copy.#slots[slot] = new Map(keys)
+    return copy
+  }
+
   /** Covers the values too, unlike a digest. */
   checksumOf(slot: number): number {
     return (this.#checksums[slot] ??= [...this.#slots[slot]!].reduce(

@@ -67,7 +67,7 @@ const BODIES: Body[] = [
     electorate: [A],
     gone: [B],
   },
-  { type: 'vote-reply', round: 2, isGranted: true },
+  { type: 'vote-reply', round: 2, isGranted: true, isProvisional: true, copy: 'syncing' },
   ...FRAMES.map((frame): Body => ({ type: 'sync', session: 1, number: 2, answered: 1, frame })),
   { type: 'sync-reply', session: 1, number: 2, result: 'aborted' },
   {

@@ -1,0 +1,56 @@
+/**
+ * Passes to the write-ahead log those changes of the keyspace that are in no entry of the Raft core: the work of syncs and
+ * rollbacks. An entry is written as a whole instead (shard-section.ts).
+ */
+import type { ShardHost } from '../shard-host/shard-host.ts'
+import type { Journal } from '../store/journal.ts'
+import type { Disk } from './disk.ts'
+import type { Section } from './operations.ts'
+import type { WriteAheadLog } from './write-ahead-log.ts'
+
+export class EntryJournal implements Journal {
+  readonly #wal: WriteAheadLog
+  readonly #host: ShardHost
+  readonly #memberSection: Section
+  readonly #databasesSection: Section
+
+  constructor(disk: Disk, host: ShardHost) {
+    this.#wal = disk.log
+    this.#host = host
+    this.#memberSection = disk.sectionNamed('member')
+    this.#databasesSection = disk.sectionNamed('databases')
+  }
+
+  onApplied(bytes: Uint8Array, start: number, end: number): void {
+    if (!this.#host.store.isApplyingBatch) this.#wal.onApplied(bytes, start, end)
+  }
+
+  /** Ahead of its entry, a flush would remove keys that the earlier effects of that entry read. */
+  onFlushed(database: number, version: number): void {
+    const { shard, store } = this.#host
+    if (!store.isApplyingBatch && !shard?.primary?.mayPropose) this.#wal.onFlushed(database, version)
+  }
+
+  /** The hash secret can change only while there are no keys, so replay must get it here, and not at the end of the record. */
+  onReset(): void {
+    this.#wal.onReset()
+    this.#wal.appendSection(this.#memberSection)
+  }
+
+  onValueMoved(ref: number): void {
+    this.#wal.onValueMoved(ref)
+  }
+
+  onForgotten(database: number, key: Uint8Array, start: number, end: number): void {
+    this.#wal.onForgotten(database, key, start, end)
+  }
+
+  onSlotDropped(slot: number): void {
+    this.#wal.onSlotDropped(slot)
+  }
+
+  /** A sync may undo the swap of an entry in the same record, whose end would then see no change. */
+  onChanged(): void {
+    if (!this.#host.store.isApplyingBatch) this.#wal.appendSection(this.#databasesSection)
+  }
+}

@@ -1,0 +1,185 @@
+/**
+ * Stores the shards of the Raft core in the node's write-ahead log, and rebuilds them at startup.
+ *
+ * An entry is written once, as an ENTRY operation. Replay applies it to the keys, and appends it to its shard's log. Everything
+ * else is in this section, which is written whenever it has changed. A sync changes keys through ordinary operations
+ * (entry-journal.ts), and ends by replacing the shard's log. So the WAL is never truncated for a rollback.
+ *
+ *   ENTRY     shard ID | f64 commit index | u32 bytes of effects that were applied | entry
+ *   section   u32 count | { hard state | u8 1 if the log was replaced | its tail }*
+ *
+ * The layouts are those of the messages (shard-host/wire/layouts.ts).
+ */
+import type { ShardId } from '../shard/descriptor.ts'
+import type { Disk as ShardDisk } from '../shard/host.ts'
+import type { Entry } from '../shard/log/entry.ts'
+import type { SlotSet } from '../shard/slot-set.ts'
+import {
+  type HardState,
+  isStored,
+  type LogTail,
+  logOf,
+  type StoredShard,
+  storedShardOf,
+  tailOf,
+} from '../shard/stored-shard.ts'
+import type { ShardHost } from '../shard-host/shard-host.ts'
+import { effectsEndOf } from '../shard-host/store/batch-layout.ts'
+import { readEffect } from '../shard-host/store/encoded-effect.ts'
+import { Slabs, spanOf } from '../shard-host/store/span.ts'
+import { count, flag, list, nullable, record, reject, u32 } from '../shard-host/wire/codec.ts'
+import * as layouts from '../shard-host/wire/layouts.ts'
+import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
+import { EFFECT_FLUSH } from '../store/effects/effect-header.ts'
+import { ENTRY, type EntryReplay, type Section } from './operations.ts'
+import type { WriteAheadLog } from './write-ahead-log.ts'
+
+const shardsLayout = list(
+  record<{ hardState: HardState; tail: LogTail | null }>({
+    hardState: record<HardState>({
+      descriptor: layouts.descriptor,
+      term: u32,
+      votedFor: nullable(layouts.member),
+      isWhole: flag,
+      isDamaged: flag,
+    }),
+    tail: nullable(record<LogTail>({ base: layouts.logBase, uncommitted: list(layouts.entry) })),
+  }),
+)
+
+export class ShardSection implements Section, EntryReplay, ShardDisk {
+  readonly name = 'shards'
+  readonly #host: ShardHost
+  readonly #wal: WriteAheadLog
+  /** As of the last time that the section was read or written. */
+  #stored = new Map<ShardId, StoredShard>()
+  /** The buffer of a record is reused for the next one, but entries stay in the log. */
+  readonly #slabs = new Slabs()
+
+  constructor(host: ShardHost, wal: WriteAheadLog) {
+    this.#host = host
+    this.#wal = wal
+  }
+
+  get shards(): StoredShard[] {
+    return [...this.#stored.values()]
+  }
+
+  get lsn(): number {
+    if (this.#isOutdated) this.#wal.onChanged()
+    return this.#wal.lsn
+  }
+
+  get durableLsn(): number {
+    return this.#wal.committed
+  }
+
+  /** The open batch is proposed before a record ends, so that no record or snapshot has effects without their entry. */
+  get hasChanged(): boolean {
+    return this.#host.writer.hasOpen || this.#isOutdated
+  }
+
+  writeEntry(shardId: ShardId, entry: Entry): void {
+    const { state } = this.#host.table.shardWithId(shardId)!
+    if (this.#stored.get(shardId)?.log !== state.log) this.#wal.appendSection(this)
+    const out = this.#wal.beginOperation(ENTRY)
+    out.sizedText(shardId)
+    count.write(out, state.log.commitIndex)
+    out.u32(this.#appliedBytesOf(entry))
+    layouts.entry.write(out, entry)
+  }
+
+  write(out: ByteWriter, isFull: boolean): void {
+    const previous = this.#stored
+    const shards = Array.from(this.#host.table.shards, ({ state }) => storedShardOf(state))
+    const needsTail = ({ descriptor, log }: StoredShard): boolean =>
+      isFull || previous.get(descriptor.id)?.log !== log
+    shardsLayout.write(
+      out,
+      shards.map((shard) => ({ hardState: shard, tail: needsTail(shard) ? tailOf(shard.log) : null })),
+    )
+    this.#stored = new Map(shards.map((shard) => [shard.descriptor.id, shard]))
+  }
+
+  read(input: ByteReader): void {
+    const previous = this.#stored
+    const shards = shardsLayout.read(input)
+    if (input.isBroken) return
+    this.#stored = new Map()
+    for (const { hardState, tail } of shards) {
+      const { id } = hardState.descriptor
+      const log =
+        tail === null
+          ? previous.get(id)?.log
+          : logOf(this.#host, { ...tail, uncommitted: tail.uncommitted.map((entry) => this.#copyOf(entry)) })
+      if (log === undefined) return reject(input)
+      this.#stored.set(id, { ...hardState, log })
+    }
+  }
+
+  replayEntry(input: ByteReader, applyEffect: (effects: ByteReader) => boolean): boolean {
+    const shard = this.#stored.get(layouts.shardId.read(input))
+    const commitIndex = count.read(input)
+    const appliedBytes = input.u32()
+    const entry = layouts.entry.read(input)
+    if (input.isBroken || !shard?.log.isContinuedBy([entry]) || commitIndex >= entry.index) return false
+    if (entry.kind === 'batch') {
+      const { bytes, start } = spanOf(entry.bytes)
+      if (
+        !this.#replayEffects(
+          new ByteReader(bytes, start, start + appliedBytes),
+          shard.descriptor.slots,
+          applyEffect,
+        )
+      )
+        return false
+    }
+    shard.log.append(this.#copyOf(entry))
+    shard.log.commitThrough(commitIndex)
+    // Hints would cost more time at every start than they could save in one sync.
+    shard.log.trimToFit(this.#host.limits, Number.POSITIVE_INFINITY)
+    return true
+  }
+
+  onLoaded(): void {}
+
+  get #isOutdated(): boolean {
+    let shardCount = 0
+    for (const { state } of this.#host.table.shards) {
+      if (!isStored(state, this.#stored.get(state.descriptor.id))) return true
+      shardCount++
+    }
+    return shardCount !== this.#stored.size
+  }
+
+  /** A damaged copy stops at the effect that does not fit. The sync that repairs it sees only the memory, so the disk must agree. */
+  #appliedBytesOf(entry: Entry): number {
+    if (entry.kind !== 'batch') return 0
+    const { failure } = this.#host.store
+    const batch = spanOf(entry.bytes)
+    return failure?.batch === batch ? failure.appliedBytes : effectsEndOf(batch) - batch.start
+  }
+
+  #replayEffects(
+    effects: ByteReader,
+    slots: SlotSet,
+    applyEffect: (effects: ByteReader) => boolean,
+  ): boolean {
+    while (!effects.isAtEnd) {
+      if (effects.bytes[effects.position]! < EFFECT_FLUSH) {
+        if (!applyEffect(effects)) return false
+        continue
+      }
+      const databaseChange = readEffect(effects)
+      if (databaseChange === undefined) return false
+      this.#host.store.applyEffect(databaseChange, slots)
+    }
+    return true
+  }
+
+  #copyOf(entry: Entry): Entry {
+    if (entry.kind !== 'batch') return entry
+    const { bytes, end, start } = spanOf(entry.bytes)
+    return { kind: 'batch', bytes: this.#slabs.copy(bytes, start, end), term: entry.term, index: entry.index }
+  }
+}
