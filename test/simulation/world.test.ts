@@ -276,7 +276,7 @@ test('datagrams without a receiver are counted, and one that is too large is an 
   world.run(10)
   assert.equal(world.counters(A).undelivered, 1)
   assert.equal(world.counters(B).undelivered, 1)
-  assert.throws(() => ports(A).sendDatagram(B, new Uint8Array(1401)), /1401 bytes/)
+  assert.throws(() => ports(A).sendDatagram(B, new Uint8Array(1437)), /1437 bytes/)
 })
 
 test('datagrams, streams and bytes are counted by address', () => {

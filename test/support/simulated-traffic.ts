@@ -21,7 +21,8 @@ export interface TrafficLimits {
 
 /** Linux's net.core.rmem_default, and 4 MiB of socket buffers for a connection. */
 export const TRAFFIC_LIMITS: TrafficLimits = {
-  datagramBytesMax: 1400,
+  // A gossip packet of 1,400 bytes, and its encryption.
+  datagramBytesMax: 1436,
   datagramBufferBytesMax: 212_992,
   streamBufferBytesMax: 4_194_304,
   streamTimeoutMs: 10_000,
