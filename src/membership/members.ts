@@ -81,6 +81,8 @@ export interface MembersCallbacks {
   onForget(id: string): boolean
   /** Whether the node has come back without its data, and the mesh waits for the operator to accept that. */
   hasLostDisk(id: string): boolean
+  /** The nodes of the voters and learners, each once. Empty on the legacy core. */
+  shardMemberIds(): readonly string[]
   /** On an edge node: receives the epoch of the latest member list. */
   onListedEpoch(epoch: Epoch): void
   /** Called before the placement is recomputed. May advance the epoch. */
@@ -323,12 +325,22 @@ export class MeshMembers {
       agreement.set(FACTOR, String(this.replicationFactor + step))
   }
 
+  /** The running members of the Raft core that gossip has not admitted. Edge nodes need links to them, because each may be elected. */
+  get unadmitted(): StateMember[] {
+    return this.#deps.shardMemberIds().flatMap((id) => {
+      const peer = this.peerStatuses.get(id)
+      if (this.agreed.has(id) || !peer?.isAlive) return []
+      const { address, generation, roles } = peer.record
+      return { id, generation, address, roles, status: 'joining', upNumber: 0 }
+    })
+  }
+
   /** Returns the member list to send to edge nodes. Empty while this node is not a member itself. */
   listMembers(): ListedMember[] {
     const { membership, peerStatuses } = this
     const isMember = (membership.generation.agreement.status ?? 'down') !== 'down'
     if (!isMember || this.#deps.hasMeshConflict()) return []
-    return [...this.agreed.values()].map((member) => {
+    return [...this.agreed.values(), ...this.unadmitted].map((member) => {
       const { id } = member
       const record = id === this.#settings.id ? membership.self : peerStatuses.get(id)?.record
       const eligibility = { mayHold: peerStatuses.mayHold(id), mayBePrimary: peerStatuses.mayBePrimary(id) }

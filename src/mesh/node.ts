@@ -608,6 +608,7 @@ export class MeshNode {
       verifyMesh: (meshId, address) => this.otherMeshes.seedCheck.verify(meshId, address),
       markDataLost: (id) => this.core.markDataLost(id),
       hasLostDisk: (id) => this.core.lostDiskIds.includes(id),
+      shardMemberIds: () => this.raft?.memberIds ?? [],
       onForget: (id) => {
         this.forgotten.onForget(id)
         const wasAwaited = this.core.markDataLost(id)

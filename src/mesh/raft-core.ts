@@ -18,6 +18,7 @@ import { DOWN } from '../routing/forwarding/refusals.ts'
 import type { Rollback } from '../session/scripting.ts'
 import { membersOf } from '../shard/descriptor.ts'
 import { comparePositions } from '../shard/log/position.ts'
+import { nodeOf } from '../shard/member.ts'
 import type { Message } from '../shard/messages.ts'
 import type { Primary } from '../shard/primary/primary.ts'
 import type { Progress } from '../shard/primary/progress.ts'
@@ -230,6 +231,11 @@ export class RaftCore implements ReplicationCore {
 
   get awaitedIds(): string[] {
     return this.#deps.isEdge ? [] : this.host.awaitedIds
+  }
+
+  get memberIds(): string[] {
+    const configuration = this.host.shard?.state.configuration
+    return configuration === undefined ? [] : [...new Set(membersOf(configuration).map(nodeOf))]
   }
 
   get lostDiskIds(): readonly string[] {

@@ -32,6 +32,7 @@ export class EdgeLinks {
   #list = EMPTY_BODY
   #fields = ''
   #agreed: unknown
+  #unadmittedCount = 0
   #unlogged = { connected: 0, gone: 0 }
   #loggedMs = Number.NEGATIVE_INFINITY
 
@@ -92,6 +93,7 @@ export class EdgeLinks {
     this.#list = list
     this.#fields = String(fields)
     this.#agreed = members.agreed
+    this.#unadmittedCount = members.unadmitted.length
     for (const link of this.#staleLinks) {
       link.request(verbs.members, fields, list, Number.POSITIVE_INFINITY, (outcome) => {
         if (outcome.kind === 'failed' && outcome.reason !== 'refused' && link.isUp && link.isUsable)
@@ -102,15 +104,19 @@ export class EdgeLinks {
   }
 
   onTick(nowMs: number): void {
-    // Not every change to the agreed members emits an event.
-    if (this.#staleLinks.size > 0 || (this.count > 0 && this.#agreed !== this.#deps.members.agreed))
-      this.onMembers()
+    if (this.#staleLinks.size > 0 || (this.count > 0 && this.#haveMembersChanged)) this.onMembers()
     const { connected, gone } = this.#unlogged
     if (connected + gone === 0 || nowMs - this.#loggedMs < LOG_INTERVAL_MS) return
     const fields = { connected, gone, count: this.count }
     this.#deps.node.log.report('notice', 'edge-nodes', edgesChanged(fields), fields)
     this.#unlogged = { connected: 0, gone: 0 }
     this.#loggedMs = nowMs
+  }
+
+  /** Not every change to the members emits an event. */
+  get #haveMembersChanged(): boolean {
+    const { members } = this.#deps
+    return this.#agreed !== members.agreed || this.#unadmittedCount !== members.unadmitted.length
   }
 
   relayBusyNotice({ generation, id, sentMs }: BusyNotice): void {

@@ -108,8 +108,17 @@ export class AutomaticFailover {
       processKey === this.#replaced.processKey && nowMs - this.#replaced.atMs < UNSTABLE_WINDOW_MS
     this.#replaced = { processKey, atMs: nowMs }
     // The role does not move, so there is no cooldown: this node may itself be a poor choice.
-    if (isRepeated && members.agreed.has(id) && members.preferredId !== selfId)
+    if (isRepeated && members.agreed.has(id) && members.preferredId !== selfId && !this.#isOutranked(id))
       failover.takeOver({ reason: 'unstable', streak: 0, isForced: true }, () => {})
+  }
+
+  /** On the Raft core, the node with the best log is elected whatever its priority, and then hands over. */
+  #isOutranked(failedId: string): boolean {
+    const { failover, roles, selfId } = this.#deps
+    return roles.table.members.some(
+      (id) =>
+        id !== failedId && roles.mayBePrimary(id) && failover.priorityOf(id) < failover.priorityOf(selfId),
+    )
   }
 
   #check(primaryId: string, nowMs: number): void {

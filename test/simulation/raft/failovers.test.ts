@@ -256,6 +256,48 @@ test('an edge node stays with a primary that has most voters, although most memb
   runUntil(scene.mesh, 'the edge node knows all members', () => edges.areStable)
 })
 
+test('an edge node stays linked to a restarted voter that gossip has not admitted yet', () => {
+  const scene = new Scene()
+  const edges = new EdgeNodes(scene.mesh, 1)
+  runUntil(scene.mesh, 'the edge node is ready', () => edges.areStable)
+  const idOf = (number: number): string => scene.nodeAt(number).mesh.settings.id
+  const findUnadmitted = (): number | undefined =>
+    scene.roles.find((number) => !scene.nodeAt(scene.primary).mesh.members.agreed.has(idOf(number)))
+  // Restarts in quick succession can make gossip remove a predecessor before it has heard of the successor.
+  for (let round = 0; !scene.mesh.world.runUntil(() => findUnadmitted() !== undefined, 1200, 10); round++) {
+    assert.ok(round < 50, 'gossip has kept up')
+    const { primary } = scene
+    scene.restart(primary, 700)
+    scene.awaitReady(primary)
+  }
+  const id = idOf(findUnadmitted()!)
+  const { members, pool } = edges.nodes[0]!.mesh
+  for (let elapsedMs = 0; elapsedMs < 3000; elapsedMs += 10) {
+    assert.ok(members.agreed.has(id) && pool.isUp(id), `after ${elapsedMs} ms`)
+    scene.runFor(10)
+  }
+})
+
+test('a node with priority 0 that twice has the best log does not become the preferred primary', () => {
+  const directivesOf = (number: number) => ({ 'replica-priority': ['1', '100', '0'][number]! })
+  const scene = new Scene({ directivesOf })
+  const { addresses, world } = scene.mesh
+  const { id } = scene.nodeAt(0).mesh.settings
+  for (let round = 0; round < 4; round++) {
+    scene.runUntil('n0 is the primary', () => scene.primary === 0)
+    world.cut(addresses[0]!, addresses[1]!)
+    scene.call(0, 'INCR counter')
+    world.pause(addresses[0]!)
+    // The election must end before the next tick, or n2 would first take n1 for the successor.
+    for (const number of [1, 2]) scene.nodeAt(number).mesh.pool.upLink(id)!.close('silent')
+    scene.runFor(500)
+    world.heal()
+    world.resume(addresses[0]!)
+    scene.runFor(3000 + 7 * round)
+    assert.equal(scene.nodeAt(2).mesh.members.preferredId, '')
+  }
+})
+
 test('an idle primary that was cut off and replaced never returns the old value', () => {
   // The phases of the nodes' timers decide whether the primary has noticed anything when it gets the read.
   for (let seed = 1; seed <= 8; seed++) {
