@@ -58,6 +58,17 @@ tests:
       - expr: count(ALERTS{alertname="HyperCacheTooFewNodes", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheWritesPossiblyLost
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_possible_loss_timestamp_seconds', values: 0x10 660x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheWritesPossiblyLost"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheWritesPossiblyLost", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
   - name: HyperCacheSlotsNotServed
     interval: 1m
     input_series:

@@ -37,6 +37,12 @@ groups:
         annotations:
           summary: The mesh has fewer nodes than the replication factor.
           runbook: docs/troubleshooting/node-removed.md
+      - alert: HyperCacheWritesPossiblyLost
+        expr: hypercache_dist_possible_loss_timestamp_seconds > 0 and time() - hypercache_dist_possible_loss_timestamp_seconds < 3600
+        labels: { severity: warning }
+        annotations:
+          summary: The mesh went on without most of its copies, and may have lost acknowledged writes.
+          runbook: docs/troubleshooting/quorum-loss.md
       - alert: HyperCacheSlotsNotServed
         expr: hypercache_dist_slots{state="recovering"} > 0
         for: 1m

@@ -54,7 +54,11 @@ const CONSTRAINTS: readonly Constraint[] = [
 ]
 
 export function isConstrained(name: string): boolean {
-  return name === 'save' || CONSTRAINTS.some(({ longer, shorter }) => name === longer || name === shorter)
+  return (
+    name === 'save' ||
+    name === 'forget-after' ||
+    CONSTRAINTS.some(({ longer, shorter }) => name === longer || name === shorter)
+  )
 }
 
 /** Returns an error message for each violated constraint. */
@@ -76,6 +80,11 @@ export function constraintViolations(config: DirectiveValues, isClient = false):
     problems.push('save: snapshot-only persistence is not supported. Set appendonly yes, or use save ""')
   if (config.is('appendonly') && config.number('virtual-nodes') === 0)
     problems.push('appendonly: an edge node has no data to keep. Use appendonly no')
+  const isPureCache = !config.is('appendonly') && config.text('maxmemory-policy') !== 'noeviction'
+  if (config.number('forget-after') > 0 && !isPureCache)
+    problems.push(
+      'forget-after: it can lose acknowledged writes, so it is only for a cache. Set a maxmemory-policy that evicts and appendonly no, or use forget-after 0',
+    )
   if (isSocketOnly(config) && config.is('mesh'))
     problems.push('port: 0 with unixsocket disables TCP, which a mesh needs. Set mesh no, or choose a port')
   if (problems.length > 0) return problems

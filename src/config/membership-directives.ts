@@ -58,6 +58,17 @@ export const membershipDirectives = [
     doc: 'How long a node may stay unresponsive, measured from the first failed probe, before it is removed from the mesh and its data is re-replicated. Hints for the node are kept until then, so choose a value longer than the outages that you expect (`600000` is ten minutes). Nodes that join or restart in the meantime receive slots only after it returns or is removed; CLUSTER FORGET removes it immediately. The timer restarts when another node fails or returns. With `0`, a node is removed 7 seconds after being declared dead in a mesh of 5 nodes, rising to 30 seconds with 1,000 nodes.',
   },
   {
+    name: 'forget-after',
+    type: 'int',
+    default: '0',
+    min: 0,
+    max: 86_400,
+    unit: 'seconds',
+    isMutable: true,
+    isMeshWide: true,
+    doc: 'How long a mesh that has lost its majority waits for the silent nodes before it runs `hypercache forget` for them by itself. The time counts only while enough other nodes are running to replace them. **If the silent nodes were only cut off, both sides accept writes, and those of one side are lost.** It is meant for a pure cache on a platform without stable node names, and requires a `maxmemory-policy` that evicts, and `appendonly no`. With `0`, the mesh waits for an operator.',
+  },
+  {
     ...milliseconds,
     name: 'cross-dc-heartbeat-interval',
     isMutable: true,

@@ -1,7 +1,5 @@
 /** Log lines and refusals about moving the primary role. */
 
-import { pluralize } from './operator-log.ts'
-
 export const FAILOVER_REFUSALS = {
   notAMember: 'this node is not a member of the mesh: send the request to a data node',
   sharded:
@@ -54,6 +52,6 @@ export function takingOver(
   return `this node has taken over from ${primary}, which ${cause}.`
 }
 
-export function forcedElection(keyCount: number): string {
-  return `most copies of the data are gone, so the mesh continues from the best remaining one, with ${pluralize(keyCount, 'key')} on this node: acknowledged writes may have been lost`
+export function forcedElection(winner: string): string {
+  return `most copies of the data are gone, so the mesh continues from the best remaining one, on ${winner}: acknowledged writes may have been lost`
 }

@@ -193,3 +193,14 @@ export function returnedAfterForget(name: string): { text: string; advice: strin
       'Check the data that was written during the partition. Run hypercache forget only for a node that is powered off.',
   }
 }
+
+export function forgottenAutomatically(name: string, afterMs: number): string {
+  return `${name} has been silent for ${formatDuration(afterMs)} while other nodes could replace it, so forget-after gives it up: acknowledged writes may be lost`
+}
+
+export function possibleLoss(atMs: number): { text: string; advice: string } {
+  return {
+    text: `Acknowledged writes may have been lost at ${new Date(atMs).toISOString()}, when the mesh went on without most of its copies.`,
+    advice: 'Reload any data that is more than a cache. The log from that time names the nodes.',
+  }
+}

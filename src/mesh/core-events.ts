@@ -19,8 +19,9 @@ import type { MeshRouting } from './routing.ts'
 
 /** The mesh node. It is still under construction when the listeners are created, so they must not read it before they are called. */
 export interface CoreObservers
-  extends Pick<MeshServices, 'core' | 'forwards' | 'members' | 'meshTime' | 'roles' | 'wake'> {
+  extends Pick<MeshServices, 'clock' | 'core' | 'forwards' | 'members' | 'meshTime' | 'roles' | 'wake'> {
   readonly node: Node
+  possibleLossMs: number
   readonly changedKeys: ChangedKeys
   readonly legacyDisk: LegacyDisk | undefined
   readonly eventLog: MeshEventLog
@@ -106,9 +107,11 @@ export class CoreEvents {
         this.#mesh.wake()
       },
       onDatabasesChanged: () => this.onDatabasesChanged(),
-      onForcedElection: () => {
-        const keys = this.#mesh.node.space.totalKeyCount()
-        this.#mesh.eventLog.report('warning', 'forced-election', forcedElection(keys), { keys })
+      onForcedElection: (winnerId) => {
+        const { clock, eventLog } = this.#mesh
+        const name = eventLog.names.of(winnerId)
+        this.#mesh.possibleLossMs = clock.wallMs()
+        eventLog.report('warning', 'forced-election', forcedElection(name), { nodes: [name] })
       },
       onCaughtUp: () => this.onCaughtUp(),
     }

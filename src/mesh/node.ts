@@ -69,6 +69,7 @@ import type { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import type { WireLayer, Wires } from '../transport/wires.ts'
+import { AutomaticForget } from './control/automatic-forget.ts'
 import { ForgottenNodes } from './control/forgotten-nodes.ts'
 import { OtherMeshes } from './control/other-meshes.ts'
 import { PlacementController } from './control/placement-controller.ts'
@@ -131,6 +132,9 @@ export class MeshNode {
   readonly edgeLinks: EdgeLinks
   readonly otherMeshes: OtherMeshes
   readonly forgotten: ForgottenNodes
+  readonly #automaticForget: AutomaticForget
+  /** When this node last saw the mesh go on without most of its copies, on the wall clock. 0 if never. */
+  possibleLossMs = 0
   readonly busy: MeshBusy
   readonly detection: FailureDetection
   readonly pool: Pool
@@ -231,6 +235,7 @@ export class MeshNode {
     this.sentinelClients = new SentinelClients({ ...deps, readiness })
     this.management = new Management(node.state, { ...control, otherMeshes, readiness, relayedLinks }, ports)
     this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })
+    this.#automaticForget = new AutomaticForget({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
     this.#slowOwner = new SlowOwner({ ...control, busy })
     this.failover = new Failover({ ...control, busy })
@@ -438,6 +443,7 @@ export class MeshNode {
     this.#automaticFailover.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
     this.forgotten.onTick()
+    this.#automaticForget.onTick(nowMs)
     this.pubsub.onTick(nowMs)
     this.changedKeys.onTick(nowMs)
     this.observers.counts.onTick()
@@ -611,6 +617,9 @@ export class MeshNode {
       shardMemberIds: () => this.raft?.memberIds ?? [],
       onForget: (id) => {
         this.forgotten.onForget(id)
+        // The Raft core reports its forced elections instead, which not every `forget` causes.
+        if (this.legacy !== undefined && this.readiness.awaited.some((node) => node.id === id))
+          this.possibleLossMs = this.clock.wallMs()
         const wasAwaited = this.core.markDataLost(id)
         const wasInRoster = this.legacyDisk?.release(id) === true
         return wasAwaited || wasInRoster
@@ -660,6 +669,7 @@ export class MeshNode {
       cacheReport: (): CacheReport => cacheReportOf(this),
       linksToEdges: (): Iterable<Link> => this.edgeLinks.all(),
       syncMs: (): number => this.disk?.failover.monitor.syncMs ?? 0,
+      possibleLossMs: (): number => this.possibleLossMs,
       returnedAfterForget: (): readonly string[] => this.forgotten.returned,
       onDissolving: (meshId: string): void =>
         this.management.requestAll(this.node.state.mesh.nodes(), 'dissolve', { meshId }, () => {}),

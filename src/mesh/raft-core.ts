@@ -53,8 +53,8 @@ export interface RaftListeners
   onRolesChanged(hasPrimaryChanged: boolean): void
   /** A flush or swap is changing this node's databases. */
   onDatabasesChanged(): void
-  /** This node has become the only voter, because most of the others have lost their data. */
-  onForcedElection(): void
+  /** That node has become the only voter, because most of the others have lost their data. */
+  onForcedElection(winnerId: string): void
   /** This node has become a voter with a complete copy, or needs no copy. */
   onCaughtUp(): void
 }
@@ -87,7 +87,8 @@ export class RaftCore implements ReplicationCore {
   readonly #syncSpans: SyncSpans | null
   #lease: PrimaryLease | undefined
   #wasUnlogged = false
-  #forcedElectionCount = 0
+  /** The last shard that this node had. Undefined until it has one in its current mesh. */
+  #shardId: string | undefined
   readonly #outOfMemory = { count: 0, excessBytes: 0 }
   #handover: { readonly nodeId: string; readonly untilMs: number } | undefined
 
@@ -403,6 +404,7 @@ export class RaftCore implements ReplicationCore {
 
   /** This node has left its mesh, or was told that the mesh has forgotten it. */
   forgetMesh(): void {
+    this.#shardId = undefined
     this.#roleTracker.forgetMesh()
     this.host.directory.forgetMesh()
     if (!this.#deps.isEdge) this.host.renew()
@@ -479,10 +481,7 @@ export class RaftCore implements ReplicationCore {
     this.#roleTracker.update()
     this.#tracer?.afterStep()
     this.#syncSpans?.afterStep(shard?.primary ?? null)
-    if (counters.forcedElectionsWon !== this.#forcedElectionCount) {
-      this.#forcedElectionCount = counters.forcedElectionsWon
-      this.#listeners.onForcedElection()
-    }
+    if (shard !== undefined && shard.descriptor.id !== this.#shardId) this.#onNewShard(shard)
     if (counters.syncsOutOfMemory !== this.#outOfMemory.count) this.#onOutOfMemory()
     if (isUnlogged !== this.#wasUnlogged) {
       this.#wasUnlogged = isUnlogged
@@ -491,6 +490,13 @@ export class RaftCore implements ReplicationCore {
     }
     const { isEdge, members } = this.#deps
     if (!members.isReady && !isEdge && (this.#hasCaughtUp || this.isStandby)) this.#listeners.onCaughtUp()
+  }
+
+  /** The forced election that created a node's first shard was before its time. */
+  #onNewShard({ descriptor: { id, origin } }: Shard): void {
+    const isFirst = this.#shardId === undefined
+    this.#shardId = id
+    if (origin.kind === 'forced' && !isFirst) this.#listeners.onForcedElection(nodeOf(origin.winner))
   }
 
   #onOutOfMemory(): void {

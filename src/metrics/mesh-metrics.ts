@@ -32,6 +32,9 @@ export const metrics = {
     label: 'state',
     help: 'How often this node suspected another node or declared it dead, and how many nodes were removed from the mesh.',
   },
+  possible_loss_timestamp_seconds: {
+    help: 'Unix time at which this node last saw the mesh go on without most of its copies, which may have lost acknowledged writes. 0 if it has not.',
+  },
   primary_moves_total: {
     label: 'reason',
     help: 'How often this node became the preferred primary: on request (`manual`), or because the primary was `slow`, could not commit (`stalled`) or failed repeatedly (`unstable`).',

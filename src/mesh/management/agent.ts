@@ -42,6 +42,7 @@ export interface ManagedMesh
 
   /** The names of the nodes that were still running when an operator forgot them. */
   returnedAfterForget(): readonly string[]
+  possibleLossMs(): number
 }
 
 const PROBE_TIMEOUT_MS = 5000
@@ -109,6 +110,7 @@ export class Agent implements AgentMethods {
       isImporting: this.#node.space.isExpirySuspended,
       missingBytes: mesh?.core.missingBytes ?? 0,
       differingKeys: mesh?.core.scrub.unresolvedCount ?? 0,
+      possibleLossMs: Math.floor(mesh?.possibleLossMs() ?? 0),
       laggingReplicas: mesh?.core.laggingIds.map((id) => mesh.eventLog.names.of(id)) ?? [],
       clockSkewMs: mesh?.clockReports.skewMs ?? 0,
       relayedLinks: mesh?.relayedLinks.list() ?? [],

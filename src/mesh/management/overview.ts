@@ -7,6 +7,7 @@
 import { splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET } from '../../config/ports.ts'
 import { compareNames } from '../../log/member-messages.ts'
+import { possibleLoss } from '../../log/member-texts.ts'
 import { formatList } from '../../log/operator-log.ts'
 import { placementText } from '../../log/placement-messages.ts'
 import { majorityOf } from '../../placement/majority.ts'
@@ -27,6 +28,9 @@ const STATE_OF_STATUS: Readonly<Record<string, NodeOverview['state']>> = {
   leaving: 'draining',
   exiting: 'draining',
 }
+
+/** A possible loss is in the past, so it leaves the state as it is, and is only mentioned for this long. */
+const LOSS_SHOWN_MS = 86_400_000
 
 /** Returns the members in natural name order (node-2 before node-10). */
 export function membersOf(mesh: MeshInterface): Member[] {
@@ -104,7 +108,10 @@ export function overviewOf(
   const showsPlacement =
     meshHealth.state !== 'down' &&
     (placement.standbys.length > 0 || placement.phase === 'switching-to-single-primary')
+  const lastLossMs = Math.max(0, ...nodesWithCondition.map(({ condition }) => condition?.possibleLossMs ?? 0))
+  const possibleLossMs = Math.abs(ports.wallMs() - lastLossMs) < LOSS_SHOWN_MS ? lastLossMs : 0
   const sentences = [meshHealth.summary]
+  if (possibleLossMs > 0) sentences.push(possibleLoss(possibleLossMs).text)
   if (showsPlacement) sentences.push(placementText(placement).text)
   if (users.edgeUser !== undefined) sentences.push(EDGE_KEY_NOTE)
   return {
@@ -113,6 +120,7 @@ export function overviewOf(
     atMs: ports.wallMs(),
     ...meshHealth,
     summary: sentences.join(' '),
+    possibleLossMs,
     placement: knowsPrimaries(localView) ? placement : { ...placement, primary: null },
     faultTolerance: faultToleranceOf(mesh.failureDomains(), { ...meshHealth, nodes }, config),
     replicationFactor: localView.replicationFactor,

@@ -88,6 +88,7 @@ export const NODE_CONDITION = object({
   missingBytes: count('Approximate amount by which its maxmemory falls short of its share of the keys.'),
   differingKeys: count('Keys of this primary whose copies the scrub found different, and has not repaired.'),
   laggingReplicas: listOf(text(), 'Replicas of this primary that cannot keep up with its writes.'),
+  possibleLossMs: count('When it last saw the mesh go on without most of its copies; 0: never.'),
   clockSkewMs: number('Its wall clock minus the median of the data nodes.'),
   relayedLinks: listOf(
     object({ to: text(), via: listOf(text()) }),
@@ -193,6 +194,7 @@ export const OVERVIEW = object({
   summary: text('A human-readable summary of the state.'),
   problems: listOf(HEALTH_PROBLEM, 'Why the state is not ok, apart from the node states.'),
   missingNodes: listOf(MISSING_NODE, 'Absent nodes without which some keys are not served.'),
+  possibleLossMs: count('When acknowledged writes may last have been lost; 0: not within a day.'),
   replicationFactor: count(),
   placement: PLACEMENT,
   faultTolerance: listOf(FAULT_TOLERANCE, 'Empty if the mesh is down, or the queried node is not a member.'),

@@ -35,6 +35,11 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ['mesh_slots_serving', countSlotsWithRole(roles.roles, SERVING), metrics.slots, 'serving'],
     ['mesh_slots_recovering', status.slotsSuspect, metrics.slots, 'recovering'],
     ...(mesh.raft === undefined ? writeStats(mesh) : raftStats(mesh.raft, mesh.routing.requests.resolver!)),
+    [
+      'mesh_possible_loss_time',
+      Math.floor(mesh.possibleLossMs / 1000),
+      metrics.possible_loss_timestamp_seconds,
+    ],
     ['mesh_promised', promisesOf(mesh)],
     ...failureStats(mesh),
     ...failoverStats(mesh),

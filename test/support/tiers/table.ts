@@ -334,6 +334,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/credential-shares.test.ts',
       'test/simulation/failover.test.ts',
       'test/simulation/failure-domains.test.ts',
+      'test/simulation/forget-after.test.ts',
       'test/simulation/interrupted-failovers.test.ts',
       'test/simulation/isolation.test.ts',
       'test/simulation/raft/',

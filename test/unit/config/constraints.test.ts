@@ -21,6 +21,8 @@ const REFUSED: readonly (readonly [flags: string, error: RegExp])[] = [
     '--evict-timeout 4000',
     /evict-timeout \(4000 ms\) must be longer than dead-timeout \(5000 ms\) by at least/,
   ],
+  ['--forget-after 30', /forget-after: .* only for a cache/],
+  ['--forget-after 30 --maxmemory-policy allkeys-lru --appendonly yes', /forget-after: .* only for a cache/],
   ['--evict-timeout 6999', /by at least 2000 ms/],
   ['--cross-dc-heartbeat-interval 10000', /cross-dc-acceptable-pause \(10000 ms\) must be longer/],
   ['--hints-max-age 14400', /tombstones-min-age \(14400 s\) must be longer than hints-max-age \(14400 s\)/],
