@@ -7,9 +7,10 @@ import type { Args, GrowthLimit, ReplyWriter } from '../../resp/index.ts'
 import type { Call, RunningSpec } from './call.ts'
 import { ADMIN, READONLY, WRITE } from './command.ts'
 import { CommandStopped } from './request-budget.ts'
+import { TOO_EXPENSIVE_TO_RESEND } from './resend-budget.ts'
 
 export const REPLY_TOO_LONG = 'ERR the reply would be longer than proto-max-reply-len allows'
-/** A reduced limit for HTTP clients (on whichever node the request runs) and for reads that have failed over. */
+/** A reduced limit for HTTP clients (on whichever node the request runs) and for requests that have failed over. */
 export const SHORT_REPLY_BYTES_MAX = 32 * 2 ** 20
 const RESPONSE_TOO_LONG = `ERR max response size exceeded (${SHORT_REPLY_BYTES_MAX} bytes): request less at a time`
 const TOO_LONG_TO_RETRY =
@@ -51,9 +52,9 @@ export class ReplyLimit implements GrowthLimit {
   handleAbort(error: unknown, replyFrom: number): boolean {
     this.isRunning = false
     if (!(error instanceof CommandStopped)) return false
-    const { reply } = this.#call
+    const { reply, session } = this.#call
     reply.truncate(replyFrom)
-    reply.error(error.message)
+    reply.error(session.isResent ? TOO_EXPENSIVE_TO_RESEND : error.message)
     return true
   }
 }
@@ -68,7 +69,7 @@ export function isAbortable(spec: RunningSpec, args: Args): boolean {
 }
 
 function hasReducedReplyLimit({ session }: Call): boolean {
-  return session.hasFailedOver || (session.caller ?? session).isHttp
+  return session.hasFailedOver || session.isResent || (session.caller ?? session).isHttp
 }
 
 export function replyBytesMax(call: Call): number {

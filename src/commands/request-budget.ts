@@ -35,6 +35,9 @@ const OVER_BUDGET = 'ERR the request needs more memory than request-memory-limit
 /** A rollback replaces the whole reply, so a client that sees this error knows that the earlier writes were kept. */
 const OVER_BUDGET_AFTER_WRITES = `${OVER_BUDGET}. The earlier writes of this transaction or script were applied`
 
+/** The budget of a request that is sent again after a failover (resend-budget.ts). */
+export const RESENT_BYTES_MAX = 16 * 2 ** 20
+
 /** Heap overhead of a Buffer object and one reference to it, excluding its contents. */
 export const BUFFER_BYTES = 128
 
@@ -54,6 +57,7 @@ export class RequestBudget {
   /** The bytes used by the earlier commands of a transaction or script. */
   #usedBytes = 0
   #hasEarlierWrites = false
+  #isResent = false
   #outputBytes = 0
   #storeBytesAtStart = 0
   #changesAtStart = 0
@@ -66,7 +70,12 @@ export class RequestBudget {
   }
 
   get remainingBytes(): number {
-    return this.limits.memoryBytesMax - this.#usedBytes - this.reservedBytes
+    return this.#bytesMax - this.#usedBytes - this.reservedBytes
+  }
+
+  get #bytesMax(): number {
+    const { memoryBytesMax } = this.limits
+    return this.#isResent ? Math.min(memoryBytesMax, RESENT_BYTES_MAX) : memoryBytesMax
   }
 
   get hasWritten(): boolean {
@@ -81,11 +90,12 @@ export class RequestBudget {
   /** A cheaper `beginRequest`, for requests that are neither transactions nor scripts. */
   beginSingleCommand(): void {
     this.#usedBytes = 0
-    this.#hasEarlierWrites = false
+    this.#hasEarlierWrites = this.#isResent = false
   }
 
-  beginRequest(): void {
+  beginRequest(isResent: boolean): void {
     this.beginSingleCommand()
+    this.#isResent = isResent
     this.isExceeded = false
     this.isReversible = true
     this.#outputBytes = 0
@@ -96,12 +106,12 @@ export class RequestBudget {
 
   /** Call before each command of a transaction or script. Returns false if the budget is exhausted. */
   checkBeforeCommand(): boolean {
-    if (this.limits.memoryBytesMax === Number.POSITIVE_INFINITY) return true
+    if (this.#bytesMax === Number.POSITIVE_INFINITY) return true
     const growthBytes = this.#space.usedBytes() - this.#storeBytesAtStart
     const effectBytes = this.#effects.recordedBytes - this.#effectBytesAtStart
     this.#usedBytes = Math.max(growthBytes, effectBytes, this.#outputBytes)
     this.#hasEarlierWrites = this.hasWritten
-    return !this.isExceeded && this.#usedBytes <= this.limits.memoryBytesMax
+    return !this.isExceeded && this.#usedBytes <= this.#bytesMax
   }
 
   /** Charges a published message, or a reply exempt from the reply limit, to the current transaction or script. */

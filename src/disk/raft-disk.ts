@@ -71,7 +71,7 @@ export class RaftDisk implements StoredCore {
     disk.sections.splice(disk.sections.indexOf(disk.sectionNamed('expiries')), 1)
     disk.sections.unshift(this.#member, this.#shards)
     disk.entries = this.#shards
-    disk.openBatchBytes = () => host.writer.out.length
+    disk.openBatchBytes = () => host.writer.openBytes
     disk.log.beforeClose = () => {
       host.writer.propose()
       this.#refreshRoster()

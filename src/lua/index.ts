@@ -112,7 +112,9 @@ class LuaProgram implements Program {
       return isCountedError(result)
     } catch (thrown) {
       if (replyStart !== -1) reply.truncate(replyStart)
-      return this.#report(failureOf(thrown), reply)
+      const failure = failureOf(thrown)
+      if (failure instanceof Abort) host.onAborted?.()
+      return this.#report(failure, reply)
     }
   }
 

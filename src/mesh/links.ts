@@ -127,13 +127,13 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
       observers.onLinkUp(peerId, false)
       routing.waits.onLinkUp(peerId, link.peer.generation)
     },
-    onLinkDown: (peerId, _isLost, reason) => {
+    onLinkDown: (peerId) => {
       deps.readiness.reports.onLinkDown(peerId)
       edge.onLinkDown(peerId)
       peerStatuses.onLinkDown(peerId, false)
       scripts.onLinkDown(peerId)
       observers.onLinkDown(peerId)
-      routing.waits.onLinkDown(peerId, reason === 'silent')
+      routing.waits.onLinkDown(peerId)
       edge.reconnect(peerId)
     },
     // Failed dials are retried. Only the time without a link determines whether a node is unreachable.
@@ -154,6 +154,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       // Scripts first: an edge node serves as soon as it has the member list.
       deps.scripts.onLinkUp(peerId, link.peer.isEdge)
       deps.observers.onLinkUp(peerId, link.peer.isEdge === true)
+      deps.pubsub.onLinkUp(link)
       if (link.peer.isEdge) {
         deps.edgeLinks.onLinkUp(link)
         return deps.pubsub.onMembers()
@@ -202,7 +203,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       deps.legacy?.atomic.incoming.onPeerGone(peerId)
       deps.legacy?.hints.onPeerDown(peerId)
       deps.routing.requests.backlog.forget(peerId)
-      deps.routing.waits.onLinkDown(peerId, reason === 'silent')
+      deps.routing.waits.onLinkDown(peerId)
       deps.scripts.onLinkDown(peerId)
       deps.membership.onLinkDown(peerId)
       deps.onMembers(false)

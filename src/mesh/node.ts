@@ -211,7 +211,7 @@ export class MeshNode {
     const edgeLinks = (this.edgeLinks = new EdgeLinks(deps))
     const busy = (this.busy = new MeshBusy({ ...deps, edgeLinks }, ports.busyNotifier, ports.after))
     const detection = (this.detection = new FailureDetection({ ...deps, busy }))
-    const pubsub = (this.pubsub = new MeshPubsub({ ...deps, edgeLinks }))
+    const pubsub = (this.pubsub = new MeshPubsub({ ...deps, edgeLinks, log: cores.raft?.batches.messages }))
     const observers = (this.observers = new MeshObservers(deps, ports.after))
     const catalogs = (this.catalogs = new MeshCatalogs(deps))
     // Catalogs are sent in this order: configuration before ACLs, so a peer never has users without requirepass.

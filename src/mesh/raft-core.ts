@@ -105,6 +105,7 @@ export class RaftCore implements ReplicationCore {
       ...deps,
       shard,
       isMember,
+      isOutdated: (commit) => this.receipts.isOutdated(commit),
       onNotice: () => this.#roleTracker.update(),
     })
     this.#roleTracker = new RoleTracker(
@@ -385,6 +386,7 @@ export class RaftCore implements ReplicationCore {
 
   /** Also called for a link that replaces one whose end the peer may have seen. */
   onLinkUp(link: Link): void {
+    this.#notices.ended = undefined
     if (this.#deps.isEdge) return
     this.#notices.onLinkUp(link)
     if (link.peer.isEdge) return
@@ -544,9 +546,11 @@ export class RaftCore implements ReplicationCore {
         // The indexes of an earlier term may be higher than those of this log.
         this.leases.batchOf.fill(0)
         this.#notices.onElected()
+        this.batches.messages.onElected()
       },
       beforeServing: () => {
         this.#deps.space.terms.fill(this.claims.termOf())
+        this.batches.messages.beforeServing()
         this.#listeners.beforeServing()
       },
       onSuspended: () => {

@@ -128,6 +128,7 @@ export class MeshRouting {
       call: executor.call,
       forwards: this.requests.forwards,
       fences: this.requests.fencing,
+      resolver: this.requests.resolver,
       host: this.requests.host,
       parking: this.parking,
       settings,
@@ -216,6 +217,7 @@ export class MeshRouting {
     this.replyCache.onTick()
     this.cacheSubscribers.onTick(nowMs)
     this.waits.remote.onTick(nowMs)
+    this.waits.served.onTick(nowMs)
     this.requests.backlog.onTick(nowMs)
     this.requests.refused.onTick()
     this.requests.fencing.onTick(nowMs)

@@ -12,7 +12,8 @@
  * In single-primary mode, the connection is closed when a write's outcome is unknown, as a crashed Redis would. Every
  * client library handles that, whereas an unfamiliar error kills a Celery worker. Before closing, the coordinator
  * checks whether the write was replicated to any other node (in-doubt-frames.ts). If not, the write is retried like a
- * read: on at most one other node, and only if it is simple and small.
+ * read: on at most one other node, and only if it is simple and small. On the Raft core, the log tells instead what has
+ * become of the write (resolver.ts).
  */
 
 import { type Args, ObjectPool } from '../../resp/index.ts'
@@ -36,6 +37,7 @@ import {
   headOf,
   IS_FILL,
   IS_REPEATABLE,
+  IS_RESENT,
   isDeferred,
   isRepeatable,
   replyEndsOf,
@@ -50,6 +52,7 @@ import {
   Frame,
   isFailover,
   NO_TRIES,
+  needsResendBudget,
   newItem,
   type Tries,
 } from './forwarding/forward-frame.ts'
@@ -407,7 +410,7 @@ export class Forwards {
   /** Returns false if the request must be treated like any other without a reply. */
   #trySettle({ counters }: Resolver, resolution: Resolution, frame: Frame, at: number): boolean {
     const item = frame.items[at]!
-    const { clientFlags, isPlain, isWrite, placeholder, receiver, tries } = item
+    const { clientFlags, isFullyLogged, isWrite, placeholder, receiver, tries } = item
     const client = clientOf(clientFlags)
     const receipt = resolution.receiptOf(frame.number, at)
     if (receipt !== undefined) {
@@ -417,9 +420,8 @@ export class Forwards {
       receiver.fillReply(placeholder, Buffer.from(receipt.reply))
       return true
     }
-    // Only a plain write is known to have had no effect outside the log, such as a published message.
     const hasUnmatched = resolution.hasUnmatchedWrite(client)
-    if (isWrite && (!isPlain || hasUnmatched)) return false
+    if (isWrite && (!isFullyLogged || hasUnmatched)) return false
     const mayHaveCrashedTwo = (tries.lostById ?? frame.peerId) !== frame.peerId
     const wouldReorder = client !== 0 && (hasUnmatched || resolution.hasLaterWrite(client, frame.number, at))
     if (wouldReorder || (isWrite && (mayHaveCrashedTwo || item.end - item.start > RETRY_BYTES_MAX)))
@@ -543,7 +545,9 @@ export class Forwards {
     const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), isFirstRetry)
     const vote = this.#ports.votesFor(peerId, item.slot) ? HAS_VOTE : 0
     const fill = item.isFill && item.tries === NO_TRIES ? IS_FILL : 0
-    writeHead(head | vote | fill | (this.#mayRepeat(item) ? IS_REPEATABLE : 0), item.clientFlags, frame.heads)
+    const repeatable = this.#mayRepeat(item) ? IS_REPEATABLE : 0
+    const resent = needsResendBudget(item.tries, item.isPlain) ? IS_RESENT : 0
+    writeHead(head | vote | fill | repeatable | resent, item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder
     frame.items.push(item)
     this.#ports.tracer?.onAttempt(peerId, item)

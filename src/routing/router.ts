@@ -17,6 +17,7 @@ import { assertionFailed } from '../assertion.ts'
 import { ADMIN, ALLOW_BUSY, PUBSUB, READONLY, WRITE } from '../commands/command.ts'
 import type { CommandSpec } from '../commands/command-spec.ts'
 import { hasExpiredFields } from '../commands/hashes/expired-fields.ts'
+import { isSimpleCommand } from '../commands/resend-budget.ts'
 import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
 import { ELSEWHERE, NO_PRIMARY, SERVING } from '../replication/ownership/slot-roles.ts'
 import type { Terms } from '../replication/ports.ts'
@@ -53,7 +54,6 @@ import type { RouterSettings } from './forwarding/router-settings.ts'
 import { refuseOrSignal } from './forwarding/signals.ts'
 import {
   isOneSlot,
-  isSimpleCommand,
   isSinglePrimary,
   needsOneSlot,
   readsRelatedKeys,
@@ -591,6 +591,7 @@ export class Router implements RequestRouter {
     // In sharded mode, `#keys` is already loaded for any multi-key request.
     item.isOneSlot = !item.isOneKey && !roles.isSinglePrimary && isOneSlot(this.#keys.slots, slot)
     item.isPlain = isSimpleCommand(spec) && !isPublishCommand(spec)
+    item.isFullyLogged = spec.script === undefined ? !isPublishCommand(spec) : session.writeLevel !== 'one'
     if (session.replyMode === 'on') {
       item.placeholder = session.connection.reserveReply()
       item.receiver = session.connection

@@ -18,6 +18,15 @@ const LINE_END = Buffer.from('\r\n')
 
 /** Passes published messages to subscribers on other nodes. Subscribers on this node have already received them. */
 export interface MessageRelay {
+  /** False if the running script or transaction has published too much to be replicated. */
+  hasRoomInLog(args: Args): boolean
+  /**
+   * Returns true if the message must wait for a commit. The relay then delivers it, also to the subscribers on this node.
+   * `isLogged` means that it is part of a write, and must be delivered only if that takes effect.
+   */
+  tryDefer(session: Session, args: Args, isShard: boolean, isLogged: boolean): boolean
+  /** Drops the logged messages of the running request, which is being rolled back. */
+  discardDeferred(): void
   /** Arguments 1 and 2: channel and message. A client that publishes faster than other nodes can deliver is throttled. */
   publish(session: Session, args: Args): void
   /** Like `publish`, for a shard channel. */
@@ -143,6 +152,16 @@ export class Channels {
       else this.#copyTo(pattern, 'pmessage', name, message, start, end)
       receivers += pattern.sessions.size
     }
+    return receivers
+  }
+
+  /** How many subscribers `publish` would reach. */
+  receiversOf(channel: string): number {
+    const name = Buffer.from(channel, 'latin1')
+    let receivers = this.listenerCount('channel', channel)
+    for (const pattern of this.#listeners.pattern.values())
+      if (matchesGlob(pattern.name, 0, pattern.name.length, name, 0, name.length, false))
+        receivers += pattern.sessions.size
     return receivers
   }
 

@@ -14,13 +14,15 @@ import type { Member } from '../shard/member.ts'
 import type { Shard } from '../shard/shard.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import type { EffectRoute } from '../store/effects/effect-log.ts'
+import { PendingMessages } from './pending-messages.ts'
 import type { PendingReplies } from './pending-replies.ts'
 import { finishBatch } from './store/batch-layout.ts'
 import { Slabs } from './store/span.ts'
 
-export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'space' | 'wake'> {
+export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'roles' | 'space' | 'wake'> {
   readonly replies: PendingReplies
   shard(): Shard | undefined
+  isUnlogged(): boolean
   linkedMember(nodeId: string): Member | undefined
   /** Sends the entries that have been proposed. With `isUrgent`, none of them is delayed. */
   send(isUrgent: boolean): void
@@ -31,6 +33,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
   /** The effects of the open batch. */
   readonly out = new ByteWriter()
   readonly receipts = new ReceiptWriter()
+  readonly messages: PendingMessages
   hasTouched = false
   lastSlot = 0
   #holders: LeaseHolders | null = null
@@ -39,6 +42,10 @@ export class LogWriter implements EffectRoute, PendingWrites {
 
   constructor(deps: LogWriterDeps) {
     this.#deps = deps
+    const onWrite = (): void => {
+      this.hasTouched = true
+    }
+    this.messages = new PendingMessages({ ...deps, onWrite })
   }
 
   get holders(): LeaseHolders | null {
@@ -52,7 +59,11 @@ export class LogWriter implements EffectRoute, PendingWrites {
   }
 
   get hasOpen(): boolean {
-    return this.out.length > 0
+    return this.openBytes > 0
+  }
+
+  get openBytes(): number {
+    return this.out.length + this.messages.out.length
   }
 
   get lastSent(): number {
@@ -112,11 +123,12 @@ export class LogWriter implements EffectRoute, PendingWrites {
 
   forgetTouched(): void {
     this.hasTouched = false
+    this.messages.endRequest()
   }
 
   joinTouched(barrier: Barrier): void {
     if (this.hasTouched) this.joinWaiting(barrier)
-    this.hasTouched = false
+    this.forgetTouched()
   }
 
   joinWaiting(barrier: Barrier): void {
@@ -131,6 +143,8 @@ export class LogWriter implements EffectRoute, PendingWrites {
   }
 
   lastSharedWith(peerId: string): number {
+    // The reply of a publisher follows its messages, which wait for the commit.
+    if (this.messages.isPublishing) return 0
     const coordinator = this.#deps.linkedMember(peerId)
     const primary = this.#deps.shard()?.primary
     const isShared =
@@ -157,23 +171,25 @@ export class LogWriter implements EffectRoute, PendingWrites {
 
   /** Closes the open batch, if there is one. */
   propose(): void {
-    if (this.out.length > 0) this.#propose(this.out)
+    if (this.hasOpen) this.#propose(this.out)
   }
 
   /** Proposes only the first bytes of the open batch. The caller must clear `out`, once it has undone the other effects. */
   proposePrefix(length: number): void {
     const prefix = new ByteWriter()
     prefix.raw(this.out.bytes, 0, length)
-    if (length > 0) this.#propose(prefix)
+    if (length + this.messages.out.length > 0) this.#propose(prefix)
   }
 
   #propose(out: ByteWriter): void {
-    const { receipts } = this
+    const { messages, receipts } = this
     const shard = this.#deps.shard()
     const effectBytes = out.length
-    finishBatch(out, receipts.out)
+    finishBatch(out, messages.out, receipts.out)
     if (shard?.primary?.mayPropose) {
-      shard.primary.propose(this.#slabs.copy(out.bytes, 0, out.length))
+      const batch = this.#slabs.copy(out.bytes, 0, out.length)
+      shard.primary.propose(batch)
+      messages.onProposed(this.lastSent, batch)
       this.counters.batches++
       this.counters.bytes += effectBytes
     } else {
@@ -182,6 +198,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
       shard?.state.markDamaged(null)
     }
     out.clear()
+    messages.out.clear()
     receipts.clear()
   }
 

@@ -27,11 +27,18 @@ export class LoggedReceipts implements ReceiptLog {
 
   markCommit(mark: LogMark): void {
     const { shard } = this.#host
-    const notice = shard?.hasWorkingPrimary ? undefined : this.#notices.latest
+    const notice = shard?.hasWorkingPrimary ? undefined : (this.#notices.latest ?? this.#notices.ended)
     mark.epoch = notice?.epoch ?? shard?.descriptor.epoch ?? 0
     // The notices to voters carry no commit index.
     const ownIndex = shard?.descriptor.epoch === mark.epoch ? shard.state.commit.index : 0
     mark.index = Math.max(notice?.commitIndex ?? 0, ownIndex)
+  }
+
+  isOutdated({ index }: Pick<LogMark, 'index'>): boolean {
+    const { limits, shard } = this.#host
+    if (!shard?.primary) return false
+    for (const { syncBaseIndex } of shard.primary.followers) if (syncBaseIndex > index) return true
+    return shard.state.log.bytesAfter(index) > limits.logBytes / 4
   }
 
   after({ epoch, index }: LogMark): ReceiptBatches | undefined {

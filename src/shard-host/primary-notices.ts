@@ -24,6 +24,8 @@ export interface PrimaryNotice {
 export interface PrimaryNoticesDeps extends Pick<MeshContext, 'handlers' | 'wake'> {
   shard(): Shard | undefined
   isMember(nodeId: string): boolean
+  /** See `ReceiptLog`. */
+  isOutdated(commit: { readonly index: number }): boolean
   onNotice(): void
 }
 
@@ -34,6 +36,11 @@ const COMMIT_INTERVAL_MS = 1000
 const REPLY_TIMEOUT_MS = 2000
 
 export class PrimaryNotices {
+  /**
+   * The notice that has ended last. Its commit index is still good for a request that is sent before the next notice. A new link
+   * clears it, because that may lead to another mesh.
+   */
+  ended: PrimaryNotice | undefined
   readonly #deps: PrimaryNoticesDeps
   readonly #received = new Map<string, PrimaryNotice>()
   /** For each linked node, what it was last told. That is null if it may have been lost. */
@@ -48,7 +55,7 @@ export class PrimaryNotices {
         const { id, isEdge } = from.peer
         from.reply(correlation, [])
         if (isEdge || from.fencing.isClosed) return
-        if (voterIds.length === 0) this.#received.delete(id)
+        if (voterIds.length === 0) this.#end(id)
         else this.#received.set(id, { primaryId: id, epoch, term, commitIndex, voterIds })
         deps.onNotice()
       },
@@ -72,13 +79,18 @@ export class PrimaryNotices {
 
   onLinkDown(nodeId: string): void {
     this.#sent.delete(nodeId)
+    this.#end(nodeId)
+  }
+
+  #end(nodeId: string): void {
+    this.ended = this.#received.get(nodeId) ?? this.ended
     this.#received.delete(nodeId)
   }
 
   onTick(nowMs: number): void {
     const shard = this.#deps.shard()
-    if (shard?.primary && nowMs - this.#commit.atMs >= COMMIT_INTERVAL_MS)
-      this.#commit = { index: shard.state.log.commitIndex, atMs: nowMs }
+    const isDue = nowMs - this.#commit.atMs >= COMMIT_INTERVAL_MS || this.#deps.isOutdated(this.#commit)
+    if (shard?.primary && isDue) this.#commit = { index: shard.state.log.commitIndex, atMs: nowMs }
     this.announce()
   }
 

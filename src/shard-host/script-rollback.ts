@@ -38,7 +38,7 @@ export class ShardRollback implements Rollback {
   get hasTooManyEffects(): boolean {
     const { node, writer } = this.#deps
     const bytesMax = Math.max(node.config.number('maxmemory') / 2 || payloadBytesMax, EFFECT_BYTES_MIN)
-    return writer.out.length > Math.min(bytesMax, payloadBytesMax)
+    return writer.openBytes > Math.min(bytesMax, payloadBytesMax)
   }
 
   /** The core is paused during a long script, so only the pool knows whether a link has failed meanwhile. */

@@ -142,6 +142,7 @@ export class ShardHost {
       ...deps,
       replies: this.replies,
       shard,
+      isUnlogged: () => this.isUnlogged,
       linkedMember: this.links.memberAt,
       send: (isUrgent) => this.#send(isUrgent),
     })
@@ -389,6 +390,7 @@ export class ShardHost {
     this.#findShard()
     if (this.isUnlogged && !this.shard?.primary?.mayPropose) this.#setUnlogged(false)
     this.#listeners.afterStep()
+    this.writer.messages.release()
     this.replies.settle()
   }
 

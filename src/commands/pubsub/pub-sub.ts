@@ -19,6 +19,8 @@ import {
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { hasMeshScope, replyAfterCountsPropagate } from '../mesh-scope.ts'
 
+const TOO_MANY_MESSAGES = 'ERR a script or transaction cannot publish more than 64 MB: split it'
+
 /** Acknowledgments count channels and patterns together, and shard channels separately. */
 function subscriptionCount(call: Call, kind: Kind): number {
   const subscriptions = call.session.subscriptions
@@ -105,14 +107,19 @@ function publish(call: Call): void {
   const { args, reply } = call
   const session = call.session.caller ?? call.session
   const { channels, relay } = call.node
+  const isLogged = isPartOfWrite(call)
+  if (isLogged && relay?.hasRoomInLog(args) === false) return reply.error(TOO_MANY_MESSAGES)
   call.budget.countOutput(messageBytesOf(args))
-  if (relay !== null) relay.publish(session, args)
+  const isDeferred = relay?.tryDefer(session, args, false, isLogged) === true
+  if (!isDeferred) relay?.publish(session, args)
   if (!channels.hasListeners && !channels.remote.hasListeners) {
     reply.integer(0)
     return
   }
   const channel = args.text(1)
-  const receivers = channels.publish(channel, args.bytes, args.starts[2]!, args.ends[2]!)
+  const receivers = isDeferred
+    ? channels.receiversOf(channel)
+    : channels.publish(channel, args.bytes, args.starts[2]!, args.ends[2]!)
   reply.integer(receivers + channels.remote.receiversOf(channel))
   channels.slow.holdBack(session)
 }
@@ -121,13 +128,23 @@ function publishToShard(call: Call): void {
   const { args, reply } = call
   const session = call.session.caller ?? call.session
   const { channels, relay } = call.node
+  const isLogged = isPartOfWrite(call)
+  if (isLogged && relay?.hasRoomInLog(args) === false) return reply.error(TOO_MANY_MESSAGES)
   call.budget.countOutput(messageBytesOf(args))
-  relay?.publishToShard(session, args)
+  const isDeferred = relay?.tryDefer(session, args, true, isLogged) === true
+  if (!isDeferred) relay?.publishToShard(session, args)
   if (channels.shardChannelCount === 0 && channels.remote.byName.shard.size === 0) return reply.integer(0)
   const channel = args.text(1)
-  const receivers = channels.publishToShard(channel, args.bytes, args.starts[2]!, args.ends[2]!)
+  const receivers = isDeferred
+    ? channels.listenerCount('shard', channel)
+    : channels.publishToShard(channel, args.bytes, args.starts[2]!, args.ends[2]!)
   reply.integer(receivers + channels.remote.countOf('shard', channel))
   channels.slow.holdBack(session)
+}
+
+/** Whether the message comes from a script or transaction whose reply waits for a commit. */
+function isPartOfWrite({ session }: Call): boolean {
+  return (session.caller !== null || session.transaction !== null) && session.writeLevel !== 'one'
 }
 
 function messageBytesOf({ ends, starts }: Call['args']): number {

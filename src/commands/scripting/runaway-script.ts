@@ -54,7 +54,22 @@ export function rollBackIfOverBudget(
   return true
 }
 
-function undoWrites({ router, scripting, waiters }: NodeState, versionBeforeRequest: number): void {
+/** Like `rollBackIfOverBudget`, for the budget of a resent request. That was admitted only if a rollback is possible. */
+export function rollBackIfOverResendBudget(
+  { budget, node, versionBeforeRequest }: Call,
+  session: Session,
+): boolean {
+  if (!session.isResent || !budget.isExceeded) return false
+  undoWrites(node, versionBeforeRequest)
+  node.log.warning(
+    'a request that was in flight when its primary failed is too expensive to be repeated, and was refused',
+    requestFields(session),
+  )
+  return true
+}
+
+function undoWrites({ relay, router, scripting, waiters }: NodeState, versionBeforeRequest: number): void {
+  relay?.discardDeferred()
   router!.forgetWritten()
   waiters.forgetReady()
   scripting.peers!.rollback.run(versionBeforeRequest)

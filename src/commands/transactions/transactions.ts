@@ -20,7 +20,8 @@ import {
   STALE,
   WRITE,
 } from '../command.ts'
-import { rollBackIfOverBudget } from '../scripting/runaway-script.ts'
+import { TOO_EXPENSIVE_TO_RESEND } from '../resend-budget.ts'
+import { rollBackIfOverBudget, rollBackIfOverResendBudget } from '../scripting/runaway-script.ts'
 
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.'
 const ROLLED_BACK =
@@ -89,10 +90,17 @@ export function runQueue(call: Call, session: Session, transaction: Transaction,
   session.transaction = null
   // Clear the prefetched key lookups: the next transaction reuses this buffer, with different keys at the same offsets.
   node.space.lookAhead.forgetKeysIn(transaction.bytes)
-  if (!transaction.isRolledBack && !rollBackIfOverBudget(call, session))
-    return recycleTransaction(transaction)
+  const error = rollbackErrorOf(call, session, transaction)
+  if (error === undefined) return recycleTransaction(transaction)
   reply.truncate(start)
-  reply.error(transaction.isRolledBack ? ROLLED_BACK : OVER_BUDGET)
+  reply.error(error)
+}
+
+/** Rolls back a finished transaction that has exceeded its budget. Returns the reply if it was rolled back, now or earlier. */
+function rollbackErrorOf(call: Call, session: Session, transaction: Transaction): string | undefined {
+  if (transaction.isRolledBack) return ROLLED_BACK
+  if (rollBackIfOverResendBudget(call, session)) return TOO_EXPENSIVE_TO_RESEND
+  return rollBackIfOverBudget(call, session) ? OVER_BUDGET : undefined
 }
 
 /** Drops the open transaction, its queue and its watched keys. */

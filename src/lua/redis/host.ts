@@ -41,6 +41,8 @@ export interface ScriptHost {
    * cannot catch.
    */
   interruption(): string | undefined
+  /** Called if the run has ended at an interruption, or at one of the limits. */
+  onAborted?(): void
 }
 
 /** The host during library loading, when commands cannot be run. */

@@ -14,8 +14,8 @@ const IS_WRITE = 1
 const WANTS_ALL = 2
 /** A read that waits for batches instead of a ReadIndex confirmation. */
 const JOINS_BATCHES = 4
-/** A script or transaction, which may have published messages that no rollback takes back. */
-export const MAY_PUBLISH = 8
+/** A script or transaction that may have had effects which no rollback takes back, such as a published message. */
+export const IS_IRREVERSIBLE = 8
 
 export interface BarrierOwner {
   onConfirmed(): void
@@ -78,7 +78,7 @@ export class Barrier {
   /** Whether a failed write with these `waitOf` flags has had no effect at all, so that its client may repeat it. */
   isDiscarded(wait: number): boolean {
     const barrier = (wait & WANTS_ALL) === 0 ? this : (this.#forAll ?? this)
-    return (wait & MAY_PUBLISH) === 0 && !barrier.#mayHaveEffect
+    return (wait & IS_IRREVERSIBLE) === 0 && !barrier.#mayHaveEffect
   }
 
   expectOneMore(): void {

@@ -72,13 +72,13 @@ export class BlockingRequests {
 
   onLinkUp(peerId: string, generation: number): void {
     this.served.onLinkUp(peerId)
-    this.remote.onLinkUp(peerId, generation)
+    this.remote.onLinkUp(peerId)
     this.undelivered.onLinkUp(peerId, generation)
   }
 
-  onLinkDown(peerId: string, hasTimedOut: boolean): void {
+  onLinkDown(peerId: string): void {
     this.served.onLinkDown(peerId)
-    this.remote.onLinkDown(peerId, hasTimedOut)
+    this.remote.onLinkDown(peerId)
   }
 
   #restartMovedWaiters(): void {

@@ -14,10 +14,13 @@
  * Otherwise a crash of this node could leave it with the pop applied but the element undelivered, and a job queue would
  * lose that job.
  *
+ * On the Raft core, a pop is logged with a receipt, from which any later primary can tell its outcome (forwarding/resolver.ts).
+ *
  * While too many replies are unacknowledged, waits neither start nor wake (wait-replies.ts).
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
+import { ByteWriter } from '../../store/byte-writer.ts'
 import type { FailReason, PeerIdentity } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import {
@@ -30,6 +33,7 @@ import {
 } from '../forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
+import { IS_BLOCKED, type ReceiptWriter, requestOfWait } from '../forwarding/receipts.ts'
 import { errorReply, NOT_PRIMARY, OUTCOME_UNKNOWN } from '../forwarding/refusals.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { takeSignal } from '../forwarding/signals.ts'
@@ -53,9 +57,12 @@ const TRIES_MAX = 20
 const OVERLOADED_TRIES_MAX = 100
 /** An early reply is a duplicate of the final one, so it is skipped if large. */
 const EARLY_BYTES_MAX = 2 ** 20
+/** How often coordinators are told which waits are still queued, if the log grows slowly. It keeps an entry for ten seconds. */
+const REPORT_INTERVAL_MS = 1000
 
 /** A single wait. Like all forwarded requests, it stands in for a client connection. */
 class ServedWait extends Forwarded implements PacedWait {
+  waitId = 0
   isRead = false
   replyBytes = 0
   /** False while the request is postponed before its first run. */
@@ -76,6 +83,20 @@ class ServedWait extends Forwarded implements PacedWait {
   override block(): void {
     super.block()
     this.onBlocked()
+  }
+
+  /** A request that has written and then blocked, as XREADGROUP does for a new consumer, has no reply yet. */
+  override addReceipt(receipts: ReceiptWriter, start: number): void {
+    const { bytes, length } = this.session.writer
+    if (this.origin.coordinatorId !== '' && length > start)
+      receipts.add(
+        this.origin,
+        requestOfWait(this.waitId),
+        IS_BLOCKED + this.session.clientNumber,
+        bytes,
+        start,
+        length,
+      )
   }
 
   override barrierFor(wait: number, batch: number): Barrier {
@@ -101,6 +122,8 @@ export class LocalWaits {
   readonly #served: (readonly [ServedWait, waitId: number])[] = []
   /** Listener for the waits of local clients. */
   #localListener: WakeListener = () => {}
+  /** The last report of the queued waits, and whether it was lost or a wait has begun since. */
+  #report = { epoch: 0, index: 0, atMs: 0, isIncomplete: false }
 
   constructor(deps: RoutingDeps, undelivered: UndeliveredPops) {
     this.#undelivered = undelivered
@@ -185,6 +208,12 @@ export class LocalWaits {
       this.#sendRewritten(peerId, waitId, this.#deps.node.waiters.rewrittenOf(wait.session), 0)
     wait.tryPostponeWake = () => this.replies.tryPostpone(wait)
     wait.resume = () => this.#resume(wait)
+    wait.waitId = waitId
+    if (peerId !== this.#deps.selfId) {
+      wait.origin.coordinatorId = peerId
+      wait.origin.generation = generation
+    }
+    this.#report.isIncomplete = true
     wait.isRead = isRead(head)
     wait.permit = permit
     waits.set(waitId, wait)
@@ -248,6 +277,34 @@ export class LocalWaits {
     session.connection.unblock()
     session.writer.nilArray()
     session.connection.markDirty()
+  }
+
+  /** Rule 7 of forwarding/resolver.ts. */
+  onTick(nowMs: number): void {
+    const { peers, receipts, selfId, wake } = this.#deps
+    const last = this.#report
+    if (receipts === undefined || this.#byPeer.size === 0) return
+    if (nowMs < last.atMs + REPORT_INTERVAL_MS && !receipts.isOutdated(last)) return
+    const report = { epoch: 0, index: 0, atMs: nowMs, isIncomplete: false }
+    this.#report = report
+    receipts.markCommit(report)
+    if (report.epoch === last.epoch && report.index === last.index && !last.isIncomplete) return
+    for (const [peerId, waits] of this.#byPeer) {
+      const ids = new ByteWriter()
+      for (const [waitId, { hasRun, isRead }] of waits) if (!hasRun && !isRead) ids.f64(waitId)
+      if (ids.length === 0 || peerId === selfId) continue
+      peers.request(
+        peerId,
+        verbs.waitsQueued,
+        [report.epoch, report.index],
+        ids.copy(),
+        DEADLINE_MS,
+        (outcome) => {
+          this.#report.isIncomplete ||= outcome.kind === 'failed'
+        },
+      )
+      wake()
+    }
   }
 
   /** Sends early replies. Called after this event loop iteration's writes have been sent to the replicas. */

@@ -15,9 +15,11 @@
  *
  * - A new link is up: `cancel-waits` fetches the reply or confirms that nothing was popped.
  * - The primary was killed: once a quorum confirms its successor, the request moves there unless a pop was announced.
- *   On the Raft core, that requires that the link did not time out first, which may have lost the announcement.
  * - An unresponsive primary is replaced: it may have popped, so the outcome is reported as unknown.
  * - WAIT_MS_MAX elapses: the outcome is reported as unknown.
+ *
+ * The Raft core needs no such evidence. Once the primary has been replaced, or has no reply to fetch, the log says whether there
+ * was a pop (forwarding/resolver.ts).
  */
 import type { Args } from '../../../resp/index.ts'
 import { readFloat, readInteger } from '../../commands/arguments.ts'
@@ -26,13 +28,22 @@ import type { CommandSpec } from '../../commands/command-spec.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { UNBLOCKED_ERROR, type WaitCheck } from '../../session/waiters.ts'
+import { ByteReader } from '../../store/byte-writer.ts'
 import { NO_GENERATION } from '../../transport/link-fencing.ts'
 import type { OutcomeOf } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
-import { clientFlagsOf, clientOf, headOf } from '../forwarding/forward-codec.ts'
+import { clientFlagsOf, clientOf, headOf, writeLevelOf } from '../forwarding/forward-codec.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
-import { errorReply, isOutageReply, OUTCOME_UNKNOWN, UNREACHABLE } from '../forwarding/refusals.ts'
+import {
+  DISCARDED,
+  errorReply,
+  isOutageReply,
+  OUTCOME_UNKNOWN,
+  UNCOMMITTED,
+  UNREACHABLE,
+} from '../forwarding/refusals.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
+import type { LogMark, Resolver } from '../forwarding/resolver.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isNotPrimary } from '../forwarding/signals.ts'
 import { parseRequest } from '../forwarding/sub-request-sender.ts'
@@ -67,13 +78,10 @@ interface Wait {
   isServed: boolean
   /** The request is a write, and was sent with a fencing token that the primary may accept. */
   mayPop: boolean
-  /** State after the link closes: first probing for the primary or its successor, then fetching the outcome. */
-  doubt: 'none' | 'probing' | 'fetching'
-  /**
-   * The generation of the primary's process, if its link has timed out. That process may have popped an element during the
-   * silence, so the outcome is unknown if it dies before it has been asked.
-   */
-  silentGeneration: number | undefined
+  /** State after the link closes: first probing for the primary or its successor, then fetching the outcome or searching the log. */
+  doubt: 'none' | 'probing' | 'fetching' | 'resolving'
+  /** Any pop for this wait comes after this entry of the log. */
+  mark: LogMark
   /** A node has dropped this wait, possibly by crashing while running the request. */
   hasFailedOver: boolean
   /** When the primary accepted the wait, or 0 if it has not. */
@@ -109,8 +117,6 @@ export class RemoteWaits {
   readonly #byId = new Map<number, Wait>()
   /** By peer: the highest wait ID that it may still hold from a closed link. */
   readonly #lastStaleIds = new Map<string, number>()
-  /** By linked peer: identifies its process. */
-  readonly #generations = new Map<string, number>()
   readonly #firstId: number
   #lastId: number
   #nextDueMs = Number.POSITIVE_INFINITY
@@ -128,6 +134,13 @@ export class RemoteWaits {
       // The ack must be sent before the client gets the reply. See undelivered-pops.ts.
       if (isFinal && this.#byId.has(waitId)) from.flush()
       this.#onResult(from.peer.id, waitId, isFinal, Buffer.from(body), from.holdsOutput)
+    })
+    deps.handlers.bind('waits-queued', (from, { bytes, correlation, end, fields: [epoch, index], start }) => {
+      from.reply(correlation, [])
+      for (const ids = new ByteReader(bytes, start, end); !ids.isAtEnd && !ids.isBroken; ) {
+        const wait = this.#byId.get(ids.f64())
+        if (wait?.peerId === from.peer.id) wait.mark = { epoch, index }
+      }
     })
   }
 
@@ -160,7 +173,7 @@ export class RemoteWaits {
       isServed: false,
       mayPop: false,
       doubt: 'none',
-      silentGeneration: undefined,
+      mark: { epoch: 0, index: 0 },
       hasFailedOver: false,
       acceptedMs: 0,
       retryingSinceMs: 0,
@@ -210,24 +223,13 @@ export class RemoteWaits {
     }
   }
 
-  onLinkDown(peerId: string, hasTimedOut: boolean): void {
-    const isRaftCore = this.#deps.receipts !== undefined
-    const silentGeneration = hasTimedOut && isRaftCore ? this.#generations.get(peerId) : undefined
-    this.#generations.delete(peerId)
+  onLinkDown(peerId: string): void {
     this.#lastStaleIds.set(peerId, this.#lastId)
-    for (const wait of [...this.#byId.values()]) {
-      if (wait.peerId !== peerId) continue
-      wait.silentGeneration ??= silentGeneration
-      this.#onLinkLost(wait)
-    }
+    for (const wait of [...this.#byId.values()]) if (wait.peerId === peerId) this.#onLinkLost(wait)
   }
 
   /** Cancels waits that the peer still holds from closed links or from before this node restarted. */
-  onLinkUp(peerId: string, generation: number): void {
-    this.#generations.set(peerId, generation)
-    for (const wait of [...this.#byId.values()])
-      if (wait.peerId === peerId && (wait.silentGeneration ?? generation) !== generation)
-        this.#onUnknownOutcome(wait)
+  onLinkUp(peerId: string): void {
     const last = this.#lastStaleIds.get(peerId) ?? this.#firstId
     const cancel = (range: VerbFields<'cancel-waits'>): void =>
       this.#deps.peers.request(peerId, verbs.cancelWaits, range, NOTHING, DEADLINE_MS, () => {})
@@ -248,7 +250,7 @@ export class RemoteWaits {
     wait.peerId = peerId
     wait.isServed = false
     wait.doubt = 'none'
-    wait.silentGeneration = undefined
+    this.#deps.resolver?.markCommit(wait.mark)
     this.#byId.set(waitId, wait)
     if (peerId !== selfId) {
       const { deadlineMs, generation } = this.#deps.fences.issue(peerId)
@@ -277,12 +279,13 @@ export class RemoteWaits {
 
   #onLinkLost(wait: Wait): void {
     if (!wait.mayPop) return this.#onRefused(wait)
-    if (wait.doubt === 'probing') return
+    if (wait.doubt === 'probing' || wait.doubt === 'resolving') return
     wait.doubt = 'probing'
-    const { clock, fences } = this.#deps
+    const { clock, fences, resolver } = this.#deps
     const { waitId, peerId, slots } = wait
     fences.whenReachedOrReplaced(peerId, clock.monotonicMs() + WAIT_MS_MAX, slots, (reason) => {
-      if (this.#byId.get(waitId) !== wait) return
+      if (this.#byId.get(waitId) !== wait || wait.doubt === 'resolving') return
+      if (reason === 'byTerm' && resolver !== undefined) return this.#resolve(resolver, wait)
       if (reason === 'byTerm') return this.#onPrimaryReplaced(waitId)
       if (reason === 'byDeadline') return this.#onUnknownOutcome(wait)
       wait.doubt = 'fetching'
@@ -290,11 +293,36 @@ export class RemoteWaits {
     })
   }
 
+  /** The wait's node must be unable to serve it any more. */
+  #resolve(resolver: Resolver, wait: Wait): void {
+    if (wait.doubt === 'resolving') return
+    wait.doubt = 'resolving'
+    const { waitId } = wait
+    resolver.resolveWait({ ...wait.mark }, WAIT_MS_MAX, (resolution) => {
+      if (this.#byId.get(waitId) !== wait) return
+      const receipt = resolution?.receiptOfWait(waitId)
+      if (resolution !== undefined && receipt === undefined) {
+        resolver.counters.resent++
+        wait.isServed = false
+        // A primary has replied, so an earlier outage is over.
+        wait.retryingSinceMs = 0
+        this.#onRefused(wait)
+      } else if (receipt?.reply === undefined || writeLevelOf(wait.clientFlags) === 'all') {
+        resolver.counters.unknown++
+        this.#onUnknownOutcome(wait)
+      } else {
+        resolver.counters.delivered++
+        this.#unregister(wait)
+        this.#reply(wait, Buffer.from(receipt.reply))
+      }
+    })
+  }
+
   #onPrimaryReplaced(waitId: number, polls = 0): void {
     const { clock, isRefusing } = this.#deps
     const wait = this.#byId.get(waitId)
     if (wait === undefined) return
-    if (isRefusing(wait.peerId) && wait.silentGeneration === undefined) this.#onRefused(wait)
+    if (isRefusing(wait.peerId)) this.#onRefused(wait)
     else if (polls === REFUSAL_POLLS_MAX) this.#onUnknownOutcome(wait)
     else clock.after(RETRY_DELAY_MS, () => this.#onPrimaryReplaced(waitId, polls + 1))
   }
@@ -330,6 +358,9 @@ export class RemoteWaits {
       else wait.isServed = wait.isWrite
       return
     }
+    const { resolver } = this.#deps
+    if (resolver !== undefined && wait.doubt !== 'none' && (hasNoResult(reply) || UNCOMMITTED.equals(reply)))
+      return this.#resolve(resolver, wait)
     this.#unregister(wait)
     // Each failover starts a new series of retries, or a few in a row would add up to WAIT_MS_MAX.
     if (isNotPrimary(reply) && peerId !== wait.formerPrimaryId) {
@@ -346,8 +377,10 @@ export class RemoteWaits {
 
   /** The peer has lost a link, possibly unnoticed by this node. Requests the outcome of each wait on that peer. */
   #onForgotten(peerId: string): void {
-    for (const { waitId, peerId: targetId } of [...this.#byId.values()]) {
-      if (targetId === peerId) this.#sendCancel(peerId, waitId)
+    for (const wait of [...this.#byId.values()]) {
+      if (wait.peerId !== peerId) continue
+      if (wait.mayPop && wait.doubt === 'none' && this.#deps.resolver !== undefined) wait.doubt = 'fetching'
+      this.#sendCancel(peerId, wait.waitId)
     }
   }
 
@@ -440,9 +473,9 @@ function nilFor(protocol: 2 | 3): Buffer {
   return protocol === 3 ? NIL_3 : NIL_2
 }
 
-/** Whether the reply carries no result, because the wait was canceled or never started. */
+/** Whether the reply carries no result, because the wait was canceled, never started, or was rolled back. */
 function hasNoResult(reply: Buffer): boolean {
-  if (reply.equals(NIL_2) || reply.equals(NIL_3)) return true
+  if (reply.equals(NIL_2) || reply.equals(NIL_3) || reply.equals(DISCARDED)) return true
   return NOT_RUN.some((start) => reply.subarray(0, start.length).equals(start))
 }
 

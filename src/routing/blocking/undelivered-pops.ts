@@ -157,6 +157,9 @@ export class UndeliveredPops {
   }
 
   #putBack(peerId: string): void {
+    const { resolver, roles, selfId } = this.#deps
+    // Before it died, the coordinator may have found the reply in the log of the next primary.
+    if (resolver !== undefined && roles.primaryId(0) !== selfId) return void this.#take(peerId)
     for (const pop of this.#take(peerId).reverse()) {
       this.#discard(peerId, pop.waitId)
       const args = inverseOf(pop)!

@@ -32,6 +32,11 @@ export function isFailover({ unresponsiveId }: Tries, nodeId: string): boolean {
   return unresponsiveId !== undefined && unresponsiveId !== nodeId
 }
 
+/** Whether the request must run under the budget of commands/resend-budget.ts. */
+export function needsResendBudget({ lostById }: Tries, isPlain: boolean): boolean {
+  return lostById !== undefined && !isPlain
+}
+
 /** Receives the reply. Either a client connection or an object that merges several replies. */
 export interface ReplyReceiver extends Pick<SessionConnection, 'fillReply'> {
   /** Like `fillReply` for replies[start, end), which avoids allocating a Buffer view for each small reply. */
@@ -57,8 +62,10 @@ export interface ForwardItem {
   isOneKey: boolean
   /** The request may have several keys, but all of them are in `slot`. */
   isOneSlot: boolean
-  /** The request is unlikely to crash a process (see slot-rule.ts) and publishes no message. */
+  /** The request is unlikely to crash a process (see commands/resend-budget.ts) and publishes no message. */
   isPlain: boolean
+  /** On the Raft core, whatever the request changes or publishes is in its log entry. Without a receipt, it has had no effect. */
+  isFullyLogged: boolean
   /** The receiver wants to cache the reply. Only the first attempt is a fill, because a retry may go to another node. */
   isFill: boolean
   database: number
@@ -90,6 +97,7 @@ export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
     isOneKey: false,
     isOneSlot: false,
     isPlain: false,
+    isFullyLogged: false,
     isFill: false,
     database: 0,
     clientFlags: 0,
@@ -111,7 +119,7 @@ export function clearItem(item: ForwardItem): void {
   item.origin = null
   item.tries = NO_TRIES
   item.trace = undefined
-  item.isPlain = item.isFill = item.isOneKey = item.isOneSlot = item.isDone = false
+  item.isPlain = item.isFullyLogged = item.isFill = item.isOneKey = item.isOneSlot = item.isDone = false
   item.placeholder = item.request = item.order = 0
 }
 

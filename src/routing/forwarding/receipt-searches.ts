@@ -6,7 +6,14 @@
  */
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
-import { type FrameOrigin, ReceiptWriter, readReceipts, UNKNOWN_FRAME } from './receipts.ts'
+import {
+  type FrameOrigin,
+  IS_BLOCKED,
+  type Receipt,
+  ReceiptWriter,
+  readReceipts,
+  UNKNOWN_FRAME,
+} from './receipts.ts'
 
 /** The encoded receipts of consecutive log entries. Undefined stands for an entry that is no longer available. */
 export type ReceiptBatches = Iterable<
@@ -40,7 +47,7 @@ export class ReceiptSearches {
     this.#clock = clock
   }
 
-  /** Finds the receipts of this frame and the later ones of its coordinator. */
+  /** Finds the receipts of this frame and the later ones of its coordinator. With UNKNOWN_FRAME, finds those of its blocking requests. */
   add(batches: ReceiptBatches, first: FrameOrigin, done: Search['done']): void {
     const clock = this.#clock
     if (this.#queue.length >= SEARCHES_MAX) return done(undefined)
@@ -68,23 +75,33 @@ export class ReceiptSearches {
 
 function* scanReceipts(batches: ReceiptBatches, first: FrameOrigin): Scan {
   const found = new ReceiptWriter()
+  /** By client. It sends a blocking request only after the reply to the previous one, so only the last can be in doubt. */
+  const lastPops = new Map<number, Receipt>()
   for (const batch of batches) {
     if (batch === undefined) return undefined
     yield ITEM_BYTES
     for (const receipt of readReceipts(batch.bytes, batch.start, batch.end)) {
       yield ITEM_BYTES
       if (!isWanted(receipt, first)) continue
-      const reply = found.out.length < OMIT_REPLIES_BYTES ? receipt.reply : undefined
-      const replyBytes = reply?.length ?? 0
-      found.add(receipt, receipt.request, receipt.client, reply, 0, replyBytes)
-      if (found.out.length > RESULT_BYTES_MAX) return undefined
-      yield replyBytes
+      if (receipt.client < IS_BLOCKED) yield addTo(found, receipt)
+      else lastPops.set(receipt.client, receipt)
+      if (found.out.length + lastPops.size * ITEM_BYTES > RESULT_BYTES_MAX) return undefined
     }
   }
+  for (const receipt of lastPops.values()) yield addTo(found, receipt)
   return found.out.copy()
 }
 
-function isWanted({ coordinatorId, frame, generation }: FrameOrigin, first: FrameOrigin): boolean {
+/** Returns the number of reply bytes that were copied. */
+function addTo(found: ReceiptWriter, receipt: Receipt): number {
+  const reply = found.out.length < OMIT_REPLIES_BYTES ? receipt.reply : undefined
+  const replyBytes = reply?.length ?? 0
+  found.add(receipt, receipt.request, receipt.client, reply, 0, replyBytes)
+  return replyBytes
+}
+
+function isWanted({ client, coordinatorId, frame, generation }: Receipt, first: FrameOrigin): boolean {
   if (coordinatorId !== first.coordinatorId || generation !== first.generation) return false
-  return frame === UNKNOWN_FRAME || !isAfter(first.frame, frame)
+  if (first.frame === UNKNOWN_FRAME) return client >= IS_BLOCKED
+  return client < IS_BLOCKED && (frame === UNKNOWN_FRAME || !isAfter(first.frame, frame))
 }

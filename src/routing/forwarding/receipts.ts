@@ -4,6 +4,9 @@
  *
  *   u32 NEW_FRAME | u32 frame | f64 generation | u32 length | coordinator     begins the receipts of a frame
  *   u32 request   | u32 client | u32 length | reply                           the length may be SAME_REPLY or NO_REPLY
+ *
+ * A blocking request is in no frame. Its receipt has UNKNOWN_FRAME, the low bits of its wait ID as the request, and IS_BLOCKED added
+ * to the client.
  */
 import { equalBytes } from '../../../resp/index.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -25,6 +28,12 @@ export interface Receipt extends Readonly<FrameOrigin> {
 }
 
 export const UNKNOWN_FRAME = 0
+/** Client numbers are smaller. */
+export const IS_BLOCKED = 2 ** 31
+
+export function requestOfWait(waitId: number): number {
+  return waitId % 2 ** 31
+}
 
 const NEW_FRAME = 0xffffffff
 const SAME_REPLY = 0xffffffff

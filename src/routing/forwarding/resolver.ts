@@ -12,6 +12,10 @@
  *      because one that is parked or held checks its permit again before it runs.
  *   5. If the log has been trimmed past the index, the search hits a limit (receipt-searches.ts), or no primary replies in
  *      time, the outcome stays unknown.
+ *   6. A write without a receipt is sent again, unless it may have had effects outside the log. A script or an expensive command
+ *      then runs under a small budget (commands/resend-budget.ts).
+ *   7. The same holds for a blocking pop (blocking/remote-waits.ts). It may wait for longer than the log reaches back, so the
+ *      primary regularly tells the coordinator a later index at which it was still waiting.
  *
  * EXAMPLE. C forwards INCR a and INCR b in frames 7 and 8. A replicates the first to B, and is killed. B is elected, and has a
  * receipt for frame 7 only. C delivers the reply in it, and sends INCR b to B. Neither client notices the failover.
@@ -23,7 +27,14 @@ import { isAfter } from '../../transport/pending-requests.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { type ReceiptBatches, ReceiptSearches, SEARCH_TIMEOUT_MS } from './receipt-searches.ts'
-import { type Receipt, type ReceiptWriter, readReceipts, UNKNOWN_FRAME } from './receipts.ts'
+import {
+  IS_BLOCKED,
+  type Receipt,
+  type ReceiptWriter,
+  readReceipts,
+  requestOfWait,
+  UNKNOWN_FRAME,
+} from './receipts.ts'
 
 /** A committed position in the log of a shard. */
 export interface LogMark {
@@ -36,6 +47,8 @@ export interface ReceiptLog {
   readonly writer: ReceiptWriter | null
   /** Sets `mark` to the latest position that this node knows to be committed. */
   markCommit(mark: LogMark): void
+  /** On the primary: whether the log of a successor may soon begin after the mark, because of trimming or a sync. */
+  isOutdated(mark: LogMark): boolean
   /** The encoded receipts of the entries after the mark, or undefined if this node does not have all of them. */
   after(mark: LogMark): ReceiptBatches | undefined
 }
@@ -52,13 +65,15 @@ export interface ResolverDeps extends Pick<MeshContext, 'clock' | 'handlers' | '
 /** The receipts of one coordinator, from the oldest frame in doubt on. */
 export class Resolution {
   readonly #byRequest = new Map<string, Receipt>()
+  readonly #byWait = new Map<number, Receipt>()
   readonly #lastByClient = new Map<number, Receipt>()
   readonly #clientsWithDeferred = new Set<number>()
 
   constructor(receipts: Iterable<Receipt>) {
     for (const receipt of receipts) {
       const { client, frame, request } = receipt
-      if (frame === UNKNOWN_FRAME) this.#clientsWithDeferred.add(client)
+      if (client >= IS_BLOCKED) this.#byWait.set(request, receipt)
+      else if (frame === UNKNOWN_FRAME) this.#clientsWithDeferred.add(client)
       else {
         this.#byRequest.set(`${frame} ${request}`, receipt)
         if (!this.hasLaterWrite(client, frame, request)) this.#lastByClient.set(client, receipt)
@@ -68,6 +83,10 @@ export class Resolution {
 
   receiptOf(frame: number, request: number): Receipt | undefined {
     return this.#byRequest.get(`${frame} ${request}`)
+  }
+
+  receiptOfWait(waitId: number): Receipt | undefined {
+    return this.#byWait.get(requestOfWait(waitId))
   }
 
   /** Whether a write of this client has run that cannot be matched to a request. */
@@ -84,6 +103,7 @@ export class Resolution {
 type ResolutionCallback = (resolution: Resolution | undefined) => void
 
 interface Query {
+  /** UNKNOWN_FRAME for a blocking request. */
   readonly frame: number
   readonly mark: LogMark
   readonly deadlineMs: number
@@ -100,8 +120,8 @@ export class Resolver {
   readonly #searches: ReceiptSearches
   /** For each peer, the number of its frames that are in doubt. */
   readonly #openCounts = new Map<string, number>()
-  /** Fenced frames for the next request. */
-  #queries: Query[] = []
+  /** The queries for the next request. Blocking requests have their own, because their older marks could spoil the others. */
+  readonly #queries = { frames: [] as Query[], waits: [] as Query[] }
 
   constructor(deps: ResolverDeps) {
     this.#deps = deps
@@ -138,18 +158,23 @@ export class Resolver {
     return () => this.#enqueue([{ frame, mark, deadlineMs, done: close }], 0)
   }
 
-  #enqueue(queries: readonly Query[], delayMs: number): void {
-    if (this.#queries.length === 0) this.#deps.clock.after(delayMs, () => this.#ask())
-    this.#queries = [...this.#queries, ...queries]
+  /** Call once the blocking request can no longer be served. `done` is called asynchronously. */
+  resolveWait(mark: LogMark, timeoutMs: number, done: ResolutionCallback): void {
+    const deadlineMs = this.#deps.clock.pausableMs() + timeoutMs
+    this.#enqueue([{ frame: UNKNOWN_FRAME, mark, deadlineMs, done }], 0)
   }
 
-  #ask(): void {
+  #enqueue(queries: readonly Query[], delayMs: number): void {
+    const queue = queries[0]!.frame === UNKNOWN_FRAME ? this.#queries.waits : this.#queries.frames
+    if (queue.length === 0) this.#deps.clock.after(delayMs, () => this.#ask(queue.splice(0)))
+    for (const query of queries) queue.push(query)
+  }
+
+  #ask(queries: readonly Query[]): void {
     const { pool, roles, selfId, wake } = this.#deps
-    const queries = this.#queries
-    this.#queries = []
     const oldest = queries.reduce((a, b) => (isAfter(a.frame, b.frame) ? b : a))
     const index = queries.reduce((lowest, { mark }) => Math.min(lowest, mark.index), oldest.mark.index)
-    const { epoch } = oldest.mark
+    const epoch = queries.reduce((lowest, { mark }) => Math.min(lowest, mark.epoch), oldest.mark.epoch)
     const primaryId = roles.primaryId(0)
     if (primaryId === selfId)
       this.#search(pool.context.identity, { epoch, index }, oldest.frame, (found) =>

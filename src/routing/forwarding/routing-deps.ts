@@ -18,7 +18,7 @@ import type { Forwards } from '../forwarding.ts'
 import type { Fencing } from './fencing.ts'
 import type { ForwardedHost } from './forwarded-requests.ts'
 import type { Parking } from './parking.ts'
-import type { ReceiptLog } from './resolver.ts'
+import type { ReceiptLog, Resolver } from './resolver.ts'
 import type { RouterSettings } from './router-settings.ts'
 
 export interface RoutingDeps extends MeshContext {
@@ -27,8 +27,9 @@ export interface RoutingDeps extends MeshContext {
   readonly batches: PendingWrites
   readonly replica: ReceivedWrites
   readonly readIndex: ReadConfirmations
-  /** Undefined on the legacy core, which has no log. */
+  /** Both are undefined on the legacy core, which has no log. */
   readonly receipts?: ReceiptLog | undefined
+  readonly resolver?: Resolver | undefined
   readonly leases: GrantedLeases
   readonly copies: ReadableCopies
   readonly forwards: Forwards

@@ -75,16 +75,3 @@ export function slotOfScan(call: Call, spec: CommandSpec, args: Args): number {
   if (escaped !== pattern) return groups.slotOfPrefix(literal)
   return groups.slotOf(Buffer.from(literal, 'latin1'), 0, literal.length)
 }
-
-/**
- * Whether the command costs little more than producing its reply. False for scripts, SORT, and multi-key computations
- * such as SUNION and LCS.
- */
-export function isSimpleCommand({ findKeys, keys, script, crossNode }: CommandSpec): boolean {
-  if (script !== undefined) return false
-  return (
-    crossNode === 'by-slot' ||
-    crossNode === 'one-slot' ||
-    (keys.first === keys.last && findKeys === undefined)
-  )
-}

@@ -4,6 +4,7 @@
  */
 
 import { type Args, ObjectPool } from '../../../resp/index.ts'
+import type { Call } from '../../commands/call.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
@@ -12,8 +13,8 @@ import type { ServingLease } from '../../replication/ports.ts'
 import {
   Barrier,
   type BarrierOwner,
+  IS_IRREVERSIBLE,
   isWriteWait,
-  MAY_PUBLISH,
   waitOf,
 } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
@@ -122,8 +123,8 @@ export class TurnBarriers {
     const isReadConfirmed =
       readIndex.hasNoted && !wantsAll && readIndex.joinWithoutRound(isWrite, forwarded?.voterId)
     if (batches.hasTouched || readIndex.hasNoted) {
-      const mayPublish = call.spec.script !== undefined || call.spec.name === 'exec'
-      const wait = waitOf(wantsAll, isWrite, isReadConfirmed) | (mayPublish ? MAY_PUBLISH : 0)
+      const wait =
+        waitOf(wantsAll, isWrite, isReadConfirmed) | (isIrreversible(call, session) ? IS_IRREVERSIBLE : 0)
       const barrier =
         forwarded === undefined
           ? this.#turnFor(session, length, !isWrite).hold(length, wait)
@@ -177,6 +178,15 @@ export class TurnBarriers {
       return true
     }
   }
+}
+
+/**
+ * Whether the request that has just run may have had effects outside the log. The transaction of a local client may have changed
+ * its session or this node, for example with SELECT.
+ */
+function isIrreversible({ budget, spec }: Call, { isProxied, writeLevel }: Session): boolean {
+  if (spec.name === 'exec') return !isProxied || writeLevel === 'one' || !budget.isReversible
+  return spec.script !== undefined && writeLevel === 'one'
 }
 
 /** Populates an item from the client's current request. The caller sets the reply's destination. */

@@ -9,6 +9,7 @@ import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { Channels } from '../../session/channels.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
+import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { VerbFields } from '../../transport/verbs.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -16,7 +17,13 @@ import { mayAccessChannel } from '../../users/user.ts'
 import { decodeNodeMeta } from '../peer-status.ts'
 import { HeldMessages } from '../pubsub/held-messages.ts'
 import type { DeliveryStatus, MessageCounts, MessageFrame } from '../pubsub/message-queues.ts'
-import { countsOf, filterMessages, PubsubRelay } from '../pubsub/pubsub-relay.ts'
+import {
+  countsOf,
+  filterMessages,
+  type MessageLog,
+  PubsubRelay,
+  startFrameOf,
+} from '../pubsub/pubsub-relay.ts'
 
 export interface MeshPubsubDeps
   extends Pick<
@@ -42,6 +49,8 @@ export interface MeshPubsubDeps
       onSent: (isAccepted: boolean) => void,
     ): void
   }
+  /** Undefined on the legacy core. */
+  readonly log: MessageLog | undefined
   readonly routing: { readonly replyCache: { onDataFrom(peerId: string): void } }
   readonly edge: { readonly relayId: string | undefined } | undefined
 }
@@ -59,6 +68,7 @@ export class MeshPubsub {
     channels.gate = this.#held = new HeldMessages(leases)
     this.relay = new PubsubRelay(deps.node, {
       leases,
+      log: deps.log,
       peers: () => this.#peers(),
       send: (peerId, { bytes, count, length }) =>
         pool.to(peerId)?.send(verbs.publish, [count], bytes, 0, length) ?? false,
@@ -97,6 +107,11 @@ export class MeshPubsub {
     const mayHaveDelivered = this.relay.onMessages(count, bytes, start, end)
     // A subscriber may react to a message by reading a cached key.
     if (mayHaveDelivered) this.#deps.routing.replyCache.onDataFrom(peerId)
+  }
+
+  onLinkUp(link: Link): void {
+    const position = this.#deps.log?.position
+    if (position !== undefined) link.send(verbs.publish, [0], startFrameOf(position))
   }
 
   /** Called when the peers have changed. Without peers, publishing needs no relay and is as cheap as on a standalone node. */
@@ -144,7 +159,7 @@ export class MeshPubsub {
 
   /**
    * Filters messages to those that a restricted edge node's ACL user may publish or receive. Only data nodes may
-   * originate keyspace events and MONITOR lines.
+   * originate keyspace events, MONITOR lines and log positions.
    */
   #filterAllowed(peerId: string, body: Buffer, isFromPeer: boolean): Buffer {
     const { node, pool, requests } = this.#deps
@@ -152,6 +167,7 @@ export class MeshPubsub {
     const user = requests.userOf(peerId)
     const may = (command: string): boolean => node.users.may(user, command)
     return filterMessages(body, (kind, channel) => {
+      if (kind === 'position') return !isFromPeer
       if (kind === 'line') return !isFromPeer && may('monitor')
       if (!mayAccessChannel(user, channel, false)) return false
       if (isFromPeer) return kind !== 'event' && may(kind === 'shard' ? 'spublish' : 'publish')

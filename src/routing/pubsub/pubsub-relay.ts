@@ -8,6 +8,9 @@
  * A tag precedes shard channel messages, keyspace events and MONITOR lines. Delivery is at most once: messages for an
  * unresponsive node with a full link are counted as dropped. Responsive nodes apply backpressure to publishers
  * (message-queues.ts).
+ *
+ * Messages from the log of the Raft core may arrive twice (shard-host/pending-messages.ts). Their frames begin with a position,
+ * which has the form of a message: its channel is the shard ID, and its payload is f64 index | u32 number of the frame in that entry.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -18,20 +21,46 @@ import type { Session } from '../../session/session.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { type MessageCounts, MessageFrame, type MessageQueuePorts, MessageQueues } from './message-queues.ts'
 
+/** A log entry with messages. */
+export interface MessagePosition {
+  readonly shardId: string
+  readonly index: number
+}
+
+/** Delays messages until the log is committed. */
+export interface MessageLog {
+  /** The last entry whose messages were released. Undefined unless this node is the primary. */
+  readonly position: MessagePosition | undefined
+  /** Gets encoded messages that are due, and their position if they are in the log. */
+  onReady: (messages: Buffer, position: MessagePosition | undefined) => void
+  /** Whether the open batch can take a message of this size. */
+  hasRoomFor(bytes: number): boolean
+  /** Returns where to encode a message of this size, or null if it is due now. `isLogged` means that it belongs in the log. */
+  writerFor(isLogged: boolean, bytes: number): ByteWriter | null
+  /** Drops the logged messages of the running request. */
+  discardRequest(): void
+}
+
 export interface RelayPorts extends MessageQueuePorts {
   /** Other nodes that are alive, reachable or not. */
   peers(): Iterable<string>
   /** Sends the frame to edge nodes as well, without flow control. */
   toEdges(frame: MessageFrame): void
   readonly leases: StableWrites
+  readonly log?: MessageLog | undefined
   wake(): void
 }
 
 /** Frame size limit. Messages from one event loop iteration that exceed it are split across several frames. */
 export const FRAME_BYTES = 256 * 1024
+const HEADER_BYTES = 4
 const LENGTHS_BYTES = 8
 /** Tags. No channel is this long, so they cannot be mistaken for a length. */
-const [SHARD, EVENT, LINE] = [0xfffffffd, 0xfffffffe, 0xffffffff]
+const [POSITION, SHARD, EVENT, LINE] = [0xfffffffc, 0xfffffffd, 0xfffffffe, 0xffffffff]
+const TAG_BYTES = 4
+const POSITION_BYTES = 12
+/** In a position: all frames of the entry. */
+const LAST_PART = 0xffffffff
 
 type Listeners = Pick<NodeState, 'channels' | 'monitors'>
 
@@ -43,11 +72,32 @@ export class PubsubRelay implements MessageRelay {
   readonly #ports: RelayPorts
   readonly #messages = new Outbox()
   readonly #lines = new Outbox()
+  /** The last frame of logged messages that this node has delivered. */
+  #delivered = { shardId: '', index: 0, part: 0 }
 
   constructor(node: Listeners, ports: RelayPorts) {
     this.#node = node
     this.#ports = ports
     this.queues = new MessageQueues(ports, (frame, isAccepted) => this.onSent(frame, isAccepted))
+    if (ports.log !== undefined)
+      ports.log.onReady = (messages, position) => this.#broadcast(messages, position)
+  }
+
+  hasRoomInLog(args: Args): boolean {
+    return this.#ports.log?.hasRoomFor(bytesOf(args)) !== false
+  }
+
+  tryDefer(session: Session, args: Args, isShard: boolean, isLogged: boolean): boolean {
+    const out = this.#ports.log?.writerFor(isLogged, bytesOf(args) + (isShard ? TAG_BYTES : 0))
+    if (!out) return false
+    if (isShard) out.u32(SHARD)
+    writeMessage(out, args)
+    this.queues.onPublished(session, bytesOf(args))
+    return true
+  }
+
+  discardDeferred(): void {
+    this.#ports.log?.discardRequest()
   }
 
   publish(session: Session, args: Args): void {
@@ -101,17 +151,24 @@ export class PubsubRelay implements MessageRelay {
    * malformed, the messages before the error are delivered.
    */
   onMessages(count: number, bytes: Buffer, start: number, end: number): boolean {
-    const { channels, monitors } = this.#node
     const input = new ByteReader(bytes, start, end)
     const { shardCount } = countsOf(count, input)
     this.counters.received += count - shardCount
     this.counters.shardReceived += shardCount
+    return this.#deliver(input)
+  }
+
+  /** `input` is at the first message or position of a frame. */
+  #deliver(input: ByteReader): boolean {
+    const { channels, monitors } = this.#node
+    const { bytes } = input
+    if (this.#isDuplicate(input)) return false
     if (!channels.hasListeners && channels.shardChannelCount === 0 && monitors.count === 0) return false
     let hasMessage = false
     while (!input.isAtEnd) {
       const tag = input.u32()
-      if (input.isBroken) break
-      if (tag < SHARD) input.position -= 4
+      if (input.isBroken || tag === POSITION) break
+      if (tag < POSITION) input.position -= TAG_BYTES
       const channel = readChannel(input)
       input.sized()
       if (input.isBroken) break
@@ -122,6 +179,49 @@ export class PubsubRelay implements MessageRelay {
       else channels.publish(channel, bytes, input.start, input.stop)
     }
     return hasMessage
+  }
+
+  /** Reads the frame's position, if it has one. A position without messages matters only to a node that has none of that shard. */
+  #isDuplicate(input: ByteReader): boolean {
+    const { bytes, end, position } = input
+    if (end - position < TAG_BYTES || bytes.readUInt32LE(position) !== POSITION) return false
+    input.skip(TAG_BYTES)
+    const shardId = readChannel(input)
+    const [length, index, part] = [input.u32(), input.f64(), input.u32()]
+    if (input.isBroken || length !== POSITION_BYTES || !Number.isSafeInteger(index)) return true
+    const last = this.#delivered
+    if (shardId === last.shardId && (input.isAtEnd || (index - last.index || part - last.part) <= 0))
+      return true
+    this.#delivered = { shardId, index, part }
+    return false
+  }
+
+  /** Delivers deferred messages on all nodes. Every primary divides an entry into the same frames. */
+  #broadcast(messages: Buffer, position: MessagePosition | undefined): void {
+    const outbox = this.#messages
+    const { out } = outbox
+    let part = 0
+    const begin = (): void => {
+      out.u32(0)
+      if (position !== undefined) writePosition(out, position, messages.length === 0 ? LAST_PART : part++)
+    }
+    const finish = (): void => {
+      this.#deliver(new ByteReader(out.bytes, HEADER_BYTES, out.length))
+      this.#send(outbox)
+    }
+    this.flush()
+    begin()
+    for (const { encoded, kind } of messagesIn(messages)) {
+      if (outbox.count > 0 && out.length + encoded.length > FRAME_BYTES) {
+        finish()
+        begin()
+      }
+      outbox.count++
+      if (kind === 'shard') outbox.shardCount++
+      out.raw(encoded, 0, encoded.length)
+    }
+    finish()
+    this.#ports.wake()
   }
 
   /** A frame was given to the link of one node, or dropped. */
@@ -175,25 +275,52 @@ export function countsOf(count: number, input: ByteReader): MessageCounts {
   return { count, shardCount: Math.min(count, input.u32()) }
 }
 
-type MessageKind = 'message' | 'shard' | 'event' | 'line'
+/** The frame that tells a node where its deliveries from the log start. */
+export function startFrameOf(position: MessagePosition): Buffer {
+  const out = new ByteWriter()
+  out.u32(0)
+  writePosition(out, position, LAST_PART)
+  return out.copy()
+}
+
+function writePosition(out: ByteWriter, { index, shardId }: MessagePosition, part: number): void {
+  out.u32(POSITION)
+  out.sizedText(shardId)
+  out.u32(POSITION_BYTES)
+  out.f64(index)
+  out.u32(part)
+}
+
+/** In the order of their tags. */
+const TAGGED_KINDS = ['position', 'shard', 'event', 'line'] as const
+type MessageKind = 'message' | (typeof TAGGED_KINDS)[number]
+
+/** Stops at malformed input. */
+function* messagesIn(bytes: Buffer): Generator<{ kind: MessageKind; channel: string; encoded: Buffer }> {
+  const input = new ByteReader(bytes, 0, bytes.length)
+  while (!input.isAtEnd) {
+    const start = input.position
+    const tag = input.u32()
+    if (tag < POSITION) input.position = start
+    const channel = readChannel(input)
+    input.sized()
+    if (input.isBroken) return
+    yield {
+      kind: TAGGED_KINDS[tag - POSITION] ?? 'message',
+      channel,
+      encoded: bytes.subarray(start, input.position),
+    }
+  }
+}
 
 /** Returns a copy of the frame with only the messages that match `predicate`. */
 export function filterMessages(
   frame: Buffer,
   predicate: (kind: MessageKind, channel: string) => boolean,
 ): Buffer {
-  const input = new ByteReader(frame, 0, frame.length)
-  input.u32()
-  const kept = [frame.subarray(0, 4)]
-  while (!input.isAtEnd && !input.isBroken) {
-    const start = input.position
-    const tag = input.u32()
-    if (tag < SHARD) input.position = start
-    const channel = readChannel(input)
-    input.sized()
-    const kind = (['shard', 'event', 'line'] as const)[tag - SHARD] ?? 'message'
-    if (!input.isBroken && predicate(kind, channel)) kept.push(frame.subarray(start, input.position))
-  }
+  const kept = [frame.subarray(0, HEADER_BYTES)]
+  for (const { channel, encoded, kind } of messagesIn(frame.subarray(HEADER_BYTES)))
+    if (predicate(kind, channel)) kept.push(encoded)
   return Buffer.concat(kept)
 }
 

@@ -14,8 +14,10 @@
 
 import { type Args, splitArray } from '../../../resp/index.ts'
 import { readInteger } from '../../commands/arguments.ts'
+import { MAY_WRITE, WRITE } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { finishForwardedTracking } from '../../commands/connection/client-tracking.ts'
+import { isSimpleCommand } from '../../commands/resend-budget.ts'
 import { recycleTransaction } from '../../commands/transactions/transactions.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
@@ -30,7 +32,7 @@ import { tryAwaitPrimary } from '../forwarding/parking.ts'
 import { allNodesError, crossSlot, MALFORMED, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import { isOneSlot, isSimpleCommand, isSinglePrimary, referencesOtherSlots } from '../forwarding/slot-rule.ts'
+import { isOneSlot, isSinglePrimary, referencesOtherSlots } from '../forwarding/slot-rule.ts'
 import type { SubRequest, SubRequestDeps, SubRequestReceiver } from '../forwarding/sub-request-sender.ts'
 import { wrapRequest } from '../forwarding/user-wrapper.ts'
 import { queryKeys } from '../internal-commands/fetch-keys.ts'
@@ -232,6 +234,7 @@ class ForwardedTransaction implements SubRequestReceiver {
       isPlain: (transaction.commands as CommandSpec[]).every(
         (spec) => isSimpleCommand(spec) && !isPublishCommand(spec),
       ),
+      isFullyLogged: isFullyLogged(session, transaction),
       database: session.database,
       clientFlags: clientFlagsOf(session),
     }
@@ -287,6 +290,19 @@ function mayWrite(transaction: Transaction): boolean {
     if (spec.mayWrite(queued.args) || isPublishCommand(spec)) return true
   }
   return false
+}
+
+/**
+ * Function libraries are outside the log. So are messages at level ONE, and those of a transaction without writes, because that
+ * also runs on a primary without a quorum.
+ */
+function isFullyLogged({ writeLevel }: Session, { commands, flags }: Transaction): boolean {
+  const logsMessages = writeLevel !== 'one' && (flags & MAY_WRITE) !== 0
+  return (commands as CommandSpec[]).every((spec) =>
+    spec.script !== undefined || isPublishCommand(spec)
+      ? logsMessages
+      : spec.group !== 'scripting' || (spec.flags & WRITE) === 0,
+  )
 }
 
 const requests = new ByteWriter()

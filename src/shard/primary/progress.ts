@@ -49,6 +49,8 @@ export class Progress {
   stamp: ConfigurationStamp = { term: 0, version: 0 }
   /** When the member last acknowledged something new, or this term began. */
   behindSinceMs: number
+  /** The member's log reaches back no further than this, where its last sync began. */
+  syncBaseIndex = 0
   readonly throttle = new Throttle()
   readonly #state: ShardState
   readonly #primary: Appender
@@ -247,6 +249,7 @@ export class Progress {
       const nowMs = this.#state.host.monotonicMs()
       if (!this.#syncBackoff.isDue(nowMs)) return
       this.#sync = new SyncSender(this.#state, this.member, this.#primary.nextSequence(), this.#isDamaged)
+      this.syncBaseIndex = this.#state.log.commitIndex
       this.#lastProgressMs = nowMs
     }
     this.#sync.flush()

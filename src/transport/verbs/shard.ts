@@ -68,7 +68,7 @@ export const shardVerbs = {
     bodyBytesMax: 0,
     reply: empty,
   },
-  /** Asks the primary for the receipts of the sender's frames from this one on (routing/forwarding/resolver.ts). */
+  /** Asks the primary for the receipts of the sender's frames from this one on or, with 0, of its blocking requests (routing/forwarding/resolver.ts). */
   resolve: {
     number: 38,
     name: 'resolve',
@@ -77,5 +77,17 @@ export const shardVerbs = {
     fields: tuple<[epoch: number, afterIndex: number, firstFrame: number]>(isU32, isCount, isU32),
     bodyBytesMax: 0,
     reply: { fields: tuple<[isKnown: boolean]>(isFlag), bodyBytesMax: longBodyBytesMax },
+  },
+  /**
+   * The receiver's blocking requests that had not been served when this index was committed (routing/blocking/local-waits.ts).
+   * The body has an f64 wait number for each.
+   */
+  waitsQueued: {
+    number: 47,
+    name: 'waits-queued',
+    isRoutine: true,
+    fields: tuple<[epoch: number, commitIndex: number]>(isU32, isCount),
+    bodyBytesMax: 2 ** 20,
+    reply: empty,
   },
 } as const

@@ -5,6 +5,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
+import type { DataNode } from '../data-node.ts'
+import { EdgeNodes } from '../edge-nodes.ts'
 import { Scene, testIdleAndLoaded } from './scene.ts'
 
 const WITH_STANDBY = { size: 4 }
@@ -26,41 +28,35 @@ function assertUnknownOutcome(scene: Scene, { replies, state }: ReturnType<Scene
   assert.match(replies[0] ?? 'closed', /^(-TIMEOUT|closed)/)
 }
 
-testIdleAndLoaded(
-  'the successor settles the plain writes that were in flight, and never runs a script again',
-  WITH_STANDBY,
-  (scene) => {
-    const [primary, , , standby] = scene.roles
-    const [replicated, unsent, script] = [0, 1, 2].map(() => scene.connect(standby!))
-    cutRepliesToStandby(scene)
-    replicated!.send('INCR replicated')
-    scene.runFor(20)
-    // As if the script had exhausted the primary.
-    scene.mesh.world.pause(scene.mesh.addresses[primary]!)
-    unsent!.send('INCR unsent')
-    script!.send(['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'script'])
-    scene.runFor(20)
-    scene.mesh.crash(primary, false)
-    assert.deepEqual([replicated!.take(), unsent!.take()], [':1', ':1'])
-    assertUnknownOutcome(scene, script!)
-    assert.equal(scene.call(standby!, 'MGET replicated unsent script'), '["1", "1", (nil)]')
-    const counts = ['delivered', 'resent', 'unknown'].map((outcome) =>
-      scene.statAt(standby!, `mesh_lost_replies_${outcome}`),
-    )
-    // The standby's own writer has one more request in flight.
-    const expected = scene.isLoaded
-      ? [
-          [2, 1, 1],
-          [1, 2, 1],
-        ]
-      : [[1, 1, 1]]
-    assert.ok(
-      expected.some((each) => isDeepStrictEqual(each, counts)),
-      counts.join(),
-    )
-    scene.assertNothingLost(standby!)
-  },
-)
+testIdleAndLoaded('the successor settles the writes that were in flight', WITH_STANDBY, (scene) => {
+  const [primary, , , standby] = scene.roles
+  const [replicated, unsent, script] = [0, 1, 2].map(() => scene.connect(standby!))
+  cutRepliesToStandby(scene)
+  replicated!.send('INCR replicated')
+  scene.runFor(20)
+  scene.mesh.world.pause(scene.mesh.addresses[primary]!)
+  unsent!.send('INCR unsent')
+  script!.send(['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'script'])
+  scene.runFor(20)
+  scene.mesh.crash(primary, false)
+  assert.deepEqual([replicated!.take(), unsent!.take(), script!.take()], [':1', ':1', ':1'])
+  assert.equal(scene.call(standby!, 'MGET replicated unsent script'), '["1", "1", "1"]')
+  const counts = ['delivered', 'resent', 'unknown'].map((outcome) =>
+    scene.statAt(standby!, `mesh_lost_replies_${outcome}`),
+  )
+  // The standby's own writer has one more request in flight.
+  const expected = scene.isLoaded
+    ? [
+        [2, 2, 0],
+        [1, 3, 0],
+      ]
+    : [[1, 2, 0]]
+  assert.ok(
+    expected.some((each) => isDeepStrictEqual(each, counts)),
+    counts.join(),
+  )
+  scene.assertNothingLost(standby!)
+})
 
 testIdleAndLoaded(
   'a write that two primaries have died with is not sent to a third',
@@ -129,7 +125,7 @@ test('a write that changed nothing is refused rather than repeated after a later
 })
 
 for (const fate of ['stays down', 'restarts']) {
-  test(`a blocking pop that was served in a partition does not return nil if its primary then dies and ${fate}`, () => {
+  test(`a blocking pop that was served in a partition returns its element if its primary then dies and ${fate}`, () => {
     const scene = new Scene()
     const [primary, replica] = scene.roles
     const address = scene.mesh.addresses[replica]!
@@ -142,6 +138,269 @@ for (const fate of ['stays down', 'restarts']) {
     scene.mesh.crash(primary, false)
     if (fate === 'restarts') scene.mesh.start(primary)
     scene.mesh.isolate(address, false)
+    assert.equal(client.take(), '["queue", "job"]')
+  })
+}
+
+/** The primary gets the requests that `send` sends, but runs none of them. */
+function loseWithPrimary(scene: Scene, send: () => void): void {
+  const { primary } = scene
+  scene.mesh.world.pause(scene.mesh.addresses[primary]!)
+  send()
+  scene.runFor(20)
+  scene.mesh.crash(primary, false)
+}
+
+const FAULTS = {
+  'is killed': crashPrimarySoon,
+  freezes: (scene: Scene) => {
+    const address = scene.mesh.addresses[scene.primary]!
+    scene.runFor(20)
+    scene.mesh.world.pause(address)
+  },
+}
+
+for (const [fault, inject] of Object.entries(FAULTS)) {
+  testIdleAndLoaded(
+    `clients that have been blocked for a minute notice nothing if the primary ${fault}`,
+    WITH_STANDBY,
+    (scene) => {
+      const [primary, replica, , standby] = scene.roles
+      const [served, waiting] = [scene.connect(standby!), scene.connect(replica)]
+      served.send('BLMOVE first done LEFT RIGHT 0')
+      waiting.send('BLMOVE second done LEFT RIGHT 0')
+      // The log is trimmed far past the point at which they blocked.
+      for (let round = 0; round < 4; round++) {
+        scene.call(primary, 'INCR other')
+        scene.runFor(scene.isLoaded ? 3500 : 15_000)
+      }
+      cutRepliesToStandby(scene)
+      scene.call(primary, 'RPUSH first a b')
+      inject(scene)
+      assert.equal(served.take(), '"a"')
+      scene.call(standby!, 'RPUSH second c')
+      assert.equal(waiting.take(), '"c"')
+      assert.equal(scene.call(standby!, 'LRANGE done 0 -1'), '["a", "c"]')
+    },
+  )
+}
+
+test('a blocked client notices nothing although the log turns over several times a second', () => {
+  const scene = new Scene({ ...WITH_STANDBY, limits: { logBytes: 60_000 } })
+  const [primary, replica] = scene.roles
+  const client = scene.connect(replica)
+  client.send('BLPOP queue 0')
+  for (let round = 0; round < 24; round++) {
+    scene.call(primary, ['SET', 'key', 'x'.repeat(8000)])
+    scene.runFor(50)
+  }
+  crashPrimarySoon(scene)
+  scene.call(replica, 'RPUSH queue job')
+  assert.equal(client.take(), '["queue", "job"]')
+})
+
+test('clients notice nothing although the log of the successor begins with a sync that has just ended', () => {
+  const directivesOf = (number: number) => ({ 'replica-priority': number === 2 ? '0' : '100' })
+  const scene = new Scene({ ...WITH_STANDBY, directivesOf, isLoaded: true })
+  const [, replica, other, standby] = scene.roles
+  const successor = replica === 2 ? other : replica
+  const [blocked, client] = [scene.connect(2), scene.connect(standby!)]
+  blocked.send('BLPOP queue 0')
+  const { host } = scene.nodeAt(successor).mesh.raft!
+  host.renew()
+  scene.runUntil('the sync has ended', () => host.shard?.state.isVoter === true && host.shard.state.isWhole)
+  scene.runFor(150)
+  for (const writer of scene.writers) writer.isStopped = true
+  scene.runFor(20)
+  loseWithPrimary(scene, () => client.send('RPUSH queue job'))
+  assert.deepEqual([client.take(), blocked.take()], [':1', '["queue", "job"]'])
+  assert.equal(scene.primary, successor)
+})
+
+test('a blocked client outlasts a long series of failovers', () => {
+  const scene = new Scene(WITH_STANDBY)
+  const standby = scene.roles[3]!
+  const { addresses, world } = scene.mesh
+  const client = scene.connect(standby)
+  client.send('BLPOP queue 0')
+  for (const endMs = world.nowMs + 12_000; world.nowMs < endMs; ) {
+    const { primary } = scene
+    world.pause(addresses[primary]!)
+    scene.awaitService(standby)
+    world.resume(addresses[primary]!)
+    scene.runFor(1000)
+  }
+  scene.call(standby, 'RPUSH queue job')
+  assert.equal(client.take(), '["queue", "job"]')
+})
+
+test('a write that an edge node sends between two notices of a primary can be resolved too', () => {
+  const scene = new Scene()
+  const { primary } = scene
+  const edges = new EdgeNodes(scene.mesh, 1)
+  scene.runUntil('the edge node is ready', () => edges.areStable)
+  scene.call(primary, 'INCR counter')
+  scene.runFor(1500)
+  const { pool, raft } = edges.nodes[0]!.mesh
+  const [before, between] = [
+    { epoch: 0, index: 0 },
+    { epoch: 0, index: 0 },
+  ]
+  raft!.receipts.markCommit(before)
+  const { id } = scene.nodeAt(primary).mesh.settings
+  scene.mesh.crash(primary, false)
+  scene.runUntil('the link is down', () => !pool.isUp(id))
+  raft!.receipts.markCommit(between)
+  assert.ok(before.index > 0)
+  assert.deepEqual(between, before)
+})
+
+test('a blocking pop that only the dead primary has served goes on waiting', () => {
+  const scene = new Scene(WITH_STANDBY)
+  const [primary, replica, other, standby] = scene.roles
+  const { addresses, world } = scene.mesh
+  const [client, producer] = [scene.connect(standby!), scene.connect(primary)]
+  client.send('BLPOP queue 0')
+  scene.runFor(100)
+  for (const number of [replica, other]) world.cut(addresses[primary]!, addresses[number]!)
+  producer.send('RPUSH queue lost')
+  crashPrimarySoon(scene)
+  scene.call(standby!, 'RPUSH queue job')
+  assert.equal(client.take(), '["queue", "job"]')
+})
+
+test('a deposed primary does not put back an element that a client got from its successor', () => {
+  const scene = new Scene(WITH_STANDBY)
+  const [primary, replica, , standby] = scene.roles
+  const { addresses, world } = scene.mesh
+  const client = scene.connect(standby!)
+  client.send('BLPOP queue 0')
+  scene.runFor(100)
+  cutRepliesToStandby(scene)
+  scene.call(primary, 'RPUSH queue job')
+  FAULTS.freezes(scene)
+  assert.equal(client.take(), '["queue", "job"]')
+  scene.mesh.crash(standby!, false)
+  world.heal()
+  world.resume(addresses[primary]!)
+  scene.runFor(10_000)
+  assert.equal(scene.call(replica, 'LLEN queue'), ':0')
+})
+
+test('transactions and multi-key computations are sent again', () => {
+  const scene = new Scene(WITH_STANDBY)
+  const standby = scene.roles[3]!
+  const [transaction, union] = [scene.connect(standby), scene.connect(standby)]
+  for (const request of ['SADD a 1', 'SADD b 2', 'MULTI', 'INCR n', 'SUNIONSTORE c a b', 'PUBLISH news x'])
+    transaction.call(request)
+  loseWithPrimary(scene, () => {
+    transaction.send('EXEC')
+    union.send('SUNIONSTORE d a b')
+  })
+  assert.deepEqual([transaction.take(), union.take()], ['[:1, :2, :0]', ':2'])
+})
+
+const INCREMENT = "redis.call('INCR', 'n') redis.call('PUBLISH', 'news', 'x')"
+const script = (body: string): string[] => ['EVAL', `${INCREMENT} ${body}`, '0']
+
+/** Simulated time stands still while a script runs, so each reading of a node's precise clock must advance it. */
+function withRunningClock({ node }: DataNode): void {
+  const { ports } = node.state
+  const { monotonicUs } = ports
+  let aheadUs = 0
+  ports.monotonicUs = () => monotonicUs() + (aheadUs += 1000)
+}
+
+/** Each of these might have killed the first primary. All but the last are sent before the failover. */
+const EXPENSIVE: Record<string, (string | string[])[]> = {
+  'a script that never ends': [script('while true do end')],
+  'a script that needs much memory': [script("return #string.rep('x', 2^25)")],
+  'a script that writes much': [
+    script("for i = 1, 32 do redis.pcall('SETRANGE', 'large', i * 2^20, 'x') end"),
+  ],
+  'a script that computes on a large key': [script("redis.pcall('SUNIONSTORE', 'copy', 'set')")],
+  'a computation on a large key': ['SUNIONSTORE copy set'],
+  'a transaction that computes on a large key': [
+    'MULTI',
+    'INCR n',
+    'PUBLISH news x',
+    'SUNIONSTORE copy set',
+    'EXEC',
+  ],
+}
+
+for (const [name, requests] of Object.entries(EXPENSIVE)) {
+  test(`${name} is refused by the second primary, and leaves no trace`, () => {
+    const scene = new Scene({ ...WITH_STANDBY, onNode: withRunningClock })
+    const standby = scene.roles[3]!
+    const [client, subscriber] = [scene.connect(standby), scene.connect(standby)]
+    subscriber.call('SUBSCRIBE news')
+    client.call('SET n 7')
+    client.call(['SADD', 'set', ...['a', 'b', 'c'].map((letter) => letter.repeat(400_000))])
+    for (const request of requests.slice(0, -1)) client.call(request)
+    loseWithPrimary(scene, () => client.send(requests.at(-1)!))
+    assert.match(client.take(), /^-TRYAGAIN .* too expensive/)
+    assert.deepEqual(['GET n', 'EXISTS large copy'].map(client.call), ['"7"', ':0'])
+    scene.assertNothingLost(standby)
+    assert.deepEqual(subscriber.replies, [])
+    // The budget ends with the request.
+    assert.equal(client.call('SUNIONSTORE copy set'), ':3')
+  })
+}
+
+test('many resent scripts together get no more time than two of them', () => {
+  const scene = new Scene({ ...WITH_STANDBY, onNode: withRunningClock })
+  const clients = Array.from({ length: 20 }, () => scene.connect(scene.roles[3]!))
+  loseWithPrimary(scene, () => {
+    for (const client of clients) client.send(['EVAL', 'while true do end', '0'])
+  })
+  for (const client of clients) assert.match(client.take(), /^-TRYAGAIN .* too expensive/)
+  const { ports } = scene.nodeAt(scene.primary).node.state
+  const runMs = ports.monotonicUs() / 1000 - scene.nodeAt(scene.primary).mesh.clock.monotonicMs()
+  assert.ok(runMs < 3000, `${runMs} ms`)
+})
+
+test('the replies to earlier pops do not crowd out those that are in doubt', () => {
+  const scene = new Scene(WITH_STANDBY)
+  const [primary, , , standby] = scene.roles
+  const [idle, worker, writer] = [0, 1, 2].map(() => scene.connect(standby!))
+  const jobs = Array.from({ length: 81 }, (_, number) => String(number).padEnd(60_000))
+  scene.call(primary, ['RPUSH', 'queue', ...jobs])
+  // The marks of the standby stay before all pops.
+  const { commitIndex } = scene.shardAt(primary).state.log
+  scene.nodeAt(standby!).mesh.raft!.receipts.markCommit = (mark) =>
+    Object.assign(mark, { epoch: 1, index: commitIndex })
+  scene.nodeAt(primary).mesh.routing.waits.served.onTick = () => {}
+  idle!.send('BLPOP nothing 0')
+  for (let count = 0; count < 80; count++) worker!.call('BLPOP queue 0')
+  cutRepliesToStandby(scene)
+  worker!.send('BLPOP queue 0')
+  writer!.send('INCR counter')
+  crashPrimarySoon(scene)
+  assert.match(worker!.take(), /^\["queue", "80 /)
+  assert.equal(writer!.take(), ':1')
+})
+
+test('a script is not sent again to a primary that could not roll it back', () => {
+  const scene = new Scene({ size: 2, replicationFactor: 1, directives: { appendonly: 'yes' } })
+  const [primary, standby] = scene.roles
+  const client = scene.connect(standby)
+  loseWithPrimary(scene, () => client.send(script('')))
+  scene.mesh.start(primary)
+  assert.match(client.take(), /^-TRYAGAIN .* too expensive/)
+  assert.equal(client.call('GET n'), '(nil)')
+})
+
+for (const [name, requests] of Object.entries({
+  'a script at level ONE': ['MESH CONSISTENCY WRITE ONE', script('')],
+  'a transaction that only publishes': ['MULTI', 'PUBLISH news x', 'EXEC'],
+  'a transaction that changes the functions': ['MULTI', 'INCR n', 'FUNCTION FLUSH', 'EXEC'],
+})) {
+  test(`${name} may have effects outside the log, and is not sent again`, () => {
+    const scene = new Scene(WITH_STANDBY)
+    const client = scene.connect(scene.roles[3]!)
+    for (const request of requests.slice(0, -1)) assert.match(client.call(request), /^\+/)
+    loseWithPrimary(scene, () => client.send(requests.at(-1)!))
     assertUnknownOutcome(scene, client)
   })
 }

@@ -142,6 +142,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       'soak:loss': ['test/perf/soak/false-failovers.ts', '--mode=loss', `--minutes=${sized(1, 20)}`],
       'soak:bullmq': ['test/perf/soak/bullmq.ts', `--minutes=${sized(3, 10)}`],
       'raft-bullmq': ['test/perf/soak/bullmq.ts', '--core=raft', '--primary-kills=20'],
+      'raft-failovers': ['test/perf/soak/invisible-failovers.ts', '--kills=50', '--freezes=20'],
       blackouts: ['test/perf/soak/bullmq.ts', `--blackouts=${sized(10, 100)}`],
     }),
   },

@@ -269,7 +269,7 @@ test('a wait from a closed link pops nothing', () => {
 test('a peer that missed a link closure is notified of which waits have ended', () => {
   const harness = new MeshHarness(3)
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
-  harness.nodes[0]!.waits.onLinkDown('node-1', false)
+  harness.nodes[0]!.waits.onLinkDown('node-1')
   harness.nodes[0]!.waits.onLinkUp('node-1', 0)
   harness.settle(() => harness.nodes[0]!.waits.remote.counters.retries === 1)
   harness.settle(() => true)
@@ -303,7 +303,7 @@ test('a client waits beyond its timeout while the primary may still pop for it',
 test('when only the peer notices a link closure, it reports it and its waits are reissued', () => {
   const harness = new MeshHarness(3)
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
-  harness.nodes[1]!.waits.onLinkDown('node-0', false)
+  harness.nodes[1]!.waits.onLinkDown('node-0')
   assert.equal(harness.nodes[1]!.node.state.waiters.count, 0)
   harness.nodes[1]!.waits.onLinkUp('node-0', 0)
   harness.settle(() => harness.nodes[1]!.waits.served.count === 1)

@@ -221,7 +221,7 @@ export class HarnessNode extends ProtocolNode {
     this.replication.hints.onPeerDown(peerId)
     this.eviction.onPeerGone(peerId)
     this.backlog.forget(peerId)
-    this.waits.onLinkDown(peerId, false)
+    this.waits.onLinkDown(peerId)
   }
 
   flush(): void {
