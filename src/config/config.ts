@@ -205,7 +205,7 @@ export class Config {
     )
     const problem = this.change(new Map(changes))
     if (problem !== undefined)
-      this.change(new Map(changes.filter(([{ directive }]) => !isConstrained(directive.name))))
+      this.change(new Map(changes.filter(([{ directive }]) => !isConstrained(directive.name, this))))
     return problem
   }
 

@@ -53,12 +53,10 @@ const CONSTRAINTS: readonly Constraint[] = [
   },
 ]
 
-export function isConstrained(name: string): boolean {
-  return (
-    name === 'save' ||
-    name === 'forget-after' ||
-    CONSTRAINTS.some(({ longer, shorter }) => name === longer || name === shorter)
-  )
+export function isConstrained(name: string, config: DirectiveValues): boolean {
+  if (name === 'maxmemory-policy') return config.number('forget-after') > 0
+  if (name === 'save' || name === 'forget-after') return true
+  return CONSTRAINTS.some(({ longer, shorter }) => name === longer || name === shorter)
 }
 
 /** Returns an error message for each violated constraint. */

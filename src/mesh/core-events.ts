@@ -4,6 +4,7 @@
 
 import type { LegacyDisk } from '../disk/legacy-disk.ts'
 import { forcedElection } from '../log/failover-messages.ts'
+import { forgottenWithData } from '../log/member-texts.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
 import type { Node } from '../node/node.ts'
@@ -63,6 +64,22 @@ export class CoreEvents {
     this.#mesh.routing.requests.fencing.onRecovered(slots)
   }
 
+  /** The Raft core reports its forced elections instead, which not every `forget` causes. */
+  beforeForget(id: string): void {
+    const { raft, readiness } = this.#mesh
+    const name = raft ? undefined : readiness.indispensable.find((node) => node.id === id)?.name
+    if (name !== undefined) this.#reportPossibleLoss('forgotten-with-data', forgottenWithData(name), name)
+  }
+
+  #reportPossibleLoss(
+    event: 'forced-election' | 'forgotten-with-data',
+    text: string,
+    nodeName: string,
+  ): void {
+    this.#mesh.possibleLossMs = this.#mesh.clock.wallMs()
+    this.#mesh.eventLog.report('warning', event, text, { nodes: [nodeName] })
+  }
+
   onCaughtUp(): boolean {
     const isReady = this.#mesh.members.becomeReady(this.#mesh.raft !== undefined)
     this.#mesh.readiness.onCaughtUp()
@@ -108,10 +125,8 @@ export class CoreEvents {
       },
       onDatabasesChanged: () => this.onDatabasesChanged(),
       onForcedElection: (winnerId) => {
-        const { clock, eventLog } = this.#mesh
-        const name = eventLog.names.of(winnerId)
-        this.#mesh.possibleLossMs = clock.wallMs()
-        eventLog.report('warning', 'forced-election', forcedElection(name), { nodes: [name] })
+        const name = this.#mesh.eventLog.names.of(winnerId)
+        this.#reportPossibleLoss('forced-election', forcedElection(name), name)
       },
       onCaughtUp: () => this.onCaughtUp(),
     }

@@ -617,9 +617,7 @@ export class MeshNode {
       shardMemberIds: () => this.raft?.memberIds ?? [],
       onForget: (id) => {
         this.forgotten.onForget(id)
-        // The Raft core reports its forced elections instead, which not every `forget` causes.
-        if (this.legacy !== undefined && this.readiness.awaited.some((node) => node.id === id))
-          this.possibleLossMs = this.clock.wallMs()
+        this.#events.beforeForget(id)
         const wasAwaited = this.core.markDataLost(id)
         const wasInRoster = this.legacyDisk?.release(id) === true
         return wasAwaited || wasInRoster

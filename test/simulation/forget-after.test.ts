@@ -12,16 +12,17 @@ import { status, warningsOf } from './operator.ts'
 
 const SURVIVOR = 2
 
-function createCache(core: CoreName, forgetAfterSeconds: number) {
+function createCache(core: CoreName, forgetAfterSeconds: number, size = 3, directives = {}) {
   const lines: string[] = []
   const mesh = new DataMesh({
-    ...{ seed: Number(process.env.SEED ?? 1), size: 3, replicationFactor: 3, areDatagramsBlocked: false },
+    ...{ seed: Number(process.env.SEED ?? 1), size, replicationFactor: 3, areDatagramsBlocked: false },
     core,
     deployment: deploymentNamed('fly'),
     directivesOf: () => ({
       placement: 'auto',
       'maxmemory-policy': 'allkeys-lru',
       'forget-after': String(forgetAfterSeconds),
+      ...directives,
     }),
     onLine: (_name, line) => lines.push(line),
   })
@@ -51,6 +52,7 @@ for (const core of ['legacy', 'raft'] as const) {
     runUntil(mesh, 'the state is ok', () => status(mesh, replacements[0]!).state === 'ok', 1000)
 
     assert.match(lines.join('\n'), /machine-0 has been silent for 30.* acknowledged writes may be lost/)
+    assert.match(lines.join('\n'), /acknowledged writes may have been lost/)
     assert.match(status(mesh, replacements[0]!).summary, /Acknowledged writes may have been lost at 20/)
     assert.match(warningsOf(mesh, replacements[0]!, 'keys').join(), /may have been lost/)
     assert.match(call(SURVIVOR, 'MESH INFO'), /"mesh_possible_loss_time", :\d{10}/)
@@ -72,6 +74,29 @@ for (const core of ['legacy', 'raft'] as const) {
     mesh.isolate(mesh.addresses[SURVIVOR]!, false)
     runUntilStable(mesh)
     assert.deepEqual([call(SURVIVOR, 'INCR key'), status(mesh, 0).possibleLossMs], [':3', 0])
+  })
+
+  test(`neither side of a partition takes its own members for replacements (${core})`, () => {
+    const { lines, mesh } = createCache(core, 5, 5, { placement: 'single-primary' })
+    for (const near of [0, 1])
+      for (const far of [2, 3, 4]) {
+        mesh.world.cut(mesh.addresses[near]!, mesh.addresses[far]!)
+        mesh.world.cut(mesh.addresses[far]!, mesh.addresses[near]!)
+      }
+    mesh.world.runFor(60_000)
+    assert.doesNotMatch(lines.join('\n'), /forget-after gives it up/)
+  })
+
+  test(`a mesh that has its majority forgets nobody by itself, and reports no loss after forget (${core})`, () => {
+    const { call, lines, mesh } = createCache(core, 5, 3, { 'evict-timeout': '600000' })
+    const { id } = mesh.nodes[0]!.mesh.settings
+    mesh.abandon(0)
+    mesh.addNode()
+    mesh.world.runFor(30_000)
+    assert.doesNotMatch(lines.join('\n'), /forget-after gives it up/)
+    assert.equal(call(SURVIVOR, `CLUSTER FORGET ${id}`), '+OK')
+    runUntilStable(mesh)
+    assert.equal(status(mesh, SURVIVOR).possibleLossMs, 0)
   })
 }
 

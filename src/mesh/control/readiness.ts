@@ -185,6 +185,11 @@ export class MeshReadiness {
     return [...new Set([...owners, ...recovering])].filter((id) => !peerStatuses.mayHold(id)).map(named)
   }
 
+  /** Like `awaited`, but empty if a reachable node serves all keys. Giving up one of these nodes may lose writes. */
+  get indispensable(): LocalMeshView['awaited'] {
+    return this.reports.availableCountMax === SLOT_COUNT ? [] : this.awaited
+  }
+
   get localView(): LocalMeshView {
     const { eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { PEKKO_DEFAULTS, type SplitBrainSettings } from '../../../gossip/index.ts'
+import { findDirective } from '../../../src/config/directives.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { membershipSettings } from '../../../src/membership/settings.ts'
 
@@ -136,4 +137,12 @@ test('every split-brain directive reaches the resolver, and the defaults are tho
     assert.deepEqual(errors, [])
     assert.deepEqual(membershipSettings(config).splitBrain, { ...PEKKO_DEFAULTS, strategy, ...expected })
   }
+})
+
+test("a peer's policy that conflicts with this node's forget-after does not block the other changes", () => {
+  const { config } = load('--forget-after', '30', '--maxmemory-policy', 'allkeys-lru')
+  const changes = Object.entries({ 'maxmemory-policy': 'noeviction', timeout: '77' })
+  const problem = config.adopt(new Map(changes.map(([name, text]) => [findDirective(name)!, text])))
+  assert.match(problem!, /forget-after/)
+  assert.deepEqual([config.text('maxmemory-policy'), config.number('timeout')], ['allkeys-lru', 77])
 })
