@@ -272,7 +272,7 @@ test('a truncated log is reported, and counts again once its node has caught up'
   assert.equal(scenario.lines.filter((line) => line.includes('the log has lost records')).length, 1)
 })
 
-test('new owners that lost power before they stored the membership count as intact', () => {
+test('new owners that lost power before they stored the membership count as intact (sharded)', () => {
   const scenario = createScenario({ placement: 'sharded' })
   const { mesh } = scenario
   const added = [mesh.addNode(), mesh.addNode()]

@@ -127,5 +127,8 @@ const PREFIXES = Object.values(KNOWN_FAILURES)
   .flat()
   .map((name) => name.replace(/[()*+.?[\]]/g, '\\$&'))
 
-/** A regular expression for the names of the tests that are neither listed nor about sharded mode. */
-export const PASSES_ON_RAFT = `^(?!.*sharded|${PREFIXES.join('|')})`
+/**
+ * A regular expression for the names of the tests that are neither listed nor about sharded mode. If it matched the root, Node.js
+ * would run all tests.
+ */
+export const PASSES_ON_RAFT = `^(?!<root>|.*sharded|${PREFIXES.join('|')})`
