@@ -4,10 +4,12 @@
  */
 import { CROSS_DC_DEFAULTS } from '../datacenter.ts'
 import type { RuleSet } from './lifecycle.ts'
+import type { RolesFor } from './mesh-state.ts'
 import type { MembersPool } from './roster.ts'
 
 export interface AgreementConfig {
   readonly ruleSet: RuleSet
+  readonly rolesFor?: RolesFor | undefined
   /**
    * Number of reachable members each member monitors. More means better failure detection but more reachability
    * updates.

@@ -9,12 +9,13 @@
  */
 import { memberDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'
+import { isRoles } from '../messages.ts'
 import { compareAges } from './ages.ts'
 import { isConvergedBy, unreachableInDc } from './convergence.ts'
 import { globalLeader, leaderBy, leaderOfDc, pickLeader } from './leader.ts'
 import { canTransition, nextStatus, type RuleSet } from './lifecycle.ts'
 import { isRemoved, limitRemovals, type Merged, removalOf, withMembers } from './merge.ts'
-import type { MeshState, ReachabilityStatus, Removal, StateMember } from './mesh-state.ts'
+import type { MeshState, ReachabilityStatus, Removal, RolesFor, StateMember } from './mesh-state.ts'
 import { membersByDc, membersOfDc } from './roster.ts'
 
 export interface LeaderSettings {
@@ -22,6 +23,7 @@ export interface LeaderSettings {
   readonly ruleSet: RuleSet
   /** Minimum number of members before any is promoted to `up`. */
   readonly membersCountMin: number
+  readonly rolesFor?: RolesFor | undefined
 }
 
 /** True if the state has converged and every node holding it computes `selfId` as the leader. */
@@ -100,7 +102,13 @@ function assignUpNumbers(
   promoted.sort(compareAges)
   for (const member of promoted) {
     const upNumber = member.upNumber > 0 ? member.upNumber : ++highest
-    put.set(member.id, { ...member, status: 'up', upNumber })
+    const roles = settings.rolesFor?.(member, [...new Map([...state.members, ...put]).values()])
+    put.set(member.id, {
+      ...member,
+      roles: roles !== undefined && isRoles(roles) ? roles : member.roles,
+      status: 'up',
+      upNumber,
+    })
   }
 }
 

@@ -188,8 +188,8 @@ export function mergeMember(a: StateMember, b: StateMember): StateMember {
 }
 
 /**
- * Address and roles are fixed within a generation. If two records differ anyway, this key breaks the tie
- * deterministically.
+ * Address and roles are fixed within a generation, except that the leader may append roles. If two records differ, this key
+ * breaks the tie deterministically.
  */
 function tieBreakKey(member: StateMember): string {
   return member.roles.length === 0 ? member.address : member.address + ' ' + member.roles.join(' ')

@@ -59,3 +59,9 @@ export interface MeshState {
   /** The members known to have seen exactly this version. */
   readonly seen: ReadonlySet<string>
 }
+
+/**
+ * Returns the roles with which the leader makes a member up. It may only append, so that the result wins a merge. `members`
+ * includes those that were promoted just before.
+ */
+export type RolesFor = (promoted: StateMember, members: readonly StateMember[]) => readonly string[]

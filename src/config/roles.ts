@@ -5,6 +5,7 @@
 export const HOST_ROLE = 'host-'
 export const ZONE_ROLE = 'zone-'
 export const DC_ROLE = 'dc-'
+export const GROUP_ROLE = 'group-'
 
 export function roleValue(roles: readonly string[], prefix: string): string | undefined {
   return roles.find((role) => role.startsWith(prefix))?.slice(prefix.length)

@@ -25,10 +25,18 @@ export class EntryJournal implements Journal {
     if (!this.#host.store.isApplyingBatch) this.#wal.onApplied(bytes, start, end)
   }
 
-  /** Ahead of its entry, a flush would remove keys that the earlier effects of that entry read. */
   onFlushed(database: number, version: number): void {
-    const { shard, store } = this.#host
-    if (!store.isApplyingBatch && !shard?.primary?.mayPropose) this.#wal.onFlushed(database, version)
+    if (!this.#isFlushInEntry(0)) this.#wal.onFlushed(database, version)
+  }
+
+  onSlotFlushed(slot: number, database: number): void {
+    if (!this.#isFlushInEntry(slot)) this.#wal.onSlotFlushed(slot, database)
+  }
+
+  /** Ahead of its entry, a flush would remove keys that the earlier effects of that entry read. */
+  #isFlushInEntry(slot: number): boolean {
+    const { shards, store } = this.#host
+    return store.isApplyingBatch || shards.at(slot)?.primary?.mayPropose === true
   }
 
   /** The hash secret can change only while there are no keys, so replay must get it here, and not at the end of the record. */

@@ -6,6 +6,7 @@
  *   FORGET     u8 database | u32 length | key
  *   DROP_SLOT  u16 slot
  *   FLUSH      u8 database + 1 | f64 version
+ *   FLUSH_SLOT u8 database + 1 | u16 slot
  *   RESET
  *   SECTION    u8 number | u32 length | bytes (sections.ts)
  *   ENTRY      an entry of the Raft core, whose effects are replayed like the others (shard-section.ts)
@@ -29,6 +30,7 @@ export const FLUSH = 66
 export const RESET = 67
 const SECTION = 68
 export const ENTRY = 69
+export const FLUSH_SLOT = 70
 
 /** The numbers are part of the stored format. `tails` holds the uncommitted writes of multi-key commands. */
 const SECTION_NUMBERS = {
@@ -106,7 +108,10 @@ function applyOther(deps: OperationDeps, input: ByteReader, nowMs: number): bool
   if (operation === RESET) space.reset()
   else if (operation === DROP_SLOT) space.dropSlot(input.u16() % SLOT_COUNT)
   else if (operation === FLUSH) space.flush((input.u8() % (DATABASE_COUNT + 1)) - 1, input.f64())
-  else if (operation === FORGET || operation === SECTION) {
+  else if (operation === FLUSH_SLOT) {
+    const database = (input.u8() % (DATABASE_COUNT + 1)) - 1
+    space.clearSlot(input.u16() % SLOT_COUNT, database)
+  } else if (operation === FORGET || operation === SECTION) {
     const number = input.u8()
     input.sized()
     const { bytes, start, stop } = input

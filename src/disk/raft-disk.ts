@@ -22,10 +22,9 @@
 import { NO_MESH_ID } from '../../gossip/index.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
-import { membersOf } from '../shard/descriptor.ts'
 import { nodeOf } from '../shard/member.ts'
-import { ALL_SLOTS } from '../shard-host/member-directory.ts'
 import type { ShardHost } from '../shard-host/shard-host.ts'
+import { ALL_SLOTS } from '../shard-host/shard-map.ts'
 import type { EffectRoute } from '../store/effects/effect-log.ts'
 import type { Disk } from './disk.ts'
 import { EntryJournal } from './entry-journal.ts'
@@ -122,7 +121,10 @@ export class RaftDisk implements StoredCore {
 
   #restoreGossip(roster: Roster): void {
     const { eventLog, membership } = this.#deps
-    for (const { id, name } of roster.holders) eventLog.names.remember(id, name)
+    for (const { group, id, name } of roster.holders) {
+      eventLog.names.remember(id, name)
+      this.#deps.members.groups.remember(id, group)
+    }
     const members = roster.holders.map((holder) => ({ ...holder, roles: [], status: 'up' as const }))
     membership.restore(roster, toGossipState(roster.settings, roster.ended), members)
   }
@@ -172,15 +174,19 @@ export class RaftDisk implements StoredCore {
     const { log, manifest } = this.#disk
     const { state } = membership.generation.agreement
     const { meshId, stage } = membership.identity
-    const configuration = host.shard?.state.configuration
-    const inputs = [meshId, stage, state.members, state.removals, state.settings, configuration]
-    if (configuration === undefined || inputs.every((item, at) => item === this.#rosterInputs[at])) return
+    const shardMembers = host.shards.members
+    const inputs = [meshId, stage, state.members, state.removals, state.settings, shardMembers]
+    if (host.shards.all.length === 0 || inputs.every((item, at) => item === this.#rosterInputs[at])) return
     this.#rosterInputs = inputs
     const previous = this.#roster
     // Until gossip has a member list again, the stored one is the best there is.
     if (meshId === NO_MESH_ID || (previous !== null && state.members.size === 0)) return
-    const present = holdersIn(state, eventLog.names)
-    const awayIds = new Set(membersOf(configuration).map(nodeOf))
+    members.groups.onMembers(state.members.values())
+    const present = holdersIn(state, eventLog.names).map((holder) => ({
+      ...holder,
+      group: members.groups.groupOf(holder.id),
+    }))
+    const awayIds = new Set(shardMembers.map(nodeOf))
     for (const { id } of present) awayIds.delete(id)
     const holders = [...present, ...(previous?.holders ?? []).filter(({ id }) => awayIds.has(id))]
     const roster: Roster = {

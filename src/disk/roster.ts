@@ -24,6 +24,8 @@ export interface Holder {
   readonly generation: number
   /** Its position in join order. */
   readonly upNumber: number
+  /** Its replica group. Only the Raft core has them. */
+  readonly group?: string | undefined
 }
 
 /** A gossip removal record. */
@@ -63,6 +65,7 @@ const isHolder = hasFields({
   address: isAddress,
   generation: isCount,
   upNumber: isU32,
+  group: (value) => value === undefined || isText(value),
 })
 
 const isRemovedMember = hasFields({

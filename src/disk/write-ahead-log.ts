@@ -23,7 +23,7 @@ import type { EffectRoute } from '../store/effects/effect-log.ts'
 import type { Journal } from '../store/journal.ts'
 import { KeyState } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
-import { DROP_SLOT, FLUSH, FORGET, RESET, type Section, writeSection } from './operations.ts'
+import { DROP_SLOT, FLUSH, FLUSH_SLOT, FORGET, RESET, type Section, writeSection } from './operations.ts'
 import { beginRecord, HEADER_BYTES, type RecordWriter } from './records.ts'
 
 export interface LogDeps extends Pick<Clock, 'after' | 'monotonicMs'> {
@@ -210,6 +210,12 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   onSlotDropped(slot: number): void {
     this.#out.u8(DROP_SLOT)
+    this.#out.u16(slot)
+  }
+
+  onSlotFlushed(slot: number, database: number): void {
+    this.#out.u8(FLUSH_SLOT)
+    this.#out.u8(database + 1)
     this.#out.u16(slot)
   }
 

@@ -22,7 +22,7 @@ import { differingDirectives } from '../config/index.ts'
 import { type PlacementMode, parsePlacementMode } from '../config/placement-mode.ts'
 import type { Epoch } from '../placement/epoch.ts'
 import { phaseOf } from '../placement/epoch.ts'
-import { Placement, type PlacementMember } from '../placement/placement.ts'
+import { Placement } from '../placement/placement.ts'
 import { PlacementCache } from '../placement/placement-cache.ts'
 import { REPLICATION_MAX } from '../placement/ring.ts'
 import { singlePrimaryOwners } from '../placement/single-primary.ts'
@@ -37,10 +37,10 @@ import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { Pool } from '../transport/pool.ts'
 import { verbs } from '../transport/verbs.ts'
 import { EXCLUDED_NODES, encodeExcludedNodes, isProcessExcluded } from './excluded-nodes.ts'
-import { locationsOf } from './locations.ts'
+import { GroupAssignments, placementMembersOf, withGroups } from './group-assignments.ts'
 import type { ListedMember, MemberList } from './member-list.ts'
 import { decodePreference, PREFERRED_PRIMARY, type Preference } from './preferred-primary.ts'
-import { gossipLabel, type MeshSettings, priorityOf, weightOf } from './settings.ts'
+import { gossipLabel, type MeshSettings } from './settings.ts'
 
 export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
   /** External lease that picks the surviving side of a partition, if the split-brain strategy uses one. */
@@ -122,6 +122,7 @@ const placements = new PlacementCache()
 export class MeshMembers {
   readonly membership: Membership
   readonly peerStatuses: PeerStatuses
+  readonly groups = new GroupAssignments()
   placement = new Placement([], 0, new Uint16Array(0))
   /** True once this node has caught up: it may be a primary, and its votes count. */
   isReady = false
@@ -176,6 +177,11 @@ export class MeshMembers {
         onHeartbeatMissed: () => idleMode.end(),
         ...(ports.canonicalAddress && { canonicalAddress: ports.canonicalAddress }),
         ...membership,
+        agreement: {
+          ...membership.agreement,
+          rolesFor: (promoted, all) =>
+            this.#hasGroups ? this.groups.rolesFor(promoted, all, this.targetFactor) : promoted.roles,
+        },
       },
       {
         ...ports,
@@ -249,6 +255,11 @@ export class MeshMembers {
     const mode = this.placementMode
     const { number } = this.#deps.epoch()
     return mode === 'auto' && this.setting(CONSOLIDATION_EPOCH) === String(number) ? 'single-primary' : mode
+  }
+
+  /** A change of groups can replace all owners of a slot at once, which only the Raft core survives. */
+  get #hasGroups(): boolean {
+    return this.#settings.core === 'raft'
   }
 
   /** True if all slots have the same owners. When returning to single-primary mode, this holds before the epoch changes. */
@@ -419,8 +430,8 @@ export class MeshMembers {
     this.decommission.onTick(nowMs)
     this.#stepFactor()
     const { members } = this.membership.generation.agreement.state
-    // Ownership can depend on member age, and no event fires when a gossip merge changes an age.
-    if ((this.#hasUniformOwners || this.ringSize > 0) && members !== this.#previousMembers)
+    // Ownership can depend on ages and groups, and no event fires when a gossip merge changes one.
+    if ((this.#hasUniformOwners || this.ringSize > 0 || this.#hasGroups) && members !== this.#previousMembers)
       this.#updatePlacementIfChanged()
     this.#previousMembers = members
   }
@@ -574,7 +585,8 @@ export class MeshMembers {
         return this.#deps.onMembers(true)
       case 'member_joined':
         // The new member will soon own slots. Compute that placement now, so that requests wait less at the change.
-        return void this.#placementOf(['up', 'joining'])
+        // Its replica group is not known yet.
+        return this.#hasGroups ? undefined : void this.#placementOf(['up', 'joining'])
       case 'member_up':
       case 'member_left':
       case 'member_downed':
@@ -649,13 +661,8 @@ export class MeshMembers {
     const { replicationFactor } = this
     if (isSinglePrimary || ringSize > 0)
       owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
-    const locations = locationsOf(owning)
-    let members: PlacementMember[] = owning.map(({ id, roles }, at) => ({
-      id,
-      weight: weightOf(roles),
-      priority: priorityOf(roles),
-      ...locations[at]!,
-    }))
+    let members = placementMembersOf(owning)
+    if (!isSinglePrimary && this.#hasGroups) members = withGroups(members, owning)
     if (!isSinglePrimary && ringSize > 0) {
       // The ring grows from the nodes that have the data. The oldest members alone might all be on one host.
       const ownersFirst = new Set([...singlePrimaryOwners(members, replicationFactor), ...members])
@@ -671,6 +678,7 @@ export class MeshMembers {
 
   /** Recomputes slot ownership after a change to the agreed members, the settings or the epoch. */
   onAgreed(): void {
+    this.groups.onMembers(this.agreed.values())
     this.#deps.beforePlacement()
     const placement = this.#placementOf(['up'])
     if (placement.fingerprint !== this.placement.fingerprint) {

@@ -2,7 +2,8 @@
  * What routing and the mesh-wide features ask of replication. Two cores provide it for now: the Raft core (mesh/raft-core.ts)
  * and the legacy core that it is replacing (mesh/legacy-core.ts). Only mesh/node.ts and the status reports know which one runs.
  */
-import type { PlacementSwitch } from '../replication/atomic/placement-switch.ts'
+import type { PlacementMode } from '../config/placement-mode.ts'
+import type { Epoch } from '../placement/epoch.ts'
 import type { GrantedLeases } from '../replication/leases/granted-leases.ts'
 import type { HeldLeases } from '../replication/leases/held-leases.ts'
 import type {
@@ -33,6 +34,21 @@ export interface RepairControl {
   state(): RepairState
 }
 
+/** The switch between single-primary and sharded mode. mesh/control/placement-controller.ts decides when it happens. */
+export interface ModeSwitch {
+  readonly epoch: Epoch
+  /** Whether the switch is holding up all requests. */
+  readonly isSealed: boolean
+  /** Whether the standbys of a mesh that becomes sharded must join the ring one at a time. */
+  readonly growsRingInSteps: boolean
+  /** Switches to the other mode. This node must be serving all slots. */
+  begin(): void
+  /** Called when the mesh-wide settings first become known, and when they change. */
+  onSettings(bootstrapMode: PlacementMode | undefined): void
+  /** On an edge node: adopts the epoch of the member list. */
+  follow(epoch: Epoch): void
+}
+
 export interface ReplicationCore {
   readonly batches: PendingWrites
   readonly replica: ReceivedWrites
@@ -45,8 +61,7 @@ export interface ReplicationCore {
   readonly rebalance: Rebalance
   readonly scrub: Scrubber
   readonly repair: RepairControl
-  /** Undefined if this core cannot shard. */
-  readonly placementSwitch: PlacementSwitch | undefined
+  readonly placementSwitch: ModeSwitch
 
   /** True if this node has all the data that it should have, and serves if it is the primary. */
   readonly hasRecovered: boolean
@@ -86,8 +101,8 @@ export interface ReplicationCore {
   isMigrating(slot: number): boolean
   /** On the primary: whether the peer lacks writes that are no longer simply in flight. */
   isBehind(peerId: string): boolean
-  /** On the primary: whether the peer has all writes up to this batch. */
-  hasReplicated(peerId: string, batch: number): boolean
+  /** On the primary: returns a test of whether a peer has all the writes that have been sent by now, at least those to the slot. */
+  markWrites(): (peerId: string, slot: number) => boolean
   /** Sends the acknowledgment that this replica is holding back, if any. */
   acknowledge(primaryId: string): void
   /** One row for each peer that lacks writes. */

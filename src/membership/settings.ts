@@ -23,7 +23,7 @@ import { hexIdOf } from '../session/hex-id.ts'
 import { edgeIdOf } from '../transport/mesh-keys.ts'
 import { type MeshSecret, meshSecret } from '../transport/secret.ts'
 import { readSeed } from '../transport/seed-names.ts'
-import { type CoreName, NEEDS_LEGACY_CORE, supports } from './core-switch.ts'
+import type { CoreName } from './core-switch.ts'
 
 /** The default for virtual-nodes, which corresponds to weight 1. */
 export const DEFAULT_VIRTUAL_NODES = 64
@@ -107,7 +107,6 @@ export function meshSettings(
   storedId = '',
   core: CoreName = 'legacy',
 ): MeshSettings {
-  if (!supports(core, config)) throw new Error(NEEDS_LEGACY_CORE)
   const name = config.text('id')
   const ports = portsOf(config, port)
   const busPort = Math.min(ports.busPort, 65535)

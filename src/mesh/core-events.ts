@@ -11,7 +11,6 @@ import type { Node } from '../node/node.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import type { ChangedKeys } from '../routing/mesh-wide/changed-keys.ts'
 import type { ReplicaWaits } from '../routing/mesh-wide/replica-waits.ts'
-import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { OtherMeshes } from './control/other-meshes.ts'
 import type { MeshReadiness } from './control/readiness.ts'
 import type { RaftCore, RaftListeners } from './raft-core.ts'
@@ -33,8 +32,6 @@ export interface CoreObservers
   readonly replication: MeshReplication
   readonly routing: MeshRouting
 }
-
-const everySlot = (): number[] => Array.from({ length: SLOT_COUNT }, (_, slot) => slot)
 
 export class CoreEvents {
   readonly #mesh: CoreObservers
@@ -108,19 +105,21 @@ export class CoreEvents {
   raftListeners(): RaftListeners {
     return {
       needsLog: () => !this.#isAlone,
-      beforeServing: () => this.beforeServing(everySlot()),
-      onSuspended: () => {
+      beforeServing: (slots) => this.beforeServing([...slots]),
+      onSuspended: (slots) => {
         this.#mesh.node.state.tracking.onPrimaryInDoubt()
         this.#mesh.node.state.watches.touchMissingKeys()
-        this.#mesh.routing.waits.onSlots(everySlot())
+        this.#mesh.routing.waits.onSlots([...slots])
       },
       onRolesChanged: (hasPrimaryChanged) => {
         if (hasPrimaryChanged) this.onPrimariesChanged()
         this.updateRouting()
         this.#mesh.eventLog.onMembersChanged()
         this.#mesh.readiness.refresh()
-        if (this.#mesh.roles.isServed(0)) this.#mesh.routing.parking.releaseAllSlots()
-        if (this.#mesh.roles.roles[0] === SERVING) this.#mesh.readiness.onRecovered()
+        const { roles, routing } = this.#mesh
+        routing.parking.releaseWhere((slot) => roles.isServed(slot))
+        if (roles.recoveringSlot === -1 && roles.shards.some(({ role }) => role === SERVING))
+          this.#mesh.readiness.onRecovered()
         this.#mesh.wake()
       },
       onDatabasesChanged: () => this.onDatabasesChanged(),

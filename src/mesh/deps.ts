@@ -17,7 +17,6 @@ import type { Node } from '../node/node.ts'
 import { MeshTime } from '../replication/clocks/mesh-time.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { Clock, MeshClock } from '../scheduling/clock.ts'
-import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { Tombstones } from '../store/tombstones.ts'
 import { PausableClock } from '../transport/pausable-clock.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
@@ -138,7 +137,7 @@ export function createPersistence(deps: PersistenceDeps & Cores, disk: Disk | un
       return raft.missingCount
     },
     get pendingCount() {
-      return raft.lacksCommitted ? SLOT_COUNT : raft.missingCount
+      return Math.max(raft.localCopies.laggingCount, raft.missingCount)
     },
   }
   return { disk: new MeshDisk({ ...deps, recovery }, disk, new RaftDisk({ ...deps, host: raft.host }, disk)) }

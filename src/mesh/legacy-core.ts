@@ -75,7 +75,10 @@ export function createLegacyCore(replication: MeshReplication, deps: LegacyCoreD
     isMigrating: (slot) => migrating.holds(slot),
     isBehind: (peerId) => hints.isBehind(peerId),
     // Writes that the peer refused or missed remain as hints until they are delivered.
-    hasReplicated: (peerId, batch) => !batches.awaits(peerId, batch) && !hints.isBehind(peerId),
+    markWrites() {
+      const { lastSent } = batches
+      return (peerId) => !batches.awaits(peerId, lastSent) && !hints.isBehind(peerId)
+    },
     acknowledge: (primaryId) => writes.acknowledge(primaryId),
     hints: () => hints.statuses(),
     onPreferred: (nodeId) => revocation.onPreferred(nodeId),

@@ -104,8 +104,7 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
     },
     onLinkReplaced: (peerId, link) => {
       replyCache.onLinkUp(peerId)
-      if (link.isRenewal) deps.raft?.onLinkRenewed(link)
-      else deps.raft?.onLinkUp(link)
+      deps.raft?.onLinkReplaced(link)
       events.onLinkReplaced?.(peerId, link)
     },
     onLinkDown: (peerId, ...details) => {

@@ -128,7 +128,7 @@ function registerLog({ config, memory }: NodeState, { host }: RaftCore): void {
     config.onChange(name, limitHints)
   memory.register(
     'hints',
-    () => host.shard?.state.log.hints.bytes ?? 0,
+    () => host.shards.hintBytes,
     (bytes) => {
       hintBudgetBytes = bytes
       limitHints()
@@ -136,7 +136,7 @@ function registerLog({ config, memory }: NodeState, { host }: RaftCore): void {
   )
   memory.register(
     'replication',
-    () => host.shard?.state.log.bytes ?? 0,
+    () => host.shards.logBytes,
     (bytes) => {
       // The other half is for a sync that must be buffered.
       limits.logBytes = Math.min(defaults.logBytes, Math.floor(bytes / 2))

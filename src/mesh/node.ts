@@ -34,7 +34,6 @@ import type { ReplicationCore } from '../membership/replication-core.ts'
 import type { MeshSettings } from '../membership/settings.ts'
 import { MeshSnapshots } from '../node/mesh-snapshots.ts'
 import type { Node } from '../node/node.ts'
-import { FIRST_EPOCH } from '../placement/epoch.ts'
 import type { Placement } from '../placement/placement.ts'
 import { planOf } from '../placement/plan.ts'
 import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
@@ -600,7 +599,7 @@ export class MeshNode {
 
   #memberCallbacks(): MembersCallbacks {
     return {
-      epoch: () => this.core.placementSwitch?.epoch ?? FIRST_EPOCH,
+      epoch: () => this.core.placementSwitch.epoch,
       hasRecovered: () => this.core.hasRecovered,
       recordDeparture: (done) => (this.disk === undefined ? done() : this.disk.recordDeparture(done)),
       isDiskDispensable: () => this.disk?.failover.isDiskDispensable === true,
@@ -622,7 +621,7 @@ export class MeshNode {
         const wasInRoster = this.legacyDisk?.release(id) === true
         return wasAwaited || wasInRoster
       },
-      onListedEpoch: (epoch) => this.core.placementSwitch?.follow(epoch),
+      onListedEpoch: (epoch) => this.core.placementSwitch.follow(epoch),
       beforePlacement: () => this.placementController.onSettings(),
       onPlacement: (previous, next) => {
         for (const { id, record } of this.peerStatuses.all())
@@ -686,7 +685,7 @@ export class MeshNode {
   }
 
   readonly #replicaPolicy: ReplicaPolicy = {
-    sharesEvictions: () => this.raft?.sharesEvictions ?? true,
+    sharesEvictions: () => this.raft?.localCopies.sharesEvictions ?? true,
     acceptsAllWrites: () => this.raft !== undefined,
   }
 

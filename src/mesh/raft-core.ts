@@ -1,14 +1,15 @@
 /**
- * Wires together the Raft core of a node: the shard and its host, replica leases, WATCH history, anti-entropy and scrubbing.
- * docs/internals/consensus.md explains the protocol. So far it runs a single-primary mesh. disk/raft-disk.ts adds persistence.
+ * Wires together the Raft core of a node: the shards and their host, replica leases, WATCH history, anti-entropy and scrubbing.
+ * docs/internals/consensus.md explains the protocol. disk/raft-disk.ts adds persistence.
  *
- * An edge node has the same parts, but never becomes a member. It only follows the primary's notices.
+ * An edge node has the same parts, but never becomes a member. It only follows the primaries' notices.
  */
 
 import type { ReplicationCore } from '../membership/replication-core.ts'
+import { FIRST_EPOCH } from '../placement/epoch.ts'
 import { GrantedLeases } from '../replication/leases/granted-leases.ts'
 import { HeldLeases } from '../replication/leases/held-leases.ts'
-import { ELSEWHERE, RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
+import { SERVING } from '../replication/ownership/slot-roles.ts'
 import type { LeasePorts } from '../replication/ports.ts'
 import { INSUFFICIENT_CAPACITY_MESSAGE } from '../replication/rebalance/import-capacity.ts'
 import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
@@ -16,16 +17,17 @@ import { Scrubber } from '../replication/scrub/scrubber.ts'
 import { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
 import { DOWN } from '../routing/forwarding/refusals.ts'
 import type { Rollback } from '../session/scripting.ts'
-import { membersOf } from '../shard/descriptor.ts'
-import { comparePositions } from '../shard/log/position.ts'
+import type { ShardId } from '../shard/descriptor.ts'
 import { nodeOf } from '../shard/member.ts'
-import type { Message } from '../shard/messages.ts'
-import type { Primary } from '../shard/primary/primary.ts'
+import type { ShardMessage } from '../shard/messages.ts'
 import type { Progress } from '../shard/primary/progress.ts'
 import type { Shard } from '../shard/shard.ts'
+import type { SlotSet } from '../shard/slot-set.ts'
+import { LocalCopies } from '../shard-host/local-copies.ts'
 import type { LogWriter } from '../shard-host/log-writer.ts'
 import { LoggedReceipts } from '../shard-host/logged-receipts.ts'
 import type { Envelope } from '../shard-host/member-links.ts'
+import { ShardModeSwitch } from '../shard-host/mode-switch.ts'
 import { PrimaryExpiry } from '../shard-host/primary-expiry.ts'
 import { PrimaryLease } from '../shard-host/primary-lease.ts'
 import { PrimaryNotices } from '../shard-host/primary-notices.ts'
@@ -34,9 +36,13 @@ import { RepairSchedule } from '../shard-host/repair-schedule.ts'
 import { ReplicaView } from '../shard-host/replica-view.ts'
 import { type RoleListeners, RoleTracker } from '../shard-host/role-tracker.ts'
 import { ShardRollback } from '../shard-host/script-rollback.ts'
-import { type HostListeners, ShardHost, type ShardHostDeps } from '../shard-host/shard-host.ts'
+import {
+  type HostListeners,
+  ShardHost,
+  type ShardHostDeps,
+  type StepScope,
+} from '../shard-host/shard-host.ts'
 import { WatchHistory, type WatchHistoryDeps } from '../shard-host/watch-history.ts'
-import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Link } from '../transport/link.ts'
 import { verbs } from '../transport/verbs.ts'
 import { FrameContexts } from './tracing/frame-contexts.ts'
@@ -46,14 +52,14 @@ import { SyncSpans } from './tracing/sync-spans.ts'
 export interface RaftCoreDeps extends ShardHostDeps, WatchHistoryDeps {}
 
 /** Calls to the components that are built on the core. None is made during construction. */
-export interface RaftListeners
-  extends Pick<HostListeners, 'needsLog'>,
-    Pick<RoleListeners, 'beforeServing' | 'onSuspended'> {
+export interface RaftListeners extends Pick<HostListeners, 'needsLog'>, Pick<RoleListeners, 'onSuspended'> {
+  /** This node begins or resumes serving these slots. Called before the roles show that. */
+  beforeServing(slots: SlotSet): void
   /** The roles have changed, or whether this node is alone. Parked requests may run now. */
   onRolesChanged(hasPrimaryChanged: boolean): void
   /** A flush or swap is changing this node's databases. */
   onDatabasesChanged(): void
-  /** That node has become the only voter, because most of the others have lost their data. */
+  /** That node has become the only voter of a shard, because most of the others have lost their data. */
   onForcedElection(winnerId: string): void
   /** This node has become a voter with a complete copy, or needs no copy. */
   onCaughtUp(): void
@@ -77,7 +83,8 @@ export class RaftCore implements ReplicationCore {
   readonly rebalance: Rebalance
   readonly scrub: Scrubber
   readonly repair: RepairSchedule
-  readonly placementSwitch = undefined
+  readonly localCopies: LocalCopies
+  readonly placementSwitch: ShardModeSwitch
   readonly moveIntervalMs = 0
   readonly #deps: RaftCoreDeps
   readonly #listeners: RaftListeners
@@ -87,8 +94,9 @@ export class RaftCore implements ReplicationCore {
   readonly #syncSpans: SyncSpans | null
   #lease: PrimaryLease | undefined
   #wasUnlogged = false
-  /** The last shard that this node had. Undefined until it has one in its current mesh. */
-  #shardId: string | undefined
+  /** The shards that this node had after the last step, and the last IDs that it had in its current mesh. */
+  #shards: readonly Shard[] = []
+  #shardIds = new Set<ShardId>()
   readonly #outOfMemory = { count: 0, excessBytes: 0 }
   #handover: { readonly nodeId: string; readonly untilMs: number } | undefined
 
@@ -98,54 +106,47 @@ export class RaftCore implements ReplicationCore {
     this.#listeners = listeners
     const host = (this.host = new ShardHost(deps, this.#hostListeners()))
     const batches = (this.batches = host.writer)
-    const { shard } = this
+    const { shards } = host
     const isMember = (nodeId: string): boolean => members.agreed.has(nodeId)
-    const isBehind = (peerId: string): boolean => this.isBehind(peerId)
-    this.#notices = new PrimaryNotices({
+    const notices = (this.#notices = new PrimaryNotices({
       ...deps,
-      shard,
-      isMember,
-      isOutdated: (commit) => this.receipts.isOutdated(commit),
-      onNotice: () => this.#roleTracker.update(),
-    })
-    this.#roleTracker = new RoleTracker(
-      {
-        ...deps,
-        shard,
-        notice: () => this.#notices.latest,
-        desiredTable: () => members.placement,
-        preferredId: () => members.preferredId,
-        rankedIds: () => host.directory.desiredOwners(),
-        isLinked: (id) => this.#reachesVoterAt(id),
-      },
-      this.#roleListeners(),
-    )
+      shards,
+      isOutdated: (shardId, index) => this.receipts.isOutdated(shardId, index),
+      onNotice: () => this.#roleTracker.update('all'),
+    }))
+    this.#roleTracker = new RoleTracker({ ...deps, host, notices }, this.#roleListeners())
+    this.localCopies = new LocalCopies({ ...deps, shards })
+    this.placementSwitch = new ShardModeSwitch(members, shards)
     const view = (this.replica = this.claims = this.copies = new ReplicaView(selfId, host, this.#roleTracker))
     const linkedMember = host.links.memberAt
-    this.readIndex = new ReadRounds({ ...deps, shard, linkedMember, replies: host.replies, writer: batches })
-    this.receipts = new LoggedReceipts(host, this.#notices)
+    this.readIndex = new ReadRounds({ ...deps, shards, linkedMember, replies: host.replies, writer: batches })
+    this.receipts = new LoggedReceipts(host, this.#roleTracker)
     this.watchHistory = new WatchHistory(deps)
     this.leases = new GrantedLeases({
       ...deps,
       batches,
-      isBehind,
+      // The batch numbers of a lease are the indexes of a single log.
+      isBehind: (peerId) => shards.sole === undefined || this.isBehind(peerId),
       mayBeReplaced: () => !this.#lease!.outlastsReplicaLease(),
     })
     // The log tells whether a copy is complete, so a lease needs no comparison of digests.
-    const hasSlot = (slot: number): boolean => view.isReadable && !this.held.lacksBatch(slot)
+    const hasSlot = (slot: number): boolean => view.isReadable(slot) && !this.held.lacksBatch(slot)
     const copies = { hasSlot, compareEach: () => {}, forget: () => {} }
     this.held = new HeldLeases({ ...deps, claims: view, replica: view, copies })
     this.offsets = new ReplicationOffsets({
       ...deps,
       isMember,
       // A report is exact only if it follows all entries on the link.
-      isBehind: (peerId) => this.#progressOf(peerId)?.isFullySent !== true,
+      isBehind: (peerId) => progressOf(shards.sole, peerId)?.isFullySent !== true,
       streamedBytes: () => batches.counters.bytes + host.store.counters.bytes,
       hasRecovered: () => this.hasRecovered,
     })
     this.rebalance = new Rebalance({
       ...deps,
-      completeSlots: { isComplete: () => view.isReadable, areComplete: () => view.isReadable },
+      completeSlots: {
+        isComplete: (slot) => view.isReadable(slot),
+        areComplete: (first, last) => areReadable(view, first, last),
+      },
       received: () => ({ keys: host.counters.keysReceived, bytes: host.counters.bytesReceived }),
     })
     this.scrub = new Scrubber({ ...deps, batches })
@@ -154,8 +155,6 @@ export class RaftCore implements ReplicationCore {
     this.#tracer =
       node.spans && new LogSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), host)
   }
-
-  readonly shard = (): Shard | undefined => this.host.shard
 
   /** Installs the core's hooks in the store. */
   attach(): void {
@@ -174,22 +173,22 @@ export class RaftCore implements ReplicationCore {
   }
 
   createLease(ports: LeasePorts): PrimaryLease {
-    this.#lease = new PrimaryLease({ ...this.#deps, ...ports, shard: this.shard })
+    this.#lease = new PrimaryLease({ ...this.#deps, ...ports, shards: this.host.shards })
     return this.#lease
   }
 
   createRollback(): Rollback {
     const onDamaged = (): void => {
-      this.#roleTracker.update()
+      this.#roleTracker.update('all')
       this.host.requestTick()
     }
-    return new ShardRollback({ ...this.#deps, writer: this.batches, shard: this.shard, onDamaged })
+    return new ShardRollback({ ...this.#deps, writer: this.batches, onDamaged })
   }
 
   // State
 
   get hasRecovered(): boolean {
-    return this.missingCount === 0 && this.#deps.roles.roles[0] !== RECOVERING
+    return this.missingCount === 0 && this.#deps.roles.recoveringSlot === -1
   }
 
   get hasCopies(): boolean {
@@ -198,15 +197,19 @@ export class RaftCore implements ReplicationCore {
 
   /** While a voter is missing, this node may be about to replace it. */
   get isStandby(): boolean {
-    const { members, selfId } = this.#deps
-    const voterIds = this.#notices.latest?.voterIds ?? []
+    const { members, roles, selfId } = this.#deps
+    const { decided, voterIds } = this.#roleTracker.routes[0]!
+    if (!roles.isSinglePrimary || decided.primaryId === undefined) return false
     const isOwner = voterIds.includes(selfId) || members.placement.numberOf(selfId) >= 0
-    return voterIds.length >= members.replicationFactor && !isOwner
+    return (
+      voterIds.length >= members.replicationFactor &&
+      !isOwner &&
+      decided.primaryId === this.announcedPrimaryId
+    )
   }
 
   get missingCount(): number {
-    const { members, selfId } = this.#deps
-    return members.placement.numberOf(selfId) >= 0 && !this.#isCompleteVoter ? SLOT_COUNT : 0
+    return this.localCopies.missingCount
   }
 
   /** Nobody knows how large the copy would become, so this is the amount by which the last attempt exceeded `maxmemory`. */
@@ -214,21 +217,12 @@ export class RaftCore implements ReplicationCore {
     return this.missingCount === 0 ? 0 : this.#outOfMemory.excessBytes
   }
 
-  /** A voter is needed until its removal is committed. The last nodes of a mesh have nobody to hand over to. */
   get migratingCount(): number {
-    const { members, selfId } = this.#deps
-    const configuration = this.host.shard?.state.configuration
-    const { agreed, isDowned, placement } = members
-    const isUndesired =
-      agreed.has(selfId) && !isDowned && placement.copies > 0 && placement.numberOf(selfId) < 0
-    const isNeeded = this.#isVoter || (this.copies.isReadable && configuration?.isCommitted === false)
-    return isUndesired && isNeeded ? SLOT_COUNT : 0
+    return this.localCopies.migratingCount
   }
 
   get droppingCount(): number {
-    const { links, shard } = this.host
-    const isRemoved = shard !== undefined && !membersOf(shard.state.configuration).includes(links.self)
-    return isRemoved && this.copies.isReadable && this.migratingCount === 0 ? SLOT_COUNT : 0
+    return this.localCopies.droppingCount
   }
 
   get awaitedIds(): string[] {
@@ -236,25 +230,17 @@ export class RaftCore implements ReplicationCore {
   }
 
   get memberIds(): string[] {
-    const configuration = this.host.shard?.state.configuration
-    return configuration === undefined ? [] : [...new Set(membersOf(configuration).map(nodeOf))]
+    return [...new Set(this.host.shards.members.map(nodeOf))]
   }
 
   get lostDiskIds(): readonly string[] {
-    return this.host.shard?.lostDisks ?? []
-  }
-
-  /** Whether this node is a voter that lacks entries which it knows to be committed. */
-  get lacksCommitted(): boolean {
-    const state = this.host.shard?.state
-    return state?.isVoter === true && comparePositions(state.log.last, state.commit) < 0
+    return [...new Set(this.host.shards.all.flatMap(({ lostDisks }) => lostDisks))]
   }
 
   get laggingIds(): string[] {
-    const followers = [...(this.host.shard?.primary?.followers ?? [])]
-    return followers
-      .filter(({ isCaughtUp, throttle }) => throttle.isSuspended && !isCaughtUp)
-      .map(({ nodeId }) => nodeId)
+    const followers = this.host.shards.led.flatMap(({ primary }) => [...primary!.followers])
+    const lagging = followers.filter(({ isCaughtUp, throttle }) => throttle.isSuspended && !isCaughtUp)
+    return [...new Set(lagging.map(({ nodeId }) => nodeId))]
   }
 
   get hasUnsettledWrites(): boolean {
@@ -267,16 +253,19 @@ export class RaftCore implements ReplicationCore {
     return members.isDowned && node.config.text('split-brain-strategy') !== 'keep-majority' ? DOWN : undefined
   }
 
+  /** This holds for at most one node, on a side of a partition that can commit in every shard. */
   get leadsMajority(): boolean {
-    return this.host.shard?.primary?.readObstacle === null && this.refusal === undefined
+    const { roles } = this.#deps
+    const isLeading = this.host.shards.at(0)?.primary?.readObstacle === null && this.refusal === undefined
+    return isLeading && !roles.hasQuorumLoss && roles.shards.every(({ primaryId }) => primaryId !== undefined)
   }
 
   get announcedPrimaryId(): string | undefined {
-    return this.#notices.latest?.primaryId
+    return this.#roleTracker.announcedPrimaryId
   }
 
   get electionCount(): number {
-    return this.claims.termOf()
+    return this.host.shards.all.reduce((sum, { state }) => sum + state.term, 0)
   }
 
   get keysSent(): number {
@@ -291,73 +280,50 @@ export class RaftCore implements ReplicationCore {
     return this.keysSent + this.keysReceived
   }
 
-  /** Whether this node evicts, or gets the primary's evictions. Otherwise its memory must not cause eviction or -OOM. */
-  get sharesEvictions(): boolean {
-    const [role] = this.#deps.roles.roles
-    return role === SERVING || (role === ELSEWHERE && this.#isCompleteVoter && this.#hasEntryOfTerm)
+  isComplete(slot: number): boolean {
+    return this.localCopies.isComplete(slot)
   }
 
-  isComplete(): boolean {
-    return this.#isCompleteVoter
-  }
-
-  isMigrating(): boolean {
-    return this.migratingCount > 0
+  isMigrating(slot: number): boolean {
+    return this.localCopies.isMigrating(slot)
   }
 
   isBehind(peerId: string): boolean {
-    return this.#progressOf(peerId)?.isReplicating === false
+    return this.host.shards.all.some((shard) => progressOf(shard, peerId)?.isReplicating === false)
   }
 
-  hasReplicated(peerId: string, index: number): boolean {
-    const progress = this.#progressOf(peerId)
-    return progress?.isReplicating === true && progress.matchIndex >= index
+  markWrites(): (peerId: string, slot: number) => boolean {
+    const { shards } = this.host
+    const lastIndexes = new Map(shards.led.map(({ primary, state }) => [primary, state.log.lastIndex]))
+    return (peerId, slot) => {
+      const shard = shards.at(slot)
+      const progress = progressOf(shard, peerId)
+      if (progress?.isReplicating !== true) return false
+      // A later primary's log has the writes that this node has kept.
+      return progress.matchIndex >= (lastIndexes.get(shard!.primary) ?? shard!.state.log.lastIndex)
+    }
   }
 
   /** Entries that are kept for an absent member count as hints too, one each. */
   hints(): ReturnType<ReplicationCore['hints']> {
-    const { shard } = this.host
     const nowMs = this.#deps.clock.monotonicMs()
-    return [...(shard?.primary?.followers ?? [])].flatMap(
-      ({ behindSinceMs, isReplicating, matchIndex, nodeId }) => {
-        const { log } = shard!.state
+    const rows = new Map<string, ReturnType<ReplicationCore['hints']>[number]>()
+    for (const { primary, state } of this.host.shards.led) {
+      const { log } = state
+      for (const { behindSinceMs, isReplicating, matchIndex, nodeId } of primary!.followers) {
+        if (isReplicating || matchIndex === log.lastIndex) continue
         const hasNames = matchIndex < log.baseIndex && matchIndex >= log.hints.coveredAfter
-        const count = log.lastIndex - Math.max(matchIndex, log.baseIndex) + (hasNames ? log.hints.count : 0)
-        const bytes = log.bytesAfter(matchIndex) + (hasNames ? log.hints.bytes : 0)
-        return isReplicating || matchIndex === log.lastIndex
-          ? []
-          : { nodeId, count, bytes, oldestMs: Math.round(nowMs - behindSinceMs) }
-      },
-    )
-  }
-
-  get #isVoter(): boolean {
-    return this.host.shard?.state.isVoter === true
-  }
-
-  get #isCompleteVoter(): boolean {
-    return this.#isVoter && this.copies.isReadable
-  }
-
-  get #hasEntryOfTerm(): boolean {
-    const { log, term } = this.host.shard!.state
-    return log.last.term === term
-  }
-
-  /** A node that has just restarted has a link, but is not the voter that its predecessor was. */
-  #reachesVoterAt(nodeId: string): boolean {
-    const { links, shard } = this.host
-    if (shard === undefined) return this.#deps.pool.isUp(nodeId)
-    return shard.state.configuration.voters.some((voter) => voter === links.memberAt(nodeId))
-  }
-
-  #progressOf(nodeId: string): Progress | undefined {
-    let found: Progress | undefined
-    for (const progress of this.host.shard?.primary?.followers ?? []) {
-      // The predecessor of a restarted node may still be in the configuration.
-      if (progress.nodeId === nodeId && (found === undefined || progress.isReplicating)) found = progress
+        const { bytes = 0, count = 0, oldestMs = 0 } = rows.get(nodeId) ?? {}
+        rows.set(nodeId, {
+          nodeId,
+          count:
+            count + log.lastIndex - Math.max(matchIndex, log.baseIndex) + (hasNames ? log.hints.count : 0),
+          bytes: bytes + log.bytesAfter(matchIndex) + (hasNames ? log.hints.bytes : 0),
+          oldestMs: Math.max(oldestMs, Math.round(nowMs - behindSinceMs)),
+        })
+      }
     }
-    return found
+    return [...rows.values()]
   }
 
   // Events
@@ -384,9 +350,7 @@ export class RaftCore implements ReplicationCore {
     this.#requestTick()
   }
 
-  /** Also called for a link that replaces one whose end the peer may have seen. */
   onLinkUp(link: Link): void {
-    this.#notices.ended = undefined
     if (this.#deps.isEdge) return
     this.#notices.onLinkUp(link)
     if (link.peer.isEdge) return
@@ -394,28 +358,33 @@ export class RaftCore implements ReplicationCore {
     this.host.links.onLinkUp(link.peer.id)
   }
 
-  onLinkRenewed(link: Link): void {
+  /** Starting over would end the primary's claim. A peer that has seen the old link close starts over by itself. */
+  onLinkReplaced(link: Link): void {
     if (!this.#deps.isEdge) this.#notices.onLinkUp(link)
   }
 
   onLinkDown(nodeId: string): void {
     this.#notices.onLinkDown(nodeId)
+    this.#roleTracker.invalidate()
     this.host.links.onLinkDown(nodeId)
     this.#deps.wake()
   }
 
   /** This node has left its mesh, or was told that the mesh has forgotten it. */
   forgetMesh(): void {
-    this.#shardId = undefined
-    this.#roleTracker.forgetMesh()
+    this.#shardIds.clear()
+    this.placementSwitch.follow(FIRST_EPOCH)
     this.host.directory.forgetMesh()
     if (!this.#deps.isEdge) this.host.renew()
+    this.#roleTracker.forgetMesh()
   }
 
   /** `share` is the fraction of its budget that background work may currently use. */
   onTick(nowMs: number, share: number): void {
     this.held.onTick()
-    if (this.#isCompleteVoter) this.#outOfMemory.excessBytes = 0
+    this.#roleTracker.invalidate()
+    const hasCopies = this.missingCount === 0 && this.#deps.members.isReady
+    if (hasCopies) this.#outOfMemory.excessBytes = 0
     this.offsets.onTick(nowMs)
     if (this.#deps.isEdge) return
     this.host.onTick(nowMs)
@@ -428,14 +397,17 @@ export class RaftCore implements ReplicationCore {
 
   /** Called at the end of each event loop iteration, before the replies to forwarded requests are sent. */
   flush(): void {
-    const primary = this.host.shard?.primary
-    if (primary) primary.hasLeaseHolders = this.leases.count > 0
     if (this.#handover !== undefined) this.#handOver(this.#handover)
-    if (primary) this.#resignIfUnfit(primary)
+    for (const shard of this.host.shards.all) {
+      if (shard.primary === null) continue
+      shard.primary.hasLeaseHolders = this.leases.count > 0
+      this.#resignIfUnfit(shard)
+    }
     this.host.flush()
   }
 
   #requestTick(): void {
+    this.#roleTracker.invalidate()
     if (!this.#deps.isEdge) this.host.requestTick()
     this.#deps.wake()
   }
@@ -443,22 +415,22 @@ export class RaftCore implements ReplicationCore {
   /** An operator is waiting, so this skips the tenure and the backoff of the shard's own transfers. */
   #handOver({ nodeId, untilMs }: { nodeId: string; untilMs: number }): void {
     const { clock, members } = this.#deps
-    const { links, shard } = this.host
-    const target = links.memberAt(nodeId)
+    const shard = this.host.shards.sole
+    const target = this.host.links.memberAt(nodeId)
     this.batches.propose()
     const isOver = members.preferredId !== nodeId || !shard?.primary || clock.monotonicMs() >= untilMs
     if (isOver || (target !== undefined && shard.primary!.transferTo(target))) this.#handover = undefined
   }
 
   /** A node with a disk stays a voter when it shuts down, or when its disk is bad. Neither can wait for the end of a backoff. */
-  #resignIfUnfit(primary: Primary): void {
+  #resignIfUnfit({ descriptor, primary }: Shard): void {
     const { members, selfId } = this.#deps
     if (!members.hasResigned && !members.hasSteppedDown) return
     const { directory, links } = this.host
     this.batches.propose()
-    for (const nodeId of directory.desiredOwners()) {
+    for (const nodeId of directory.desiredOwners(descriptor)) {
       const target = links.memberAt(nodeId)
-      if (nodeId === selfId || (target !== undefined && primary.transferTo(target))) return
+      if (nodeId === selfId || (target !== undefined && primary!.transferTo(target))) return
     }
   }
 
@@ -467,23 +439,26 @@ export class RaftCore implements ReplicationCore {
     this.leases.revokeAll()
   }
 
-  #beforeReceive(nodeId: string, message: Message, { stableIndex }: Envelope): void {
-    if (message.type !== 'shard' || message.header.term < this.claims.termOf()) return
-    const { body } = message
-    // This very message may depose this node, and a replica must keep no tombstones.
-    this.watchHistory.stop()
+  #beforeReceive(nodeId: string, { body }: ShardMessage, { stableIndex }: Envelope): void {
+    this.watchHistory.setHidden(true)
     // A sync changes keys without telling the lease which ones.
     if (body.type !== 'append') return this.held.end()
     this.held.onBatchProgress(nodeId, stableIndex)
     this.#tracer?.beforeApply(nodeId, body)
   }
 
-  #afterStep(): void {
-    const { counters, isUnlogged, shard } = this.host
-    this.#roleTracker.update()
+  #afterReceive(nodeId: string): void {
+    this.watchHistory.setHidden(false)
+    if (this.leases.count > 0)
+      this.leases.onAcknowledged(nodeId, progressOf(this.host.shards.sole, nodeId)?.matchIndex ?? 0)
+  }
+
+  #afterStep(scope: StepScope): void {
+    const { counters, isUnlogged, shards } = this.host
+    this.#roleTracker.update(scope)
     this.#tracer?.afterStep()
-    this.#syncSpans?.afterStep(shard?.primary ?? null)
-    if (shard !== undefined && shard.descriptor.id !== this.#shardId) this.#onNewShard(shard)
+    this.#syncSpans?.afterStep(shards.led.flatMap(({ primary }) => [...primary!.followers]))
+    if (shards.all !== this.#shards) this.#onNewShards(shards.all)
     if (counters.syncsOutOfMemory !== this.#outOfMemory.count) this.#onOutOfMemory()
     if (isUnlogged !== this.#wasUnlogged) {
       this.#wasUnlogged = isUnlogged
@@ -491,14 +466,20 @@ export class RaftCore implements ReplicationCore {
       this.#listeners.onRolesChanged(false)
     }
     const { isEdge, members } = this.#deps
-    if (!members.isReady && !isEdge && (this.#hasCaughtUp || this.isStandby)) this.#listeners.onCaughtUp()
+    if (!members.isReady && !isEdge && (this.localCopies.hasCaughtUp || this.isStandby))
+      this.#listeners.onCaughtUp()
   }
 
-  /** The forced election that created a node's first shard was before its time. */
-  #onNewShard({ descriptor: { id, origin } }: Shard): void {
-    const isFirst = this.#shardId === undefined
-    this.#shardId = id
-    if (origin.kind === 'forced' && !isFirst) this.#listeners.onForcedElection(nodeOf(origin.winner))
+  /** The forced elections that created a node's first shards were before its time. */
+  #onNewShards(shards: readonly Shard[]): void {
+    this.#shards = shards
+    if (shards.length === 0) return
+    const known = this.#shardIds
+    this.#shardIds = new Set(shards.map(({ descriptor }) => descriptor.id))
+    const winners = shards.flatMap(({ descriptor: { id, origin } }) =>
+      origin.kind === 'forced' && known.size > 0 && !known.has(id) ? nodeOf(origin.winner) : [],
+    )
+    for (const winnerId of new Set(winners)) this.#listeners.onForcedElection(winnerId)
   }
 
   #onOutOfMemory(): void {
@@ -510,17 +491,9 @@ export class RaftCore implements ReplicationCore {
     this.#outOfMemory.excessBytes = Math.max(1, used - maxmemory)
   }
 
-  /** Rolling restarts rely on this: once it holds, any other node may be stopped. */
-  get #hasCaughtUp(): boolean {
-    if (!this.#isCompleteVoter || !this.#hasEntryOfTerm || this.#deps.roles.roles[0] === RECOVERING)
-      return false
-    if (this.lacksCommitted) return false
-    const { hasWorkingPrimary, state } = this.host.shard!
-    return hasWorkingPrimary && state.configuration.isCommitted && !state.configuration.awaitsSecondCopy
-  }
-
   #updateWatchHistory(): void {
-    if (this.#deps.roles.roles[0] === SERVING && !this.host.isUnlogged) this.watchHistory.start()
+    const isServing = this.#deps.roles.shards.some(({ role }) => role === SERVING)
+    if (isServing && !this.host.isUnlogged) this.watchHistory.start()
     else this.watchHistory.stop()
   }
 
@@ -528,13 +501,10 @@ export class RaftCore implements ReplicationCore {
 
   #hostListeners(): HostListeners {
     return {
-      afterStep: () => this.#afterStep(),
+      afterStep: (scope) => this.#afterStep(scope),
       beforeReceive: (nodeId, message, envelope) => this.#beforeReceive(nodeId, message, envelope),
-      afterReceive: ({ nodeId }) => {
-        if (this.leases.count > 0)
-          this.leases.onAcknowledged(nodeId, this.#progressOf(nodeId)?.matchIndex ?? 0)
-      },
-      beforeAppend: (nodeId, append) => this.#tracer?.beforeAppend(nodeId, append),
+      afterReceive: ({ nodeId }) => this.#afterReceive(nodeId),
+      beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
       onLinkChanged: () => this.#lease!.update(),
       needsLog: () => this.#listeners.needsLog(),
     }
@@ -542,21 +512,21 @@ export class RaftCore implements ReplicationCore {
 
   #roleListeners(): RoleListeners {
     return {
-      onElected: () => {
+      onElected: ({ descriptor }) => {
         // The indexes of an earlier term may be higher than those of this log.
         this.leases.batchOf.fill(0)
-        this.#notices.onElected()
-        this.batches.messages.onElected()
+        this.batches.batchAt(descriptor.slots.first)!.messages.onElected()
       },
-      beforeServing: () => {
-        this.#deps.space.terms.fill(this.claims.termOf())
-        this.batches.messages.beforeServing()
-        this.#listeners.beforeServing()
+      beforeServing: ({ descriptor: { slots }, state }) => {
+        slots.fill(this.#deps.space.terms, state.term)
+        this.watchHistory.beforeServing(slots)
+        this.batches.batchAt(slots.first)!.messages.beforeServing()
+        this.#listeners.beforeServing(slots)
       },
-      onSuspended: () => {
-        this.watchHistory.stop()
+      onSuspended: (slots) => {
+        this.watchHistory.forget(slots)
         this.leases.revokeAll()
-        this.#listeners.onSuspended()
+        this.#listeners.onSuspended(slots)
       },
       onChanged: (hasPrimaryChanged, haveVotersChanged) => {
         if (hasPrimaryChanged || haveVotersChanged) this.#endLeases()
@@ -567,4 +537,19 @@ export class RaftCore implements ReplicationCore {
       },
     }
   }
+}
+
+function progressOf(shard: Shard | undefined, nodeId: string): Progress | undefined {
+  if (!shard?.primary) return undefined
+  let found: Progress | undefined
+  for (const progress of shard.primary.followers) {
+    // The predecessor of a restarted node may still be in the configuration.
+    if (progress.nodeId === nodeId && (found === undefined || progress.isReplicating)) found = progress
+  }
+  return found
+}
+
+function areReadable(view: ReplicaView, first: number, last: number): boolean {
+  for (let slot = first; slot <= last; slot++) if (!view.isReadable(slot)) return false
+  return true
 }

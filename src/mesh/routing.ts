@@ -138,7 +138,7 @@ export class MeshRouting {
       reachablePeers: () => members.reachableIds,
       formerRelayTo: (peerId: string) => pool.formerRelayTo(peerId),
     }
-    this.internal = new InternalCommands(deps)
+    this.internal = new InternalCommands({ ...deps, lease: () => this.lease })
     this.scatterGather = new ScatterGather(deps, this.internal)
     this.waits = new BlockingRequests(deps, {
       lastMs: (peerId) => members.lastHeartbeatMs(peerId),
@@ -157,6 +157,7 @@ export class MeshRouting {
 
   #requestListeners(): RequestListeners {
     return {
+      followsParkedFrame: (session) => this.parking.followsParkedFrame(session),
       onTurnStart: () => this.router.onTurnStart(),
       onTurnEnd: (session) => this.router.onTurnEnd(session),
       onCapacity: () => this.router.onCapacity(),

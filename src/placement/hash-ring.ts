@@ -20,6 +20,8 @@ const CHUNK_SLOTS_MAX = 4
 const SPARE_CANDIDATES = 5
 /** Candidates per copy unless the topology is flat. */
 const CANDIDATES_PER_COPY = 4
+/** The order of a group's members changes after this many slots. */
+const ROTATION_SLOTS = Math.max(1, SLOT_COUNT / 512)
 /** Hash values per slot. */
 const SLOT_SPAN = 2 ** 32 / SLOT_COUNT
 /** Limit on the total number of points. Beyond it, each member's count is scaled down. */
@@ -48,8 +50,8 @@ export function buildHashRing(topology: Topology, copies: number, virtualNodes: 
   return new RingBuilder(topology, copies, points).walk()
 }
 
-/** A member's points are hashes of its id and the point's index, so they stay in place when members join or leave. */
-function pointsOf({ ids, weights }: Topology, virtualNodes: number): Points {
+/** A member's points are hashes of its group or id and the point's index, so they stay in place when members join or leave. */
+function pointsOf({ groups, ids, weights }: Topology, virtualNodes: number): Points {
   let weightTotal = 0
   for (const weight of weights) weightTotal += weight
   const perWeight = Math.min(virtualNodes, (POINTS_MAX - ids.length) / weightTotal)
@@ -59,10 +61,10 @@ function pointsOf({ ids, weights }: Topology, virtualNodes: number): Points {
   // Pack the hash and point index into one float64 for a fast numeric sort. Equal hashes are ordered by member.
   const keys = new Float64Array(total)
   let point = 0
-  for (const [member, id] of ids.entries()) {
+  for (const [member, name] of (groups ?? ids).entries()) {
     for (let index = 0; index < counts[member]!; index++) {
       owners[point] = member
-      keys[point] = hashText(id, index) * POINTS_MAX * 2 + point
+      keys[point] = hashText(name, index) * POINTS_MAX * 2 + point
       point++
     }
   }
@@ -101,7 +103,10 @@ class RingBuilder {
 
   constructor(topology: Topology, copies: number, points: Points) {
     const memberCount = topology.ids.length
-    const wanted = topology.isFlat ? copies + SPARE_CANDIDATES : copies * CANDIDATES_PER_COPY + 4
+    const wanted =
+      topology.isFlat && topology.groups === undefined
+        ? copies + SPARE_CANDIDATES
+        : copies * CANDIDATES_PER_COPY + 4
     this.#topology = topology
     this.#points = points
     this.#next = Int32Array.from({ length: memberCount + 1 }, (_, at) => (at + 1) % (memberCount + 1))
@@ -204,6 +209,21 @@ class RingBuilder {
       this.#candidates[at] = member
       this.#distances[at] = this.#nextPositions[member]! - middle
       at++
+    }
+    if (this.#topology.groups !== undefined)
+      this.#rotateTies(chunk * this.#candidateCount, end, Math.floor(first / ROTATION_SLOTS))
+  }
+
+  /** The members of a group are equally near. They take turns in filling up an incomplete group that precedes them. */
+  #rotateTies(start: number, end: number, turn: number): void {
+    const candidates = this.#candidates
+    for (let from = start, to = start; from < end; from = to) {
+      while (to < end && this.#distances[to] === this.#distances[from]) to++
+      for (let step = turn % (to - from); step > 0; step--) {
+        const head = candidates[from]!
+        for (let at = from + 1; at < to; at++) candidates[at - 1] = candidates[at]!
+        candidates[to - 1] = head
+      }
     }
   }
 }

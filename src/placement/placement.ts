@@ -14,6 +14,8 @@ export interface PlacementMember {
   readonly weight: number
   /** The owner with the lowest value ranks first, except that 0 ranks last. Ties share the slots. Defaults to 1. */
   readonly priority?: number
+  /** Members of a replica group share their points on the ring (replica-groups.ts). Either all members have one, or none. */
+  readonly group?: string
   /** Failure domain within the zone. By default, the member shares its host with no other. */
   readonly host?: string
   /** Failure domain within the data center. Empty if unknown. */

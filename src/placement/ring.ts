@@ -5,7 +5,7 @@
  * A slot belongs to the members whose points (virtual nodes) follow it on the ring, preferring distinct failure
  * domains. This alone leaves an imbalance of about 1 / sqrt(points). To correct it, all distances to an overloaded
  * member are scaled up by one factor, until every member's load is within bounds. runs.ts then picks each slot's
- * primary from its owners.
+ * primary from its owners. With replica groups (replica-groups.ts), owner-sets.ts does that instead.
  *
  * Choosing the number of points: with c copies, a member owns c * points arcs, which it gains and loses independently.
  * More arcs make the ring more even, so a join moves less excess data: with 50 members, on average 1.17 times the
@@ -16,7 +16,9 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { fairShares } from './fair-share.ts'
 import { buildHashRing, type HashRing } from './hash-ring.ts'
 import { OwnerSelector } from './owner-selector.ts'
+import { rankOwnerSets } from './owner-sets.ts'
 import { Placement, type PlacementMember } from './placement.ts'
+import { groupAverager, packGroupsOnOneHost } from './replica-groups.ts'
 import { fullyReplicatedRanges, mergeChunks, type RingRanges } from './ring-ranges.ts'
 import { Runs } from './runs.ts'
 import { singlePrimaryPlacement } from './single-primary.ts'
@@ -42,6 +44,8 @@ export const REPLICATION_MAX = 7
 const ARCS_PER_MEMBER = 672
 /** How far a member's number of copies may be from its fair share, as a fraction of it. */
 const LOAD_BOUND = 0.05
+/** For the average of a replica group, whose members differ a little more. */
+const GROUP_LOAD_BOUND = 0.03
 const PRIMARY_BOUND = 0.02
 /** Balancing targets this fraction of the bound, leaving slack because slots are assigned in whole chunks. */
 const TARGET_FRACTION = 0.92
@@ -73,10 +77,15 @@ function plainPlacementOf(members: readonly PlacementMember[], options: RingOpti
   }
   if (!(virtualNodes >= 1)) throw new Error('a member must have at least one point')
   if (options.isSinglePrimary === true) return singlePrimaryPlacement(members, replicationFactor)
-  const topology = topologyOf(members)
+  const topology = topologyOf(packGroupsOnOneHost(members, replicationFactor))
   const copies = Math.min(replicationFactor, topology.ids.length)
   if (copies === 0) return new Placement([], 0, new Uint16Array(0))
   if (topology.ids.length === 1) return new Placement(topology.ids, 1, new Uint16Array(SLOT_COUNT))
+  if (topology.groups !== undefined) {
+    const ring = buildHashRing(topology, copies, virtualNodes)
+    const { owners } = selectBalancedOwners(ring, topology, copies, GROUP_LOAD_BOUND)
+    return new Placement(topology.ids, copies, rankOwnerSets(ring, owners, copies, topology))
+  }
   // If every member owns every slot, no ring is needed.
   if (copies === topology.ids.length) return rankedInRuns(fullyReplicatedRanges(copies), topology)
   const ring = buildHashRing(topology, copies, virtualNodes)
@@ -100,14 +109,18 @@ function selectBalancedOwners(
   loadBound: number,
 ): OwnerSelector {
   const selector = new OwnerSelector(ring, topology, copies)
-  const shares = fairShares(topology, copies)
+  const average = groupAverager(topology)
+  const shares = average(fairShares(topology, copies))
   // Distances are roughly exponentially distributed. When a member's factor grows by 1%, its load therefore falls by
   // about (1 - p)(1 + p/2 + p^2/3)%, where p is the fraction of all slots that it owns.
   const slopes = shares.map((share) => Math.max(0.04, (1 - share) * (1 + share / 2 + (share * share) / 3)))
   balance({
     shares: shares.map((share) => share * SLOT_COUNT),
     loads: selector.loads,
-    computeLoads: (factors) => selector.choose(factors),
+    computeLoads: (factors) => {
+      selector.choose(factors)
+      selector.loads.set(average(selector.loads))
+    },
     slopes,
     target: TARGET_FRACTION * loadBound,
     bound: loadBound,

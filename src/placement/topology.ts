@@ -9,6 +9,8 @@ import type { PlacementMember } from './placement.ts'
 
 export interface Topology {
   readonly ids: readonly string[]
+  /** Indexed by member number. Undefined without replica groups. */
+  readonly groups: readonly string[] | undefined
   readonly weights: Float64Array
   /** Indexed by member number. The owner with the lowest value ranks first. */
   readonly priorities: Float64Array
@@ -68,6 +70,7 @@ export function topologyOf(allMembers: readonly PlacementMember[]): Topology {
   const priorities = Float64Array.from(members, ({ priority = 1 }) => priority || Infinity)
   return {
     ids: members.map(({ id }) => id),
+    groups: members[0]?.group === undefined ? undefined : members.map(({ group }) => group!),
     weights,
     priorities,
     hostOf,

@@ -19,10 +19,15 @@ export interface PendingWrites {
   readonly isStalled: boolean
   /** Whether even a write at level ONE must wait for its commit. */
   readonly awaitsAllCommits?: boolean
+  /**
+   * The slot of the script, transaction or internal command that is about to run, or -1 if it has no keys. It names the log for
+   * the request's messages and for a rollback, which need not follow a write.
+   */
+  requestSlot?: number
   forgetTouched(): void
   /** Makes the barrier wait for the writes that the current request has touched. */
   joinTouched(barrier: Barrier): void
-  /** Makes the barrier wait for all writes that have been sent. */
+  /** Makes the barrier wait for all writes that have been sent, or at least for those in the shard of `requestSlot`. */
   joinWaiting(barrier: Barrier): void
   /** The batch whose application by this peer commits the touched writes, or 0 if its copy is not enough. */
   lastSharedWith(peerId: string): number
@@ -86,7 +91,7 @@ export interface ReceivedWrites {
 /** Whether this replica's copy may serve reads. */
 export interface ReadableCopies {
   /** False while even single keys must not be read. */
-  readonly isReadable: boolean
+  isReadable(slot: number): boolean
   /** Whether several keys can be read without seeing a part of a transaction. */
   admitRead(slot: number): boolean
 }

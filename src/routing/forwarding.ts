@@ -345,7 +345,7 @@ export class Forwards {
     const { inDoubt, resolver } = this.#ports
     if (inDoubt.isDeciding(peerId) || resolver?.isResolving(peerId))
       return this.#onOutcome(peerId, frame, NOT_RUN)
-    resolver?.markCommit(frame.mark)
+    resolver?.markCommits(frame)
     frame.previous = this.#lastFrameByPeer.get(peerId) ?? 0
     this.#lastFrameByPeer.set(peerId, number)
     this.#sent.add(number, frame)
@@ -395,16 +395,24 @@ export class Forwards {
     }
     const pending = items.filter(({ isDone }) => !isDone)
     if (pending.length === 0) return this.#onOutcome(peerId, frame, outcome)
-    const onFenced = resolver.open(peerId, number, { ...frame.mark }, (resolution) => {
-      for (const [at, item] of items.entries()) {
-        if (item.isDone) continue
-        if (resolution !== undefined && this.#trySettle(resolver, resolution, frame, at))
-          this.#complete(item, frame)
-        else if (item.isWrite) resolver.counters.unknown++
-      }
-      this.#onOutcome(peerId, frame, outcome)
+    const marks = frame.marks
+      .slice(0, frame.markCount)
+      .filter(({ slots }) => pending.some(({ slot }) => slots.has(slot)))
+    let openCount = marks.length
+    const askers = marks.map((mark) =>
+      resolver.open(peerId, number, { ...mark }, (resolution) => {
+        for (const [at, item] of items.entries()) {
+          if (item.isDone || !mark.slots.has(item.slot)) continue
+          if (resolution !== undefined && this.#trySettle(resolver, resolution, frame, at))
+            this.#complete(item, frame)
+          else if (item.isWrite) resolver.counters.unknown++
+        }
+        if (--openCount === 0) this.#onOutcome(peerId, frame, outcome)
+      }),
+    )
+    this.#fence(frame, pending, () => {
+      for (const ask of askers) ask()
     })
-    this.#fence(frame, pending, onFenced)
   }
 
   /** Returns false if the request must be treated like any other without a reply. */

@@ -351,10 +351,15 @@ export class Router implements RequestRouter {
     if (isPublishCommand(spec)) return this.#admitPublish(session, spec, args)
     if (mustFollowEarlierRequests(spec) && this.#parkBehindEarlier(session, args)) return false
     if (spec.crossNode !== 'all-nodes') return true
-    // With a log, a flush or swap is a write like any other.
-    if ((spec.flags & WRITE) !== 0 && this.#deps.effects.recordsDatabaseChanges)
-      return this.#admitSlot(session, spec, args, 0)
-    return this.#deps.scatterGather.onAllNodes(session, spec, args)
+    const { effects, node, roles, scatterGather } = this.#deps
+    // The request for the shard has been admitted already.
+    if (node.shardSlots !== null) return true
+    if ((spec.flags & WRITE) === 0 || !effects.recordsDatabaseChanges)
+      return scatterGather.onAllNodes(session, spec, args)
+    // With a single log, a flush or swap is a write like any other.
+    return roles.isSinglePrimary
+      ? this.#admitSlot(session, spec, args, 0)
+      : scatterGather.onAllShards(session, spec, args)
   }
 
   /** The primary may change during the wait, and the request must not overtake the retries of forwarded ones. */
@@ -432,8 +437,7 @@ export class Router implements RequestRouter {
       return this.#admitSlot(session, spec, args, first, isRelated)
     if (!this.isSinglePrimary) {
       if (needsOneSlot(spec, keys)) return this.#refuse(session, crossSlot(keys.crossSlotExamples(args)))
-      if (mayUseOtherSlots || !this.#hasOnePrimary(keys.slots))
-        return this.#admitManyNodes(session, spec, args)
+      if (mayUseOtherSlots || !this.#areTogether(keys.slots)) return this.#admitManyNodes(session, spec, args)
     }
     for (let i = 0; i < keys.count; i++) {
       const slot = keys.slots[i]!
@@ -465,6 +469,7 @@ export class Router implements RequestRouter {
   #admitScript(session: Session, spec: CommandSpec, args: Args): boolean {
     const { count, slots } = this.#keys
     const slot = count === 0 ? 0 : slots[0]!
+    this.#deps.batches.requestSlot = count === 0 ? -1 : slot
     if (!this.isSinglePrimary) {
       if (count === 0) return true
       return isOneSlot(slots, slot)
@@ -477,9 +482,9 @@ export class Router implements RequestRouter {
       : this.#park(session, args, recoveringSlot)
   }
 
-  #hasOnePrimary(slots: readonly number[]): boolean {
-    const { primaries } = this.#deps.roles
-    for (let i = 1; i < slots.length; i++) if (primaries[slots[i]!] !== primaries[slots[0]!]) return false
+  #areTogether(slots: readonly number[]): boolean {
+    const { roles } = this.#deps
+    for (let i = 1; i < slots.length; i++) if (!roles.areTogether(slots[i]!, slots[0]!)) return false
     return true
   }
 
@@ -498,7 +503,7 @@ export class Router implements RequestRouter {
       const { call, copies, space } = this.#deps
       const canReadLocally =
         roles.owns(slot) &&
-        copies.isReadable &&
+        copies.isReadable(slot) &&
         call.node.disk?.isWithdrawn !== true &&
         session.tracker === null &&
         !spec.mayWait(args) &&
@@ -537,7 +542,7 @@ export class Router implements RequestRouter {
       const isRead = !isWrite && this.settings.allowsStaleReads
       return isRead || this.#parkOrRefuse(session, args, slot, isWrite ? TOO_FEW_OWNERS : DOWN)
     }
-    if (isWrite && roles.isWritePaused)
+    if (isWrite && roles.isWritePaused(slot))
       return tryAwaitWriteQuorum(this.#deps, session, args, slot)
         ? false
         : this.#refuse(session, TOO_FEW_OWNERS)

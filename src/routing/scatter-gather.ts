@@ -7,6 +7,7 @@
  *                              multi-step-commands   SINTERSTORE COPY RENAME LMOVE LMPOP ... (multi-step writes)
  *   reads over all keys        all-nodes             DBSIZE KEYS RANDOMKEY SCAN
  *   whole databases            flush-and-swap        FLUSHDB FLUSHALL SWAPDB
+ *                              shard-flush           the same on the Raft core
  *   transactions               transactions          WATCH MULTI EXEC
  *
  * The router refuses all other cross-slot commands before they get here (slot-rule.ts).
@@ -15,15 +16,20 @@ import type { Args } from '../../resp/index.ts'
 import { WRITE } from '../commands/command.ts'
 import type { CommandSpec } from '../commands/command-spec.ts'
 import { commandTableOf } from '../commands/command-table.ts'
+import { isFlushMode } from '../commands/keys/databases.ts'
 import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
+import { SERVING } from '../replication/ownership/slot-roles.ts'
+import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import { acceptsStaleReads, refuse, type Session } from '../session/session.ts'
 import { runInSteps } from './cross-slot/multi-step-commands.ts'
+import { clientFlagsOf } from './forwarding/forward-codec.ts'
 import type { ForwardItem } from './forwarding/forward-frame.ts'
 import { tryAwaitPrimary } from './forwarding/parking.ts'
-import { NOT_SERVED, STALE } from './forwarding/refusals.ts'
+import { NOT_PRIMARY, NOT_SERVED, STALE, SWAP_REFUSED } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import { RequestWriter } from './forwarding/request-writer.ts'
 import type { RoutingDeps } from './forwarding/routing-deps.ts'
+import { refuseOrSignal } from './forwarding/signals.ts'
 import {
   isReadOnlyRequest,
   isSinglePrimary,
@@ -37,6 +43,7 @@ import { AllNodes, Primaries } from './scatter/all-nodes.ts'
 import { FlushAndSwap } from './scatter/flush-and-swap.ts'
 import { type GatherDeps, gatherAndRun } from './scatter/gather-and-run.ts'
 import { ScratchStore } from './scatter/scratch-store.ts'
+import { isFlushCommand, ShardFlush } from './scatter/shard-flush.ts'
 import { runBySlot, split } from './scatter/split-by-node.ts'
 import { Transactions } from './transactions/transactions.ts'
 
@@ -75,11 +82,32 @@ export class ScatterGather {
     return this.databases.flush(session, spec, args)
   }
 
+  get #flushesByShard(): boolean {
+    const { effects, roles } = this.#deps
+    return effects.recordsDatabaseChanges && !roles.isSinglePrimary
+  }
+
+  /** A flush or swap in sharded mode on the Raft core. Returns true if its arguments are invalid, so that the command says why. */
+  onAllShards(session: Session, spec: CommandSpec, args: Args): boolean {
+    if (!isFlushCommand(spec)) return refuse(session, SWAP_REFUSED)
+    if (!isFlushMode(args)) return true
+    if (session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
+    const placeholder = new ReplyPlaceholder(session)
+    const caller = { database: session.database, clientFlags: clientFlagsOf(session) }
+    placeholder.hold()
+    new ShardFlush(this.#deps, caller, args.bytes.subarray(args.requestStart, args.requestEnd), (reply) =>
+      placeholder.fill(reply),
+    )
+    return false
+  }
+
   /** Whether this node's copies may serve a READONLY client's request, although the keys have several primaries. */
   canReadLocally(session: Session, spec: CommandSpec, keys: RequestKeys): boolean {
-    const { roles, selfId } = this.#deps
-    if (!acceptsStaleReads(session) || !isReadOnlyRequest(spec, keys)) return false
-    return !readsRelatedKeys(spec, keys, roles) && keys.slots.every((slot) => roles.rankOf(slot, selfId) >= 0)
+    const { copies, node, roles, selfId } = this.#deps
+    if (!acceptsStaleReads(session) || !isReadOnlyRequest(spec, keys) || node.disk?.isWithdrawn) return false
+    const isReadable = (slot: number): boolean =>
+      roles.roles[slot] === SERVING || (roles.rankOf(slot, selfId) >= 0 && copies.isReadable(slot))
+    return !readsRelatedKeys(spec, keys, roles) && keys.slots.every(isReadable)
   }
 
   onManyNodes(session: Session, spec: CommandSpec, args: Args, keys: RequestKeys): boolean {
@@ -104,16 +132,20 @@ export class ScatterGather {
     const args = parseRequest(request)
     const spec = commandTableOf(call).find(args)
     if (spec === undefined || spec.script !== undefined || spec.subcommandsByName.size > 0) return false
+    const fill = (reply: Buffer | readonly Buffer[]): void =>
+      item.receiver.fillReply(item.placeholder, Buffer.isBuffer(reply) ? reply : Buffer.concat(reply))
+    if (isFlushCommand(spec) && this.#flushesByShard) {
+      new ShardFlush(this.#deps, item, request, fill)
+      return true
+    }
     const keys = new RequestKeys(call)
     keys.read(spec, args)
     const mayUseOtherSlots =
       keys.count > 0 && !isSinglePrimary(roles) && referencesOtherSlots(spec, call, args, keys.slots[0]!)
     const spansPrimaries =
-      mayUseOtherSlots || new Set(keys.slots.map((slot) => roles.primaries[slot])).size > 1
+      mayUseOtherSlots || keys.slots.some((slot) => !roles.areTogether(slot, keys.slots[0]!))
     // Any primary refuses a request that needs one slot.
     if (!spansPrimaries || needsOneSlot(spec, keys)) return false
-    const fill = (reply: Buffer | readonly Buffer[]): void =>
-      item.receiver.fillReply(item.placeholder, Buffer.isBuffer(reply) ? reply : Buffer.concat(reply))
     if (spec.crossNode === 'by-slot' && (args.count - 1) % spec.keys.step === 0)
       split(this.#deps, item, spec, args, fill)
     else fill(STALE)

@@ -49,6 +49,7 @@ const WITHOUT_MESH = {
   relay: null,
   others: null,
   servedSlots: null,
+  shardSlots: null,
 }
 
 const WITHOUT_ADAPTERS = { authenticator: null, transfers: null, disk: null }

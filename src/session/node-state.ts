@@ -12,6 +12,7 @@ import type { IdleMode } from '../scheduling/idle-mode.ts'
 import type { Pause } from '../scheduling/pause.ts'
 import type { Pressure } from '../scheduling/pressure.ts'
 import type { LuaPorts } from '../scripting/script.ts'
+import type { SlotSet } from '../shard/slot-set.ts'
 import type { History } from '../stats/history.ts'
 import type { HotKeys } from '../stats/hot-keys.ts'
 import type { LatencyMonitor } from '../stats/latency-monitor.ts'
@@ -199,6 +200,8 @@ export interface NodeState {
   others: OtherNodes | null
   /** Mask of the slots that this node includes in commands over all keys. Null means every slot. */
   servedSlots: Uint8Array | null
+  /** Set while DBSIZE, FLUSHDB or a similar command runs for only one shard (routing/internal-commands/shard-requests.ts). */
+  shardSlots: SlotSet | null
   /** Only on a node with TLS. */
   certificates?: Certificates
   /** The port actually bound, or 0 if there is only a TLS port. */

@@ -1,27 +1,32 @@
 /**
- * Collects the effects of the requests that the primary executes, and appends them to the log as one entry.
+ * Collects the effects of the requests that this node executes as a primary, and appends them to each shard's log as one entry.
  *
- * The store is ahead of the log while a batch is open, so the batch is proposed before every other call into the consensus
- * core. It is never proposed in the middle of a request, which is what makes transactions and scripts atomic on every copy.
+ * The store is ahead of the log while a batch is open, so all batches are proposed before every other call into the consensus
+ * core. That never happens in the middle of a request, and the router keeps each request within one shard. Transactions and
+ * scripts are therefore atomic on every copy.
+ *
+ * The batch numbers of leases and early replies are indexes into one log, so these are used only while there is a single shard.
  */
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { PendingWrites } from '../replication/ports.ts'
 import type { LeaseHolders } from '../replication/writes/batches.ts'
 import { writeRemovalOf } from '../replication/writes/entry-transfer.ts'
 import type { Barrier } from '../replication/writes/reply-barrier.ts'
-import { ReceiptWriter } from '../routing/forwarding/receipts.ts'
+import type { ReceiptWriter } from '../routing/forwarding/receipts.ts'
+import { empty } from '../scheduling/reused-lists.ts'
 import type { Member } from '../shard/member.ts'
-import type { Shard } from '../shard/shard.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import type { EffectRoute } from '../store/effects/effect-log.ts'
-import { PendingMessages } from './pending-messages.ts'
+import { LoggedMessages } from './logged-messages.ts'
+import { OpenBatch } from './open-batch.ts'
 import type { PendingReplies } from './pending-replies.ts'
+import type { ShardMap } from './shard-map.ts'
 import { finishBatch } from './store/batch-layout.ts'
 import { Slabs } from './store/span.ts'
 
 export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'roles' | 'space' | 'wake'> {
   readonly replies: PendingReplies
-  shard(): Shard | undefined
+  readonly shards: ShardMap
   isUnlogged(): boolean
   linkedMember(nodeId: string): Member | undefined
   /** Sends the entries that have been proposed. With `isUrgent`, none of them is delayed. */
@@ -30,22 +35,23 @@ export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'roles' | '
 
 export class LogWriter implements EffectRoute, PendingWrites {
   readonly counters = { batches: 0, bytes: 0, strayWrites: 0 }
-  /** The effects of the open batch. */
-  readonly out = new ByteWriter()
-  readonly receipts = new ReceiptWriter()
-  readonly messages: PendingMessages
+  readonly messages: LoggedMessages
+  /** One for each shard that this node has written to or been elected in. */
+  batches: OpenBatch[] = []
   hasTouched = false
   lastSlot = 0
+  requestSlot = -1
   #holders: LeaseHolders | null = null
   readonly #deps: LogWriterDeps
   readonly #slabs = new Slabs()
+  /** Parallel to `shards.all`. */
+  #byShard: (OpenBatch | undefined)[] = []
+  /** The batches that the current request has written to, or depends on. Only evictions add a second one. */
+  readonly #touched: OpenBatch[] = []
 
   constructor(deps: LogWriterDeps) {
     this.#deps = deps
-    const onWrite = (): void => {
-      this.hasTouched = true
-    }
-    this.messages = new PendingMessages({ ...deps, onWrite })
+    this.messages = new LoggedMessages(this, deps.wake)
   }
 
   get holders(): LeaseHolders | null {
@@ -58,20 +64,36 @@ export class LogWriter implements EffectRoute, PendingWrites {
     this.#deps.wake()
   }
 
+  get soleBatch(): OpenBatch | undefined {
+    return this.#deps.shards.sole && this.batchAt(0)
+  }
+
+  /** The batch of the running script, transaction or internal command. With several shards, one without keys has none. */
+  get requestBatch(): OpenBatch | undefined {
+    return this.soleBatch ?? (this.requestSlot === -1 ? undefined : this.batchAt(this.requestSlot))
+  }
+
+  /** Where the receipt of the current request belongs. */
+  get receipts(): ReceiptWriter | null {
+    return this.hasTouched ? this.#lastTouched.receipts : null
+  }
+
   get hasOpen(): boolean {
     return this.openBytes > 0
   }
 
   get openBytes(): number {
-    return this.out.length + this.messages.out.length
+    let bytes = 0
+    for (const batch of this.batches) bytes += batch.bytes
+    return bytes
   }
 
   get lastSent(): number {
-    return this.#deps.shard()?.state.log.lastIndex ?? 0
+    return this.#deps.shards.sole?.state.log.lastIndex ?? 0
   }
 
   get lastNumber(): number {
-    return this.lastSent + (this.hasOpen ? 1 : 0)
+    return this.soleBatch?.lastIndex ?? 0
   }
 
   /** Every member gets every entry. */
@@ -89,52 +111,109 @@ export class LogWriter implements EffectRoute, PendingWrites {
 
   /** A single node with `appendonly yes` replies after its disk has the write, as Redis does. */
   get awaitsAllCommits(): boolean {
-    const state = this.#deps.shard()?.state
-    return state?.configuration.voters.length === 1 && state.host.disk !== null
+    if (!this.hasTouched) return false
+    const { configuration, host } = this.#lastTouched.shard.state
+    return configuration.voters.length === 1 && host.disk !== null
   }
 
   get unconfirmedBytes(): number {
-    const log = this.#deps.shard()?.state.log
-    return log?.bytesAfter(log.commitIndex) ?? 0
+    return this.batches.reduce(
+      (sum, { shard: { state } }) => sum + state.log.bytesAfter(state.log.commitIndex),
+      0,
+    )
+  }
+
+  get #lastTouched(): OpenBatch {
+    return this.#touched[this.#touched.length - 1]!
+  }
+
+  /** Undefined until this node has descriptors. */
+  batchAt(slot: number): OpenBatch | undefined {
+    const { shards } = this.#deps
+    if (shards.all.length === 0) return undefined
+    return this.#byShard[shards.indexAt(slot)] ?? this.#createBatch(slot)
+  }
+
+  /** Call when the shards have been replaced. No batch is open then. */
+  onShardsChanged(): void {
+    const { all } = this.#deps.shards
+    const former = this.batches
+    this.forgetTouched()
+    this.batches = former.filter(({ shard }) => all.includes(shard))
+    this.#byShard = all.map((shard) => this.batches.find((batch) => batch.shard === shard))
+    for (const batch of former) {
+      if (this.batches.includes(batch)) continue
+      batch.messages.release()
+      this.messages.forget(batch)
+    }
+  }
+
+  /** Call after every step of the core, before replies are released. */
+  releaseMessages(): void {
+    for (const { messages } of this.batches) messages.release()
   }
 
   writerFor(slot: number): ByteWriter {
-    this.hasTouched = true
+    const batch = this.batchAt(slot)
     this.lastSlot = slot
-    return this.#open(slot)
+    if (batch === undefined) {
+      this.counters.strayWrites++
+      return new ByteWriter()
+    }
+    this.touch(batch)
+    return this.#open(batch, slot)
   }
 
-  haveSameOwners(): boolean {
-    return true
+  haveSameOwners(slot: number, other: number): boolean {
+    const { shards } = this.#deps
+    return shards.at(slot) === shards.at(other)
   }
 
   /** Logs the removal of an expired key, without making a write of the request that has found it. */
   recordExpiry(ref: number): void {
-    const { effects, space } = this.#deps
+    const { effects, shards, space } = this.#deps
     // A replica removes the key because it is replaying this very effect.
-    if (!effects.isOn || space.forcedVersion !== 0) return
-    writeRemovalOf(space.entries, ref, 0, this.#open(this.holders === null ? 0 : space.slotOfRef(ref)))
+    if (!effects.isOn || space.forcedVersion !== 0 || shards.all.length === 0) return
+    const slot = this.holders === null && shards.sole !== undefined ? 0 : space.slotOfRef(ref)
+    writeRemovalOf(space.entries, ref, 0, this.#open(this.batchAt(slot)!, slot))
   }
 
-  /** Makes the next `joinTouched` wait for the entries that are not committed yet. */
-  touchUncommitted(): void {
-    this.hasTouched ||= this.lastNumber > this.#deps.shard()!.state.log.commitIndex
+  /** Makes the next `joinTouched` wait for this batch. */
+  touch(batch: OpenBatch): void {
+    if (this.hasTouched && this.#lastTouched === batch) return
+    this.hasTouched = true
+    const touched = this.#touched
+    const at = touched.indexOf(batch)
+    if (at === -1) touched.push(batch)
+    else {
+      touched[at] = this.#lastTouched
+      touched[touched.length - 1] = batch
+    }
+  }
+
+  /** Makes the next `joinTouched` wait for the entries of this shard that are not committed yet. */
+  touchUncommitted(batch: OpenBatch): void {
+    if (batch.lastIndex > batch.shard.state.log.commitIndex) this.touch(batch)
   }
 
   forgetTouched(): void {
     this.hasTouched = false
-    this.messages.endRequest()
+    for (const { messages } of this.#touched) messages.endRequest()
+    empty(this.#touched)
   }
 
   joinTouched(barrier: Barrier): void {
-    if (this.hasTouched) this.joinWaiting(barrier)
+    for (const batch of this.#touched) this.#join(barrier, batch)
     this.forgetTouched()
   }
 
   joinWaiting(barrier: Barrier): void {
+    this.#join(barrier, this.requestBatch)
+  }
+
+  #join(barrier: Barrier, batch: OpenBatch | undefined): void {
     const { replies, wake } = this.#deps
-    const shard = this.#deps.shard()
-    if (shard?.primary?.mayPropose) replies.addWrite(barrier, shard, this.lastNumber)
+    if (batch?.shard.primary?.mayPropose) replies.addWrite(barrier, batch.shard, batch.lastIndex)
     else {
       barrier.expectOneMore()
       barrier.onBatchFailed()
@@ -143,19 +222,20 @@ export class LogWriter implements EffectRoute, PendingWrites {
   }
 
   lastSharedWith(peerId: string): number {
+    const batch = this.soleBatch
     // The reply of a publisher follows its messages, which wait for the commit.
-    if (this.messages.isPublishing) return 0
+    if (batch === undefined || batch.messages.isPublishing) return 0
     const coordinator = this.#deps.linkedMember(peerId)
-    const primary = this.#deps.shard()?.primary
+    const { primary } = batch.shard
     const isShared =
       coordinator !== undefined && primary?.mayPropose && primary.allowsEarlyReplyAt(coordinator)
-    return isShared ? this.lastNumber : 0
+    return isShared ? batch.lastIndex : 0
   }
 
   /** A read round makes every voter acknowledge at once. */
   remindNow(peerId: string): void {
     this.holders?.awaits(peerId, this.lastSent)
-    this.#deps.shard()?.primary?.readIndex()
+    this.#deps.shards.sole?.primary?.readIndex()
     this.#deps.wake()
   }
 
@@ -169,42 +249,55 @@ export class LogWriter implements EffectRoute, PendingWrites {
     this.#deps.wake()
   }
 
-  /** Closes the open batch, if there is one. */
+  /** Closes the open batches. */
   propose(): void {
-    if (this.hasOpen) this.#propose(this.out)
+    for (const batch of this.batches) if (batch.bytes > 0) this.#propose(batch, batch.effects)
   }
 
-  /** Proposes only the first bytes of the open batch. The caller must clear `out`, once it has undone the other effects. */
-  proposePrefix(length: number): void {
+  /**
+   * Like `propose`, but with only the first bytes of this batch's effects. The caller must clear them, once it has undone the
+   * others.
+   */
+  proposePrefix(batch: OpenBatch, length: number): void {
     const prefix = new ByteWriter()
-    prefix.raw(this.out.bytes, 0, length)
-    if (length + this.messages.out.length > 0) this.#propose(prefix)
+    prefix.raw(batch.effects.bytes, 0, length)
+    for (const other of this.batches)
+      if (other !== batch && other.bytes > 0) this.#propose(other, other.effects)
+    if (length + batch.messages.out.length > 0) this.#propose(batch, prefix)
   }
 
-  #propose(out: ByteWriter): void {
-    const { messages, receipts } = this
-    const shard = this.#deps.shard()
+  #propose({ messages, receipts, shard }: OpenBatch, out: ByteWriter): void {
     const effectBytes = out.length
     finishBatch(out, messages.out, receipts.out)
-    if (shard?.primary?.mayPropose) {
-      const batch = this.#slabs.copy(out.bytes, 0, out.length)
-      shard.primary.propose(batch)
-      messages.onProposed(this.lastSent, batch)
+    if (shard.primary?.mayPropose) {
+      const bytes = this.#slabs.copy(out.bytes, 0, out.length)
+      messages.onProposed(shard.primary.propose(bytes).index, bytes)
       this.counters.batches++
       this.counters.bytes += effectBytes
     } else {
       // The router prevents this, but DEBUG commands bypass it. No other copy will ever have these changes.
       this.counters.strayWrites++
-      shard?.state.markDamaged(null)
+      shard.state.markDamaged(null)
     }
     out.clear()
     messages.out.clear()
     receipts.clear()
   }
 
-  #open(slot: number): ByteWriter {
-    if (this.out.length === 0) this.#deps.wake()
+  #createBatch(slot: number): OpenBatch {
+    const { shards } = this.#deps
+    const batch = new OpenBatch(shards.at(slot)!, {
+      ...this.#deps,
+      onReady: (messages, position) => this.messages.onReady(messages, position),
+    })
+    this.batches.push(batch)
+    this.#byShard[shards.indexAt(slot)] = batch
+    return batch
+  }
+
+  #open({ effects }: OpenBatch, slot: number): ByteWriter {
+    if (effects.length === 0) this.#deps.wake()
     if (this.holders !== null) this.holders.batchOf[slot] = this.lastSent + 1
-    return this.out
+    return effects
   }
 }

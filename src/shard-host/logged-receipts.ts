@@ -2,49 +2,58 @@
  * Gives the resolver (routing/forwarding/resolver.ts) access to the receipts in the log.
  */
 
+import type { LogMark } from '../routing/forwarding/forward-frame.ts'
 import type { ReceiptBatches } from '../routing/forwarding/receipt-searches.ts'
 import type { ReceiptWriter } from '../routing/forwarding/receipts.ts'
-import type { LogMark, ReceiptLog } from '../routing/forwarding/resolver.ts'
+import type { ReceiptLog } from '../routing/forwarding/resolver.ts'
 import type { Primary } from '../shard/primary/primary.ts'
 import type { Shard } from '../shard/shard.ts'
-import type { PrimaryNotices } from './primary-notices.ts'
+import type { RoleTracker } from './role-tracker.ts'
 import type { ShardHost } from './shard-host.ts'
 import { receiptsOf } from './store/batch-layout.ts'
 import { spanOf } from './store/span.ts'
 
 export class LoggedReceipts implements ReceiptLog {
   readonly #host: ShardHost
-  readonly #notices: PrimaryNotices
+  readonly #roles: RoleTracker
 
-  constructor(host: ShardHost, notices: PrimaryNotices) {
+  constructor(host: ShardHost, roles: RoleTracker) {
     this.#host = host
-    this.#notices = notices
+    this.#roles = roles
   }
 
   get writer(): ReceiptWriter | null {
     return this.#host.isUnlogged ? null : this.#host.writer.receipts
   }
 
-  markCommit(mark: LogMark): void {
-    const { shard } = this.#host
-    const notice = shard?.hasWorkingPrimary ? undefined : (this.#notices.latest ?? this.#notices.ended)
-    mark.epoch = notice?.epoch ?? shard?.descriptor.epoch ?? 0
-    // The notices to voters carry no commit index.
-    const ownIndex = shard?.descriptor.epoch === mark.epoch ? shard.state.commit.index : 0
-    mark.index = Math.max(notice?.commitIndex ?? 0, ownIndex)
+  get ownMarks(): LogMark[] {
+    return this.#host.shards.led.map(({ descriptor: { id, slots }, state }) => ({
+      shardId: id,
+      slots,
+      index: state.commit.index,
+    }))
   }
 
-  isOutdated({ index }: Pick<LogMark, 'index'>): boolean {
-    const { limits, shard } = this.#host
+  markCommit(mark: LogMark, slot: number): void {
+    const { id, noticedCommitIndex, shard, slots } = this.#roles.routeAt(slot)
+    mark.shardId = id
+    mark.slots = slots
+    mark.index = Math.max(noticedCommitIndex, shard?.state.commit.index ?? 0)
+  }
+
+  isOutdated(shardId: string, index: number): boolean {
+    const shard = this.#host.table.shardWithId(shardId)
     if (!shard?.primary) return false
+    const { host, log } = shard.state
     for (const { syncBaseIndex } of shard.primary.followers) if (syncBaseIndex > index) return true
-    return shard.state.log.bytesAfter(index) > limits.logBytes / 4
+    return log.bytesAfter(index) > host.limits.logBytes / 4
   }
 
-  after({ epoch, index }: LogMark): ReceiptBatches | undefined {
-    const { isUnlogged, shard } = this.#host
-    // A forced election begins a new epoch, and may have dropped entries that were committed.
-    if (isUnlogged || shard?.descriptor.epoch !== epoch || shard.primary === null) return undefined
+  after(shardId: string, index: number): ReceiptBatches | undefined {
+    const { isUnlogged, table } = this.#host
+    // A split or merge begins a new log. A forced election may have dropped entries that were committed.
+    const shard = table.shardWithId(shardId)
+    if (isUnlogged || !shard?.primary) return undefined
     const { log } = shard.state
     if (index < log.baseIndex || index > log.lastIndex) return undefined
     return receiptsIn(shard, shard.primary, index + 1, log.lastIndex)

@@ -1,38 +1,28 @@
 /**
- * Tells the consensus core what gossip and the links know: which nodes should own the shard, and which members are gone.
+ * Tells the consensus core what gossip and the links know: which nodes should own the shards, and which members are gone.
  *
  * Gossip only states wishes here. A node that it has removed stays a voter until the shard's own consensus removes it, and a
  * node that has lost its gossip state keeps acting on the last one that it had.
  */
-import type { MeshMembers } from '../membership/members.ts'
-import { priorityOf, weightOf } from '../membership/settings.ts'
-import type { NodeState } from '../session/node-state.ts'
-import { type Configuration, membersOf } from '../shard/descriptor.ts'
+import type { Descriptor } from '../shard/descriptor.ts'
 import type { Membership } from '../shard/host.ts'
 import { type Member, type NodeId, nodeOf } from '../shard/member.ts'
-import { SlotSet } from '../shard/slot-set.ts'
-import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import type { SlotSet } from '../shard/slot-set.ts'
+import { DesiredPlacement, type DesiredPlacementDeps } from './desired-placement.ts'
 import { hasDisk, type MemberIdentities, remember } from './member-identities.ts'
 
-export const ALL_SLOTS = SlotSet.of({ start: 0, end: SLOT_COUNT })
-
-const ONE_SHARD = [ALL_SLOTS]
 /** Stands for the nodes that gossip has not told of yet. It has no link, so no forced election can be won. */
 const UNKNOWN_NODES: NodeId = '?'
 
-export interface DirectoryDeps {
-  readonly selfId: NodeId
-  readonly members: MeshMembers
-  readonly node: Pick<NodeState, 'config' | 'disk'>
+export interface DirectoryDeps extends DesiredPlacementDeps {
   readonly identities: MemberIdentities
-  configuration(): Configuration | undefined
-  linkedMember(nodeId: NodeId): Member | undefined
   /** The node that now runs at this address, which may be this one. */
   idAt(address: string): NodeId | undefined
 }
 
 export class MemberDirectory implements Membership {
   readonly hasDisk = hasDisk
+  readonly desired: DesiredPlacement
   readonly #deps: DirectoryDeps
   /** The nodes that were seen leaving or being forgotten. */
   readonly #reportedDepartures = new Set<NodeId>()
@@ -41,12 +31,11 @@ export class MemberDirectory implements Membership {
   /** Derived by `refresh`. */
   #departedMembers: ReadonlySet<Member> = new Set()
   #dataNodes: readonly NodeId[] = [UNKNOWN_NODES]
-  #desired: readonly NodeId[] = []
-  #hasPlacement = false
   #needsSecondCopy = true
 
   constructor(deps: DirectoryDeps) {
     this.#deps = deps
+    this.desired = new DesiredPlacement(deps, this)
   }
 
   /** The nodes that this node knows of, and that have neither left nor been forgotten. */
@@ -64,11 +53,15 @@ export class MemberDirectory implements Membership {
   }
 
   desiredShards(): readonly SlotSet[] {
-    return ONE_SHARD
+    return this.desired.slotSets
   }
 
-  desiredOwners(): readonly NodeId[] {
-    return this.#desired
+  mayMerge(): boolean {
+    return this.desired.mayMerge
+  }
+
+  desiredOwners(descriptor: Descriptor): readonly NodeId[] {
+    return this.desired.ownersOf(descriptor)
   }
 
   /** A node with a link is running, whatever gossip says about an earlier process of it. */
@@ -101,7 +94,7 @@ export class MemberDirectory implements Membership {
     for (const other of this.rivalsOf(member)) this.markGone(other)
   }
 
-  /** The other members of the same node that the configuration names, and that are not known to be gone. */
+  /** The other members of the same node that a configuration names, and that are not known to be gone. */
   rivalsOf(member: Member): Member[] {
     const nodeId = nodeOf(member)
     return this.#configuredMembers.filter(
@@ -146,23 +139,17 @@ export class MemberDirectory implements Membership {
     this.#reportedDepartures.clear()
     this.#abandoned.clear()
     this.#dataNodes = [UNKNOWN_NODES]
-    this.#desired = []
-    this.#hasPlacement = false
+    this.desired.forgetMesh()
   }
 
   /** Call before each tick of the core. */
   refresh(): void {
-    const { configuration, members, node, selfId } = this.#deps
+    const { members, selfId, shards } = this.#deps
     const { agreed } = members
-    const isPlaced = members.isUp || agreed.get(selfId)?.status === 'leaving'
-    this.#hasPlacement ||= isPlaced
-    if (isPlaced) this.#desired = this.#rank(this.#owners)
-    else if (this.#hasPlacement || node.disk === null) this.#desired = this.#rank(this.#desired)
-    // After a restart, every copy should stay where it is until gossip says otherwise.
-    else this.#desired = this.#rank([...new Set([...this.#configuredMembers.map(nodeOf), selfId])])
+    this.desired.refresh()
     if (agreed.size > 0) {
       // If the descriptors seem to be lost, a removed node may be the one that has them.
-      const former = configuration()?.voters.length === 0 ? this.#formerNodes : []
+      const former = shards.sole?.state.configuration.voters.length === 0 ? this.#formerNodes : []
       this.#dataNodes = [...agreed.keys(), ...former].filter((id) => !this.hasDeparted(id))
     }
     this.#departedMembers = new Set(
@@ -173,9 +160,8 @@ export class MemberDirectory implements Membership {
     this.#needsSecondCopy = members.replicationFactor > 1 && mayHaveOthers
   }
 
-  get #configuredMembers(): Member[] {
-    const configuration = this.#deps.configuration()
-    return configuration === undefined ? [] : membersOf(configuration)
+  get #configuredMembers(): readonly Member[] {
+    return this.#deps.shards.members
   }
 
   /** The nodes that gossip has removed because they were unreachable. */
@@ -183,61 +169,4 @@ export class MemberDirectory implements Membership {
     const { formerMembers } = this.#deps.members.membership.generation.agreement
     return formerMembers.filter(({ hasLeft }) => !hasLeft).map(({ id }) => id)
   }
-
-  /**
-   * Gossip admits nobody while a member is unreachable, but that is when a missing copy is most urgent. And a node that it has
-   * removed in a partition needs a while to rejoin, during which its copy must not be thrown away. A silent voter that may
-   * return with its disk keeps its place until another node can take it.
-   */
-  get #owners(): NodeId[] {
-    const { linkedMember, members } = this.#deps
-    const { agreed, placement, replicationFactor } = members
-    const isRunning = (id: NodeId): boolean =>
-      linkedMember(id) !== undefined || members.peerStatuses.get(id)?.isAlive === true
-    const placed: NodeId[] = []
-    for (let rank = 0; rank < placement.copies; rank++)
-      placed.push(placement.members[placement.owners[rank]!]!)
-    if (placed.length === replicationFactor) return placed
-    const joining = [...agreed.values()].filter(
-      ({ id, roles, status }) => JOINING.includes(status) && weightOf(roles) > 0 && isRunning(id),
-    )
-    const rejoining = this.#configuredMembers.map(nodeOf).filter((id) => {
-      const { removals } = members.membership.generation.agreement.state
-      const status = agreed.get(id)?.status ?? (removals.get(id)?.hasLeft ? 'exiting' : 'down')
-      return isRunning(id) && (status === 'down' || JOINING.includes(status))
-    })
-    const voters = this.#deps.configuration()?.voters ?? []
-    // If a voter leaves, the others could not commit with a silent one in its place.
-    const isShrinking = voters.some((voter) => agreed.get(nodeOf(voter))?.status === 'leaving')
-    const away = voters
-      .filter((voter) => this.mayReturn(voter) && !this.isGone(voter) && !isShrinking)
-      .map(nodeOf)
-      .filter((id) => id !== this.#deps.selfId && !isRunning(id))
-    const candidates = new Set([...placed, ...rejoining, ...joining.map(({ id }) => id).sort(), ...away])
-    return [...candidates].slice(0, replicationFactor)
-  }
-
-  /** Every move of the primary pauses clients, so the role stays where it is unless the operator prefers another node. */
-  #rank(owners: readonly NodeId[]): NodeId[] {
-    const { configuration, members, node } = this.#deps
-    // A node with a disk stays an owner while it shuts down, and while its disk is bad.
-    const unfitness = (id: NodeId): number =>
-      Number(node.disk !== null && !members.peerStatuses.mayBePrimary(id))
-    const primary = configuration()?.primary
-    const primaryId = primary ? nodeOf(primary) : undefined
-    const slowness = (id: NodeId): number => Number(members.peerStatuses.isSlow(id))
-    const priority = (id: NodeId): number =>
-      id === members.preferredId
-        ? 0
-        : priorityOf(members.agreed.get(id)?.roles ?? []) || Number.MAX_SAFE_INTEGER
-    return owners.toSorted(
-      (a, b) =>
-        unfitness(a) - unfitness(b) ||
-        slowness(a) - slowness(b) ||
-        priority(a) - priority(b) ||
-        Number(b === primaryId) - Number(a === primaryId),
-    )
-  }
 }
-
-const JOINING: readonly string[] = ['joining', 'weakly-up']

@@ -24,6 +24,7 @@ import { verbs } from '../transport/verbs.ts'
 import type { MemberDirectory } from './member-directory.ts'
 import { drawStorageId, type MemberIdentities } from './member-identities.ts'
 import { Slabs, Span } from './store/span.ts'
+import { DescriptorDeltas } from './wire/descriptor-deltas.ts'
 import { Fragments } from './wire/fragments.ts'
 import { decodeMessage, encodeMessage } from './wire/message-codec.ts'
 
@@ -33,9 +34,11 @@ export interface LinkedMember {
   readonly storageId: number
   /** The secret by which the member hashes its keys, as of its last message. */
   readonly secret: { key0: number; key1: number }
-  /** The header of its last message. */
-  received: Header | null
+  /** The header of its last message about each shard. */
+  readonly received: Map<ShardId, Header>
+  lastShardId: ShardId
   readonly fragments: Fragments
+  readonly deltas: DescriptorDeltas
 }
 
 /** What a frame says besides its message. */
@@ -64,6 +67,8 @@ export interface MemberLinksDeps
 }
 
 const IDENTIFY_TIMEOUT_MS = 2000
+/** Most of so many headers are those of retired shards. Without one, a message merely repeats its configuration. */
+const HEADERS_MAX = 1024
 
 export class MemberLinks {
   readonly counters = { malformed: 0 }
@@ -105,7 +110,6 @@ export class MemberLinks {
     return this.#byMember.get(member)
   }
 
-  /** Call for a new link to a data node, also if it replaces one that the peer may have seen close. */
   onLinkUp(nodeId: NodeId): void {
     this.#connected.set(nodeId, { isAsked: false })
     this.#closed.add(nodeId)
@@ -157,7 +161,12 @@ export class MemberLinks {
     const out = this.#out
     const { fragmentBytes } = this.limits
     const { key0, key1 } = this.#deps.space.secret
-    encodeMessage(message, peer.received, out)
+    encodeMessage(
+      message,
+      message.type === 'shard' ? peer.received.get(message.header.shardId) : undefined,
+      peer.deltas,
+      out,
+    )
     const serial = out.length <= fragmentBytes ? 0 : peer.fragments.nextSerial()
     for (let start = 0; start < out.length; start += fragmentBytes) {
       const remainingBytes = out.length - start
@@ -239,8 +248,10 @@ export class MemberLinks {
       member,
       storageId,
       secret: { key0: 0, key1: 0 },
-      received: null,
+      received: new Map<ShardId, Header>(),
+      lastShardId: '',
       fragments: new Fragments(),
+      deltas: new DescriptorDeltas(),
     }
     this.#byNode.set(nodeId, peer)
     this.#byMember.set(member, peer)
@@ -279,15 +290,22 @@ export class MemberLinks {
         : peer.fragments.add(serial, remainingBytes, isFirst, new Span(bytes, start, end - start))
     if (span === undefined) return
     const input = new ByteReader(span.bytes, span.start, span.end)
-    const message = decodeMessage(input, peer.received?.shardId ?? '', this.#deps.configurationOf)
+    const message = decodeMessage(input, peer.lastShardId, peer.deltas, this.#deps.configurationOf)
     if (input.isBroken) this.counters.malformed++
+    if (peer.deltas.isOutOfStep) return this.onLinkUp(id)
     if (message === undefined) return
-    if (message.type === 'shard') peer.received = message.header
+    if (message.type === 'shard') this.#remember(peer, message.header)
     peer.secret.key0 = key0 | 0
     peer.secret.key1 = key1 | 0
     this.#envelope.isAwaited = isAwaited
     this.#envelope.stableIndex = stableIndex
     this.#listeners.onMessage(peer, message, this.#envelope)
+  }
+
+  #remember(peer: LinkedMember, header: Header): void {
+    if (peer.received.size >= HEADERS_MAX) peer.received.clear()
+    peer.received.set(header.shardId, header)
+    peer.lastShardId = header.shardId
   }
 }
 

@@ -3,7 +3,7 @@
  * waits for shares the next one on its link, or leaves a few milliseconds later.
  *
  *   append   urgent for the fastest majority, if a reply waits for it, and for lease holders
- *   ack      urgent if its append was awaited. It replaces an earlier ack that has not left, because acks are cumulative.
+ *   ack      urgent if its append was awaited. It replaces the shard's earlier ack if that has not left, because acks are cumulative.
  *
  * With an early reply nothing is awaited: the append rides with the reply, and the ack with the coordinator's next request.
  */
@@ -12,6 +12,7 @@ import type { MeshContext } from '../replication/ownership/context.ts'
 import { RERANK_INTERVAL_MS } from '../replication/ownership/owners-table.ts'
 import type { LeaseHolders } from '../replication/writes/batches.ts'
 import { empty } from '../scheduling/reused-lists.ts'
+import type { ShardId } from '../shard/descriptor.ts'
 import type { Member } from '../shard/member.ts'
 import type { Append, Message, ShardMessage } from '../shard/messages.ts'
 import type { Shard } from '../shard/shard.ts'
@@ -21,10 +22,10 @@ import type { Envelope, LinkedMember, MemberLinks } from './member-links.ts'
 export interface OutboxDeps extends Pick<MeshContext, 'clock' | 'wake'> {
   readonly pool: Pool
   readonly links: MemberLinks
-  shard(): Shard | undefined
+  shardWithId(id: ShardId): Shard
   holders(): LeaseHolders | null
   /** Called before entries are sent to a node. */
-  beforeAppend(nodeId: string, append: Append): void
+  beforeAppend(nodeId: string, shard: Shard, append: Append): void
 }
 
 /** Who must acknowledge the entries that are being sent before a reply can leave. */
@@ -47,8 +48,8 @@ export class Outbox {
   readonly #acks: HeldAck[] = []
   /** The nodes whose links have delayed appends. */
   readonly #unsent: string[] = []
-  /** The member whose ack has last advanced the commit index. */
-  fastest: Member | null = null
+  /** For each shard, the member whose ack has last advanced the commit index. */
+  readonly fastest = new Map<ShardId, Member>()
   readonly #envelope: Envelope = { isAwaited: false, stableIndex: 0 }
   #hasTimer = false
   #rerankedMs = 0
@@ -71,22 +72,21 @@ export class Outbox {
     }
   }
 
-  /** Sends the held ack for this node, if there is one. */
+  /** Sends the held acks for this node. */
   sendAck(nodeId: string): void {
     const acks = this.#acks
-    for (let at = 0; at < acks.length; at++) {
+    for (let at = acks.length - 1; at >= 0; at--) {
       const { message, peer } = acks[at]!
       if (peer.nodeId !== nodeId) continue
       acks[at] = acks.at(-1)!
       acks.pop()
       if (this.#deps.links.get(peer.member) === peer) this.#deps.links.send(peer, message, PLAIN)
-      return
     }
   }
 
   /** Called at the end of each event loop iteration, after everything else that may write to the same links. */
   flush(): void {
-    for (let at = this.#acks.length - 1; at >= 0; at--) {
+    for (let at = this.#acks.length - 1; at >= 0; at = Math.min(at, this.#acks.length) - 1) {
       const { isUrgent, peer } = this.#acks[at]!
       if (isUrgent || (this.#deps.pool.upLink(peer.nodeId)?.queuedBytes ?? 0) > 0) this.sendAck(peer.nodeId)
     }
@@ -105,12 +105,14 @@ export class Outbox {
   #holdAck(peer: LinkedMember, message: ShardMessage): void {
     const isUrgent = this.isAckAwaited || !isAcceptance(message)
     let held: HeldAck | undefined
-    for (const other of this.#acks) if (other.peer.nodeId === peer.nodeId) held = other
+    for (const other of this.#acks)
+      if (other.peer.nodeId === peer.nodeId && other.message.header.shardId === message.header.shardId)
+        held = other
     if (held?.peer === peer && isAcceptance(held.message) && isAcceptance(message)) {
       held.message = message
       held.isUrgent ||= isUrgent
     } else {
-      this.sendAck(peer.nodeId)
+      if (held !== undefined) this.sendAck(peer.nodeId)
       this.#acks.push({ peer, message, isUrgent })
     }
     if (isUrgent) this.#deps.wake()
@@ -121,18 +123,19 @@ export class Outbox {
     const { beforeAppend, links, pool } = this.#deps
     const { entries, previous } = append
     const { nodeId } = peer
+    const shard = this.#deps.shardWithId(message.header.shardId)
     const holders = this.#deps.holders()
     const isHolder = holders?.awaits(nodeId, previous.index + entries.length) === true
     // Without a new batch, it is a probe, a read round or a member that is catching up.
     const isRoutine =
       entries.length > 0 &&
       entries.at(-1)!.kind === 'batch' &&
-      this.#deps.shard()!.state.log.lastIndex === previous.index + entries.length
-    const isUrgent = !isRoutine || isHolder || this.#isNeeded(peer.member)
+      shard.state.log.lastIndex === previous.index + entries.length
+    const isUrgent = !isRoutine || isHolder || this.#isNeeded(shard, peer.member)
     this.#envelope.isAwaited = isUrgent || this.demand !== 'nobody'
     this.#envelope.stableIndex = holders?.stableFor(nodeId) ?? 0
     pool.context.isFlushDelayed = !isUrgent
-    beforeAppend(nodeId, append)
+    beforeAppend(nodeId, shard, append)
     links.send(peer, message, this.#envelope)
     pool.context.isFlushDelayed = false
     if (isUrgent) return
@@ -141,19 +144,20 @@ export class Outbox {
   }
 
   /** A member that has stopped responding loses its rank as soon as a delayed one commits an entry in its place. */
-  #isNeeded(member: Member): boolean {
+  #isNeeded({ descriptor }: Shard, member: Member): boolean {
     if (this.demand !== 'majority') return this.demand === 'all'
-    const { voters } = this.#deps.shard()!.state.configuration
+    const { voters } = descriptor.configuration
+    const fastest = this.fastest.get(descriptor.id)
     // With more than three voters, several acks make a majority, and only the last of them is known.
-    if (peersForMajority(voters.length - 1) !== 1 || this.fastest === null) return voters.includes(member)
-    return this.fastest === member
+    if (peersForMajority(voters.length - 1) !== 1 || fastest === undefined) return voters.includes(member)
+    return fastest === member
   }
 
   /** The head start of the fastest member would keep it in front, so now and then all members get the same chance. */
   onTick(nowMs: number): void {
     if (nowMs - this.#rerankedMs < RERANK_INTERVAL_MS) return
     this.#rerankedMs = nowMs
-    this.fastest = null
+    this.fastest.clear()
   }
 
   #startTimer(): void {

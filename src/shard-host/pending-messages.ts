@@ -1,5 +1,5 @@
 /**
- * Keeps the pub/sub messages of scripts and transactions in the log, and releases them once their entry is committed.
+ * Keeps the pub/sub messages of scripts and transactions in the log of a shard, and releases them once their entry is committed.
  *
  * PROBLEM. A message cannot be taken back. If a script published at once, and its primary died before the commit, then sending
  * the script again would publish twice. If the script was committed, but the messages died with the primary, its subscribers would
@@ -19,18 +19,15 @@
  * those of both. C drops the first and delivers the second.
  */
 import type { MeshContext } from '../replication/ownership/context.ts'
-import { SERVING } from '../replication/ownership/slot-roles.ts'
+import { SERVING, type ShardRole } from '../replication/ownership/slot-roles.ts'
 import type { MessageLog, MessagePosition } from '../routing/pubsub/pubsub-relay.ts'
 import type { Shard } from '../shard/shard.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { messagesOf } from './store/batch-layout.ts'
 import { type Span, spanOf } from './store/span.ts'
 
-export interface PendingMessagesDeps extends Pick<MeshContext, 'roles' | 'wake'> {
-  shard(): Shard | undefined
+export interface PendingMessagesDeps extends Pick<MeshContext, 'roles'>, Pick<MessageLog, 'onReady'> {
   isUnlogged(): boolean
-  /** The running request must wait for the open batch. */
-  onWrite(): void
 }
 
 interface PendingEntry {
@@ -50,26 +47,29 @@ const OPEN_BYTES_MAX = 64 * 2 ** 20
 const FOLLOWER_BYTES_MAX = 8 * 2 ** 20
 const NO_MESSAGES = Buffer.alloc(0)
 
-export class PendingMessages implements MessageLog {
+export class PendingMessages {
   /** The messages of the open batch. */
   readonly out = new ByteWriter()
-  onReady: MessageLog['onReady'] = () => {}
   readonly #deps: PendingMessagesDeps
+  readonly #shard: Shard
   #queue: PendingEntry[] = []
+  /** The term in which this node was last elected. */
+  #term = 0
   #followerBytes = 0
   /** What this node knew to be committed when it was elected. Undefined once it has begun to serve. */
   #inheritedCommitIndex: number | undefined
   /** Where the messages of the running request begin in `out`, or -1 if it has none. */
   #requestStart = -1
 
-  constructor(deps: PendingMessagesDeps) {
+  constructor(deps: PendingMessagesDeps, shard: Shard) {
     this.#deps = deps
+    this.#shard = shard
   }
 
   get position(): MessagePosition | undefined {
-    if (this.#deps.roles.roles[0] !== SERVING) return undefined
+    if (this.#role.role !== SERVING) return undefined
     // Never an uncommitted index, which a later primary may use for another entry.
-    const { commitIndex } = this.#deps.shard()!.state.log
+    const { commitIndex } = this.#shard.state.log
     return this.#positionAt(Math.min(commitIndex, (this.#queue[0]?.index ?? Number.POSITIVE_INFINITY) - 1))
   }
 
@@ -86,8 +86,6 @@ export class PendingMessages implements MessageLog {
     const { out } = this
     if (isLogged && this.#mayAppend) {
       if (this.#requestStart === -1) this.#requestStart = out.length
-      this.#deps.onWrite()
-      this.#deps.wake()
       return out
     }
     const last = this.#queue.at(-1)
@@ -118,13 +116,14 @@ export class PendingMessages implements MessageLog {
 
   onElected(): void {
     this.#drop()
-    this.#inheritedCommitIndex = this.#deps.shard()!.state.log.commitIndex
+    this.#term = this.#shard.state.term
+    this.#inheritedCommitIndex = this.#shard.state.log.commitIndex
   }
 
   /** Rules 3 and 4. A primary that resumes after restoring damaged keys continues where it has stopped. */
   beforeServing(): void {
     if (this.#inheritedCommitIndex === undefined) return
-    const { descriptor, log } = this.#deps.shard()!.state
+    const { descriptor, log } = this.#shard.state
     const { origin } = descriptor
     // Nobody compares the positions of two shards, so the entries from before a forced election would be delivered twice.
     const firstTerm = origin.kind === 'bootstrap' ? 0 : origin.term + 1
@@ -140,26 +139,31 @@ export class PendingMessages implements MessageLog {
     }
     this.#queue = found.reverse()
     this.#inheritedCommitIndex = undefined
-    this.onReady(NO_MESSAGES, this.#positionAt(log.commitIndex))
+    this.#deps.onReady(NO_MESSAGES, this.#positionAt(log.commitIndex))
   }
 
   /** Call after every step of the core, before replies are released. */
   release(): void {
     if (this.#queue.length === 0) return
-    const { shard } = this.#deps
-    if (!shard()?.primary) return this.#drop()
-    const { commitIndex } = shard()!.state.log
+    const { primary, state } = this.#shard
+    // The step that commits a split also retires the shard, whose children know nothing of its messages.
+    if (primary === null && state.term !== this.#term) return this.#drop()
+    const { commitIndex } = state.log
     while (this.#queue.length > 0 && this.#queue[0]!.index <= commitIndex) {
       const entry = this.#queue.shift()!
-      this.onReady(entry.messages, this.#positionAt(entry.index))
+      this.#deps.onReady(entry.messages, this.#positionAt(entry.index))
       this.#releaseFollowersOf(entry)
     }
-    if (this.#isStalled) this.#releaseFollowers()
+    if (primary === null) this.#drop()
+    else if (this.#isStalled) this.#releaseFollowers()
+  }
+
+  get #role(): ShardRole {
+    return this.#deps.roles.shardAt(this.#shard.descriptor.slots.first)!
   }
 
   get #isStalled(): boolean {
-    const { roles } = this.#deps
-    return roles.hasQuorumLoss || roles.lacksWriteQuorum
+    return this.#role.isQuorumLost || this.#role.lacksWriteQuorum
   }
 
   /** The next primary sends the logged messages, if it has them. */
@@ -169,12 +173,12 @@ export class PendingMessages implements MessageLog {
   }
 
   get #mayAppend(): boolean {
-    const { isUnlogged, roles } = this.#deps
-    return roles.roles[0] === SERVING && !roles.hasQuorumLoss && !roles.isWritePaused && !isUnlogged()
+    const { isQuorumLost, isWritePaused, role } = this.#role
+    return role === SERVING && !isQuorumLost && !isWritePaused && !this.#deps.isUnlogged()
   }
 
   #positionAt(index: number): MessagePosition {
-    return { shardId: this.#deps.shard()!.descriptor.id, index }
+    return { shardId: this.#shard.descriptor.id, index }
   }
 
   #releaseFollowers(): void {
@@ -186,6 +190,6 @@ export class PendingMessages implements MessageLog {
     if (followers === null) return
     entry.followers = null
     this.#followerBytes -= followers.length
-    this.onReady(followers.bytes.subarray(0, followers.length), undefined)
+    this.#deps.onReady(followers.bytes.subarray(0, followers.length), undefined)
   }
 }

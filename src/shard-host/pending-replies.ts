@@ -4,12 +4,13 @@
  *   a write   waits until its entry is committed. If the primary is deposed first, the next primary's log decides.
  *   a read    waits until what it saw is committed, and a majority has confirmed the term since (Raft's ReadIndex).
  *
- * At level ALL, both wait for every voter. Each queue is in log order, so only its head needs to be checked.
+ * At level ALL, both wait for every voter. Each shard has its own queues. They are in log order, so only their heads
+ * need to be checked.
  */
 import { ObjectPool } from '../../resp/index.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { Barrier } from '../replication/writes/reply-barrier.ts'
-import { dropFirst } from '../scheduling/reused-lists.ts'
+import { dropFirst, retain } from '../scheduling/reused-lists.ts'
 import type { Primary } from '../shard/primary/primary.ts'
 import type { Shard } from '../shard/shard.ts'
 import { slowestBytesPerMs } from '../transport/frame.ts'
@@ -32,21 +33,26 @@ class Wait {
 const POOL_SIZE_MAX = 1024
 
 class WaitQueue {
+  readonly shard: Shard
+  readonly kind: 'writes' | 'reads' | 'all'
   readonly waits: Wait[] = []
   /** The waits before this one are over. */
   head = 0
   /** The waits before this one were seen by `takeDemand`. */
   seenCount = 0
+
+  constructor(shard: Shard, kind: WaitQueue['kind']) {
+    this.shard = shard
+    this.kind = kind
+  }
 }
 
 export class PendingReplies {
   readonly limits = { confirmMs: 2000 }
   readonly counters = { expired: 0, discarded: 0, readsRefused: 0 }
   readonly #clock: MeshContext['clock']
-  readonly #writes = new WaitQueue()
-  readonly #reads = new WaitQueue()
-  readonly #forAll = new WaitQueue()
-  readonly #queues = [this.#writes, this.#reads, this.#forAll]
+  /** Created on first use. A node is the primary of only a few shards. */
+  readonly #queues: WaitQueue[] = []
   readonly #pool = new ObjectPool(POOL_SIZE_MAX, () => new Wait())
   #isSettling = false
   #expiredMs = Number.NEGATIVE_INFINITY
@@ -68,12 +74,12 @@ export class PendingReplies {
 
   /** `shard` must have a primary. `index` may be that of the batch that is still open. */
   addWrite(barrier: Barrier, shard: Shard, index: number): void {
-    this.#add(barrier.wantsAll ? this.#forAll : this.#writes, barrier, shard, index, 0)
+    this.#add(this.#queueOf(shard, barrier.wantsAll ? 'all' : 'writes'), barrier, shard, index, 0)
   }
 
   addRead(barrier: Barrier, shard: Shard, index: number, wantsAll: boolean): void {
     this.#add(
-      wantsAll ? this.#forAll : this.#reads,
+      this.#queueOf(shard, wantsAll ? 'all' : 'reads'),
       barrier,
       shard,
       index,
@@ -83,8 +89,14 @@ export class PendingReplies {
 
   /** Whose acks the writes need that were added since the last call. */
   takeDemand(): Demand {
-    const demand = hasNewAwaited(this.#writes) ? 'majority' : 'nobody'
-    return hasNewAwaited(this.#forAll) ? 'all' : demand
+    let demand: Demand = 'nobody'
+    for (const queue of this.#queues) {
+      if (queue.kind === 'reads' || !hasNewAwaited(queue)) continue
+      if (demand !== 'all') demand = queue.kind === 'all' ? 'all' : 'majority'
+      // The entries have left with nobody waiting for them, so the members are holding back their acks.
+      if (queue.shard.primary?.hasUnsent === false) queue.shard.primary.readIndex()
+    }
+    return demand
   }
 
   /** Releases the replies that are settled. Their clients may continue within this call. */
@@ -107,12 +119,20 @@ export class PendingReplies {
       while (queue.head < waits.length && nowMs >= this.#deadlineOf(queue, waits[queue.head]!)) {
         const isRead = waits[queue.head]!.sequence !== 0
         this.counters.expired++
-        if (queue === this.#writes) this.#expiredMs = nowMs
+        if (queue.kind === 'writes') this.#expiredMs = nowMs
         if (isRead) this.#take(queue).onReadRefused()
         else this.#take(queue).onBatchFailed()
       }
     }
     this.settle()
+    retain(this.#queues, ({ head, shard, waits }) => head < waits.length || shard.primary !== null)
+  }
+
+  #queueOf(shard: Shard, kind: WaitQueue['kind']): WaitQueue {
+    for (const queue of this.#queues) if (queue.shard === shard && queue.kind === kind) return queue
+    const queue = new WaitQueue(shard, kind)
+    this.#queues.push(queue)
+    return queue
   }
 
   #add({ head, waits }: WaitQueue, barrier: Barrier, shard: Shard, index: number, sequence: number): void {
@@ -136,7 +156,7 @@ export class PendingReplies {
   #trySettle(queue: WaitQueue, wait: Wait): boolean {
     const shard = wait.shard!
     const isDeposed = shard.primary !== wait.primary
-    const lacksVoter = queue === this.#forAll && (isDeposed || !wait.primary!.isConfirmedByAll(wait))
+    const lacksVoter = queue.kind === 'all' && (isDeposed || !wait.primary!.isConfirmedByAll(wait))
     if (wait.sequence !== 0) {
       if (!isDeposed && (lacksVoter || !wait.primary!.isConfirmed(wait))) return false
       if (isDeposed) this.counters.readsRefused++
@@ -157,7 +177,7 @@ export class PendingReplies {
   /** Large entries get extra time for their transfer. */
   #deadlineOf(queue: WaitQueue, { firstIndex, shard, sinceMs }: Wait): number {
     const { log } = shard!.state
-    const pendingBytes = log.bytesAfter(queue === this.#forAll ? firstIndex - 1 : log.commitIndex)
+    const pendingBytes = log.bytesAfter(queue.kind === 'all' ? firstIndex - 1 : log.commitIndex)
     return sinceMs + this.limits.confirmMs + pendingBytes / slowestBytesPerMs
   }
 

@@ -2,7 +2,7 @@
  * Lets only the primary remove expired keys, which it logs like any deletion. Replicas merely hide them from their clients.
  * A replica that removed a key by its own clock could miss a PERSIST that is still on its way.
  */
-import { SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
+import { SERVING, type ShardRole, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { ExpiryClock } from '../store/keyspace.ts'
 
 const NO_TIME = Number.NEGATIVE_INFINITY
@@ -16,11 +16,16 @@ export class PrimaryExpiry implements ExpiryClock {
 
   /** Background expiry pauses with the writers, because its deletions could not be committed either. */
   timeIn(slot: number, wallMs: number, isCommand: boolean): number {
-    const { isRestricted, roles } = this.#roles
-    return roles[slot] === SERVING && (isCommand || !isRestricted) ? wallMs : NO_TIME
+    const roles = this.#roles
+    if (roles.roles[slot] !== SERVING) return NO_TIME
+    return isCommand || !roles.isRestricted || mayWrite(roles.shardAt(slot)!) ? wallMs : NO_TIME
   }
 
   latestMs(wallMs: number): number {
-    return this.timeIn(0, wallMs, false)
+    return this.#roles.shards.some(mayWrite) ? wallMs : NO_TIME
   }
+}
+
+function mayWrite({ isQuorumLost, isWritePaused, role }: ShardRole): boolean {
+  return role === SERVING && !isQuorumLost && !isWritePaused
 }

@@ -1,5 +1,5 @@
 /**
- * Decides whether the primary may serve reads at level ONE without a read round.
+ * Decides for each shard whether its primary may serve reads at level ONE without a read round.
  *
  * PROBLEM. A primary that is cut off may be replaced before it notices, and would then return an old value.
  *
@@ -19,10 +19,11 @@ import type { LeasePorts, ServingLease } from '../replication/ports.ts'
 import { type Member, nodeOf } from '../shard/member.ts'
 import type { Shard } from '../shard/shard.ts'
 import type { Pool } from '../transport/pool.ts'
+import type { ShardMap } from './shard-map.ts'
 
 export interface PrimaryLeaseDeps extends LeasePorts, Pick<MeshContext, 'clock' | 'node' | 'roles'> {
   readonly pool: Pool
-  shard(): Shard | undefined
+  readonly shards: ShardMap
 }
 
 const RENEW_INTERVAL_MS = 100
@@ -33,7 +34,9 @@ export class PrimaryLease implements ServingLease {
   hasLapsed = false
   lastCheckMs: number
   readonly #deps: PrimaryLeaseDeps
+  /** When the first lease ends. */
   #untilMs = Number.POSITIVE_INFINITY
+  readonly #untilMsByShard = new Map<Shard, number>()
   #renewAtMs = Number.NEGATIVE_INFINITY
   #lastCheckWallMs: number
 
@@ -60,8 +63,11 @@ export class PrimaryLease implements ServingLease {
     this.hasLapsed = nowMs >= this.#untilMs
   }
 
-  needsVotes(): boolean {
-    return this.hasLapsed
+  needsVotes(slot: number): boolean {
+    if (!this.hasLapsed) return false
+    return (
+      this.lastCheckMs >= (this.#untilMsByShard.get(this.#deps.shards.at(slot)!) ?? Number.NEGATIVE_INFINITY)
+    )
   }
 
   holdsAt(nowMs: number): boolean {
@@ -80,20 +86,27 @@ export class PrimaryLease implements ServingLease {
 
   /** The core learns of the change a moment later. Until then, it would vouch for a claim that has ended. */
   onReconnected(): void {
-    if (this.#deps.shard()?.primary) this.#untilMs = Number.NEGATIVE_INFINITY
+    if (this.#deps.shards.led.length === 0) return
+    this.#untilMs = Number.NEGATIVE_INFINITY
+    this.#untilMsByShard.clear()
   }
 
-  /** Call whenever the role, the voters or a link have changed. */
+  /** Call whenever a role, the voters or a link have changed. */
   update(): void {
-    const shard = this.#deps.shard()
-    this.#untilMs = shard?.primary
-      ? reachedByMajority(shard.state.configuration.voters, this.#promisedUntilMs)
-      : Number.POSITIVE_INFINITY
+    this.#untilMs = Number.POSITIVE_INFINITY
+    this.#untilMsByShard.clear()
+    for (const shard of this.#deps.shards.all) {
+      if (shard.primary === null) continue
+      const untilMs = reachedByMajority(shard.state.configuration.voters, (voter) =>
+        this.#promisedUntilMs(shard, voter),
+      )
+      this.#untilMsByShard.set(shard, untilMs)
+      this.#untilMs = Math.min(this.#untilMs, untilMs)
+    }
     this.hasLapsed = this.lastCheckMs >= this.#untilMs
   }
 
-  readonly #promisedUntilMs = (voter: Member): number => {
-    const { primary, state } = this.#deps.shard()!
+  #promisedUntilMs({ primary, state }: Shard, voter: Member): number {
     if (voter === state.host.self) return Number.POSITIVE_INFINITY
     return primary!.hasAcceptedClaim(voter)
       ? this.#deps.pool.graceUntilMs(nodeOf(voter))
@@ -101,8 +114,9 @@ export class PrimaryLease implements ServingLease {
   }
 
   #renew(): void {
-    const { pool, roles } = this.#deps
+    const { pool, roles, shards } = this.#deps
     this.#renewAtMs = this.lastCheckMs + RENEW_INTERVAL_MS
-    if (this.#deps.shard()?.primary) for (const id of roles.peersOf(0)) pool.renewGrace(id)
+    const peerIds = shards.led.flatMap(({ descriptor }) => roles.peersOf(descriptor.slots.first))
+    for (const id of new Set(peerIds)) pool.renewGrace(id)
   }
 }

@@ -1,132 +1,151 @@
 /**
- * Tells the nodes that are not voters where to send their requests. Voters learn that from the primary's appends, but standbys
- * and edge nodes get none.
+ * Tells the nodes that are not voters of a shard where to send its requests. Voters learn that from the primary's appends, but
+ * other data nodes and edge nodes get none. Edge nodes also learn from the notices which shards there are.
  *
- * Only a primary sends notices, and a notice ends with its link. A node therefore never routes to a primary that it cannot reach,
- * and an edge node keeps nothing of a mesh that it has outlived. A notice also has a recent commit index, from which the log must
- * be searched for a request whose reply was lost (routing/forwarding/resolver.ts).
+ * Only a primary sends notices, and a notice ends with its link. A node therefore never routes to a primary that it cannot reach.
+ * A notice also has a recent commit index, from which the log must be searched for a request whose reply was lost
+ * (routing/forwarding/resolver.ts).
  */
 import type { MeshContext } from '../replication/ownership/context.ts'
+import type { Descriptor, ShardId } from '../shard/descriptor.ts'
 import { nodeOf } from '../shard/member.ts'
 import type { Shard } from '../shard/shard.ts'
+import type { SlotSet } from '../shard/slot-set.ts'
+import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
 import type { Link } from '../transport/link.ts'
-import { EMPTY_BODY } from '../transport/link-ports.ts'
-import { type VerbFields, verbs } from '../transport/verbs.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { ShardMap } from './shard-map.ts'
+import { checked, count, list, record, text, u32 } from './wire/codec.ts'
+import * as layouts from './wire/layouts.ts'
 
-export interface PrimaryNotice {
-  readonly primaryId: string
+interface NoticeContent {
+  readonly shardId: ShardId
+  readonly slots: SlotSet
   readonly epoch: number
   readonly term: number
   readonly commitIndex: number
   readonly voterIds: readonly string[]
 }
 
+export interface PrimaryNotice extends NoticeContent {
+  readonly primaryId: string
+}
+
 export interface PrimaryNoticesDeps extends Pick<MeshContext, 'handlers' | 'wake'> {
-  shard(): Shard | undefined
-  isMember(nodeId: string): boolean
-  /** See `ReceiptLog`. */
-  isOutdated(commit: { readonly index: number }): boolean
+  readonly shards: ShardMap
+  /** Whether a successor may soon lack the entries after this index. */
+  isOutdated(shardId: ShardId, index: number): boolean
   onNotice(): void
 }
 
-type Fields = VerbFields<'shard-primary'>
+/** A notice of this node, and what it was made from. */
+interface OwnNotice extends NoticeContent {
+  readonly descriptor: Descriptor
+  readonly madeMs: number
+}
 
-const WITHDRAWN: Fields = [0, 0, 0, []]
+interface Recipient {
+  readonly link: Link
+  /** What it was last told. Null if that may have been lost. */
+  notices: readonly OwnNotice[] | null
+}
+
+const noticesLayout = list(
+  record<NoticeContent>({
+    shardId: layouts.shardId,
+    slots: layouts.slots,
+    epoch: u32,
+    term: u32,
+    commitIndex: count,
+    voterIds: checked(list(text), ({ length }) => length > 0 && length <= layouts.MEMBERS_MAX),
+  }),
+)
+
 const COMMIT_INTERVAL_MS = 1000
 const REPLY_TIMEOUT_MS = 2000
 
 export class PrimaryNotices {
-  /**
-   * The notice that has ended last. Its commit index is still good for a request that is sent before the next notice. A new link
-   * clears it, because that may lead to another mesh.
-   */
-  ended: PrimaryNotice | undefined
+  /** The notices of all linked primaries, oldest first. A deposed primary may not know it yet. */
+  received: readonly PrimaryNotice[] = []
   readonly #deps: PrimaryNoticesDeps
-  readonly #received = new Map<string, PrimaryNotice>()
-  /** For each linked node, what it was last told. That is null if it may have been lost. */
-  readonly #sent = new Map<string, { readonly link: Link; fields: Fields | null }>()
-  #commit = { index: 0, atMs: 0 }
+  readonly #recipients = new Map<string, Recipient>()
+  #own: readonly OwnNotice[] = []
+  #nowMs = 0
 
   constructor(deps: PrimaryNoticesDeps) {
     this.#deps = deps
-    deps.handlers.bind(
-      'shard-primary',
-      (from, { correlation, fields: [epoch, term, commitIndex, voterIds] }) => {
-        const { id, isEdge } = from.peer
-        from.reply(correlation, [])
-        if (isEdge || from.fencing.isClosed) return
-        if (voterIds.length === 0) this.#end(id)
-        else this.#received.set(id, { primaryId: id, epoch, term, commitIndex, voterIds })
-        deps.onNotice()
-      },
-    )
-  }
-
-  /** A deposed primary may not know it yet, and a node that has restarted may briefly be a mesh of its own. */
-  get latest(): PrimaryNotice | undefined {
-    let latest: PrimaryNotice | undefined
-    for (const notice of this.#received.values()) {
-      const isLater = latest === undefined || (notice.epoch - latest.epoch || notice.term - latest.term) > 0
-      if (isLater && this.#deps.isMember(notice.primaryId)) latest = notice
-    }
-    return latest
+    deps.handlers.bind('shard-primary', (from, { bytes, correlation, end, start }) => {
+      const { id, isEdge } = from.peer
+      const input = new ByteReader(bytes, start, end)
+      const contents = noticesLayout.read(input)
+      if (input.isBroken || !input.isAtEnd) return from.fail(correlation, 'malformed notices')
+      from.reply(correlation, [])
+      if (isEdge || from.fencing.isClosed) return
+      this.#replace(id, contents)
+      deps.onNotice()
+    })
   }
 
   onLinkUp(link: Link): void {
-    this.#sent.set(link.peer.id, { link, fields: null })
-    this.#send(link.peer.id, this.#fields)
-  }
-
-  onLinkDown(nodeId: string): void {
-    this.#sent.delete(nodeId)
-    this.#end(nodeId)
-  }
-
-  #end(nodeId: string): void {
-    this.ended = this.#received.get(nodeId) ?? this.ended
-    this.#received.delete(nodeId)
-  }
-
-  onTick(nowMs: number): void {
-    const shard = this.#deps.shard()
-    const isDue = nowMs - this.#commit.atMs >= COMMIT_INTERVAL_MS || this.#deps.isOutdated(this.#commit)
-    if (shard?.primary && isDue) this.#commit = { index: shard.state.log.commitIndex, atMs: nowMs }
+    this.#recipients.set(link.peer.id, { link, notices: null })
     this.announce()
   }
 
-  /** Call when this node has become the primary. The index of an earlier epoch would mean nothing. */
-  onElected(): void {
-    this.#commit = { index: this.#deps.shard()!.state.log.commitIndex, atMs: this.#commit.atMs }
+  onLinkDown(nodeId: string): void {
+    this.#recipients.delete(nodeId)
+    this.#replace(nodeId, [])
+  }
+
+  onTick(nowMs: number): void {
+    this.#nowMs = nowMs
+    this.announce()
   }
 
   announce(): void {
-    const fields = this.#fields
-    for (const nodeId of this.#sent.keys()) this.#send(nodeId, fields)
+    const own = this.#deps.shards.all.flatMap((shard) =>
+      shard.primary?.isClaiming ? this.#noticeOf(shard) : [],
+    )
+    if (own.length !== this.#own.length || own.some((notice, at) => notice !== this.#own[at])) this.#own = own
+    for (const recipient of this.#recipients.values())
+      if (recipient.notices !== this.#own) this.#send(recipient)
   }
 
-  get #fields(): Fields {
-    const shard = this.#deps.shard()
-    if (!shard?.primary?.isClaiming) return WITHDRAWN
-    const { configuration, descriptor, term } = shard.state
-    return [descriptor.epoch, term, this.#commit.index, configuration.voters.map(nodeOf)]
+  #replace(primaryId: string, contents: readonly NoticeContent[]): void {
+    this.received = [
+      ...this.received.filter((notice) => notice.primaryId !== primaryId),
+      ...contents.map((content) => ({ ...content, primaryId })),
+    ].sort((a, b) => a.epoch - b.epoch || a.term - b.term)
   }
 
-  #send(nodeId: string, notice: Fields): void {
-    const sent = this.#sent.get(nodeId)!
-    const [epoch, term, , voterIds] = notice
+  #noticeOf(shard: Shard): OwnNotice {
+    const { descriptor, log, term } = shard.state
+    const last = this.#own.find((notice) => notice.descriptor === descriptor)
+    const isDue =
+      last === undefined ||
+      (last.commitIndex !== log.commitIndex &&
+        (this.#nowMs - last.madeMs >= COMMIT_INTERVAL_MS ||
+          this.#deps.isOutdated(descriptor.id, last.commitIndex)))
+    if (!isDue) return last
+    const { configuration, epoch, id, slots } = descriptor
+    const voterIds = configuration.voters.map(nodeOf)
+    const { commitIndex } = log
+    return { shardId: id, slots, epoch, term, commitIndex, voterIds, descriptor, madeMs: this.#nowMs }
+  }
+
+  #send(recipient: Recipient): void {
+    const { link, notices: sent } = recipient
+    const own = this.#own
+    recipient.notices = own
     // A voter needs no commit index. It gets the rest because it may have restarted, and not be a member yet.
-    const fields: Fields = voterIds.includes(nodeId) ? [epoch, term, 0, voterIds] : notice
-    if (sent.fields !== null && isSameNotice(fields, sent.fields)) return
-    sent.fields = fields
-    sent.link.request(verbs.shardPrimary, fields, EMPTY_BODY, REPLY_TIMEOUT_MS, (outcome) => {
-      if (outcome.kind === 'failed') sent.fields = null
+    const isKnown = (notice: OwnNotice, at: number): boolean =>
+      notice === sent![at] ||
+      (notice.descriptor === sent![at]!.descriptor && notice.voterIds.includes(link.peer.id))
+    if (sent?.length === own.length && own.every(isKnown)) return
+    const out = new ByteWriter()
+    noticesLayout.write(out, own)
+    link.request(verbs.shardPrimary, [], out.copy(), REPLY_TIMEOUT_MS, (outcome) => {
+      if (outcome.kind === 'failed') recipient.notices = null
     })
     this.#deps.wake()
   }
-}
-
-function isSameNotice([epoch, term, commitIndex, voterIds]: Fields, other: Fields): boolean {
-  const [otherEpoch, otherTerm, otherIndex, otherIds] = other
-  const hasSameVoters = voterIds.length === otherIds.length && voterIds.every((id, at) => id === otherIds[at])
-  return epoch === otherEpoch && term === otherTerm && commitIndex === otherIndex && hasSameVoters
 }

@@ -1,6 +1,6 @@
 /**
  * Starts anti-entropy (shard/primary/anti-entropy.ts) every `repair-interval` and on request, and reports its progress.
- * Only the primary compares copies, so the other nodes have nothing to do.
+ * Only primaries compare copies, so a run covers the shards that this node leads.
  */
 
 import type { RepairControl } from '../membership/replication-core.ts'
@@ -42,7 +42,7 @@ export class RepairSchedule implements RepairControl {
     return { pending: Number(this.isActive), slotsLeft: 0, failed, keysRepaired }
   }
 
-  /** One checksum covers all slots, so comparing fewer would save nothing. */
+  /** One checksum covers a whole shard, so comparing fewer would save nothing. */
   enqueue(): number {
     const { length } = this.#followers
     this.#isRequested ||= length > 0
@@ -51,12 +51,13 @@ export class RepairSchedule implements RepairControl {
   }
 
   onTick(nowMs: number): void {
-    const primary = this.#host.shard?.primary
+    const checks = this.#host.shards.led.map(({ primary }) => primary!.antiEntropy)
     // A difference is followed by a sync, which belongs to the same run.
     const isRepairing =
       this.#host.counters.checksDiffering !== this.#run?.before.checksDiffering &&
       this.#followers.some(({ advancingSync }) => advancingSync !== null)
-    if (this.#run !== undefined && !primary?.antiEntropy.isCheckingAll && !isRepairing) this.#finish(nowMs)
+    if (this.#run !== undefined && !checks.some(({ isCheckingAll }) => isCheckingAll) && !isRepairing)
+      this.#finish(nowMs)
     if (this.#followers.length === 0) {
       this.#isRequested = false
       this.#idleSinceMs = nowMs
@@ -67,7 +68,7 @@ export class RepairSchedule implements RepairControl {
         before: { ...this.#host.counters },
         span: this.#deps.node.spans?.start('AntiEntropy', 'internal', null) ?? null,
       }
-      primary!.antiEntropy.checkAll()
+      for (const antiEntropy of checks) antiEntropy.checkAll()
     }
   }
 
@@ -89,7 +90,7 @@ export class RepairSchedule implements RepairControl {
     return {
       stats: Object.entries(stats),
       cycleTimes: this.#durations.steps(),
-      owners: this.#followers.map(({ member }) => ({
+      owners: [...new Set(this.#followers.map(({ member }) => member))].map((member) => ({
         nodeId: nodeOf(member),
         state: this.#host.links.get(member) === undefined ? 'away' : isRunning ? 'running' : 'waiting',
         outcome: this.#last?.outcome ?? 'none',
@@ -102,7 +103,7 @@ export class RepairSchedule implements RepairControl {
   }
 
   get #followers(): Progress[] {
-    return [...(this.#host.shard?.primary?.followers ?? [])]
+    return this.#host.shards.led.flatMap(({ primary }) => [...primary!.followers])
   }
 
   /** 0 if automatic repair is off. */

@@ -1,7 +1,8 @@
 /**
- * Answers routing's questions about this node's copy and term from the state of the shard.
+ * Answers routing's questions about this node's copies and terms from the state of the shards.
  */
 import type { ReadableCopies, ReceivedWrites, Terms } from '../replication/ports.ts'
+import type { Shard } from '../shard/shard.ts'
 import type { RoleTracker } from './role-tracker.ts'
 import type { ShardHost } from './shard-host.ts'
 
@@ -20,23 +21,22 @@ export class ReplicaView implements ReadableCopies, ReceivedWrites, Terms {
     this.batchOf = host.store.batchOf
   }
 
-  /** An empty copy at position 0 is whole too, but says nothing about any key. */
-  get isReadable(): boolean {
-    const state = this.#host.shard?.state
-    return state?.isIntact === true && state.log.lastIndex > 0
+  isReadable(slot: number): boolean {
+    const shard = this.#host.shards.at(slot)
+    return shard !== undefined && hasReadableCopy(shard)
   }
 
   /** Entries are applied atomically, so a readable copy never shows a part of a transaction. */
-  admitRead(): boolean {
-    return this.isReadable
+  admitRead(slot: number): boolean {
+    return this.isReadable(slot)
   }
 
-  termOf(): number {
-    return this.#host.shard?.state.term ?? 0
+  termOf(slot: number): number {
+    return this.#host.shards.at(slot)?.state.term ?? 0
   }
 
-  holderOf(): string {
-    return this.#host.shard?.primary ? this.#selfId : (this.#roles.followedId ?? '')
+  holderOf(slot: number): string {
+    return this.#host.shards.at(slot)?.primary ? this.#selfId : (this.#roles.routeAt(slot).followedId ?? '')
   }
 
   /** A member that has forgotten its votes is a new member. */
@@ -45,17 +45,26 @@ export class ReplicaView implements ReadableCopies, ReceivedWrites, Terms {
   }
 
   allSlotsTermOf(peerId: string): number {
-    return this.#roles.followedId === peerId ? this.termOf() : 0
+    return this.#followsInAllSlots(peerId) ? this.termOf(0) : 0
   }
 
   /** Entries of earlier terms do not count, because the primary's log may have others at the same indexes. */
   receivedUpTo(primaryId: string): number {
-    if (this.#roles.followedId !== primaryId) return 0
-    const { isIntact, log, term } = this.#host.shard!.state
+    if (!this.#followsInAllSlots(primaryId)) return 0
+    const { isIntact, log, term } = this.#host.shards.sole!.state
     return isIntact && log.last.term === term ? log.lastIndex : 0
   }
 
   hasApplied(primaryId: string, index: number): boolean {
     return this.receivedUpTo(primaryId) >= index
   }
+
+  #followsInAllSlots(peerId: string): boolean {
+    return this.#host.shards.sole !== undefined && this.#roles.routeAt(0).followedId === peerId
+  }
+}
+
+/** An empty copy at position 0 is whole too, but says nothing about any key. */
+export function hasReadableCopy({ state }: Shard): boolean {
+  return state.isIntact && state.log.lastIndex > 0
 }

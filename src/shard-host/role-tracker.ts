@@ -1,187 +1,237 @@
 /**
- * Translates the state of the shard into the table by which the router decides (replication/ownership/slot-roles.ts).
+ * Translates the state of the shards into the table by which the router decides (replication/ownership/slot-roles.ts).
+ * shard-route.ts makes the decision for each shard.
  *
- *   the primary, and may change its store                SERVING
- *   the primary, but starting, transferring or damaged   RECOVERING: requests are parked
- *   another node is the primary                          ELSEWHERE
- *   otherwise                                            NO_PRIMARY: requests are refused
- *
- * For a few seconds after a primary is lost, the table names the likely winner of the election instead of none. Requests then
- * wait at that node, or are refused by it and sent again. Nothing but latency depends on this guess.
- *
- * A replica may still serve reads under a lease of the previous primary. A new primary therefore stays in RECOVERING until every
- * such replica has acknowledged the new term, or until that lease must have ended.
+ * A data node has a route for each descriptor. An edge node has no descriptors, and pieces its routes together from the notices of
+ * the primaries. A route outlives its notice, because its voters are the candidates for the next primary.
  */
-
-import { uniformPlacement } from '../placement/single-primary.ts'
+import type { MeshMembers } from '../membership/members.ts'
+import { phaseOf } from '../placement/epoch.ts'
+import type { Placement } from '../placement/placement.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
-import { LEASE_MS, TRANSITION_MS } from '../replication/ownership/failover-timing.ts'
 import type { OwnersTable } from '../replication/ownership/owners-table.ts'
-import { ELSEWHERE, NO_PRIMARY, RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
-import { type Member, nodeOf } from '../shard/member.ts'
-import type { Primary } from '../shard/primary/primary.ts'
+import { SERVING, type ShardRole } from '../replication/ownership/slot-roles.ts'
 import type { Shard } from '../shard/shard.ts'
-import type { PrimaryNotice } from './primary-notices.ts'
+import type { SlotSet } from '../shard/slot-set.ts'
+import type { Pool } from '../transport/pool.ts'
+import { DesiredShards } from './desired-shards.ts'
+import type { PrimaryNotice, PrimaryNotices } from './primary-notices.ts'
+import type { ShardHost, StepScope } from './shard-host.ts'
+import { ALL_SLOTS } from './shard-map.ts'
+import { ShardRoute, type ShardRouteDeps } from './shard-route.ts'
+import { voterTableOf } from './voter-table.ts'
 
 export interface RoleListeners {
-  /** This node has stopped serving in its term, or has lost its role. */
-  onSuspended(): void
-  onElected(): void
+  /** This node has stopped serving these slots in its term, or has lost its role. */
+  onSuspended(slots: SlotSet): void
+  onElected(shard: Shard): void
   /** This node begins or resumes serving. Called before the table shows that. */
-  beforeServing(): void
+  beforeServing(shard: Shard): void
   /** Called after the table has changed. Parked requests may run now. */
   onChanged(hasPrimaryChanged: boolean, haveVotersChanged: boolean): void
 }
 
 export interface RoleTrackerDeps extends Pick<MeshContext, 'clock' | 'roles' | 'selfId' | 'wake'> {
-  shard(): Shard | undefined
-  notice(): PrimaryNotice | undefined
-  /** The owners to show while the voters are not known. */
-  desiredTable(): OwnersTable
-  preferredId(): string
-  /** The nodes that should be the voters, with the best primary first. */
-  rankedIds(): readonly string[]
-  isLinked(nodeId: string): boolean
+  readonly host: ShardHost
+  readonly members: MeshMembers
+  readonly notices: PrimaryNotices
+  readonly pool: Pick<Pool, 'isUp'>
+}
+
+/** A route, as the table shows it. */
+interface Published extends Pick<ShardRoute, 'termChanges' | 'voterIds'> {
+  readonly decided: ShardRole
 }
 
 export class RoleTracker {
+  /** They cover all slots, and are in the order of `roles.shards`. */
+  routes: readonly ShardRoute[]
   readonly #deps: RoleTrackerDeps
   readonly #listeners: RoleListeners
-  #primary: Primary | null = null
-  /** The last primary that this member has known besides itself. It holds no replica lease. */
-  #predecessor: Member | null = null
-  /** When the leases of the previous primary have ended, or 0 once that is established. */
-  #oldLeasesEndMs = 0
-  #followed: { readonly member: Member; readonly nodeId: string; readonly term: number } | undefined
-  /** Until when the table names a likely primary. Undefined while the real one is known. */
-  #electionEndsMs: number | undefined = Number.NEGATIVE_INFINITY
-  #voters: readonly string[] | undefined
+  readonly #routeDeps: ShardRouteDeps
+  /** The shards from which the routes were made. */
+  #shards: readonly Shard[] = []
+  #published = new Map<ShardRoute, Published>()
   #table: OwnersTable | undefined
-  #desired: OwnersTable | undefined
+  #desired: Placement | undefined
+  #needsFullUpdate = true
 
   constructor(deps: RoleTrackerDeps, listeners: RoleListeners) {
     this.#deps = deps
     this.#listeners = listeners
+    this.#routeDeps = {
+      ...deps,
+      noticeOf: (route) => this.#noticeOf(route),
+      rankedIds: (route) => this.#rankedIds(route),
+      isLinked: (route, nodeId) => this.#reachesVoterAt(route, nodeId),
+      onElected: listeners.onElected,
+    }
+    this.routes = [this.#unknownRoute()]
   }
 
-  /** The node whose claim this member has accepted. */
-  get followedId(): string | undefined {
-    return this.#followed?.nodeId
+  /** The node that has announced itself as the primary of the first slot. */
+  get announcedPrimaryId(): string | undefined {
+    return this.#trustedNotices.findLast(({ slots }) => slots.first === 0)?.primaryId
+  }
+
+  routeAt(slot: number): ShardRoute {
+    return this.routes[this.#deps.roles.shardIndexAt(slot)]!
+  }
+
+  /** Makes the next update look at every route. */
+  invalidate(): void {
+    this.#needsFullUpdate = true
   }
 
   /** Call after every step of the core. It is cheap if nothing has changed. */
-  update(): void {
-    const { clock, roles, selfId } = this.#deps
-    const shard = this.#deps.shard()
-    const primary = shard?.primary ?? null
-    const hasTermChanged = this.#trackPrimary(primary) || this.#trackFollowed(shard)
-    const notice =
-      primary !== null || this.#followed !== undefined || shard?.state.isVoter
-        ? undefined
-        : this.#deps.notice()
-    const knownId = primary === null ? (this.#followed?.nodeId ?? notice?.primaryId) : selfId
-    const table = this.#tableOf(notice?.voterIds ?? shard?.state.configuration.voters, notice === undefined)
-    if (knownId !== undefined) this.#electionEndsMs = undefined
-    const primaryId = knownId ?? this.#likelyPrimary(shard, table)
-    const role = primary === null ? roleUnder(primaryId, selfId) : this.#ownRole(shard!, primary)
-    const obstacle = primary?.writeObstacle ?? null
-    const isQuorumLost = primary !== null && !primary.isClaiming
-    const isWritePaused = role === SERVING && obstacle !== null
-    const lacksWriteQuorum = isWritePaused && obstacle !== 'backpressure'
-    const lacksVoter = primary !== null && !primary.areAllVotersReplicating
-
-    const hasPrimaryChanged = hasTermChanged || primaryId !== roles.primaryId(0)
-    const haveVotersChanged = table !== roles.table
-    const previous = roles.roles[0]
-    const isUnchanged =
-      role === previous &&
-      isQuorumLost === roles.hasQuorumLoss &&
-      isWritePaused === roles.isWritePaused &&
-      lacksWriteQuorum === roles.lacksWriteQuorum &&
-      lacksVoter === roles.lacksVoter
-    if (isUnchanged && !hasPrimaryChanged && !haveVotersChanged) return
-    const isSuspended = previous === SERVING && (role !== SERVING || hasTermChanged)
-    if (role === SERVING && (previous !== SERVING || hasTermChanged)) this.#listeners.beforeServing()
-    roles.follow(
-      { table, primaryId, role, isQuorumLost, isWritePaused, lacksWriteQuorum, lacksVoter },
-      clock.monotonicMs(),
-    )
-    roles.preferred = table.members.indexOf(this.#deps.preferredId())
-    if (isSuspended) this.#listeners.onSuspended()
-    this.#listeners.onChanged(hasPrimaryChanged, haveVotersChanged)
-  }
-
-  #likelyPrimary(shard: Shard | undefined, table: OwnersTable): string | undefined {
-    const { clock, isLinked, preferredId, rankedIds, selfId } = this.#deps
-    this.#electionEndsMs ??= clock.monotonicMs() + TRANSITION_MS
-    if (clock.monotonicMs() >= this.#electionEndsMs) return undefined
-    const { isWhole = false, log, term, votedFor } = shard?.state ?? {}
-    // A vote is no hint any more once its winner has appended an entry.
-    const candidateIds = votedFor && log!.last.term < term! ? [nodeOf(votedFor)] : []
-    const ownerIds = Array.from(table.owners.subarray(0, table.copies), (owner) => table.members[owner]!)
-    return [...candidateIds, preferredId(), ...rankedIds(), ...ownerIds].find(
-      (id) => ownerIds.includes(id) && (id === selfId ? isWhole : isLinked(id)),
-    )
-  }
-
-  #trackPrimary(primary: Primary | null): boolean {
-    if (primary === this.#primary) return false
-    this.#primary = primary
-    if (primary === null) return true
-    const { clock, wake } = this.#deps
-    this.#followed = undefined
-    this.#oldLeasesEndMs = clock.monotonicMs() + LEASE_MS
-    // A timer may run a little early.
-    clock.after(LEASE_MS + 2, wake)
-    this.#listeners.onElected()
-    return true
-  }
-
-  #trackFollowed(shard: Shard | undefined): boolean {
-    const member = shard?.followedPrimary ?? undefined
-    const known = this.#followed
-    if (member === known?.member && (member === undefined || known!.term === shard!.state.term)) return false
-    this.#followed = member && { member, nodeId: nodeOf(member), term: shard!.state.term }
-    this.#predecessor = member ?? this.#predecessor
-    return true
-  }
-
-  #ownRole({ state }: Shard, primary: Primary): number {
-    if (this.#oldLeasesEndMs !== 0) {
-      const holdsNoLease = (voter: Member): boolean =>
-        voter === state.host.self || voter === this.#predecessor || primary.hasAcceptedClaim(voter)
-      const haveEnded =
-        state.configuration.voters.every(holdsNoLease) ||
-        this.#deps.clock.monotonicMs() >= this.#oldLeasesEndMs
-      if (!haveEnded) return RECOVERING
-      this.#oldLeasesEndMs = 0
-      this.#predecessor = null
-    }
-    return primary.mayPropose ? SERVING : RECOVERING
-  }
-
-  /** Returns the same table as long as the same nodes are the voters. It is the desired one if possible, for its ranks. */
-  #tableOf(voters: readonly string[] | undefined, areMembers: boolean): OwnersTable {
-    const desired = this.#deps.desiredTable()
-    if (voters === undefined || voters.length === 0) return this.#table ?? desired
-    if (voters === this.#voters && desired === this.#desired) return this.#table!
-    this.#voters = voters
-    this.#desired = desired
-    const ids = [...new Set(areMembers ? (voters as Member[]).map(nodeOf) : voters)]
-    const hasTheseOwners = (table: OwnersTable | undefined): boolean =>
-      String(table?.members) === String(ids.toSorted())
-    this.#table = [desired, this.#table].find(hasTheseOwners) ?? uniformPlacement(ids)
-    return this.#table
+  update(scope: StepScope): void {
+    const { host, members } = this.#deps
+    const isFull = scope === 'all' || this.#needsFullUpdate || host.shards.all !== this.#shards
+    this.#needsFullUpdate = false
+    const hasNewRoutes = isFull && this.#replaceRoutes()
+    let hasChanged = hasNewRoutes || (isFull && (members.placement !== this.#desired || this.#hasModeChanged))
+    for (const route of this.routes)
+      if (isFull || route.isLed || (scope !== undefined && route.shard === scope))
+        hasChanged = route.update() || hasChanged
+    if (hasChanged) this.#publish(hasNewRoutes)
   }
 
   forgetMesh(): void {
-    this.#voters = this.#table = undefined
-    this.#predecessor = null
-    this.#electionEndsMs = Number.NEGATIVE_INFINITY
+    this.routes = [this.#unknownRoute()]
+    this.#shards = []
+    this.#table = this.#desired = undefined
+    this.update('all')
+  }
+
+  get #hasModeChanged(): boolean {
+    const { members, roles } = this.#deps
+    const isSinglePrimary = this.routes.length === 1 && phaseOf(members.epoch) === 'single-primary'
+    return isSinglePrimary !== roles.isSinglePrimary
+  }
+
+  #publish(hasNewRoutes: boolean): void {
+    const { clock, members, roles } = this.#deps
+    const { routes } = this
+    const previous = this.#published
+    const published = new Map(
+      routes.map((route) => [
+        route,
+        { decided: route.decided, termChanges: route.termChanges, voterIds: route.voterIds },
+      ]),
+    )
+    this.#published = published
+    const suspended = [...previous].filter(
+      ([route, before]) => isServing(before) && !keepsServing(before, published.get(route)),
+    )
+    const resumed = routes.filter((route) => isServing(route) && !keepsServing(previous.get(route), route))
+    const hasPrimaryChanged =
+      hasNewRoutes ||
+      routes.some((route) => {
+        const before = previous.get(route)
+        return (
+          route.termChanges !== before?.termChanges || route.decided.primaryId !== before.decided.primaryId
+        )
+      })
+    const hasNewVoters =
+      hasNewRoutes || routes.some((route) => route.voterIds !== previous.get(route)?.voterIds)
+    if (hasNewVoters || members.placement !== this.#desired) {
+      this.#desired = members.placement
+      this.#table = voterTableOf(routes, members.placement, this.#table)
+    }
+    const table = this.#table!
+    const haveVotersChanged = table !== roles.table
+
+    for (const { shard } of resumed) this.#listeners.beforeServing(shard!)
+    if (this.#hasModeChanged) roles.isSinglePrimary = !roles.isSinglePrimary
+    roles.follow(
+      table,
+      routes.map(({ decided }) => decided),
+      clock.monotonicMs(),
+    )
+    roles.preferred = table.members.indexOf(members.preferredId)
+    for (const [{ slots }] of suspended) this.#listeners.onSuspended(slots)
+    this.#listeners.onChanged(hasPrimaryChanged, haveVotersChanged)
+  }
+
+  /** Returns true if there are new routes. */
+  #replaceRoutes(): boolean {
+    const { all } = this.#deps.host.shards
+    const former = this.routes
+    if (all !== this.#shards) {
+      this.#shards = all
+      this.routes =
+        all.length > 0
+          ? all.map((shard) => this.#routeOf(shard))
+          : former.map((route) => this.#withoutShard(route))
+    }
+    if (all.length === 0) this.#followNotices()
+    return this.routes !== former
+  }
+
+  #routeOf(shard: Shard): ShardRoute {
+    const { id, slots } = shard.descriptor
+    const former = this.routes.find((route) => route.slots.has(slots.first))!
+    return former.shard === shard ? former : new ShardRoute(this.#routeDeps, id, slots, shard, former)
+  }
+
+  /** This node has become a new member, which has no descriptors. */
+  #withoutShard(route: ShardRoute): ShardRoute {
+    return route.shard ? new ShardRoute(this.#routeDeps, route.id, route.slots, undefined, route) : route
+  }
+
+  /** A notice of an unknown shard takes its slots from the other routes, unless a later notice has some of them. */
+  #followNotices(): void {
+    const notices = this.#trustedNotices
+    for (const [at, { shardId, slots }] of notices.entries()) {
+      const { routes } = this
+      if (routes.some((route) => route.id === shardId && route.slots.size === slots.size)) continue
+      if (notices.slice(at + 1).some((later) => later.slots.overlaps(slots))) continue
+      const former = routes.find((route) => route.slots.has(slots.first))!
+      const others = routes.flatMap((route) => {
+        if (!route.slots.overlaps(slots)) return route
+        const rest = route.slots.without(slots)
+        return rest.isEmpty ? [] : new ShardRoute(this.#routeDeps, '', rest, undefined, route)
+      })
+      this.routes = [...others, new ShardRoute(this.#routeDeps, shardId, slots, undefined, former)]
+    }
+  }
+
+  #unknownRoute(): ShardRoute {
+    return new ShardRoute(this.#routeDeps, '', ALL_SLOTS)
+  }
+
+  /** A node that has restarted may briefly be a mesh of its own. */
+  get #trustedNotices(): PrimaryNotice[] {
+    const { members, notices } = this.#deps
+    return notices.received.filter(({ primaryId }) => members.agreed.has(primaryId))
+  }
+
+  /** A descriptor shows that the shard belongs to this mesh, even if gossip has removed its primary. */
+  #noticeOf({ id, shard }: ShardRoute): PrimaryNotice | undefined {
+    const { members, notices } = this.#deps
+    return notices.received.findLast(
+      ({ primaryId, shardId }) => shardId === id && (shard !== undefined || members.agreed.has(primaryId)),
+    )
+  }
+
+  #rankedIds({ shard, slots }: ShardRoute): string[] {
+    const { host, members } = this.#deps
+    const ranked = shard === undefined ? [] : host.directory.desiredOwners(shard.descriptor)
+    return [members.preferredId, ...ranked, ...DesiredShards.of(members.placement).ownersAt(slots.first)]
+  }
+
+  /** A node that has just restarted has a link, but is not the voter that its predecessor was. */
+  #reachesVoterAt({ shard }: ShardRoute, nodeId: string): boolean {
+    const { host, pool } = this.#deps
+    if (shard === undefined) return pool.isUp(nodeId)
+    return shard.state.configuration.voters.some((voter) => voter === host.links.memberAt(nodeId))
   }
 }
 
-function roleUnder(primaryId: string | undefined, selfId: string): number {
-  if (primaryId === undefined) return NO_PRIMARY
-  return primaryId === selfId ? RECOVERING : ELSEWHERE
+function isServing(route: Published | undefined): boolean {
+  return route?.decided.role === SERVING
+}
+
+function keepsServing(before: Published | undefined, after: Published | undefined): boolean {
+  return isServing(before) && isServing(after) && before!.termChanges === after!.termChanges
 }

@@ -7,7 +7,6 @@
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { Rollback } from '../session/scripting.ts'
 import { nodeOf } from '../shard/member.ts'
-import type { Shard } from '../shard/shard.ts'
 import type { Key } from '../shard/store.ts'
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { payloadBytesMax } from '../transport/frame.ts'
@@ -18,7 +17,6 @@ import { effectsIn, flushedDatabaseOf } from './store/encoded-effect.ts'
 export interface ShardRollbackDeps extends Pick<MeshContext, 'node'> {
   readonly writer: LogWriter
   readonly pool: Pick<Pool, 'upLink'>
-  shard(): Shard | undefined
   /** Keeps the following requests from running. */
   onDamaged(): void
 }
@@ -43,7 +41,7 @@ export class ShardRollback implements Rollback {
 
   /** The core is paused during a long script, so only the pool knows whether a link has failed meanwhile. */
   get areKeysHeld(): boolean {
-    const followers = [...(this.#deps.shard()?.primary?.followers ?? [])]
+    const followers = [...(this.#deps.writer.requestBatch?.shard.primary?.followers ?? [])]
     return followers.some(
       ({ isReplicating, member }) =>
         isReplicating && this.#deps.pool.upLink(nodeOf(member))?.hasDeferredClose === false,
@@ -59,12 +57,14 @@ export class ShardRollback implements Rollback {
 
   run(after: number): void {
     const { node, onDamaged, writer } = this.#deps
-    const { state } = this.#deps.shard()!
-    const { out } = writer
+    const batch = writer.requestBatch
+    if (batch === undefined) return
+    const { state } = batch.shard
+    const out = batch.effects
     const keptBytes = bytesUpTo(after, out)
     if (keptBytes === out.length) return
     // The write-ahead log must get the earlier requests before the removals, as the keyspace did.
-    writer.proposePrefix(keptBytes)
+    writer.proposePrefix(batch, keptBytes)
     let keys: Set<Key> | null = new Set()
     const flushedDatabases = new Set<number>()
     for (const effect of effectsIn(out.bytes, keptBytes, out.length)) {

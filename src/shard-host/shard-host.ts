@@ -3,7 +3,7 @@
  * docs/internals/consensus.md has an overview of this directory.
  *
  * Every call into the core is a *step*, with the same three parts:
- *   1. The open batch is proposed, so that the log has everything that the store has.
+ *   1. The open batches are proposed, so that the logs have everything that the store has.
  *   2. The core runs. It calls only the store and the outbox, never a client.
  *   3. The routing table is updated, and settled replies are released. Clients may continue from here.
  */
@@ -15,7 +15,7 @@ import { membersOf } from '../shard/descriptor.ts'
 import type { Disk, Host } from '../shard/host.ts'
 import type { Limits } from '../shard/limits.ts'
 import { type Member, type NodeId, nodeOf } from '../shard/member.ts'
-import type { Append, Message } from '../shard/messages.ts'
+import type { Append, DescriptorsMessage, Message, ShardMessage } from '../shard/messages.ts'
 import type { Shard } from '../shard/shard.ts'
 import { ShardTable } from '../shard/shard-table.ts'
 import { type StoredShard, storedShardOf } from '../shard/stored-shard.ts'
@@ -23,11 +23,12 @@ import type { Eviction } from '../store/eviction/eviction.ts'
 import { TIMEOUT_MS_MAX } from '../transport/failure-detector.ts'
 import type { Pool } from '../transport/pool.ts'
 import { LogWriter } from './log-writer.ts'
-import { ALL_SLOTS, MemberDirectory } from './member-directory.ts'
+import { MemberDirectory } from './member-directory.ts'
 import { type KnownIdentities, MemberIdentities } from './member-identities.ts'
 import { type Envelope, type LinkedMember, MemberLinks } from './member-links.ts'
 import { Outbox } from './outbox.ts'
 import { PendingReplies } from './pending-replies.ts'
+import { ALL_SLOTS, ShardMap } from './shard-map.ts'
 import { EMPTY_BATCH } from './store/batch-layout.ts'
 import { KeyspaceStore } from './store/keyspace-store.ts'
 
@@ -39,13 +40,15 @@ export interface ShardHostDeps extends MeshContext {
   readonly replay: Replay
 }
 
+export type StepScope = Shard | undefined | 'all'
+
 export interface HostListeners {
-  /** Part 3 of a step. */
-  afterStep(): void
+  /** Part 3 of a step. Unless the scope is `all`, only that shard and those that this node leads can have changed. */
+  afterStep(scope: StepScope): void
   /** Called before the core sees an append or a sync from this node. */
-  beforeReceive(nodeId: NodeId, message: Message, envelope: Envelope): void
-  afterReceive(peer: LinkedMember, message: Message): void
-  beforeAppend(nodeId: NodeId, append: Append): void
+  beforeReceive(nodeId: NodeId, message: ShardMessage, envelope: Envelope): void
+  afterReceive(peer: LinkedMember): void
+  beforeAppend(nodeId: NodeId, shard: Shard, append: Append): void
   onLinkChanged(): void
   /** Whether this node must not leave writes out of the log even if it is the only member. */
   needsLog(): boolean
@@ -81,7 +84,9 @@ function defaultShardLimits(): { -readonly [Name in keyof Limits]: Limits[Name] 
 
 export class ShardHost {
   readonly counters = createCounters()
+  /** The log, the hints and the largest sync buffer are divided among the shards. */
   readonly limits = defaultShardLimits()
+  readonly shards = new ShardMap()
   readonly store: KeyspaceStore
   readonly directory: MemberDirectory
   readonly links: MemberLinks
@@ -91,12 +96,11 @@ export class ShardHost {
   readonly identities = new MemberIdentities()
   /** Replaced when this node becomes a new member. */
   table: ShardTable
-  /** The only shard, once this node has its descriptor. */
-  shard: Shard | undefined
   /** This node is the only one, so it records no effects (`Primary.breakLog`). */
   isUnlogged = false
   readonly #deps: ShardHostDeps
   readonly #listeners: HostListeners
+  readonly #shardLimits = defaultShardLimits()
   #disk: Disk | null = null
   #isTickDue = false
   /** No election begins before this time. Undefined until the first tick after a sole voter was restored. */
@@ -108,19 +112,19 @@ export class ShardHost {
 
   constructor(deps: ShardHostDeps, listeners: HostListeners) {
     const { busAddress, clock, pool, selfId } = deps
-    const shard = (): Shard | undefined => this.shard
+    const { shards } = this
     this.#deps = deps
     this.#listeners = listeners
     this.store = new KeyspaceStore({
       ...deps,
       wallMs: clock.wallMs,
-      nextIndex: () => this.shard!.state.log.lastIndex + 1,
+      nextIndex: () => (shards.sole?.state.log.lastIndex ?? 0) + 1,
     })
     this.directory = new MemberDirectory({
       ...deps,
       identities: this.identities,
       linkedMember: (nodeId) => this.links.memberAt(nodeId),
-      configuration: () => this.shard?.state.configuration,
+      shards,
       idAt: (address) => (address === busAddress ? selfId : pool.idAt(address)),
     })
     this.links = new MemberLinks(
@@ -141,7 +145,7 @@ export class ShardHost {
     this.writer = new LogWriter({
       ...deps,
       replies: this.replies,
-      shard,
+      shards,
       isUnlogged: () => this.isUnlogged,
       linkedMember: this.links.memberAt,
       send: (isUrgent) => this.#send(isUrgent),
@@ -149,7 +153,7 @@ export class ShardHost {
     this.outbox = new Outbox({
       ...deps,
       links: this.links,
-      shard,
+      shardWithId: (id) => this.table.shardWithId(id)!,
       holders: () => this.writer.holders,
       beforeAppend: listeners.beforeAppend,
     })
@@ -166,14 +170,14 @@ export class ShardHost {
     this.links.storageId = storageId ?? this.links.storageId
     this.identities.restore(identities, this.#deps.pool.ports.random())
     this.table = this.#createTable(shards)
-    this.#findShard()
+    this.#followTable()
     if (this.#isSoleVoter) this.#listensUntilMs = undefined
   }
 
   /** Called when the disk has synced a record. */
   onDurable(): void {
     // A change of the voters may have been waiting for it.
-    if (this.shard?.state.configuration.isCommitted === false) this.#isTickDue = true
+    if (this.shards.all.some(({ state }) => !state.configuration.isCommitted)) this.#isTickDue = true
     this.#deps.wake()
   }
 
@@ -192,6 +196,7 @@ export class ShardHost {
 
   onTick(nowMs: number): void {
     this.#isTickDue = true
+    this.store.onTick()
     this.links.onTick()
     this.outbox.onTick(nowMs)
     this.#awaitDescriptors(nowMs)
@@ -203,9 +208,10 @@ export class ShardHost {
     this.links.reportChanges()
     this.writer.propose()
     if (this.#disk !== null) this.releaseAcks()
-    if (this.#isTickDue) this.#tick()
+    const isTickDue = this.#isTickDue
+    if (isTickDue) this.#tick()
     this.#send(false)
-    this.#afterStep()
+    this.#afterStep(isTickDue ? 'all' : undefined)
   }
 
   /**
@@ -215,21 +221,21 @@ export class ShardHost {
   renew(keepsLogs = false): void {
     this.writer.propose()
     const kept = keepsLogs ? Array.from(this.table.shards, ({ state }) => storedShardOf(state)) : []
-    this.shard?.retire()
+    for (const shard of this.table.shards) shard.retire()
     this.directory.markGone(this.links.self)
     this.links.renew()
     this.table = this.#createTable(kept)
     this.#setUnlogged(false)
-    this.#afterStep()
+    this.#afterStep('all')
   }
 
   #createTable(shards: readonly StoredShard[]): ShardTable {
     const { clock, pool } = this.#deps
-    const { counters, limits, links, outbox, directory, store } = this
+    const { counters, links, outbox, directory, store } = this
     const host: Host = {
       self: links.self,
       counters,
-      limits,
+      limits: this.#shardLimits,
       store,
       disk: this.#disk,
       membership: directory,
@@ -246,8 +252,7 @@ export class ShardHost {
 
   /** Such a node needs nobody's vote, so an old copy of its disk can raise its term above that of the real primary. */
   get #isSoleVoter(): boolean {
-    const voters = this.shard?.state.configuration.voters
-    return voters?.length === 1 && voters[0] === this.links.self
+    return this.shards.all.some(({ state }) => state.configuration.voters.length === 1 && state.isVoter)
   }
 
   #onLinkUp(member: Member): void {
@@ -258,43 +263,66 @@ export class ShardHost {
   #onLinkChanged(tell: () => void): void {
     this.writer.propose()
     tell()
-    this.outbox.fastest = null
+    this.outbox.fastest.clear()
     this.requestTick()
     this.#listeners.onLinkChanged()
-    this.#afterStep()
+    this.#afterStep('all')
   }
 
   #receive(peer: LinkedMember, message: Message, envelope: Envelope): void {
-    const { outbox, shard } = this
-    const type = message.type === 'shard' ? message.body.type : message.type
     this.writer.propose()
-    if (type === 'append' || type === 'sync') {
-      if (!this.#sharesSecretWith(peer, message)) return
+    if (message.type === 'shard') return this.#receiveForShard(peer, message, envelope)
+    this.#adoptSecretOfMesh(peer, message)
+    this.table.receive(peer.member, message)
+    this.requestTick()
+    this.#afterStep('all')
+  }
+
+  #receiveForShard(peer: LinkedMember, message: ShardMessage, envelope: Envelope): void {
+    const { outbox } = this
+    const { shardId, term } = message.header
+    const { type } = message.body
+    const shard = this.table.shardWithId(shardId)
+    if ((type === 'append' || type === 'sync') && shard !== undefined && term >= shard.state.term) {
+      if (!this.#sharesSecretWith(peer)) return
       this.#listeners.beforeReceive(peer.nodeId, message, envelope)
     }
     const commitIndex = shard?.state.log.commitIndex
     const configuration = shard?.state.configuration
+    const { version } = this.table
     outbox.isAckAwaited = envelope.isAwaited
     this.table.receive(peer.member, message)
-    if (type === 'ack' && shard?.state.log.commitIndex !== commitIndex) outbox.fastest = peer.member
-    // Elections and reconfigurations advance in ticks, and should not wait for the next regular one.
-    const isRoutine = (type === 'ack' || type === 'append') && configuration?.isCommitted === true
-    if (!isRoutine || shard?.state.configuration !== configuration) this.requestTick()
+    if (type === 'ack' && shard?.state.log.commitIndex !== commitIndex)
+      outbox.fastest.set(shardId, peer.member)
+    // Elections, reconfigurations and merges advance in ticks, and should not wait for the next regular one.
+    const isRoutine =
+      (type === 'ack' || type === 'append') &&
+      configuration?.isCommitted === true &&
+      shard!.state.seal === null
+    if (!isRoutine || shard!.state.configuration !== configuration || this.table.version !== version)
+      this.requestTick()
     // An ack may have opened the window, completed a transfer, or made room in the log.
-    else if (type === 'ack' && (shard!.primary?.hasUnsent || this.#deps.roles.isWritePaused))
+    else if (type === 'ack' && (shard!.primary?.hasUnsent || this.#deps.roles.hasWritePause))
       this.#deps.wake()
-    this.#listeners.afterReceive(peer, message)
-    this.#afterStep()
+    this.#listeners.afterReceive(peer)
+    // A vote can make members gone in all shards.
+    this.#afterStep(type === 'vote-request' ? 'all' : shard)
   }
 
-  /** A member adopts the primary's secret while it is still empty, so all copies of one history have the same. */
-  #sharesSecretWith({ secret }: LinkedMember, message: Message): boolean {
-    const { shard } = this
-    const isCurrent =
-      message.type === 'shard' &&
-      message.header.shardId === shard?.descriptor.id &&
-      message.header.term >= shard.state.term
-    if (!isCurrent || this.store.adoptSecret(secret)) return true
+  /**
+   * A node has one index for the keys of all shards, so the whole mesh needs one secret. It spreads with the descriptors, because
+   * even a node without any copy may win a forced election.
+   */
+  #adoptSecretOfMesh({ secret }: LinkedMember, { descriptors }: DescriptorsMessage): void {
+    const hasOwn = this.shards.all.some(({ descriptor }) => descriptor.epoch > 0)
+    if (hasOwn || descriptors[0]!.epoch === 0 || this.store.adoptSecret(secret)) return
+    this.store.clear(ALL_SLOTS)
+    this.store.adoptSecret(secret)
+  }
+
+  /** Keys that are indexed under another secret than the primary's come from another history. */
+  #sharesSecretWith({ secret }: LinkedMember): boolean {
+    if (this.store.adoptSecret(secret)) return true
     this.renew()
     this.store.clear(ALL_SLOTS)
     return false
@@ -306,31 +334,37 @@ export class ShardHost {
     this.directory.refresh()
     if (this.#isFounder) this.#bootstrap()
     this.#updateLogging()
+    this.#divideLimits()
     const nowMs = this.#deps.clock.monotonicMs()
     this.#listensUntilMs ??= nowMs + LISTEN_MS
     if (nowMs >= this.#listensUntilMs) this.table.tick()
-    this.#findShard()
+    this.#followTable()
+  }
+
+  #divideLimits(): void {
+    const { limits } = this
+    const shardCount = Math.max(1, this.shards.all.filter(({ state }) => state.log.lastIndex > 0).length)
+    Object.assign(this.#shardLimits, limits)
+    for (const name of ['logBytes', 'hintBytes', 'syncBufferBytesMax'] as const)
+      this.#shardLimits[name] = Math.floor(limits[name] / shardCount)
   }
 
   #bootstrap(): void {
     const { members, selfId } = this.#deps
-    if (!members.isUp || this.shard !== undefined) return
+    if (!members.isUp || this.shards.all.length > 0) return
     this.#isFounder = false
-    const others = this.directory
-      .desiredOwners()
+    const others = this.directory.desired.foundingOwners
       .filter((id) => id !== selfId)
       .slice(0, members.replicationFactor - 1)
     this.table.bootstrap(ALL_SLOTS, [
       this.links.self,
       ...others.flatMap((id) => this.links.memberAt(id) ?? []),
     ])
-    this.#findShard()
-    // The founder has no primary to wait for.
-    this.requestTick()
+    this.#followTable()
   }
 
   #awaitDescriptors(nowMs: number): void {
-    if (this.shard !== undefined || !this.#deps.members.isUp) {
+    if (this.shards.all.length > 0 || !this.#deps.members.isUp) {
       this.#lacksDescriptorsSinceMs = undefined
       this.#hasAskedAgain = false
       return
@@ -347,7 +381,7 @@ export class ShardHost {
   /** Must run before the tick that adds a learner. */
   #updateLogging(): void {
     const { members, selfId } = this.#deps
-    const { directory, shard } = this
+    const shard = this.shards.sole
     const isSoleMember =
       shard?.primary?.mayPropose === true && membersOf(shard.state.configuration).length === 1
     const isAlone =
@@ -355,7 +389,7 @@ export class ShardHost {
       this.#disk === null &&
       shard.primary!.writeObstacle === null &&
       !members.hasOthers &&
-      directory.desiredOwners().every((id) => id === selfId) &&
+      this.directory.desiredOwners(shard.descriptor).every((id) => id === selfId) &&
       !this.#listeners.needsLog()
     if (isAlone === this.isUnlogged) return
     if (isSoleMember) shard.primary!.breakLog(EMPTY_BATCH)
@@ -369,46 +403,56 @@ export class ShardHost {
 
   /** May be called between two requests of a turn, so it releases no reply. */
   #send(isUrgent: boolean): void {
-    const { outbox, shard } = this
+    const { outbox } = this
     this.writer.propose()
     const demand = this.replies.takeDemand()
-    // The entries have left with nobody waiting for them, so the members are holding back their acks.
-    if (demand !== 'nobody' && shard?.primary?.hasUnsent === false) shard.primary.readIndex()
     outbox.demand = isUrgent ? 'all' : demand
     this.table.flush()
     if (isUrgent) outbox.expedite()
   }
 
-  #findShard(): void {
-    const { shard } = this
-    if (shard !== undefined && this.table.shardWithId(shard.descriptor.id) === shard) return
-    const [found] = this.table.shards
-    this.shard = found
+  #followTable(): void {
+    const { shards } = this
+    if (!shards.follow(this.table)) return
+    this.store.fixDatabaseOrder(shards.all.length > 1 ? shards.all[0]!.descriptor.databaseOrder : undefined)
+    this.writer.onShardsChanged()
+    // New shards need an election.
+    this.#isTickDue = true
+    if (shards.all.length > 0) this.#deps.wake()
   }
 
-  #afterStep(): void {
-    this.#findShard()
-    if (this.isUnlogged && !this.shard?.primary?.mayPropose) this.#setUnlogged(false)
-    this.#listeners.afterStep()
-    this.writer.messages.release()
+  #afterStep(scope: StepScope): void {
+    this.#followTable()
+    if (this.isUnlogged && !this.shards.sole?.primary?.mayPropose) this.#setUnlogged(false)
+    this.#listeners.afterStep(scope)
+    this.writer.releaseMessages()
     this.replies.settle()
   }
 
-  /** Whether this node or one that it has a link to may have a copy of the shard. */
+  /** Whether this node or one that it has a link to may have a copy of some shard. */
   get reachesMember(): boolean {
-    const state = this.shard?.state
-    return state !== undefined && membersOf(state.configuration).some((member) => state.isReachable(member))
+    const { all, members } = this.shards
+    return members.some((member) => all[0]!.state.isReachable(member))
   }
 
-  /** The nodes whose absence keeps the shard from serving. */
+  /** The nodes whose absence keeps a shard from serving. */
   get awaitedIds(): NodeId[] {
-    const { links, directory, shard } = this
+    const { links, directory, shards } = this
     const needsEverybody =
-      shard === undefined || !shard.state.hasSurvivingMajority || shard.state.configuration.awaitsSecondCopy
-    if (!needsEverybody && shard.hasWorkingPrimary) return []
-    const needed = needsEverybody ? directory.expectedNodes : shard.state.configuration.voters.map(nodeOf)
-    return needed.filter(
+      shards.all.length === 0 ||
+      shards.all.some(({ state }) => !state.hasSurvivingMajority || state.configuration.awaitsSecondCopy)
+    const needed = needsEverybody
+      ? directory.expectedNodes
+      : shards.all.flatMap((shard) =>
+          this.#isServed(shard) ? [] : shard.state.configuration.voters.map(nodeOf),
+        )
+    return [...new Set(needed)].filter(
       (id) => id !== this.#deps.selfId && links.memberAt(id) === undefined && !directory.hasDeparted(id),
     )
+  }
+
+  /** Other nodes than the voters know of a primary only by its notices. */
+  #isServed({ descriptor, hasWorkingPrimary, state }: Shard): boolean {
+    return hasWorkingPrimary || (!state.isVoter && this.#deps.roles.isServed(descriptor.slots.first))
   }
 }

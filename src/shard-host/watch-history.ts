@@ -9,12 +9,13 @@
  *   2. The primary keeps a tombstone for each removed key. One that is newer than the token aborts the transaction.
  *   3. When a tombstone is purged or a database is flushed, its slot remembers the version. That aborts it too, because the
  *      watched key may have been among them.
- *   4. Replicas keep no tombstones, so a new term aborts the watch of a missing key.
+ *   4. A node keeps tombstones only in the slots that it serves, so a new term aborts the watch of a missing key.
  *
  * A tombstone has no part in replication: a sync removes whatever the primary does not have.
  */
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { WatchTokens } from '../routing/internal-commands/internal-commands.ts'
+import type { SlotSet } from '../shard/slot-set.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { KeyState } from '../store/key-state.ts'
@@ -38,6 +39,7 @@ export class WatchHistory implements WatchTokens, DatabaseObserver {
   readonly #swapped = new Float64Array(DATABASE_COUNT)
   /** Removals up to this version were not recorded. */
   #startVersion = 0
+  #isHidden = false
 
   constructor(deps: WatchHistoryDeps) {
     this.#deps = deps
@@ -60,16 +62,36 @@ export class WatchHistory implements WatchTokens, DatabaseObserver {
     this.#purged.fill(0)
   }
 
+  /** This node begins to serve these slots, and has not recorded their earlier removals. */
+  beforeServing(slots: SlotSet): void {
+    slots.fill(this.#purged, this.#deps.space.hlc.last)
+  }
+
+  /** This node has stopped serving these slots, but may still serve others. */
+  forget(slots: SlotSet): void {
+    const { tombstones } = this.#deps
+    if (slots.size === SLOT_COUNT) this.stop()
+    else for (const slot of slots) if (tombstones.countIn(slot) > 0) tombstones.dropSlot(slot)
+  }
+
+  /** Call around the changes that this node applies as a replica, which must neither see nor leave a tombstone. */
+  setHidden(isHidden: boolean): void {
+    const { space, tombstones } = this.#deps
+    if (isHidden ? space.tombstones === null : !this.#isHidden) return
+    this.#isHidden = isHidden
+    space.tombstones = isHidden ? null : tombstones
+  }
+
   onTick(): void {
     const { clock, space } = this.#deps
     space.tombstones?.collect(space.hlc.timeMs(clock.wallMs()), TOMBSTONE_TTL_MS, PURGE_BUDGET_US, () => true)
   }
 
   /** A single node records removals only once an edge node needs that. */
-  extend(versionToken: string): string {
+  extend(versionToken: string, slot: number): string {
     const { hlc, terms } = this.#deps.space
     this.start()
-    return `${versionToken} ${hlc.last} ${terms[0]}`
+    return `${versionToken} ${hlc.last} ${terms[slot]}`
   }
 
   isTouched(database: number, key: Buffer, token: string, versionToken: string): boolean {
@@ -80,9 +102,10 @@ export class WatchHistory implements WatchTokens, DatabaseObserver {
     const wasSwapped = this.#swapped[database]! > since
     if (presence === 'entry') return wasSwapped || versionToken !== `entry ${version} ${term}`
 
-    if (space.tombstones === null || Number(watchedTerm) !== space.terms[0] || since < this.#startVersion)
+    const slot = space.groups.slotOf(key, 0, key.length)
+    if (space.tombstones === null || Number(watchedTerm) !== space.terms[slot] || since < this.#startVersion)
       return true
-    if (this.#purged[space.groups.slotOf(key, 0, key.length)]! > since) return true
+    if (this.#purged[slot]! > since) return true
     const physicalDatabases = wasSwapped ? [...space.databaseMap] : [space.databaseMap[database]!]
     return physicalDatabases.some((physical) => {
       this.#keyState.load(physical, key, 0, key.length)

@@ -52,6 +52,11 @@ export interface Descriptor {
   readonly slots: SlotSet
   readonly epoch: number
   readonly origin: Origin
+  /**
+   * The order of the databases at the last split (`Store.databaseOrder`). Every shard depends on it, so only a shard with all
+   * slots may change it, through its log. Otherwise it is fixed, and every node takes it from here.
+   */
+  readonly databaseOrder: number
   readonly configuration: Configuration
 }
 

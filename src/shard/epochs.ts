@@ -23,7 +23,14 @@ export function newShardId(host: Host): ShardId {
 export function firstDescriptor(host: Host, slots: SlotSet, voters: readonly Member[]): Descriptor {
   const awaitsSecondCopy = voters.length === 1 && host.membership.needsSecondCopy()
   const configuration = { ...firstConfiguration(0, voters), awaitsSecondCopy }
-  return { id: newShardId(host), slots, epoch: 1, origin: { kind: 'bootstrap' }, configuration }
+  return {
+    id: newShardId(host),
+    slots,
+    epoch: 1,
+    origin: { kind: 'bootstrap' },
+    databaseOrder: 0,
+    configuration,
+  }
 }
 
 /**
@@ -32,7 +39,14 @@ export function firstDescriptor(host: Host, slots: SlotSet, voters: readonly Mem
  */
 export function placeholderDescriptor(slots: SlotSet): Descriptor {
   const configuration = firstConfiguration(0, [])
-  return { id: '0'.repeat(16), slots, epoch: 0, origin: { kind: 'bootstrap' }, configuration }
+  return {
+    id: '0'.repeat(16),
+    slots,
+    epoch: 0,
+    origin: { kind: 'bootstrap' },
+    databaseOrder: 0,
+    configuration,
+  }
 }
 
 /**
@@ -50,6 +64,7 @@ export function successorsOf({ hasWonForcedElection, primary, state }: Shard): D
   const term = seal.kind === 'merge' ? Math.max(seal.term, seal.source.term) : seal.term
   const common = {
     origin: { kind: seal.kind, parentId: descriptor.id, seal: { term: seal.term, index: seal.index }, term },
+    databaseOrder: (seal.kind === 'split' ? seal : descriptor).databaseOrder,
     configuration: firstConfiguration(term, configuration.voters),
   }
   if (seal.kind === 'split')
@@ -64,6 +79,7 @@ function afterForcedElection({ descriptor, host, term }: ShardState): Descriptor
     slots: descriptor.slots,
     epoch: descriptor.epoch + 1,
     origin: { kind: 'forced', parentId: descriptor.id, winner: host.self, term },
+    databaseOrder: descriptor.databaseOrder,
     configuration: {
       ...firstConfiguration(term, [host.self]),
       awaitsSecondCopy: host.membership.needsSecondCopy(),

@@ -103,14 +103,10 @@ export class Follower {
     const mayBeNeeded = !configuration.isCommitted || configuration.awaitsSecondCopy
     if (isEmpty || mayBeNeeded || membersOf(configuration).includes(host.self)) return
     // A node that has restarted as a new member is about to be added again, and then needs only what it has missed.
-    if (
-      host.disk !== null &&
-      host.membership.desiredOwners(state.descriptor.slots).includes(nodeOf(host.self))
-    )
+    if (host.disk !== null && host.membership.desiredOwners(state.descriptor).includes(nodeOf(host.self)))
       return
-    host.store.clear(state.descriptor.slots)
-    state.log = new Log(host)
-    state.isWhole = true
+    state.isWhole = host.store.clearGradually(state.descriptor.slots)
+    if (state.log.lastIndex > 0) state.log = new Log(host)
     state.damage = null
     this.#sync = null
   }

@@ -2,7 +2,7 @@
  * Everything that the consensus core needs from its node. Calls into the host must not call back into the core.
  */
 import type { Counters } from './counters.ts'
-import type { ShardId } from './descriptor.ts'
+import type { Descriptor, ShardId } from './descriptor.ts'
 import type { Limits } from './limits.ts'
 import type { Entry } from './log/entry.ts'
 import type { Member, NodeId } from './member.ts'
@@ -16,8 +16,10 @@ export interface Membership {
   dataNodes(): readonly NodeId[]
   /** How the slots should be divided into shards. Returns the same array until that changes. */
   desiredShards(): readonly SlotSet[]
-  /** The nodes that should store these slots, starting with the preferred primary. */
-  desiredOwners(slots: SlotSet): readonly NodeId[]
+  /** False while the desired shards are likely to change again, which would undo a merge. */
+  mayMerge(): boolean
+  /** The nodes that should store the shard, starting with the preferred primary. */
+  desiredOwners(descriptor: Descriptor): readonly NodeId[]
   /** True if the node has left the mesh, or the operator has forgotten it. */
   hasDeparted(nodeId: NodeId): boolean
   /** True if the member will never take part again: its node has departed, or has since started with another storage ID. */

@@ -59,7 +59,8 @@ export class Resharding {
       this.#splitIfDesired(shard)
     }
     if (this.#pendingMerge !== null) this.#continueMerge(this.#pendingMerge, nowMs)
-    else if (this.#mergeBackoff.isDue(nowMs)) this.#beginMergeIfDesired(led, nowMs)
+    else if (this.#mergeBackoff.isDue(nowMs) && this.#host.membership.mayMerge())
+      this.#beginMergeIfDesired(led, nowMs)
   }
 
   #desiredPartsOf(shard: Shard): SlotSet[] {
@@ -79,7 +80,7 @@ export class Resharding {
     const parts = this.#desiredPartsOf(shard)
     if (parts.length < 2 || !primary!.isSteady) return
     const children = parts.map((part) => ({ id: newShardId(this.#host), slots: slots.intersection(part) }))
-    primary!.append({ kind: 'split', shardId: id, children })
+    primary!.append({ kind: 'split', shardId: id, children, databaseOrder: this.#host.store.databaseOrder })
   }
 
   #beginMergeIfDesired(led: readonly Shard[], nowMs: number): void {

@@ -25,6 +25,8 @@ import { TIMINGS } from './timings.ts'
 export class ShardTable {
   /** Descriptors that belong to another history of these slots, and were ignored. */
   conflictCount = 0
+  /** Increases whenever shards are added or replaced. */
+  version = 0
   /** Null without a disk. */
   readonly heldMessages: HeldMessages | null
   readonly #host: Host
@@ -143,11 +145,12 @@ export class ShardTable {
 
   #needsBroadcast({ descriptor, primary, state }: Shard, nowMs: number): boolean {
     if (primary === null) return false
+    if (!this.#announced.has(descriptor)) return true
+    if (nowMs - this.#announcedMs < TIMINGS.retryMs) return false
     // A frozen shard waits for news of its target, whose primary it may not reach. The replies bring what others know.
     // A learner is promoted only once enough of them show that it is known.
-    const isWaiting = state.seal?.kind === 'freeze' || state.configuration.learners.length > 0
-    const isPolling = isWaiting && nowMs - this.#announcedMs >= TIMINGS.retryMs
-    return isPolling || !this.#announced.has(descriptor)
+    const isUnknown = (learner: Member): boolean => !this.#isWidelyKnown(descriptor.id, nodeOf(learner))
+    return state.seal?.kind === 'freeze' || state.configuration.learners.some(isUnknown)
   }
 
   #onDescriptors(from: Member, { descriptors, isReplyWanted }: DescriptorsMessage): void {
@@ -184,6 +187,7 @@ export class ShardTable {
       const copy = inheritCopy(this.#host, descriptor, retired)
       this.#shards.set(descriptor.id, new Shard(new ShardState(this.#host, this.#ports, descriptor, copy)))
     }
+    this.version++
     for (const link of this.#links.values()) link.isInformed = false
     for (const shard of retired) shard.retire()
     return true

@@ -262,14 +262,14 @@ export class Shard {
     const { configuration, descriptor, host, transferBackoff } = this.state
     const { isCommitted, primary } = configuration
     this.#electionTimeout.reset()
-    const [preferred] = host.membership.desiredOwners(descriptor.slots)
+    const [preferred] = host.membership.desiredOwners(descriptor)
     if (isCommitted && primary !== null && nodeOf(primary) === preferred) transferBackoff.reset()
   }
 
   /** The number of reachable nodes that are preferred as primary. All are preferred to a damaged copy. */
   get #rank(): number {
     const { configuration, damage, descriptor, host } = this.state
-    const desired = host.membership.desiredOwners(descriptor.slots)
+    const desired = host.membership.desiredOwners(descriptor)
     const position = damage === null ? desired.indexOf(nodeOf(host.self)) : -1
     const preferred =
       position === -1 ? [...desired, ...configuration.voters.map(nodeOf)] : desired.slice(0, position)

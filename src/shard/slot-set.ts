@@ -10,9 +10,12 @@ export interface Range {
 
 export class SlotSet {
   readonly ranges: readonly Range[]
+  /** The number of slots. */
+  readonly size: number
 
   private constructor(ranges: readonly Range[]) {
     this.ranges = ranges
+    this.size = ranges.reduce((sum, { start, end }) => sum + end - start, 0)
   }
 
   static of(...ranges: readonly Range[]): SlotSet {
@@ -32,6 +35,15 @@ export class SlotSet {
   /** The lowest slot. The set must not be empty. */
   get first(): number {
     return this.ranges[0]!.start
+  }
+
+  *[Symbol.iterator](): Generator<number> {
+    for (const { start, end } of this.ranges) for (let slot = start; slot < end; slot++) yield slot
+  }
+
+  /** Sets the elements of an array that is indexed by slot. */
+  fill(array: { fill(value: number, start: number, end: number): unknown }, value: number): void {
+    for (const { start, end } of this.ranges) array.fill(value, start, end)
   }
 
   has(slot: number): boolean {

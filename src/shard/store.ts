@@ -66,6 +66,8 @@ export interface Summary {
 export interface Store {
   /** The node has no memory for more keys. */
   readonly isFull: boolean
+  /** Identifies the mapping that SWAPDB changes. The core only passes it on to the children of a split. */
+  readonly databaseOrder: number
   /** Applies a batch to a whole copy. Returns false if an effect did not fit it. A flush affects only `slots`. */
   applyBatch(bytes: Payload, slots: SlotSet): boolean
   /** The effects of a batch, in order. They stay valid as long as its bytes do. */
@@ -81,6 +83,8 @@ export interface Store {
   installChunk(chunk: Chunk): void
   remove(key: Key): void
   clear(slots: SlotSet): void
+  /** Like `clear`, but stops before that delays clients. Returns true if no key is left. */
+  clearGradually(slots: SlotSet): boolean
   pointOf(key: Key): number
   summarize(points: Range): Summary
   keysIn(points: Range): Iterable<Key>

@@ -13,6 +13,8 @@ export interface Journal {
   /** The key's entry or tombstone was dropped without leaving a tombstone. */
   onForgotten(database: number, key: Uint8Array, start: number, end: number): void
   onSlotDropped(slot: number): void
+  /** The keys of one slot were deleted from a physical database, or from all if `database` is -1. */
+  onSlotFlushed(slot: number, database: number): void
   /** Everything up to `version` was deleted from a physical database, or from all if `database` is -1. */
   onFlushed(database: number, version: number): void
   /** All entries, tombstones and recorded FLUSHDB versions were dropped. */

@@ -425,6 +425,18 @@ export class Keyspace {
     this.changes++
   }
 
+  /** Like `clear`, for the slots of one shard. */
+  clearSlots(slots: Iterable<number>, database: number): void {
+    this.databaseObserver?.beforeClear()
+    this.onUnreplicated?.()
+    for (const slot of slots) {
+      if (this.index.countOf(slot) === 0) continue
+      this.journal?.onSlotFlushed(slot, database)
+      this.clearSlot(slot, database)
+    }
+    this.changes++
+  }
+
   #clearDatabase(database: number): void {
     const { index, keyCount } = this
     for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1)) {

@@ -296,8 +296,8 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     const isLost = this.#retiring.has(link) && !link.gracefulClose.isGoodbyeReceived
     const successor = this.#retiring.get(link)
     this.#retiring.delete(link)
-    // Frames may be lost in a relay, or were never sent. Closing the corked successor keeps later ones from arriving.
-    if (link.isRelayed || link.isCorked) successor?.close('dropped')
+    // Frames may be lost with the link or in a relay, or were never sent. Closing the corked successor keeps later ones from arriving.
+    if (isLost || link.isRelayed || link.isCorked) successor?.close('dropped')
     else successor?.uncork()
     if (link === this.#pendingRelayed) {
       this.#pendingRelayed = undefined

@@ -61,7 +61,7 @@ export class BankMonitor {
     if (
       role === 'replica' &&
       !this.#slots.every(
-        (slot) => node.mesh.legacy?.atomic.copies.has(slot) ?? node.mesh.core.copies.isReadable,
+        (slot) => node.mesh.legacy?.atomic.copies.has(slot) ?? node.mesh.core.copies.isReadable(slot),
       )
     )
       return

@@ -19,7 +19,7 @@ import { SimulatedWorld } from '../support/simulated-world.ts'
 import { BUS_PORT, DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
 import { ReplayOracle } from './replay-oracle.ts'
-import { describeShard, isShardSettled, shardFaultsOf } from './shard-oracle.ts'
+import { areShardsSettled, describeShards, shardFaultsOf } from './shard-oracle.ts'
 import { keysWithDifferentValues } from './value-oracle.ts'
 
 /** How often to check whether a leaving node has stopped. */
@@ -312,12 +312,12 @@ export class DataMesh {
       const { replicationFactor, targetFactor: wantedFactor } = mesh.members
       const ownerCount = mesh.roles.isSinglePrimary ? Math.min(replicationFactor, up.length) : up.length
       const { mode, phase } = mesh.placementController.status
-      const isSwitching = mesh.core.placementSwitch?.isSealed || (mode !== 'auto' && mode !== phase)
+      const isSwitching = mesh.core.placementSwitch.isSealed || (mode !== 'auto' && mode !== phase)
       if (replicationFactor !== wantedFactor || isSwitching || mesh.peerStatuses.isLocalSlow) return false
       if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
         return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
-      if (!mesh.core.hasCopies || !(mesh.raft ? isShardSettled(mesh) : mesh.placement === mesh.roles.table))
+      if (!mesh.core.hasCopies || !(mesh.raft ? areShardsSettled(mesh) : mesh.placement === mesh.roles.table))
         return false
     }
     // Identical placements assign the same member numbers.
@@ -396,7 +396,7 @@ export class DataMesh {
   describe(): string {
     const summaries = this.nodes.map((node, number) => {
       if (node === undefined) return `${nameOf(number)} down`
-      if (node.mesh.raft) return `${nameOf(number)} ${describeShard(node.mesh)}`
+      if (node.mesh.raft) return `${nameOf(number)} ${describeShards(node.mesh)}`
       const { replication, isReady, placement, roles } = node.mesh
       const counts = [0, 0, 0, 0]
       for (const role of roles.roles) counts[role]!++

@@ -105,6 +105,7 @@ const STABILIZE_TIMEOUT_MS = 120_000
 const SCRUB_TIMEOUT_MS = 60_000
 const CONVERGE_TIMEOUT_MS = 30_000
 const STEP_MS = 250
+const MERGE_AFTER_MS = 3000
 /** Fraction of runs in which the network drops all datagrams. */
 const BLOCKED_SHARE = 0.2
 /** Every Nth seed sets a mesh secret, which also enables gossip replay protection. */
@@ -157,7 +158,12 @@ class DataRun {
       size,
       replicationFactor,
       clockRateSpread: options.clockRateSpread,
-      onNode: options.without === undefined ? options.onNode : disableRule(options.without),
+      onNode: (node: DataNode) => {
+        // Runs are short, and merges must happen during the faults.
+        if (node.mesh.raft) node.mesh.raft.host.directory.desired.limits.quietMs = MERGE_AFTER_MS
+        const adapt = options.without === undefined ? options.onNode : disableRule(options.without)
+        adapt?.(node)
+      },
       hasSameSeeds: options.hasSameSeeds,
     }
     this.mesh = new DataMesh({ ...meshOptions, areDatagramsBlocked, deployment, onLine, directivesOf })

@@ -65,7 +65,7 @@ function mutateFrame(frame: Buffer, random: Prng): Buffer {
 
 function fuzz(seed: number, core: CoreName): void {
   const random = new Prng(seed)
-  const placement = core === 'raft' ? 'single-primary' : drawPlacement(seed)
+  const placement = drawPlacement(seed)
   const bank = new Bank({ isSinglePrimary: placement !== 'sharded', hasSmallFrames: false })
   const shape = { seed, core, size: 3 + (seed % 2), replicationFactor: 3, areDatagramsBlocked: false }
   const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...bank.directives, placement }) })

@@ -76,7 +76,8 @@ export class LivenessFaults implements GroundTruth {
     const isOwner = (number: number): boolean => this.mesh.nodes[number]!.mesh.roles.ownsAll
     const owners = healthy.filter(isOwner)
     const standbys = healthy.filter((number) => !isOwner(number))
-    if (owners.length < NODES_MIN || !this.mesh.canLoseNode) return
+    const isSharded = healthy.some((number) => !this.mesh.nodes[number]!.mesh.roles.isSinglePrimary)
+    if (isSharded || owners.length < NODES_MIN || !this.mesh.canLoseNode) return
     this.lastEventMs = Math.max(this.lastEventMs, this.mesh.world.nowMs)
     for (const number of [...standbys, this.#pick(owners)]) this.#kill(number, false)
   }

@@ -20,8 +20,8 @@ import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 
 const RELAYS_MAX = 3
-/** A set of nodes fits into a byte. */
-const NUMBERS_BY_ID = new Map(Array.from({ length: 8 }, (_, number) => [hexIdOf(nameOf(number)), number]))
+/** A set of nodes fits into 16 bits. */
+const NUMBERS_BY_ID = new Map(Array.from({ length: 16 }, (_, number) => [hexIdOf(nameOf(number)), number]))
 
 export interface GroundTruth {
   isHealthy(number: number): boolean
@@ -39,9 +39,9 @@ export class LivenessOracle {
   /** By slot: the current owners, and the earlier ones that may still be needed. */
   readonly #ownerSets = Array.from({ length: SLOT_COUNT }, () => new Set<NodeSet>())
   /** By slot: the nodes that must serve it. */
-  readonly #servers = new Uint8Array(SLOT_COUNT)
+  readonly #servers = new Uint16Array(SLOT_COUNT)
   /** By slot: the nodes that restarted or were removed, and have not recovered it since. */
-  readonly #lacking = new Uint8Array(SLOT_COUNT)
+  readonly #lacking = new Uint16Array(SLOT_COUNT)
   #coreNodes: NodeSet = 0
 
   constructor(mesh: DataMesh, truth: GroundTruth) {
@@ -64,14 +64,14 @@ export class LivenessOracle {
     this.#observeMembers()
     const connectedSets = this.#connectedSets()
     const cores = connectedSets.filter((set) => this.#hasMajority(set))
-    const voterQuorum = this.#voterQuorumIn(connectedSets.filter((set) => !cores.includes(set)))
+    const minorities = connectedSets.filter((set) => !cores.includes(set))
     this.#coreNodes = cores.reduce((all, core) => all | core, 0)
     const observers = numbersOf(this.#coreNodes).filter((number) => this.#nodeAt(number).members.isUp)
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       this.#observeOwners(slot, observers)
       const ownerSets = [...this.#ownerSets[slot]!]
       const serving = cores.filter((core) => ownerSets.every((owners) => this.#hasQuorum(core, owners, slot)))
-      this.#servers[slot] = serving.reduce((all, core) => all | core, voterQuorum)
+      this.#servers[slot] = serving.reduce((all, core) => all | core, this.#voterQuorumIn(minorities, slot))
     }
   }
 
@@ -111,8 +111,9 @@ export class LivenessOracle {
   }
 
   /** The whole voters of the newest configuration in one of these sets, if they are a majority of the voters. */
-  #voterQuorumIn(sets: readonly NodeSet[]): NodeSet {
-    const stateAt = (number: number) => this.#mesh.nodes[number]?.mesh.raft?.host.shard?.state
+  #voterQuorumIn(sets: readonly NodeSet[], slot: number): NodeSet {
+    if (sets.length === 0) return 0
+    const stateAt = (number: number) => this.#mesh.nodes[number]?.mesh.raft?.host.shards.at(slot)?.state
     const [newest] = [...this.#mesh.nodes.keys()]
       .flatMap((number) => stateAt(number)?.descriptor ?? [])
       .sort((a, b) => b.epoch - a.epoch || compareStamps(b.configuration, a.configuration))

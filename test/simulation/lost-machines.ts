@@ -113,7 +113,9 @@ class LostMachines {
   get #hasResumed(): boolean {
     const nodes = this.#mesh.up.map(({ mesh }) => mesh)
     if (this.#mesh.core === 'raft')
-      return nodes.some(({ roles }) => roles.roles[0] === SERVING && !roles.isWritePaused)
+      return nodes[0]!.roles.roles.every((_, slot) =>
+        nodes.some(({ roles }) => roles.roles[slot] === SERVING && !roles.isWritePaused(slot)),
+      )
     if (!nodes.every(({ isReady, members, roles }) => isReady && members.isUp && !roles.hasQuorumLoss))
       return false
     return nodes[0]!.roles.roles.every((_, slot) => nodes.some(({ roles }) => roles.roles[slot] === SERVING))
@@ -136,9 +138,7 @@ class LostMachines {
     yield* this.#settle()
     if (rng.chance(0.1)) yield* this.#drainMajority()
     for (let left = this.#pick(0, 1, 1, 1, 2, 3); left > 0; left--) {
-      const change = this.#pick(...CHANGES)
-      // The Raft core cannot shard yet.
-      yield* this.#change(change === 'switch' && this.#mesh.core === 'raft' ? 'restart' : change)
+      yield* this.#change(this.#pick(...CHANGES))
       if (left > 1 || rng.chance(0.4)) yield* this.#settle()
     }
     for (let left = this.#pick(1, 1, 2); left > 0; left--) {

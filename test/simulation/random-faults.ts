@@ -4,6 +4,7 @@
  *
  * A fault is skipped only if it would necessarily lose acknowledged data: a quorum of nodes always keeps its data.
  */
+import type { MeshNode } from '../../src/mesh/node.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { isPrimary } from './data-helpers.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
@@ -215,11 +216,11 @@ export class RandomFaults {
       ? undefined
       : this.#mesh.nodes[number]?.mesh.placementController
     const mode = placing?.status.mode === 'sharded' ? 'single-primary' : 'sharded'
-    if (this.#mesh.core === 'raft' || !placing?.setMode(mode)) return
+    if (!placing?.setMode(mode)) return
     this.#logEvent(`placement ${mode} at ${nameOf(number)}`)
     const untilMs = this.#world.nowMs + SEAL_WAIT_MS
     const injectWhenSealed = (): void => {
-      const sealed = this.#mesh.nodes.findIndex((node) => node?.mesh.core.placementSwitch?.isSealed)
+      const sealed = this.#mesh.nodes.findIndex((node) => node !== undefined && isSwitching(node.mesh))
       if (this.#isOver || this.#world.nowMs > untilMs) return
       if (sealed === -1) return this.#world.at(this.#world.nowMs + rng.between(0.1, 12), injectWhenSealed)
       const victim = rng.chance(0.7) ? sealed : rng.below(this.#mesh.addresses.length)
@@ -506,4 +507,11 @@ export class RandomFaults {
       this.#world.partition()
     })
   }
+}
+
+/** The Raft core seals single shards, while it splits or merges them. */
+function isSwitching({ core, raft }: MeshNode): boolean {
+  return (
+    core.placementSwitch.isSealed || raft?.host.shards.led.some(({ state }) => state.seal !== null) === true
+  )
 }

@@ -4,8 +4,8 @@
  * Without this, a sync or anti-entropy would usually repair a wrong replay before any client could see it.
  */
 import { pointsOf } from '../../src/shard/store.ts'
-import { ALL_SLOTS } from '../../src/shard-host/member-directory.ts'
 import type { ShardHost } from '../../src/shard-host/shard-host.ts'
+import { ALL_SLOTS } from '../../src/shard-host/shard-map.ts'
 import type { DataNode } from './data-node.ts'
 
 export class ReplayOracle {

@@ -5,7 +5,7 @@
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
  *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--edges 4 [--balancer]] [--brief] [--json] [--workers 2] [--slots 1024]
  *                       [--placement auto|single-primary|sharded] [--appendonly yes|no]    by default both are drawn from the seed
- *                       [--core raft]    never sharded
+ *                       [--core raft] [--any-shape]    also draws 1 or 2 copies, and 7 to 12 nodes
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
  *   npm run sim -- power|lost-machine [--without RULE] [the options of data]
@@ -39,7 +39,7 @@ import { runPower } from './power.ts'
 import { type ProgressReport, runHotKey, runJoin } from './progress.ts'
 import { isFaultKind, SLOW_PACING } from './random-faults.ts'
 import { runRuleSeeds } from './rule-seeds.ts'
-import { isPlacementMode } from './run-configuration.ts'
+import { drawShape, isPlacementMode } from './run-configuration.ts'
 import { isScenario, scenarioOf, scenarioOptions } from './scenarios.ts'
 import { isSimulatedStrategy } from './strategies.ts'
 import { runTracking } from './tracking.ts'
@@ -179,6 +179,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       kinds: { type: 'string' },
       size: { type: 'string' },
       copies: { type: 'string' },
+      'any-shape': { type: 'boolean', default: false },
       chaos: { type: 'string', default: '20' },
       lasting: { type: 'boolean', default: false },
       placement: { type: 'string' },
@@ -228,6 +229,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       ...configuration,
       hasBalancer: values.balancer,
       edgeCount: Number(values.edges),
+      ...(values['any-shape'] ? drawShape(seed) : {}),
       ...(size === undefined ? {} : { size: Number(size) }),
       ...(kinds === undefined ? {} : { kinds }),
       ...(copies === undefined ? {} : { replicationFactor: Number(copies) }),

@@ -3,25 +3,37 @@
  */
 import type { MeshNode } from '../../src/mesh/node.ts'
 import { type Member, nodeOf } from '../../src/shard/member.ts'
+import type { Shard } from '../../src/shard/shard.ts'
+import { DesiredShards } from '../../src/shard-host/desired-shards.ts'
+
+/** Shards need not have been merged, except for single-primary mode. */
+export function areShardsSettled(mesh: MeshNode): boolean {
+  const { host, droppingCount } = mesh.raft!
+  const { all } = host.shards
+  const mustMerge = all.length > 1 && DesiredShards.of(mesh.placement).slotSets.length === 1
+  return all.length > 0 && !mustMerge && droppingCount === 0 && all.every((shard) => isSettled(mesh, shard))
+}
 
 /**
  * Whether the voters are the desired owners, and the primary has nothing left to do about its members or its role. A voter with a
  * disk stays while it is away, unless another node can replace it.
  */
-export function isShardSettled({ members, placement, raft, roles }: MeshNode): boolean {
-  const { directory, shard } = raft!.host
-  if (shard === undefined) return false
+function isSettled({ members, placement, raft, roles }: MeshNode, shard: Shard): boolean {
+  const { directory } = raft!.host
+  const { slots } = shard.descriptor
   const { isCommitted, learners, voters } = shard.state.configuration
   const isAway = (voter: Member): boolean =>
     directory.mayReturn(voter) && !shard.state.isReachable(voter) && !members.agreed.has(nodeOf(voter))
   const present =
     voters.length > members.replicationFactor ? voters : voters.filter((voter) => !isAway(voter))
   const idsOf = (list: readonly Member[]): string => String(list.map(nodeOf).sort())
+  const desired = DesiredShards.of(placement).ownersOf(slots)
   const areOwners =
-    idsOf(present) === String(placement.members.toSorted()) && String(roles.table.members) === idsOf(voters)
-  if (!isCommitted || !areOwners || learners.length > 0 || raft!.droppingCount > 0) return false
+    idsOf(present) === String(desired?.toSorted()) &&
+    String(roles.ownersOf(slots.first).toSorted()) === idsOf(voters)
+  if (!isCommitted || !areOwners || learners.length > 0) return false
   const { primary } = shard
-  const isPreferred = directory.desiredOwners()[0] === roles.primaryId(0)
+  const isPreferred = directory.desiredOwners(shard.descriptor)[0] === roles.primaryId(slots.first)
   return (
     primary === null ||
     (present.every((voter) => primary.isReplicating(voter)) && primary.isSteady && isPreferred)
@@ -40,10 +52,15 @@ export function shardFaultsOf({ raft }: MeshNode): string[] {
   return Object.entries(counts).flatMap(([what, count]) => (count === 0 ? [] : `${count} ${what}`))
 }
 
-export function describeShard({ eventLog, isReady, placement, raft, roles }: MeshNode): string {
-  const readiness = `${isReady ? 'ready' : 'not ready'} of ${placement.members.length}`
-  const { shard } = raft!.host
-  if (shard === undefined) return `${readiness} without a shard`
+export function describeShards(mesh: MeshNode): string {
+  const readiness = `${mesh.isReady ? 'ready' : 'not ready'} of ${mesh.placement.members.length}`
+  const shards = mesh.raft!.host.shards.all.map((shard) => describeShard(mesh, shard))
+  return shards.length > 1
+    ? [readiness, ...shards].join('\n    ')
+    : `${readiness} ${shards[0] ?? 'without a shard'}`
+}
+
+function describeShard({ eventLog, raft, roles }: MeshNode, shard: Shard): string {
   const { configuration, damage, descriptor, isWhole, log, term } = shard.state
   const namesOf = (members: typeof configuration.voters): string =>
     members
@@ -52,7 +69,7 @@ export function describeShard({ eventLog, isReady, placement, raft, roles }: Mes
       )
       .join()
   return [
-    `${readiness} ${shard.role} role ${roles.roles[0]} epoch ${descriptor.epoch} term ${term}`,
+    `${descriptor.slots.size} slots from ${descriptor.slots.first} ${shard.role} role ${roles.roles[descriptor.slots.first]} epoch ${descriptor.epoch} term ${term}`,
     `at ${log.last.term}:${log.lastIndex} commit ${log.commitIndex} voters ${namesOf(configuration.voters)}`,
     configuration.learners.length > 0 && `learners ${namesOf(configuration.learners)}`,
     !configuration.isCommitted && 'uncommitted',

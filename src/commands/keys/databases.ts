@@ -48,8 +48,10 @@ function flush(call: Call, physical: number): void {
   if (node.router !== null && call.effects.isOn && !call.effects.recordsDatabaseChanges)
     return removeEach(call, physical)
   notifyBeforeFlush(node, physical)
-  space.clear(physical)
-  call.effects.flush(physical)
+  const { shardSlots } = node
+  if (shardSlots === null || shardSlots.size === SLOT_COUNT) space.clear(physical)
+  else space.clearSlots(shardSlots, physical)
+  call.effects.flush(physical, shardSlots?.first ?? 0)
   call.reply.ok()
 }
 

@@ -1,6 +1,7 @@
 /**
  * Decides when the mesh switches between single-primary mode and sharded mode. placement-switch.ts performs the switch
- * by sealing the current epoch, which stops requests under the old placement, and starting the next.
+ * by sealing the current epoch, which stops requests under the old placement, and starting the next. On the Raft core,
+ * shard-host/mode-switch.ts only changes the desired placement.
  *
  * The mode is a mesh-wide setting, taken from the bootstrapping node's configuration or from the latest operator
  * command. With `auto`, a mesh starts in single-primary mode and shards once it has more data nodes than its
@@ -9,7 +10,7 @@
  * slots starts a switch. The mesh returns to single-primary mode when graceful departures leave no more data nodes than
  * the replication factor (expected-nodes.ts).
  *
- * The switch itself moves no keys, because the ring initially contains only the previous owners. Standbys (data nodes
+ * On the legacy core, the switch itself moves no keys, because the ring initially contains only the previous owners. Standbys (data nodes
  * without slots) are then added one at a time, like joining nodes. If they were all added at once, many slots would
  * have to be copied before they could be served, and requests would stall for seconds.
  */
@@ -18,7 +19,6 @@ import type { MeshState } from '../../../gossip/index.ts'
 import type { Executor } from '../../commands/execute.ts'
 import { type PlacementMode, parsePlacementMode } from '../../config/placement-mode.ts'
 import { needsOnePrimary, placementText, tooLargeForSinglePrimary } from '../../log/placement-messages.ts'
-import { NEEDS_LEGACY_CORE } from '../../membership/core-switch.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import {
   type ExpectedNodes,
@@ -28,7 +28,7 @@ import {
 import { BOOTSTRAP_MODE, CONSOLIDATION_EPOCH, MODE, RING_SIZE } from '../../membership/members.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { weightOf } from '../../membership/settings.ts'
-import { FIRST_SHARDED_EPOCH, phaseOf } from '../../placement/epoch.ts'
+import { phaseOf } from '../../placement/epoch.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { type Example, PlacementGuard } from '../../routing/placement-guard.ts'
 import type { NamedNode, PlacementStatus } from '../../session/mesh-interface.ts'
@@ -128,7 +128,6 @@ export class PlacementController {
     const { requests } = this.status
     const applyMode = (): void => done(this.setMode(mode) ? undefined : NOT_A_MEMBER)
     if (settings.isEdge) return done(NOT_A_MEMBER)
-    if (mode === 'sharded' && this.#deps.core.placementSwitch === undefined) return done(NEEDS_LEGACY_CORE)
     if (!readiness.isReady) return done('this node is not ready: see hypercache status')
     if (mode === 'sharded' && roles.isSinglePrimary && requests.length > 0 && !isForced)
       return done(needsOnePrimary(requests))
@@ -172,8 +171,7 @@ export class PlacementController {
   /** Called when the mesh-wide settings first become known, and when they change. */
   onSettings(): void {
     const { core, members } = this.#deps
-    if (parsePlacementMode(members.setting(BOOTSTRAP_MODE)) === 'sharded')
-      core.placementSwitch?.learn(FIRST_SHARDED_EPOCH)
+    core.placementSwitch.onSettings(parsePlacementMode(members.setting(BOOTSTRAP_MODE)))
     this.#updateGuard()
   }
 
@@ -192,11 +190,11 @@ export class PlacementController {
     const isOutgrown = roles.isSinglePrimary && this.#dataNodeIds.length > members.targetFactor
     this.#outgrownSinceMs = isOutgrown ? (this.#outgrownSinceMs ?? nowMs) : undefined
     this.#log()
-    if (placementSwitch === undefined) return
     const phase = phaseOf(members.epoch)
     const mode = members.targetPlacement
     const isLeader = membership.generation.agreement.leaderId === settings.id
-    if (isLeader && phase === 'single-primary' && isOutgrown) this.#setRingSize(members.targetFactor)
+    if (isLeader && phase === 'single-primary' && isOutgrown && placementSwitch.growsRingInSteps)
+      this.#setRingSize(members.targetFactor)
     if (isLeader && phase === 'sharded' && mode === 'auto') this.#consolidateIfScaledDown(nowMs)
     else this.#scaledDownMs = this.#expected = undefined
     const isGrowing = phase === 'sharded' && mode !== 'single-primary' && members.ringSize > 0
@@ -204,7 +202,7 @@ export class PlacementController {
     if (isGrowing && isLeader) this.#growRing(nowMs)
     if (phase === 'sharded' && mode === 'single-primary') this.#sealIfConsolidated(nowMs)
     const isDue = mode === 'sharded' || nowMs >= (this.#shardingDueMs ?? Number.POSITIVE_INFINITY)
-    if (phase === 'single-primary' && isDue && this.#maySeal) placementSwitch.seal()
+    if (phase === 'single-primary' && isDue && this.#maySeal) placementSwitch.begin()
   }
 
   /** Waits for `shard-after`, because a node without persistence also leaves gracefully when it is only restarting. */
@@ -243,7 +241,7 @@ export class PlacementController {
     if (!this.#maySeal) return
     this.#ifOwnersRecovered(nowMs, () => {
       const isWanted = members.targetPlacement === 'single-primary' && !roles.isSinglePrimary
-      if (isWanted && this.#maySeal) core.placementSwitch!.seal()
+      if (isWanted && this.#maySeal) core.placementSwitch.begin()
     })
   }
 
@@ -304,8 +302,7 @@ export class PlacementController {
 
   /** When the mesh will shard automatically, or undefined if it will not under current conditions. */
   get #shardingDueMs(): number | undefined {
-    const { core, members, node } = this.#deps
-    if (core.placementSwitch === undefined) return undefined
+    const { members, node } = this.#deps
     if (this.#hasDataSinceMs === undefined || this.#outgrownSinceMs === undefined) return undefined
     if (
       members.placementMode !== 'auto' ||
@@ -358,7 +355,7 @@ export class PlacementController {
   #log(): void {
     const { core, eventLog, members, roles } = this.#deps
     const { epoch } = members
-    const isSealed = core.placementSwitch?.isSealed
+    const isSealed = core.placementSwitch.isSealed
     const standbyPlan =
       this.#outgrownSinceMs &&
       `${members.placementMode} ${this.#shardingDueMs !== undefined} ${!this.#detections}`

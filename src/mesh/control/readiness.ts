@@ -194,6 +194,8 @@ export class MeshReadiness {
     const { eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
     const { spareOwners } = this.#slots
+    // A shard that is moving has more owners than the others.
+    const fewestOwners = Math.min(...roles.lists.all.map(({ length }) => length))
     const lost = agreement.formerMembers.filter(({ hasLeft }) => !hasLeft)
     return {
       isOn: true,
@@ -204,7 +206,7 @@ export class MeshReadiness {
       discovery: this.#discovery,
       peerIds: members.isUp ? [] : members.reachableIds,
       replicationFactor: members.replicationFactor,
-      copies: spareOwners + majorityOf(roles.table.copies),
+      copies: spareOwners + majorityOf(fewestOwners),
       spareOwners,
       lost: lost.flatMap(({ address, id }) =>
         peerStatuses.mayHold(id) ? [] : { id, address, name: eventLog.names.of(id, address) },

@@ -119,7 +119,7 @@ export class ServedSlots {
     const isSteady =
       !routing.router.isClosed &&
       !roles.hasQuorumLoss &&
-      !roles.lacksWriteQuorum &&
+      !(roles.hasWritePause && roles.shards.some(({ lacksWriteQuorum }) => lacksWriteQuorum)) &&
       roles.recoveringSlot === -1
     if (isSteady && this.availableCount === SLOT_COUNT && changeCount === this.#changeCount) return
     this.#changeCount = changeCount
@@ -204,7 +204,7 @@ export class ServedSlots {
       if (roles.primaryId(start) !== selfId) return
       const isRecovering = mayBeRecovering && roles.roles.subarray(start, end).includes(RECOVERING)
       const hasQuorum =
-        this.#commitMargin(start) >= 0 && !roles.isQuorumLost(start) && !roles.lacksWriteQuorum
+        this.#commitMargin(start) >= 0 && !roles.isQuorumLost(start) && !roles.lacksWriteQuorum(start)
       if (isRecovering || !hasQuorum || routing.router.refusal !== undefined) {
         servesAll = false
         return

@@ -127,7 +127,7 @@ export class Failover {
     const timeoutMs = Math.min(timeoutMsMax, CATCH_UP_TIMEOUT_MS)
     const { core, peers, selfId, wake } = this.#deps
     // Automatic takeovers remain possible, because nothing is served until some primary finishes the switch.
-    if (core.placementSwitch?.isSealed) return done({ refusal: this.#meshRefusal ?? REFUSALS.sharded })
+    if (core.placementSwitch.isSealed) return done({ refusal: this.#meshRefusal ?? REFUSALS.sharded })
     const id = targetId ?? this.candidateIds[0]
     if (id === undefined) return done({ refusal: this.#meshRefusal ?? REFUSALS.noReplica })
     const finish = (refusal?: string): void => done(refusal ? { refusal } : { primaryId: id })

@@ -378,7 +378,7 @@ const LIMITS: readonly LimitDefinition[] = [
     core: 'raft',
     whenExceeded: 'the oldest committed entries are replaced by hints; if there are none, writes wait',
     read: ({ raft }) => [
-      raft!.host.shard?.state.log.bytes ?? 0,
+      raft!.host.shards.logBytes,
       raft!.host.limits.logBytes,
       raft!.host.counters.hintsQueued,
     ],
@@ -388,7 +388,7 @@ const LIMITS: readonly LimitDefinition[] = [
     core: 'raft',
     whenExceeded: 'all hints are dropped; a Merkle descent repairs the node when it returns',
     read: ({ raft }) => [
-      raft!.host.shard?.state.log.hints.bytes ?? 0,
+      raft!.host.shards.hintBytes,
       raft!.host.limits.hintBytes,
       raft!.host.counters.hintsDropped,
     ],

@@ -17,9 +17,13 @@ export function raftStats(core: RaftCore, resolver: Resolver): Stat[] {
   ]
 }
 
-function shardStats({ host: { counters, shard } }: RaftCore): Stat[] {
+/** With several shards, the stats of a single one are those of slot 0. */
+function shardStats({ host: { counters, shards } }: RaftCore): Stat[] {
+  const shard = shards.at(0)
   const state = shard?.state
   return [
+    ['mesh_shards', shards.all.length],
+    ['mesh_shards_led', shards.led.length],
     ['mesh_shard_role', shard?.role ?? 'none'],
     ['mesh_shard_copy', state?.isWhole === false ? 'syncing' : state?.damage ? 'damaged' : 'whole'],
     ['mesh_shard_epoch', shard?.descriptor.epoch ?? 0],

@@ -7,20 +7,24 @@
 import { peersForMajority } from '../../placement/majority.ts'
 import type { Append } from '../../shard/messages.ts'
 import type { Primary } from '../../shard/primary/primary.ts'
+import type { Shard } from '../../shard/shard.ts'
 import type { ShardHost } from '../../shard-host/shard-host.ts'
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import type { EffectRoute } from '../../store/effects/effect-log.ts'
 import type { Span, Spans } from '../../tracing/spans.ts'
 import type { FrameContexts } from './frame-contexts.ts'
 
+/** The traced entries of one primary, by log index in ascending order, and then by request span. */
+interface TracedEntries {
+  readonly shard: Shard
+  readonly byIndex: Map<number, Map<Span, Span>>
+}
+
 export class LogSpans implements EffectRoute {
   readonly #spans: Spans
   readonly #contexts: FrameContexts
   readonly #host: ShardHost
-  /** By log index in ascending order, then by request span. */
-  readonly #fanouts = new Map<number, Map<Span, Span>>()
-  /** The primary that has appended those entries. */
-  #primary: Primary | null = null
+  readonly #fanouts = new Map<Primary, TracedEntries>()
   #applying: Span[] = []
 
   constructor(spans: Spans, contexts: FrameContexts, host: ShardHost) {
@@ -31,17 +35,18 @@ export class LogSpans implements EffectRoute {
 
   writerFor(slot: number): ByteWriter {
     const request = this.#spans.current
-    if (request !== null) this.#start(request)
+    if (request !== null) this.#start(request, slot)
     return this.#host.writer.writerFor(slot)
   }
 
-  haveSameOwners(): boolean {
-    return true
+  haveSameOwners(slot: number, other: number): boolean {
+    return this.#host.writer.haveSameOwners(slot, other)
   }
 
-  beforeAppend(nodeId: string, { entries, sequence }: Append): void {
+  beforeAppend(nodeId: string, { primary }: Shard, { entries, sequence }: Append): void {
+    const byIndex = this.#fanouts.get(primary!)?.byIndex
     const contexts = entries.flatMap(({ index }) =>
-      Array.from(this.#fanouts.get(index)?.values() ?? [], ({ context }) => context),
+      Array.from(byIndex?.get(index)?.values() ?? [], ({ context }) => context),
     )
     if (contexts.length > 0) this.#contexts.send(nodeId, sequence >>> 0, new Map(contexts.entries()))
   }
@@ -55,10 +60,16 @@ export class LogSpans implements EffectRoute {
 
   afterStep(): void {
     for (const span of this.#applying.splice(0)) span.end()
-    if (this.#fanouts.size === 0) return
-    const followers = [...this.#primary!.followers]
-    const isDeposed = this.#host.shard?.primary !== this.#primary
-    for (const [index, fanouts] of this.#fanouts) {
+    for (const [primary, traced] of this.#fanouts) {
+      this.#endReplicated(primary, traced)
+      if (traced.byIndex.size === 0) this.#fanouts.delete(primary)
+    }
+  }
+
+  #endReplicated(primary: Primary, { byIndex, shard }: TracedEntries): void {
+    const followers = [...primary.followers]
+    const isDeposed = shard.primary !== primary
+    for (const [index, fanouts] of byIndex) {
       if (
         !isDeposed &&
         followers.some(({ isReplicating, matchIndex }) => isReplicating && matchIndex < index)
@@ -67,21 +78,23 @@ export class LogSpans implements EffectRoute {
       const acks = followers.filter(({ matchIndex }) => matchIndex >= index).length
       const error = acks < peersForMajority(followers.length) ? 'no_quorum' : undefined
       for (const fanout of fanouts.values()) fanout.end(error, { 'mesh.acks': acks })
-      this.#fanouts.delete(index)
+      byIndex.delete(index)
     }
   }
 
-  #start(request: Span): void {
-    const { shard, writer } = this.#host
-    const index = writer.lastSent + 1
-    const fanouts = this.#fanouts.get(index) ?? new Map<Span, Span>()
-    const replicaCount = [...(shard?.primary?.followers ?? [])].length
+  #start(request: Span, slot: number): void {
+    const shard = this.#host.shards.at(slot)
+    if (!shard?.primary) return
+    const index = shard.state.log.lastIndex + 1
+    const traced = this.#fanouts.get(shard.primary) ?? { shard, byIndex: new Map() }
+    const fanouts = traced.byIndex.get(index) ?? new Map<Span, Span>()
+    const replicaCount = [...shard.primary.followers].length
     if (replicaCount === 0 || fanouts.has(request)) return
     const span = this.#spans.start('ReplicaFanout', 'client', request.context, {
       'mesh.replicas': replicaCount,
     })
     if (span === null) return
-    this.#primary = shard!.primary
-    this.#fanouts.set(index, fanouts.set(request, span))
+    traced.byIndex.set(index, fanouts.set(request, span))
+    this.#fanouts.set(shard.primary, traced)
   }
 }

@@ -3,7 +3,6 @@
  * the Merkle tree. The consensus core knows nothing of tracing, so the spans follow its state.
  */
 import { nodeOf } from '../../shard/member.ts'
-import type { Primary } from '../../shard/primary/primary.ts'
 import type { Progress } from '../../shard/primary/progress.ts'
 import type { SyncSender } from '../../shard/sync/sync-sender.ts'
 import type { Span, Spans } from '../../tracing/spans.ts'
@@ -18,8 +17,7 @@ export class SyncSpans {
     this.#spans = spans
   }
 
-  afterStep(primary: Primary | null): void {
-    const followers = [...(primary?.followers ?? [])]
+  afterStep(followers: readonly Progress[]): void {
     for (const [progress, { span, sync }] of this.#open) {
       if (progress.sync === sync && followers.includes(progress)) continue
       const attributes = { 'mesh.keys': sync.sent.keys, 'mesh.bytes': sync.sent.bytes }

@@ -22,7 +22,7 @@ const EXPIRE_US = 2000
 
 export class ConsistentCopies {
   /** Even an incomplete copy serves single keys to READONLY clients. */
-  readonly isReadable = true
+  readonly isReadable = (): boolean => true
   readonly #deps: TailDeps
   readonly #isConsistent = new Uint8Array(SLOT_COUNT)
   #count = 0

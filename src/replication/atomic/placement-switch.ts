@@ -33,9 +33,11 @@
  *   A         reconnects and receives epoch 2 first. Its tail is from term 7, so it drops and refetches the keys.
  */
 import { assertionFailed } from '../../assertion.ts'
+import type { PlacementMode } from '../../config/placement-mode.ts'
 import {
   type Epoch,
   FIRST_EPOCH,
+  FIRST_SHARDED_EPOCH,
   hasAllSlotsTail,
   isSealed,
   phaseOf,
@@ -73,6 +75,7 @@ const ATTEMPT_MS = 1000
 
 export class PlacementSwitch {
   epoch = FIRST_EPOCH
+  readonly growsRingInSteps = true
   readonly #deps: SwitchDeps
   #attempt: Attempt | undefined
 
@@ -92,10 +95,14 @@ export class PlacementSwitch {
   }
 
   /** Starts a switch (step 1 in the file header). */
-  seal(): void {
+  begin(): void {
     if (this.isSealed || this.#deps.roles.roles.some((role) => role !== SERVING))
       assertionFailed('Only a primary that serves all slots seals the mesh.')
     this.learn({ number: this.epoch.number + 1, term: this.epoch.term })
+  }
+
+  onSettings(bootstrapMode: PlacementMode | undefined): void {
+    if (bootstrapMode === 'sharded') this.learn(FIRST_SHARDED_EPOCH)
   }
 
   learn(epoch: Epoch): void {

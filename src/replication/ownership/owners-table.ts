@@ -28,6 +28,8 @@ export interface OwnersTable {
   /** Number of owners of each slot. */
   readonly copies: number
   readonly owners: Uint16Array
+  /** If there are several shards: the exclusive ends of their ranges, in ascending order. No range of `OwnerLists` spans two. */
+  readonly rangeEnds?: readonly number[]
 }
 
 export const NO_TABLE: OwnersTable = { members: [], copies: 0, owners: new Uint16Array(0) }
@@ -45,7 +47,7 @@ export class OwnerLists {
     this.table = table
     const known = new Map<string, number>()
     for (let start = 0, end = 0; start < SLOT_COUNT; start = end) {
-      end = rangeEnd(table, start)
+      end = table.rangeEnds?.[this.#ends.length] ?? rangeEnd(table, start)
       this.listIndexes.fill(this.#internList(start, known), start, end)
       this.#ends.push(end)
     }

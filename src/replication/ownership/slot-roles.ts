@@ -15,6 +15,7 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { peersForMajority } from '../../placement/majority.ts'
+import type { SlotSet } from '../../shard/slot-set.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { RESUME_GRACE_MS } from '../../transport/pausable-clock.ts'
 import { isUniform } from './columns.ts'
@@ -53,12 +54,20 @@ export interface RoleEvents {
   onLost(slots: readonly number[]): void
 }
 
-/** What the consensus of a shard has decided for all slots (shard-host/role-tracker.ts). */
-export interface ShardRole
-  extends Pick<SlotRoles, 'table' | 'isWritePaused' | 'lacksWriteQuorum' | 'lacksVoter'> {
+/** What the consensus of a shard has decided for its slots (shard-host/role-tracker.ts). */
+export interface ShardRole {
+  /** Empty if the shard of these slots is not known. */
+  readonly id: string
+  readonly slots: SlotSet
   readonly primaryId: string | undefined
   readonly role: number
   readonly isQuorumLost: boolean
+  /** This primary serves reads, but writes must wait: for backpressure, or for the reason below. */
+  readonly isWritePaused: boolean
+  /** Too few voters have a whole copy to commit a write. */
+  readonly lacksWriteQuorum: boolean
+  /** Some voter cannot acknowledge writes, so level ALL fails. */
+  readonly lacksVoter: boolean
 }
 
 export class SlotRoles {
@@ -66,6 +75,9 @@ export class SlotRoles {
   /** Member index of each slot's primary, or NO_MEMBER. */
   readonly primaries = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
   readonly groupOf = new Uint16Array(SLOT_COUNT)
+  /** Empty on the legacy core. */
+  shards: readonly ShardRole[] = []
+  readonly #shardOf = new Uint16Array(SLOT_COUNT)
   readonly #isOwned = new Uint8Array(SLOT_COUNT)
   readonly counters = {
     updates: 0,
@@ -92,12 +104,8 @@ export class SlotRoles {
   ownsAll = false
   /** Whether some group has no reachable quorum. If so, each command must check its own group. */
   hasQuorumLoss = false
-  /** This primary serves reads, but writes must wait: for backpressure, or for the reason below. */
-  isWritePaused = false
-  /** Too few voters have a whole copy to commit a write. */
-  lacksWriteQuorum = false
-  /** Some voter cannot acknowledge writes, so level ALL fails. */
-  lacksVoter = false
+  /** Whether the writes of some shard must wait. */
+  hasWritePause = false
   /** A node recently joined, left or became unreachable, so slots may soon change primary. */
   isInTransition = false
   #topologyChangedMs = Number.NEGATIVE_INFINITY
@@ -191,36 +199,64 @@ export class SlotRoles {
 
   /** Whether some requests must not run although their slot is SERVING. */
   get isRestricted(): boolean {
-    return this.hasQuorumLoss || this.isWritePaused
+    return this.hasQuorumLoss || this.hasWritePause
   }
 
-  /** Replaces `update` and all other transitions if a shard decides the roles. The caller tells the listeners. */
-  follow(decided: ShardRole, nowMs: number): void {
-    const { isQuorumLost, primaryId, role, table } = decided
-    const { counters } = this
-    const wasPrimary = this.primaryId(0) === this.#selfId
-    const hasMoved = primaryId !== this.primaryId(0)
-    const beginsWait = (isQuorumLost && !this.hasQuorumLoss) || (decided.isWritePaused && !this.isWritePaused)
-    // A primary that is still missing after an election is no reason to keep requests waiting.
-    if (role !== NO_PRIMARY && (hasMoved || role !== this.roles[0] || beginsWait))
-      this.onTopologyChange(nowMs)
-    if (hasMoved) counters.changes++
-    if (hasMoved && wasPrimary) counters.primariesLost += SLOT_COUNT
-    if (hasMoved && primaryId === this.#selfId) counters.primariesGained += SLOT_COUNT
-    if (role === SERVING && this.roles[0] !== SERVING) counters.recoveries++
-    if (isQuorumLost !== this.hasQuorumLoss) counters[isQuorumLost ? 'lapses' : 'quorumsRegained']++
-    counters.updates++
+  /** Replaces `update` and all other transitions if shards decide the roles. The caller tells the listeners. */
+  follow(table: OwnersTable, shards: readonly ShardRole[], nowMs: number): void {
+    for (const shard of shards) this.#noteChange(shard, nowMs)
+    this.counters.updates++
     this.version++
     if (table !== this.table) this.#adopt(table)
-    const primary = primaryId === undefined ? -1 : table.members.indexOf(primaryId)
-    this.primaries.fill(primary === -1 ? NO_MEMBER : primary)
-    this.roles.fill(primary === -1 ? NO_PRIMARY : role)
-    this.#recoveringFrom = role === RECOVERING ? 0 : SLOT_COUNT
-    this.#quorumLost.fill(isQuorumLost ? 1 : 0)
-    this.hasQuorumLoss = isQuorumLost
-    this.isWritePaused = decided.isWritePaused
-    this.lacksWriteQuorum = decided.lacksWriteQuorum
-    this.lacksVoter = decided.lacksVoter
+    this.shards = shards
+    for (const [number, { primaryId, role, slots }] of shards.entries()) {
+      const primary = primaryId === undefined ? -1 : table.members.indexOf(primaryId)
+      slots.fill(this.#shardOf, number)
+      slots.fill(this.primaries, primary === -1 ? NO_MEMBER : primary)
+      slots.fill(this.roles, primary === -1 ? NO_PRIMARY : role)
+    }
+    this.#recoveringFrom = shards.some(({ role }) => role === RECOVERING) ? 0 : SLOT_COUNT
+    this.hasQuorumLoss = shards.some(({ isQuorumLost }) => isQuorumLost)
+    this.hasWritePause = shards.some(({ isWritePaused }) => isWritePaused)
+  }
+
+  #noteChange({ isQuorumLost, isWritePaused, primaryId, role, slots }: ShardRole, nowMs: number): void {
+    const { counters } = this
+    const { first, size } = slots
+    const hasMoved = primaryId !== this.primaryId(first)
+    const beginsWait =
+      (isQuorumLost && !this.isQuorumLost(first)) || (isWritePaused && !this.isWritePaused(first))
+    // A primary that is still missing after an election is no reason to keep requests waiting.
+    if (role !== NO_PRIMARY && (hasMoved || role !== this.roles[first] || beginsWait))
+      this.onTopologyChange(nowMs)
+    if (hasMoved) counters.changes++
+    if (hasMoved && this.primaryId(first) === this.#selfId) counters.primariesLost += size
+    if (hasMoved && primaryId === this.#selfId) counters.primariesGained += size
+    if (role === SERVING && this.roles[first] !== SERVING) counters.recoveries++
+    if (isQuorumLost !== this.isQuorumLost(first)) counters[isQuorumLost ? 'lapses' : 'quorumsRegained']++
+  }
+
+  /** The slot's index into `shards`. */
+  shardIndexAt(slot: number): number {
+    return this.#shardOf[slot]!
+  }
+
+  /** Undefined on the legacy core. */
+  shardAt(slot: number): ShardRole | undefined {
+    return this.shards.length === 0 ? undefined : this.shards[this.#shardOf[slot]!]
+  }
+
+  /** Whether one command may use both slots. That takes the same primary and, because only a log entry is atomic, the same shard. */
+  areTogether(slot: number, other: number): boolean {
+    return this.primaries[slot] === this.primaries[other] && this.#shardOf[slot] === this.#shardOf[other]
+  }
+
+  isWritePaused(slot: number): boolean {
+    return this.hasWritePause && this.shardAt(slot)!.isWritePaused
+  }
+
+  lacksWriteQuorum(slot: number): boolean {
+    return this.hasWritePause && this.shardAt(slot)!.lacksWriteQuorum
   }
 
   /** Ends the time in which requests wait for a primary. */
@@ -297,16 +333,16 @@ export class SlotRoles {
   /** Does any node serve the slot, as far as this node knows? */
   isServed(slot: number): boolean {
     const role = this.roles[slot]
-    return role === ELSEWHERE || (role === SERVING && !this.isQuorumLost(slot) && !this.isWritePaused)
+    return role === ELSEWHERE || (role === SERVING && !this.isQuorumLost(slot) && !this.isWritePaused(slot))
   }
 
   isQuorumLost(slot: number): boolean {
-    return this.#quorumLost[this.groupOf[slot]!] === 1
+    return this.shardAt(slot)?.isQuorumLost ?? this.#quorumLost[this.groupOf[slot]!] === 1
   }
 
   /** Can each of the slot's other owners be written to now? */
   hasAll(slot: number): boolean {
-    return !this.lacksVoter && this.peersOf(slot).every((id) => this.#isWritable(id))
+    return !this.shardAt(slot)?.lacksVoter && this.peersOf(slot).every((id) => this.#isWritable(id))
   }
 
   #isWritable(id: string): boolean {

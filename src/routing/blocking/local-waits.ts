@@ -31,6 +31,7 @@ import {
   requestBody,
   withoutClient,
 } from '../forwarding/forward-codec.ts'
+import type { LogMark } from '../forwarding/forward-frame.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import { IS_BLOCKED, type ReceiptWriter, requestOfWait } from '../forwarding/receipts.ts'
@@ -123,7 +124,7 @@ export class LocalWaits {
   /** Listener for the waits of local clients. */
   #localListener: WakeListener = () => {}
   /** The last report of the queued waits, and whether it was lost or a wait has begun since. */
-  #report = { epoch: 0, index: 0, atMs: 0, isIncomplete: false }
+  #report = { marks: [] as LogMark[], atMs: 0, isIncomplete: false }
 
   constructor(deps: RoutingDeps, undelivered: UndeliveredPops) {
     this.#undelivered = undelivered
@@ -281,28 +282,27 @@ export class LocalWaits {
 
   /** Rule 7 of forwarding/resolver.ts. */
   onTick(nowMs: number): void {
-    const { peers, receipts, selfId, wake } = this.#deps
+    const { receipts } = this.#deps
     const last = this.#report
     if (receipts === undefined || this.#byPeer.size === 0) return
-    if (nowMs < last.atMs + REPORT_INTERVAL_MS && !receipts.isOutdated(last)) return
-    const report = { epoch: 0, index: 0, atMs: nowMs, isIncomplete: false }
-    this.#report = report
-    receipts.markCommit(report)
-    if (report.epoch === last.epoch && report.index === last.index && !last.isIncomplete) return
+    const isOutdated = last.marks.some(({ index, shardId }) => receipts.isOutdated(shardId, index))
+    if (nowMs < last.atMs + REPORT_INTERVAL_MS && !isOutdated) return
+    this.#report = { marks: receipts.ownMarks, atMs: nowMs, isIncomplete: false }
+    const isReported = ({ index, shardId }: LogMark): boolean =>
+      !last.isIncomplete && last.marks.some((other) => other.shardId === shardId && other.index === index)
+    for (const mark of this.#report.marks) if (!isReported(mark)) this.#reportQueued(mark)
+  }
+
+  /** The coordinators know which of their waits are in this shard. */
+  #reportQueued({ index, shardId }: LogMark): void {
+    const { peers, selfId, wake } = this.#deps
     for (const [peerId, waits] of this.#byPeer) {
       const ids = new ByteWriter()
       for (const [waitId, { hasRun, isRead }] of waits) if (!hasRun && !isRead) ids.f64(waitId)
       if (ids.length === 0 || peerId === selfId) continue
-      peers.request(
-        peerId,
-        verbs.waitsQueued,
-        [report.epoch, report.index],
-        ids.copy(),
-        DEADLINE_MS,
-        (outcome) => {
-          this.#report.isIncomplete ||= outcome.kind === 'failed'
-        },
-      )
+      peers.request(peerId, verbs.waitsQueued, [shardId, index], ids.copy(), DEADLINE_MS, (outcome) => {
+        this.#report.isIncomplete ||= outcome.kind === 'failed'
+      })
       wake()
     }
   }

@@ -33,6 +33,7 @@ import { NO_GENERATION } from '../../transport/link-fencing.ts'
 import type { OutcomeOf } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf, clientOf, headOf, writeLevelOf } from '../forwarding/forward-codec.ts'
+import { type LogMark, newMark } from '../forwarding/forward-frame.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import {
   DISCARDED,
@@ -43,7 +44,7 @@ import {
   UNREACHABLE,
 } from '../forwarding/refusals.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import type { LogMark, Resolver } from '../forwarding/resolver.ts'
+import type { Resolver } from '../forwarding/resolver.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isNotPrimary } from '../forwarding/signals.ts'
 import { parseRequest } from '../forwarding/sub-request-sender.ts'
@@ -135,13 +136,17 @@ export class RemoteWaits {
       if (isFinal && this.#byId.has(waitId)) from.flush()
       this.#onResult(from.peer.id, waitId, isFinal, Buffer.from(body), from.holdsOutput)
     })
-    deps.handlers.bind('waits-queued', (from, { bytes, correlation, end, fields: [epoch, index], start }) => {
-      from.reply(correlation, [])
-      for (const ids = new ByteReader(bytes, start, end); !ids.isAtEnd && !ids.isBroken; ) {
-        const wait = this.#byId.get(ids.f64())
-        if (wait?.peerId === from.peer.id) wait.mark = { epoch, index }
-      }
-    })
+    deps.handlers.bind(
+      'waits-queued',
+      (from, { bytes, correlation, end, fields: [shardId, index], start }) => {
+        from.reply(correlation, [])
+        for (const ids = new ByteReader(bytes, start, end); !ids.isAtEnd && !ids.isBroken; ) {
+          const wait = this.#byId.get(ids.f64())
+          const shard = wait?.peerId === from.peer.id ? deps.roles.shardAt(wait.slots[0]!) : undefined
+          if (shard?.id === shardId) wait!.mark = { shardId, slots: shard.slots, index }
+        }
+      },
+    )
   }
 
   get count(): number {
@@ -173,7 +178,7 @@ export class RemoteWaits {
       isServed: false,
       mayPop: false,
       doubt: 'none',
-      mark: { epoch: 0, index: 0 },
+      mark: newMark(),
       hasFailedOver: false,
       acceptedMs: 0,
       retryingSinceMs: 0,
@@ -250,7 +255,7 @@ export class RemoteWaits {
     wait.peerId = peerId
     wait.isServed = false
     wait.doubt = 'none'
-    this.#deps.resolver?.markCommit(wait.mark)
+    this.#deps.resolver?.markCommit(wait.mark, first!)
     this.#byId.set(waitId, wait)
     if (peerId !== selfId) {
       const { deadlineMs, generation } = this.#deps.fences.issue(peerId)

@@ -157,12 +157,13 @@ export class UndeliveredPops {
   }
 
   #putBack(peerId: string): void {
-    const { resolver, roles, selfId } = this.#deps
-    // Before it died, the coordinator may have found the reply in the log of the next primary.
-    if (resolver !== undefined && roles.primaryId(0) !== selfId) return void this.#take(peerId)
+    const { groups, resolver, roles, selfId } = this.#deps
     for (const pop of this.#take(peerId).reverse()) {
-      this.#discard(peerId, pop.waitId)
       const args = inverseOf(pop)!
+      // Before it died, the coordinator may have found the reply in the log of the next primary.
+      if (resolver !== undefined && roles.primaryId(groups.slotOf(args[1], 0, args[1].length)) !== selfId)
+        continue
+      this.#discard(peerId, pop.waitId)
       sendSubRequest(this.#deps, pop.caller, true, args[1], args, () => {})
     }
   }

@@ -68,6 +68,8 @@ export class CrossNodeRename {
 
   #haveSameOwners(): boolean {
     const { roles } = this.#deps
+    // A replica may be at any position in the other shard's log, so it need not have the value.
+    if (roles.shards.length > 0) return false
     const [source, target] = this.#request.keys.map((key) =>
       [...roles.ownersOf(this.#deps.groups.slotOf(key, 0, key.length))].sort().join(),
     )

@@ -4,6 +4,7 @@
  */
 import { empty } from '../../scheduling/reused-lists.ts'
 import type { Session, SessionConnection, SessionTracer } from '../../session/session.ts'
+import { SlotSet } from '../../shard/slot-set.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Span } from '../../tracing/spans.ts'
 import type { Traceparent } from '../../tracing/traceparent.ts'
@@ -136,6 +137,20 @@ export interface FrameTracer extends SessionTracer {
   onReplies(body: Buffer | undefined, length: number): void
 }
 
+/** A committed position in the log of a shard. */
+export interface LogMark {
+  /** Empty if the shard is not known. */
+  shardId: string
+  slots: SlotSet
+  index: number
+}
+
+const NO_SLOTS = SlotSet.of()
+
+export function newMark(): LogMark {
+  return { shardId: '', slots: NO_SLOTS, index: 0 }
+}
+
 export class Frame {
   /** Sequence number among all frames that this node sends. */
   number = 0
@@ -153,11 +168,17 @@ export class Frame {
   /** How long its writes may take to start, and when their permit has certainly expired (fencing.ts). */
   permitWindowMs = 0
   permitExpiresMs = 0
-  /** What was known to be committed when the frame was sent (resolver.ts). */
-  readonly mark = { epoch: 0, index: 0 }
+  /** What was known to be committed in the shards of its requests when the frame was sent (resolver.ts). The objects are reused. */
+  readonly marks: LogMark[] = []
+  markCount = 0
   readonly items: ForwardItem[] = []
   readonly heads = new ByteWriter()
   readonly raws = new ByteWriter()
+
+  nextMark(): LogMark {
+    if (this.markCount === this.marks.length) this.marks.push(newMark())
+    return this.marks[this.markCount++]!
+  }
 
   clear(): void {
     this.hasReply = this.isInDoubt = false

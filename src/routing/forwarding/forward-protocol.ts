@@ -82,6 +82,7 @@ export interface ProtocolDeps extends MeshContext {
 
 /** Calls to the components that are built on `Forwards`. None is made before the first request. */
 export interface RequestListeners extends Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> {
+  followsParkedFrame(session: Session): boolean
   onCapacity(): void
   onResolved(): void
   /** Called before the replies in a frame from this peer are delivered. */
@@ -159,6 +160,7 @@ export class ForwardProtocol {
       leases,
       userOf: (peerId) => this.userOf(peerId),
       onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
+      followsParkedFrame: listeners.followsParkedFrame,
       shouldScan: () => space.lookAhead.shouldScan(),
       onLookAhead: (scan) => space.lookAhead.expect(scan),
       monotonicMs: clock.monotonicMs,

@@ -62,6 +62,8 @@ export interface ForwardedHost {
   /** Returns the ACL user that this peer's requests are authorized against. */
   userOf(peerId: string): User
   onRequest(session: Session, args: Args): void
+  /** Whether an earlier frame with requests of the same client is parked. */
+  followsParkedFrame(session: Session): boolean
   /** Whether to pass upcoming requests to `onLookAhead`, which prefetches their keys. This is only an optimization hint. */
   shouldScan(): boolean
   onLookAhead(scan: RequestScan): void
@@ -445,7 +447,9 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     session.isHttp = isHttp(clientFlags)
     session.writeLevel = writeLevelOf(clientFlags)
     session.readLevel = readLevelOf(clientFlags)
-    if (!this.#rejectIfStale(this.#isPermitValid, isFirstRetry(head))) this.#host.onRequest(session, args)
+    // A retry must not end the refusals while later requests of its client are parked, or those would run before it.
+    const endsRefusals = isFirstRetry(head) && !this.#host.followsParkedFrame(session)
+    if (!this.#rejectIfStale(this.#isPermitValid, endsRefusals)) this.#host.onRequest(session, args)
     if (this.#isWaiting) return true
     const { length } = session.writer
     if (flow !== null && length > flow.replyBytes) {

@@ -159,6 +159,10 @@ export class Parking {
     return slot !== undefined && slot >= 0 ? slot : undefined
   }
 
+  followsParkedFrame(session: Session): boolean {
+    return this.#frames.predecessorOf(session) !== undefined
+  }
+
   /** Postpones a request that runs a script. Returns false if it should run now. */
   tryPostpone(session: Session, args: Args): boolean {
     if (session.maySuspend || !this.park(session, args, POSTPONED)) return false
@@ -267,10 +271,12 @@ export class Parking {
       if (slots.has(parked.slot)) this.#resume(parked, () => this.#run(parked.session, parked.args))
   }
 
-  /** Like `release`, for all slots. */
-  releaseAllSlots(): void {
+  /** Like `release`, for all slots that match. */
+  releaseWhere(isServed: (slot: number) => boolean): void {
     if (!this.isIdle)
-      this.release(new Set([...this.slots, ...this.#failFastSlots].filter((slot) => slot >= 0)))
+      this.release(
+        new Set([...this.slots, ...this.#failFastSlots].filter((slot) => slot >= 0 && isServed(slot))),
+      )
   }
 
   /** Resumes requests parked as NO_CAPACITY, in order, while capacity lasts. */

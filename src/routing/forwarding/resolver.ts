@@ -6,7 +6,7 @@
  *
  * RULES.
  *   1. The primary logs a receipt with each forwarded write (receipts.ts).
- *   2. The coordinator notes a commit index when it sends a frame. Any entry for that frame comes after it, in every history.
+ *   2. The coordinator notes a commit index of each shard when it sends a frame. Any entry for that frame comes after it, in every history.
  *   3. After the frame has been fenced (fencing.ts), the coordinator asks the current primary for its receipts after that index.
  *   4. The primary replies once it has confirmed its term and committed its log. A write without a receipt then never takes effect,
  *      because one that is parked or held checks its permit again before it runs.
@@ -16,16 +16,19 @@
  *      then runs under a small budget (commands/resend-budget.ts).
  *   7. The same holds for a blocking pop (blocking/remote-waits.ts). It may wait for longer than the log reaches back, so the
  *      primary regularly tells the coordinator a later index at which it was still waiting.
+ *   8. Each shard is resolved by itself. Requests to different shards have no order, like those to different primaries.
  *
  * EXAMPLE. C forwards INCR a and INCR b in frames 7 and 8. A replicates the first to B, and is killed. B is elected, and has a
  * receipt for frame 7 only. C delivers the reply in it, and sends INCR b to B. Neither client notices the failover.
  */
 import type { MeshContext, StableWrites } from '../../replication/ownership/context.ts'
 import type { ReadConfirmations } from '../../replication/ports.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type PeerIdentity } from '../../transport/link-ports.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
 import type { Pool } from '../../transport/pool.ts'
-import { verbs } from '../../transport/verbs.ts'
+import { type VerbFields, verbs } from '../../transport/verbs.ts'
+import type { Frame, LogMark } from './forward-frame.ts'
 import { type ReceiptBatches, ReceiptSearches, SEARCH_TIMEOUT_MS } from './receipt-searches.ts'
 import {
   IS_BLOCKED,
@@ -36,21 +39,17 @@ import {
   UNKNOWN_FRAME,
 } from './receipts.ts'
 
-/** A committed position in the log of a shard. */
-export interface LogMark {
-  epoch: number
-  index: number
-}
-
 export interface ReceiptLog {
-  /** The receipts of the open batch. Null while no effects are recorded. */
+  /** The receipts of the batch that the current request has written to. Null while no effects are recorded. */
   readonly writer: ReceiptWriter | null
-  /** Sets `mark` to the latest position that this node knows to be committed. */
-  markCommit(mark: LogMark): void
-  /** On the primary: whether the log of a successor may soon begin after the mark, because of trimming or a sync. */
-  isOutdated(mark: LogMark): boolean
-  /** The encoded receipts of the entries after the mark, or undefined if this node does not have all of them. */
-  after(mark: LogMark): ReceiptBatches | undefined
+  /** The commit positions of the shards that this node leads. */
+  readonly ownMarks: LogMark[]
+  /** Sets `mark` to the latest position that this node knows to be committed in the shard of this slot. */
+  markCommit(mark: LogMark, slot: number): void
+  /** On the primary: whether the log of a successor may soon begin after the index, because of trimming or a sync. */
+  isOutdated(shardId: string, index: number): boolean
+  /** The encoded receipts of the entries after the index, or undefined if this node does not have all of them. */
+  after(shardId: string, index: number): ReceiptBatches | undefined
 }
 
 export interface ResolverDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
@@ -120,14 +119,14 @@ export class Resolver {
   readonly #searches: ReceiptSearches
   /** For each peer, the number of its frames that are in doubt. */
   readonly #openCounts = new Map<string, number>()
-  /** The queries for the next request. Blocking requests have their own, because their older marks could spoil the others. */
-  readonly #queries = { frames: [] as Query[], waits: [] as Query[] }
+  /** The queries for the next request, by shard. Blocking requests have their own, because their older marks could spoil the others. */
+  readonly #queries = { frames: new Map<string, Query[]>(), waits: new Map<string, Query[]>() }
 
   constructor(deps: ResolverDeps) {
     this.#deps = deps
     this.#searches = new ReceiptSearches(deps.clock)
-    deps.handlers.bind('resolve', (from, { correlation, fields: [epoch, index, firstFrame] }) =>
-      this.#search(from.peer, { epoch, index }, firstFrame, (found) => {
+    deps.handlers.bind('resolve', (from, { correlation, fields: [shardId, slot, index, firstFrame] }) =>
+      this.#search(from.peer, [shardId, slot % SLOT_COUNT, index, firstFrame], (found) => {
         if (found === 'not-primary') from.fail(correlation, 'this node is not the primary')
         else from.reply(correlation, [found !== undefined], found)
         deps.wake()
@@ -135,8 +134,21 @@ export class Resolver {
     )
   }
 
-  markCommit(mark: LogMark): void {
-    this.#deps.receipts.markCommit(mark)
+  markCommit(mark: LogMark, slot: number): void {
+    this.#deps.receipts.markCommit(mark, slot)
+  }
+
+  /** Rule 2. */
+  markCommits(frame: Frame): void {
+    const { receipts, roles } = this.#deps
+    frame.markCount = 0
+    if (roles.shards.length <= 1) return receipts.markCommit(frame.nextMark(), 0)
+    for (const { slot } of frame.items) {
+      const { slots } = roles.shardAt(slot)!
+      let at = 0
+      while (at < frame.markCount && frame.marks[at]!.slots !== slots) at++
+      if (at === frame.markCount) receipts.markCommit(frame.nextMark(), slot)
+    }
   }
 
   /** While this holds, a new frame to the peer could overtake a request that is about to be sent again. */
@@ -165,34 +177,34 @@ export class Resolver {
   }
 
   #enqueue(queries: readonly Query[], delayMs: number): void {
-    const queue = queries[0]!.frame === UNKNOWN_FRAME ? this.#queries.waits : this.#queries.frames
-    if (queue.length === 0) this.#deps.clock.after(delayMs, () => this.#ask(queue.splice(0)))
+    const { frame, mark } = queries[0]!
+    const queues = frame === UNKNOWN_FRAME ? this.#queries.waits : this.#queries.frames
+    const queue = queues.get(mark.shardId) ?? []
     for (const query of queries) queue.push(query)
+    if (queues.has(mark.shardId)) return
+    queues.set(mark.shardId, queue)
+    this.#deps.clock.after(delayMs, () => {
+      queues.delete(mark.shardId)
+      this.#ask(queue)
+    })
   }
 
   #ask(queries: readonly Query[]): void {
     const { pool, roles, selfId, wake } = this.#deps
     const oldest = queries.reduce((a, b) => (isAfter(a.frame, b.frame) ? b : a))
     const index = queries.reduce((lowest, { mark }) => Math.min(lowest, mark.index), oldest.mark.index)
-    const epoch = queries.reduce((lowest, { mark }) => Math.min(lowest, mark.epoch), oldest.mark.epoch)
-    const primaryId = roles.primaryId(0)
-    if (primaryId === selfId)
-      this.#search(pool.context.identity, { epoch, index }, oldest.frame, (found) =>
-        this.#onFound(queries, found),
-      )
+    const { shardId, slots } = oldest.mark
+    const fields = [shardId, slots.first, index, oldest.frame] as const
+    const primaryId = roles.primaryId(slots.first)
+    if (shardId === '') this.#onFound(queries, undefined)
+    else if (primaryId === selfId)
+      this.#search(pool.context.identity, fields, (found) => this.#onFound(queries, found))
     else if (primaryId === undefined || !pool.isUp(primaryId)) this.#onFound(queries, 'not-primary')
     else {
-      pool.request(
-        primaryId,
-        verbs.resolve,
-        [epoch, index, oldest.frame],
-        EMPTY_BODY,
-        SEARCH_TIMEOUT_MS,
-        (outcome) => {
-          if (outcome.kind === 'failed') this.#onFound(queries, 'not-primary')
-          else this.#onFound(queries, outcome.fields[0] ? Buffer.from(outcome.body) : undefined)
-        },
-      )
+      pool.request(primaryId, verbs.resolve, fields, EMPTY_BODY, SEARCH_TIMEOUT_MS, (outcome) => {
+        if (outcome.kind === 'failed') this.#onFound(queries, 'not-primary')
+        else this.#onFound(queries, outcome.fields[0] ? Buffer.from(outcome.body) : undefined)
+      })
     }
     wake()
   }
@@ -213,19 +225,18 @@ export class Resolver {
 
   #search(
     { generation, id }: Pick<PeerIdentity, 'generation' | 'id'>,
-    mark: LogMark,
-    firstFrame: number,
+    [shardId, slot, index, firstFrame]: VerbFields<'resolve'>,
     done: (found: Buffer | 'not-primary' | undefined) => void,
   ): void {
     const { leases, readIndex, receipts, roles, selfId } = this.#deps
-    readIndex.confirm([0], (isConfirmed) => {
+    readIndex.confirm([slot], (isConfirmed) => {
       if (!isConfirmed) return done('not-primary')
-      const batches = receipts.after(mark)
+      const batches = receipts.after(shardId, index)
       if (batches === undefined) return done(undefined)
       const first = { coordinatorId: id, generation, frame: firstFrame }
       this.#searches.add(batches, first, (found) => {
         // This node was deposed during the search, but its successor may have the receipts.
-        if (found === undefined && roles.primaryId(0) !== selfId) done('not-primary')
+        if (found === undefined && roles.primaryId(slot) !== selfId) done('not-primary')
         else leases.whenStable(() => done(found))
       })
     })

@@ -15,7 +15,7 @@ const LITERAL_BYTES_MAX = 4096
 
 /** Whether all slots have the same owners in the same order, and therefore always share one primary. */
 export function isSinglePrimary(roles: SlotRoles): boolean {
-  return roles.isSinglePrimary || roles.table.members.length <= 1
+  return roles.isSinglePrimary || (roles.table.members.length <= 1 && roles.shards.length <= 1)
 }
 
 export function isOneSlot(slots: readonly number[], slot: number): boolean {

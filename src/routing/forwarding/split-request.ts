@@ -1,5 +1,5 @@
 /**
- * Splits a request whose keys span several nodes into one sub-request per node.
+ * Splits a request whose keys span several nodes into one sub-request per node, or on the Raft core, per shard.
  *
  *   MGET a b c d  ->  node 1: MGET a c   ->  [1, 3] \
  *                     node 2: MGET b d   ->  [2, 4] /  [1, 2, 3, 4]
@@ -152,11 +152,12 @@ export class SplitRequest implements SubRequestReceiver {
     for (let index = first; index < end; index++) this.#send(index, this.#encode(args, first, index), tries)
   }
 
-  /** Finds or creates the sub-request for the slot's primary, searching from index `first`. */
+  /** Finds or creates the sub-request for the slot's primary and shard, searching from index `first`. */
   #subFor(slot: number, first: number): number {
-    const primary = this.#deps.roles.primaries[slot]!
+    const { roles } = this.#deps
+    const primary = roles.primaries[slot]!
     let index = first
-    while (index < this.#subs.length && this.#subs[index]!.primary !== primary) index++
+    while (index < this.#subs.length && !roles.areTogether(this.#subs[index]!.slot, slot)) index++
     if (index === this.#subs.length) {
       this.#subs.push({ primary, slot, keyCount: 0, reply: null, at: 0 })
     }
@@ -182,7 +183,7 @@ export class SplitRequest implements SubRequestReceiver {
     const { roles, sender } = this.#deps
     if (primary === NO_MEMBER) return this.fillReply(index, UNREACHABLE)
     const { database, isFill = false, isWrite, clientFlags } = this.#options
-    const part = { raw, slot, isFill, isWrite, database, clientFlags }
+    const part = { raw, slot, isFill, isWrite, database, clientFlags, isFullyLogged: true }
     if (!sender.send(roles.table.members[primary]!, part, this, index, tries)) this.isWaiting = true
   }
 }

@@ -139,7 +139,7 @@ export function sendSubRequest(
     else writer.bytes(arg, 0, arg.length)
   }
   const slot = deps.groups.slotOf(key, 0, key.length)
-  const request = { raw: writer.end(), slot, isWrite, isOneSlot: true, ...caller }
+  const request = { raw: writer.end(), slot, isWrite, isOneSlot: true, isFullyLogged: true, ...caller }
   const send = (tries: Tries): void => {
     const nodeId = roles.primaryId(slot)
     if (nodeId === undefined) onReply(UNREACHABLE)

@@ -60,7 +60,7 @@ export class TurnBarriers {
     if (spec.actsAsClient) return
     const isWrite = needsWriteQuorum(this.#deps.call.node.scripting, spec, args)
     const level = isWrite ? session.writeLevel : session.readLevel
-    const { lease, readIndex, roles, settings, space } = this.#deps
+    const { lease, readIndex, settings, space } = this.#deps
     // A READONLY client accepts the copy of a replica, which has no lease.
     if (level === 'one' && session.isReadonly && !isWrite) return
     const reliesOnLease = level === 'one' && !lease.isExpired
@@ -69,10 +69,7 @@ export class TurnBarriers {
     const keys = this.#keys
     keys.read(spec, args)
     this.#unchanged = keys.count === 0 ? null : args
-    // DBSIZE, KEYS and SCAN name no key. A node that does not serve gets here only with the error for an invalid cursor.
-    const readsAllKeys =
-      spec.crossNode === 'all-nodes' && readIndex.confirmsAllReplies && roles.roles[0] === SERVING
-    if (readsAllKeys && (!reliesOnLease || lease.needsVotes(0))) readIndex.noteSlot(0)
+    if (spec.crossNode === 'all-nodes' && readIndex.confirmsAllReplies) this.#noteServedShards(reliesOnLease)
     if (reliesOnLease) {
       for (let i = 0; i < keys.count; i++)
         if (lease.needsVotes(keys.slots[i]!)) readIndex.noteSlot(keys.slots[i]!)
@@ -90,6 +87,15 @@ export class TurnBarriers {
         level === 'all',
         isWrite,
       )
+    }
+  }
+
+  /** DBSIZE, KEYS and SCAN name no key. A node that serves none gets here only with the error for an invalid cursor. */
+  #noteServedShards(reliesOnLease: boolean): void {
+    const { lease, node, readIndex, roles } = this.#deps
+    for (const { slots } of roles.shards) {
+      const isRead = node.servedSlots?.[slots.first] === SERVING
+      if (isRead && (!reliesOnLease || lease.needsVotes(slots.first))) readIndex.noteSlot(slots.first)
     }
   }
 

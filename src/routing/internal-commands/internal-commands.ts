@@ -7,6 +7,7 @@
  *   sources       key [key ...]                     -> like entries, once this node's earlier writes have committed
  *   moving        key                               -> like sources, but only the version token of a large value
  *   store, take   (conditional-store.ts)            -> sets the key to a given entry, or to another key's value
+ *   shard         (shard-requests.ts)               -> the reply to DBSIZE, FLUSHALL or a similar command, for one shard
  *   transaction   {database key version}* requests  -> the EXEC reply
  *
  * They arrive in forwarded frames, so they are parked, rerouted and committed like any other request. A transaction's
@@ -20,6 +21,7 @@ import { MAY_WRITE } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import { RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
+import type { ServingLease } from '../../replication/ports.ts'
 import { writeLiveEntry } from '../../replication/writes/entry-transfer.ts'
 import { waitOf } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
@@ -49,6 +51,7 @@ import { findCrossSlotPattern, isSinglePrimary } from '../forwarding/slot-rule.t
 import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { ConditionalStore, STORE, TAKE } from './conditional-store.ts'
 import { FETCHED_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
+import { IN_SHARD, runInShard } from './shard-requests.ts'
 
 export const VERSIONS = 'MESH-VERSIONS'
 export const ENTRIES = 'MESH-ENTRIES'
@@ -89,11 +92,12 @@ const EQUIVALENTS = (
 /** Detects changes that a key's version does not show (shard-host/watch-history.ts). */
 export interface WatchTokens {
   /** Returns the token for a WATCH of a key that has this version token now. */
-  extend(versionToken: string): string
+  extend(versionToken: string, slot: number): string
   isTouched(database: number, key: Buffer, token: string, versionToken: string): boolean
 }
 
 export interface InternalCommandsDeps extends RoutingDeps {
+  lease(): Pick<ServingLease, 'hasLapsed' | 'needsVotes'>
   /** Undefined on the legacy core. */
   readonly watchTokens?: WatchTokens | undefined
 }
@@ -139,6 +143,10 @@ export class InternalCommands {
       this.#write(session, args, () => writes.store(session, args))
     else if (args.is(0, TAKE) && args.count > 4) this.#write(session, args, () => this.#take(session, args))
     else if (args.is(0, TRANSACTION)) this.#runTransaction(session, args)
+    else if (args.is(0, IN_SHARD))
+      runInShard(this.#deps, session, args, (slots, isWrite) =>
+        this.checkAdmission(session, args, slots, isWrite),
+      )
     else return false
     return true
   }
@@ -172,10 +180,11 @@ export class InternalCommands {
   checkAdmission(
     session: Session,
     args: Args,
-    slots: Iterable<number>,
+    slots: readonly number[],
     isWrite: boolean,
   ): string | 'parked' | undefined {
-    const { dispatch, fences, parking, roles, settings } = this.#deps
+    const { batches, dispatch, fences, parking, roles, settings } = this.#deps
+    batches.requestSlot = slots[0] ?? -1
     const permit = writePermitOf(session)
     if (session.isProxied && dispatch.holdIfPaused(session, args, isWrite, this.#resume)) return 'parked'
     if (parking.wouldOvertake(session))
@@ -183,12 +192,12 @@ export class InternalCommands {
     for (const slot of slots) {
       const role = roles.roles[slot]!
       if (role === RECOVERING) return parking.park(session, args, slot) ? 'parked' : TOO_MANY_WAITING
-      if (role !== SERVING) return NOT_PRIMARY
+      if (role !== SERVING || !roles.areTogether(slot, slots[0]!)) return NOT_PRIMARY
       if (permit !== undefined && !fences.admitsSlot(permit, slot)) return FENCED
       const isQuorumLost = roles.hasQuorumLoss && roles.isQuorumLost(slot)
       if (isQuorumLost && isWrite) return TOO_FEW_OWNERS
       if (isQuorumLost && !settings.allowsStaleReads) return DOWN
-      if (isWrite && roles.isWritePaused)
+      if (isWrite && roles.isWritePaused(slot))
         return tryAwaitWriteQuorum(this.#deps, session, args, slot) ? 'parked' : TOO_FEW_OWNERS
       if (isWrite && session.writeLevel === 'all' && !roles.hasAll(slot)) return TOO_FEW_OWNERS
     }
@@ -251,9 +260,16 @@ export class InternalCommands {
 
   /** Above level ONE, the reply waits until the other owners confirm that this node is still the primary, as for MGET. */
   #replyToRead(session: Session, args: Args): void {
-    const { dispatch, readIndex, space } = this.#deps
+    const { dispatch, readIndex, settings, space } = this.#deps
     const { length } = session.writer
-    if (!this.#replyWithKeys(session, args, true) || session.readLevel === 'one') return
+    if (!this.#replyWithKeys(session, args, true)) return
+    if (session.readLevel === 'one') {
+      const lease = this.#deps.lease()
+      const isLeaseNeeded = readIndex.confirmsAllReplies && lease.hasLapsed && !settings.allowsStaleReads
+      if (isLeaseNeeded && lease.needsVotes(this.#slotOfFirstKey(args)))
+        this.#confirmTerm(session, args, length)
+      return
+    }
     const database = space.databaseMap[session.database]!
     for (let i = 1; i < args.count; i++) {
       const [start, end] = [args.starts[i]!, args.ends[i]!]
@@ -268,27 +284,48 @@ export class InternalCommands {
    * writes.
    */
   #replyAfterCommit(session: Session, args: Args, isMoving: boolean): void {
-    const { batches } = this.#deps
+    const { batches, readIndex } = this.#deps
     const { connection } = session
+    const { length } = session.writer
     if (!this.#replyWithKeys(session, args, true, isMoving ? TAKE_THRESHOLD_BYTES : undefined)) return
     if (isMoving) batches.expedite()
     batches.flush()
-    if (connection instanceof Forwarded) batches.joinWaiting(connection.barrierFor(waitOf(false, true)))
+    if (readIndex.confirmsAllReplies) this.#confirmTerm(session, args, length)
+    else if (connection instanceof Forwarded) batches.joinWaiting(connection.barrierFor(waitOf(false, true)))
+  }
+
+  /**
+   * Holds the reply, which begins at `length`, until this node is confirmed as the primary, and all that it has read is committed.
+   * Only for the Raft core, where all keys of an admitted request are in one shard.
+   */
+  #confirmTerm(session: Session, args: Args, length: number): void {
+    this.#deps.readIndex.noteSlot(this.#slotOfFirstKey(args))
+    this.#deps.dispatch.onWritten(session, length)
+  }
+
+  #slotOfFirstKey(args: Args): number {
+    return args.count > 1 ? this.#deps.space.groups.slotOf(args.bytes, args.starts[1]!, args.ends[1]!) : 0
   }
 
   #write(session: Session, args: Args, write: () => void): void {
-    const slot = this.#deps.space.groups.slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
+    const { dispatch, readIndex } = this.#deps
+    const slot = this.#slotOfFirstKey(args)
     const blocker = this.checkAdmission(session, args, [slot], true)
     if (blocker === 'parked') return
-    if (blocker !== undefined) refuseOrSignal(session, blocker)
-    else write()
+    if (blocker !== undefined) return void refuseOrSignal(session, blocker)
+    const { length } = session.writer
+    // A write that changes nothing, for example because its condition fails, has still read the key.
+    if (readIndex.confirmsAllReplies && session.writeLevel !== 'one') readIndex.noteSlot(slot)
+    write()
+    if (readIndex.hasNoted) dispatch.onWritten(session, length)
   }
 
   /**
    * Replicates without delay. The source key is removed once a quorum has this write, so an owner that receives it
-   * later would have to fetch the whole value.
+   * later would have to fetch the whole value. The Raft core never takes a value from another shard.
    */
   #take(session: Session, args: Args): void {
+    if (this.#deps.roles.shards.length > 0) return session.writer.integer(0)
     this.#deps.batches.expedite()
     this.#writes.take(session, args)
   }
@@ -317,7 +354,7 @@ export class InternalCommands {
     for (let i = 1; i < args.count; i++) {
       if (!wantsEntries) {
         const token = this.#watchToken(session.database, args.bytes, args.starts[i]!, args.ends[i]!)
-        writer.bulkText(this.#deps.watchTokens?.extend(token) ?? token)
+        writer.bulkText(this.#deps.watchTokens?.extend(token, slots[i - 1]!) ?? token)
       } else if ((bytes += this.#writeEntry(session, args, i, longBytes)) > FETCHED_BYTES_MAX) {
         // The coordinator would refuse this too, but only after both nodes had buffered all entries.
         writer.truncate(start)

@@ -110,8 +110,8 @@ export class MeshPubsub {
   }
 
   onLinkUp(link: Link): void {
-    const position = this.#deps.log?.position
-    if (position !== undefined) link.send(verbs.publish, [0], startFrameOf(position))
+    for (const position of this.#deps.log?.positions ?? [])
+      link.send(verbs.publish, [0], startFrameOf(position))
   }
 
   /** Called when the peers have changed. Without peers, publishing needs no relay and is as cheap as on a standalone node. */

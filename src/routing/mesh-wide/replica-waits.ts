@@ -111,12 +111,11 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   countNow(): number {
-    const { batches, roles, selfId } = this.#deps
+    const { core, roles, selfId } = this.#deps
     const isOnlyPrimary = this.#primaries.all().every(({ id }) => id === selfId)
-    const { lastSent } = batches
-    return isOnlyPrimary
-      ? this.#minReplicaCount((id) => roles.mayBePrimary(id) && this.#deps.core.hasReplicated(id, lastSent))
-      : 0
+    if (!isOnlyPrimary) return 0
+    const hasWrites = core.markWrites()
+    return this.#minReplicaCount((id, slot) => roles.mayBePrimary(id) && hasWrites(id, slot))
   }
 
   countInSync(lagMs: number): number {
@@ -230,13 +229,13 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   #countReplicas(wanted: number, needsFsync: boolean, done: (count: number) => void): void {
-    const { batches, pool, roles } = this.#deps
+    const { batches, core, pool, roles } = this.#deps
     const peerIds = new Set(roles.groups.flatMap((group) => group.peerIds))
     if (peerIds.size === 0 || wanted <= 0) return done(0)
     batches.flush()
-    const { lastSent } = batches
+    const hasWrites = core.markWrites()
     const fingerprint = this.#fingerprint
-    const upToDateIds = new Set<string>()
+    const completeIds = new Set<string>()
     let remaining = peerIds.size
     for (const id of peerIds) {
       pool.request(
@@ -247,10 +246,11 @@ export class ReplicaWaits implements ReplicaCounter {
         REPLICA_DEADLINE_MS,
         (outcome) => {
           if (remaining === 0) return
-          if (outcome.kind === 'reply' && outcome.fields[0] && this.#deps.core.hasReplicated(id, lastSent))
-            upToDateIds.add(id)
+          if (outcome.kind === 'reply' && outcome.fields[0]) completeIds.add(id)
           const count =
-            fingerprint === this.#fingerprint ? this.#minReplicaCount((peerId) => upToDateIds.has(peerId)) : 0
+            fingerprint === this.#fingerprint
+              ? this.#minReplicaCount((peerId, slot) => completeIds.has(peerId) && hasWrites(peerId, slot))
+              : 0
           remaining = count >= wanted ? 0 : remaining - 1
           if (remaining === 0) done(count)
         },
@@ -259,13 +259,13 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   /** Returns the minimum number of matching replicas over all slots for which this node is the primary. */
-  #minReplicaCount(qualifies: (peerId: string) => boolean): number {
+  #minReplicaCount(qualifies: (peerId: string, slot: number) => boolean): number {
     const { roles, selfId } = this.#deps
     let minCount = NEVER
     if (roles.recoveringSlot !== -1) return 0
     roles.lists.forEachRange((slot) => {
       if (roles.primaryId(slot) === selfId)
-        minCount = Math.min(minCount, roles.peersOf(slot).filter(qualifies).length)
+        minCount = Math.min(minCount, roles.peersOf(slot).filter((id) => qualifies(id, slot)).length)
     })
     return minCount === NEVER ? 0 : minCount
   }

@@ -29,8 +29,8 @@ export interface MessagePosition {
 
 /** Delays messages until the log is committed. */
 export interface MessageLog {
-  /** The last entry whose messages were released. Undefined unless this node is the primary. */
-  readonly position: MessagePosition | undefined
+  /** For each shard that this node serves, the last entry whose messages were released. */
+  readonly positions: readonly MessagePosition[]
   /** Gets encoded messages that are due, and their position if they are in the log. */
   onReady: (messages: Buffer, position: MessagePosition | undefined) => void
   /** Whether the open batch can take a message of this size. */
@@ -61,6 +61,8 @@ const TAG_BYTES = 4
 const POSITION_BYTES = 12
 /** In a position: all frames of the entry. */
 const LAST_PART = 0xffffffff
+/** Positions are kept for this many shards, most of which would be retired. */
+const SHARDS_MAX = 4096
 
 type Listeners = Pick<NodeState, 'channels' | 'monitors'>
 
@@ -72,8 +74,8 @@ export class PubsubRelay implements MessageRelay {
   readonly #ports: RelayPorts
   readonly #messages = new Outbox()
   readonly #lines = new Outbox()
-  /** The last frame of logged messages that this node has delivered. */
-  #delivered = { shardId: '', index: 0, part: 0 }
+  /** By shard, the last frame of logged messages that this node has delivered. The least recent shard comes first. */
+  readonly #delivered = new Map<string, { readonly index: number; readonly part: number }>()
 
   constructor(node: Listeners, ports: RelayPorts) {
     this.#node = node
@@ -189,10 +191,12 @@ export class PubsubRelay implements MessageRelay {
     const shardId = readChannel(input)
     const [length, index, part] = [input.u32(), input.f64(), input.u32()]
     if (input.isBroken || length !== POSITION_BYTES || !Number.isSafeInteger(index)) return true
-    const last = this.#delivered
-    if (shardId === last.shardId && (input.isAtEnd || (index - last.index || part - last.part) <= 0))
-      return true
-    this.#delivered = { shardId, index, part }
+    const delivered = this.#delivered
+    const last = delivered.get(shardId)
+    if (last !== undefined && (input.isAtEnd || (index - last.index || part - last.part) <= 0)) return true
+    delivered.delete(shardId)
+    if (delivered.size >= SHARDS_MAX) delivered.delete(delivered.keys().next().value!)
+    delivered.set(shardId, { index, part })
     return false
   }
 

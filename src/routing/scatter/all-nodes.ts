@@ -1,13 +1,20 @@
 /**
  * Implements the mesh-wide reads DBSIZE, KEYS, RANDOMKEY and SCAN. Each primary replies for its own slots once they are
- * all recovered, so a count during a failover is late rather than wrong.
+ * all recovered, so a count during a failover is late rather than wrong. On the Raft core, each shard replies
+ * by itself (internal-commands/shard-requests.ts).
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { readCursor } from '../../commands/element-scan.ts'
 import { CURSORS_PER_SLOT, slotOfCursor } from '../../commands/keys/scan-keys.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
-import { NO_PRIMARY, RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
+import {
+  NO_PRIMARY,
+  RECOVERING,
+  SERVING,
+  type ShardRole,
+  type SlotRoles,
+} from '../../replication/ownership/slot-roles.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { randomIndex } from '../../store/collections/random-choice.ts'
@@ -25,6 +32,7 @@ import {
 } from '../forwarding/refusals.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
 import type { SubRequestDeps, SubRequestReceiver } from '../forwarding/sub-request-sender.ts'
+import { requestInShard } from '../internal-commands/shard-requests.ts'
 import { ScanWalk } from './scan.ts'
 
 const DBSIZE_REQUEST = Buffer.from('*1\r\n$6\r\ndbsize\r\n', 'latin1')
@@ -52,7 +60,9 @@ export class AllNodes {
     const cursor = gather === 'cursor' ? readCursor(args.bytes, args.starts[1]!, args.ends[1]!) : -1
     // An invalid cursor: the command itself replies with the error.
     if (gather === 'cursor' && !(cursor < SLOT_COUNT * CURSORS_PER_SLOT)) return true
-    if (session.isProxied || this.#isOnlyPrimary()) {
+    const isByShard = gather !== 'cursor' && this.#deps.roles.shards.length > 1
+    if (isByShard && session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
+    if (session.isProxied || (this.#isOnlyPrimary() && !isByShard)) {
       return gather === 'cursor' ? this.#routeScan(session, args, cursor) : this.#routeAllSlots(session, args)
     }
     if (gather === 'cursor') this.#scan(session, args, cursor)
@@ -71,7 +81,8 @@ export class AllNodes {
     const slot = roles.recoveringSlot
     if (slot >= 0) return this.#park(session, args, slot)
     // The coordinator has expected this node to be elected. An empty result would pass for the whole keyspace.
-    if (roles.isSinglePrimary && roles.roles[0] !== SERVING) return refuseOrSignal(session, NOT_PRIMARY)
+    if ((roles.isSinglePrimary || roles.shards.length > 0) && roles.roles[0] !== SERVING)
+      return refuseOrSignal(session, NOT_PRIMARY)
     return !roles.hasQuorumLoss || settings.allowsStaleReads || refuseOrSignal(session, DOWN)
   }
 
@@ -149,12 +160,13 @@ class FanOut implements SubRequestReceiver {
     this.#deps = deps
     this.#request = request
     this.#done = done
-    this.#nodes = deps.primaries.all()
+    this.#nodes = deps.primaries.parts()
     this.#pendingCount = this.#nodes.length
     if (!deps.primaries.isComplete) this.#end([errorReply(NOT_SERVED)])
-    for (const [placeholder, { id, slot }] of this.#nodes.entries()) {
+    for (const [placeholder, { id, shard, slot }] of this.#nodes.entries()) {
       if (this.#isFinished) return
-      const hasRun = deps.sender.send(id, { ...request, slot, isWrite: false }, this, placeholder, tries)
+      const raw = shard ? requestInShard(shard, request.raw) : request.raw
+      const hasRun = deps.sender.send(id, { ...request, raw, slot, isWrite: false }, this, placeholder, tries)
       this.isWaiting ||= !hasRun
     }
   }
@@ -231,15 +243,10 @@ class RandomKey implements SubRequestReceiver {
     let left = randomIndex(this.#deps.node.ports.random32, total)
     let placeholder = 0
     for (; left >= this.#counts[placeholder]!; placeholder++) left -= this.#counts[placeholder]!
-    const { id, slot } = this.#nodes[placeholder]!
+    const { id, shard, slot } = this.#nodes[placeholder]!
+    const raw = shard ? requestInShard(shard, RANDOMKEY_REQUEST) : RANDOMKEY_REQUEST
     const { database, clientFlags } = this.#request
-    this.#deps.sender.send(
-      id,
-      { raw: RANDOMKEY_REQUEST, slot, isWrite: false, database, clientFlags },
-      this,
-      placeholder,
-      tries,
-    )
+    this.#deps.sender.send(id, { raw, slot, isWrite: false, database, clientFlags }, this, placeholder, tries)
   }
 
   /** The reply when there are no keys or their nodes are unreachable. */
@@ -252,6 +259,8 @@ class RandomKey implements SubRequestReceiver {
 interface Primary {
   readonly id: string
   readonly slot: number
+  /** Set if the request is for only this one of its shards. */
+  readonly shard?: ShardRole
 }
 
 /**
@@ -271,6 +280,15 @@ export class Primaries {
   all(): readonly Primary[] {
     this.#refresh()
     return this.#nodes
+  }
+
+  /** Like `all`, but with one element for each shard if there are several. */
+  parts(): readonly Primary[] {
+    const { shards } = this.#roles
+    if (shards.length <= 1) return this.all()
+    return shards.flatMap((shard) =>
+      shard.primaryId === undefined ? [] : { id: shard.primaryId, slot: shard.slots.first, shard },
+    )
   }
 
   /** Does every slot have a primary? */

@@ -80,7 +80,7 @@ export class Transactions {
 
   /** Returns true if EXEC should run locally now. */
   routeExec(session: Session, args: Args): boolean {
-    const { groups, remote, node, queued, roles, selfId } = this.#deps
+    const { batches, groups, remote, node, queued, roles, selfId } = this.#deps
     const { transaction } = session
     if (transaction === null || transaction.hasError || session.isProxied) return true
     if (node.watches.isTouched(session)) return true
@@ -99,6 +99,7 @@ export class Transactions {
     ])
     if (refusal !== undefined) return this.#discard(session, refusal)
     const first = slots[0]
+    batches.requestSlot = first ?? -1
     if (first === undefined) return true
     if (roles.primaries[first] === NO_MEMBER)
       return (

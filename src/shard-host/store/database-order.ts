@@ -1,6 +1,6 @@
 /**
  * Presents the order of the databases, which SWAPDB changes, as one more key. Syncs and checksums then cover it without
- * knowing of it.
+ * knowing of it. While there are several shards, the order is fixed by their descriptors instead, and is no key.
  */
 
 import { notifyAfterSwap } from '../../session/database-changes.ts'
@@ -12,6 +12,9 @@ import { DATABASE_COUNT } from '../../store/entry.ts'
 export const ORDER_KEY: Key = String.fromCharCode(DATABASE_COUNT)
 
 export const INITIAL_ORDER = Uint8Array.from({ length: DATABASE_COUNT }, (_, database) => database)
+
+/** The number of permutations. */
+export const ORDER_COUNT = INITIAL_ORDER.reduce((product, database) => product * (database + 1), 1)
 
 export function isDatabaseOrder(order: Uint8Array): boolean {
   return order.length === DATABASE_COUNT && INITIAL_ORDER.every((database) => order.includes(database))
@@ -25,6 +28,18 @@ export function versionOfOrder(order: Uint8Array): Version {
     for (let later = at + 1; later < DATABASE_COUNT; later++) if (order[later]! < order[at]!) rank++
   }
   return { term: 0, timestamp: rank }
+}
+
+/** The inverse of `versionOfOrder`. */
+export function orderWithRank(rank: number): Uint8Array {
+  const unused = [...INITIAL_ORDER]
+  let [remainder, placeValue] = [rank, ORDER_COUNT]
+  return INITIAL_ORDER.map(() => {
+    placeValue /= unused.length
+    const at = Math.floor(remainder / placeValue)
+    remainder %= placeValue
+    return unused.splice(at, 1)[0]!
+  })
 }
 
 /** Applies the order as a series of swaps, so that watches and blocked clients are notified as by SWAPDB. */

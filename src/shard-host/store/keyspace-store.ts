@@ -32,7 +32,7 @@ import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { type HashSecret, SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { effectsEndOf, finishBatch } from './batch-layout.ts'
-import { applyOrder, INITIAL_ORDER, ORDER_KEY, versionOfOrder } from './database-order.ts'
+import { applyOrder, INITIAL_ORDER, ORDER_KEY, orderWithRank, versionOfOrder } from './database-order.ts'
 import { argumentOf, type EncodedEffect, effectsIn, flushedDatabaseOf, readEffect } from './encoded-effect.ts'
 import { pointOfName, refsIn, summarizeRange } from './point-ranges.ts'
 import { Slabs, type Span, spanOf } from './span.ts'
@@ -45,6 +45,9 @@ export interface KeyspaceStoreDeps {
   /** The index of the entry that is being applied. */
   nextIndex(): number
 }
+
+/** About five milliseconds of work. */
+const REMOVALS_PER_TICK = 16_384
 
 export class KeyspaceStore implements Store {
   /** For each slot, the last entry from a primary that changed it (replication/leases/held-leases.ts). */
@@ -59,6 +62,9 @@ export class KeyspaceStore implements Store {
   readonly #scan = new EffectScan()
   readonly #scratch = new ByteWriter()
   readonly #slabs = new Slabs()
+  #isOrderFixed = false
+  /** How many more keys `clearGradually` may remove in this tick. */
+  #removalsLeft = REMOVALS_PER_TICK
 
   constructor(deps: KeyspaceStoreDeps) {
     this.#deps = deps
@@ -67,6 +73,20 @@ export class KeyspaceStore implements Store {
 
   get isFull(): boolean {
     return this.#deps.eviction.isOverCeiling()
+  }
+
+  get databaseOrder(): number {
+    return versionOfOrder(this.#space.databaseMap).timestamp
+  }
+
+  /** With undefined, the order is a key again, which the log of the only shard changes. */
+  fixDatabaseOrder(rank: number | undefined): void {
+    this.#isOrderFixed = rank !== undefined
+    if (rank !== undefined) applyOrder(this.#deps.node, orderWithRank(rank))
+  }
+
+  onTick(): void {
+    this.#removalsLeft = REMOVALS_PER_TICK
   }
 
   /** Makes the points of keys equal to the primary's. Returns false if keys are already indexed under another secret. */
@@ -191,8 +211,25 @@ export class KeyspaceStore implements Store {
   }
 
   clear(slots: SlotSet): void {
-    this.#flush(ALL_DATABASES, slots)
-    if (slots.has(0)) this.remove(ORDER_KEY)
+    if (slots.size === SLOT_COUNT) {
+      this.#flush(ALL_DATABASES, slots)
+      this.remove(ORDER_KEY)
+    } else for (const slot of slots) if (this.#space.index.countOf(slot) > 0) this.#space.dropSlot(slot)
+  }
+
+  /** Only the whole keyspace can be freed at once. */
+  clearGradually(slots: SlotSet): boolean {
+    if (slots.size === SLOT_COUNT) this.clear(slots)
+    else {
+      for (const slot of slots) {
+        const keyCount = this.#space.index.countOf(slot)
+        if (keyCount === 0) continue
+        if (this.#removalsLeft <= 0) return false
+        this.#removalsLeft -= keyCount
+        this.#space.dropSlot(slot)
+      }
+    }
+    return true
   }
 
   pointOf(key: Key): number {
@@ -226,7 +263,7 @@ export class KeyspaceStore implements Store {
   }
 
   #orderRankIn({ start }: Range): number {
-    return start === 0 ? versionOfOrder(this.#space.databaseMap).timestamp : 0
+    return start === 0 && !this.#isOrderFixed ? this.databaseOrder : 0
   }
 
   /** The name is at NAME_START. Valid until the scratch buffer is used again. */
@@ -270,12 +307,10 @@ export class KeyspaceStore implements Store {
     return true
   }
 
-  #flush(database: number, { ranges }: SlotSet): void {
-    const space = this.#space
+  #flush(database: number, slots: SlotSet): void {
     notifyBeforeFlush(this.#deps.node, database)
-    if (ranges[0]!.end - ranges[0]!.start === SLOT_COUNT) return space.clear(database)
-    for (const { start, end } of ranges)
-      for (let slot = start; slot < end; slot++) space.clearSlot(slot, database)
+    if (slots.size === SLOT_COUNT) this.#space.clear(database)
+    else this.#space.clearSlots(slots, database)
   }
 }
 

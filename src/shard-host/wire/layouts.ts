@@ -12,7 +12,6 @@ import type {
   Append,
   Body,
   Credentials,
-  DescriptorsMessage,
   Needs,
   RangeDigest,
   SyncFrame,
@@ -31,7 +30,7 @@ import { ByteReader } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { isBatch } from '../store/batch-layout.ts'
-import { ORDER_KEY } from '../store/database-order.ts'
+import { ORDER_COUNT, ORDER_KEY } from '../store/database-order.ts'
 import { readEffect } from '../store/encoded-effect.ts'
 import { Span, spanOf } from '../store/span.ts'
 import {
@@ -50,7 +49,7 @@ import {
   union,
 } from './codec.ts'
 
-const MEMBERS_MAX = 1024
+export const MEMBERS_MAX = 1024
 /** Far more than any mesh reaches, and small enough that the next term still fits its field. */
 export const TERM_MAX = 2 ** 31
 
@@ -65,7 +64,7 @@ function rangeBelow(limit: number): Codec<Range> {
 }
 
 const points = rangeBelow(SLOT_COUNT * POINTS_PER_SLOT)
-const slots = mapped(
+export const slots = mapped(
   checked(list(rangeBelow(SLOT_COUNT)), ({ length }) => length > 0 && length <= SLOT_COUNT),
   (ranges) => SlotSet.of(...ranges),
   (set) => set.ranges,
@@ -85,6 +84,7 @@ export const configuration = checked(
   ({ learners, voters }) => !learners.some((learner) => voters.includes(learner)),
 )
 
+const databaseOrder = checked(count, (rank) => rank < ORDER_COUNT)
 const resharded = { parentId: shardId, seal: position, term: u32 }
 
 const anyDescriptor = record<Descriptor>({
@@ -97,22 +97,18 @@ const anyDescriptor = record<Descriptor>({
     merge: resharded,
     forced: { parentId: shardId, winner: member, term: u32 },
   }),
+  databaseOrder,
   configuration,
 })
 
+export const descriptor = checked(anyDescriptor, hasValidTerm)
+
 /** A shard elects only in terms above that of its origin, in which its inherited log ends. */
-export const descriptor = checked(
-  anyDescriptor,
-  ({ configuration: { term }, origin }) =>
-    term < TERM_MAX && (origin.kind === 'bootstrap' || origin.term <= term),
-)
+export function hasValidTerm({ configuration: { term }, origin }: Descriptor): boolean {
+  return term < TERM_MAX && (origin.kind === 'bootstrap' || origin.term <= term)
+}
 
-export const descriptors = checked(
-  record<Omit<DescriptorsMessage, 'type'>>({ descriptors: list(descriptor), isReplyWanted: flag }),
-  (message) => coverEachSlotOnce(message.descriptors),
-)
-
-function coverEachSlotOnce(all: readonly Descriptor[]): boolean {
+export function coverEachSlotOnce(all: readonly Descriptor[]): boolean {
   const ranges = all.flatMap((each) => each.slots.ranges).sort((a, b) => a.start - b.start)
   return (
     ranges.at(-1)?.end === SLOT_COUNT && ranges.every(({ start }, at) => start === (ranges[at - 1]?.end ?? 0))
@@ -149,7 +145,7 @@ const at = { term: u32, index: count }
 const anyEntry = union<Entry, 'kind'>('kind', {
   batch: { ...at, bytes: batch },
   start: at,
-  split: { ...at, shardId, children: list(record({ id: shardId, slots })) },
+  split: { ...at, shardId, children: list(record({ id: shardId, slots })), databaseOrder },
   freeze: { ...at, shardId, targetId: shardId, targetTerm: u32 },
   merge: { ...at, shardId, mergedId: shardId, source: record({ slots, epoch: u32, term: u32 }) },
   cancel: at,

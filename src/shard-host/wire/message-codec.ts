@@ -1,7 +1,7 @@
 /**
  * Encodes the messages of the consensus core.
  *
- *   u8 0 | descriptors
+ *   u8 0 | descriptors (descriptor-deltas.ts)
  *   u8 1 | shard ID | u32 term | commit position | u32 configuration term | u32 version | u8 0                 | body
  *                                                                                       | u8 1 | configuration | body
  *
@@ -13,16 +13,22 @@ import type { Entry } from '../../shard/log/entry.ts'
 import type { Body, Header, Message } from '../../shard/messages.ts'
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { count, flag, reject } from './codec.ts'
+import type { DescriptorDeltas } from './descriptor-deltas.ts'
 import * as layouts from './layouts.ts'
 
 const [DESCRIPTORS, SHARD] = [0, 1]
 const SHARD_ID_BYTES = 16
 
-/** `received` is the header of the last message from the receiver. */
-export function encodeMessage(message: Message, received: Header | null, out: ByteWriter): void {
+/** `received` is the header of the receiver's last message about the same shard. */
+export function encodeMessage(
+  message: Message,
+  received: Header | undefined,
+  deltas: DescriptorDeltas,
+  out: ByteWriter,
+): void {
   if (message.type === 'descriptors') {
     out.u8(DESCRIPTORS)
-    return layouts.descriptors.write(out, message)
+    return deltas.write(out, message)
   }
   const { commit, configuration, shardId, term } = message.header
   const isKnown = received?.shardId === shardId && compareStamps(received.configuration, configuration) >= 0
@@ -45,12 +51,10 @@ export function encodeMessage(message: Message, received: Header | null, out: By
 export function decodeMessage(
   input: ByteReader,
   lastId: ShardId,
+  deltas: DescriptorDeltas,
   configurationOf: (id: ShardId) => Configuration | undefined,
 ): Message | undefined {
-  if (input.u8() === DESCRIPTORS) {
-    const content = layouts.descriptors.read(input)
-    return isComplete(input) ? { type: 'descriptors', ...content } : undefined
-  }
+  if (input.u8() === DESCRIPTORS) return deltas.read(input)
   const shardId = readShardId(input, lastId)
   const term = input.u32()
   const commit = { term: input.u32(), index: count.read(input) }

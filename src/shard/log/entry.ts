@@ -23,6 +23,7 @@ interface Split {
   readonly kind: 'split'
   readonly shardId: ShardId
   readonly children: readonly { readonly id: ShardId; readonly slots: SlotSet }[]
+  readonly databaseOrder: number
 }
 
 /** Lets the primary of `targetId` in `targetTerm`, and nobody else, append a merge with this shard. */

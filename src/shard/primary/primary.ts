@@ -368,7 +368,7 @@ export class Primary implements Appender, MemberHealth {
     if (progress.isWithdrawn) return false
     if (throttle.isSuspended && this.#canCommitWithout(progress)) return false
     if (voters.includes(member)) return true
-    const desiredCount = state.host.membership.desiredOwners(state.descriptor.slots).length
+    const desiredCount = state.host.membership.desiredOwners(state.descriptor).length
     return voters.filter((voter) => state.isReachable(voter)).length < desiredCount
   }
 
@@ -434,7 +434,7 @@ export class Primary implements Appender, MemberHealth {
 
   #transferToPreferred(nowMs: number): void {
     const { configuration, descriptor, host } = this.#state
-    for (const nodeId of host.membership.desiredOwners(descriptor.slots)) {
+    for (const nodeId of host.membership.desiredOwners(descriptor)) {
       const voter = configuration.voters.find(
         (member) => nodeOf(member) === nodeId && this.isCaughtUp(member),
       )

@@ -33,7 +33,7 @@ export function nextLearners({ configuration, descriptor, host }: ShardState): C
   const isCandidate = (member: Member | undefined): member is Member =>
     member !== undefined && !host.membership.isGone(member) && !voters.includes(member)
   const wanted = host.membership
-    .desiredOwners(descriptor.slots)
+    .desiredOwners(descriptor)
     .map((nodeId) => host.linkedMember(nodeId) ?? learners.find((learner) => nodeOf(learner) === nodeId))
     .filter(isCandidate)
   const isUnchanged = wanted.length === learners.length && wanted.every((member) => learners.includes(member))
@@ -74,7 +74,7 @@ function promotions(state: ShardState, health: MemberHealth): VoterChange[] {
 function removalsOfUndesired(state: ShardState, health: MemberHealth): VoterChange[] {
   const { membership, self } = state.host
   const { voters } = state.configuration
-  const desired = membership.desiredOwners(state.descriptor.slots)
+  const desired = membership.desiredOwners(state.descriptor)
   if (desired.length === 0) return []
   // A desired voter that is away with its disk, or whose disk is bad, must not hold up the replacement of another.
   const isExcused = (voter: Member): boolean =>

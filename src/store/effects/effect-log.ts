@@ -224,22 +224,22 @@ export class EffectLog {
     this.#recordWithTime(EFFECT_EXPIRE, entries.databaseOf(ref), key, start, end, entries.expiryOf(ref))
   }
 
-  /** Call after `space.clear`. */
-  flush(database: number): void {
-    this.#recordDatabaseChange(EFFECT_FLUSH, Uint8Array.of(database))
+  /** Call after `space.clear`. The effect applies to the shard that has this slot. */
+  flush(database: number, slot: number): void {
+    this.#recordDatabaseChange(EFFECT_FLUSH, Uint8Array.of(database), slot)
   }
 
   /** Call after `space.swapDatabases`. */
   databaseOrder(): void {
-    this.#recordDatabaseChange(EFFECT_DATABASE_ORDER, this.#space.databaseMap)
+    this.#recordDatabaseChange(EFFECT_DATABASE_ORDER, this.#space.databaseMap, 0)
   }
 
-  #recordDatabaseChange(verb: number, argument: Uint8Array): void {
+  #recordDatabaseChange(verb: number, argument: Uint8Array, slot: number): void {
     if (!this.isOn || !this.recordsDatabaseChanges) return
     const { hlc, nowMs, terms } = this.#space
-    if (this.route !== null) this.#setWriter(this.route.writerFor(0))
+    if (this.route !== null) this.#setWriter(this.route.writerFor(slot))
     this.count++
-    writeDatabaseChange(verb, argument, hlc.next(nowMs, 0), terms[0]!, this.out)
+    writeDatabaseChange(verb, argument, hlc.next(nowMs, 0), terms[slot]!, this.out)
   }
 
   /** Records an effect whose only argument after the key is a point in time. */

@@ -3,8 +3,6 @@ import { type FieldCheck, isCount, isFlag, isId, isListOf, isU32 } from '../../.
 import { bodyBytesMax, longBodyBytesMax } from '../frame.ts'
 import { empty, tuple } from '../verb-spec.ts'
 
-const isVoterList = isListOf(isId, 1024) as FieldCheck<readonly string[]>
-
 /** How many of its latest starts a node with a disk presents (member-identities.ts). */
 export const STARTS_MAX = 64
 const isStartList = isListOf(isCount, STARTS_MAX) as FieldCheck<readonly number[]>
@@ -54,18 +52,13 @@ export const shardVerbs = {
       bodyBytesMax: 0,
     },
   },
-  /** The sender is the primary or, without voters, no longer is (primary-notices.ts). */
+  /** The body lists all shards of which the sender is the primary (primary-notices.ts). */
   shardPrimary: {
     number: 37,
     name: 'shard-primary',
     isRoutine: true,
-    fields: tuple<[epoch: number, term: number, commitIndex: number, voterIds: readonly string[]]>(
-      isU32,
-      isU32,
-      isCount,
-      isVoterList,
-    ),
-    bodyBytesMax: 0,
+    fields: empty.fields,
+    bodyBytesMax,
     reply: empty,
   },
   /** Asks the primary for the receipts of the sender's frames from this one on or, with 0, of its blocking requests (routing/forwarding/resolver.ts). */
@@ -74,7 +67,12 @@ export const shardVerbs = {
     name: 'resolve',
     isForEdgeKeys: true,
     isPausable: true,
-    fields: tuple<[epoch: number, afterIndex: number, firstFrame: number]>(isU32, isCount, isU32),
+    fields: tuple<[shardId: string, slot: number, afterIndex: number, firstFrame: number]>(
+      isId,
+      isU32,
+      isCount,
+      isU32,
+    ),
     bodyBytesMax: 0,
     reply: { fields: tuple<[isKnown: boolean]>(isFlag), bodyBytesMax: longBodyBytesMax },
   },
@@ -86,7 +84,7 @@ export const shardVerbs = {
     number: 47,
     name: 'waits-queued',
     isRoutine: true,
-    fields: tuple<[epoch: number, commitIndex: number]>(isU32, isCount),
+    fields: tuple<[shardId: string, commitIndex: number]>(isId, isCount),
     bodyBytesMax: 2 ** 20,
     reply: empty,
   },

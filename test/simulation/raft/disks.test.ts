@@ -359,7 +359,7 @@ test('a primary that awaits a second copy still does so after a restart', () => 
   start(scene, [replica])
   scene.runUntil(
     'the primary is the only voter',
-    () => scene.nodeAt(primary).mesh.raft!.host.shard?.state.configuration.voters.length === 1,
+    () => scene.nodeAt(primary).mesh.raft!.host.shards.sole?.state.configuration.voters.length === 1,
   )
   losePower(scene, [replica])
   scene.runFor(60_000)

@@ -159,7 +159,9 @@ test('a node that was expected to win an election, but has lost, does not report
   const scene = new Scene({ size: 4 })
   const [primary, , , standby] = scene.roles
   const { addresses, world } = scene.mesh
-  const [, successorId] = scene.nodeAt(standby!).mesh.raft!.host.directory.desiredOwners()
+  const [, successorId] = scene
+    .nodeAt(standby!)
+    .mesh.raft!.host.directory.desiredOwners(scene.shardAt(standby!).descriptor)
   const lagging = scene.roles.find((number) => scene.nodeAt(number).mesh.settings.id === successorId)!
   const client = scene.connect(standby!)
   world.cut(addresses[primary]!, addresses[lagging]!)

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
+import { newMark } from '../../../src/routing/forwarding/forward-frame.ts'
 import type { DataNode } from '../data-node.ts'
 import { EdgeNodes } from '../edge-nodes.ts'
 import { Scene, testIdleAndLoaded } from './scene.ts'
@@ -71,9 +72,10 @@ testIdleAndLoaded(
       const { batches } = scene.nodeAt(number).mesh.raft!
       const propose = batches.propose.bind(batches)
       batches.propose = () => {
-        if (!batches.out.copy().includes('poison')) return propose()
-        batches.out.clear()
-        batches.receipts.clear()
+        const batch = batches.soleBatch
+        if (!batch?.effects.copy().includes('poison')) return propose()
+        batch.effects.clear()
+        batch.receipts.clear()
         victimCount++
         scene.mesh.isolate(addresses[number]!, true)
         world.at(world.nowMs, () => scene.mesh.crash(number, false))
@@ -208,7 +210,10 @@ test('clients notice nothing although the log of the successor begins with a syn
   blocked.send('BLPOP queue 0')
   const { host } = scene.nodeAt(successor).mesh.raft!
   host.renew()
-  scene.runUntil('the sync has ended', () => host.shard?.state.isVoter === true && host.shard.state.isWhole)
+  scene.runUntil(
+    'the sync has ended',
+    () => host.shards.sole?.state.isVoter === true && host.shards.sole.state.isWhole,
+  )
   scene.runFor(150)
   for (const writer of scene.writers) writer.isStopped = true
   scene.runFor(20)
@@ -242,15 +247,12 @@ test('a write that an edge node sends between two notices of a primary can be re
   scene.call(primary, 'INCR counter')
   scene.runFor(1500)
   const { pool, raft } = edges.nodes[0]!.mesh
-  const [before, between] = [
-    { epoch: 0, index: 0 },
-    { epoch: 0, index: 0 },
-  ]
-  raft!.receipts.markCommit(before)
+  const [before, between] = [newMark(), newMark()]
+  raft!.receipts.markCommit(before, 0)
   const { id } = scene.nodeAt(primary).mesh.settings
   scene.mesh.crash(primary, false)
   scene.runUntil('the link is down', () => !pool.isUp(id))
-  raft!.receipts.markCommit(between)
+  raft!.receipts.markCommit(between, 0)
   assert.ok(before.index > 0)
   assert.deepEqual(between, before)
 })
@@ -316,7 +318,7 @@ const EXPENSIVE: Record<string, (string | string[])[]> = {
   'a script that never ends': [script('while true do end')],
   'a script that needs much memory': [script("return #string.rep('x', 2^25)")],
   'a script that writes much': [
-    script("for i = 1, 32 do redis.pcall('SETRANGE', 'large', i * 2^20, 'x') end"),
+    script("for i = 1, 64 do redis.pcall('SETRANGE', 'large' .. i, 2^19, 'x') end"),
   ],
   'a script that computes on a large key': [script("redis.pcall('SUNIONSTORE', 'copy', 'set')")],
   'a computation on a large key': ['SUNIONSTORE copy set'],
@@ -340,7 +342,7 @@ for (const [name, requests] of Object.entries(EXPENSIVE)) {
     for (const request of requests.slice(0, -1)) client.call(request)
     loseWithPrimary(scene, () => client.send(requests.at(-1)!))
     assert.match(client.take(), /^-TRYAGAIN .* too expensive/)
-    assert.deepEqual(['GET n', 'EXISTS large copy'].map(client.call), ['"7"', ':0'])
+    assert.deepEqual(['GET n', 'EXISTS large1 copy'].map(client.call), ['"7"', ':0'])
     scene.assertNothingLost(standby)
     assert.deepEqual(subscriber.replies, [])
     // The budget ends with the request.
@@ -367,9 +369,9 @@ test('the replies to earlier pops do not crowd out those that are in doubt', () 
   const jobs = Array.from({ length: 81 }, (_, number) => String(number).padEnd(60_000))
   scene.call(primary, ['RPUSH', 'queue', ...jobs])
   // The marks of the standby stay before all pops.
-  const { commitIndex } = scene.shardAt(primary).state.log
-  scene.nodeAt(standby!).mesh.raft!.receipts.markCommit = (mark) =>
-    Object.assign(mark, { epoch: 1, index: commitIndex })
+  const { descriptor, log } = scene.shardAt(primary).state
+  const first = { shardId: descriptor.id, slots: descriptor.slots, index: log.commitIndex }
+  scene.nodeAt(standby!).mesh.raft!.receipts.markCommit = (mark) => Object.assign(mark, first)
   scene.nodeAt(primary).mesh.routing.waits.served.onTick = () => {}
   idle!.send('BLPOP nothing 0')
   for (let count = 0; count < 80; count++) worker!.call('BLPOP queue 0')

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { pointsOf } from '../../../src/shard/store.ts'
-import { ALL_SLOTS } from '../../../src/shard-host/member-directory.ts'
+import { ALL_SLOTS } from '../../../src/shard-host/shard-map.ts'
 import { restartCutOff, runUntil, runUntilStable } from '../data-helpers.ts'
 import { DataMesh } from '../data-mesh.ts'
 import { deploymentNamed } from '../deployments.ts'
@@ -26,12 +26,12 @@ function newMesh(seed: number): DataMesh {
 }
 
 function shardIdsOf(mesh: DataMesh): Set<string | undefined> {
-  return new Set(mesh.up.map((node) => node.mesh.raft!.host.shard?.descriptor.id))
+  return new Set(mesh.up.map((node) => node.mesh.raft!.host.shards.sole?.descriptor.id))
 }
 
 function awaitSyncing(scene: Scene, number: number): void {
   scene.runUntil('the restarted node is a syncing voter', () => {
-    const state = scene.nodeAt(number).mesh.raft!.host.shard?.state
+    const state = scene.nodeAt(number).mesh.raft!.host.shards.sole?.state
     return (
       state?.isWhole === false &&
       state.configuration.isCommitted &&
@@ -47,7 +47,7 @@ for (const isLoaded of [false, true]) {
       [1, 2].map((number) => new Writer(mesh, number, `${prefix}${number}`))
     const earlyWriters = isLoaded ? startWriters('early') : []
     const isVoterOfThree = (number: number): boolean =>
-      mesh.nodes[number]!.mesh.raft!.host.shard?.state.configuration.voters.length === 3
+      mesh.nodes[number]!.mesh.raft!.host.shards.sole?.state.configuration.voters.length === 3
     runUntil(mesh, 'there are three voters', () => [0, 1, 2].every(isVoterOfThree), 0.1)
     const ids = shardIdsOf(mesh)
     mesh.crash(0, false)
@@ -307,7 +307,7 @@ testIdleAndLoaded('a node that joins while a voter is dead restores the third co
   scene.fill('key', 500)
   scene.mesh.abandon(dead)
   const joined = scene.mesh.addNode()
-  scene.runUntil('the new node has a whole copy', () => scene.nodeAt(joined).mesh.core.copies.isReadable)
+  scene.runUntil('the new node has a whole copy', () => scene.nodeAt(joined).mesh.core.copies.isReadable(0))
   runUntilStable(scene.mesh)
   scene.mesh.crash(primary, false)
   scene.assertNothingLost(other)

@@ -70,7 +70,7 @@ export class Scene {
   }
 
   shardAt(number: number): Shard {
-    return this.nodeAt(number).mesh.raft!.host.shard!
+    return this.nodeAt(number).mesh.raft!.host.shards.sole!
   }
 
   countersAt(number: number): Counters {

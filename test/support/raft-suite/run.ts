@@ -1,12 +1,12 @@
 /*
  * Runs the tests that were written for the legacy core on the Raft core: npm run test:long -- raft-suite
  *
- * A test may fail only if it needs sharding, or is in known-failures.ts. A listed test that passes is an error
+ * A test may fail only if it is in known-failures.ts. A listed test that passes is an error
  * too, so the list can only shrink. Arguments select path prefixes.
  */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { CORE_VARIABLE, NEEDS_LEGACY_CORE } from '../../../src/membership/core-switch.ts'
+import { CORE_VARIABLE } from '../../../src/membership/core-switch.ts'
 import { jobsOf, NODE_WITH_TSX } from '../tiers/jobs.ts'
 import { KNOWN_FAILURES } from './known-failures.ts'
 
@@ -31,7 +31,7 @@ const selection = process.argv.length > 2 ? process.argv.slice(2) : SUITE
 const listed = Object.values(KNOWN_FAILURES).flat()
 const isListed = (name: string): boolean => listed.some((prefix) => name.startsWith(prefix))
 const problems: string[] = []
-const counts = { passed: 0, listed: 0, unsupported: 0 }
+const counts = { passed: 0, listed: 0 }
 
 function nameIn(line: string): string {
   return line.trim().replace(/^[✔✖] | \([\d.]+ms\)$/g, '')
@@ -39,19 +39,14 @@ function nameIn(line: string): string {
 
 function checkLog(job: string, log: string): void {
   const [results, failures = ''] = log.split('✖ failing tests:') as [string, string?]
-  if (!/^ℹ tests /m.test(results)) {
-    // A file whose shared mesh cannot start ends without a summary.
-    if (log.includes(NEEDS_LEGACY_CORE)) counts.unsupported++
-    else problems.push(`${job} did not finish`)
-  }
+  if (!/^ℹ tests /m.test(results)) problems.push(`${job} did not finish`)
   for (const name of results.match(/^ *✔ .*/gm)?.map(nameIn) ?? []) {
     counts.passed++
     if (isListed(name)) problems.push(`passes, so remove it from known-failures.ts: ${name}`)
   }
   for (const failure of failures.split('\ntest at ').slice(1)) {
     const name = nameIn(failure.split('\n')[1]!)
-    if (failure.includes(NEEDS_LEGACY_CORE)) counts.unsupported++
-    else if (isListed(name)) counts.listed++
+    if (isListed(name)) counts.listed++
     else problems.push(`fails in ${job}: ${name}`)
   }
 }
@@ -66,7 +61,5 @@ for (const tier of ['quick', 'system'] as const) {
     checkLog(name, readFileSync(`${basePath}.log`, 'utf8'))
 }
 for (const problem of problems) console.log(problem)
-console.log(
-  `${counts.passed} passed, ${counts.listed} are known to fail, and ${counts.unsupported} need sharding`,
-)
+console.log(`${counts.passed} passed, and ${counts.listed} are known to fail`)
 process.exitCode = problems.length === 0 ? 0 : 1

@@ -60,8 +60,8 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['lost-machine', 'lost-machine', 8, 200],
   ['local-reads', 'local-reads --slots 32', 16, 300],
   ['hosts', 'hosts --slots 32', 2, 60],
-  ['raft-isolation', 'isolation --core raft --slots 32', 4, 200],
-  ['raft-liveness', 'liveness --core raft --slots 32', 8, 200],
+  ['raft-isolation', 'isolation --core raft --any-shape --slots 32', 4, 200],
+  ['raft-liveness', 'liveness --core raft --any-shape --slots 32', 8, 200],
   ['raft-data', 'data --core raft --slots 32', 10, 400],
   ['raft-bank', 'bank --core raft --slots 32', 4, 100],
   ['raft-leases', 'leases --core raft --slots 32', 6, 100],
@@ -325,6 +325,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     mode: 'file',
     paths: ['test/simulation/changes.test.ts', 'test/simulation/scenarios.test.ts'],
   },
+  { tier: 'system', mode: 'file', paths: ['test/simulation/raft/sharding.test.ts'] },
   {
     tier: 'system',
     mode: 'file',

@@ -66,6 +66,7 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
     monotonicMs: () => 0,
     slabs: new SlabPool(),
     leases: NO_LEASES,
+    followsParkedFrame: () => false,
     shouldScan: () => false,
     onLookAhead: () => {},
     userOf: () => TRUSTED,

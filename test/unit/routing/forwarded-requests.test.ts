@@ -4,7 +4,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args, SlabPool } from '../../../resp/index.ts'
-import { requestBody } from '../../../src/routing/forwarding/forward-codec.ts'
+import type { SlotRoles } from '../../../src/replication/ownership/slot-roles.ts'
+import { RefusedClients } from '../../../src/routing/forwarding/client-order.ts'
+import { headOf, requestBody } from '../../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost } from '../../../src/routing/forwarding/forwarded-requests.ts'
 import { keepArgs } from '../../../src/session/kept-args.ts'
 import { TRUSTED } from '../../../src/users/user.ts'
@@ -16,6 +18,7 @@ test('a frame reuses the buffers of the previous one', () => {
     monotonicMs: () => 0,
     slabs: new SlabPool(),
     leases: NO_LEASES,
+    followsParkedFrame: () => false,
     shouldScan: () => false,
     onLookAhead: () => {},
     userOf: () => TRUSTED,
@@ -45,6 +48,7 @@ test('bytes after the last request of a frame are not mistaken for the start of 
     monotonicMs: () => 0,
     slabs: new SlabPool(),
     leases: NO_LEASES,
+    followsParkedFrame: () => false,
     shouldScan: () => false,
     onLookAhead: () => {},
     userOf: () => TRUSTED,
@@ -69,4 +73,32 @@ test('a short request that is kept is copied to the heap', () => {
   const grown = process.memoryUsage().arrayBuffers - before
   assert.ok(grown < 1_000_000, `${kept.length} of them take ${grown} bytes`)
   assert.equal(kept[9999]!.text(2), 'value')
+})
+
+test('a retry is refused while a request that it should precede is still parked', () => {
+  let isFrameParked = true
+  const host: ForwardedHost = {
+    monotonicMs: () => 0,
+    slabs: new SlabPool(),
+    leases: NO_LEASES,
+    followsParkedFrame: () => isFrameParked,
+    shouldScan: () => false,
+    onLookAhead: () => {},
+    userOf: () => TRUSTED,
+    onRequest: ({ writer }) => writer.ok(),
+    onTurnStart: () => {},
+    onTurnEnd: () => {},
+  }
+  const refused = new RefusedClients({ isSinglePrimary: true, counters: {} } as SlotRoles, () => 0)
+  refused.add('p', 0, true)
+  const retry = (): string => {
+    let reply = ''
+    const frame = new Forwarded(host, 0, (bytes, length) => (reply = bytes!.toString('latin1', 8, length)))
+    frame.refused = refused
+    frame.begin('p', requestBody(headOf(0, false, false, true), 0, Buffer.from('*1\r\n$4\r\nPING\r\n'))).run()
+    return reply
+  }
+  assert.match(retry(), /NOTPRIMARY/)
+  isFrameParked = false
+  assert.equal(retry(), '+OK\r\n')
 })

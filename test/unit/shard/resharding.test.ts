@@ -238,7 +238,7 @@ test('shards with different voters do not merge', () => {
   desireSplit(cluster, 'ABC', 'AB')
   cluster.converge()
   // C cannot join the source.
-  cluster.node('A').desiredOwners = ({ first }) => [...(LOW.has(first) ? 'ABC' : 'AB')]
+  cluster.node('A').desiredOwners = ({ slots: { first } }) => [...(LOW.has(first) ? 'ABC' : 'AB')]
   cluster.desireOwners('ABC')
   cluster.runFor(500)
   assert.deepEqual(epochsAt(cluster, 'A'), [2, 2])

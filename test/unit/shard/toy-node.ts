@@ -2,6 +2,7 @@
  * One process of a toy cluster: the consensus core, a toy store, and what gossip would tell it.
  */
 import { createCounters } from '../../../src/shard/counters.ts'
+import type { Descriptor } from '../../../src/shard/descriptor.ts'
 import type { Host, Membership } from '../../../src/shard/host.ts'
 import type { Limits } from '../../../src/shard/limits.ts'
 import { type Member, memberOf, type NodeId, nodeOf } from '../../../src/shard/member.ts'
@@ -113,7 +114,11 @@ export class ToyNode implements Host, Membership {
     return this.plan.shards.map(({ slots }) => slots)
   }
 
-  desiredOwners({ first }: SlotSet): readonly NodeId[] {
+  mayMerge(): boolean {
+    return true
+  }
+
+  desiredOwners({ slots: { first } }: Descriptor): readonly NodeId[] {
     return this.plan.shards.find(({ slots }) => slots.has(first))!.owners
   }
 

@@ -42,7 +42,10 @@ export function slotOf(key: Key): number {
   return Number(key[2])
 }
 
+const CLEARED_KEYS_MAX = 4
+
 export class ToyStore implements Store {
+  readonly databaseOrder = 0
   /** Counts changes, so that a checker can skip a store that has none. */
   changeCount = 0
   isFull = false
@@ -132,6 +135,12 @@ export class ToyStore implements Store {
 
   clear(slots: SlotSet): void {
     for (const key of this.#keysOf(slots)) this.remove(key)
+  }
+
+  clearGradually(slots: SlotSet): boolean {
+    const keys = this.#keysOf(slots)
+    for (const key of keys.slice(0, CLEARED_KEYS_MAX)) this.remove(key)
+    return keys.length <= CLEARED_KEYS_MAX
   }
 
   pointOf(key: Key): number {

@@ -6,9 +6,10 @@ import test from 'node:test'
 import type { Configuration } from '../../../src/shard/descriptor.ts'
 import { memberOf } from '../../../src/shard/member.ts'
 import type { Append, Body, Header, Message, SyncFrame } from '../../../src/shard/messages.ts'
-import { ALL_SLOTS } from '../../../src/shard-host/member-directory.ts'
+import { ALL_SLOTS } from '../../../src/shard-host/shard-map.ts'
 import { EMPTY_BATCH } from '../../../src/shard-host/store/batch-layout.ts'
 import { Span } from '../../../src/shard-host/store/span.ts'
+import { DescriptorDeltas } from '../../../src/shard-host/wire/descriptor-deltas.ts'
 import { Fragments } from '../../../src/shard-host/wire/fragments.ts'
 import { decodeMessage, encodeMessage } from '../../../src/shard-host/wire/message-codec.ts'
 import { ByteReader, ByteWriter } from '../../../src/store/byte-writer.ts'
@@ -87,6 +88,7 @@ const descriptor = {
   slots: ALL_SLOTS,
   epoch: 2,
   origin: { kind: 'forced', parentId: SHARD_ID, winner: A, term: 2 },
+  databaseOrder: 5,
   configuration,
 } as const
 const MESSAGES: Message[] = [
@@ -94,14 +96,14 @@ const MESSAGES: Message[] = [
   ...BODIES.map((body): Message => ({ type: 'shard', header, body })),
 ]
 
-function encode(message: Message, received: Header | null = null): Buffer {
+function encode(message: Message, received?: Header, deltas = new DescriptorDeltas()): Buffer {
   const out = new ByteWriter()
-  encodeMessage(message, received, out)
+  encodeMessage(message, received, deltas, out)
   return out.copy()
 }
 
-function decode(bytes: Buffer, own?: Configuration): Message | undefined {
-  return decodeMessage(new ByteReader(bytes, 0, bytes.length), '', () => own)
+function decode(bytes: Buffer, own?: Configuration, deltas = new DescriptorDeltas()): Message | undefined {
+  return decodeMessage(new ByteReader(bytes, 0, bytes.length), '', deltas, () => own)
 }
 
 /** A decoded batch refers to the input, so batches are compared by their contents. */
@@ -121,6 +123,22 @@ test('a configuration is left out if the receiver has it, and such a message is 
   assert.ok(short.length < encode(message).length)
   assert.deepEqual(plain(decode(short, configuration)), plain(message))
   assert.equal(decode(short, { ...configuration, version: 1 }), undefined)
+})
+
+test('descriptors are sent as differences, and a receiver notices if it has missed one', () => {
+  const changed = { ...descriptor, configuration: { ...configuration, version: 3 } }
+  const messages = [descriptor, descriptor, changed].map(
+    (only): Message => ({ type: 'descriptors', descriptors: [only], isReplyWanted: false }),
+  )
+  const [sender, receiver, restarted] = [0, 1, 2].map(() => new DescriptorDeltas())
+  const [whole, unchanged, reconfigured] = messages.map((message) => encode(message, undefined, sender))
+  assert.ok(unchanged!.length < 20 && reconfigured!.length < whole!.length)
+  assert.deepEqual(
+    [whole, unchanged, reconfigured].map((bytes) => plain(decode(bytes!, undefined, receiver))),
+    messages.map(plain),
+  )
+  assert.equal(decode(unchanged!, undefined, restarted), undefined)
+  assert.deepEqual([receiver!.isOutOfStep, restarted!.isOutOfStep], [false, true])
 })
 
 test('a message that is cut short or too long is rejected', () => {

@@ -1,0 +1,324 @@
+/*
+ * Sharded mode on the Raft core, with all 16,384 slots and the default timings.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { GROUP_ROLE, roleValue } from '../../../src/config/roles.ts'
+import type { Shard } from '../../../src/shard/shard.ts'
+import { slotOf } from '../../../src/store/index/hash-slot.ts'
+import type { Directives } from '../client-fixture.ts'
+import { keyAt, runUntilStable, SHARDED, withoutRelays } from '../data-helpers.ts'
+import { assertCountedExactly, Scene, type SceneOptions } from './scene.ts'
+
+const PERSISTENT = { appendonly: 'yes' }
+
+function shardedScene(size: number, directives: Directives = {}, options: SceneOptions = {}): Scene {
+  const scene = new Scene({ size, directives: { ...SHARDED, ...directives }, ...options })
+  awaitMerges(scene)
+  return scene
+}
+
+function hostAt(scene: Scene, number: number) {
+  return scene.nodeAt(number).mesh.raft!.host
+}
+
+function awaitMerges(scene: Scene): void {
+  runUntilStable(scene.mesh)
+  const isMerged = (): boolean =>
+    scene.mesh.up.every(({ mesh }) => {
+      const { directory, shards } = mesh.raft!.host
+      return shards.all.length === directory.desired.slotSets.length
+    })
+  assert.ok(scene.mesh.world.runUntil(isMerged, 180_000, 500), 'the shards are merged')
+  runUntilStable(scene.mesh)
+}
+
+function slotOfKey(key: string): number {
+  return slotOf(Buffer.from(key), 0, key.length)
+}
+
+function shardOf(scene: Scene, number: number, key: string): Shard {
+  return hostAt(scene, number).shards.at(slotOfKey(key))!
+}
+
+/** Starts with the primary. */
+function ownersOf(scene: Scene, key: string): number[] {
+  const ids = scene.mesh.up[0]!.mesh.roles.ownersOf(slotOfKey(key))
+  return ids.map((id) => scene.mesh.nodes.findIndex((node) => node?.mesh.settings.id === id))
+}
+
+function keys(count: number): string[] {
+  return Array.from({ length: count }, (_, at) => `key${at}`)
+}
+
+function pipeline(scene: Scene, number: number, requests: readonly string[]): string[] {
+  const client = scene.connect(number)
+  client.write(Buffer.from(requests.map((request) => `${request}\r\n`).join('')))
+  const replies = requests.map(() => client.take())
+  client.close()
+  return replies
+}
+
+function setAll(scene: Scene, number: number, names: readonly string[]): void {
+  const requests = names.map((key) => `SET ${key} ${key}`)
+  assert.deepEqual(new Set(pipeline(scene, number, requests)), new Set(['+OK']))
+}
+
+function partition(scene: Scene, side: readonly number[], action: 'cut' | 'mend'): void {
+  const { addresses, world } = scene.mesh
+  for (const number of side) {
+    for (const other of addresses.filter((_, at) => !side.includes(at))) {
+      world[action](addresses[number]!, other)
+      world[action](other, addresses[number]!)
+    }
+  }
+}
+
+function groupOf(scene: Scene, number: number): string | undefined {
+  const { members, settings } = scene.nodeAt(number).mesh
+  return roleValue(members.agreed.get(settings.id)!.roles, GROUP_ROLE)
+}
+
+function switchTo(scene: Scene, mode: 'sharded' | 'single-primary'): void {
+  assert.ok(scene.nodeAt(0).mesh.placementController.setMode(mode))
+  scene.runUntil(`the mesh is ${mode}`, () =>
+    scene.mesh.up.every(({ mesh }) => (mesh.raft!.host.shards.sole === undefined) === (mode === 'sharded')),
+  )
+  runUntilStable(scene.mesh)
+}
+
+test('five nodes split two against three, and a sixth joins: no acknowledged increment is lost', () => {
+  const scene = shardedScene(5)
+  const minority = [0, 1]
+  for (const [at, key] of keys(8).entries()) scene.startWriter(at % 5, key)
+  scene.runFor(200)
+  partition(scene, minority, 'cut')
+  scene.runUntil('the majority has removed the others', () => scene.nodeAt(2).mesh.members.agreed.size === 3)
+  const joined = scene.mesh.addNode()
+  partition(scene, minority, 'cut')
+  scene.runUntil('the new node is a member', () => scene.nodeAt(joined).mesh.members.isUp)
+  const before = scene.writers.map(({ acknowledged }) => acknowledged)
+  scene.runFor(5000)
+  const advancing = scene.writers.filter(({ acknowledged }, at) => acknowledged > before[at]!)
+  assert.ok(advancing.length > 0, 'the shards with a quorum serve')
+  partition(scene, minority, 'mend')
+  runUntilStable(scene.mesh)
+  scene.assertNothingLost(joined)
+  assert.ok(scene.mesh.up.every(({ mesh }) => mesh.raft!.host.counters.forcedElectionsWon === 0))
+  assert.ok(!scene.hasReportedLoss)
+})
+
+test('an LMOVE that is cut off at any moment leaves its element in exactly one list', () => {
+  const scene = shardedScene(4)
+  const [source, destination] = ['{queue}source', '{queue}destination']
+  for (let delayMs = 0; delayMs < 3; delayMs += 0.5) {
+    const [primary, replica] = ownersOf(scene, source) as [number, number]
+    scene.call(replica, `DEL ${source} ${destination}`, `RPUSH ${source} job`)
+    const client = scene.connect(replica)
+    client.send(`LMOVE ${source} ${destination} LEFT RIGHT`)
+    scene.runFor(delayMs)
+    scene.mesh.isolate(scene.nodeAt(primary).address, true)
+    const reply = client.take()
+    scene.mesh.isolate(scene.nodeAt(primary).address, false)
+    runUntilStable(scene.mesh)
+    assert.match(reply, /job/)
+    assert.deepEqual(pipeline(scene, replica, [`LLEN ${source}`, `LLEN ${destination}`]), [':0', ':1'])
+  }
+})
+
+test('nine nodes form three groups, and a pipeline of 64 writes at a primary is one entry', () => {
+  const scene = shardedScene(9)
+  assert.equal(hostAt(scene, 0).shards.all.length, 9)
+  const ownerSets = new Set(keys(1000).map((key) => ownersOf(scene, key).sort().join()))
+  assert.equal(ownerSets.size, 3)
+  const local = keys(2000).filter((key) => ownersOf(scene, key)[0] === 0)
+  const { log } = shardOf(scene, 0, local[0]!).state
+  const before = log.lastIndex
+  setAll(scene, 0, local.slice(0, 64))
+  assert.equal(log.lastIndex - before, 1)
+})
+
+test('nine nodes serve every key after one node of each group has died', () => {
+  const scene = shardedScene(9)
+  setAll(scene, 0, keys(100))
+  const victims = new Map(Array.from(scene.mesh.nodes.keys(), (number) => [groupOf(scene, number), number]))
+  for (const number of victims.values()) scene.mesh.crash(number, false)
+  const requests = keys(100).map((key) => `APPEND ${key} !`)
+  const expected = keys(100).map((key) => `:${key.length + 1}`)
+  assert.deepEqual(pipeline(scene, 0, requests), expected)
+})
+
+test('a join does not pause the shards that keep their owners', () => {
+  const scene = shardedScene(9)
+  const names = keys(14)
+  const before = names.map((key) => ownersOf(scene, key).join())
+  for (const key of names) scene.startWriter(0, key)
+  scene.mesh.addNode()
+  runUntilStable(scene.mesh)
+  const unaffected = scene.writers.filter(({ key }, at) => ownersOf(scene, key).join() === before[at])
+  assert.ok(unaffected.length > 4 && unaffected.length < names.length)
+  // Their shard has been split, which takes one round trip.
+  for (const { key, slowestMs } of unaffected) assert.ok(slowestMs < 50, `${key} waited ${slowestMs} ms`)
+  assert.deepEqual(
+    scene.writers.flatMap(({ errors }) => errors),
+    [],
+  )
+  assertCountedExactly(scene.mesh, scene.writers, 0)
+})
+
+test('a node joins while another is dead: the copies are restored, and every key serves', () => {
+  const scene = shardedScene(4)
+  for (const key of keys(12)) scene.startWriter(1, key)
+  scene.mesh.crash(0, false)
+  const joined = scene.mesh.addNode()
+  const running = (): string[] => scene.mesh.up.map(({ mesh }) => mesh.raft!.host.links.self)
+  scene.runUntil('every shard has three running voters', () =>
+    hostAt(scene, 1).shards.all.every(
+      ({ state }) => state.configuration.voters.filter((voter) => running().includes(voter)).length === 3,
+    ),
+  )
+  scene.awaitReady(joined)
+  scene.assertNothingLost(joined)
+})
+
+for (const [name, directives] of [
+  ['without persistence', {}],
+  ['with persistence', PERSISTENT],
+] as const) {
+  test(`the mesh switches to sharded mode and back under load, ${name}`, () => {
+    const scene = new Scene({ size: 5, directives: { placement: 'single-primary', ...directives } })
+    for (const [at, key] of keys(10).entries()) scene.startWriter(at % 5, key)
+    switchTo(scene, 'sharded')
+    assert.ok(scene.mesh.up.every(({ mesh }) => mesh.raft!.host.shards.led.length > 0))
+    switchTo(scene, 'single-primary')
+    assert.deepEqual(
+      scene.writers.flatMap(({ errors }) => errors),
+      [],
+    )
+    assertCountedExactly(scene.mesh, scene.writers, 0)
+    assert.equal(scene.call(4, 'DBSIZE'), ':10')
+  })
+
+  test(`a restart keeps the group and the slots of a node, ${name}`, () => {
+    const scene = shardedScene(7, directives)
+    setAll(scene, 0, keys(200))
+    const groups = () => Array.from(scene.mesh.nodes.keys(), (number) => groupOf(scene, number))
+    const receivedByOthers = () => [1, 2, 3, 4, 5, 6].map((number) => scene.countersAt(number).keysReceived)
+    const before = { groups: groups(), received: receivedByOthers() }
+    scene.restart(0)
+    runUntilStable(scene.mesh)
+    assert.deepEqual({ groups: groups(), received: receivedByOthers() }, before)
+    assert.equal(scene.countersAt(0).keysReceived === 0, directives === PERSISTENT)
+    assert.equal(scene.call(0, 'DBSIZE'), ':200')
+  })
+}
+
+test('a sharded mesh with disks loses power, and returns with its groups and its data', () => {
+  const scene = shardedScene(6, PERSISTENT)
+  setAll(scene, 0, keys(200))
+  const numbers = [...scene.mesh.nodes.keys()]
+  const before = numbers.map((number) => groupOf(scene, number))
+  for (const number of numbers) scene.mesh.crash(number, true)
+  for (const number of numbers.toReversed()) scene.mesh.start(number)
+  runUntilStable(scene.mesh)
+  assert.deepEqual(
+    numbers.map((number) => groupOf(scene, number)),
+    before,
+  )
+  assert.equal(scene.call(0, 'DBSIZE'), ':200')
+})
+
+test('a node of a sharded mesh is killed, and clients of the others notice nothing', () => {
+  const scene = shardedScene(6)
+  for (const number of [1, 2, 3, 4, 5]) scene.startWriter(number, `{${keyAt(scene.mesh, 0)}}${number}`)
+  scene.runFor(200)
+  scene.mesh.crash(0, false)
+  scene.runFor(3000)
+  for (const { errors, slowestMs } of scene.writers) assert.ok(errors.length === 0 && slowestMs < 1000)
+  assertCountedExactly(scene.mesh, scene.writers, 1)
+})
+
+test('swapped databases stay swapped in sharded mode, which refuses another SWAPDB', () => {
+  const scene = new Scene({ size: 5, directives: { placement: 'single-primary' } })
+  setAll(scene, 0, keys(100))
+  assert.equal(scene.call(0, 'SWAPDB 0 3'), '+OK')
+  switchTo(scene, 'sharded')
+  scene.restart(1)
+  runUntilStable(scene.mesh)
+  assert.match(scene.call(0, 'SWAPDB 0 3'), /^-ERR/)
+  for (const number of scene.mesh.nodes.keys()) {
+    assert.equal(scene.call(number, 'DBSIZE'), ':0')
+    assert.equal(scene.call(number, 'SELECT 3', `EXISTS ${keys(100).join(' ')}`), ':100')
+  }
+  switchTo(scene, 'single-primary')
+  assert.equal(scene.call(0, 'SWAPDB 0 3', 'DBSIZE'), ':100')
+})
+
+test('FLUSHDB empties every shard, spares the other databases, and survives a power loss', () => {
+  const scene = shardedScene(4, PERSISTENT)
+  setAll(scene, 0, keys(100))
+  scene.call(1, 'SELECT 1', 'SET spared 1')
+  assert.equal(scene.call(2, 'FLUSHDB', 'SET later 1'), '+OK')
+  for (const number of scene.mesh.nodes.keys()) scene.mesh.crash(number, true)
+  for (const number of scene.mesh.nodes.keys()) scene.mesh.start(number)
+  runUntilStable(scene.mesh)
+  assert.equal(scene.call(3, 'DBSIZE'), ':1')
+  assert.equal(scene.call(3, 'SELECT 1', 'DBSIZE'), ':1')
+})
+
+test('the messages of scripts in different shards are delivered once', () => {
+  const scene = shardedScene(6)
+  const subscriber = scene.connect(5)
+  subscriber.call('SUBSCRIBE news')
+  const script = "redis.call('INCR', KEYS[1]) redis.call('PUBLISH', 'news', KEYS[1]) return 1"
+  for (const key of keys(20)) assert.equal(scene.call(0, ['EVAL', script, '1', key]), ':1')
+  scene.mesh.crash(1, false)
+  scene.runFor(3000)
+  assert.deepEqual(subscriber.replies.map((reply) => /key\d+/.exec(reply)![0]).sort(), keys(20).sort())
+})
+
+test('a mesh drains from six nodes to one without an error', () => {
+  const scene = shardedScene(6)
+  for (const key of keys(4)) scene.startWriter(0, key)
+  for (const number of [5, 4, 3, 2, 1]) scene.drain(number)
+  assert.deepEqual(
+    scene.writers.flatMap(({ errors }) => errors),
+    [],
+  )
+  assertCountedExactly(scene.mesh, scene.writers, 0)
+})
+
+const READS_OF_A_DEPOSED_PRIMARY: Record<string, (there: string, here: string) => string> = {
+  'the source of a COPY': (there, here) => `COPY ${there} ${here} REPLACE`,
+  'the destination of a COPY that is refused': (there, here) => `COPY ${here} ${there}`,
+  'the absent destination of an empty intersection': (there, here) => `SINTERSTORE {${there}}2 {${here}}2`,
+}
+
+for (const [name, requestOf] of Object.entries(READS_OF_A_DEPOSED_PRIMARY)) {
+  test(`a primary that is cut off from its replicas does not vouch for ${name}`, () => {
+    const scene = shardedScene(6)
+    const { addresses, world } = withoutRelays(scene.mesh)
+    const there = keyAt(scene.mesh, 0)
+    const [, ...replicas] = ownersOf(scene, there)
+    const coordinator = [1, 2, 3].find((number) => !replicas.includes(number))!
+    const here = keyAt(scene.mesh, coordinator)
+    setAll(scene, coordinator, [there, here])
+    const client = scene.connect(coordinator)
+    for (const replica of replicas) world.cut(addresses[0]!, addresses[replica]!)
+    client.send(requestOf(there, here))
+    scene.runFor(50)
+    assert.deepEqual(client.replies, [])
+  })
+}
+
+test('a READONLY client does not read several shards from a copy that is not whole', () => {
+  const scene = shardedScene(3)
+  const names = [keyAt(scene.mesh, 0), keyAt(scene.mesh, 1)]
+  setAll(scene, 0, names)
+  const client = scene.connect(2)
+  client.call('READONLY')
+  const { state } = shardOf(scene, 2, names[0]!)
+  state.isWhole = false
+  state.host.store.clear(state.descriptor.slots)
+  assert.equal(client.call(`EXISTS ${names.join(' ')}`), ':2')
+})
