@@ -1,13 +1,16 @@
 /**
  * Locates the values within frames, so that each is compressed separately (transport/compression.ts). A value is one
  * request argument, one reply string, or a full string entry. Full collections are not compressed, because their
- * elements may come from different users. Neither are the chunks of a long reply, which start at arbitrary offsets.
+ * elements may come from different users. Neither are the chunks of a long reply or the fragments of a long
+ * consensus message, which start at arbitrary offsets.
  */
 
 import type { Buffer } from 'node:buffer'
 import { viewOf } from '../../resp/index.ts'
 import { dcOf, type MeshSettings } from '../membership/settings.ts'
 import { EARLY_BYTES, parseEarlyPrefix, rawRequestsOffset } from '../routing/forwarding/forward-codec.ts'
+import { isFragment } from '../shard-host/wire/fragments.ts'
+import { findEffects } from '../shard-host/wire/message-codec.ts'
 import {
   argumentCountAt,
   EFFECT_EDIT,
@@ -38,6 +41,7 @@ export function linkCompression(
     dataCenter: dcOf(roles),
     inFrames: new Map<VerbSpec, FindValues>([
       [verbs.forward, (body, onValue) => findValuesInResp(body, rawRequestsOffset(body), onValue)],
+      [verbs.shard, findValuesInShardMessage],
       [verbs.effects, findValuesInEffects],
       [verbs.transfer, findValuesInEffects],
       [verbs.transferCommitted, findValuesInEffects],
@@ -48,6 +52,13 @@ export function linkCompression(
       [verbs.read, findValuesInEffects],
     ]),
   }
+}
+
+function findValuesInShardMessage(body: Buffer, onValue: OnValue, fields: readonly unknown[]): void {
+  if (isFragment(fields)) return
+  findEffects(body, (offset, end) =>
+    findValuesInEffects(body.subarray(offset, end), (start, stop) => onValue(offset + start, offset + stop)),
+  )
 }
 
 function findValuesInReplies(body: Buffer, onValue: OnValue): void {

@@ -12,7 +12,11 @@ import { headerLengthBytes } from './frame.ts'
 import type { VerbSpec } from './verbs.ts'
 
 /** Calls `onValue` for the values in a body, in order. May skip values, but must never report two as one. */
-export type FindValues = (body: Buffer, onValue: (start: number, end: number) => void) => void
+export type FindValues = (
+  body: Buffer,
+  onValue: (start: number, end: number) => void,
+  fields: readonly unknown[],
+) => void
 
 /** The functions of node:zlib that are needed. */
 export interface Zlib {
@@ -57,6 +61,7 @@ export function compressFrame(
   body: Buffer,
   findValues: FindValues,
   zlib: Zlib,
+  fields: readonly unknown[] = [],
 ): Buffer | undefined {
   const chunks: Uint8Array[] = []
   let plainAt = 0
@@ -67,7 +72,7 @@ export function compressFrame(
     if (isFirst) chunks.push(u32(header.length).subarray(-headerLengthBytes), header)
     chunks.push(body.subarray(plainAt, end))
   }
-  findValues(body, (start, end) => {
+  const onValue = (start: number, end: number): void => {
     const length = end - start
     if (length < VALUE_BYTES_MIN || length > remainingBytes) return
     remainingBytes -= length
@@ -76,7 +81,8 @@ export function compressFrame(
     addPlain(start)
     chunks.push(u32(length), u32(compressed.length), compressed)
     plainAt = end
-  })
+  }
+  findValues(body, onValue, fields)
   if (chunks.length === 0) return undefined
   addPlain(body.length)
   return Buffer.concat(chunks)

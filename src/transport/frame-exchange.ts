@@ -181,7 +181,7 @@ export class Exchange {
     const header = fixedBytes === 0 ? headers.encode(verb.number, correlation, fields) : undefined
     const headerBytes = header?.length ?? fixedBytes
     const compressed = mayCompress
-      ? compressFrame(header!, body.subarray(start, end), findValues, this.compression!.zlib)
+      ? compressFrame(header!, body.subarray(start, end), findValues, this.compression!.zlib, fields)
       : undefined
     if (compressed !== undefined) {
       counters.bytesSaved += headerBytes + end - start - compressed.length

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import zlib from 'node:zlib'
+import type { FindValues } from '../../src/transport/compression.ts'
 import { type VerbSpec, verbs } from '../../src/transport/verbs.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import { keyAt, runUntil, runUntilStable, SHARDED, threeNodes } from './data-helpers.ts'
@@ -156,4 +157,18 @@ test('a link compresses each large value separately in requests, replies, replic
   assert.ok(countOf(restart) >= 2)
   assert.deepEqual([new Set(units), mesh.slotsThatDiffer()], [new Set(values), []])
   assert.ok(coordinator.mesh.pool.context.counters.bytesSaved > 10_000)
+})
+
+test('a fragment of a consensus message is not compressed, because a value in it could pose as a message', () => {
+  const mesh = threeNodes({ placement: 'single-primary', 'link-compression': 'all' }, 'raft')
+  const primary = mesh.up.find((node) => node.mesh.raft!.host.shards.sole!.primary !== null)!
+  const inFrames = primary.mesh.pool.context.identity.compression!.inFrames as Map<VerbSpec, FindValues>
+  const findValues = inFrames.get(verbs.shard)!
+  const counts = { whole: 0, fragment: 0 }
+  inFrames.set(verbs.shard, (body, _onValue, fields) => {
+    findValues(body, () => counts.whole++, fields)
+    findValues(body, () => counts.fragment++, fields.with(4, 1))
+  })
+  assert.equal(call(mesh, primary, 'SET', 'key', 'x'.repeat(3000)), 'OK')
+  assert.deepEqual(counts, { whole: 2, fragment: 0 })
 })

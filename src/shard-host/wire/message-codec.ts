@@ -11,13 +11,16 @@
 import { type Configuration, compareStamps, type ShardId } from '../../shard/descriptor.ts'
 import type { Entry } from '../../shard/log/entry.ts'
 import type { Body, Header, Message } from '../../shard/messages.ts'
-import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
+import { effectsEndOf } from '../store/batch-layout.ts'
+import { type Span, spanOf } from '../store/span.ts'
 import { count, flag, reject } from './codec.ts'
 import type { DescriptorDeltas } from './descriptor-deltas.ts'
 import * as layouts from './layouts.ts'
 
 const [DESCRIPTORS, SHARD] = [0, 1]
 const SHARD_ID_BYTES = 16
+const TERM_AND_COMMIT_BYTES = 4 + 4 + 8
 
 /** `received` is the header of the receiver's last message about the same shard. */
 export function encodeMessage(
@@ -66,6 +69,23 @@ export function decodeMessage(
   return input.isBroken
     ? undefined
     : { type: 'shard', header: { shardId, term, configuration, commit }, body }
+}
+
+/** Calls `onEffects` for each sequence of effects in a message that this node has encoded, in order. */
+export function findEffects(message: Buffer, onEffects: (start: number, end: number) => void): void {
+  const input = new ByteReader(message, 0, message.length)
+  if (input.u8() === DESCRIPTORS) return
+  input.skip(SHARD_ID_BYTES + TERM_AND_COMMIT_BYTES)
+  readConfiguration(input, undefined)
+  const body = layouts.body.read(input)
+  const content = body.type === 'sync' ? body.frame : body
+  const onBatch = (batch: Span): void => onEffects(batch.start, effectsEndOf(batch))
+  if ('chunk' in content) onBatch(spanOf(content.chunk.bytes))
+  else if ('entries' in content) {
+    for (const entry of content.entries) if (entry.kind === 'batch') onBatch(spanOf(entry.bytes))
+  } else if ('images' in content) {
+    for (const { bytes } of content.images) onEffects(spanOf(bytes).start, spanOf(bytes).end)
+  }
 }
 
 function isComplete(input: ByteReader): boolean {
