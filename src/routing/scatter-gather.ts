@@ -25,7 +25,7 @@ import { runInSteps } from './cross-slot/multi-step-commands.ts'
 import { clientFlagsOf } from './forwarding/forward-codec.ts'
 import type { ForwardItem } from './forwarding/forward-frame.ts'
 import { tryAwaitPrimary } from './forwarding/parking.ts'
-import { NOT_PRIMARY, NOT_SERVED, STALE, SWAP_REFUSED } from './forwarding/refusals.ts'
+import { errorReply, NOT_PRIMARY, NOT_SERVED, STALE, SWAP_REFUSED } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import { RequestWriter } from './forwarding/request-writer.ts'
 import type { RoutingDeps } from './forwarding/routing-deps.ts'
@@ -112,9 +112,7 @@ export class ScatterGather {
 
   onManyNodes(session: Session, spec: CommandSpec, args: Args, keys: RequestKeys): boolean {
     const { roles } = this.#deps
-    const isSplit = spec.crossNode === 'by-slot'
-    // An incomplete key-value pair: the command itself replies with the error.
-    if (isSplit && (args.count - 1) % spec.keys.step !== 0) return true
+    if (hasIncompletePair(spec, args)) return refuse(session, arityErrorOf(spec))
     if (this.canReadLocally(session, spec, keys)) return true
     const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
     if (unserved !== undefined)
@@ -146,8 +144,8 @@ export class ScatterGather {
       mayUseOtherSlots || keys.slots.some((slot) => !roles.areTogether(slot, keys.slots[0]!))
     // Any primary refuses a request that needs one slot.
     if (!spansPrimaries || needsOneSlot(spec, keys)) return false
-    if (spec.crossNode === 'by-slot' && (args.count - 1) % spec.keys.step === 0)
-      split(this.#deps, item, spec, args, fill)
+    if (hasIncompletePair(spec, args)) fill(errorReply(arityErrorOf(spec)))
+    else if (spec.crossNode === 'by-slot') split(this.#deps, item, spec, args, fill)
     else fill(STALE)
     return true
   }
@@ -161,6 +159,15 @@ export class ScatterGather {
       gatherAndRun(this.#multiStep, session, spec, args, keys)
     } else runInSteps(this.#multiStep, session, spec, args, keys)
   }
+}
+
+/** Such a request cannot be split. Nor can it run on this node, whose replies count only for the slots that it serves. */
+function hasIncompletePair({ crossNode, keys }: CommandSpec, args: Args): boolean {
+  return crossNode === 'by-slot' && (args.count - 1) % keys.step !== 0
+}
+
+function arityErrorOf({ name }: CommandSpec): string {
+  return `ERR wrong number of arguments for '${name}' command`
 }
 
 /** Creates the scratch store on first use: it takes memory, and most nodes never need it. */

@@ -322,3 +322,12 @@ test('a READONLY client does not read several shards from a copy that is not who
   state.host.store.clear(state.descriptor.slots)
   assert.equal(client.call(`EXISTS ${names.join(' ')}`), ':2')
 })
+
+test('an MSET with an incomplete pair gets its error at every node, wherever its keys are', () => {
+  const scene = shardedScene(4)
+  for (let number = 0; number < 4; number++) {
+    const client = scene.connect(number)
+    for (const key of keys(12))
+      assert.equal(client.call(`MSET a 1 ${key}`), "-ERR wrong number of arguments for 'mset' command")
+  }
+})

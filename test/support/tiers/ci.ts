@@ -59,6 +59,7 @@ export function fullRunJobs(): Job[] {
       'test/system/process/three-nodes.test.ts',
     ]),
     testsWith('raft-conformance', 'MESH_CORE=raft', ['test/system/conformance/single-primary.test.ts']),
+    testsWith('raft-sharded-conformance', 'MESH_CORE=raft', ['test/system/conformance/mesh.test.ts']),
     testsWith('raft-small-node', 'MESH_CORE=raft', ['test/simulation/small-node.test.ts']),
     testsWith(
       'raft-disks',

@@ -7,6 +7,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { coreIn } from '../../../src/membership/core-switch.ts'
 import { type Subject, startBrokeredSubject, startShardedSubject } from '../../support/mesh-subject.ts'
 import { hasRealRedis, startRealCluster } from '../../support/real-redis.ts'
 import { conformance } from './runner.ts'
@@ -88,10 +89,15 @@ const WITHOUT_COPIES = /WATCH notices what a woken client took/
 const NODE_SPECIFIC_CASES =
   /INFO, NODES, SLOTS|the mode is|KEYSINSLOT|still lies|FAILOVER and RESET|in a transaction/
 
+/** The Raft core refuses SWAPDB in sharded mode, as Redis Cluster does. */
+function isSupported({ run }: Case): boolean {
+  return coreIn(process.env) === 'legacy' || !JSON.stringify(run).includes('SWAPDB')
+}
+
 function casesOf(families: Readonly<Record<string, readonly Case[]>>): Case[] {
   return Object.entries(families).flatMap(([family, cases]) => {
     const alike = cases.filter(({ name }) => !DIFFERENT.some(([pattern]) => pattern.test(name)))
-    return alike.map((one): Case => ({ ...one, name: `${family}: ${one.name}` }))
+    return alike.filter(isSupported).map((one): Case => ({ ...one, name: `${family}: ${one.name}` }))
   })
 }
 
