@@ -14,6 +14,7 @@
  *   4. If the placement has too few owners, nodes that are joining or away fill the gap.
  *   5. Shards are merged once the placement has been unchanged for a minute, because the next join would split them again. They
  *      are merged at once for single-primary mode, and while there are far too many.
+ *   6. With `rebalance no`, a primary begins no move while its shard has all of its copies, and none of their nodes is leaving.
  *
  * EXAMPLE. One of nine nodes restarts. Gossip removes its old process, and admits the new one a second later. The ring of the
  * eight other nodes is never used: the two other members of its group simply sync the new process.
@@ -122,12 +123,23 @@ export class DesiredPlacement {
       const nodeIds = membersOf(configuration).map(nodeOf)
       return this.#rank([...new Set([...nodeIds, selfId])], configuration)
     }
+    if (this.#isMovePaused(configuration)) return this.#rank(configuration.voters.map(nodeOf), configuration)
     const placed = desired.ownersOf(slots)
     if (placed === undefined)
       return this.#rank(this.#ownersUntilSplit(desired, slots, configuration), configuration)
     // Shards are merged by their common primary, so only a sole shard may keep the one that it has.
     const keepsPrimary = desired.slotSets.length === 1 && shards.sole !== undefined
     return this.#rank(this.#complete(placed, configuration), keepsPrimary ? configuration : undefined)
+  }
+
+  /** Rule 6. */
+  #isMovePaused({ learners, voters }: Configuration): boolean {
+    const { linkedMember, members, node, selfId } = this.#deps
+    if (node.config.is('rebalance') || learners.length > 0) return false
+    const isStaying = (voter: Member): boolean =>
+      members.agreed.get(nodeOf(voter))?.status === 'up' &&
+      (nodeOf(voter) === selfId || linkedMember(nodeOf(voter)) === voter)
+    return voters.length === members.replicationFactor && voters.every(isStaying)
   }
 
   /** Rule 3. A shard that waits for a second copy cannot split without it. */
