@@ -39,6 +39,8 @@ export class BankMonitor {
   readonly #reads: readonly Args[]
   /** The digest of the accounts at the last check of each node. */
   readonly #checked = new WeakMap<DataNode, number>()
+  /** A quorum has committed the opening of the accounts, but a replica among these may still be waiting for it. */
+  readonly #unopened: Set<DataNode>
 
   constructor(mesh: DataMesh, { keys, prefix, reads }: Accounts) {
     const { groups } = mesh.up[0]!.node.space
@@ -46,6 +48,7 @@ export class BankMonitor {
     this.#prefix = prefix
     this.#slots = [...new Set(keys.map((key) => groups.slotOf(Buffer.from(key), 0, key.length)))]
     this.#reads = reads.map((command) => Args.from(...command.split(' ')))
+    this.#unopened = new Set(mesh.up)
   }
 
   check(): void {
@@ -67,7 +70,11 @@ export class BankMonitor {
       return
     this.#checked.set(node, digest)
     this.checks[role]++
-    const problem = checkBalances(readStore(node, this.#reads))
+    const replies = readStore(node, this.#reads)
+    const isEmpty = replies.every(({ value }) => value.length === 0 || value === '0')
+    if (role === 'replica' && isEmpty && this.#unopened.has(node)) return
+    this.#unopened.delete(node)
+    const problem = checkBalances(replies)
     if (problem === undefined) return
     this.violation ??= `at ${this.#mesh.world.nowMs.toFixed(1)} the ${role} ${node.name} shows half in ${this.#prefix} ${problem}`
   }

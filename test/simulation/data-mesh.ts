@@ -316,6 +316,8 @@ export class DataMesh {
       if (replicationFactor !== wantedFactor || isSwitching || mesh.peerStatuses.isLocalSlow) return false
       if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
         return false
+      // On the Raft core, a standby is ready before gossip has admitted it.
+      if (mesh.raft && !mesh.members.isUp) return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
       if (!mesh.core.hasCopies || !(mesh.raft ? areShardsSettled(mesh) : mesh.placement === mesh.roles.table))
         return false

@@ -255,8 +255,10 @@ test("a deferred write from an abandoned frame is not run by its client's later 
   client.write(
     Buffer.concat([`GETSET ${long} y`, `SET ${key} old`].map((line) => encodeRequest(line.split(' ')))),
   )
-  for (const reply of [client.take(), client.take()]) assert.match(reply, /^-TIMEOUT /)
-  assert.equal(mesh.nodes[primary]!.mesh.routing.requests.backlog.count, 1)
+  assert.match(client.take(), /^-TIMEOUT /)
+  // The Raft core finds that the second write has not run, and sends it again.
+  assert.match(client.take(), mesh.core === 'raft' ? /^\+OK$/ : /^-TIMEOUT /)
+  if (mesh.core === 'legacy') assert.equal(mesh.nodes[primary]!.mesh.routing.requests.backlog.count, 1)
   at(primary).call(`SET ${key} new`)
   client.call(`GET ${long}`)
   settle(mesh)

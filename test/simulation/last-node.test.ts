@@ -17,7 +17,8 @@ function loneNode(placement: string): DataMesh {
     runUntil(mesh, `n${number} is removed`, () => ownerCountAt(mesh, 0) === 3 - number)
     mesh.world.runFor(5000)
   }
-  assert.equal(send(mesh, 0, 'SET k alone'), mesh.core === 'raft' ? '-NOREPLICAS' : '-CLUSTERDOWN')
+  const isRaftPrimary = mesh.core === 'raft' && placement === 'single-primary'
+  assert.equal(send(mesh, 0, 'SET k alone'), isRaftPrimary ? '-NOREPLICAS' : '-CLUSTERDOWN')
   return mesh
 }
 

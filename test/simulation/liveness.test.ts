@@ -93,6 +93,7 @@ test('a node of a sharded mesh is not a primary while its round trips take 600 m
   assert.equal(send(mesh, 1, `SET ${key} new`), 'OK')
   faults.heal()
   runUntilStable(mesh)
+  if (mesh.core === 'raft') runUntil(mesh, 'the role returns', () => isPrimary(mesh, 0, key))
   assert.ok(isPrimary(mesh, 0, key))
   assert.equal(send(mesh, 0, `GET ${key}`), 'new')
 })

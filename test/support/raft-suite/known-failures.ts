@@ -5,8 +5,8 @@
  */
 export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
   'inspects or patches the objects of the legacy core': [
-    'a deposed primary rolls back a transfer that its successor never received: single-primary',
-    'a tail that arrives after a claim loses no committed value, even if the claimant dies: single-primary',
+    'a deposed primary rolls back a transfer that its successor never received',
+    'a tail that arrives after a claim loses no committed value, even if the claimant dies',
     'a responsive primary is replaced if its writes never commit',
     'the primary stays if its election is slow on a machine that starves all nodes',
     'scripts that have waited for a failover move to the thread',
@@ -26,9 +26,29 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
     'a write still in flight to the replicas is not reported as missing there',
     'MerkleSync shows the keys that a comparison has repaired',
     'a primary that has to claim again does not send its long tail once for each slot',
-    'beside a hung disk, a new owner catches up without the drained node (single-primary)',
+    'beside a hung disk, a new owner catches up without the drained node',
     'health names a new owner that the quorum needs, but that cannot acknowledge writes',
     'directories without an owner history need every node',
+    'an exception after waiting for a slot, a pause or an element fails only that request',
+    'a replica whose clock is a year ahead removes no key and no field',
+    'a frozen node that returns after tombstones are purged',
+    'tombstones dropped at the limit resurrect no key',
+    'a value overwritten by one that expired is not resurrected, even if',
+    'a returning node hands off no deleted or expired key',
+    'a pipeline for slots that do not recover is refused within one timeout',
+    'over the uncommitted key limit a partial transfer can persist',
+    'writes still commit when a tail is too large for a frame',
+    'single-key writes open no tail',
+    'an EXEC that times out waiting for slot recovery ends its transaction',
+    'an importing replica accepts a tail even after a later claim',
+    'a late tail ',
+    'a node of a sharded mesh is not a primary while it cannot copy its slots',
+    'the return of a slow replica causes no election',
+    'the last node of a sharded mesh switches to single-primary mode alone',
+    'a switch completes if the primary dies after any frame',
+    'an auto mesh stays sharded during a restart',
+    'after a join, a slow node keeps forwarding',
+    'with too many keys to query, the script is rolled back',
     'the scenario for rule terms-are-stored',
     'the scenario for rule purge-marks-are-stored',
     ...[
@@ -40,20 +60,25 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
       'forgetting-is-logged',
       'taken-values-are-logged',
       'all-holders-are-present',
+      'all-holders-are-heard',
+      'members-are-synced-first',
     ].map((rule) => `the scenario for rule ${rule} fails without the rule`),
   ],
-  'switches to sharded mode': [
+  'expects the steps or the pace of a change of placement on the legacy core': [
     'a primary that is too distant to finish its switch to sharded mode is replaced',
-    'an export survives a switch to sharded mode',
-    'copies stay on different hosts at every step of sharding',
-    'a cache scales from three nodes to five and back',
-    'a five-node mesh stays single-primary until its first write is old enough',
-    'a tail from before the switch is invalid, although the switch wrote nothing: single-primary to sharded',
-    'a switch completes if the primary dies after any frame: single-primary to sharded',
-    'an auto mesh stays sharded during a restart',
-    'pipelines stay in order across switches to sharded mode and back',
-    'startMesh, the CLI and the HTTP API accept the placement aliases',
-    'docs/clients/libraries.md shows these outcomes',
+    'the switch moves no key, and then the standbys get their share one by one',
+    'a forced drain beside a hung disk causes no error if a quorum remains (sharded)',
+    'new owners that lost power before they stored the membership count as intact',
+    'forming a mesh of 30 nodes, a join and a crash stay within their budgets',
+  ],
+  'needs replica leases in sharded mode': [
+    '9: an unexpired lease allows no read of a slot that has moved to another primary',
+    'replica-leases controls whether replicas serve reads',
+  ],
+  'expects users and settings to stay changeable in a sharded mesh that has lost half of its nodes': [
+    'status predicts the outcome: a host with most nodes, sharded',
+    'status predicts the outcome: half of the nodes, with the lowest address, sharded',
+    'status predicts the outcome: half of the nodes, without the lowest address, sharded',
   ],
   'expects the role to follow the ranking of the nodes, whereas a Raft leader keeps it': [
     'a relayed link stays up while',
@@ -74,13 +99,18 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
     'a write is not retried if only another replica knows that the killed primary ran it',
     'scripts, messages and large writes are not retried',
     'a write is not retried while a member cannot report what it received from the killed primary',
-    'a write in the socket of a frozen primary undoes no later SET or DEL (single-primary)',
-    'the outcome of a write at a killed primary is reported after the failover, not after the deadline (single-primary)',
+    'a write in the socket of a frozen primary undoes no later SET or DEL',
+    'the outcome of a write at a killed primary is reported after the failover, not after the deadline',
     'a new term fences a delayed write, even if the monotonic clock of the primary has stood still',
     'after a link was reset, the same primary confirms the fence on the next link',
     'a SWAPDB that was lost on open circuits still reaches all nodes',
     'the scenario for rule in-doubt-stays-open passes',
     "a flush splits no transaction if its coordinator's disk hangs",
+    'a pop is not repeated silently after a running primary was deposed',
+    'after NAT mappings are lost, a read is delayed and a write is not sent twice',
+    'earlier writes in the same event loop iteration survive',
+    'a replica that lags does not make the primary serve an old value',
+    'the last copy of a committed write is not discarded',
     'a slow node that a quorum needs reports a failure',
   ],
   'expects a majority of intact disks to wait for the others': [
@@ -98,13 +128,15 @@ export const KNOWN_FAILURES: Readonly<Record<string, readonly string[]>> = {
     'without fencing, random freezes make a seed fail',
   ],
   'relies on tombstones, hints, or the frames of the legacy core': [
-    "no owner exposes a partial transfer, at whichever frame the primary's links are cut: single-primary",
+    "no owner exposes a partial transfer, at whichever frame the primary's links are cut",
     'a replica that missed a committed write does not treat it as deleted',
     'a restarted node fetches the tombstones of expired keys',
     'a node that restarts learns of an expiry that no owner has acted on yet',
     'DEL of an absent key leaves a tombstone only until all owners have been compared after a failover',
     'different encodings, idle times and early expiry raise no alarm',
     'HintReplay shows the keys that an absent replica has missed',
+    'keys discarded by a rollback do not count as deleted, even if a later tombstone was purged',
+    'a replica reads several keys for a READONLY client only while its copy is consistent',
     'every mesh metric has a sample that matches MESH INFO',
   ],
   'reads the table of roles, which does not show the lease (raft/failovers.test.ts checks what clients read)':
@@ -127,8 +159,5 @@ const PREFIXES = Object.values(KNOWN_FAILURES)
   .flat()
   .map((name) => name.replace(/[()*+.?[\]]/g, '\\$&'))
 
-/**
- * A regular expression for the names of the tests that are neither listed nor about sharded mode. If it matched the root, Node.js
- * would run all tests.
- */
-export const PASSES_ON_RAFT = `^(?!<root>|.*sharded|${PREFIXES.join('|')})`
+/** A regular expression for the names of the tests that are not listed. If it matched the root, Node.js would run all tests. */
+export const PASSES_ON_RAFT = `^(?!<root>|${PREFIXES.join('|')})`

@@ -64,6 +64,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['raft-liveness', 'liveness --core raft --any-shape --slots 32', 8, 200],
   ['raft-data', 'data --core raft --slots 32', 10, 400],
   ['raft-bank', 'bank --core raft --slots 32', 4, 100],
+  ['raft-switches', 'switches --core raft --slots 32', 4, 200],
   ['raft-leases', 'leases --core raft --slots 32', 6, 100],
   ['raft-local-reads', 'local-reads --core raft --slots 32', 6, 100],
   ['raft-power', 'power --core raft --slots 32', 8, 200],
