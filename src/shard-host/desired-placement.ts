@@ -14,7 +14,7 @@
  *   4. If the placement has too few owners, nodes that are joining or away fill the gap.
  *   5. Shards are merged once the placement has been unchanged for a minute, because the next join would split them again. They
  *      are merged at once for single-primary mode, and while there are far too many.
- *   6. With `rebalance no`, a primary begins no move while its shard has all of its copies, and none of their nodes is leaving.
+ *   6. With `rebalance no`, a primary begins no move while its shard has all of its copies.
  *
  * EXAMPLE. One of nine nodes restarts. Gossip removes its old process, and admits the new one a second later. The ring of the
  * eight other nodes is never used: the two other members of its group simply sync the new process.
@@ -136,10 +136,9 @@ export class DesiredPlacement {
   #isMovePaused({ learners, voters }: Configuration): boolean {
     const { linkedMember, members, node, selfId } = this.#deps
     if (node.config.is('rebalance') || learners.length > 0) return false
-    const isStaying = (voter: Member): boolean =>
-      members.agreed.get(nodeOf(voter))?.status === 'up' &&
-      (nodeOf(voter) === selfId || linkedMember(nodeOf(voter)) === voter)
-    return voters.length === members.replicationFactor && voters.every(isStaying)
+    const isPresent = (voter: Member): boolean =>
+      members.agreed.has(nodeOf(voter)) && (nodeOf(voter) === selfId || linkedMember(nodeOf(voter)) === voter)
+    return voters.length === members.replicationFactor && voters.every(isPresent)
   }
 
   /** Rule 3. A shard that waits for a second copy cannot split without it. */
