@@ -118,7 +118,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'REPLICA_EXPIRES',
-    edits: [['../shard-host/primary-expiry.ts', 'roles[slot] === SERVING && ', '']],
+    edits: [['../shard-host/primary-expiry.ts', 'if (roles.roles[slot] !== SERVING) return NO_TIME', '']],
     test: ['../../simulation/raft/mechanisms', 'a replica keeps an expired key'],
   },
   {
