@@ -406,6 +406,11 @@ export class Forwards {
           if (resolution !== undefined && this.#trySettle(resolver, resolution, frame, at))
             this.#complete(item, frame)
           else if (item.isWrite) resolver.counters.unknown++
+          else if (resolution === undefined && clientOf(item.clientFlags) !== 0) {
+            // A later write of its client may have run, and the read would see it if it were sent again.
+            this.#fail(item, STALE)
+            this.#complete(item, frame)
+          }
         }
         if (--openCount === 0) this.#onOutcome(peerId, frame, outcome)
       }),

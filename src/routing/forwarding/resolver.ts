@@ -17,6 +17,8 @@
  *   7. The same holds for a blocking pop (blocking/remote-waits.ts). It may wait for longer than the log reaches back, so the
  *      primary regularly tells the coordinator a later index at which it was still waiting.
  *   8. Each shard is resolved by itself. Requests to different shards have no order, like those to different primaries.
+ *   9. If the outcome stays unknown, the reads of a client with writes in flight are refused. Sent again, they could see a
+ *      later write.
  *
  * EXAMPLE. C forwards INCR a and INCR b in frames 7 and 8. A replicates the first to B, and is killed. B is elected, and has a
  * receipt for frame 7 only. C delivers the reply in it, and sends INCR b to B. Neither client notices the failover.
