@@ -247,11 +247,18 @@ export class MeshReadiness {
     return names.length === 0 ? undefined : waitingForData(formatList(names.sort()))
   }
 
+  /** On the Raft core, a shard without a majority must not keep a node that has just started from serving the other shards. */
+  get #servesSomeShards(): boolean {
+    const { clock, roles } = this.#deps
+    const hasWaited = clock.monotonicMs() - this.#firstTickMs >= WAIT_WARNING_DELAY_MS
+    return hasWaited && roles.shards.some(({ primaryId }) => primaryId !== undefined)
+  }
+
   #updateRouter(): void {
     const { edge, members, otherMeshes, roles, coldStart, routing } = this.#deps
     const { router } = routing
     const wasClosed = router.isClosed
-    this.#knowsOwners ||= edge === undefined ? areAllServed(roles) : members.isReady
+    this.#knowsOwners ||= edge === undefined ? areAllServed(roles) || this.#servesSomeShards : members.isReady
     const { detachment } = members.membership
     // Once the node rejoins, it parks requests as at startup.
     if (detachment !== undefined) this.#knowsOwners = false

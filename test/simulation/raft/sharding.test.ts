@@ -331,3 +331,32 @@ test('an MSET with an incomplete pair gets its error at every node, wherever its
       assert.equal(client.call(`MSET a 1 ${key}`), "-ERR wrong number of arguments for 'mset' command")
   }
 })
+
+test('a read is not sent again if a later write of its pipeline has an unknown outcome', () => {
+  const scene = shardedScene(4)
+  const key = keys(50).find((each) => !ownersOf(scene, each).includes(0))!
+  const [primary] = ownersOf(scene, key)
+  const client = scene.connect(0)
+  assert.equal(client.call(`SET ${key} old`), '+OK')
+  // As if the logs had been trimmed.
+  for (const { mesh } of scene.mesh.up) mesh.raft!.receipts.after = () => undefined
+  scene.mesh.world.cut(scene.mesh.addresses[primary!]!, scene.mesh.addresses[0]!)
+  client.write(Buffer.from(`GET ${key}\r\nSET ${key} new\r\n`))
+  scene.runFor(20)
+  scene.mesh.crash(primary!, false)
+  assert.match(client.take(), /^-TRYAGAIN/)
+  assert.match(client.take(), /^-TIMEOUT/)
+  assert.equal(client.call(`GET ${key}`), '"new"')
+})
+
+test('a node that restarts while some shards have no majority serves the others', () => {
+  const scene = shardedScene(5, PERSISTENT)
+  const hasMajority = (key: string): boolean =>
+    ownersOf(scene, key).filter((number) => number < 3).length >= 2
+  const [served, lost] = [keys(99).find(hasMajority)!, keys(99).find((key) => !hasMajority(key))!]
+  for (const number of [3, 4]) scene.mesh.world.pause(scene.mesh.addresses[number]!)
+  scene.restart(0)
+  scene.runFor(15_000)
+  assert.equal(scene.call(0, `SET ${served} 1`), '+OK')
+  assert.match(scene.call(0, `SET ${lost} 1`), /^-(CLUSTERDOWN|NOREPLICAS)/)
+})
