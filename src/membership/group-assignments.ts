@@ -4,10 +4,12 @@
  * Only the gossip leader assigns, when it promotes a member. Any member may admit nodes, so assigning at admission would scatter
  * those that join together. Every node remembers the groups, also on its disk, so that a restart or a new leader moves no data.
  */
+
 import type { StateMember } from '../../gossip/index.ts'
 import { GROUP_ROLE, roleValue } from '../config/roles.ts'
 import type { PlacementMember } from '../placement/placement.ts'
 import { chooseGroup } from '../placement/replica-groups.ts'
+import { setBounded } from '../scheduling/bounded-map.ts'
 import { locationsOf } from './locations.ts'
 import { priorityOf, weightOf } from './settings.ts'
 
@@ -22,17 +24,14 @@ export class GroupAssignments {
   }
 
   remember(id: string, group: string | undefined): void {
-    if (group === undefined) return
-    this.#groups.delete(id)
-    if (this.#groups.size >= REMEMBERED_MAX) this.#groups.delete(this.#groups.keys().next().value!)
-    this.#groups.set(id, group)
+    if (group !== undefined) setBounded(this.#groups, id, group, REMEMBERED_MAX)
   }
 
   onMembers(members: Iterable<StateMember>): void {
     for (const { id, roles } of members) this.remember(id, roleValue(roles, GROUP_ROLE))
   }
 
-  /** The roles with which a member becomes up. A group that the operator has named stays. */
+  /** Returns the roles of a member that is being promoted, including its group. A group set by the operator is kept. */
   rolesFor(promoted: StateMember, all: readonly StateMember[], size: number): readonly string[] {
     if (roleValue(promoted.roles, GROUP_ROLE) !== undefined) return promoted.roles
     const staying = all.filter(

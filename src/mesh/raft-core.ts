@@ -238,7 +238,7 @@ export class RaftCore implements ReplicationCore {
   }
 
   get laggingIds(): string[] {
-    const followers = this.host.shards.led.flatMap(({ primary }) => [...primary!.followers])
+    const { followers } = this.host.shards
     const lagging = followers.filter(({ isCaughtUp, throttle }) => throttle.isSuspended && !isCaughtUp)
     return [...new Set(lagging.map(({ nodeId }) => nodeId))]
   }
@@ -457,7 +457,7 @@ export class RaftCore implements ReplicationCore {
     const { counters, isUnlogged, shards } = this.host
     this.#roleTracker.update(scope)
     this.#tracer?.afterStep()
-    this.#syncSpans?.afterStep(shards.led.flatMap(({ primary }) => [...primary!.followers]))
+    this.#syncSpans?.afterStep(shards.followers)
     if (shards.all !== this.#shards) this.#onNewShards(shards.all)
     if (counters.syncsOutOfMemory !== this.#outOfMemory.count) this.#onOutOfMemory()
     if (isUnlogged !== this.#wasUnlogged) {

@@ -19,7 +19,7 @@
  * those of both. C drops the first and delivers the second.
  */
 import type { MeshContext } from '../replication/ownership/context.ts'
-import { SERVING, type ShardRole } from '../replication/ownership/slot-roles.ts'
+import { mayWrite, SERVING, type ShardRole } from '../replication/ownership/slot-roles.ts'
 import type { MessageLog, MessagePosition } from '../routing/pubsub/pubsub-relay.ts'
 import type { Shard } from '../shard/shard.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
@@ -173,8 +173,7 @@ export class PendingMessages {
   }
 
   get #mayAppend(): boolean {
-    const { isQuorumLost, isWritePaused, role } = this.#role
-    return role === SERVING && !isQuorumLost && !isWritePaused && !this.#deps.isUnlogged()
+    return mayWrite(this.#role) && !this.#deps.isUnlogged()
   }
 
   #positionAt(index: number): MessagePosition {

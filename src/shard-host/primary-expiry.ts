@@ -2,7 +2,7 @@
  * Lets only the primary remove expired keys, which it logs like any deletion. Replicas merely hide them from their clients.
  * A replica that removed a key by its own clock could miss a PERSIST that is still on its way.
  */
-import { SERVING, type ShardRole, type SlotRoles } from '../replication/ownership/slot-roles.ts'
+import { mayWrite, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { ExpiryClock } from '../store/keyspace.ts'
 
 const NO_TIME = Number.NEGATIVE_INFINITY
@@ -24,8 +24,4 @@ export class PrimaryExpiry implements ExpiryClock {
   latestMs(wallMs: number): number {
     return this.#roles.shards.some(mayWrite) ? wallMs : NO_TIME
   }
-}
-
-function mayWrite({ isQuorumLost, isWritePaused, role }: ShardRole): boolean {
-  return role === SERVING && !isQuorumLost && !isWritePaused
 }

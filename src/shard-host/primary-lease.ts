@@ -91,7 +91,7 @@ export class PrimaryLease implements ServingLease {
     this.#untilMsByShard.clear()
   }
 
-  /** Call whenever a role, the voters or a link have changed. */
+  /** Recomputes the leases. Call after a change of role, voters or links. */
   update(): void {
     this.#untilMs = Number.POSITIVE_INFINITY
     this.#untilMsByShard.clear()

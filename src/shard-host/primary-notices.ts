@@ -65,7 +65,7 @@ const COMMIT_INTERVAL_MS = 1000
 const REPLY_TIMEOUT_MS = 2000
 
 export class PrimaryNotices {
-  /** The notices of all linked primaries, oldest first. A deposed primary may not know it yet. */
+  /** The notices of all linked primaries, ordered by epoch and term. Some may come from a primary that has been deposed. */
   received: readonly PrimaryNotice[] = []
   readonly #deps: PrimaryNoticesDeps
   readonly #recipients = new Map<string, Recipient>()

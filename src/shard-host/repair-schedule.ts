@@ -103,7 +103,7 @@ export class RepairSchedule implements RepairControl {
   }
 
   get #followers(): Progress[] {
-    return this.#host.shards.led.flatMap(({ primary }) => [...primary!.followers])
+    return this.#host.shards.followers
   }
 
   /** 0 if automatic repair is off. */

@@ -44,7 +44,7 @@ interface Published extends Pick<ShardRoute, 'termChanges' | 'voterIds'> {
 }
 
 export class RoleTracker {
-  /** They cover all slots, and are in the order of `roles.shards`. */
+  /** One route for each element of `roles.shards`, in the same order. Together they cover all slots. */
   routes: readonly ShardRoute[]
   readonly #deps: RoleTrackerDeps
   readonly #listeners: RoleListeners

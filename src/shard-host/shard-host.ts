@@ -84,7 +84,7 @@ function defaultShardLimits(): { -readonly [Name in keyof Limits]: Limits[Name] 
 
 export class ShardHost {
   readonly counters = createCounters()
-  /** The log, the hints and the largest sync buffer are divided among the shards. */
+  /** Limits for the whole node. `logBytes`, `hintBytes` and `syncBufferBytesMax` are divided evenly among its shards. */
   readonly limits = defaultShardLimits()
   readonly shards = new ShardMap()
   readonly store: KeyspaceStore

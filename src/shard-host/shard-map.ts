@@ -1,8 +1,10 @@
 /**
  * Finds this node's shards by slot. It follows the shard table after each step of the core.
  */
+
 import { type Configuration, membersOf } from '../shard/descriptor.ts'
 import type { Member } from '../shard/member.ts'
+import type { Progress } from '../shard/primary/progress.ts'
 import type { Shard } from '../shard/shard.ts'
 import type { ShardTable } from '../shard/shard-table.ts'
 import { SlotSet } from '../shard/slot-set.ts'
@@ -24,6 +26,11 @@ export class ShardMap {
   /** The shards of which this node is the primary. */
   get led(): Shard[] {
     return this.all.filter(({ primary }) => primary !== null)
+  }
+
+  /** The progress of each follower in the shards that this node leads. */
+  get followers(): Progress[] {
+    return this.led.flatMap(({ primary }) => [...primary!.followers])
   }
 
   /** The voters and learners of all shards. Returns the same array until a configuration changes. */

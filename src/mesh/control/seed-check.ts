@@ -21,8 +21,10 @@
  * knows neither b1 nor b2, so that node refuses A. If a2 restarts, it may reach x first. But x knows only one of a2's
  * two other seeds, so a2 waits for a1. It waits for more than a second, because x remembers having refused A.
  */
+
 import { type Address, type JoinVerdict, NO_MESH_ID } from '../../../gossip/index.ts'
 import type { MeshServices } from '../../membership/services.ts'
+import { setBounded } from '../../scheduling/bounded-map.ts'
 import { hashText } from '../../store/xxhash.ts'
 import type { PeerIdentity, SeedSummary } from '../../transport/link-ports.ts'
 import { SUMMARY_KNOWN_MAX, SUMMARY_SEEDS_MAX } from '../../transport/link-verbs.ts'
@@ -69,12 +71,17 @@ export class SeedCheck {
   }
 
   invite(address: Address): void {
-    setBounded(this.#invitedUntilMs, address, this.#deps.clock.monotonicMs() + INVITATION_MS)
+    setBounded(
+      this.#invitedUntilMs,
+      address,
+      this.#deps.clock.monotonicMs() + INVITATION_MS,
+      SEED_CHECK_ENTRIES_MAX,
+    )
   }
 
   onDialAnswered(dialed: Address, peer: PeerIdentity): void {
     if (dialed === peer.address) this.#advertised.delete(dialed)
-    else setBounded(this.#advertised, dialed, peer.address)
+    else setBounded(this.#advertised, dialed, peer.address, SEED_CHECK_ENTRIES_MAX)
   }
 
   /** Remembers the seeds of another deployment's mesh, whose nodes must not mistake this one for theirs. */
@@ -91,7 +98,8 @@ export class SeedCheck {
 
   /** Records the result of a handshake. One peer that knows the seeds is enough, because others may have just joined. */
   record(meshId: number, verdict: JoinVerdict): void {
-    if (meshId !== NO_MESH_ID && !this.isAllowed(meshId)) setBounded(this.#verdicts, meshId, verdict)
+    if (meshId !== NO_MESH_ID && !this.isAllowed(meshId))
+      setBounded(this.#verdicts, meshId, verdict, SEED_CHECK_ENTRIES_MAX)
   }
 
   /** Whether gossip from this address may move this node into the mesh. Starts a handshake if there has been none. */
@@ -205,10 +213,4 @@ function liveKeyOf(address: Address): string {
 
 function hashOf(key: string): number {
   return hashText(key, 0)
-}
-
-function setBounded<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
-  map.delete(key)
-  map.set(key, value)
-  if (map.size > SEED_CHECK_ENTRIES_MAX) map.delete(map.keys().next().value!)
 }

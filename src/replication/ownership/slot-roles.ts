@@ -70,6 +70,11 @@ export interface ShardRole {
   readonly lacksVoter: boolean
 }
 
+/** Whether this node is the shard's primary and currently accepts writes. */
+export function mayWrite({ isQuorumLost, isWritePaused, role }: ShardRole): boolean {
+  return role === SERVING && !isQuorumLost && !isWritePaused
+}
+
 export class SlotRoles {
   readonly roles = new Uint8Array(SLOT_COUNT).fill(NO_PRIMARY)
   /** Member index of each slot's primary, or NO_MEMBER. */
@@ -202,7 +207,7 @@ export class SlotRoles {
     return this.hasQuorumLoss || this.hasWritePause
   }
 
-  /** Replaces `update` and all other transitions if shards decide the roles. The caller tells the listeners. */
+  /** Sets the roles from the state of the shards. The Raft core calls this instead of `update`, and notifies the listeners itself. */
   follow(table: OwnersTable, shards: readonly ShardRole[], nowMs: number): void {
     for (const shard of shards) this.#noteChange(shard, nowMs)
     this.counters.updates++

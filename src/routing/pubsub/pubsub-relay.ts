@@ -15,6 +15,7 @@
 
 import type { Args } from '../../../resp/index.ts'
 import type { StableWrites } from '../../replication/ownership/context.ts'
+import { setBounded } from '../../scheduling/bounded-map.ts'
 import type { MessageRelay } from '../../session/channels.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
@@ -191,12 +192,9 @@ export class PubsubRelay implements MessageRelay {
     const shardId = readChannel(input)
     const [length, index, part] = [input.u32(), input.f64(), input.u32()]
     if (input.isBroken || length !== POSITION_BYTES || !Number.isSafeInteger(index)) return true
-    const delivered = this.#delivered
-    const last = delivered.get(shardId)
+    const last = this.#delivered.get(shardId)
     if (last !== undefined && (input.isAtEnd || (index - last.index || part - last.part) <= 0)) return true
-    delivered.delete(shardId)
-    if (delivered.size >= SHARDS_MAX) delivered.delete(delivered.keys().next().value!)
-    delivered.set(shardId, { index, part })
+    setBounded(this.#delivered, shardId, { index, part }, SHARDS_MAX)
     return false
   }
 
