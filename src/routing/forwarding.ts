@@ -42,7 +42,6 @@ import {
   isRepeatable,
   replyEndsOf,
   writeHead,
-  writeLevelOf,
   writeRequests,
 } from './forwarding/forward-codec.ts'
 import {
@@ -58,6 +57,7 @@ import {
 } from './forwarding/forward-frame.ts'
 import type { InDoubtFrames } from './forwarding/in-doubt-frames.ts'
 import { OK } from './forwarding/merge-replies.ts'
+import { RETRY_BYTES_MAX, recoveryActionOf } from './forwarding/recovery-action.ts'
 import {
   FENCED_REPLY,
   NOT_RETRIED_REPLY,
@@ -162,8 +162,6 @@ const OVERLOADED_TRIES_MAX = 2
 const POOL_SIZE_MAX = 64
 const POOLED_ITEMS_MAX = 4096
 const RESENDS_MAX = 64
-/** Longer requests are not retried, because they may have made the primary run out of memory. */
-const RETRY_BYTES_MAX = 2 ** 20
 /** Number of pending-request counters. Clients are hashed onto them. */
 const CLIENT_COUNTERS = 65_536
 /**
@@ -401,17 +399,8 @@ export class Forwards {
     let openCount = marks.length
     const askers = marks.map((mark) =>
       resolver.open(peerId, number, { ...mark }, (resolution) => {
-        for (const [at, item] of items.entries()) {
-          if (item.isDone || !mark.slots.has(item.slot)) continue
-          if (resolution !== undefined && this.#trySettle(resolver, resolution, frame, at))
-            this.#complete(item, frame)
-          else if (item.isWrite) resolver.counters.unknown++
-          else if (resolution === undefined && clientOf(item.clientFlags) !== 0) {
-            // A later write of its client may have run, and the read would see it if it were sent again.
-            this.#fail(item, STALE)
-            this.#complete(item, frame)
-          }
-        }
+        for (const [at, item] of items.entries())
+          if (!item.isDone && mark.slots.has(item.slot)) this.#recover(resolver, resolution, frame, at)
         if (--openCount === 0) this.#onOutcome(peerId, frame, outcome)
       }),
     )
@@ -420,31 +409,29 @@ export class Forwards {
     })
   }
 
-  /** Returns false if the request must be treated like any other without a reply. */
-  #trySettle({ counters }: Resolver, resolution: Resolution, frame: Frame, at: number): boolean {
+  /** Leaves the request pending if it is unresolved. */
+  #recover({ counters }: Resolver, resolution: Resolution | undefined, frame: Frame, at: number): void {
     const item = frame.items[at]!
-    const { clientFlags, isFullyLogged, isWrite, placeholder, receiver, tries } = item
-    const client = clientOf(clientFlags)
-    const receipt = resolution.receiptOf(frame.number, at)
-    if (receipt !== undefined) {
-      // A receipt proves a commit by a majority, but not by all.
-      if (receipt.reply === undefined || writeLevelOf(clientFlags) === 'all') return false
-      counters.delivered++
-      receiver.fillReply(placeholder, Buffer.from(receipt.reply))
-      return true
+    switch (recoveryActionOf(resolution, frame, at)) {
+      case 'deliver':
+        counters.delivered++
+        item.receiver.fillReply(
+          item.placeholder,
+          Buffer.from(resolution!.receiptOf(frame.number, at)!.reply!),
+        )
+        break
+      case 'resend':
+        counters.resent++
+        this.#retryItem(frame, { ...item, tries: { ...item.tries, lostById: frame.peerId } })
+        break
+      case 'refuse':
+        this.#fail(item, STALE)
+        break
+      case 'unresolved':
+        if (item.isWrite) counters.unknown++
+        return
     }
-    const hasUnmatched = resolution.hasUnmatchedWrite(client)
-    if (isWrite && (!isFullyLogged || hasUnmatched)) return false
-    const mayHaveCrashedTwo = (tries.lostById ?? frame.peerId) !== frame.peerId
-    const wouldReorder = client !== 0 && (hasUnmatched || resolution.hasLaterWrite(client, frame.number, at))
-    if (wouldReorder || (isWrite && (mayHaveCrashedTwo || item.end - item.start > RETRY_BYTES_MAX)))
-      this.#fail(item, STALE)
-    else if (!isWrite) return false
-    else {
-      counters.resent++
-      this.#retryItem(frame, { ...item, tries: { ...tries, lostById: frame.peerId } })
-    }
-    return true
+    this.#complete(item, frame)
   }
 
   /**
