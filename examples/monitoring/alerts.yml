@@ -41,7 +41,7 @@ groups:
         expr: hypercache_dist_possible_loss_timestamp_seconds > 0 and time() - hypercache_dist_possible_loss_timestamp_seconds < 3600
         labels: { severity: warning }
         annotations:
-          summary: The mesh went on without most of its copies, and may have lost acknowledged writes.
+          summary: A failure may have lost acknowledged writes.
           runbook: docs/troubleshooting/quorum-loss.md
       - alert: HyperCacheSlotsNotServed
         expr: hypercache_dist_slots{state="recovering"} > 0

@@ -55,3 +55,6 @@ export function takingOver(
 export function forcedElection(winner: string): string {
   return `most copies of the data are gone, so the mesh continues from the best remaining one, on ${winner}: acknowledged writes may have been lost`
 }
+
+export const UNCONFIRMED_WRITES =
+  'a primary has failed while clients were writing at level ONE, which does not wait for a replica: acknowledged writes may have been lost. Write at level QUORUM to prevent that'

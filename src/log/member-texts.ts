@@ -204,7 +204,7 @@ export function forgottenWithData(name: string): string {
 
 export function possibleLoss(atMs: number): { text: string; advice: string } {
   return {
-    text: `Acknowledged writes may have been lost at ${new Date(atMs).toISOString()}, when the mesh went on without most of its copies.`,
-    advice: 'Reload any data that is more than a cache. The log from that time names the nodes.',
+    text: `Acknowledged writes may have been lost at ${new Date(atMs).toISOString()}, when the mesh went on without the nodes that had them.`,
+    advice: 'Reload any data that is more than a cache. The log from that time names the cause.',
   }
 }

@@ -3,7 +3,7 @@
  */
 
 import type { LegacyDisk } from '../disk/legacy-disk.ts'
-import { forcedElection } from '../log/failover-messages.ts'
+import { forcedElection, UNCONFIRMED_WRITES } from '../log/failover-messages.ts'
 import { forgottenWithData } from '../log/member-texts.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
@@ -65,16 +65,16 @@ export class CoreEvents {
   beforeForget(id: string): void {
     const { raft, readiness } = this.#mesh
     const name = raft ? undefined : readiness.indispensable.find((node) => node.id === id)?.name
-    if (name !== undefined) this.#reportPossibleLoss('forgotten-with-data', forgottenWithData(name), name)
+    if (name !== undefined) this.#reportPossibleLoss('forgotten-with-data', forgottenWithData(name), [name])
   }
 
   #reportPossibleLoss(
-    event: 'forced-election' | 'forgotten-with-data',
+    event: 'forced-election' | 'forgotten-with-data' | 'unconfirmed-writes',
     text: string,
-    nodeName: string,
+    nodes: string[],
   ): void {
     this.#mesh.possibleLossMs = this.#mesh.clock.wallMs()
-    this.#mesh.eventLog.report('warning', event, text, { nodes: [nodeName] })
+    this.#mesh.eventLog.report('warning', event, text, { nodes })
   }
 
   onCaughtUp(): boolean {
@@ -125,8 +125,9 @@ export class CoreEvents {
       onDatabasesChanged: () => this.onDatabasesChanged(),
       onForcedElection: (winnerId) => {
         const name = this.#mesh.eventLog.names.of(winnerId)
-        this.#reportPossibleLoss('forced-election', forcedElection(name), name)
+        this.#reportPossibleLoss('forced-election', forcedElection(name), [name])
       },
+      onUnconfirmedLoss: () => this.#reportPossibleLoss('unconfirmed-writes', UNCONFIRMED_WRITES, []),
       onCaughtUp: () => this.onCaughtUp(),
     }
   }

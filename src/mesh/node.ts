@@ -132,7 +132,7 @@ export class MeshNode {
   readonly otherMeshes: OtherMeshes
   readonly forgotten: ForgottenNodes
   readonly #automaticForget: AutomaticForget
-  /** When this node last saw the mesh go on without most of its copies, on the wall clock. 0 if never. */
+  /** When this node last saw a failure that may have lost acknowledged writes, on the wall clock. 0 if never. */
   possibleLossMs = 0
   readonly busy: MeshBusy
   readonly detection: FailureDetection

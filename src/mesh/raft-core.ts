@@ -52,7 +52,9 @@ import { SyncSpans } from './tracing/sync-spans.ts'
 export interface RaftCoreDeps extends ShardHostDeps, WatchHistoryDeps {}
 
 /** Calls to the components that are built on the core. None is made during construction. */
-export interface RaftListeners extends Pick<HostListeners, 'needsLog'>, Pick<RoleListeners, 'onSuspended'> {
+export interface RaftListeners
+  extends Pick<HostListeners, 'needsLog' | 'onUnconfirmedLoss'>,
+    Pick<RoleListeners, 'onSuspended'> {
   /** This node begins or resumes serving these slots. Called before the roles show that. */
   beforeServing(slots: SlotSet): void
   /** The roles have changed, or whether this node is alone. Parked requests may run now. */
@@ -507,15 +509,17 @@ export class RaftCore implements ReplicationCore {
       beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
       onLinkChanged: () => this.#lease!.update(),
       needsLog: () => this.#listeners.needsLog(),
+      onUnconfirmedLoss: () => this.#listeners.onUnconfirmedLoss(),
     }
   }
 
   #roleListeners(): RoleListeners {
     return {
-      onElected: ({ descriptor }) => {
+      onElected: (shard) => {
+        this.host.unconfirmed.onElected(shard)
         // The indexes of an earlier term may be higher than those of this log.
         this.leases.batchOf.fill(0)
-        this.batches.batchAt(descriptor.slots.first)!.messages.onElected()
+        this.batches.batchAt(shard.descriptor.slots.first)!.messages.onElected()
       },
       beforeServing: ({ descriptor: { slots }, state }) => {
         slots.fill(this.#deps.space.terms, state.term)

@@ -298,7 +298,7 @@ export class MeshReplication {
   #watchConfig(config: Config): void {
     const { hints, importing, readRepair } = this
     const apply = (): void => {
-      importing.throttle.bytesPerSecond = config.number('rebalance-rate')
+      importing.throttle.tokensPerSecond = config.number('rebalance-rate')
       importing.limits.streamsMax = config.number('rebalance-concurrency')
       importing.limits.isYielding = config.is('rebalance-yield')
       importing.limits.isOn = config.is('rebalance')

@@ -17,14 +17,14 @@ export interface PendingWrites {
   readonly unconfirmedBytes: number
   /** Whether writes are failing for lack of a quorum. */
   readonly isStalled: boolean
-  /** Whether even a write at level ONE must wait for its commit. */
-  readonly awaitsAllCommits?: boolean
   /**
    * The slot of the script, transaction or internal command that is about to run, or -1 if it has no keys. It names the log for
    * the request's messages and for a rollback, which need not follow a write.
    */
   requestSlot?: number
   forgetTouched(): void
+  /** For a request at level ONE: forgets the writes that it has touched, unless even that level must wait for them. */
+  skipCommit(): void
   /** Makes the barrier wait for the writes that the current request has touched. */
   joinTouched(barrier: Barrier): void
   /** Makes the barrier wait for all writes that have been sent, or at least for those in the shard of `requestSlot`. */

@@ -23,10 +23,12 @@ import type { PendingReplies } from './pending-replies.ts'
 import type { ShardMap } from './shard-map.ts'
 import { finishBatch } from './store/batch-layout.ts'
 import { Slabs } from './store/span.ts'
+import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
 
 export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'roles' | 'space' | 'wake'> {
   readonly replies: PendingReplies
   readonly shards: ShardMap
+  readonly unconfirmed: UnconfirmedWrites
   isUnlogged(): boolean
   linkedMember(nodeId: string): Member | undefined
   /** Sends the entries that have been proposed. With `isUrgent`, none of them is delayed. */
@@ -107,13 +109,6 @@ export class LogWriter implements EffectRoute, PendingWrites {
 
   get isStalled(): boolean {
     return this.#deps.replies.isStalled
-  }
-
-  /** A single node with `appendonly yes` replies after its disk has the write, as Redis does. */
-  get awaitsAllCommits(): boolean {
-    if (!this.hasTouched) return false
-    const { configuration, host } = this.#lastTouched.shard.state
-    return configuration.voters.length === 1 && host.disk !== null
   }
 
   get unconfirmedBytes(): number {
@@ -200,6 +195,16 @@ export class LogWriter implements EffectRoute, PendingWrites {
     this.hasTouched = false
     for (const { messages } of this.#touched) messages.endRequest()
     empty(this.#touched)
+  }
+
+  skipCommit(): void {
+    if (!this.hasTouched) return
+    const { lastIndex, shard } = this.#lastTouched
+    const { configuration, host } = shard.state
+    // A single node with `appendonly yes` replies after its disk has the write, as Redis does.
+    if (configuration.voters.length === 1 && host.disk !== null) return
+    this.#deps.unconfirmed.onAcknowledged(shard, lastIndex)
+    this.forgetTouched()
   }
 
   joinTouched(barrier: Barrier): void {

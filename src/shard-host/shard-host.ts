@@ -31,6 +31,7 @@ import { PendingReplies } from './pending-replies.ts'
 import { ALL_SLOTS, ShardMap } from './shard-map.ts'
 import { EMPTY_BATCH } from './store/batch-layout.ts'
 import { KeyspaceStore } from './store/keyspace-store.ts'
+import { UnconfirmedWrites } from './unconfirmed-writes.ts'
 
 export interface ShardHostDeps extends MeshContext {
   readonly busAddress: string
@@ -52,6 +53,8 @@ export interface HostListeners {
   onLinkChanged(): void
   /** Whether this node must not leave writes out of the log even if it is the only member. */
   needsLog(): boolean
+  /** A primary has failed, and writes that it has acknowledged at level ONE may be lost. */
+  onUnconfirmedLoss(): void
 }
 
 export interface StoredHost {
@@ -68,6 +71,11 @@ const [ASK_AGAIN_MS, SUSPECT_LOSS_MS] = [1000, 3000]
 /** How long a restored sole voter listens for peers, which have newer descriptors if its disk is an old backup. */
 const LISTEN_MS = 300
 
+/** With `rebalance-yield`, moves get a quarter of the time of a node that has clients. */
+const YIELDING_MS_PER_SECOND = 250
+/** How often a move that waits for its pacing tries again. */
+const PACING_RETRY_MS = 5
+
 function defaultShardLimits(): { -readonly [Name in keyof Limits]: Limits[Name] } {
   return {
     logBytes: 64 * 2 ** 20,
@@ -79,6 +87,9 @@ function defaultShardLimits(): { -readonly [Name in keyof Limits]: Limits[Name] 
     keysPerMessage: 1024,
     merkleFanOut: 32,
     throttleMsMax: 2000,
+    movesMax: 1,
+    moveBytesPerSecond: 0,
+    moveMsPerSecond: 0,
   }
 }
 
@@ -93,6 +104,7 @@ export class ShardHost {
   readonly outbox: Outbox
   readonly replies: PendingReplies
   readonly writer: LogWriter
+  readonly unconfirmed: UnconfirmedWrites
   readonly identities = new MemberIdentities()
   /** Replaced when this node becomes a new member. */
   table: ShardTable
@@ -103,6 +115,7 @@ export class ShardHost {
   readonly #shardLimits = defaultShardLimits()
   #disk: Disk | null = null
   #isTickDue = false
+  #hasPacingTimer = false
   /** No election begins before this time. Undefined until the first tick after a sole voter was restored. */
   #listensUntilMs: number | undefined = Number.NEGATIVE_INFINITY
   /** This node has drawn the mesh ID, and has yet to create the shard. */
@@ -142,8 +155,10 @@ export class ShardHost {
       },
     )
     this.replies = new PendingReplies(clock)
+    const unconfirmed = (this.unconfirmed = new UnconfirmedWrites(deps.node, listeners.onUnconfirmedLoss))
     this.writer = new LogWriter({
       ...deps,
+      unconfirmed,
       replies: this.replies,
       shards,
       isUnlogged: () => this.isUnlogged,
@@ -152,6 +167,7 @@ export class ShardHost {
     })
     this.outbox = new Outbox({
       ...deps,
+      unconfirmed,
       links: this.links,
       shardWithId: (id) => this.table.shardWithId(id)!,
       holders: () => this.writer.holders,
@@ -201,6 +217,7 @@ export class ShardHost {
     this.outbox.onTick(nowMs)
     this.#awaitDescriptors(nowMs)
     this.replies.onTick()
+    this.unconfirmed.onTick()
   }
 
   /** Called at the end of each event loop iteration. */
@@ -211,6 +228,7 @@ export class ShardHost {
     const isTickDue = this.#isTickDue
     if (isTickDue) this.#tick()
     this.#send(false)
+    if (this.table.moves.isWaiting) this.#retryMovesSoon()
     this.#afterStep(isTickDue ? 'all' : undefined)
   }
 
@@ -283,10 +301,12 @@ export class ShardHost {
     const { shardId, term } = message.header
     const { type } = message.body
     const shard = this.table.shardWithId(shardId)
-    if ((type === 'append' || type === 'sync') && shard !== undefined && term >= shard.state.term) {
+    const isCurrent = shard !== undefined && term >= shard.state.term
+    if (isCurrent && (type === 'append' || type === 'sync')) {
       if (!this.#sharesSecretWith(peer)) return
       this.#listeners.beforeReceive(peer.nodeId, message, envelope)
     }
+    if (isCurrent) this.unconfirmed.onMessage(shard, type, envelope.hasUnconfirmedWrites)
     const commitIndex = shard?.state.log.commitIndex
     const configuration = shard?.state.configuration
     const { version } = this.table
@@ -335,6 +355,7 @@ export class ShardHost {
     if (this.#isFounder) this.#bootstrap()
     this.#updateLogging()
     this.#divideLimits()
+    this.#limitMoves()
     const nowMs = this.#deps.clock.monotonicMs()
     this.#listensUntilMs ??= nowMs + LISTEN_MS
     if (nowMs >= this.#listensUntilMs) this.table.tick()
@@ -347,6 +368,24 @@ export class ShardHost {
     Object.assign(this.#shardLimits, limits)
     for (const name of ['logBytes', 'hintBytes', 'syncBufferBytesMax'] as const)
       this.#shardLimits[name] = Math.floor(limits[name] / shardCount)
+  }
+
+  #limitMoves(): void {
+    const { isServing, node } = this.#deps
+    const limits = this.#shardLimits
+    limits.movesMax = node.config.number('rebalance-concurrency')
+    limits.moveBytesPerSecond = node.config.number('rebalance-rate')
+    limits.moveMsPerSecond = node.config.is('rebalance-yield') && isServing() ? YIELDING_MS_PER_SECOND : 0
+  }
+
+  #retryMovesSoon(): void {
+    this.table.moves.isWaiting = false
+    if (this.#hasPacingTimer) return
+    this.#hasPacingTimer = true
+    this.#deps.clock.after(PACING_RETRY_MS, () => {
+      this.#hasPacingTimer = false
+      this.#deps.wake()
+    })
   }
 
   #bootstrap(): void {

@@ -18,6 +18,9 @@ export function createCounters() {
     bytesSent: 0,
     keysReceived: 0,
     bytesReceived: 0,
+    /** How long moves have waited for their share of bytes, and of time. */
+    moveThrottledMs: 0,
+    moveYieldedMs: 0,
     hintsQueued: 0,
     hintsReplayed: 0,
     hintsDropped: 0,

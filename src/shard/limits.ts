@@ -1,5 +1,5 @@
 /**
- * The size limits of one shard. The node may change them at any time, to divide its memory budget among its shards.
+ * The limits of one shard. The node may change them at any time, to divide its memory budget among its shards.
  */
 
 export interface Limits {
@@ -19,6 +19,11 @@ export interface Limits {
   readonly merkleFanOut: number
   /** By how much a member may pause writers for longer than it lets them run, while the other voters could commit alone. */
   readonly throttleMsMax: number
+  /** How many copies the node may move at once. This and the following hold for all of its shards together (sync/move-pacing.ts). */
+  readonly movesMax: number
+  /** The data that moves may send, and the time that they may spend on reading it. 0: no limit. */
+  readonly moveBytesPerSecond: number
+  readonly moveMsPerSecond: number
 }
 
 /** How much may be in flight to one member. */

@@ -13,10 +13,12 @@ import { comparePositions, laterPosition, type Position } from './log/position.t
 import type { Member, NodeId } from './member.ts'
 import type { Body, ShardMessage } from './messages.ts'
 import type { Key } from './store.ts'
+import type { MovePacing } from './sync/move-pacing.ts'
 import { TIMINGS } from './timings.ts'
 
 /** What a shard needs from the node's table of shards. */
 export interface TablePorts {
+  readonly moves: MovePacing
   send(to: Member, message: ShardMessage): void
   /** Whether a majority of the data nodes has a descriptor of this shard that names the node. */
   isWidelyKnown(shardId: ShardId, nodeId: NodeId): boolean
@@ -86,6 +88,12 @@ export class ShardState implements Copy {
   /** False if so many voters are gone that only a forced election can help. */
   get hasSurvivingMajority(): boolean {
     return hasMajority(this.configuration.voters, (voter) => !this.host.membership.isGone(voter))
+  }
+
+  /** Whether a new copy would restore redundancy. Otherwise it is only a move. */
+  get lacksCopies(): boolean {
+    const reachable = this.configuration.voters.filter((voter) => this.isReachable(voter))
+    return reachable.length < this.host.membership.desiredOwners(this.descriptor).length
   }
 
   /**

@@ -20,6 +20,7 @@ import { Shard } from './shard.ts'
 import { ShardState, type TablePorts } from './shard-state.ts'
 import { SlotSet } from './slot-set.ts'
 import type { StoredShard } from './stored-shard.ts'
+import { MovePacing } from './sync/move-pacing.ts'
 import { TIMINGS } from './timings.ts'
 
 export class ShardTable {
@@ -29,6 +30,7 @@ export class ShardTable {
   version = 0
   /** Null without a disk. */
   readonly heldMessages: HeldMessages | null
+  readonly moves: MovePacing
   readonly #host: Host
   readonly #shards = new Map<ShardId, Shard>()
   readonly #resharding: Resharding
@@ -45,8 +47,10 @@ export class ShardTable {
     this.#host = host
     this.heldMessages = host.disk && new HeldMessages(host, host.disk)
     this.#resharding = new Resharding(host, this.#shards)
+    this.moves = new MovePacing(host, () => this.#countMoves())
     const sender = this.heldMessages ?? host
     this.#ports = {
+      moves: this.moves,
       send: (to, message) => {
         this.#inform(to)
         sender.send(to, message)
@@ -137,6 +141,11 @@ export class ShardTable {
   #onLinkChanged(member: Member): void {
     this.heldMessages?.onLinkChanged(member)
     for (const shard of this.shards) shard.onLinkChanged(member)
+  }
+
+  #countMoves(): number {
+    const followers = [...this.shards].flatMap(({ primary }) => [...(primary?.followers ?? [])])
+    return followers.filter(({ advancingSync, isMove }) => advancingSync !== null && isMove).length
   }
 
   get #descriptors(): Descriptor[] {

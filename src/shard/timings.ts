@@ -29,6 +29,9 @@ export const TIMINGS = {
   /** The pause after a failed sync, which doubles with each failure. */
   syncBackoffMs: 100,
   syncBackoffMsMax: 10_000,
+  /** After a pause, moves may use at once the bytes, and the time, that they are allowed in so long. */
+  moveRateBurstMs: 100,
+  moveTimeBurstMs: 10,
   /** A voter that falls behind the log twice within this time slows writers instead of syncing again. */
   overrunWindowMs: 600_000,
   /** How long a member that has slowed writers too much must do without that privilege. */

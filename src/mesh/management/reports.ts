@@ -88,7 +88,7 @@ export const NODE_CONDITION = object({
   missingBytes: count('Approximate amount by which its maxmemory falls short of its share of the keys.'),
   differingKeys: count('Keys of this primary whose copies the scrub found different, and has not repaired.'),
   laggingReplicas: listOf(text(), 'Replicas of this primary that cannot keep up with its writes.'),
-  possibleLossMs: count('When it last saw the mesh go on without most of its copies; 0: never.'),
+  possibleLossMs: count('When it last saw a failure that may have lost acknowledged writes; 0: never.'),
   clockSkewMs: number('Its wall clock minus the median of the data nodes.'),
   relayedLinks: listOf(
     object({ to: text(), via: listOf(text()) }),

@@ -58,6 +58,7 @@ function replyStats({ host: { replies } }: RaftCore, { counters }: Resolver): St
 }
 
 function syncStats({ host: { counters } }: RaftCore): Stat[] {
+  const [throttledMs, yieldedMs] = [Math.round(counters.moveThrottledMs), Math.round(counters.moveYieldedMs)]
   return [
     ['mesh_syncs_by_changed_keys', counters.syncsByChangedKeys],
     ['mesh_syncs_by_merkle_tree', counters.syncsByMerkleTree],
@@ -69,6 +70,8 @@ function syncStats({ host: { counters } }: RaftCore): Stat[] {
     ['mesh_rebalance_bytes_in', counters.bytesReceived, metrics.rebalance_bytes_total, 'in'],
     ['mesh_rebalance_keys_out', counters.keysSent, metrics.rebalance_keys_total, 'out'],
     ['mesh_rebalance_bytes_out', counters.bytesSent, metrics.rebalance_bytes_total, 'out'],
+    ['mesh_rebalance_throttled_ms', throttledMs, metrics.rebalance_waited_milliseconds_total, 'throttle'],
+    ['mesh_rebalance_yielded_ms', yieldedMs, metrics.rebalance_waited_milliseconds_total, 'clients'],
     ['mesh_hints_queued', counters.hintsQueued, metrics.hints_total, 'queued'],
     ['mesh_hints_replayed', counters.hintsReplayed, metrics.hints_total, 'replayed'],
     ['mesh_hints_dropped', counters.hintsDropped, metrics.hints_total, 'dropped'],

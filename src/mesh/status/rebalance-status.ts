@@ -68,7 +68,7 @@ function queueStats({ importing, migrating, recovery }: MeshReplication): [name:
     ['failed', counters.failed],
     ['retries', recovery.counters.retries],
     ['dropped', counters.dropped],
-    ['rate-limit', importing.throttle.bytesPerSecond],
+    ['rate-limit', importing.throttle.tokensPerSecond],
     ['throttled-ms', Math.round(importing.throttle.waitedMs)],
     ['yielded-ms', Math.round(importing.yieldedMs)],
     ['slots-migrating', migrating.pendingCount],

@@ -11,8 +11,10 @@
  * Next are slots for which this node is primary, then those it replicates. Streams yield to the source node's clients.
  * The caller retries failed slots.
  */
+
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
+import { TokenBucket } from '../../scheduling/token-bucket.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { slowestBytesPerMs } from '../../transport/frame.ts'
 import { type ExchangeDeps, urgentSlotsMax } from '../owner-queries/key-pull.ts'
@@ -95,7 +97,7 @@ export class ImportingSlots {
     isOn: true,
     isYielding: true,
   }
-  readonly throttle = new Throttle()
+  readonly throttle = new TokenBucket(BURST_MS)
   /** Set when client requests are blocked on all queued slots. Disables throttling and yielding. */
   isUrgent = false
   /** Total time that streams have paused to yield to clients. */
@@ -311,7 +313,7 @@ export class ImportingSlots {
       admitRequest: () => isHot || this.#admitRequest(stream, timing),
       hasCapacity: () => needed.some((slotImport) => this.#hasCapacity(slotImport)),
       onFrame: (bytes, isServing) => {
-        this.throttle.onMoved(bytes)
+        this.throttle.spend(bytes)
         const tookMs = this.#ports.monotonicMs() - timing.sentMs
         if (isHot) return
         const shouldYield = isServing && this.limits.isYielding
@@ -371,7 +373,7 @@ export class ImportingSlots {
     const { peerId, slot } = slotImport
     const done = (isDone: boolean): void => {
       if (--this.#comparisons < 0) assertionFailed('A slot pull must complete only once.', { slot })
-      this.throttle.onMoved(exchange.bytes)
+      this.throttle.spend(exchange.bytes)
       this.#onDone(slotImport, isDone)
       this.pump()
     }
@@ -391,7 +393,7 @@ function resume(paused: Set<SlotStream>, stream: SlotStream): void {
   if (paused.delete(stream)) stream.requestNext()
 }
 
-// Import rate control. `Pacing` yields to the source node's clients, and `Throttle` enforces `rebalance-rate`.
+// Import rate control.
 
 /** A reply should take at most this much longer than the fastest recent reply. */
 const TARGET_DELAY_MS = 2
@@ -412,7 +414,7 @@ const WEIGHT = 1 / 4
  * longer.
  */
 const SHORTEST_DRIFT = 1 / 256
-/** Burst size of `Throttle`, expressed as time at the configured rate. */
+/** Burst size for `rebalance-rate`, expressed as time at the configured rate. */
 const BURST_MS = 100
 
 /**
@@ -438,34 +440,5 @@ export class Pacing {
     const offTarget = Math.max(-1, 1 - (this.#meanMs - this.#shortestMs) / targetMs)
     this.share = isServing ? Math.min(1, Math.max(SHARE_MIN, this.share * (1 + GAIN * offTarget))) : 1
     return Math.min(PAUSE_MS_MAX, this.#meanMs * (1 / this.share - 1))
-  }
-}
-
-/**
- * A token bucket. A transfer's size is known only on arrival, so in-flight transfers may overdraw the balance, and no
- * new one starts until it is back at zero. Idle credit is capped by BURST_MS.
- */
-class Throttle {
-  /** 0: no limit. */
-  bytesPerSecond = 0
-  /** Total time that transfers waited for the balance to reach zero again. */
-  waitedMs = 0
-  #balance = 0
-  #lastMs = Number.NEGATIVE_INFINITY
-
-  /** Adds the tokens accrued since the last call. Returns true if a transfer may start. */
-  refill(nowMs: number): boolean {
-    if (this.bytesPerSecond === 0) return true
-    const burstBytes = (this.bytesPerSecond * BURST_MS) / 1000
-    const earned = ((nowMs - this.#lastMs) * this.bytesPerSecond) / 1000
-    const wasOverdrawn = this.#balance < 0
-    if (wasOverdrawn && Number.isFinite(earned)) this.waitedMs += nowMs - this.#lastMs
-    this.#balance = Math.min(burstBytes, this.#balance + earned)
-    this.#lastMs = nowMs
-    return this.#balance >= 0
-  }
-
-  onMoved(bytes: number): void {
-    if (this.bytesPerSecond !== 0) this.#balance -= bytes
   }
 }

@@ -301,6 +301,10 @@ export class Batches {
     empty(this.#touched)
   }
 
+  skipCommit(): void {
+    this.forgetTouched()
+  }
+
   /**
    * Called when nodes are flushing a database in sequence and this node is next. Owners that have already flushed
    * refuse this node's earlier writes. Those refusals count as acks, because the flush deletes the writes anyway. Later

@@ -123,8 +123,7 @@ export class TurnBarriers {
       forwarded.addReceipt(receipts.writer, length)
     // A request that has changed data must never wait as a read, because a failed read is refused and repeated. So if a
     // script or transaction at level ONE has read above that level, its commit confirms those reads.
-    if (session.writeLevel === 'one' && !readIndex.hasNoted && !batches.awaitsAllCommits)
-      batches.forgetTouched()
+    if (session.writeLevel === 'one' && !readIndex.hasNoted) batches.skipCommit()
     const isWrite = batches.hasTouched
     const isReadConfirmed =
       readIndex.hasNoted && !wantsAll && readIndex.joinWithoutRound(isWrite, forwarded?.voterId)

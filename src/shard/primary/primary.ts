@@ -362,14 +362,8 @@ export class Primary implements Appender, MemberHealth {
 
   /** Writers may be throttled to restore redundancy, but not to rebalance. */
   #maySlowWriters(progress: Progress): boolean {
-    const state = this.#state
-    const { member, throttle } = progress
-    const { voters } = state.configuration
-    if (progress.isWithdrawn) return false
-    if (throttle.isSuspended && this.#canCommitWithout(progress)) return false
-    if (voters.includes(member)) return true
-    const desiredCount = state.host.membership.desiredOwners(state.descriptor).length
-    return voters.filter((voter) => state.isReachable(voter)).length < desiredCount
+    if (progress.isWithdrawn || progress.isMove) return false
+    return !(progress.throttle.isSuspended && this.#canCommitWithout(progress))
   }
 
   #reconfigure(): void {

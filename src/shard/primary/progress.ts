@@ -95,6 +95,11 @@ export class Progress {
     return this.#state.host.membership.isWithdrawn(this.nodeId)
   }
 
+  /** The member is to replace a voter that is still there, so nothing depends on how soon it has the data. */
+  get isMove(): boolean {
+    return !this.#state.configuration.voters.includes(this.member) && !this.#state.lacksCopies
+  }
+
   /** At most one window behind. */
   get isCaughtUp(): boolean {
     return this.isReplicating && this.#nextIndex > this.#state.log.commitIndex
@@ -245,14 +250,18 @@ export class Progress {
   }
 
   #flushSync(): void {
+    const { host, log, table } = this.#state
+    const nowMs = host.monotonicMs()
+    const pacing = this.isMove ? table.moves : null
     if (this.#sync === null) {
-      const nowMs = this.#state.host.monotonicMs()
-      if (!this.#syncBackoff.isDue(nowMs)) return
+      if (!this.#syncBackoff.isDue(nowMs) || pacing?.mayBeginMove === false) return
       this.#sync = new SyncSender(this.#state, this.member, this.#primary.nextSequence(), this.#isDamaged)
-      this.syncBaseIndex = this.#state.log.commitIndex
+      this.syncBaseIndex = log.commitIndex
       this.#lastProgressMs = nowMs
     }
-    this.#sync.flush()
+    // A member that has answered everything has not stalled, however long the pacing keeps it waiting.
+    if (this.#sync.isAnswered) this.#lastProgressMs = nowMs
+    this.#sync.flush(pacing)
   }
 
   #sendAppend(entries: readonly Entry[]): void {

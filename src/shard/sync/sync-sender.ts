@@ -37,6 +37,7 @@ import type { Range } from '../slot-set.ts'
 import { type Image, type Key, type KeyVersion, pointsOf } from '../store.ts'
 import { TIMINGS } from '../timings.ts'
 import { childrenOf, isLeaf } from './merkle-tree.ts'
+import type { MovePacing } from './move-pacing.ts'
 
 /** Writes that keep renaming a missing key can make every `end` fail. After this many, they are paused. */
 const FAILED_ENDS_MAX = 2
@@ -110,6 +111,10 @@ export class SyncSender {
     return this.#keysToSend.size - this.#ownKeyCount > RESTART_AT_FRAMES * host.limits.keysPerMessage
   }
 
+  get isAnswered(): boolean {
+    return this.#unanswered.length === 0
+  }
+
   /** Replies are processed in order. If one was lost, the later ones are repeated with it. */
   expects({ number, result, session }: SyncReply): boolean {
     if (session !== this.#session || this.#unanswered.length === 0) return false
@@ -153,8 +158,8 @@ export class SyncSender {
     this.#send(0)
   }
 
-  flush(): void {
-    this.#extendStream()
+  flush(pacing: MovePacing | null): void {
+    this.#extendStream(pacing)
     const count = Math.min(this.#unanswered.length, this.#state.host.limits.inFlightMessages)
     while (this.#sentCount < count) this.#send(this.#sentCount++)
   }
@@ -193,13 +198,13 @@ export class SyncSender {
     this.#differingRanges.push(...pointsOf(descriptor.slots).filter(hasKeys))
   }
 
-  #extendStream(): void {
+  #extendStream(pacing: MovePacing | null): void {
     const { inFlightMessages } = this.#state.host.limits
     const frames = this.#unanswered
     // Entries do not count against the data frames' share of the window, so that they cannot starve the comparison.
     let dataCount = frames.filter(({ kind }) => kind !== 'entries').length
     for (; dataCount < inFlightMessages && !this.#isWaiting; dataCount++) {
-      const frame = this.#nextDataFrame()
+      const frame = pacing === null ? this.#nextDataFrame() : this.#nextPacedFrame(pacing)
       if (frame === null) break
       this.#appendEntries(Number.POSITIVE_INFINITY)
       frames.push(frame)
@@ -222,6 +227,15 @@ export class SyncSender {
       this.#unanswered.push({ kind: 'entries', entries })
       this.lastIndex += entries.length
     }
+  }
+
+  #nextPacedFrame(pacing: MovePacing): SyncFrame | null {
+    const { host } = this.#state
+    const [startMs, sentBytes] = [host.monotonicMs(), this.sent.bytes]
+    if (!pacing.admitFrame(startMs)) return null
+    const frame = this.#nextDataFrame()
+    pacing.onFrame(this.sent.bytes - sentBytes, host.monotonicMs() - startMs)
+    return frame
   }
 
   #nextDataFrame(): SyncFrame | null {

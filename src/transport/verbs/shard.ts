@@ -19,8 +19,9 @@ const shardMessage = {
       isFirst: boolean,
       key0: number,
       key1: number,
+      hasUnconfirmedWrites: boolean,
     ]
-  >(isCount, isCount, isFlag, isCount, isCount, isCount, isFlag, isU32, isU32),
+  >(isCount, isCount, isFlag, isCount, isCount, isCount, isFlag, isU32, isU32, isFlag),
   bodyBytesMax,
   reply: undefined,
 } as const

@@ -360,3 +360,24 @@ test('a node that restarts while some shards have no majority serves the others'
   assert.equal(scene.call(0, `SET ${served} 1`), '+OK')
   assert.match(scene.call(0, `SET ${lost} 1`), /^-(CLUSTERDOWN|NOREPLICAS)/)
 })
+
+test('rebalance-rate limits what each primary sends to a joining node, and can be lifted meanwhile', () => {
+  const bytesPerSecond = 20_000
+  const limits = { logBytes: 20_000, keysPerMessage: 8 }
+  const scene = shardedScene(3, { 'rebalance-rate': String(bytesPerSecond) }, { limits })
+  const requests = keys(1000).map((key) => `SET ${key} ${'x'.repeat(1000)}`)
+  assert.deepEqual(new Set(pipeline(scene, 0, requests)), new Set(['+OK']))
+  const sentBytes = (): number[] => [0, 1, 2].map((number) => scene.countersAt(number).bytesSent)
+  const before = sentBytes()
+  const joined = scene.mesh.addNode()
+  scene.runUntil('the moves have begun', () => scene.countersAt(joined).bytesReceived > 0)
+  scene.runFor(4000)
+  for (const [number, bytes] of sentBytes().entries()) {
+    const seconds = (bytes - before[number]!) / bytesPerSecond
+    assert.ok(seconds > 2 && seconds < 5, `n${number} has sent the data of ${seconds} s`)
+    assert.ok(scene.statAt(number, 'mesh_rebalance_throttled_ms') > 0)
+    scene.call(number, 'CONFIG SET rebalance-rate 0')
+  }
+  scene.runFor(1000)
+  assert.equal(scene.statAt(joined, 'mesh_slots_importing'), 0)
+})

@@ -427,7 +427,7 @@ test('imports respect the rate limit, except for slots with waiting requests', (
   const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 400)
   for (const key of keys) write(first, `SET ${key} ${'x'.repeat(5000)}`, second)
-  third.importing.throttle.bytesPerSecond = 500_000
+  third.importing.throttle.tokensPerSecond = 500_000
   const hot = keys[399]!
   third.waiting.add(slotOfKey(hot))
   world.replace(moved(world, keys, [2, 1]))

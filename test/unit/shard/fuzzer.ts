@@ -125,7 +125,7 @@ class FuzzRun implements CheckedRun {
       seed,
       nodes,
       owners: nodes.slice(0, this.#copyCount),
-      limits: randomLimits(prng),
+      limits: randomLimits(prng, seed),
       hasDisks: SEEDS_WITH_DISKS.includes(seed % 10),
     })
     const latencyMsMax = prng.pick([5, 15, 40, 100])
@@ -303,7 +303,16 @@ class FuzzRun implements CheckedRun {
   }
 }
 
-function randomLimits(prng: Prng): Limits {
+/** Not drawn from the generator, so that the seeds which once failed keep their faults. */
+function moveLimitsOf(seed: number): Pick<Limits, 'moveBytesPerSecond' | 'moveMsPerSecond' | 'movesMax'> {
+  return {
+    movesMax: seed % 2 === 0 ? 1 : 4,
+    moveBytesPerSecond: seed % 7 === 0 ? 200_000 : 0,
+    moveMsPerSecond: 0,
+  }
+}
+
+function randomLimits(prng: Prng, seed: number): Limits {
   return {
     logBytes: prng.pick([500, 2500, 13_000, 160_000]),
     hintBytes: prng.pick([0, 400, 100_000]),
@@ -314,6 +323,7 @@ function randomLimits(prng: Prng): Limits {
     keysPerMessage: prng.pick([2, 8, 64]),
     merkleFanOut: prng.pick([2, 4, 16]),
     throttleMsMax: prng.pick([100, 2000]),
+    ...moveLimitsOf(seed),
   }
 }
 

@@ -291,3 +291,15 @@ test('after a forced vote, the descriptors of an earlier winner that has restart
     .table.receive(late.from, { type: 'descriptors', descriptors: late.descriptors, isReplyWanted: false })
   assert.equal(cluster.shard('C').descriptor.epoch, 1)
 })
+
+test('a learner that replaces a healthy voter is synced before its promotion, even as the fifth', () => {
+  const cluster = new Scenario({ nodes: 'ABCDE', owners: 'ABC' })
+  cluster.write('A', ['set', X, 1])
+  cluster.hold('A', 'E', /append|sync/)
+  cluster.desireOwners('ADE')
+  cluster.runFor(1000)
+  assert.equal(cluster.votersAt('A'), 'A B C D')
+  cluster.heal()
+  cluster.converge()
+  assert.equal(cluster.votersAt('A'), 'A D E')
+})

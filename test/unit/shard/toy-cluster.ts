@@ -30,6 +30,9 @@ export const ROOMY_LIMITS: Limits = {
   keysPerMessage: 8,
   merkleFanOut: 3,
   throttleMsMax: Number.POSITIVE_INFINITY,
+  movesMax: Number.POSITIVE_INFINITY,
+  moveBytesPerSecond: 0,
+  moveMsPerSecond: 0,
 }
 
 export interface ClusterOptions {
