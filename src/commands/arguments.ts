@@ -15,6 +15,10 @@ export const OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmem
 export const INT64_MAX = 2n ** 63n - 1n
 export const INT64_MIN = -(2n ** 63n)
 
+export function arityError(commandName: string): string {
+  return `ERR wrong number of arguments for '${commandName}' command`
+}
+
 const parsed = new Integer64()
 
 /**

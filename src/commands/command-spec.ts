@@ -3,7 +3,9 @@
  * a number for statistics. Invalid definitions throw at startup. `effect` says how a write is replicated: verbatim
  * ('self'), or as changes that the handler records ('declared'). See command.ts for the other fields.
  */
+
 import type { Args } from '../../resp/index.ts'
+import { arityError } from './arguments.ts'
 import type { Call } from './call.ts'
 import {
   ADMIN,
@@ -176,5 +178,5 @@ export class CommandSpec {
 
 /** A container called without a sub-command. Dispatch replies to arity errors before this handler can run. */
 function noHandler(call: Call): void {
-  call.reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
+  call.reply.error(arityError(call.spec.name))
 }

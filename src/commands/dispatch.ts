@@ -19,6 +19,7 @@ import type { Eviction } from '../store/eviction/eviction.ts'
 import { payloadBytesMax } from '../transport/frame.ts'
 import { checkLoginState, clearAuthResult } from './acl/login.ts'
 import { aclErrorOf } from './acl/permissions.ts'
+import { arityError } from './arguments.ts'
 import { ALLOW_BUSY, DENYOOM, LOADING, MAY_REPLICATE, NO_AUTH, NO_MULTI, READONLY, WRITE } from './command.ts'
 import type { CommandSpec } from './command-spec.ts'
 import type { CommandTable } from './command-table.ts'
@@ -395,7 +396,7 @@ export class Dispatch {
       spec = sub
     }
     if (!spec.acceptsCount(args.count)) {
-      return this.#reject(session, spec, `ERR wrong number of arguments for '${spec.fullName}' command`)
+      return this.#reject(session, spec, arityError(spec.fullName))
     }
     const flags = spec.flags
     const needsAclCheck = !session.isAuthenticated || !session.user.isUnrestricted || (flags & NO_AUTH) !== 0

@@ -12,7 +12,9 @@
  *
  * The router refuses all other cross-slot commands before they get here (slot-rule.ts).
  */
+
 import type { Args } from '../../resp/index.ts'
+import { arityError } from '../commands/arguments.ts'
 import { WRITE } from '../commands/command.ts'
 import type { CommandSpec } from '../commands/command-spec.ts'
 import { commandTableOf } from '../commands/command-table.ts'
@@ -112,7 +114,7 @@ export class ScatterGather {
 
   onManyNodes(session: Session, spec: CommandSpec, args: Args, keys: RequestKeys): boolean {
     const { roles } = this.#deps
-    if (hasIncompletePair(spec, args)) return refuse(session, arityErrorOf(spec))
+    if (hasIncompletePair(spec, args)) return refuse(session, arityError(spec.name))
     if (this.canReadLocally(session, spec, keys)) return true
     const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
     if (unserved !== undefined)
@@ -144,7 +146,7 @@ export class ScatterGather {
       mayUseOtherSlots || keys.slots.some((slot) => !roles.areTogether(slot, keys.slots[0]!))
     // Any primary refuses a request that needs one slot.
     if (!spansPrimaries || needsOneSlot(spec, keys)) return false
-    if (hasIncompletePair(spec, args)) fill(errorReply(arityErrorOf(spec)))
+    if (hasIncompletePair(spec, args)) fill(errorReply(arityError(spec.name)))
     else if (spec.crossNode === 'by-slot') split(this.#deps, item, spec, args, fill)
     else fill(STALE)
     return true
@@ -164,10 +166,6 @@ export class ScatterGather {
 /** Such a request cannot be split. Nor can it run on this node, whose replies count only for the slots that it serves. */
 function hasIncompletePair({ crossNode, keys }: CommandSpec, args: Args): boolean {
   return crossNode === 'by-slot' && (args.count - 1) % keys.step !== 0
-}
-
-function arityErrorOf({ name }: CommandSpec): string {
-  return `ERR wrong number of arguments for '${name}' command`
 }
 
 /** Creates the scratch store on first use: it takes memory, and most nodes never need it. */

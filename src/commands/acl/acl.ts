@@ -8,7 +8,7 @@ import { fromLatin1 } from '../../config/tokens.ts'
 import type { Selector } from '../../users/selector.ts'
 import { flagsOf, textOf, type User } from '../../users/user.ts'
 import type { UsersChange } from '../../users/users.ts'
-import { NOT_AN_INTEGER } from '../arguments.ts'
+import { arityError, NOT_AN_INTEGER } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { commandTableOf } from '../command-table.ts'
@@ -181,8 +181,7 @@ function dryRun(call: Call): void {
   const request = Args.fromList(Array.from({ length: args.count - 3 }, (_, i) => args.copy(3 + i)))
   const spec = commandTableOf(call).specOf(request)
   if (spec === undefined) return reply.error(`ERR Command '${printable(args, 3, 128)}' not found`)
-  if (!spec.acceptsCount(request.count))
-    return reply.error(`ERR wrong number of arguments for '${spec.fullName}' command`)
+  if (!spec.acceptsCount(request.count)) return reply.error(arityError(spec.fullName))
   const { at, reason } = checkPermissions(call, user, spec, request) ?? {}
   if (reason === undefined) reply.ok()
   else if (reason === 'BY' || reason === 'GET') reply.bulkText(sortError(reason))

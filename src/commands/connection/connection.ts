@@ -9,7 +9,7 @@ import { useConfiguredLevels } from '../../session/consistency.ts'
 import { beginLogin } from '../../session/logins.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { clearAuthResult, logIn } from '../acl/login.ts'
-import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
+import { arityError, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { modeOf } from '../cluster/server-mode.ts'
 import { ALLOW_BUSY, type Command, FAST, LOADING, NO_AUTH, NOSCRIPT, STALE } from '../command.ts'
@@ -108,7 +108,7 @@ function writeHelloReply(call: Call): void {
 function ping(call: Call): void {
   const { args, reply, session } = call
   if (args.count > 2) {
-    reply.error("ERR wrong number of arguments for 'ping' command")
+    reply.error(arityError('ping'))
     return
   }
   if (session.subscriptions !== null && session.protocol === 2) {

@@ -26,7 +26,7 @@ import {
   LONG_DOUBLE_ZERO,
   readLongDouble,
 } from '../../store/strings/long-double.ts'
-import { NOT_A_FLOAT, NOT_AN_INTEGER } from '../arguments.ts'
+import { arityError, NOT_A_FLOAT, NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_HASH, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { eachRandomElement, removeElements, scanElements } from '../elements.ts'
@@ -51,7 +51,7 @@ function hmset(call: Call): void {
 function setFields(call: Call): number {
   const args = call.args
   if ((args.count & 1) === 1) {
-    call.reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
+    call.reply.error(arityError(call.spec.name))
     return -1
   }
   let ref = call.findToGrow(1, TYPE_HASH)

@@ -11,7 +11,7 @@ import { EVENT_MODULE } from '../../config/keyspace-events.ts'
 import { TYPE_JSON } from '../../store/entry.ts'
 import { documentOf } from '../../store/json/document.ts'
 import { type Json, type JsonLayout, prettyPrint } from '../../store/json/json-text.ts'
-import { SYNTAX_ERROR } from '../arguments.ts'
+import { arityError, SYNTAX_ERROR } from '../arguments.ts'
 import { type Command, KEYS_BUT_LAST, READONLY, SECOND_KEY, WRITE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
 import { abortReply, replyBytesMax } from '../reply-limit.ts'
@@ -79,7 +79,7 @@ function addMember(document: JsonDocument, { steps }: JsonPath, { bytes, depth }
 /** Atomic: all new documents are built before any is stored. */
 function mset(request: JsonRequest): Result {
   const { args, database, effects } = request.call
-  if (args.count % 3 !== 1) throw new JsonError("ERR wrong number of arguments for 'json.mset' command")
+  if (args.count % 3 !== 1) throw new JsonError(arityError('json.mset'))
   const updates = new Map<
     string,
     { readonly at: number; readonly text: Buffer; readonly isRepeated: boolean }

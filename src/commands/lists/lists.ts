@@ -7,7 +7,7 @@
 import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listCreate, listDrop, listLength, listPush } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
-import { MUST_BE_POSITIVE, NOT_AN_INTEGER, rangeStart, rangeStop } from '../arguments.ts'
+import { arityError, MUST_BE_POSITIVE, NOT_AN_INTEGER, rangeStart, rangeStop } from '../arguments.ts'
 import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { listBlockingCommands } from './list-blocking.ts'
@@ -66,7 +66,7 @@ function rpop(call: Call): void {
 function pop(call: Call, atHead: boolean): void {
   const hasCount = call.args.count > 2
   if (call.args.count > 3) {
-    return call.reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
+    return call.reply.error(arityError(call.spec.name))
   }
   const requested = hasCount ? call.integer(2) : 1
   if (!(requested >= 0)) return call.reply.error(MUST_BE_POSITIVE)

@@ -23,7 +23,7 @@ import {
   scoreOf,
 } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
-import { NOT_A_FLOAT, SYNTAX_ERROR } from '../arguments.ts'
+import { arityError, NOT_A_FLOAT, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { ElementScan } from '../element-scan.ts'
@@ -245,7 +245,7 @@ function zrevrank(call: Call): void {
 function replyRank(call: Call, isReverse: boolean): void {
   const { args, space, reply } = call
   const withScore = args.count === 4
-  if (args.count > 4) return reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
+  if (args.count > 4) return reply.error(arityError(call.spec.name))
   if (withScore && !args.is(3, 'WITHSCORE')) return reply.error(SYNTAX_ERROR)
   const ref = call.findTyped(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return

@@ -7,7 +7,7 @@ import { TYPE_STREAM } from '../../store/entry.ts'
 import { type Stream, streamOf } from '../../store/streams/stream.ts'
 import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { NODE_BYTES_MAX, opensNode, TrimRequest } from '../../store/streams/stream-layout.ts'
-import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
+import { arityError, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, WRITE } from '../command.ts'
 import { type IdForm, INVALID_ID, parseId, readId } from './stream-arguments.ts'
@@ -33,8 +33,7 @@ function xadd(call: Call): void {
   const form = from > args.count || args.is(options.at, '*') ? 'clock' : parseId(args, options.at, id)
   if (form === 'invalid') return reply.error(INVALID_ID)
   if (!resolveLimit(call, true)) return
-  if (args.count - from < 2 || (args.count - from) % 2 !== 0)
-    return reply.error("ERR wrong number of arguments for 'xadd' command")
+  if (args.count - from < 2 || (args.count - from) % 2 !== 0) return reply.error(arityError('xadd'))
   if ((form === 'whole' || form === 'ms') && id.isZero)
     return reply.error('ERR The ID specified in XADD must be greater than 0-0')
   let ref = call.findToGrow(1, TYPE_STREAM)

@@ -11,7 +11,7 @@ import type { Args } from '../../../resp/index.ts'
 import { TYPE_STRING } from '../../store/entry.ts'
 import { overwritePlain, replyPlain } from '../../store/plain-string.ts'
 import { writeString } from '../../store/strings/string.ts'
-import { SYNTAX_ERROR } from '../arguments.ts'
+import { arityError, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
 import {
   ALL_KEYS,
@@ -165,8 +165,7 @@ function delifeq(call: Call): void {
 
 function delex(call: Call): void {
   const { args, reply } = call
-  if (args.count !== 2 && args.count !== 4)
-    return reply.error("ERR wrong number of arguments for 'delex' command")
+  if (args.count !== 2 && args.count !== 4) return reply.error(arityError('delex'))
   const ref = call.findForWrite(1)
   if (ref === 0 || args.count === 2) removeIf(call, ref, ref !== 0)
   else if (call.space.entries.typeOf(ref) !== TYPE_STRING)
@@ -260,7 +259,7 @@ function mget(call: Call): void {
 
 function rejectIfUnpairedArgs(call: Call): boolean {
   if ((call.args.count & 1) === 1) return false
-  call.reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
+  call.reply.error(arityError(call.spec.name))
   return true
 }
 

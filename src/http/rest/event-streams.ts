@@ -5,6 +5,7 @@
 
 import { Buffer } from 'node:buffer'
 import { Args, type Endpoints, InputBuffer, longReplyBytesMin, ReplyToken } from '../../../resp/index.ts'
+import { arityError } from '../../commands/arguments.ts'
 import type { User } from '../../users/user.ts'
 import type { InProcessClient } from '../in-process-client.ts'
 import { type EventStream, jsonOf, type Requester } from '../route.ts'
@@ -24,8 +25,7 @@ const token = new ReplyToken()
  */
 export function checkStreamRequest(args: readonly string[], requester: Requester): string | undefined {
   const name = args[0]!.toLowerCase()
-  if ((name === 'monitor') !== (args.length === 1))
-    return `ERR wrong number of arguments for '${name}' command`
+  if ((name === 'monitor') !== (args.length === 1)) return arityError(name)
   return checkCommandAccess(name, name === 'subscribe' ? 'read' : 'write', requester)
 }
 
