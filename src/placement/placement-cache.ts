@@ -2,6 +2,7 @@
  * An LRU cache of placements. A placement is a pure function of its members and takes milliseconds to compute. The same
  * placements recur when members leave and rejoin, and across nodes in one process.
  */
+import { setBounded } from '../scheduling/bounded-map.ts'
 import type { Placement, PlacementMember } from './placement.ts'
 import { placementOf, type RingOptions, withRules } from './ring.ts'
 
@@ -22,12 +23,8 @@ export class PlacementCache {
       placement = options.epoch
         ? withRules(this.of(members, { ...options, epoch: 0 }), options)
         : placementOf(members, options)
-    } else {
-      this.counters.hits++
-      this.#byKey.delete(key)
-    }
-    this.#byKey.set(key, placement)
-    if (this.#byKey.size > ENTRIES_MAX) this.#byKey.delete(this.#byKey.keys().next().value!)
+    } else this.counters.hits++
+    setBounded(this.#byKey, key, placement, ENTRIES_MAX)
     return placement
   }
 }

@@ -2,6 +2,7 @@
  * A temporary blocklist of scripts and functions that wrote and then failed to terminate. Every node refuses them, so
  * that a retrying client cannot stall one primary after another.
  */
+import { setBounded } from '../scheduling/bounded-map.ts'
 import type { Script } from './script.ts'
 import { shaOf } from './script-cache.ts'
 
@@ -29,11 +30,8 @@ export class RefusedScripts {
 
   add(id: string, forMs: number): void {
     const untilMs = Math.max(this.#untilMs.get(id) ?? 0, this.#monotonicMs() + Math.min(forMs, REFUSED_MS))
-    this.#untilMs.delete(id)
-    this.#untilMs.set(id, untilMs)
-    if (this.#untilMs.size <= REFUSED_COUNT_MAX) return
-    this.droppedCount++
-    this.#untilMs.delete(this.#untilMs.keys().next().value!)
+    if (this.#untilMs.size === REFUSED_COUNT_MAX && !this.#untilMs.has(id)) this.droppedCount++
+    setBounded(this.#untilMs, id, untilMs, REFUSED_COUNT_MAX)
   }
 
   dropOld(): void {
