@@ -7,6 +7,7 @@ import { isHandoffTarget } from '../../../src/session/client-handoff.ts'
 import { ORDER_KEY } from '../../../src/shard-host/store/database-order.ts'
 import type { Directives } from '../client-fixture.ts'
 import { runUntilStable } from '../data-helpers.ts'
+import { BUS_PORT } from '../data-node.ts'
 import { DiskFixture } from '../disk-fixture.ts'
 import { failOver } from '../failover-helpers.ts'
 import { Scene, type SceneOptions, testIdleAndLoaded } from './scene.ts'
@@ -453,4 +454,88 @@ test('forget gives up the lost disks of running nodes without removing the nodes
   for (const number of [0, 1]) assert.equal(mesh.forget(scene.nodeAt(number).mesh.settings.id), undefined)
   scene.runFor(5000)
   for (const number of [0, 1, 2]) assert.equal(scene.call(number, 'GET key'), '"1"')
+})
+
+test('a node that loses power while it changes meshes does not lead the new one with the shard of the old one', () => {
+  // The fourth node has no seeds, and so founds a mesh of its own.
+  const seedsOf = (number: number): string[] => (number === 3 ? [] : [`10.0.0.1:${BUS_PORT}`])
+  const scene = new Scene(withDisks({}, { seedsOf }))
+  const { mesh } = scene
+  scene.call(0, 'SET key value')
+  const number = mesh.addNode()
+  const disk = mesh.disks[number]!
+  const storedMeshId = (): number | undefined =>
+    scene.nodeAt(number).mesh.disk!.disk.manifest.current!.roll?.meshId
+  scene.awaitReady(number)
+  scene.runFor(1000)
+  const { meshId } = scene.nodeAt(0).mesh.membership.identity
+  assert.notEqual(storedMeshId(), meshId)
+  disk.hangsAt = /^log/
+  scene.nodeAt(number).mesh.membership.meet(mesh.addresses[0]!)
+  scene.runUntil('the roster names the new mesh', () => storedMeshId() === meshId)
+  scene.runFor(50)
+  mesh.crash(number, false)
+  // The new roster is synced, but the records that drop the old shard are lost.
+  disk.losePower(0)
+  disk.recover()
+  mesh.isolate(mesh.addresses[number]!, true)
+  mesh.start(number)
+  scene.runFor(5000)
+  assert.equal(storedMeshId(), meshId)
+  assert.match(scene.call(number, 'SET key other'), /^-/)
+  mesh.isolate(mesh.addresses[number]!, false)
+  scene.assertHealed()
+  assert.equal(scene.call(number, 'GET key'), '"value"')
+})
+
+test('a renamed key that expires before its record is written stays on the disk until an entry deletes it', () => {
+  const scene = new Scene(withDisks({ 'enable-debug-command': 'yes' }, { size: 1 }))
+  const disk = scene.mesh.disks[0]!
+  const { log } = scene.nodeAt(0).mesh.disk!.disk
+  scene.fill('key', 200)
+  scene.call(0, 'SETRANGE large 39999 x', 'PEXPIRE large 100')
+  assert.equal(scene.call(0, 'DEBUG SET-ACTIVE-EXPIRE 0'), '+OK')
+  scene.nodeAt(0).save()
+  scene.runUntil('the scan has begun', () => log.isSnapshotScanning)
+  // The record with the rename stays open while the previous one is being synced.
+  disk.hangsAt = /^log/
+  scene.connect(0).send('SET other 1')
+  scene.runFor(2)
+  scene.connect(0).send('RENAME large renamed')
+  scene.runFor(2)
+  assert.ok(log.isSnapshotScanning)
+  scene.runFor(150)
+  const { lsn } = log
+  disk.recover()
+  disk.hangsAt = /^log/
+  scene.runUntil('the record is written', () => log.syncing >= lsn)
+  scene.mesh.crash(0, false)
+  disk.recover()
+  scene.mesh.start(0)
+  scene.awaitReady(0)
+  // The replay oracle compares the loaded keys with those at the same position of the log.
+  assert.deepEqual(scene.mesh.faults, [])
+})
+
+test('a node that has left and rejoined is not taken as gone, although one that missed its return forms the member list', () => {
+  const scene = new Scene(withDisks({}, { size: 5 }))
+  const idOf = (number: number): string => scene.nodeAt(number).mesh.settings.id
+  // The node with the lowest ID forms the list.
+  const [outdated, rejoined, ...others] = scene.roles.sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))
+  const id = idOf(rejoined)
+  const departures = (): boolean[] =>
+    scene.mesh.up.map(({ mesh }) => mesh.raft!.host.directory.hasDeparted(id))
+  scene.drain(rejoined)
+  scene.runFor(5000)
+  assert.deepEqual(departures(), [true, true, true, true])
+  scene.mesh.abandon(outdated)
+  scene.runFor(30_000)
+  start(scene, [rejoined])
+  runUntilStable(scene.mesh)
+  scene.runFor(1000)
+  losePower(scene, [rejoined, ...others])
+  start(scene, [outdated, ...others])
+  scene.runUntil('all are members', () => scene.mesh.up.every(({ mesh }) => mesh.members.isUp))
+  scene.runFor(5000)
+  assert.deepEqual(departures(), [false, false, false, false])
 })
