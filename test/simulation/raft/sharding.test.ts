@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { GROUP_ROLE, roleValue } from '../../../src/config/roles.ts'
+import { nodeOf } from '../../../src/shard/member.ts'
 import type { Shard } from '../../../src/shard/shard.ts'
 import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import type { Directives } from '../client-fixture.ts'
@@ -380,4 +381,47 @@ test('rebalance-rate limits what each primary sends to a joining node, and can b
   }
   scene.runFor(1000)
   assert.equal(scene.statAt(joined, 'mesh_slots_importing'), 0)
+})
+
+test('a primary that drops its keys for another hash secret drops them from its disk too', () => {
+  const scene = shardedScene(3, PERSISTENT)
+  const number = scene.mesh.nodes.findIndex((_, at) => hostAt(scene, at).shards.at(0)!.primary !== null)
+  const other = (number + 1) % 3
+  const keyCount = (): number => scene.nodeAt(number).node.space.totalKeyCount()
+  setAll(scene, number, keys(100))
+  scene.runFor(100)
+  // As if the next append came from another history.
+  test.mock.method(hostAt(scene, number).store, 'adoptSecret', () => false, { times: 1 })
+  scene.connect(other).send(`SET ${keyAt(scene.mesh, other)} 1`)
+  scene.runUntil('the keys are dropped', () => keyCount() === 0)
+  scene.mesh.isolate(scene.mesh.addresses[number]!, true)
+  scene.runFor(100)
+  scene.restart(number)
+  scene.runFor(1000)
+  assert.equal(keyCount(), 0)
+})
+
+test('a restarted node that gossip does not admit again holds the placement only for a limited time', () => {
+  const scene = shardedScene(5, { ...PERSISTENT, 'split-brain-strategy': 'none' })
+  const { members } = scene.nodeAt(0).mesh
+  const { id } = scene.nodeAt(3).mesh.settings
+  const { directory, links, shards } = hostAt(scene, 0)
+  const { readmissionMsMax } = directory.desired.limits
+  const ownedSlots = (): number =>
+    shards.all
+      .filter(({ state }) => state.configuration.voters.map(nodeOf).includes(id))
+      .reduce((sum, { descriptor }) => sum + descriptor.slots.size, 0)
+  const before = ownedSlots()
+  // Gossip admits nobody while a member is unreachable, and this strategy never removes one.
+  scene.mesh.crash(4, true)
+  scene.restart(3)
+  scene.runFor(readmissionMsMax - 1000)
+  assert.ok(!members.placement.members.includes(id))
+  assert.equal(ownedSlots(), before)
+  scene.runFor(readmissionMsMax)
+  assert.ok(
+    links.memberAt(id) !== undefined && !scene.nodeAt(3).mesh.members.isUp,
+    'the node is still waiting',
+  )
+  assert.ok(ownedSlots() < before, 'its slots have begun to move')
 })
