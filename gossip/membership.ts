@@ -569,9 +569,21 @@ export class Membership {
     this.#hasChanges = false
     if (this.#phase === 'running') {
       if (this.#discovery.isMeshDead(this.#generation)) this.#onEnded(this.#generation)
-      else this.#discovery.bootstrapIfDue(this.#generation)
+      else {
+        this.#adoptFormerMembersIfLeading()
+        this.#discovery.bootstrapIfDue(this.#generation)
+      }
     }
     this.#scheduleTick()
+  }
+
+  /** The application may elect a node that was never admitted. It has the data then, and may be the only one that can go on. */
+  #adoptFormerMembersIfLeading(): void {
+    const { bootstrap } = this.#discovery
+    const isWaiting =
+      this.#generation.agreement.state.members.size === 0 && this.#formerState.members.size > 0
+    if (isWaiting && !bootstrap.isRebootstrap && this.#options.leadsMesh?.())
+      bootstrap.onSelfRemoved(this.#formerState)
   }
 
   #scheduleTick(): void {

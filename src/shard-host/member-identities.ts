@@ -13,6 +13,7 @@
  * EXAMPLE. B is backed up during start 4a, and restarts as 5c. The backup is restored, and B presents 3f, 4a and 5e. A remembers
  * 5c, and tells B that it is gone. B draws a new storage ID, and is synced before it counts again.
  */
+import { setBounded } from '../scheduling/bounded-map.ts'
 import { type Member, type NodeId, nodeOf } from '../shard/member.ts'
 import { STARTS_MAX } from '../transport/verbs/shard.ts'
 
@@ -75,8 +76,7 @@ export class MemberIdentities {
     // A start that is older than the whole list has merely been dropped from it.
     if (known?.member === member && known.start > starts[0]! && !starts.includes(known.start))
       return this.markGone(member)
-    peerStarts.set(nodeOf(member), { member, start })
-    if (peerStarts.size > RECORDS_MAX) peerStarts.delete(peerStarts.keys().next().value!)
+    setBounded(peerStarts, nodeOf(member), { member, start }, RECORDS_MAX)
     this.version++
   }
 }

@@ -352,3 +352,23 @@ test('a restarted standby serves and is ready, although gossip does not admit it
   assert.equal(scene.call(standby!, 'GET key'), '"value"')
   assert.ok(!scene.nodeAt(standby!).mesh.members.isUp)
 })
+
+test('a primary that gossip has never admitted forms the member list again, with the settings of the mesh', () => {
+  const scene = new Scene({ size: 5 })
+  const [primary, restarted, other, ...standbys] = scene.roles
+  scene.call(primary, 'CONFIG SET maxmemory-policy allkeys-lfu')
+  scene.runFor(1000)
+  for (const number of standbys) scene.mesh.abandon(number)
+  scene.restart(restarted)
+  scene.awaitReady(restarted)
+  scene.mesh.abandon(other)
+  const { links } = scene.nodeAt(restarted).mesh.raft!.host
+  scene.runUntil('the role is handed over', () => scene.shardAt(primary).primary!.transferTo(links.self))
+  scene.runUntil('it is the primary', () => scene.shardAt(restarted).primary !== null)
+  assert.equal(scene.nodeAt(restarted).mesh.membership.identity.stage, 'joining')
+  scene.assertHealed()
+  scene.mesh.addNode()
+  scene.assertHealed()
+  for (const number of scene.roles)
+    assert.match(scene.call(number, 'CONFIG GET maxmemory-policy'), /allkeys-lfu/)
+})
