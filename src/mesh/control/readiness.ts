@@ -85,9 +85,11 @@ export class MeshReadiness {
   }
 
   get isServing(): boolean {
-    if (this.#deps.disk?.failover.isBreakingLinks) return false
+    const { disk, node } = this.#deps
+    // A node that does not know the users yet admits no client from another machine.
+    if (disk?.failover.isBreakingLinks || !node.users.isKnown) return false
     // Unlike with other long scripts, the peers take over from a node whose script is overdue.
-    return this.#slots.isServing && !this.#deps.node.scripting.long?.isOverdue
+    return this.#slots.isServing && !node.scripting.long?.isOverdue
   }
 
   get isReady(): boolean {

@@ -372,3 +372,19 @@ test('a primary that gossip has never admitted forms the member list again, with
   for (const number of scene.roles)
     assert.match(scene.call(number, 'CONFIG GET maxmemory-policy'), /allkeys-lfu/)
 })
+
+test('a new node that has found the primary, but no member list and so no users, does not claim to serve', () => {
+  const scene = new Scene({ areDatagramsBlocked: true })
+  const [primary, replica, other] = scene.roles.map((number) => scene.mesh.addresses[number]!)
+  scene.mesh.isolate(primary!, true)
+  scene.mesh.world.cut(replica!, other!)
+  scene.mesh.world.cut(other!, replica!)
+  scene.runFor(30_000)
+  // The two replicas elect a primary through the new node, which relays their link.
+  const { mesh, node } = scene.nodeAt(scene.mesh.addNode())
+  scene.mesh.isolate(primary!, true)
+  scene.runUntil('it reaches the primary', () => mesh.readiness.areAllSlotsAvailable)
+  assert.ok(!node.state.users.isKnown)
+  assert.ok(!mesh.readiness.isServing)
+  scene.runUntil('it serves', () => mesh.readiness.isServing)
+})
