@@ -406,6 +406,7 @@ export class RaftCore implements ReplicationCore {
       this.#resignIfUnfit(shard)
     }
     this.host.flush()
+    this.#roleTracker.flush()
   }
 
   #requestTick(): void {

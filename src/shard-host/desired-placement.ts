@@ -35,6 +35,13 @@ export interface DesiredPlacementDeps extends Pick<MeshContext, 'clock' | 'node'
   linkedMember(nodeId: NodeId): Member | undefined
 }
 
+/** How well a node is suited to be a primary. */
+interface Fitness {
+  readonly isUnfit: boolean
+  readonly isSlow: boolean
+  readonly priority: number
+}
+
 const JOINING: readonly string[] = ['joining', 'weakly-up']
 
 export class DesiredPlacement {
@@ -48,8 +55,9 @@ export class DesiredPlacement {
   /** When no node was last waiting for its readmission. */
   #unheldMs = 0
   #actual: { readonly shards: unknown; readonly slotSets: readonly SlotSet[] } | undefined
-  /** Since the last `refresh`. */
+  /** Both since the last `refresh`. */
   readonly #owners = new Map<Descriptor, readonly NodeId[]>()
+  readonly #fitness = new Map<NodeId, Fitness>()
 
   constructor(
     deps: DesiredPlacementDeps,
@@ -92,6 +100,7 @@ export class DesiredPlacement {
   refresh(): void {
     const { clock, members, selfId } = this.#deps
     this.#owners.clear()
+    this.#fitness.clear()
     const isPlaced = members.isUp || members.agreed.get(selfId)?.status === 'leaving'
     const nowMs = clock.monotonicMs()
     const awaitsReadmission = this.#awaitsReadmission
@@ -195,22 +204,33 @@ export class DesiredPlacement {
 
   /** Every move of the primary pauses clients, so among equals, the primary of `kept` stays. */
   #rank(owners: readonly NodeId[], kept: Configuration | undefined): NodeId[] {
-    const { members, node } = this.#deps
-    // A node with a disk stays an owner while it shuts down, and while its disk is bad.
-    const unfitness = (id: NodeId): number =>
-      Number(node.disk !== null && !members.peerStatuses.mayBePrimary(id))
     const primaryId = kept?.primary ? nodeOf(kept.primary) : undefined
-    const slowness = (id: NodeId): number => Number(members.peerStatuses.isSlow(id))
-    const priority = (id: NodeId): number =>
-      id === members.preferredId
-        ? 0
-        : priorityOf(members.agreed.get(id)?.roles ?? []) || Number.MAX_SAFE_INTEGER
     return owners.toSorted(
       (a, b) =>
-        unfitness(a) - unfitness(b) ||
-        slowness(a) - slowness(b) ||
-        priority(a) - priority(b) ||
+        compareFitness(this.#fitnessOf(a), this.#fitnessOf(b)) ||
         Number(b === primaryId) - Number(a === primaryId),
     )
   }
+
+  #fitnessOf(id: NodeId): Fitness {
+    const known = this.#fitness.get(id)
+    if (known !== undefined) return known
+    const { members, node } = this.#deps
+    const priority = priorityOf(members.agreed.get(id)?.roles ?? []) || Number.MAX_SAFE_INTEGER
+    const fitness = {
+      // A node with a disk stays an owner while it shuts down, and while its disk is bad.
+      isUnfit: node.disk !== null && !members.peerStatuses.mayBePrimary(id),
+      isSlow: members.peerStatuses.isSlow(id),
+      priority: id === members.preferredId ? 0 : priority,
+    }
+    this.#fitness.set(id, fitness)
+    return fitness
+  }
+}
+
+/** The better primary comes first. */
+function compareFitness(a: Fitness, b: Fitness): number {
+  return (
+    Number(a.isUnfit) - Number(b.isUnfit) || Number(a.isSlow) - Number(b.isSlow) || a.priority - b.priority
+  )
 }

@@ -55,6 +55,8 @@ export class RoleTracker {
   #table: OwnersTable | undefined
   #desired: Placement | undefined
   #needsFullUpdate = true
+  /** One of several shards has changed, of which this node is not the primary. */
+  #isPublishDue = false
 
   constructor(deps: RoleTrackerDeps, listeners: RoleListeners) {
     this.#deps = deps
@@ -85,15 +87,31 @@ export class RoleTracker {
 
   /** Call after every step of the core. It is cheap if nothing has changed. */
   update(scope: StepScope): void {
-    const { host, members } = this.#deps
+    const { host, members, wake } = this.#deps
     const isFull = scope === 'all' || this.#needsFullUpdate || host.shards.all !== this.#shards
     this.#needsFullUpdate = false
     const hasNewRoutes = isFull && this.#replaceRoutes()
-    let hasChanged = hasNewRoutes || (isFull && (members.placement !== this.#desired || this.#hasModeChanged))
-    for (const route of this.routes)
-      if (isFull || route.isLed || (scope !== undefined && route.shard === scope))
-        hasChanged = route.update() || hasChanged
-    if (hasChanged) this.#publish(hasNewRoutes)
+    let isUrgent = hasNewRoutes || (isFull && (members.placement !== this.#desired || this.#hasModeChanged))
+    for (const route of this.routes) {
+      const { isLed } = route
+      const mayHaveChanged = isFull || isLed || (scope !== undefined && route.shard === scope)
+      if (!mayHaveChanged || !route.update()) continue
+      if (isLed || this.routes.length === 1) isUrgent = true
+      else if (!this.#isPublishDue) {
+        this.#isPublishDue = true
+        wake()
+      }
+    }
+    if (isUrgent) this.#publish(hasNewRoutes)
+  }
+
+  /**
+   * Call at the end of each event loop iteration. A change of the placement changes dozens of shards several times each, and
+   * rebuilding the table for every message would keep a busy node from ever catching up. Until then, a request may go to a node
+   * that refuses it, which is harmless.
+   */
+  flush(): void {
+    if (this.#isPublishDue) this.#publish(false)
   }
 
   forgetMesh(): void {
@@ -113,6 +131,7 @@ export class RoleTracker {
     const { clock, members, roles } = this.#deps
     const { routes } = this
     const previous = this.#published
+    this.#isPublishDue = false
     const published = new Map(
       routes.map((route) => [
         route,

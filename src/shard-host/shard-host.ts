@@ -291,9 +291,11 @@ export class ShardHost {
     this.writer.propose()
     if (message.type === 'shard') return this.#receiveForShard(peer, message, envelope)
     this.#adoptSecretOfMesh(peer, message)
+    const { members } = this.shards
     this.table.receive(peer.member, message)
     this.requestTick()
-    this.#afterStep('all')
+    // Most of these messages only confirm a broadcast.
+    this.#afterStep(this.shards.members === members ? undefined : 'all')
   }
 
   #receiveForShard(peer: LinkedMember, message: ShardMessage, envelope: Envelope): void {

@@ -56,7 +56,7 @@ export class Resharding {
     const led = [...this.#shards.values()].filter(({ primary }) => primary !== null)
     for (const shard of led) {
       this.#cancelIfAbandoned(shard)
-      this.#splitIfDesired(shard)
+      this.#splitIfDesired(shard, nowMs)
     }
     if (this.#pendingMerge !== null) this.#continueMerge(this.#pendingMerge, nowMs)
     else if (this.#mergeBackoff.isDue(nowMs) && this.#host.membership.mayMerge())
@@ -72,13 +72,13 @@ export class Resharding {
     return parts
   }
 
-  #splitIfDesired(shard: Shard): void {
+  #splitIfDesired(shard: Shard, nowMs: number): void {
     const {
       descriptor: { id, slots },
       primary,
     } = shard
     const parts = this.#desiredPartsOf(shard)
-    if (parts.length < 2 || !primary!.isSteady) return
+    if (parts.length < 2 || !primary!.isSteady || !shard.state.table.pauses.admit(nowMs)) return
     const children = parts.map((part) => ({ id: newShardId(this.#host), slots: slots.intersection(part) }))
     primary!.append({ kind: 'split', shardId: id, children, databaseOrder: this.#host.store.databaseOrder })
   }

@@ -19,6 +19,7 @@ import { TIMINGS } from './timings.ts'
 /** What a shard needs from the node's table of shards. */
 export interface TablePorts {
   readonly moves: MovePacing
+  readonly pauses: { admit(nowMs: number): boolean }
   send(to: Member, message: ShardMessage): void
   /** Whether a majority of the data nodes has a descriptor of this shard that names the node. */
   isWidelyKnown(shardId: ShardId, nodeId: NodeId): boolean

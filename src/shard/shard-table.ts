@@ -15,6 +15,7 @@ import { HeldMessages } from './held-messages.ts'
 import type { Host } from './host.ts'
 import { type Member, type NodeId, nodeOf } from './member.ts'
 import type { DescriptorsMessage, Message } from './messages.ts'
+import { PausePacing } from './pause-pacing.ts'
 import { Resharding } from './resharding.ts'
 import { Shard } from './shard.ts'
 import { ShardState, type TablePorts } from './shard-state.ts'
@@ -51,6 +52,7 @@ export class ShardTable {
     const sender = this.heldMessages ?? host
     this.#ports = {
       moves: this.moves,
+      pauses: new PausePacing(this.#shards),
       send: (to, message) => {
         this.#inform(to)
         sender.send(to, message)

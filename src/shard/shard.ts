@@ -57,6 +57,7 @@ export class Shard {
   #electionDueMs = NEVER
   /** When this member last refused a vote because it still had a working primary. */
   #refusedMs = Number.NEGATIVE_INFINITY
+  #hasDeferred = false
   /** The entries that all members had at this time. */
   #retention = { index: 0, sinceMs: 0 }
   /** Set when the shard is retired. Its log may live on in its successor, whose commits settle nothing here. */
@@ -232,8 +233,22 @@ export class Shard {
     } else if (isPreVote && mayStandAgain && hasBetterCopy(state, request)) {
       // Candidates fetch no entries, so waiting for better-ranked voters that lag would only lengthen the outage.
       this.#electionDueMs = nowMs
-    }
+    } else if (isGranted && request.kind === 'ordinary') this.#deferTo(from, nowMs)
     state.send(from, { type: 'vote-reply', round, ...ballotOf(state, isGranted) })
+  }
+
+  /**
+   * Staggering prevents split votes only while messages take less than the stagger. So a voter also gives way to a better-ranked
+   * one whose pre-vote it grants. It does so once for each outage, because that one may be unable to win.
+   */
+  #deferTo(candidate: Member, nowMs: number): void {
+    const { configuration, descriptor, host } = this.state
+    if (this.#hasDeferred || this.role === 'primary' || this.role === 'candidate') return
+    const ranking = [...host.membership.desiredOwners(descriptor), ...configuration.voters.map(nodeOf)]
+    if (ranking.indexOf(nodeOf(candidate)) > ranking.indexOf(nodeOf(host.self))) return
+    this.#hasDeferred = true
+    this.#election = null
+    this.#electionDueMs = nowMs + this.#randomTimeoutMs()
   }
 
   #onVoteReply(from: Member, reply: VoteReply): void {
@@ -262,6 +277,7 @@ export class Shard {
     const { configuration, descriptor, host, transferBackoff } = this.state
     const { isCommitted, primary } = configuration
     this.#electionTimeout.reset()
+    this.#hasDeferred = false
     const [preferred] = host.membership.desiredOwners(descriptor)
     if (isCommitted && primary !== null && nodeOf(primary) === preferred) transferBackoff.reset()
   }

@@ -19,6 +19,8 @@ export const TIMINGS = {
   candidateWaitMs: 1000,
   /** The shortest time for which a new primary keeps its role, so that nodes which disagree on the placement still serve. */
   tenureMs: 2000,
+  /** The longest that a split or transfer waits for the one before it. */
+  pauseTurnMsMax: 3000,
   /** The pause after a failed merge or voluntary transfer, which doubles with each failure. */
   voluntaryBackoffMs: 4000,
   voluntaryBackoffMsMax: 300_000,

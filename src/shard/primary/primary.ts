@@ -427,14 +427,14 @@ export class Primary implements Appender, MemberHealth {
   }
 
   #transferToPreferred(nowMs: number): void {
-    const { configuration, descriptor, host } = this.#state
+    const { configuration, descriptor, host, table, transferBackoff } = this.#state
     for (const nodeId of host.membership.desiredOwners(descriptor)) {
       const voter = configuration.voters.find(
         (member) => nodeOf(member) === nodeId && this.isCaughtUp(member),
       )
       if (voter === undefined) continue
-      if (voter !== host.self && this.isSteady && this.transferTo(voter))
-        this.#state.transferBackoff.pause(nowMs)
+      if (voter !== host.self && this.isSteady && table.pauses.admit(nowMs) && this.transferTo(voter))
+        transferBackoff.pause(nowMs)
       return
     }
   }

@@ -195,3 +195,23 @@ test('a voter that has just refused a pre-vote stands at once when it loses the 
   cluster.runFor(30)
   assert.notEqual(cluster.shard('C').primary, null)
 })
+
+for (const latencyMs of [60, 80]) {
+  test(`voters that are ${latencyMs} ms apart do not split the vote`, () => {
+    const cluster = new Scenario({ nodes: 'ABCDE' })
+    cluster.latencyMs = () => latencyMs
+    cluster.stop('A')
+    const requests = cluster.record(() => cluster.runUntilPrimary('B'), / {2}vote for/)
+    assert.deepEqual(new Set(requests.map((line) => line[0])), new Set('B'))
+    assert.equal(cluster.shard('B').state.term, 2)
+  })
+}
+
+test('a voter gives way only once to a better-ranked one that cannot win', () => {
+  const cluster = new Scenario()
+  cluster.lose('C', 'B', /granted/)
+  cluster.stop('A')
+  const stoppedMs = cluster.nowMs
+  cluster.runUntilPrimary('C')
+  assert.ok(cluster.nowMs - stoppedMs < 3 * TIMINGS.electionTimeoutMs)
+})

@@ -353,3 +353,45 @@ test('a primary that has lost most voters does not act on a merge that another h
   cluster.node('A').table.flush()
   assert.deepEqual(epochsAt(cluster, 'A'), [2, 2])
 })
+
+/** A leads three shards, and each of them should be split. */
+function beforeThreeSplits(): Scenario {
+  const cluster = new Scenario()
+  const divide = (size: number): void => {
+    const starts = [0, 1, 2, 3, 4, 5].filter((slot) => slot % size === 0)
+    cluster.desire({
+      shards: starts.map((start) => ({
+        slots: SlotSet.of({ start, end: start + size }),
+        owners: [...'ABC'],
+      })),
+    })
+  }
+  divide(2)
+  cluster.converge()
+  cluster.moveAway('A', 20)
+  divide(1)
+  return cluster
+}
+
+function pausedSlotCount(cluster: Scenario): number {
+  return [0, 1, 2, 3, 4, 5].filter((slot) => !cluster.shard('A', slot).primary?.mayPropose).length
+}
+
+test('a node splits one shard at a time', () => {
+  const cluster = beforeThreeSplits()
+  let pausedMax = 0
+  cluster.runUntil('all are split', () => {
+    pausedMax = Math.max(pausedMax, pausedSlotCount(cluster))
+    return cluster.isConverged
+  })
+  assert.equal(pausedMax, 2)
+})
+
+test('a split that does not end holds up the next only for a while', () => {
+  const cluster = beforeThreeSplits()
+  cluster.hold('A', 'BC', /split/)
+  cluster.runFor(TIMINGS.pauseTurnMsMax - 500)
+  assert.equal(pausedSlotCount(cluster), 2)
+  cluster.runFor(1000)
+  assert.equal(pausedSlotCount(cluster), 4)
+})
