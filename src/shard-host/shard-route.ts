@@ -58,6 +58,8 @@ export class ShardRoute {
   #followed: { readonly member: Member; readonly nodeId: string; readonly term: number } | undefined
   /** Until when the route names a likely primary. Undefined while the real one is known. */
   #electionEndsMs: number | undefined
+  /** The primary of the shard that this one has replaced, which stands first. Undefined once a primary is known. */
+  #parentPrimaryId: string | undefined
   /** The list from which `voterIds` was derived. */
   #voters: readonly string[] | undefined
 
@@ -70,6 +72,7 @@ export class ShardRoute {
     this.voterIds = former?.voterIds ?? []
     this.#electionEndsMs = former === undefined ? Number.NEGATIVE_INFINITY : former.#electionEndsMs
     if (former?.id === id) this.noticedCommitIndex = former.noticedCommitIndex
+    else this.#parentPrimaryId = former?.decided.primaryId
     const obstacles = {
       isQuorumLost: false,
       isWritePaused: false,
@@ -99,7 +102,7 @@ export class ShardRoute {
     const notice = needsNotice ? this.#deps.noticeOf(this) : undefined
     const haveVotersChanged = this.#trackVoters(notice)
     const knownId = primary === null ? (this.#followed?.nodeId ?? notice?.primaryId) : selfId
-    if (knownId !== undefined) this.#electionEndsMs = undefined
+    if (knownId !== undefined) this.#electionEndsMs = this.#parentPrimaryId = undefined
     if (notice !== undefined) this.noticedCommitIndex = notice.commitIndex
     if (hasTermChanged) this.termChanges++
     const primaryId = knownId ?? this.#likelyPrimary()
@@ -130,6 +133,7 @@ export class ShardRoute {
     const { isWhole = false, log, term, votedFor } = this.shard?.state ?? {}
     // A vote is no hint any more once its winner has appended an entry.
     const candidateIds = votedFor && log!.last.term < term! ? [nodeOf(votedFor)] : []
+    if (this.#parentPrimaryId !== undefined) candidateIds.push(this.#parentPrimaryId)
     return [...candidateIds, ...rankedIds(this), ...this.voterIds].find(
       (id) => this.voterIds.includes(id) && (id === selfId ? isWhole : isLinked(this, id)),
     )

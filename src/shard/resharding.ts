@@ -15,6 +15,7 @@
  *   5. The target's primary gives up by stepping down.
  *   6. The source appends `cancel`, and resumes, once the target has been retired or has committed a configuration in a later
  *      term. The merge can then never commit: a primary that had it in its log would have retired the source instead.
+ *   7. The primary that commits a `split` or `merge` stands in the new shards at once, and transfers them later if necessary.
  *
  * EXAMPLE. A leads S and T, the latter in term 4, and freezes S. Voter C is down, so A steps down in T after a second. A is
  * elected again in term 5, and commits its configuration there. S sees that, and cancels the freeze.

@@ -176,9 +176,12 @@ export class ShardTable {
     const successors = successorsOf(shard)
     if (successors === null) return
     // Members that receive the seal before the descriptors enter the new shards with whole copies.
-    shard.primary?.flush()
+    const { primary } = shard
+    primary?.flush()
     if (!this.#replaceShards(successors)) assertionFailed('New shards must replace exactly their parents.')
     this.#broadcast()
+    // Its vote requests follow the descriptors, so no other voter stands, however slow the links are.
+    if (primary !== null) for (const { id } of successors) this.#shards.get(id)!.takeOver()
   }
 
   /** Adopts the descriptors of higher epochs. Returns false, and changes nothing, if they contradict the known ones. */

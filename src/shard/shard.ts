@@ -161,6 +161,11 @@ export class Shard {
     this.primary?.flush()
   }
 
+  /** Stands without a pre-vote. The caller must know that no primary relies on the promises of the voters. */
+  takeOver(): void {
+    if (eligibilityOf(this.state) === 'ordinary') this.#stand('transfer')
+  }
+
   /** Becomes a follower. A primary can return only in a new term. */
   stepDown(): void {
     this.primary?.stop()
@@ -198,9 +203,8 @@ export class Shard {
     if (body.type === 'withdraw') this.#follower.endClaimOf(from)
     else if (body.type === 'check') this.#follower.onCheck(from, body)
     else if (body.type === 'fetch') this.#follower.onFetch(from, body)
-    else if (body.type === 'take-over') {
-      if (eligibilityOf(this.state) === 'ordinary') this.#stand('transfer')
-    } else if (body.type === 'append' || body.type === 'sync') {
+    else if (body.type === 'take-over') this.takeOver()
+    else if (body.type === 'append' || body.type === 'sync') {
       if (this.#election !== null) this.#cancelElection()
       if (body.type === 'append') this.#follower.onAppend(from, body, commit)
       else this.#follower.onSync(from, body, commit)

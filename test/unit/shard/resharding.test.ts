@@ -37,7 +37,7 @@ function epochsAt(cluster: Scenario, id: string): number[] {
   return Array.from(cluster.node(id).table.shards, ({ descriptor }) => descriptor.epoch)
 }
 
-test('a split moves no data, and each child elects its own primary', () => {
+test('a split moves no data, and its primary is elected in each child before it transfers any', () => {
   const cluster = new Scenario()
   cluster.fill('A', 20)
   desireSplit(cluster, 'ABC', 'BAC')
@@ -45,10 +45,12 @@ test('a split moves no data, and each child elects its own primary', () => {
     cluster.record(() => cluster.converge(), /> C .*(\[|sync| {2}vote)/),
     `
     A > C  term 1  append after 1:21 [split]
-    B > C  term 2  vote for 1:1?
-    A > C  term 2  vote for 1:1?
-    B > C  term 2  append after 1:1 [start]
+    A > C  term 2  vote for 1:1? (transfer)
+    A > C  term 2  vote for 1:1? (transfer)
     A > C  term 2  append after 1:1 [start]
+    A > C  term 2  append after 1:1 [start]
+    B > C  term 3  vote for 2:2? (transfer)
+    B > C  term 3  append after 2:2 [start]
     `,
   )
 })
@@ -117,7 +119,7 @@ test('a merge moves no data', () => {
     `
     A > C  term 2  append after 2:3 [freeze]
     A > C  term 2  append after 2:3 [merge]
-    A > C  term 3  vote for 2:1?
+    A > C  term 3  vote for 2:1? (transfer)
     A > C  term 3  append after 2:1 [start]
     `,
   )
