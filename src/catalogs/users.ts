@@ -66,7 +66,9 @@ export class MeshUsers implements UserPeers {
     const { users } = node
     if (users.isKnown) return
     const owners = roles.table.members
-    const isMember = settings.isEdge ? owners.length > 0 : members.isUp || roles.ownsAll || core.isStandby
+    // A restarted node may be a voter long before gossip admits it again.
+    const isDataMember = members.isUp || owners.includes(settings.id) || core.isStandby
+    const isMember = settings.isEdge ? owners.length > 0 : isDataMember
     if (!isMember || !catalogs.isMajority(this.#receivedFrom)) return
     this.#majorityMs = Math.min(this.#majorityMs, clock.monotonicMs())
     const isAwaited = (id: string): boolean =>

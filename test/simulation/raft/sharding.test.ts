@@ -425,3 +425,15 @@ test('a restarted node that gossip does not admit again holds the placement only
   )
   assert.ok(ownedSlots() < before, 'its slots have begun to move')
 })
+
+test('a restarted voter learns the users and serves, although gossip does not admit it', () => {
+  const scene = shardedScene(5, { 'split-brain-strategy': 'none' })
+  const key = keys(100).find(
+    (name) => ownersOf(scene, name).includes(0) && !ownersOf(scene, name).includes(4),
+  )!
+  scene.mesh.world.pause(scene.mesh.addresses[4]!)
+  scene.restart(0)
+  scene.runUntil('it knows the users', () => scene.nodeAt(0).node.state.users.isKnown)
+  assert.equal(scene.call(0, `SET ${key} 1`), '+OK')
+  assert.ok(!scene.nodeAt(0).mesh.members.isUp)
+})
