@@ -123,10 +123,17 @@ export class LivenessOracle {
       const state = stateAt(number)
       return state?.isWhole === true && state.log.lastIndex > 0 && voters.includes(state.host.self)
     }
-    const quorum = sets
-      .map((set) => numbersOf(set).filter(isWholeVoter))
-      .find(({ length }) => 2 * length > voters.length)
-    return (quorum ?? []).reduce((set, number) => set | (1 << number), 0)
+    const connected = sets.find((set) => 2 * numbersOf(set).filter(isWholeVoter).length > voters.length) ?? 0
+    return numbersOf(connected)
+      .filter((number) => isWholeVoter(number) && this.#canKnowUsers(number, connected))
+      .reduce((set, number) => set | (1 << number), 0)
+  }
+
+  /** A restarted node admits no client until it has the users of a majority of the nodes with data, not only of one shard. */
+  #canKnowUsers(number: number, connected: NodeSet): boolean {
+    const { mesh, node } = this.#mesh.nodes[number]!
+    const owners = setOf(mesh.roles.table.members)
+    return node.state.users.isKnown || 2 * sizeOf(owners & connected) > sizeOf(owners)
   }
 
   /** Returns the maximal sets of healthy nodes that reach each other. */
