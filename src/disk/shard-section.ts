@@ -26,7 +26,7 @@ import {
 import type { ShardHost } from '../shard-host/shard-host.ts'
 import { effectsEndOf } from '../shard-host/store/batch-layout.ts'
 import { readEffect } from '../shard-host/store/encoded-effect.ts'
-import { Slabs, spanOf } from '../shard-host/store/span.ts'
+import { borrowBatch, spanOf } from '../shard-host/store/span.ts'
 import { count, flag, list, nullable, record, reject, u32 } from '../shard-host/wire/codec.ts'
 import * as layouts from '../shard-host/wire/layouts.ts'
 import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
@@ -54,7 +54,6 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
   /** As of the last time that the section was read or written. */
   #stored = new Map<ShardId, StoredShard>()
   /** The buffer of a record is reused for the next one, but entries stay in the log. */
-  readonly #slabs = new Slabs()
 
   constructor(host: ShardHost, wal: WriteAheadLog) {
     this.#host = host
@@ -111,7 +110,7 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
       const log =
         tail === null
           ? previous.get(id)?.log
-          : logOf(this.#host, { ...tail, uncommitted: tail.uncommitted.map((entry) => this.#copyOf(entry)) })
+          : logOf(this.#host, { ...tail, uncommitted: tail.uncommitted.map(borrowed) })
       if (log === undefined) return reject(input)
       this.#stored.set(id, { ...hardState, log })
     }
@@ -134,7 +133,7 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
       )
         return false
     }
-    shard.log.append(this.#copyOf(entry))
+    shard.log.append(borrowed(entry))
     shard.log.commitThrough(commitIndex)
     // Hints would cost more time at every start than they could save in one sync.
     shard.log.trimToFit(this.#host.limits, Number.POSITIVE_INFINITY)
@@ -176,10 +175,11 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
     }
     return true
   }
+}
 
-  #copyOf(entry: Entry): Entry {
-    if (entry.kind !== 'batch') return entry
-    const { bytes, end, start } = spanOf(entry.bytes)
-    return { kind: 'batch', bytes: this.#slabs.copy(bytes, start, end), term: entry.term, index: entry.index }
-  }
+/** The loader reuses its buffer. */
+function borrowed(entry: Entry): Entry {
+  if (entry.kind !== 'batch') return entry
+  const { bytes, end, start } = spanOf(entry.bytes)
+  return { ...entry, bytes: borrowBatch(bytes, start, end) }
 }

@@ -136,7 +136,7 @@ function registerLog({ config, memory }: NodeState, { host }: RaftCore): void {
   )
   memory.register(
     'replication',
-    () => host.shards.logBytes,
+    () => host.shards.logBytes + host.store.slabPool.bytes,
     (bytes) => {
       // The other half is for a sync that must be buffered.
       limits.logBytes = Math.min(defaults.logBytes, Math.floor(bytes / 2))

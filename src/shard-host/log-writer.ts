@@ -22,7 +22,7 @@ import { OpenBatch } from './open-batch.ts'
 import type { PendingReplies } from './pending-replies.ts'
 import type { ShardMap } from './shard-map.ts'
 import { finishBatch } from './store/batch-layout.ts'
-import { Slabs } from './store/span.ts'
+import { borrowBatch } from './store/span.ts'
 import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
 
 export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'roles' | 'space' | 'wake'> {
@@ -45,7 +45,6 @@ export class LogWriter implements EffectRoute, PendingWrites {
   requestSlot = -1
   #holders: LeaseHolders | null = null
   readonly #deps: LogWriterDeps
-  readonly #slabs = new Slabs()
   /** Parallel to `shards.all`. */
   #byShard: (OpenBatch | undefined)[] = []
   /** The batches that the current request has written to, or depends on. Only evictions add a second one. */
@@ -275,8 +274,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     const effectBytes = out.length
     finishBatch(out, messages.out, receipts.out)
     if (shard.primary?.mayPropose) {
-      const bytes = this.#slabs.copy(out.bytes, 0, out.length)
-      messages.onProposed(shard.primary.propose(bytes).index, bytes)
+      messages.onProposed(shard.primary.propose(borrowBatch(out.bytes, 0, out.length)).index)
       this.counters.batches++
       this.counters.bytes += effectBytes
     } else {

@@ -68,7 +68,7 @@ function* receiptsIn(shard: Shard, primary: Primary, firstIndex: number, lastInd
       yield undefined
       return
     }
-    const entry = log.entryAt(index)
-    if (entry.kind === 'batch') yield receiptsOf(spanOf(entry.bytes))
+    const batch = log.lastingBatchAt(index)
+    if (batch !== null) yield receiptsOf(spanOf(batch))
   }
 }

@@ -23,10 +23,10 @@ import type { Pool } from '../transport/pool.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MemberDirectory } from './member-directory.ts'
 import { drawStorageId, type MemberIdentities } from './member-identities.ts'
-import { Slabs, Span } from './store/span.ts'
+import { borrowBatch, Slabs, Span } from './store/span.ts'
 import { DescriptorDeltas } from './wire/descriptor-deltas.ts'
 import { Fragments } from './wire/fragments.ts'
-import { decodeMessage, encodeMessage } from './wire/message-codec.ts'
+import { decodeMessage, encodeMessage, isAppendOrAck } from './wire/message-codec.ts'
 
 export interface LinkedMember {
   readonly nodeId: NodeId
@@ -291,10 +291,9 @@ export class MemberLinks {
     const peer = this.#byNode.get(id)
     if (peer === undefined || peer.storageId !== sender || addressee !== this.storageId)
       return this.#identify(id)
-    // Entries and images outlive the frame.
     const span =
       serial === 0
-        ? this.#slabs.copy(bytes, start, end)
+        ? this.#spanOf(bytes, start, end)
         : peer.fragments.add(serial, remainingBytes, isFirst, new Span(bytes, start, end - start))
     if (span === undefined) return
     const input = new ByteReader(span.bytes, span.start, span.end)
@@ -309,6 +308,13 @@ export class MemberLinks {
     this.#envelope.stableIndex = stableIndex
     this.#envelope.hasUnconfirmedWrites = hasUnconfirmedWrites
     this.#listeners.onMessage(peer, message, this.#envelope)
+  }
+
+  /** The transport reuses its buffer, and the data of a sync outlives its frame. */
+  #spanOf(bytes: Buffer, start: number, end: number): Span {
+    return isAppendOrAck(bytes, start, end)
+      ? borrowBatch(bytes, start, end)
+      : this.#slabs.copy(bytes, start, end)
   }
 
   #remember(peer: LinkedMember, header: Header): void {

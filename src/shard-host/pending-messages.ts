@@ -24,7 +24,7 @@ import type { MessageLog, MessagePosition } from '../routing/pubsub/pubsub-relay
 import type { Shard } from '../shard/shard.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { messagesOf } from './store/batch-layout.ts'
-import { type Span, spanOf } from './store/span.ts'
+import { spanOf } from './store/span.ts'
 
 export interface PendingMessagesDeps extends Pick<MeshContext, 'roles'>, Pick<MessageLog, 'onReady'> {
   isUnlogged(): boolean
@@ -110,8 +110,13 @@ export class PendingMessages {
   }
 
   /** The open batch has become this entry. */
-  onProposed(index: number, batch: Span): void {
-    if (this.out.length > 0) this.#queue.push({ index, messages: messagesOf(batch)!, followers: null })
+  onProposed(index: number): void {
+    if (this.out.length > 0) this.#queue.push(this.#pendingEntryAt(index))
+  }
+
+  #pendingEntryAt(index: number): PendingEntry {
+    const batch = this.#shard.state.log.lastingBatchAt(index)!
+    return { index, messages: messagesOf(spanOf(batch))!, followers: null }
   }
 
   onElected(): void {
@@ -134,7 +139,7 @@ export class PendingMessages {
       const entry = log.entryAt(index)
       const messages = entry.kind === 'batch' && entry.term >= firstTerm && messagesOf(spanOf(entry.bytes))
       if (!messages) continue
-      found.push({ index, messages, followers: null })
+      found.push(this.#pendingEntryAt(index))
       if (index <= this.#inheritedCommitIndex) bytes += messages.length
     }
     this.#queue = found.reverse()

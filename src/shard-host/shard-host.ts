@@ -213,6 +213,9 @@ export class ShardHost {
   onTick(nowMs: number): void {
     this.#isTickDue = true
     this.store.onTick()
+    // Free slabs take the room that the logs leave. A full log needs a few too, between its trims and its appends.
+    const { logBytes } = this.limits
+    this.store.slabPool.onTick(nowMs, Math.max(logBytes - this.shards.logBytes, logBytes / 16))
     this.links.onTick()
     this.outbox.onTick(nowMs)
     this.#awaitDescriptors(nowMs)

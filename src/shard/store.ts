@@ -13,6 +13,15 @@ export interface Payload {
   readonly length: number
 }
 
+/** The memory for the batches of one log, which is used again once they are trimmed. */
+export interface PayloadStorage {
+  /** Returns a copy that is valid until it is released. The argument need not stay valid. */
+  keep(payload: Payload): Payload
+  release(kept: Payload): void
+  /** Returns an equal payload that stays valid after `kept` is released. */
+  share(kept: Payload): Payload
+}
+
 /** A physical database and a key, as one string. */
 export type Key = string
 
@@ -68,6 +77,7 @@ export interface Store {
   readonly isFull: boolean
   /** Identifies the mapping that SWAPDB changes. The core only passes it on to the children of a split. */
   readonly databaseOrder: number
+  createPayloadStorage(): PayloadStorage
   /** Applies a batch to a whole copy. Returns false if an effect did not fit it. A flush affects only `slots`. */
   applyBatch(bytes: Payload, slots: SlotSet): boolean
   /** The effects of a batch, in order. They stay valid as long as its bytes do. */

@@ -34,6 +34,7 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import { effectsEndOf, finishBatch } from './batch-layout.ts'
 import { applyOrder, INITIAL_ORDER, ORDER_KEY, orderWithRank, versionOfOrder } from './database-order.ts'
 import { argumentOf, type EncodedEffect, effectsIn, flushedDatabaseOf, readEffect } from './encoded-effect.ts'
+import { LogStorage, SlabPool } from './log-storage.ts'
 import { pointOfName, refsIn, summarizeRange } from './point-ranges.ts'
 import { Slabs, type Span, spanOf } from './span.ts'
 
@@ -57,6 +58,7 @@ export class KeyspaceStore implements Store {
   isApplyingBatch = false
   /** The last batch that did not fit, and the length of its effects before the one that failed. */
   failure: { readonly batch: Payload; readonly appliedBytes: number } | undefined
+  readonly slabPool = new SlabPool()
   readonly #deps: KeyspaceStoreDeps
   readonly #space: Keyspace
   readonly #scan = new EffectScan()
@@ -97,6 +99,10 @@ export class KeyspaceStore implements Store {
     space.replaceSecret(secret)
     space.journal?.onReset()
     return true
+  }
+
+  createPayloadStorage(): LogStorage {
+    return new LogStorage(this.slabPool)
   }
 
   applyBatch(payload: Payload, slots: SlotSet): boolean {

@@ -2,12 +2,15 @@
  * The bytes of a log entry or an image. Many share one slab, because a Buffer for each would cost more than the write itself.
  */
 import { copyBytes, withView } from '../../../resp/index.ts'
+import { assertionFailed } from '../../assertion.ts'
 import type { Payload } from '../../shard/store.ts'
 
 export class Span implements Payload {
   readonly bytes: Buffer
   readonly start: number
   readonly length: number
+  /** Its entry has been trimmed, so the bytes may belong to another by now (log-storage.ts). */
+  isReleased = false
 
   constructor(bytes: Buffer, start: number, length: number) {
     this.bytes = bytes
@@ -22,13 +25,27 @@ export class Span implements Payload {
 
 /** The consensus core treats payloads as opaque, and returns only those that it was given. */
 export function spanOf(payload: Payload): Span {
-  return payload as Span
+  const span = payload as Span
+  if (span.isReleased) assertionFailed('The batch of a trimmed entry must not be read.')
+  return span
+}
+
+/** A log copies the batches up to this length, and keeps longer ones as they are. */
+export const COPIED_BYTES_MAX = 256 * 1024
+
+/** Returns a batch that may be appended to a log, although the caller will soon overwrite these bytes. */
+export function borrowBatch(bytes: Buffer, start: number, end: number): Span {
+  const length = end - start
+  if (length <= COPIED_BYTES_MAX) return new Span(bytes, start, length)
+  const copy = withView(Buffer.allocUnsafeSlow(length))
+  copyBytes(bytes, start, end, copy, 0)
+  return new Span(copy, 0, length)
 }
 
 const SLAB_BYTES_MIN = 4096
 const SLAB_BYTES_MAX = 256 * 1024
 
-/** A slab is freed by the garbage collector once none of its spans is in use. Spans die in order, so few slabs are half dead. */
+/** For the data of syncs. A slab is freed by the garbage collector once none of its spans is in use. Spans die in order, so few slabs are half dead. */
 export class Slabs {
   #slab: Buffer = Buffer.alloc(0)
   #usedBytes = 0

@@ -21,6 +21,7 @@ import * as layouts from './layouts.ts'
 const [DESCRIPTORS, SHARD] = [0, 1]
 const SHARD_ID_BYTES = 16
 const TERM_AND_COMMIT_BYTES = 4 + 4 + 8
+const STAMP_BYTES = 4 + 4
 
 /** `received` is the header of the receiver's last message about the same shard. */
 export function encodeMessage(
@@ -69,6 +70,13 @@ export function decodeMessage(
   return input.isBroken
     ? undefined
     : { type: 'shard', header: { shardId, term, configuration, commit }, body }
+}
+
+/** Looks at an encoded message without validating it. Returns false if it has a configuration. */
+export function isAppendOrAck(bytes: Buffer, start: number, end: number): boolean {
+  const flagAt = start + 1 + SHARD_ID_BYTES + TERM_AND_COMMIT_BYTES + STAMP_BYTES
+  if (flagAt + 1 >= end || bytes[start] !== SHARD || bytes[flagAt] !== 0) return false
+  return bytes[flagAt + 1] === layouts.APPEND || bytes[flagAt + 1] === layouts.ACK
 }
 
 /** Calls `onEffects` for each sequence of effects in a message that this node has encoded, in order. */

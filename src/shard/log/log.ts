@@ -7,13 +7,15 @@
  *     coveredAfter  baseIndex                         commitIndex         lastIndex
  *
  * Uncommitted entries are never trimmed, so a member always knows which keys a rollback affects.
+ *
+ * A log has its own copies of the batches, and reuses their memory. An entry that was read from it is valid until it is trimmed.
  */
 
 import { assertionFailed } from '../../assertion.ts'
 import type { Counters } from '../counters.ts'
 import type { ShardId } from '../descriptor.ts'
 import type { Limits } from '../limits.ts'
-import type { Payload, Store } from '../store.ts'
+import type { Payload, PayloadStorage, Store } from '../store.ts'
 import { ChangedKeys } from './changed-keys.ts'
 import { bytesOf, type Entry, type Seal } from './entry.ts'
 import { Hints } from './hints.ts'
@@ -31,7 +33,7 @@ export interface LogBase {
 }
 
 interface LogPorts {
-  readonly store: Pick<Store, 'effectsOf'>
+  readonly store: Pick<Store, 'createPayloadStorage' | 'effectsOf'>
   readonly counters: Counters
 }
 
@@ -45,6 +47,7 @@ export class Log implements History {
   baseIndex: number
   commitIndex: number
   readonly #store: Pick<Store, 'effectsOf'>
+  readonly #storage: PayloadStorage
   /** The entries after `#offset`. Trimmed ones are removed in bulk, and are null until then. */
   #entries: (Entry | null)[] = []
   /** For each of `#entries`, the value of `#appendedBytes` before it. */
@@ -57,6 +60,7 @@ export class Log implements History {
   constructor({ counters, store }: LogPorts, { history, seal }: LogBase = EMPTY) {
     const { lastIndex, terms } = history
     this.#store = store
+    this.#storage = store.createPayloadStorage()
     this.terms = [...terms]
     this.last = lastIndex === 0 ? NO_POSITION : { term: terms.at(-1)!.term, index: lastIndex }
     this.baseIndex = this.commitIndex = this.#offset = lastIndex
@@ -106,6 +110,12 @@ export class Log implements History {
     return entry
   }
 
+  /** The batch of this entry, which stays valid after the entry is trimmed. Null for other kinds of entries. */
+  lastingBatchAt(index: number): Payload | null {
+    const entry = this.entryAt(index)
+    return entry.kind === 'batch' ? this.#storage.share(entry.bytes) : null
+  }
+
   /** The entries from `firstIndex` on that fit into `bytesMax`. The first one is included even if it is larger. */
   slice(firstIndex: number, bytesMax: number): Entry[] {
     const entries: Entry[] = []
@@ -136,7 +146,9 @@ export class Log implements History {
     const position = { term, index }
     if (term > this.last.term) this.terms.push(position)
     this.last = position
-    this.#entries.push(entry)
+    this.#entries.push(
+      entry.kind === 'batch' ? { kind: 'batch', bytes: this.#storage.keep(entry.bytes), term, index } : entry,
+    )
     this.#startBytes.push(this.#appendedBytes)
     this.#appendedBytes += bytesOf(entry)
     this.#seal = sealAfter(entry, this.#seal)
@@ -154,8 +166,8 @@ export class Log implements History {
     if (after < this.hints.coveredAfter) return null
     const batches: Payload[] = []
     for (let index = Math.max(after, this.baseIndex) + 1; index <= through; index++) {
-      const entry = this.entryAt(index)
-      if (entry.kind === 'batch') batches.push(entry.bytes)
+      const batch = this.lastingBatchAt(index)
+      if (batch !== null) batches.push(batch)
     }
     return new ChangedKeys(this.#store, [...this.hints.keysChangedAfter(after)], batches)
   }
@@ -164,21 +176,25 @@ export class Log implements History {
   trimToFit(limits: Limits, replicatedIndex: number, keepAfter = this.commitIndex): void {
     if (replicatedIndex >= this.baseIndex) this.hints.dropThrough(this.baseIndex)
     while (this.bytes > limits.logBytes && this.baseIndex < Math.min(keepAfter, this.commitIndex)) {
-      const entry = this.#removeFirst()
+      const entry = this.entryAt(this.baseIndex + 1)
       if (entry.index <= replicatedIndex) this.hints.dropThrough(entry.index)
       else if (entry.kind === 'batch')
         this.hints.add(entry.index, this.#store.effectsOf(entry.bytes), limits.hintBytes)
+      this.#removeFirst()
     }
   }
 
   /** Trims entries that all members have. */
   trimThrough(replicatedIndex: number): void {
-    while (this.baseIndex < Math.min(replicatedIndex, this.commitIndex))
-      this.hints.dropThrough(this.#removeFirst().index)
+    while (this.baseIndex < Math.min(replicatedIndex, this.commitIndex)) {
+      this.#removeFirst()
+      this.hints.dropThrough(this.baseIndex)
+    }
   }
 
-  #removeFirst(): Entry {
+  #removeFirst(): void {
     const entry = this.entryAt(++this.baseIndex)
+    if (entry.kind === 'batch') this.#storage.release(entry.bytes)
     const trimmedCount = this.baseIndex - this.#offset
     this.#entries[trimmedCount - 1] = null
     if (2 * trimmedCount >= this.#entries.length) {
@@ -188,7 +204,6 @@ export class Log implements History {
     }
     while ((this.terms[OLD_TERMS_MAX]?.index ?? Number.POSITIVE_INFINITY) <= this.baseIndex)
       this.terms.shift()
-    return entry
   }
 
   get #state() {

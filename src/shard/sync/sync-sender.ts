@@ -155,7 +155,8 @@ export class SyncSender {
    */
   tick(nowMs: number): void {
     if (this.#sentCount === 0 || nowMs < this.#retryAtMs || !this.#state.isReachable(this.#member)) return
-    this.#send(0)
+    // The entries in the frame may have been trimmed.
+    if (!this.isOverrun) this.#send(0)
   }
 
   flush(pacing: MovePacing | null): void {

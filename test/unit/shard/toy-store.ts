@@ -13,6 +13,7 @@ import {
   isInRange,
   type Key,
   type Payload,
+  type PayloadStorage,
   POINTS_PER_SLOT,
   type Store,
   type Summary,
@@ -85,6 +86,10 @@ export class ToyStore implements Store {
   applyBatch(bytes: Payload, slots: SlotSet): boolean {
     for (const operation of decode<Operation[]>(bytes)) this.#apply(operation, slots)
     return true
+  }
+
+  createPayloadStorage(): PayloadStorage {
+    return { keep: (payload) => payload, release: () => {}, share: (payload) => payload }
   }
 
   effectsOf(bytes: Payload): (Effect & { operation: Operation })[] {
