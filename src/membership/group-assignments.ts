@@ -49,7 +49,9 @@ export class GroupAssignments {
   }
 }
 
-export function placementMembersOf(members: readonly StateMember[]): PlacementMember[] {
+export function placementMembersOf(
+  members: readonly Pick<StateMember, 'address' | 'id' | 'roles'>[],
+): PlacementMember[] {
   const locations = locationsOf(members)
   return members.map(({ id, roles }, at) => ({
     id,

@@ -57,6 +57,25 @@ export function chooseGroup(
   return String(number)
 }
 
+/**
+ * Departures leave incomplete groups behind, and nothing merges them, because that moves data. Returns a member that would bring
+ * a group closer to its size by leaving a smaller or equal one.
+ */
+export function findRegrouping(
+  members: readonly PlacementMember[],
+  size: number,
+): { id: string; group: string } | undefined {
+  const countOf = (group: string | undefined): number =>
+    members.filter((member) => member.group === group).length
+  for (const member of members.toSorted((a, b) => countOf(a.group) - countOf(b.group))) {
+    const others = members.filter(({ group }) => group !== member.group)
+    const peers = members.filter((other) => other !== member && other.group === member.group)
+    const group = chooseGroup(member, others, peers, size)
+    if (group !== member.group && countOf(group) >= countOf(member.group)) return { id: member.id, group }
+  }
+  return undefined
+}
+
 /** Rule 2 gives each member of a single host a group of its own, because others may follow. Until then, consecutive ones share their points. */
 export function packGroupsOnOneHost(
   members: readonly PlacementMember[],

@@ -9,6 +9,7 @@ import { formatDuration, formatList, pluralize } from '../../log/operator-log.ts
 import { placementMismatch, placementText } from '../../log/placement-messages.ts'
 import type { OutputOf } from './agent-requests.ts'
 import { cacheProblems, cacheSummary } from './cache-diagnosis.ts'
+import { regroupingAdvice } from './group-diagnosis.ts'
 import { namesOf } from './health.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
 import { memoryProblems, memorySummary } from './memory-diagnosis.ts'
@@ -153,10 +154,10 @@ function disks(_nodes: readonly ExaminedNode[], { nodes }: Overview): string {
     : `The disks of ${pluralize(count, 'node')} have free space, and no corruption was found.`
 }
 
-function* placements(
-  { examined }: Diagnostics,
-  { nodes, placement, replicationFactor }: Overview,
-): Iterable<Problem> {
+function* placements({ examined }: Diagnostics, overview: Overview): Iterable<Problem> {
+  const { nodes, placement, replicationFactor } = overview
+  const regrouping = regroupingAdvice(overview)
+  if (regrouping !== undefined) yield ['warning', regrouping.text, regrouping.advice]
   const { advice, text } = placementText(placement)
   const dataNodes = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
   if (placement.mode === 'auto' && placement.phase === 'sharded' && dataNodes.length <= replicationFactor)

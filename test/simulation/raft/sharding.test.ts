@@ -9,6 +9,7 @@ import type { Shard } from '../../../src/shard/shard.ts'
 import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import type { Directives } from '../client-fixture.ts'
 import { keyAt, runUntilStable, SHARDED, withoutRelays } from '../data-helpers.ts'
+import { warningsOf } from '../operator.ts'
 import { assertCountedExactly, Scene, type SceneOptions } from './scene.ts'
 
 const PERSISTENT = { appendonly: 'yes' }
@@ -436,4 +437,30 @@ test('a restarted voter learns the users and serves, although gossip does not ad
   scene.runUntil('it knows the users', () => scene.nodeAt(0).node.state.users.isKnown)
   assert.equal(scene.call(0, `SET ${key} 1`), '+OK')
   assert.ok(!scene.nodeAt(0).mesh.members.isUp)
+})
+
+test('doctor notices incomplete groups that could be merged, and a role merges them', () => {
+  const roles = new Map<number, string>()
+  const directivesOf = (number: number): Directives => ({
+    ...SHARDED,
+    ...(roles.has(number) && { roles: roles.get(number)! }),
+  })
+  const scene = shardedScene(6, {}, { directivesOf })
+  assert.deepEqual(warningsOf(scene.mesh, 0, 'placement'), [])
+  const inGroup = (group: string): number[] =>
+    [0, 1, 2, 3, 4, 5].filter((number) => scene.mesh.isUp(number) && groupOf(scene, number) === group)
+  for (const group of ['0', '1']) scene.drain(inGroup(group)[0]!)
+  runUntilStable(scene.mesh)
+  const [moved, staying] = inGroup('1') as [number, number]
+  assert.match(
+    warningsOf(scene.mesh, staying, 'placement').join(),
+    /Several replica groups have fewer than 3 nodes/,
+  )
+
+  scene.drain(moved)
+  roles.set(moved, `${GROUP_ROLE}0`)
+  scene.mesh.start(moved)
+  runUntilStable(scene.mesh)
+  assert.equal(inGroup('0').length, 3)
+  assert.deepEqual(warningsOf(scene.mesh, staying, 'placement'), [])
 })

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { PlacementMember } from '../../../src/placement/placement.ts'
 import { planOf } from '../../../src/placement/plan.ts'
-import { chooseGroup } from '../../../src/placement/replica-groups.ts'
+import { chooseGroup, findRegrouping } from '../../../src/placement/replica-groups.ts'
 import { placementOf } from '../../../src/placement/ring.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { countsOf, expectNear, membersOf } from './members.ts'
@@ -98,4 +98,25 @@ test('a new group takes little more than its share of the copies', () => {
   const members = assignGroups(membersOf(12, 1))
   const { copiesGained } = planOf(place(members.slice(0, 9)), place(members))
   assert.ok(copiesGained < (1.3 * COPIES * SLOT_COUNT) / 4, `${copiesGained} copies move`)
+})
+
+function inGroups(groups: string, hosts = 'abcdefghi'.slice(0, groups.length)): PlacementMember[] {
+  return membersOn(hosts).map((member, at) => ({ ...member, group: groups[at]! }))
+}
+
+test('following the advice on incomplete groups leaves at most one of them', () => {
+  let members = inGroups('00112234')
+  for (let step = 0; ; step++) {
+    const move = findRegrouping(members, COPIES)
+    if (move === undefined) break
+    assert.ok(step < members.length, 'the advice ends')
+    members = members.map((member) => (member.id === move.id ? { ...member, group: move.group } : member))
+  }
+  const sizes = [...'01234'].map((name) => members.filter(({ group }) => group === name).length)
+  assert.deepEqual(sizes.sort(), [0, 0, 2, 3, 3])
+})
+
+test('no advice is given for a single incomplete group, or if a merged group would share a host', () => {
+  assert.equal(findRegrouping(inGroups('00011'), COPIES), undefined)
+  assert.equal(findRegrouping(inGroups('0011', 'abab'), COPIES), undefined)
 })
