@@ -117,13 +117,14 @@ export class MemberMessages {
       // Redundant if all keys were already reported as unavailable.
       if (this.#lostShare < 1) this.#operatorLog.report('warning', 'self-removed', messages.selfRemoved())
       this.#contactMs = 0
+      this.#keysReceivedBefore = view.keysReceived
       this.#quorumChangedMs = Number.POSITIVE_INFINITY
       for (const entry of this.#entries.values()) entry.next = undefined
     }
-    const isInContact = view.others.some(({ state }) => state === 'ready')
-    if (this.#contactMs !== 0 || !isInContact) return
-    this.#contactMs = nowMs
-    this.#keysReceivedBefore = view.keysReceived
+    // A sync does not wait for the member list.
+    const isInContact =
+      view.keysReceived > this.#keysReceivedBefore || view.others.some(({ state }) => state === 'ready')
+    if (this.#contactMs === 0 && isInContact) this.#contactMs = nowMs
   }
 
   #onReady(view: MemberView, nowMs: number): void {

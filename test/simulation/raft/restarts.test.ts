@@ -388,3 +388,12 @@ test('a new node that has found the primary, but no member list and so no users,
   assert.ok(!mesh.readiness.isServing)
   scene.runUntil('it serves', () => mesh.readiness.isServing)
 })
+
+test('a restarted node logs the keys that it has fetched, although its sync ends before it joins', () => {
+  const scene = new Scene({ limits: { logBytes: 1000 } })
+  const [, replica] = scene.roles
+  scene.fill('key', 500)
+  scene.restart(replica)
+  scene.assertHealed()
+  assert.ok(scene.logLines.some((line) => /this node has joined.*it fetched 500 keys/.test(line)))
+})
