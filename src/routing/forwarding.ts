@@ -254,7 +254,8 @@ export class Forwards {
         this.#finish(frame)
       },
       onLost: (frame, item, outcome) => {
-        if (outcome !== undefined && item.isWrite) return this.#abandonDeferred(frame, item)
+        const needsFence = item.isWrite || (ports.resolver !== undefined && this.#hasPendingWrites(item))
+        if (outcome !== undefined && needsFence) return this.#abandonDeferred(frame, item, outcome)
         if (outcome === undefined) this.#fail(item, UNREACHABLE)
         else this.#onNoReply(frame, item, outcome)
         this.#complete(item, frame)
@@ -387,7 +388,7 @@ export class Forwards {
     const { items, number, peerId } = frame
     frame.isInDoubt = true
     for (const item of items) {
-      if (item.isDone || this.#pendingWriteCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]! > 0) continue
+      if (item.isDone || this.#hasPendingWrites(item)) continue
       this.#onNoReply(frame, item, outcome)
       this.#complete(item, frame)
     }
@@ -407,6 +408,11 @@ export class Forwards {
     this.#fence(frame, pending, () => {
       for (const ask of askers) ask()
     })
+  }
+
+  /** Whether the request's client has writes in flight. False positives are possible. */
+  #hasPendingWrites({ clientFlags }: ForwardItem): boolean {
+    return this.#pendingWriteCounts[clientOf(clientFlags) % CLIENT_COUNTERS]! > 0
   }
 
   /** Leaves the request pending if it is unresolved. */
@@ -469,18 +475,25 @@ export class Forwards {
     })
   }
 
-  /** Abandons a write that the primary deferred, after fetching its reply has failed. */
-  #abandonDeferred(frame: Frame, item: ForwardItem): void {
-    const { order } = item
-    frame.isInDoubt = true
-    this.#fence(frame, [item], () => {
+  /** Settles a request that the primary deferred, after fetching its reply has failed. */
+  #abandonDeferred(frame: Frame, item: ForwardItem, outcome: ForwardOutcome): void {
+    const { resolver } = this.#ports
+    const { order, slot } = item
+    const mark = { ...frame.marks.slice(0, frame.markCount).find(({ slots }) => slots.has(slot))! }
+    const { number } = frame
+    const settle = (resolution?: Resolution): void => {
       // A late fetch may have delivered the reply in the meantime, and the item may have been reused for another
       // request.
       if (item.isDone || item.order !== order) return
-      this.#failWithUnknownOutcome(item)
-      this.#complete(item, frame)
+      if (resolver !== undefined) this.#recover(resolver, resolution, frame, frame.items.indexOf(item))
+      if (!item.isDone) {
+        this.#onNoReply(frame, item, outcome)
+        this.#complete(item, frame)
+      }
       this.#finish(frame)
-    })
+    }
+    frame.isInDoubt = true
+    this.#fence(frame, [item], () => (resolver ? resolver.resolveDeferred(number, mark, settle) : settle()))
   }
 
   /**

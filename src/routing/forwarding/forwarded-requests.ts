@@ -101,6 +101,8 @@ export interface ReplyFlowControl {
   readonly isBehind: boolean
   /** Whether the peer's send queue is so full that large replies must be deferred. */
   readonly isFull: boolean
+  /** If the request has been deferred and is running apart from its frame, returns that frame and its position in it. */
+  deferredAt(at: number): { readonly frame: number; readonly index: number } | undefined
   /** Called before a request runs. Returns true if the request was queued to run later. */
   tryDefer(at: number, heads: Buffer, ends: readonly number[], args: Args): boolean
   /** Like `tryDefer`, for a parked request. Earlier requests from its client may have been deferred in the meantime. */
@@ -373,8 +375,11 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   /** Records the current request's reply, which begins at `start`. */
   addReceipt(receipts: ReceiptWriter, start: number): void {
     const { clientNumber, writer } = this.session
-    if (this.origin.coordinatorId !== '')
-      receipts.add(this.origin, this.#ends.length, clientNumber, writer.bytes, start, writer.length)
+    if (this.origin.coordinatorId === '') return
+    const deferred = this.#flow?.deferredAt(this.#ends.length)
+    if (deferred !== undefined) this.origin.frame = deferred.frame
+    const request = deferred?.index ?? this.#ends.length
+    receipts.add(this.origin, request, clientNumber, writer.bytes, start, writer.length)
   }
 
   onConfirmed(): void {

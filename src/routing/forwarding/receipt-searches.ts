@@ -103,5 +103,5 @@ function addTo(found: ReceiptWriter, receipt: Receipt): number {
 function isWanted({ client, coordinatorId, frame, generation }: Receipt, first: FrameOrigin): boolean {
   if (coordinatorId !== first.coordinatorId || generation !== first.generation) return false
   if (first.frame === UNKNOWN_FRAME) return client >= IS_BLOCKED
-  return client < IS_BLOCKED && (frame === UNKNOWN_FRAME || !isAfter(first.frame, frame))
+  return client < IS_BLOCKED && !isAfter(first.frame, frame)
 }

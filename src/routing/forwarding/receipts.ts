@@ -15,7 +15,6 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 export interface FrameOrigin {
   coordinatorId: string
   generation: number
-  /** UNKNOWN_FRAME for requests that were deferred, and ran apart from their frame (reply-backlog.ts). */
   frame: number
 }
 

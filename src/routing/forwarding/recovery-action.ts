@@ -33,10 +33,9 @@ export function recoveryActionOf(
     return receipt.reply === undefined || writeLevelOf(clientFlags) === 'all' ? 'unresolved' : 'deliver'
   }
 
-  const hasUnmatchedWrite = resolution.hasUnmatchedWrite(client)
-  const wouldReorder = isOrdered && (hasUnmatchedWrite || resolution.hasLaterWrite(client, frame.number, at))
+  const wouldReorder = isOrdered && resolution.hasLaterWrite(client, frame.number, at)
   if (!isWrite) return wouldReorder ? 'refuse' : 'unresolved'
-  if (!isFullyLogged || hasUnmatchedWrite) return 'unresolved'
+  if (!isFullyLogged) return 'unresolved'
   const mayHaveCrashedTwo = (tries.lostById ?? frame.peerId) !== frame.peerId
   return wouldReorder || mayHaveCrashedTwo || end - start > RETRY_BYTES_MAX ? 'refuse' : 'resend'
 }

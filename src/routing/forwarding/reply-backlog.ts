@@ -634,6 +634,10 @@ export class FrameFlowControl implements ReplyFlowControl {
     return this.#backlog.isFull(this.#coordinator)
   }
 
+  deferredAt(): undefined {
+    return undefined
+  }
+
   tryDefer(at: number, frameHeads: Buffer, ends: readonly number[], args: Args): boolean {
     if (!this.#backlog.isReachable(this.#coordinator)) return false
     const client = clientAt(frameHeads, at)
@@ -741,6 +745,10 @@ class BatchFlowControl implements ReplyFlowControl {
     this.#bytes = bytes
     this.#lengthMax = lengthMax
     this.#timeSlice = new TimeSlice(owner)
+  }
+
+  deferredAt(at: number): DeferredRequest {
+    return this.#batch[at]!
   }
 
   tryDefer(at: number, _heads: Buffer, ends: readonly number[]): boolean {

@@ -68,13 +68,11 @@ export class Resolution {
   readonly #byRequest = new Map<string, Receipt>()
   readonly #byWait = new Map<number, Receipt>()
   readonly #lastByClient = new Map<number, Receipt>()
-  readonly #clientsWithDeferred = new Set<number>()
 
   constructor(receipts: Iterable<Receipt>) {
     for (const receipt of receipts) {
       const { client, frame, request } = receipt
       if (client >= IS_BLOCKED) this.#byWait.set(request, receipt)
-      else if (frame === UNKNOWN_FRAME) this.#clientsWithDeferred.add(client)
       else {
         this.#byRequest.set(`${frame} ${request}`, receipt)
         if (!this.hasLaterWrite(client, frame, request)) this.#lastByClient.set(client, receipt)
@@ -88,11 +86,6 @@ export class Resolution {
 
   receiptOfWait(waitId: number): Receipt | undefined {
     return this.#byWait.get(requestOfWait(waitId))
-  }
-
-  /** Whether a write of this client has run that cannot be matched to a request. */
-  hasUnmatchedWrite(client: number): boolean {
-    return this.#clientsWithDeferred.has(client)
   }
 
   hasLaterWrite(client: number, frame: number, request: number): boolean {
@@ -170,6 +163,14 @@ export class Resolver {
       done(resolution)
     }
     return () => this.#enqueue([{ frame, mark, deadlineMs, done: close }], 0)
+  }
+
+  /**
+   * Call once a request that the primary has deferred (reply-backlog.ts) is fenced. Its client is paused, so other frames need not
+   * wait. `done` is called asynchronously.
+   */
+  resolveDeferred(frame: number, mark: LogMark, done: ResolutionCallback): void {
+    this.#enqueue([{ frame, mark, deadlineMs: this.#deps.clock.pausableMs() + RESOLVE_TIMEOUT_MS, done }], 0)
   }
 
   /** Call once the blocking request can no longer be served. `done` is called asynchronously. */

@@ -406,3 +406,33 @@ for (const [name, requests] of Object.entries({
     assertUnknownOutcome(scene, client)
   })
 }
+
+test('deferred writes run exactly once, and in order, at whichever moment the primary dies', () => {
+  // A busy primary defers requests by time, which does not pass within a simulated event. These limits defer them by size.
+  const onNode = ({ mesh }: DataNode): void => {
+    Object.assign(mesh.routing.requests.backlog.limits, { replyBytes: 1 })
+    Object.assign(mesh.forwards.fetcher.limits, { chunkBytesMin: 8, chunkBytesMax: 8 })
+  }
+  const scene = new Scene({ ...WITH_STANDBY, onNode })
+  const counts = ['1', '2', '3', '4', '5', '6']
+  for (let round = 0; round < 16; round++) {
+    const [primary, , , standby] = scene.roles
+    const client = scene.connect(standby!)
+    client.write(Buffer.from(`INCR counter${round}\r\n`.repeat(counts.length)))
+    scene.runFor(round / 2)
+    scene.mesh.crash(primary, false)
+    scene.runUntil(
+      'all have an outcome',
+      () => client.replies.length === counts.length || client.state.isClosed,
+    )
+    assert.deepEqual(
+      client.replies,
+      counts.map((count) => `:${count}`),
+      `after ${round / 2} ms`,
+    )
+    assert.equal(scene.call(standby!, `GET counter${round}`), '"6"')
+    assert.ok(round < 8 || scene.nodeAt(standby!).mesh.forwards.fetcher.counters.fetched > 0)
+    scene.mesh.start(primary)
+    scene.assertHealed()
+  }
+})
