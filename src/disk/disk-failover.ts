@@ -251,7 +251,7 @@ export class DiskFailover {
   }
 
   #announce(): void {
-    const { members, recovery } = this.#deps
+    const { eventLog, members, recovery } = this.#deps
     const disk = this.#disk
     const condition = this.#condition
     const isWithdrawn = this.#participation === WITHDRAWN
@@ -259,6 +259,16 @@ export class DiskFailover {
     const isUnchanged = isWithdrawn === disk.isWithdrawn && hasSteppedDown === disk.hasSteppedDown
     if (isUnchanged && condition === disk.condition) return
     const isReturning = disk.hasSteppedDown && !hasSteppedDown
+    if (
+      condition === 'stalled' &&
+      disk.condition !== 'stalled' &&
+      this.#compareWithPeers(condition) === UNRESTRICTED
+    )
+      eventLog.report(
+        'warning',
+        'disk-bad',
+        `the disk of ${disk.directory.path} is stalled, and no other node can take its place, so writes fail until it recovers. Check the disk and its free space`,
+      )
     disk.condition = condition
     disk.isWithdrawn = isWithdrawn
     disk.hasSteppedDown = hasSteppedDown

@@ -62,7 +62,6 @@ const noticesLayout = list(
 )
 
 const COMMIT_INTERVAL_MS = 1000
-const REPLY_TIMEOUT_MS = 2000
 
 export class PrimaryNotices {
   /** The notices of all linked primaries, ordered by epoch and term. Some may come from a primary that has been deposed. */
@@ -143,7 +142,8 @@ export class PrimaryNotices {
     if (sent?.length === own.length && own.every(isKnown)) return
     const out = new ByteWriter()
     noticesLayout.write(out, own)
-    link.request(verbs.shardPrimary, [], out.copy(), REPLY_TIMEOUT_MS, (outcome) => {
+    // A link loses nothing while it is up. On a slow one, a deadline would only repeat the notices and open the circuit breaker.
+    link.request(verbs.shardPrimary, [], out.copy(), Number.POSITIVE_INFINITY, (outcome) => {
       if (outcome.kind === 'failed') recipient.notices = null
     })
     this.#deps.wake()

@@ -232,6 +232,7 @@ export class MeshReadiness {
   /** Called when peer statuses, owners or slot states may have changed. */
   refresh(): void {
     this.#updateRouter()
+    this.#servedSlots.invalidate()
     this.#markStale()
   }
 

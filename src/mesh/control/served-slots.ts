@@ -112,6 +112,11 @@ export class ServedSlots {
     return storesWrites(this.#deps.peerStatuses.diskOf(id))
   }
 
+  /** Call when the status of a node has changed. That need not change any role. */
+  invalidate(): void {
+    this.#changeCount = -1
+  }
+
   update(): void {
     const { clock, recovery, roles, routing } = this.#deps
     this.#scanBlockedSlots()

@@ -6,9 +6,9 @@
  * stalls again. If its round trips exceed the deadlines of an election, it blocks the other owners without ever serving.
  *
  * Rules:
- * 1. A node is slow if its round trip to a majority of the owners stays above half a second for 5 s, or if it has three
- *    outages less than 20 s apart. An outage is a pause of the process, or the loss of its links to that majority. A long
- *    command is not an outage, because it would follow the role.
+ * 1. A node is slow if its round trip to most of the owners that it reaches stays above half a second for 5 s, or if it has
+ *    three outages less than 20 s apart. An outage is a pause of the process, or the loss of its links to a majority of the
+ *    owners. A long command is not an outage, because it would follow the role.
  * 2. The node announces this through gossip, so that all nodes rank it alike: after the other owners of each slot. It
  *    remains a replica, and is the primary if no other owner can be. Slow nodes keep their relative order.
  * 3. It regains its rank after 20 s without a symptom. If it is slow again within five minutes, it waits twice as long,
@@ -145,9 +145,9 @@ export class SlowOwner {
       linkedCount++
       if (link.roundTrip.latestMs <= ROUND_TRIP_MS_MAX) fastCount++
     }
-    const neededCount = majorityOf(members.length) - 1
-    if (fastCount >= neededCount) return 'fast'
-    return linkedCount >= neededCount ? 'slow' : 'lost'
+    if (linkedCount + 1 < majorityOf(members.length)) return 'lost'
+    // If absent owners counted, one slow link would make all remaining nodes slow, and the ranking would not tell them apart.
+    return fastCount + 1 >= majorityOf(linkedCount + 1) ? 'fast' : 'slow'
   }
 
   #announce(isSlow: boolean): void {

@@ -6,7 +6,7 @@ import test from 'node:test'
 import { isHandoffTarget } from '../../../src/session/client-handoff.ts'
 import { ORDER_KEY } from '../../../src/shard-host/store/database-order.ts'
 import type { Directives } from '../client-fixture.ts'
-import { runUntilStable } from '../data-helpers.ts'
+import { keyAt, runUntilStable } from '../data-helpers.ts'
 import { BUS_PORT } from '../data-node.ts'
 import { DiskFixture } from '../disk-fixture.ts'
 import { failOver } from '../failover-helpers.ts'
@@ -538,4 +538,18 @@ test('a node that has left and rejoined is not taken as gone, although one that 
   scene.runUntil('all are members', () => scene.mesh.up.every(({ mesh }) => mesh.members.isUp))
   scene.runFor(5000)
   assert.deepEqual(departures(), [false, false, false, false])
+})
+
+test('a stalled disk that has the only copy makes its slots count as unserved, and is logged', () => {
+  const scene = new Scene({ replicationFactor: 1, directives: { appendonly: 'yes', placement: 'sharded' } })
+  scene.runFor(5000)
+  const key = keyAt(scene.mesh, 2)
+  scene.mesh.disks[2]!.hangsAt = /^log/
+  assert.match(scene.call(0, `SET ${key} 1`), /^-TIMEOUT/)
+  scene.runFor(5000)
+  for (const { mesh } of scene.mesh.up) assert.ok(mesh.readiness.unservedSlots > 0)
+  assert.equal(
+    scene.logLines.filter((line) => /is stalled, and no other node can take its place/.test(line)).length,
+    1,
+  )
 })

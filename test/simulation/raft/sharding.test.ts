@@ -464,3 +464,39 @@ test('doctor notices incomplete groups that could be merged, and a role merges t
   assert.equal(inGroup('0').length, 3)
   assert.deepEqual(warningsOf(scene.mesh, staying, 'placement'), [])
 })
+
+test('notices that take longer than any deadline are sent once, and open no circuit', () => {
+  const scene = new Scene({ size: 4, isLoaded: true })
+  const [primary, , , standby] = scene.roles
+  scene.writers[standby!]!.isStopped = true
+  const [near, far] = [primary, standby!].map((number) => scene.mesh.addresses[number]!)
+  for (const latencyMs of [100, 200, 400, 600, 800, 1100]) {
+    scene.mesh.world.setLink(near!, far!, { latencyMsMin: latencyMs, latencyMsMax: latencyMs })
+    scene.mesh.world.setLink(far!, near!, { latencyMsMin: latencyMs, latencyMsMax: latencyMs })
+    scene.runFor(3000)
+  }
+  scene.runFor(15_000)
+  assert.equal(scene.nodeAt(primary).mesh.pool.context.counters.circuitsOpened, 0)
+})
+
+test('a slow primary hands over to two fast voters, although they are no majority of all nodes', () => {
+  const scene = shardedScene(5)
+  const key = keys(100).find((name) => ownersOf(scene, name)[0] === 0)!
+  const [slow, ...fast] = ownersOf(scene, key) as [number, number, number]
+  const others = [1, 2, 3, 4].filter((number) => !fast.includes(number))
+  // Shards without a majority keep these two as voters.
+  for (const number of others) scene.mesh.abandon(number)
+  for (const latencyMs of [100, 200, 400]) {
+    for (const number of fast)
+      scene.mesh.world.setLink(scene.mesh.addresses[slow]!, scene.mesh.addresses[number]!, {
+        latencyMsMin: 2 * latencyMs,
+        latencyMsMax: 2 * latencyMs,
+      })
+    scene.runFor(2000)
+  }
+  scene.startWriter(fast[0], key)
+  scene.runUntil('a fast voter is the primary', () =>
+    fast.some((number) => shardOf(scene, number, key).primary),
+  )
+  assert.ok(fast.every((number) => !scene.nodeAt(number).mesh.peerStatuses.isLocalSlow))
+})
