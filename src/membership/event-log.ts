@@ -159,7 +159,7 @@ export class MeshEventLog implements OperatorLog {
       for (const id of event.decision.ids) this.#locallyRemoved.set(id, this.#deps.settings.name)
     }
     if (event.type === 'member_forgotten' && this.#deps.peerStatuses.get(event.id))
-      this.#locallyRemoved.set(event.id, 'an operator')
+      this.#locallyRemoved.set(event.id, this.#forgetter)
     if (event.type === 'self_detached') this.memberMessages.onDetached(event.detachment)
     if (event.type === 'mesh_changed') this.#onMeshChanged(event.meshId, event.formerMeshId)
     if (event.type === 'member_downed' || (event.type === 'member_removed' && this.#wasNotDowned(event)))
@@ -183,9 +183,14 @@ export class MeshEventLog implements OperatorLog {
       this.report('notice', 'mesh-bootstrapped', messages.bootstrapped(fields.mesh), fields)
   }
 
+  /** Other nodes cannot tell which of the two it was. */
+  get #forgetter(): string {
+    return this.#deps.node.config.number('forget-after') > 0 ? 'forget-after or an operator' : 'an operator'
+  }
+
   /** Detects forced removals that skip the `down` status: a forgotten member, or an exiting member that died. */
   #wasNotDowned({ member, previous }: { member: { id: string }; previous: string }): boolean {
-    if (previous !== 'down' && this.#locallyRemoved.get(member.id) === 'an operator') return true
+    if (previous !== 'down' && this.#locallyRemoved.get(member.id) === this.#forgetter) return true
     return previous === 'exiting' && this.#deps.membership.generation.swim.get(member.id)?.liveness === 'dead'
   }
 

@@ -110,6 +110,8 @@ export interface MembersDeps extends MembersCallbacks, Pick<MeshContext, 'handle
 /** Mesh-wide settings: the effective replication factor, and the target that an operator requested. */
 const [FACTOR, TARGET_FACTOR] = ['replication-factor', 'wanted-replication-factor']
 
+/** A mesh-wide setting, so that it outlives the node that has noticed the loss. */
+const POSSIBLE_LOSS = 'possible-loss'
 /** Mesh-wide settings: the requested placement mode, and the mode at bootstrap. */
 export const [MODE, BOOTSTRAP_MODE] = ['placement', 'founding-placement']
 export const RING_SIZE = 'ring-size'
@@ -131,6 +133,7 @@ export class MeshMembers {
   /** Counts peers that this node suspected or declared dead, and members that left or were removed. */
   readonly counters = { suspected: 0, dead: 0, removed: 0 }
   readonly #settings: MeshSettings
+  #ownPossibleLoss = { wallMs: 0, isShared: true }
   readonly #deps: MembersDeps
   readonly #ports: MembersPorts
   /** Last seen configuration hashes of peers whose configuration differed from ours, so each mismatch is reported once. */
@@ -313,6 +316,22 @@ export class MeshMembers {
     return value !== undefined && this.membership.generation.agreement.set(EXCLUDED_NODES, value)
   }
 
+  /** When a failure may last have lost acknowledged writes, on the wall clock. 0 if none has. */
+  get possibleLossMs(): number {
+    const { isShared, wallMs } = this.#ownPossibleLoss
+    return isShared ? Number(this.setting(POSSIBLE_LOSS)) || wallMs : wallMs
+  }
+
+  /** The others learn of it once this node is a member, which it need not be after such a failure. */
+  notePossibleLoss(wallMs: number): void {
+    this.#ownPossibleLoss = { wallMs: Math.floor(wallMs), isShared: false }
+  }
+
+  #sharePossibleLoss(): void {
+    const loss = this.#ownPossibleLoss
+    loss.isShared ||= this.membership.generation.agreement.set(POSSIBLE_LOSS, String(loss.wallMs))
+  }
+
   setting(name: string): string | undefined {
     return this.membership.generation.agreement.state.settings.get(name)?.value
   }
@@ -429,6 +448,7 @@ export class MeshMembers {
   onTick(nowMs: number): void {
     this.decommission.onTick(nowMs)
     this.#stepFactor()
+    this.#sharePossibleLoss()
     const { members } = this.membership.generation.agreement.state
     // Ownership can depend on ages and groups, and no event fires when a gossip merge changes one.
     if ((this.#hasUniformOwners || this.ringSize > 0 || this.#hasGroups) && members !== this.#previousMembers)

@@ -21,7 +21,6 @@ import type { MeshRouting } from './routing.ts'
 export interface CoreObservers
   extends Pick<MeshServices, 'clock' | 'core' | 'forwards' | 'members' | 'meshTime' | 'roles' | 'wake'> {
   readonly node: Node
-  possibleLossMs: number
   readonly changedKeys: ChangedKeys
   readonly legacyDisk: LegacyDisk | undefined
   readonly eventLog: MeshEventLog
@@ -73,7 +72,7 @@ export class CoreEvents {
     text: string,
     nodes: string[],
   ): void {
-    this.#mesh.possibleLossMs = this.#mesh.clock.wallMs()
+    this.#mesh.members.notePossibleLoss(this.#mesh.clock.wallMs())
     this.#mesh.eventLog.report('warning', event, text, { nodes })
   }
 

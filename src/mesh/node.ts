@@ -132,8 +132,6 @@ export class MeshNode {
   readonly otherMeshes: OtherMeshes
   readonly forgotten: ForgottenNodes
   readonly #automaticForget: AutomaticForget
-  /** When this node last saw a failure that may have lost acknowledged writes, on the wall clock. 0 if never. */
-  possibleLossMs = 0
   readonly busy: MeshBusy
   readonly detection: FailureDetection
   readonly pool: Pool
@@ -666,7 +664,7 @@ export class MeshNode {
       cacheReport: (): CacheReport => cacheReportOf(this),
       linksToEdges: (): Iterable<Link> => this.edgeLinks.all(),
       syncMs: (): number => this.disk?.failover.monitor.syncMs ?? 0,
-      possibleLossMs: (): number => this.possibleLossMs,
+      possibleLossMs: (): number => this.members.possibleLossMs,
       returnedAfterForget: (): readonly string[] => this.forgotten.returned,
       onDissolving: (meshId: string): void =>
         this.management.requestAll(this.node.state.mesh.nodes(), 'dissolve', { meshId }, () => {}),

@@ -52,9 +52,7 @@ import { SyncSpans } from './tracing/sync-spans.ts'
 export interface RaftCoreDeps extends ShardHostDeps, WatchHistoryDeps {}
 
 /** Calls to the components that are built on the core. None is made during construction. */
-export interface RaftListeners
-  extends Pick<HostListeners, 'needsLog' | 'onUnconfirmedLoss'>,
-    Pick<RoleListeners, 'onSuspended'> {
+export interface RaftListeners extends Pick<HostListeners, 'needsLog'>, Pick<RoleListeners, 'onSuspended'> {
   /** This node begins or resumes serving these slots. Called before the roles show that. */
   beforeServing(slots: SlotSet): void
   /** The roles have changed, or whether this node is alone. Parked requests may run now. */
@@ -63,6 +61,8 @@ export interface RaftListeners
   onDatabasesChanged(): void
   /** That node has become the only voter of a shard, because most of the others have lost their data. */
   onForcedElection(winnerId: string): void
+  /** This node has replaced a failed primary, whose writes at level ONE may be lost. */
+  onUnconfirmedLoss(): void
   /** This node has become a voter with a complete copy, or needs no copy. */
   onCaughtUp(): void
 }
@@ -96,6 +96,7 @@ export class RaftCore implements ReplicationCore {
   readonly #syncSpans: SyncSpans | null
   #lease: PrimaryLease | undefined
   #wasUnlogged = false
+  #unconfirmedFailovers = 0
   /** The shards that this node had after the last step, and the last IDs that it had in its current mesh. */
   #shards: readonly Shard[] = []
   #shardIds = new Set<ShardId>()
@@ -463,6 +464,10 @@ export class RaftCore implements ReplicationCore {
     this.#syncSpans?.afterStep(shards.followers)
     if (shards.all !== this.#shards) this.#onNewShards(shards.all)
     if (counters.syncsOutOfMemory !== this.#outOfMemory.count) this.#onOutOfMemory()
+    if (counters.unconfirmedFailovers !== this.#unconfirmedFailovers) {
+      this.#unconfirmedFailovers = counters.unconfirmedFailovers
+      this.#listeners.onUnconfirmedLoss()
+    }
     if (isUnlogged !== this.#wasUnlogged) {
       this.#wasUnlogged = isUnlogged
       this.#updateWatchHistory()
@@ -510,17 +515,15 @@ export class RaftCore implements ReplicationCore {
       beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
       onLinkChanged: () => this.#lease!.update(),
       needsLog: () => this.#listeners.needsLog(),
-      onUnconfirmedLoss: () => this.#listeners.onUnconfirmedLoss(),
     }
   }
 
   #roleListeners(): RoleListeners {
     return {
-      onElected: (shard) => {
-        this.host.unconfirmed.onElected(shard)
+      onElected: ({ descriptor }) => {
         // The indexes of an earlier term may be higher than those of this log.
         this.leases.batchOf.fill(0)
-        this.batches.batchAt(shard.descriptor.slots.first)!.messages.onElected()
+        this.batches.batchAt(descriptor.slots.first)!.messages.onElected()
       },
       beforeServing: ({ descriptor: { slots }, state }) => {
         slots.fill(this.#deps.space.terms, state.term)

@@ -33,7 +33,7 @@ export const metrics = {
     help: 'How often this node suspected another node or declared it dead, and how many nodes were removed from the mesh.',
   },
   possible_loss_timestamp_seconds: {
-    help: 'Unix time at which this node last saw a failure that may have lost acknowledged writes: of most copies, or of a primary with writes at level ONE. 0 if it has seen none.',
+    help: 'Unix time of the last failure that may have lost acknowledged writes: of most copies, or of a primary with writes at level ONE. 0 if there was none.',
   },
   primary_moves_total: {
     label: 'reason',

@@ -23,12 +23,10 @@ import type { PendingReplies } from './pending-replies.ts'
 import type { ShardMap } from './shard-map.ts'
 import { finishBatch } from './store/batch-layout.ts'
 import { borrowBatch } from './store/span.ts'
-import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
 
 export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'roles' | 'space' | 'wake'> {
   readonly replies: PendingReplies
   readonly shards: ShardMap
-  readonly unconfirmed: UnconfirmedWrites
   isUnlogged(): boolean
   linkedMember(nodeId: string): Member | undefined
   /** Sends the entries that have been proposed. With `isUrgent`, none of them is delayed. */
@@ -198,12 +196,10 @@ export class LogWriter implements EffectRoute, PendingWrites {
 
   skipCommit(): void {
     if (!this.hasTouched) return
-    const { lastIndex, shard } = this.#lastTouched
-    const { configuration, host } = shard.state
+    const { primary, state } = this.#lastTouched.shard
     // A single node with `appendonly yes` replies after its disk has the write, as Redis does.
-    if (configuration.voters.length === 1 && host.disk !== null) return
-    this.#deps.unconfirmed.onAcknowledged(shard, lastIndex)
-    this.forgetTouched()
+    if (state.configuration.voters.length === 1 && state.host.disk !== null) return
+    if (primary?.requestUnconfirmedWrites()) this.forgetTouched()
   }
 
   joinTouched(barrier: Barrier): void {

@@ -47,8 +47,6 @@ export interface Envelope {
   isAwaited: boolean
   /** All other lease holders have the entries up to this index (replication/leases/granted-leases.ts). */
   stableIndex: number
-  /** The primary acknowledges writes before their commit (unconfirmed-writes.ts). */
-  hasUnconfirmedWrites: boolean
 }
 
 /** None of these is called in the middle of a request. */
@@ -86,7 +84,7 @@ export class MemberLinks {
   readonly #closed = new Set<NodeId>()
   readonly #out = new ByteWriter()
   readonly #slabs = new Slabs()
-  readonly #envelope: Envelope = { isAwaited: false, stableIndex: 0, hasUnconfirmedWrites: false }
+  readonly #envelope: Envelope = { isAwaited: false, stableIndex: 0 }
 
   constructor(deps: MemberLinksDeps, listeners: LinkListeners) {
     this.#deps = deps
@@ -157,11 +155,7 @@ export class MemberLinks {
   }
 
   /** The core bounds what is in flight, and a frame that was shed would cost it a retry, so the link's limit does not apply. */
-  send(
-    peer: LinkedMember,
-    message: Message,
-    { hasUnconfirmedWrites, isAwaited, stableIndex }: Envelope,
-  ): void {
+  send(peer: LinkedMember, message: Message, { isAwaited, stableIndex }: Envelope): void {
     const link = this.#deps.pool.upLink(peer.nodeId)
     if (link === undefined || !link.isUsable) return
     const out = this.#out
@@ -188,7 +182,6 @@ export class MemberLinks {
           start === 0,
           key0 >>> 0,
           key1 >>> 0,
-          hasUnconfirmedWrites,
         ],
         start === 0 ? out.bytes : out.bytes.subarray(start),
         Math.min(fragmentBytes, remainingBytes),
@@ -285,7 +278,6 @@ export class MemberLinks {
       6: isFirst,
       7: key0,
       8: key1,
-      9: hasUnconfirmedWrites,
     } = fields
     this.reportChanges()
     const peer = this.#byNode.get(id)
@@ -306,7 +298,6 @@ export class MemberLinks {
     peer.secret.key1 = key1 | 0
     this.#envelope.isAwaited = isAwaited
     this.#envelope.stableIndex = stableIndex
-    this.#envelope.hasUnconfirmedWrites = hasUnconfirmedWrites
     this.#listeners.onMessage(peer, message, this.#envelope)
   }
 

@@ -18,12 +18,10 @@ import type { Append, Message, ShardMessage } from '../shard/messages.ts'
 import type { Shard } from '../shard/shard.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { Envelope, LinkedMember, MemberLinks } from './member-links.ts'
-import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
 
 export interface OutboxDeps extends Pick<MeshContext, 'clock' | 'wake'> {
   readonly pool: Pool
   readonly links: MemberLinks
-  readonly unconfirmed: UnconfirmedWrites
   shardWithId(id: ShardId): Shard
   holders(): LeaseHolders | null
   /** Called before entries are sent to a node. */
@@ -40,7 +38,7 @@ interface HeldAck {
 }
 
 const DELAY_MS = 5
-const PLAIN: Envelope = { isAwaited: true, stableIndex: 0, hasUnconfirmedWrites: false }
+const PLAIN: Envelope = { isAwaited: true, stableIndex: 0 }
 
 export class Outbox {
   demand: Demand = 'majority'
@@ -52,7 +50,7 @@ export class Outbox {
   readonly #unsent: string[] = []
   /** For each shard, the member whose ack has last advanced the commit index. */
   readonly fastest = new Map<ShardId, Member>()
-  readonly #envelope: Envelope = { ...PLAIN }
+  readonly #envelope: Envelope = { isAwaited: false, stableIndex: 0 }
   #hasTimer = false
   #rerankedMs = 0
 
@@ -122,7 +120,7 @@ export class Outbox {
   }
 
   #sendAppend(peer: LinkedMember, message: ShardMessage, append: Append): void {
-    const { beforeAppend, links, pool, unconfirmed } = this.#deps
+    const { beforeAppend, links, pool } = this.#deps
     const { entries, previous } = append
     const { nodeId } = peer
     const shard = this.#deps.shardWithId(message.header.shardId)
@@ -136,7 +134,6 @@ export class Outbox {
     const isUrgent = !isRoutine || isHolder || this.#isNeeded(shard, peer.member)
     this.#envelope.isAwaited = isUrgent || this.demand !== 'nobody'
     this.#envelope.stableIndex = holders?.stableFor(nodeId) ?? 0
-    this.#envelope.hasUnconfirmedWrites = unconfirmed.mustAnnounce(shard)
     pool.context.isFlushDelayed = !isUrgent
     beforeAppend(nodeId, shard, append)
     links.send(peer, message, this.#envelope)

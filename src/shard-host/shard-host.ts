@@ -31,7 +31,6 @@ import { PendingReplies } from './pending-replies.ts'
 import { ALL_SLOTS, ShardMap } from './shard-map.ts'
 import { EMPTY_BATCH } from './store/batch-layout.ts'
 import { KeyspaceStore } from './store/keyspace-store.ts'
-import { UnconfirmedWrites } from './unconfirmed-writes.ts'
 
 export interface ShardHostDeps extends MeshContext {
   readonly busAddress: string
@@ -53,8 +52,6 @@ export interface HostListeners {
   onLinkChanged(): void
   /** Whether this node must not leave writes out of the log even if it is the only member. */
   needsLog(): boolean
-  /** A primary has failed, and writes that it has acknowledged at level ONE may be lost. */
-  onUnconfirmedLoss(): void
 }
 
 export interface StoredHost {
@@ -104,7 +101,6 @@ export class ShardHost {
   readonly outbox: Outbox
   readonly replies: PendingReplies
   readonly writer: LogWriter
-  readonly unconfirmed: UnconfirmedWrites
   readonly identities = new MemberIdentities()
   /** Replaced when this node becomes a new member. */
   table: ShardTable
@@ -155,10 +151,8 @@ export class ShardHost {
       },
     )
     this.replies = new PendingReplies(clock)
-    const unconfirmed = (this.unconfirmed = new UnconfirmedWrites(deps.node, listeners.onUnconfirmedLoss))
     this.writer = new LogWriter({
       ...deps,
-      unconfirmed,
       replies: this.replies,
       shards,
       isUnlogged: () => this.isUnlogged,
@@ -167,7 +161,6 @@ export class ShardHost {
     })
     this.outbox = new Outbox({
       ...deps,
-      unconfirmed,
       links: this.links,
       shardWithId: (id) => this.table.shardWithId(id)!,
       holders: () => this.writer.holders,
@@ -220,7 +213,6 @@ export class ShardHost {
     this.outbox.onTick(nowMs)
     this.#awaitDescriptors(nowMs)
     this.replies.onTick()
-    this.unconfirmed.onTick()
   }
 
   /** Called at the end of each event loop iteration. */
@@ -306,12 +298,10 @@ export class ShardHost {
     const { shardId, term } = message.header
     const { type } = message.body
     const shard = this.table.shardWithId(shardId)
-    const isCurrent = shard !== undefined && term >= shard.state.term
-    if (isCurrent && (type === 'append' || type === 'sync')) {
+    if ((type === 'append' || type === 'sync') && shard !== undefined && term >= shard.state.term) {
       if (!this.#sharesSecretWith(peer)) return
       this.#listeners.beforeReceive(peer.nodeId, message, envelope)
     }
-    if (isCurrent) this.unconfirmed.onMessage(shard, type, envelope.hasUnconfirmedWrites)
     const commitIndex = shard?.state.log.commitIndex
     const configuration = shard?.state.configuration
     const { version } = this.table
@@ -361,6 +351,9 @@ export class ShardHost {
     this.#updateLogging()
     this.#divideLimits()
     this.#limitMoves()
+    // Spares the first writes of each term the wait for their commit.
+    if (this.#deps.node.config.text('write-consistency') === 'one')
+      for (const { primary } of this.shards.led) primary!.requestUnconfirmedWrites()
     const nowMs = this.#deps.clock.monotonicMs()
     this.#listensUntilMs ??= nowMs + LISTEN_MS
     if (nowMs >= this.#listensUntilMs) this.table.tick()

@@ -5,6 +5,8 @@ export function createCounters() {
   return {
     electionsWon: 0,
     forcedElectionsWon: 0,
+    /** This member has replaced a failed primary that may have acknowledged uncommitted writes. */
+    unconfirmedFailovers: 0,
     /** The syncs of this primary, by how they found the differences, and by their end. */
     syncsByChangedKeys: 0,
     syncsByMerkleTree: 0,

@@ -32,6 +32,8 @@ export interface Configuration extends ConfigurationStamp {
   readonly committedTerm: number
   /** A crash has left a single voter, which acknowledges no write until there is a second. */
   readonly awaitsSecondCopy: boolean
+  /** The primary may acknowledge writes before their commit, so some may be lost if it fails. */
+  readonly allowsUnconfirmedWrites: boolean
 }
 
 /** How a shard came about. It tells a member whether the data that it has for these slots is a whole copy. */
@@ -79,5 +81,6 @@ export function firstConfiguration(term: number, voters: readonly Member[]): Con
     isCommitted: false,
     committedTerm: 0,
     awaitsSecondCopy: false,
+    allowsUnconfirmedWrites: false,
   }
 }

@@ -332,7 +332,7 @@ export class Shard {
     if (election.kind === 'forced') {
       this.hasWonForcedElection = true
       this.state.host.counters.forcedElectionsWon++
-    } else this.primary = new Primary(this.state)
+    } else this.primary = new Primary(this.state, election.kind === 'transfer')
   }
 
   #randomTimeoutMs(): number {

@@ -195,6 +195,12 @@ function underReplicated({ copies, isOn, nodes, replicationFactor, spareOwners }
   let advice = 'Start the missing node, or another one.'
   if (replicationFactor < 3) advice = 'Run hypercache replication-factor 3.'
   else if (withdrawn.length > 0) advice = `Fix the disk of ${namesOf(withdrawn)}.`
+  else if (
+    nodes.length >= replicationFactor &&
+    nodes.every(({ stats }) => stats) &&
+    nodes.some(({ stats }) => stats!.slotsImporting > 0)
+  )
+    advice = 'Wait until the new copies are complete.'
   else if (nodes.length === 1) advice = 'To tolerate a failure, run three nodes.'
   return {
     text: `Some or all keys have only ${pluralize(copies, 'copy', 'copies')}: one more failure makes them unavailable.`,

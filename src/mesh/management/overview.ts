@@ -47,7 +47,7 @@ export function membersOf(mesh: MeshInterface): Member[] {
 
 /** A node without any quorum ranks the owners that it reaches first, but cannot know which ones were elected. */
 function knowsPrimaries({ problem, unservedSlots }: LocalMeshView): boolean {
-  return unservedSlots < SLOT_COUNT || (problem?.cause !== 'quorum' && problem?.cause !== 'starting')
+  return unservedSlots < SLOT_COUNT || !['quorum', 'starting', 'refusal'].includes(problem?.cause ?? '')
 }
 
 function memberOf({

@@ -37,7 +37,7 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ...(mesh.raft === undefined ? writeStats(mesh) : raftStats(mesh.raft, mesh.routing.requests.resolver!)),
     [
       'mesh_possible_loss_time',
-      Math.floor(mesh.possibleLossMs / 1000),
+      Math.floor(mesh.members.possibleLossMs / 1000),
       metrics.possible_loss_timestamp_seconds,
     ],
     ['mesh_promised', promisesOf(mesh)],

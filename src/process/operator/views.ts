@@ -68,7 +68,8 @@ export function statusText({
     ],
     table,
     cacheLines({ edgeNodes, nodes }),
-    nodes.flatMap(pendingWorkLines),
+    // While the mesh is down, a node that has yet to fetch its slots may be the one with the last copy.
+    state === 'down' ? [] : nodes.flatMap(pendingWorkLines),
     events
       .slice(0, EVENTS_SHOWN)
       .map((event) => `${formatDuration(atMs - event.atMs).padStart(7)} ago  ${event.text}`),

@@ -80,6 +80,7 @@ export const configuration = checked(
     isCommitted: flag,
     committedTerm: u32,
     awaitsSecondCopy: flag,
+    allowsUnconfirmedWrites: flag,
   }),
   ({ learners, voters }) => !learners.some((learner) => voters.includes(learner)),
 )

@@ -64,10 +64,13 @@ export class Primary implements Appender, MemberHealth {
   #sequence = 0
   /** The configuration is committed once a majority of its voters has this stamp and the entries up to this index. */
   #barrier: ConfigurationStamp & { readonly index: number }
+  /** See `requestUnconfirmedWrites`. In between, it is the stamp of the configuration that a majority must get. */
+  #unconfirmedWrites: 'unwanted' | 'wanted' | ConfigurationStamp | 'allowed' = 'unwanted'
   #transfer: Transfer | null = null
   readonly #tenureEndMs: number
 
-  constructor(state: ShardState) {
+  /** A transfer begins only once the predecessor has committed all of its entries. */
+  constructor(state: ShardState, isTransfer: boolean) {
     const { configuration, host, log, term } = state
     if (!state.isWhole || log.last.term >= term)
       assertionFailed('A new primary must be whole, and in a new term.', { term, isWhole: state.isWhole })
@@ -80,7 +83,15 @@ export class Primary implements Appender, MemberHealth {
     this.#tenureEndMs = host.monotonicMs() + TIMINGS.tenureMs
     this.#startIndex = this.append({ kind: 'start' }).index
     this.#barrier = { term, version: 0, index: this.#startIndex }
-    this.#setConfiguration({ ...configuration, term, version: 0, primary: host.self, isCommitted: false })
+    if (configuration.allowsUnconfirmedWrites && !isTransfer) host.counters.unconfirmedFailovers++
+    this.#setConfiguration({
+      ...configuration,
+      term,
+      version: 0,
+      primary: host.self,
+      isCommitted: false,
+      allowsUnconfirmedWrites: false,
+    })
   }
 
   get followers(): Iterable<Progress> {
@@ -180,6 +191,16 @@ export class Primary implements Appender, MemberHealth {
     const { configuration, host } = this.#state
     if (host.disk !== null || host.membership.hasDisk(coordinator)) return false
     return hasMajority(configuration.voters, (voter) => voter === host.self || voter === coordinator)
+  }
+
+  /**
+   * Returns whether a write may be acknowledged before its commit, as level ONE asks. Nobody else would know that such a write
+   * is lost with this node. So that is allowed only once a majority has a configuration that says so, and every successor can
+   * report the possible loss.
+   */
+  requestUnconfirmedWrites(): boolean {
+    if (this.#unconfirmedWrites === 'unwanted') this.#unconfirmedWrites = 'wanted'
+    return this.#unconfirmedWrites === 'allowed'
   }
 
   /** Call after executing a read. All reads until the next flush share one round of messages. */
@@ -375,6 +396,8 @@ export class Primary implements Appender, MemberHealth {
     if (awaitsSecondCopy && (hasSecondCopy || !state.host.membership.needsSecondCopy()))
       this.#change({ awaitsSecondCopy: false })
 
+    this.#announceUnconfirmedWrites()
+
     const learnerChange = nextLearners(state)
     if (learnerChange !== null) this.#change(learnerChange)
     const voterChange = nextVoters(state, this)
@@ -384,15 +407,31 @@ export class Primary implements Appender, MemberHealth {
     this.#barrier = { term: state.term, version: state.configuration.version, index: state.log.lastIndex }
   }
 
+  #announceUnconfirmedWrites(): void {
+    const state = this.#state
+    if (this.#unconfirmedWrites === 'wanted') {
+      this.#change({ allowsUnconfirmedWrites: true })
+      this.#unconfirmedWrites = state.configuration
+    }
+    const stamp = this.#unconfirmedWrites
+    if (
+      typeof stamp === 'object' &&
+      hasMajority(state.configuration.voters, (voter) => this.#hasStamp(voter, stamp))
+    )
+      this.#unconfirmedWrites = 'allowed'
+  }
+
   get #isBarrierReached(): boolean {
-    const { configuration, host } = this.#state
     const barrier = this.#barrier
     const hasReached = (voter: Member): boolean =>
-      this.matchIndexOf(voter) >= barrier.index &&
-      (voter === host.self
-        ? this.#own.version >= barrier.version
-        : compareStamps(this.#followers.get(voter)!.stamp, barrier) >= 0)
-    return hasMajority(configuration.voters, hasReached)
+      this.matchIndexOf(voter) >= barrier.index && this.#hasStamp(voter, barrier)
+    return hasMajority(this.#state.configuration.voters, hasReached)
+  }
+
+  /** Whether the voter has this configuration of the current term, or a later one. */
+  #hasStamp(voter: Member, stamp: ConfigurationStamp): boolean {
+    if (voter === this.#state.host.self) return this.#own.version >= stamp.version
+    return compareStamps(this.#followers.get(voter)!.stamp, stamp) >= 0
   }
 
   #change(change: Partial<Configuration>): void {

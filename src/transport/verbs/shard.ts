@@ -19,9 +19,8 @@ const shardMessage = {
       isFirst: boolean,
       key0: number,
       key1: number,
-      hasUnconfirmedWrites: boolean,
     ]
-  >(isCount, isCount, isFlag, isCount, isCount, isCount, isFlag, isU32, isU32, isFlag),
+  >(isCount, isCount, isFlag, isCount, isCount, isCount, isFlag, isU32, isU32),
   bodyBytesMax,
   reply: undefined,
 } as const

@@ -10,6 +10,7 @@ import { keyAt, runUntilStable } from '../data-helpers.ts'
 import { BUS_PORT } from '../data-node.ts'
 import { DiskFixture } from '../disk-fixture.ts'
 import { failOver } from '../failover-helpers.ts'
+import { status } from '../operator.ts'
 import { Scene, type SceneOptions, testIdleAndLoaded } from './scene.ts'
 
 function withDisks(directives: Directives = {}, options: SceneOptions = {}): SceneOptions {
@@ -450,6 +451,10 @@ test('forget gives up the lost disks of running nodes without removing the nodes
   for (const number of [0, 1]) scene.mesh.disks[number]!.image = new Map()
   start(scene, [0, 1, 2])
   scene.runFor(30_000)
+  for (const number of [0, 1, 2]) {
+    const { nodes } = status(scene.mesh, number)
+    assert.ok(!nodes.some(({ role }) => role === 'primary'), 'status names no primary')
+  }
   const { mesh } = scene.nodeAt(2).node.state
   for (const number of [0, 1]) assert.equal(mesh.forget(scene.nodeAt(number).mesh.settings.id), undefined)
   scene.runFor(5000)

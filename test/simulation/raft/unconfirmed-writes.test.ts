@@ -7,8 +7,11 @@ import { Scene } from './scene.ts'
 
 const AT_ONE = 'MESH CONSISTENCY WRITE ONE'
 
-function reportingNodes(scene: Scene): number[] {
-  return scene.roles.filter((number) => scene.statAt(number, 'mesh_possible_loss_time') > 0)
+function assertAllReportLoss(scene: Scene): void {
+  assert.ok(scene.hasReportedLoss)
+  scene.runUntil('all nodes have the time of the loss', () =>
+    scene.roles.every((number) => scene.statAt(number, 'mesh_possible_loss_time') > 0),
+  )
 }
 
 function killPrimary(scene: Scene): void {
@@ -23,27 +26,54 @@ test('the successor reports a possible loss if the primary dies after writes at 
   scene.runFor(100)
   assert.ok(!scene.hasReportedLoss)
   killPrimary(scene)
-  assert.deepEqual(reportingNodes(scene), [scene.primary])
-  assert.ok(scene.hasReportedLoss)
+  assertAllReportLoss(scene)
 })
 
 test('if ONE is the default level, a possible loss is reported although no write has reached a replica', () => {
   const scene = new Scene({ directives: { 'write-consistency': 'one' } })
   killPrimary(scene)
-  assert.deepEqual(reportingNodes(scene), [scene.primary])
+  assertAllReportLoss(scene)
 })
 
-test('a deposed primary reports the loss of a write that only it knows of', () => {
+test('a write at level ONE skips its commit only once the other voters know of such writes', () => {
   const scene = new Scene()
-  const [primary, replica] = scene.roles
-  const address = scene.mesh.addresses[primary]!
-  scene.mesh.isolate(address, true)
-  assert.equal(scene.call(primary, AT_ONE, 'SET key 1'), '+OK')
-  scene.awaitService(replica)
-  scene.mesh.isolate(address, false)
+  const address = scene.mesh.addresses[scene.primary]!
+  const client = scene.connect(scene.primary)
+  client.call(AT_ONE)
+  for (const expected of [[], ['+OK']]) {
+    scene.mesh.isolate(address, true)
+    client.send('SET key 1')
+    scene.runFor(100)
+    assert.deepEqual(client.replies, expected)
+    scene.mesh.isolate(address, false)
+    assert.equal(client.take(), '+OK')
+    scene.runFor(1000)
+  }
+})
+
+test('a power loss of all nodes is reported, because level ONE does not wait for a disk', () => {
+  const scene = new Scene({ directives: { appendonly: 'yes' } })
+  const numbers = scene.roles
+  scene.call(scene.primary, AT_ONE, 'SET key 1')
+  scene.runFor(500)
+  for (const number of numbers) scene.mesh.crash(number, true)
+  for (const number of numbers) scene.mesh.start(number)
   scene.assertHealed()
-  assert.equal(scene.call(primary, 'EXISTS key'), ':0')
-  assert.deepEqual(reportingNodes(scene), [primary])
+  assertAllReportLoss(scene)
+})
+
+test('the report of a possible loss survives a rolling restart', () => {
+  const scene = new Scene({ directives: { 'write-consistency': 'one' } })
+  const { primary } = scene
+  killPrimary(scene)
+  scene.mesh.start(primary)
+  scene.assertHealed()
+  for (const number of scene.roles) {
+    scene.drain(number)
+    scene.mesh.start(number)
+    scene.assertHealed()
+  }
+  assertAllReportLoss(scene)
 })
 
 test('no loss is reported when a primary with writes at level ONE hands over its role', () => {

@@ -390,7 +390,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a primary counts a configuration in memory',
-    edits: [['primary/primary.ts', 'this.#own.version >= barrier.version', 'true']],
+    edits: [['primary/primary.ts', 'this.#own.version >= stamp.version', 'true']],
     test: ['disks', 'a primary does not count itself'],
   },
   {

@@ -26,6 +26,7 @@ const configuration: Configuration = {
   isCommitted: true,
   committedTerm: 3,
   awaitsSecondCopy: false,
+  allowsUnconfirmedWrites: true,
 }
 const position = { term: 3, index: 2 ** 40 }
 const header: Header = { shardId: SHARD_ID, term: 3, configuration, commit: position }
