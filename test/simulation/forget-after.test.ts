@@ -109,5 +109,5 @@ test('on the Raft core, every node reports a forced election, so the report outl
   mesh.start(SURVIVOR)
   runUntilStable(mesh)
   assert.match(status(mesh, SURVIVOR).summary, /may have been lost/)
-  assert.equal(mesh.nodes[SURVIVOR]!.mesh.members.possibleLossMs, 0)
+  assert.ok(mesh.up.every((node) => node.mesh.members.possibleLossMs > 0))
 })

@@ -244,7 +244,8 @@ const rareBody = union<Exclude<Body, Append | Ack>, 'type'>('type', {
   'fetch-reply': { position, images: list(image) },
 })
 
-export const [APPEND, ACK, RARE] = [0, 1, 2]
+export const [APPEND, ACK] = [0, 1]
+const RARE = 2
 
 /** Every write takes an append and an ack, so these are written out by hand too. */
 export const body: Codec<Body> = {
