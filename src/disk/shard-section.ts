@@ -53,7 +53,6 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
   readonly #wal: WriteAheadLog
   /** As of the last time that the section was read or written. */
   #stored = new Map<ShardId, StoredShard>()
-  /** The buffer of a record is reused for the next one, but entries stay in the log. */
 
   constructor(host: ShardHost, wal: WriteAheadLog) {
     this.#host = host

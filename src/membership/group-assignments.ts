@@ -64,7 +64,7 @@ export function placementMembersOf(
 /** A member has no group if its list of roles was full. */
 export function withGroups(
   placed: readonly PlacementMember[],
-  members: readonly StateMember[],
+  members: readonly Pick<StateMember, 'roles'>[],
 ): PlacementMember[] {
   return placed.map((member, at) => ({
     ...member,

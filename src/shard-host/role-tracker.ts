@@ -55,7 +55,7 @@ export class RoleTracker {
   #table: OwnersTable | undefined
   #desired: Placement | undefined
   #needsFullUpdate = true
-  /** One of several shards has changed, of which this node is not the primary. */
+  /** The route of a shard that another node leads has changed. `flush` publishes it. */
   #isPublishDue = false
 
   constructor(deps: RoleTrackerDeps, listeners: RoleListeners) {

@@ -289,7 +289,7 @@ export class ShardHost {
     const { members } = this.shards
     this.table.receive(peer.member, message)
     this.requestTick()
-    // Most of these messages only confirm a broadcast.
+    // Most descriptor messages are replies to a broadcast and change no configuration, so the routes need no update.
     this.#afterStep(this.shards.members === members ? undefined : 'all')
   }
 

@@ -20,7 +20,7 @@ export function createCounters() {
     bytesSent: 0,
     keysReceived: 0,
     bytesReceived: 0,
-    /** How long moves have waited for their share of bytes, and of time. */
+    /** How long moves have been delayed by `rebalance-rate`, and by `rebalance-yield`. */
     moveThrottledMs: 0,
     moveYieldedMs: 0,
     hintsQueued: 0,

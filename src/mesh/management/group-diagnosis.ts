@@ -3,7 +3,7 @@
  */
 import { joinAddress } from '../../../gossip/index.ts'
 import { GROUP_ROLE, roleValue } from '../../config/roles.ts'
-import { placementMembersOf } from '../../membership/group-assignments.ts'
+import { placementMembersOf, withGroups } from '../../membership/group-assignments.ts'
 import { findRegrouping } from '../../placement/replica-groups.ts'
 import type { Overview } from './reports.ts'
 
@@ -16,14 +16,14 @@ export function regroupingAdvice({
   const isSettled = nodes.every(({ role, state }) => role === 'edge' || state === 'serving')
   if (placement.phase !== 'sharded' || !isSettled) return undefined
   const grouped = nodes.filter(({ roles, virtualNodes }) => virtualNodes > 0 && roleValue(roles, GROUP_ROLE))
-  const members = placementMembersOf(
+  const placed = placementMembersOf(
     grouped.map(({ busPort, host, id, roles }) => ({
       id,
       roles,
       address: joinAddress(host || 'localhost', busPort),
     })),
-  ).map((member, at) => ({ ...member, group: roleValue(grouped[at]!.roles, GROUP_ROLE)! }))
-  const regrouping = findRegrouping(members, replicationFactor)
+  )
+  const regrouping = findRegrouping(withGroups(placed, grouped), replicationFactor)
   if (regrouping === undefined) return undefined
   const { name } = grouped.find(({ id }) => id === regrouping.id)!
   return {

@@ -34,7 +34,7 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import { effectsEndOf, finishBatch } from './batch-layout.ts'
 import { applyOrder, INITIAL_ORDER, ORDER_KEY, orderWithRank, versionOfOrder } from './database-order.ts'
 import { argumentOf, type EncodedEffect, effectsIn, flushedDatabaseOf, readEffect } from './encoded-effect.ts'
-import { LogStorage, SlabPool } from './log-storage.ts'
+import { LogSlabPool, LogStorage } from './log-storage.ts'
 import { pointOfName, refsIn, summarizeRange } from './point-ranges.ts'
 import { Slabs, type Span, spanOf } from './span.ts'
 
@@ -58,7 +58,7 @@ export class KeyspaceStore implements Store {
   isApplyingBatch = false
   /** The last batch that did not fit, and the length of its effects before the one that failed. */
   failure: { readonly batch: Payload; readonly appliedBytes: number } | undefined
-  readonly slabPool = new SlabPool()
+  readonly slabPool = new LogSlabPool()
   readonly #deps: KeyspaceStoreDeps
   readonly #space: Keyspace
   readonly #scan = new EffectScan()

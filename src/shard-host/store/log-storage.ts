@@ -20,7 +20,7 @@ const SLABS_PER_LOG = 16
 const UNUSED_MS_MAX = 15_000
 
 /** The free slabs of all logs of a node. */
-export class SlabPool {
+export class LogSlabPool {
   bytes = 0
   /** By size, which is a power of two. */
   readonly #free = new Map<number, Buffer[]>()
@@ -62,12 +62,12 @@ interface Slab {
 }
 
 export class LogStorage implements PayloadStorage {
-  readonly #pool: SlabPool
+  readonly #pool: LogSlabPool
   readonly #slabs = new Map<Buffer, Slab>()
   #current: Slab | undefined
   #slabBytes = 0
 
-  constructor(pool: SlabPool) {
+  constructor(pool: LogSlabPool) {
     this.#pool = pool
   }
 

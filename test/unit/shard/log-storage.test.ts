@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { Payload } from '../../../src/shard/store.ts'
-import { LogStorage, SlabPool } from '../../../src/shard-host/store/log-storage.ts'
+import { LogSlabPool, LogStorage } from '../../../src/shard-host/store/log-storage.ts'
 import { borrowBatch, COPIED_BYTES_MAX, spanOf } from '../../../src/shard-host/store/span.ts'
 
 function keepFilled(storage: LogStorage, length: number, byte: number): Payload {
@@ -20,7 +20,7 @@ function assertFilled(payload: Payload, byte: number): void {
 }
 
 test('a log that turns over keeps its batches intact, and stops needing new memory', () => {
-  const storage = new LogStorage(new SlabPool())
+  const storage = new LogStorage(new LogSlabPool())
   const kept: Payload[] = []
   const buffers = new Set<Buffer>()
   for (let index = 0; index < 5000; index++) {
@@ -35,7 +35,7 @@ test('a log that turns over keeps its batches intact, and stops needing new memo
 
 for (const length of [1000, COPIED_BYTES_MAX, COPIED_BYTES_MAX + 1]) {
   test(`a batch of ${length} bytes must not be read after its release, unless it was shared`, () => {
-    const storage = new LogStorage(new SlabPool())
+    const storage = new LogStorage(new LogSlabPool())
     const kept = keepFilled(storage, length, 1)
     const shared = storage.share(kept)
     storage.release(kept)
@@ -46,7 +46,7 @@ for (const length of [1000, COPIED_BYTES_MAX, COPIED_BYTES_MAX + 1]) {
 }
 
 test('the pool keeps to its limit, and empties once the writes have stopped', () => {
-  const pool = new SlabPool()
+  const pool = new LogSlabPool()
   const storage = new LogStorage(pool)
   for (const kept of Array.from({ length: 1000 }, () => keepFilled(storage, 1000, 1))) storage.release(kept)
   assert.ok(pool.bytes >= 1_000_000)
