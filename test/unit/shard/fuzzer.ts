@@ -101,6 +101,7 @@ class FuzzRun implements CheckedRun {
   readonly delayed: { item: Delivery; queue: Delivery[] }[] = []
   readonly trace: ((line: string) => void) | undefined
   messageCount = 0
+  longestSyncFrames = 0
   readonly #coverage: Coverage
   readonly #faults: Fault[]
   readonly #faultsPerSecond: number
@@ -226,6 +227,8 @@ class FuzzRun implements CheckedRun {
     let isChaos = true
     cluster.onDelivery = (from, to, message) => {
       this.messageCount++
+      if (message.type !== 'descriptors' && message.body.type === 'sync')
+        this.longestSyncFrames = Math.max(this.longestSyncFrames, message.body.answered)
       this.trace?.(`${cluster.nowMs} ${describeMessage(from, to.self, message)}`)
       const event = rareEventOf(message)
       if (event !== null) this.#count(event)

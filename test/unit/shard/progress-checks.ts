@@ -16,6 +16,8 @@ import { ALL_SLOT_NUMBERS, type Write } from './invariants.ts'
 import type { ToyCluster } from './toy-cluster.ts'
 
 const PROGRESS_MS_MAX = 60_000
+/** For a transfer that keeps advancing, which can take minutes through the smallest window at the longest latency. */
+const TRANSFER_MS_MAX = 10 * PROGRESS_MS_MAX
 const BACKLOG_ENTRIES_MIN = 20
 
 export interface CheckedRun {
@@ -25,6 +27,8 @@ export interface CheckedRun {
   readonly liveIds: readonly NodeId[]
   readonly hasGarbledLinks: boolean
   readonly messageCount: number
+  /** The most frames that any one sync has had answered. */
+  longestSyncFrames: number
   readonly trace: ((line: string) => void) | undefined
   start(id: NodeId): void
   /** Sends the reads and writes of one tick. */
@@ -115,26 +119,27 @@ export class ProgressChecks {
         )
       })
     const unrestored = new Set(ALL_SLOT_NUMBERS)
-    cluster.runUntil(
-      'all voters are whole',
-      () => unrestored.size === 0,
-      PROGRESS_MS_MAX,
-      () => {
-        for (const slot of unrestored) if (isRestored(slot)) unrestored.delete(slot)
-        this.#run.load()
-      },
-    )
+    // A sync that keeps starting over sets no new record, so it does not count as progress.
+    let record = { frames: (this.#run.longestSyncFrames = 0), atMs: cluster.nowMs }
+    const step = (): void => {
+      const frames = this.#run.longestSyncFrames
+      if (frames > record.frames) record = { frames, atMs: cluster.nowMs }
+      if (cluster.nowMs >= record.atMs + PROGRESS_MS_MAX)
+        assert.fail(`I7: some voters are not whole, and no sync advances\n${cluster.describe()}`)
+      for (const slot of unrestored) if (isRestored(slot)) unrestored.delete(slot)
+      this.#run.load()
+    }
+    cluster.runUntil('all voters are whole', () => unrestored.size === 0, TRANSFER_MS_MAX, step)
     this.#drainBacklog()
     cluster.converge(PROGRESS_MS_MAX)
   }
 
-  /** A full log takes minutes to pass through the smallest window at the longest latency. That is no lack of progress. */
   #drainBacklog(): void {
     const { cluster } = this.#run
     const shards = (): Shard[] => [...cluster.nodes.values()].flatMap(({ table }) => [...table.shards])
     const isBacklogged = ({ primary, state }: Shard): boolean =>
       primary !== null && state.log.lastIndex - primary.replicatedIndex > BACKLOG_ENTRIES_MIN
-    cluster.runUntil('the backlog is replicated', () => !shards().some(isBacklogged), 10 * PROGRESS_MS_MAX)
+    cluster.runUntil('the backlog is replicated', () => !shards().some(isBacklogged), TRANSFER_MS_MAX)
   }
 
   #checkSilence(): void {
