@@ -48,8 +48,8 @@ export class MeshEventLog implements OperatorLog {
   readonly #dropped: DroppedPackets
   readonly #deps: EventLogDeps
   readonly #events: MeshEvent[] = []
-  /** Members whose removal was decided on this node, mapped to who decided: the split-brain resolver or an operator. */
-  readonly #locallyRemoved = new Map<string, string>()
+  /** Members whose removal was decided on this node, and how. */
+  readonly #locallyRemoved = new Map<string, 'split-brain' | 'forgotten'>()
   /** On the Raft core: the primary, and its predecessors in the current transition. A loss is logged after the failover. */
   readonly #recentPrimaryIds = new Set<string>()
   #factor: number | undefined
@@ -156,10 +156,10 @@ export class MeshEventLog implements OperatorLog {
   #onGossip(event: GossipEvent): void {
     this.#hasChanges = true
     if (event.type === 'split_brain_decided') {
-      for (const id of event.decision.ids) this.#locallyRemoved.set(id, this.#deps.settings.name)
+      for (const id of event.decision.ids) this.#locallyRemoved.set(id, 'split-brain')
     }
     if (event.type === 'member_forgotten' && this.#deps.peerStatuses.get(event.id))
-      this.#locallyRemoved.set(event.id, this.#forgetter)
+      this.#locallyRemoved.set(event.id, 'forgotten')
     if (event.type === 'self_detached') this.memberMessages.onDetached(event.detachment)
     if (event.type === 'mesh_changed') this.#onMeshChanged(event.meshId, event.formerMeshId)
     if (event.type === 'member_downed' || (event.type === 'member_removed' && this.#wasNotDowned(event)))
@@ -183,21 +183,22 @@ export class MeshEventLog implements OperatorLog {
       this.report('notice', 'mesh-bootstrapped', messages.bootstrapped(fields.mesh), fields)
   }
 
-  /** Other nodes cannot tell which of the two it was. */
-  get #forgetter(): string {
-    return this.#deps.node.config.number('forget-after') > 0 ? 'forget-after or an operator' : 'an operator'
-  }
-
   /** Detects forced removals that skip the `down` status: a forgotten member, or an exiting member that died. */
   #wasNotDowned({ member, previous }: { member: { id: string }; previous: string }): boolean {
-    if (previous !== 'down' && this.#locallyRemoved.get(member.id) === this.#forgetter) return true
+    if (previous !== 'down' && this.#locallyRemoved.get(member.id) === 'forgotten') return true
     return previous === 'exiting' && this.#deps.membership.generation.swim.get(member.id)?.liveness === 'dead'
   }
 
-  /** All other removals are decisions of the mesh leader (as in Pekko), which is the same on all nodes. */
   #deciderOf(id: string): string {
-    const { leaderId } = this.#deps.membership.generation.agreement
-    return this.#locallyRemoved.get(id) ?? (leaderId === undefined ? 'the mesh' : this.names.of(leaderId))
+    const { membership, node, settings } = this.#deps
+    const cause = this.#locallyRemoved.get(id)
+    if (cause === 'split-brain') return settings.name
+    // Other nodes cannot tell which of the two it was.
+    if (cause === 'forgotten')
+      return node.config.number('forget-after') > 0 ? 'forget-after or an operator' : 'an operator'
+    // All other removals are decisions of the mesh leader (as in Pekko), which is the same on all nodes.
+    const { leaderId } = membership.generation.agreement
+    return leaderId === undefined ? 'the mesh' : this.names.of(leaderId)
   }
 
   #recordEvent(text: string, isVerbose: boolean): void {
