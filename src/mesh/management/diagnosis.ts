@@ -158,6 +158,13 @@ function* placements({ examined }: Diagnostics, overview: Overview): Iterable<Pr
   const { nodes, placement, replicationFactor } = overview
   const regrouping = regroupingAdvice(overview)
   if (regrouping !== undefined) yield ['warning', regrouping.text, regrouping.advice]
+  const paused = nodes.filter(({ stats }) => stats?.isRebalancePaused)
+  if (paused.length > 0)
+    yield [
+      'warning',
+      `Rebalancing is paused on ${namesOf(paused)}, so joins and drains may not finish.`,
+      'Send CONFIG SET rebalance yes to each, and remove "rebalance no" from its configuration.',
+    ]
   const { advice, text } = placementText(placement)
   const dataNodes = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
   if (placement.mode === 'auto' && placement.phase === 'sharded' && dataNodes.length <= replicationFactor)

@@ -465,6 +465,14 @@ test('doctor notices incomplete groups that could be merged, and a role merges t
   assert.deepEqual(warningsOf(scene.mesh, staying, 'placement'), [])
 })
 
+test('doctor names the nodes on which rebalancing is paused', () => {
+  const scene = shardedScene(3)
+  scene.call(1, 'CONFIG SET rebalance no')
+  assert.match(warningsOf(scene.mesh, 0, 'placement').join(), /Rebalancing is paused on n1,/)
+  scene.call(1, 'CONFIG SET rebalance yes')
+  assert.deepEqual(warningsOf(scene.mesh, 0, 'placement'), [])
+})
+
 test('notices that take longer than any deadline are sent once, and open no circuit', () => {
   const scene = new Scene({ size: 4, isLoaded: true })
   const [primary, , , standby] = scene.roles
