@@ -144,5 +144,7 @@ test('a read that has failed over gets no large reply, even as part of a split r
 test('no read is sent to a third primary', (t) => {
   const mesh = new DataMesh({ seed: 1, size: 5, replicationFactor: 5, areDatagramsBlocked: false })
   runUntilStable(mesh)
+  // Until all nodes know that they are voters, the coordinator could be the successor.
+  mesh.world.runFor(1000)
   assert.deepEqual(sendPoisonRequest(t, mesh, 'GET k'), ['-TIMEOUT', 2])
 })

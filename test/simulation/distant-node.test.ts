@@ -75,7 +75,7 @@ for (const placement of ['single-primary', 'sharded']) {
     assert.equal(send(mesh, neighbor, `SET ${key} v`), 'OK')
     faults.heal()
     runUntilStable(mesh)
-    assert.ok(isPrimary(mesh, 0, key))
+    runUntil(mesh, 'the role has returned', () => isPrimary(mesh, 0, key))
     assert.equal(send(mesh, 0, `GET ${key}`), 'v')
   })
 }

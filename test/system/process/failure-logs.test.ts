@@ -21,24 +21,32 @@ function logMessages({ server }: MeshMember): string[] {
   return lines.map((line) => String(JSON.parse(line).msg).replace(/\b[\d.]+ (?:s|min)\b/g, '_ s'))
 }
 
+function hasLogged(member: MeshMember, message: string): boolean {
+  return logMessages(member).some((line) => line.startsWith(message))
+}
+
 async function logs(member: MeshMember, message: string): Promise<void> {
-  await eventually(
-    `${member.name} tells: ${message}`,
-    () => logMessages(member).some((line) => line.startsWith(message)),
-    LOGGED_MS,
-  )
+  await eventually(`${member.name} tells: ${message}`, () => hasLogged(member, message), LOGGED_MS)
+}
+
+/** Waits until both survivors name the same successor, and returns it first. Either of them may win the election. */
+async function logsFailover(
+  failed: MeshMember,
+  ...survivors: [MeshMember, MeshMember]
+): Promise<[successor: MeshMember, other: MeshMember]> {
+  const isNamed = ({ name }: MeshMember): boolean =>
+    survivors.every((each) => hasLogged(each, `${failed.name} does not respond: failing over to ${name}`))
+  await eventually(`the successor of ${failed.name} is told`, () => survivors.some(isNamed), LOGGED_MS)
+  return isNamed(survivors[0]) ? survivors : [survivors[1], survivors[0]]
 }
 
 test('for a killed node, a frozen node and a lost majority the log names nodes and consequences', {
   timeout: 240_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
-    // Each node becomes the primary when the one before it fails.
-    const [first, second, third] = await mesh.primaryAndReplicas()
+    const [first, ...replicas] = await mesh.primaryAndReplicas()
     await first.kill()
-    for (const other of [second, third]) {
-      await logs(other, `${first.name} does not respond: failing over to ${second.name}`)
-    }
+    const [second, third] = await logsFailover(first, ...replicas)
     await mesh.restart(first)
     await mesh.formed(3, 60_000)
     await eventually(
@@ -50,9 +58,7 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
     second.freeze()
     // The failover is over before the pause is long enough to be logged.
     await sleep(2500)
-    for (const other of [first, third]) {
-      await logs(other, `${second.name} does not respond: failing over to ${third.name}`)
-    }
+    await logsFailover(second, first, third)
     second.thaw()
     await logs(second, 'this node was paused for _ s: its process was stopped, or got no CPU time')
     await mesh.formed(3, 60_000)
