@@ -43,6 +43,8 @@ const DRAIN_TIMEOUT_MS = 5000
 const RESUME_MS = 20_000
 /** Nodes that kept running must first agree to remove the missing ones, and each restart delays that decision. */
 const RESUME_WITH_SURVIVORS_MS = 45_000
+/** Until its links time out, a Raft primary that kept running looks as if it had resumed. */
+const LINKS_TIME_OUT_MS = 3000
 const SETTLE_MS = 90_000
 /** Time by which tombstones are purged under SHORT_RETENTION. */
 const PURGE_MS = 200_000
@@ -288,6 +290,7 @@ class LostMachines {
       yield rng.between(1, this.#pick(50, 50, 50, 1500, 1500, 14_000))
       this.#start([number])
     }
+    if (mesh.core === 'raft' && survivors.length > 0) yield LINKS_TIME_OUT_MS
     yield* this.#check(expectation, survivors.length > 0 ? RESUME_WITH_SURVIVORS_MS : RESUME_MS)
   }
 
