@@ -112,8 +112,8 @@ export class Membership {
     | undefined
   #generation: Generation
   #phase: 'new' | 'running' | 'leaving' | Detachment | 'stopped'
-  /** Set while this node is leaving because of `reset`. */
-  #resetStage: 'handing-over' | 'handed-over' | undefined
+  /** Set by `reset` and `leaveAfterHandover`. Until `completeLeave`, a removal makes this node rejoin. */
+  #handover: { readonly goal: 'reset' | 'leave'; isDone: boolean } | undefined
   readonly #discovery: Discovery
   /** Members or seeds have changed since the last tick. */
   #hasChanges = true
@@ -383,7 +383,7 @@ export class Membership {
    * the last event. With `defersRemoval`, it stays exiting (reachable but non-voting) until `completeLeave` is called.
    */
   leave(defersRemoval = false): void {
-    this.#resetStage = undefined
+    this.#handover = undefined
     if (this.detachment !== undefined) return this.#onLeft()
     if (this.#phase !== 'running') return
     this.#phase = 'leaving'
@@ -395,6 +395,25 @@ export class Membership {
   }
 
   /**
+   * Leaves as with `leave(true)`, for a node that the others need whether or not it is a member. It waits until it is up. If the
+   * mesh removes it before `completeLeave`, it rejoins and leaves again.
+   */
+  leaveAfterHandover(): void {
+    const { agreement, swim } = this.#generation
+    const isAlone = agreement.status === 'up' && swim.aliveCount <= 1
+    if (this.detachment !== undefined || isAlone) return this.leave(true)
+    this.#handover = { goal: 'leave', isDone: false }
+    this.#beginLeavingIfUp()
+  }
+
+  #beginLeavingIfUp(): void {
+    const { agreement, isOver } = this.#generation
+    if (this.#phase !== 'running' || isOver || agreement.status !== 'up') return
+    this.#phase = 'leaving'
+    agreement.leave(true)
+  }
+
+  /**
    * Leaves as with `leave(true)`, but then detaches instead of stopping. If the mesh removes this node before
    * `completeLeave`, it may still need the node's data, so the node rejoins. The node must be up or detached.
    */
@@ -402,13 +421,14 @@ export class Membership {
     if (this.detachment !== undefined) return this.#detach('reset')
     if (this.#generation.agreement.status !== 'up') assertionFailed('Only a member that is up can be reset.')
     this.#phase = 'leaving'
-    this.#resetStage = 'handing-over'
+    this.#handover = { goal: 'reset', isDone: false }
     this.#generation.agreement.leave(true)
   }
 
   completeLeave(): void {
+    if (this.#phase === 'running' && this.#handover?.goal === 'leave') return this.leave()
     if (this.#phase !== 'leaving') return
-    if (this.#resetStage !== undefined) this.#resetStage = 'handed-over'
+    if (this.#handover !== undefined) this.#handover.isDone = true
     const generation = this.#generation
     generation.agreement.completeLeave()
     this.#ports.after(this.timings.leaveTimeoutMs, () => {
@@ -567,6 +587,7 @@ export class Membership {
       this.#restored = undefined
     if (!this.#generation.isRecovered || this.#hasChanges) this.#beacons.schedule()
     this.#hasChanges = false
+    if (this.#handover?.goal === 'leave') this.#beginLeavingIfUp()
     if (this.#phase === 'running') {
       if (this.#discovery.isMeshDead(this.#generation)) this.#onEnded(this.#generation)
       else {
@@ -639,14 +660,14 @@ export class Membership {
     if (generation !== this.#generation || generation.isOver) return
     const removal = generation.agreement.state.removals.get(this.self.id)
     const isForgotten = removal?.address === '' && removal.generation === this.self.generation
-    if (this.#resetStage === 'handing-over' && !isForgotten) {
-      this.#resetStage = undefined
-      this.#phase = 'running'
+    if (this.#handover?.isDone === false) {
+      this.#phase = isForgotten ? 'leaving' : 'running'
+      if (this.#handover.goal === 'reset' && !isForgotten) this.#handover = undefined
     }
     if (this.#phase === 'leaving') {
       // Removed as requested, so send the leave message. This method is called again once it has been sent.
       if (!generation.swim.hasLeft) return generation.swim.leave()
-      return this.#resetStage === undefined ? this.#onLeft() : this.#detach('reset')
+      return this.#handover?.goal === 'reset' ? this.#detach('reset') : this.#onLeft()
     }
     // A node that was never up has no data, and must not re-bootstrap the mesh without the nodes that do.
     if (this.#mesh.isMember) this.#discovery.bootstrap.onSelfRemoved(generation.agreement.state)
@@ -673,7 +694,7 @@ export class Membership {
 
   #detach(detachment: Detachment): void {
     this.#phase = detachment
-    this.#resetStage = undefined
+    this.#handover = undefined
     this.counters.detachments++
     this.#invitations.clear()
     this.heartbeats?.stop()

@@ -212,7 +212,9 @@ export class MeshMembers {
       monotonicMs: this.#ports.monotonicMs,
       recordDeparture: (done) => deps.recordDeparture(done),
       isDiskDispensable: () => deps.isDiskDispensable(),
-      leave: () => this.membership.leave(true),
+      // On the Raft core, a node that gossip has removed may still be a voter.
+      leave: () =>
+        this.#settings.core === 'raft' ? this.membership.leaveAfterHandover() : this.membership.leave(true),
       reset: () => this.membership.reset(),
       canReset: () => this.isUp || this.membership.detachment !== undefined,
       exit: () => this.membership.completeLeave(),

@@ -94,13 +94,19 @@ export class LocalCopies {
     return shard.hasWorkingPrimary && configuration.isCommitted && !configuration.awaitsSecondCopy
   }
 
-  /** A voter is needed until its removal is committed. The last nodes of a mesh have nobody to hand over to. */
+  /**
+   * A voter is needed until its removal is committed, even if gossip has removed it. The last nodes of a mesh have nobody to hand
+   * over to.
+   */
   #migratingCountOf(shard: Shard): number {
     const { members, selfId } = this.#deps
     const { configuration, descriptor, isVoter } = shard.state
-    const isPlaced = members.agreed.has(selfId) && !members.isDowned && members.placement.copies > 0
+    if (!members.agreed.has(selfId) || members.isDowned)
+      return isVoter && members.decommission.leftMs !== undefined ? descriptor.slots.size : 0
     const isNeeded = isVoter || (hasReadableCopy(shard) && !configuration.isCommitted)
-    return isPlaced && isNeeded ? descriptor.slots.size - this.#ownedCount(descriptor.slots) : 0
+    return members.placement.copies > 0 && isNeeded
+      ? descriptor.slots.size - this.#ownedCount(descriptor.slots)
+      : 0
   }
 
   #ownedCount(slots: SlotSet): number {

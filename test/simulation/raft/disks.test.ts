@@ -11,6 +11,7 @@ import { BUS_PORT } from '../data-node.ts'
 import { DiskFixture } from '../disk-fixture.ts'
 import { failOver } from '../failover-helpers.ts'
 import { status } from '../operator.ts'
+import { PermanentFaults } from '../permanent-faults.ts'
 import { Scene, type SceneOptions, testIdleAndLoaded } from './scene.ts'
 
 function withDisks(directives: Directives = {}, options: SceneOptions = {}): SceneOptions {
@@ -379,6 +380,42 @@ testIdleAndLoaded('a node can be drained while another is away with its disk', w
   scene.drain(drained)
   scene.assertNothingLost(primary)
   assert.deepEqual(writer.errors, [])
+})
+
+for (const moment of ['before', 'after'])
+  test(`a voter that gossip removes ${moment} its drain begins stays until it has handed over`, () => {
+    const scene = new Scene(withDisks({}, { size: 5, replicationFactor: 5 }))
+    const { mesh } = scene
+    const [primary, drained, neighbor] = scene.roles
+    const { members, raft, settings } = scene.nodeAt(drained).mesh
+    const faults = new PermanentFaults(mesh)
+    for (const other of mesh.nodes.keys())
+      if (other !== drained && other !== neighbor)
+        for (const number of [drained, neighbor]) faults.reject(number, other, 'all')
+    if (moment === 'after') mesh.leave(drained, 120_000)
+    scene.runUntil('it is removed', () => !scene.nodeAt(primary).mesh.members.agreed.has(settings.id))
+    faults.heal()
+    if (moment === 'before') {
+      assert.ok(mesh.world.runUntil(() => members.isDowned, 10_000, 1))
+      mesh.leave(drained, 120_000)
+    }
+    scene.runUntil('it has left', () => !mesh.isUp(drained))
+    assert.ok(members.decommission.leftMs! > 0, 'the drain has not timed out')
+    assert.ok(!scene.shardAt(scene.primary).state.configuration.voters.includes(raft!.host.self))
+  })
+
+test('a switch to single-primary mode waits for a voter that is away with its disk, until it is forgotten', () => {
+  const scene = new Scene(withDisks({ placement: 'sharded' }))
+  const { mesh: present } = scene.nodeAt(0)
+  const { id } = scene.nodeAt(2).mesh.settings
+  scene.mesh.abandon(2)
+  scene.runFor(30_000)
+  assert.equal(scene.call(0, 'MESH PLACEMENT single-primary'), '+OK')
+  scene.runFor(30_000)
+  assert.equal(present.placementController.status.phase, 'switching-to-single-primary')
+  for (const key of 'abcdef') assert.equal(scene.call(0, `SET ${key} 1`), '+OK')
+  scene.nodeAt(0).node.state.mesh.forget(id)
+  scene.runUntil('the switch ends', () => present.placementController.status.phase === 'single-primary')
 })
 
 test('the newest settings win, although a node with older ones forms the member list after a power loss', () => {
