@@ -19,7 +19,7 @@ import { SimulatedWorld } from '../support/simulated-world.ts'
 import { BUS_PORT, DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
 import { ReplayOracle } from './replay-oracle.ts'
-import { areShardsSettled, describeShards, shardFaultsOf } from './shard-oracle.ts'
+import { areShardsSettled, describeShards, isMergeBlocked, shardFaultsOf } from './shard-oracle.ts'
 import { keysWithDifferentValues } from './value-oracle.ts'
 
 /** How often to check whether a leaving node has stopped. */
@@ -312,7 +312,9 @@ export class DataMesh {
       const { replicationFactor, targetFactor: wantedFactor } = mesh.members
       const ownerCount = mesh.roles.isSinglePrimary ? Math.min(replicationFactor, up.length) : up.length
       const { mode, phase } = mesh.placementController.status
-      const isSwitching = mesh.core.placementSwitch.isSealed || (mode !== 'auto' && mode !== phase)
+      const isWaitingToMerge = phase === 'switching-to-single-primary' && isMergeBlocked(mesh)
+      const isSwitching =
+        mesh.core.placementSwitch.isSealed || (mode !== 'auto' && mode !== phase && !isWaitingToMerge)
       if (replicationFactor !== wantedFactor || isSwitching || mesh.peerStatuses.isLocalSlow) return false
       if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
         return false

@@ -80,6 +80,8 @@ class LostMachines {
   /** The machines that are off, and those whose disks were spoiled since the mesh last settled. */
   readonly #lost = new Set<number>()
   readonly #spoiled = new Set<number>()
+  /** The machines that lost power during a drain, since the mesh last settled. */
+  readonly #interruptedDrains = new Set<number>()
   /** Each was taken before a restart of its node, so the peers can tell that it is old. */
   readonly #backups = new Map<number, DiskImage>()
 
@@ -172,6 +174,7 @@ class LostMachines {
     this.#logEvent('settled')
     this.#oracle.onSettled()
     this.#spoiled.clear()
+    this.#interruptedDrains.clear()
     this.#burst()
     yield 100
   }
@@ -285,7 +288,11 @@ class LostMachines {
       (number) => !this.#spoiled.has(number) && this.#hasJoined(number),
     )
     const idOf = (number: number): string => this.#ids[number]!
-    const expectation = this.#oracle.expect(intact.map(idOf), Array.from(missing, idOf))
+    const expectation = this.#oracle.expect(
+      intact.map(idOf),
+      Array.from(missing, idOf),
+      Array.from(this.#interruptedDrains, idOf),
+    )
     for (const number of [...stale, ...others].filter((each) => !mesh.isUp(each))) {
       yield rng.between(1, this.#pick(50, 50, 50, 1500, 1500, 14_000))
       this.#start([number])
@@ -348,6 +355,7 @@ class LostMachines {
   #powerOff(numbers: readonly number[]): void {
     this.#logEvent('power of', numbers)
     for (const number of numbers) {
+      if (this.#mesh.isUp(number) && !this.#mesh.isActive(number)) this.#interruptedDrains.add(number)
       this.#mesh.abandon(number)
       this.#lost.add(number)
     }

@@ -55,16 +55,25 @@ export class MajorityOracle {
   }
 
   /**
-   * Call at the moment of the outage, with the nodes that will be running with intact disks afterward.
+   * Call at the moment of the outage, with the nodes that will be running with intact disks afterward. Those that were leaving
+   * may or may not have stored their departure, which on the Raft core ends their membership at a restart.
    *
    * Until a survivor reacts to the outage, it may still complete a change, such as admitting a node that has just lost
    * power. Those new owners need a majority too, so the returned function gives the latest expectation.
    */
-  expect(intactIds: readonly string[], missingIds: readonly string[]): () => Expectation {
-    const hasMajority = (ids: readonly string[]): boolean =>
-      2 * ids.filter((id) => intactIds.includes(id)).length > ids.length
+  expect(
+    intactIds: readonly string[],
+    missingIds: readonly string[],
+    leavingIds: readonly string[],
+  ): () => Expectation {
+    const majorityAmong = (present: readonly string[]) => (ids: readonly string[]) =>
+      2 * ids.filter((id) => present.includes(id)).length > ids.length
+    const hasMajority = majorityAmong(
+      intactIds.filter((id) => this.#mesh.core !== 'raft' || !leavingIds.includes(id)),
+    )
     const generationsAtOutage = new Map(this.#mesh.up.map((node) => [node, generationsOf(node)]))
     let expectation = this.#expectationOf(hasMajority, missingIds)
+    if (expectation !== this.#expectationOf(majorityAmong(intactIds), missingIds)) expectation = 'either'
     this.#onPlacement = (node) => {
       const current = generationsOf(node)
       const isUnaware = generationsAtOutage.get(node)?.every((generation) => current.includes(generation))

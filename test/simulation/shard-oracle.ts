@@ -10,22 +10,36 @@ import { DesiredShards } from '../../src/shard-host/desired-shards.ts'
 export function areShardsSettled(mesh: MeshNode): boolean {
   const { host, droppingCount } = mesh.raft!
   const { all } = host.shards
-  const mustMerge = all.length > 1 && DesiredShards.of(mesh.placement).slotSets.length === 1
+  const mustMerge =
+    all.length > 1 && DesiredShards.of(mesh.placement).slotSets.length === 1 && !isMergeBlocked(mesh)
   return all.length > 0 && !mustMerge && droppingCount === 0 && all.every((shard) => isSettled(mesh, shard))
 }
 
-/**
- * Whether the voters are the desired owners, and the primary has nothing left to do about its members or its role. A voter with a
- * disk stays while it is away, unless another node can replace it.
- */
-function isSettled({ members, placement, raft, roles }: MeshNode, shard: Shard): boolean {
+/** A merge needs every voter. */
+export function isMergeBlocked(mesh: MeshNode): boolean {
+  const shards = mesh.raft?.host.shards.all ?? []
+  return shards.length > 1 && shards.some((shard) => absentVotersOf(mesh, shard).length > 0)
+}
+
+/** A voter with a disk stays while it is away, unless another node can replace it. */
+function absentVotersOf({ members, raft }: MeshNode, { state }: Shard): Member[] {
+  return state.configuration.voters.filter(
+    (voter) =>
+      raft!.host.directory.mayReturn(voter) &&
+      !state.isReachable(voter) &&
+      !members.agreed.has(nodeOf(voter)),
+  )
+}
+
+/** Whether the voters are the desired owners, and the primary has nothing left to do about its members or its role. */
+function isSettled(mesh: MeshNode, shard: Shard): boolean {
+  const { members, placement, raft, roles } = mesh
   const { directory } = raft!.host
   const { slots } = shard.descriptor
   const { isCommitted, learners, voters } = shard.state.configuration
-  const isAway = (voter: Member): boolean =>
-    directory.mayReturn(voter) && !shard.state.isReachable(voter) && !members.agreed.has(nodeOf(voter))
+  const absent = absentVotersOf(mesh, shard)
   const present =
-    voters.length > members.replicationFactor ? voters : voters.filter((voter) => !isAway(voter))
+    voters.length > members.replicationFactor ? voters : voters.filter((voter) => !absent.includes(voter))
   const idsOf = (list: readonly Member[]): string => String(list.map(nodeOf).sort())
   const desired = DesiredShards.of(placement).ownersOf(slots)
   const areOwners =
