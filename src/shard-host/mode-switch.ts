@@ -8,7 +8,7 @@
 import type { PlacementMode } from '../config/placement-mode.ts'
 import type { MeshMembers } from '../membership/members.ts'
 import type { ModeSwitch } from '../membership/replication-core.ts'
-import { type Epoch, FIRST_EPOCH, FIRST_SHARDED_EPOCH } from '../placement/epoch.ts'
+import { type Epoch, FIRST_EPOCH, FIRST_SHARDED_EPOCH, phaseOf } from '../placement/epoch.ts'
 import type { ShardMap } from './shard-map.ts'
 
 const PLACEMENT_EPOCH = 'placement-epoch'
@@ -28,10 +28,13 @@ export class ShardModeSwitch implements ModeSwitch {
     this.#shards = shards
   }
 
-  /** A mesh is back in single-primary mode only when its last two shards have been merged. */
+  /**
+   * A mesh is back in single-primary mode only when its last two shards have been merged. The other direction must not wait for
+   * that: after a power loss, the disks may have a split but not the epoch that caused it, and a merge needs every voter.
+   */
   begin(): void {
     const { agreement } = this.#members.membership.generation
-    if (this.#shards.sole !== undefined)
+    if (phaseOf(this.epoch) === 'single-primary' || this.#shards.sole !== undefined)
       agreement.set(PLACEMENT_EPOCH, String(this.epoch.number + EPOCHS_PER_SWITCH))
   }
 

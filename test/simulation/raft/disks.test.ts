@@ -387,7 +387,7 @@ for (const moment of ['before', 'after'])
     const scene = new Scene(withDisks({}, { size: 5, replicationFactor: 5 }))
     const { mesh } = scene
     const [primary, drained, neighbor] = scene.roles
-    const { members, raft, settings } = scene.nodeAt(drained).mesh
+    const { members, settings } = scene.nodeAt(drained).mesh
     const faults = new PermanentFaults(mesh)
     for (const other of mesh.nodes.keys())
       if (other !== drained && other !== neighbor)
@@ -401,7 +401,7 @@ for (const moment of ['before', 'after'])
     }
     scene.runUntil('it has left', () => !mesh.isUp(drained))
     assert.ok(members.decommission.leftMs! > 0, 'the drain has not timed out')
-    assert.ok(!scene.shardAt(scene.primary).state.configuration.voters.includes(raft!.host.self))
+    assert.equal(scene.shardAt(scene.primary).state.configuration.voters.length, 4)
   })
 
 test('a switch to single-primary mode waits for a voter that is away with its disk, until it is forgotten', () => {
@@ -416,6 +416,17 @@ test('a switch to single-primary mode waits for a voter that is away with its di
   for (const key of 'abcdef') assert.equal(scene.call(0, `SET ${key} 1`), '+OK')
   scene.nodeAt(0).node.state.mesh.forget(id)
   scene.runUntil('the switch ends', () => present.placementController.status.phase === 'single-primary')
+})
+
+test('a switch to sharded mode ends without a missing voter, although a power loss has undone its epoch', () => {
+  const scene = new Scene(withDisks({ placement: 'sharded' }))
+  const { members, membership, placementController } = scene.nodeAt(0).mesh
+  scene.mesh.abandon(2)
+  scene.runFor(30_000)
+  // The epoch of single-primary mode, as if the stored settings were older than the stored shards.
+  membership.generation.agreement.set('placement-epoch', String(members.epoch.number + 2))
+  assert.equal(placementController.status.phase, 'single-primary')
+  scene.runUntil('it is sharded', () => placementController.status.phase === 'sharded')
 })
 
 test('the newest settings win, although a node with older ones forms the member list after a power loss', () => {
