@@ -248,6 +248,17 @@ export class DataMesh {
     poll()
   }
 
+  /** Whether a node that left without a handover is still a voter on the Raft core. Requests at level ALL fail meanwhile. */
+  get hasDepartedVoter(): boolean {
+    return this.up.some(({ mesh }) =>
+      mesh.raft?.memberIds.some((id) => this.#leftWithoutHandover.has(id) && !this.#isRunning(id)),
+    )
+  }
+
+  #isRunning(id: string): boolean {
+    return this.up.some(({ mesh }) => mesh.settings.id === id)
+  }
+
   /** Simulates an operator running CLUSTER FORGET for every node that left permanently without a handover. */
   forgetUncleanDepartures(): void {
     for (const id of this.#leftWithoutHandover) for (const { node } of this.up) node.state.mesh.forget(id)

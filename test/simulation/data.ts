@@ -247,15 +247,15 @@ class DataRun {
   #heal(): void {
     const healedMs = this.#world.nowMs
     let stableSinceMs = Number.NaN
+    const isSettled = (): boolean => this.mesh.isStable && !this.mesh.hasDepartedVoter
     // Slots may wait for a node that will never return, until an operator runs CLUSTER FORGET
     // (docs/troubleshooting/clusterdown.md).
     this.#world.at(healedMs + STABILIZE_TIMEOUT_MS / 2, () => {
-      if (!this.mesh.isStable) this.mesh.forgetUncleanDepartures()
+      if (!isSettled()) this.mesh.forgetUncleanDepartures()
     })
     const isStable = this.#waitFor('calm after the problems', STABILIZE_TIMEOUT_MS, () => {
       // Membership decisions may still be in flight, so the mesh must stay stable for a while.
-      if (!this.mesh.isStable || !this.mesh.isFullyConnected || !this.#edges.areStable)
-        stableSinceMs = Number.NaN
+      if (!isSettled() || !this.mesh.isFullyConnected || !this.#edges.areStable) stableSinceMs = Number.NaN
       else if (Number.isNaN(stableSinceMs)) stableSinceMs = this.#world.nowMs
       return this.#world.nowMs - stableSinceMs >= STABLE_PERIOD_MS
     })
