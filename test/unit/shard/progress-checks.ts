@@ -119,8 +119,9 @@ export class ProgressChecks {
         )
       })
     const unrestored = new Set(ALL_SLOT_NUMBERS)
+    this.#run.longestSyncFrames = 0
     // A sync that keeps starting over sets no new record, so it does not count as progress.
-    let record = { frames: (this.#run.longestSyncFrames = 0), atMs: cluster.nowMs }
+    let record = { frames: 0, atMs: cluster.nowMs }
     const step = (): void => {
       const frames = this.#run.longestSyncFrames
       if (frames > record.frames) record = { frames, atMs: cluster.nowMs }
