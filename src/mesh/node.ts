@@ -271,10 +271,7 @@ export class MeshNode {
     })
     this.#attachDetection()
     registerMeshMemoryConsumers(state, this)
-    pressure.onLag = (lagMs) => {
-      this.membership.onLoopLag(lagMs)
-      this.eventLog.onLag(lagMs)
-    }
+    pressure.onLag = (lagMs) => this.membership.onLoopLag(lagMs)
   }
 
   /** The watchdog thread notices a blocked event loop only by a missed tick, so ticks must be frequent when it matters. */
@@ -371,6 +368,7 @@ export class MeshNode {
     if (silentSeeds.length > 0) this.node.state.log.notice('discovering the nodes of the mesh', logFields)
     this.disk?.core.onStarted()
     this.#lastActiveMs = this.clock.monotonicMs()
+    this.pool.context.tickDueMs = this.#lastActiveMs
     this.#tick()
   }
 
@@ -420,6 +418,8 @@ export class MeshNode {
     const nowMs = this.clock.monotonicMs()
     this.#earliestTickMs = Number.POSITIVE_INFINITY
     this.busy.onTick(nowMs)
+    // The node's own cycle runs too rarely in idle mode to notice every pause that causes a failover.
+    this.eventLog.onLag(nowMs - this.pool.context.tickDueMs)
     this.#slowOwner.onTick(nowMs)
     this.edge?.onTick(nowMs)
     this.edgeLinks.onTick(nowMs)

@@ -6,6 +6,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { PAUSE_MS } from '../../../src/replication/ownership/failover-timing.ts'
+import { IDLE_INTERVAL_MS } from '../../../src/scheduling/idle-mode.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { MeshMember, withMesh } from '../../support/mesh-processes.ts'
@@ -56,8 +58,8 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
     )
 
     second.freeze()
-    // The failover is over before the pause is long enough to be logged.
-    await sleep(2500)
+    // The failover is over before the pause is long enough to be logged. An idle node measures it from its next tick.
+    await sleep(PAUSE_MS + 2 * IDLE_INTERVAL_MS)
     await logsFailover(second, first, third)
     second.thaw()
     await logs(second, 'this node was paused for _ s: its process was stopped, or got no CPU time')

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { IDLE_CYCLE_MS } from '../../../src/scheduling/idle-mode.ts'
 import { DataMesh } from '../../simulation/data-mesh.ts'
 
 const NOTICE = 30
@@ -125,4 +126,19 @@ test('losing a third of a larger mesh produces only a few lines', () => {
   const logged = night.read()
   assert.equal(Object.keys(logged).length, 8)
   for (const lines of Object.values(logged)) assert.ok(lines.length <= 4, lines.join('\n'))
+})
+
+test('an idle node logs a pause of three seconds, whenever it begins', () => {
+  const night = new Night(3)
+  const { addresses, nodes, world } = night.mesh
+  for (let offsetMs = 0; offsetMs < IDLE_CYCLE_MS; offsetMs += 1000) {
+    assert.ok(world.runUntil(() => nodes[2]!.node.state.idleMode.isOn, STABLE_MS, 50))
+    night.pass(offsetMs)
+    night.read()
+    world.pause(addresses[2]!)
+    night.pass(3000)
+    world.resume(addresses[2]!)
+    night.calm()
+    assert.match(night.read().n2?.join('\n') ?? '', /this node was paused/, `after ${offsetMs} ms`)
+  }
 })
