@@ -56,5 +56,9 @@ export function forcedElection(winner: string): string {
   return `most copies of the data are gone, so the mesh continues from the best remaining one, on ${winner}: acknowledged writes may have been lost`
 }
 
+export function conflictingHistory(peer: string): string {
+  return `${peer} has a different history of the data than this node, so they cannot replicate to each other. One of them may have been restored from a backup, or kept running after it was forgotten. Restart the node with the unwanted history with an empty data directory`
+}
+
 export const UNCONFIRMED_WRITES =
   'a primary has failed while clients were writing at level ONE, which does not wait for a replica: acknowledged writes may have been lost. Write at level QUORUM to prevent that'

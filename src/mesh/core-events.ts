@@ -3,7 +3,7 @@
  */
 
 import type { LegacyDisk } from '../disk/legacy-disk.ts'
-import { forcedElection, UNCONFIRMED_WRITES } from '../log/failover-messages.ts'
+import { conflictingHistory, forcedElection, UNCONFIRMED_WRITES } from '../log/failover-messages.ts'
 import { forgottenWithData } from '../log/member-texts.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
@@ -125,6 +125,12 @@ export class CoreEvents {
       onForcedElection: (winnerId) => {
         const name = this.#mesh.eventLog.names.of(winnerId)
         this.#reportPossibleLoss('forced-election', forcedElection(name), [name])
+      },
+      onConflictingHistory: (nodeId) => {
+        const name = this.#mesh.eventLog.names.of(nodeId)
+        this.#mesh.eventLog.report('warning', 'conflicting-history', conflictingHistory(name), {
+          nodes: [name],
+        })
       },
       onUnconfirmedLoss: () => this.#reportPossibleLoss('unconfirmed-writes', UNCONFIRMED_WRITES, []),
       onCaughtUp: () => this.onCaughtUp(),

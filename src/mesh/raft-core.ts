@@ -52,7 +52,9 @@ import { SyncSpans } from './tracing/sync-spans.ts'
 export interface RaftCoreDeps extends ShardHostDeps, WatchHistoryDeps {}
 
 /** Calls to the components that are built on the core. None is made during construction. */
-export interface RaftListeners extends Pick<HostListeners, 'needsLog'>, Pick<RoleListeners, 'onSuspended'> {
+export interface RaftListeners
+  extends Pick<HostListeners, 'needsLog' | 'onConflictingHistory'>,
+    Pick<RoleListeners, 'onSuspended'> {
   /** This node begins or resumes serving these slots. Called before the roles show that. */
   beforeServing(slots: SlotSet): void
   /** The roles have changed, or whether this node is alone. Parked requests may run now. */
@@ -514,6 +516,7 @@ export class RaftCore implements ReplicationCore {
       afterReceive: ({ nodeId }) => this.#afterReceive(nodeId),
       beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
       onLinkChanged: () => this.#lease!.update(),
+      onConflictingHistory: (nodeId) => this.#listeners.onConflictingHistory(nodeId),
       needsLog: () => this.#listeners.needsLog(),
     }
   }

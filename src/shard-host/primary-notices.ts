@@ -54,7 +54,7 @@ const noticesLayout = list(
   record<NoticeContent>({
     shardId: layouts.shardId,
     slots: layouts.slots,
-    epoch: u32,
+    epoch: count,
     term: u32,
     commitIndex: count,
     voterIds: checked(list(text), ({ length }) => length > 0 && length <= layouts.MEMBERS_MAX),

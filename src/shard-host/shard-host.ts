@@ -50,6 +50,8 @@ export interface HostListeners {
   afterReceive(peer: LinkedMember): void
   beforeAppend(nodeId: NodeId, shard: Shard, append: Append): void
   onLinkChanged(): void
+  /** That node's shards neither precede nor follow those of this node. Called once for each link. */
+  onConflictingHistory(nodeId: NodeId): void
   /** Whether this node must not leave writes out of the log even if it is the only member. */
   needsLog(): boolean
 }
@@ -253,6 +255,7 @@ export class ShardHost {
       disk: this.#disk,
       membership: directory,
       monotonicMs: clock.monotonicMs,
+      wallMs: clock.wallMs,
       random: () => pool.ports.random(),
       linkedMember: links.memberAt,
       isLinked: (member) => links.get(member) !== undefined,
@@ -287,7 +290,9 @@ export class ShardHost {
     if (message.type === 'shard') return this.#receiveForShard(peer, message, envelope)
     this.#adoptSecretOfMesh(peer, message)
     const { members } = this.shards
+    const conflictCount = this.table.conflicting.size
     this.table.receive(peer.member, message)
+    if (this.table.conflicting.size > conflictCount) this.#listeners.onConflictingHistory(peer.nodeId)
     this.requestTick()
     // Most descriptor messages are replies to a broadcast and change no configuration, so the routes need no update.
     this.#afterStep(this.shards.members === members ? undefined : 'all')

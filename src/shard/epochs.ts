@@ -73,11 +73,17 @@ export function successorsOf({ hasWonForcedElection, primary, state }: Shard): D
   return [{ id: seal.mergedId, slots: descriptor.slots.union(seal.source.slots), epoch, ...common }]
 }
 
+/**
+ * The epoch is taken from the wall clock, because the parent need not be the newest shard that ever had these slots. All disks
+ * may have lost their last second, and with it a split or another forced election. If a backup brings that history back, its epochs
+ * must be lower, or it would block or replace the history that has served since. For the same reason, MongoDB's forced
+ * reconfiguration raises the version by tens of thousands. With a clock that is behind, the epoch still exceeds the parent's.
+ */
 function afterForcedElection({ descriptor, host, term }: ShardState): Descriptor {
   return {
     id: newShardId(host),
     slots: descriptor.slots,
-    epoch: descriptor.epoch + 1,
+    epoch: Math.max(descriptor.epoch + 1, Math.floor(host.wallMs())),
     origin: { kind: 'forced', parentId: descriptor.id, winner: host.self, term },
     databaseOrder: descriptor.databaseOrder,
     configuration: {

@@ -61,6 +61,8 @@ export interface Host {
   readonly membership: Membership
   readonly counters: Counters
   monotonicMs(): number
+  /** Used only to order histories that know nothing of each other (epochs.ts). */
+  wallMs(): number
   /** In [0, 1). */
   random(): number
   /** The member at the other end of the link to this node, if there is one. */

@@ -25,8 +25,8 @@ import { MovePacing } from './sync/move-pacing.ts'
 import { TIMINGS } from './timings.ts'
 
 export class ShardTable {
-  /** Descriptors that belong to another history of these slots, and were ignored. */
-  conflictCount = 0
+  /** The linked members whose descriptors belong to another history of the slots, and are ignored. */
+  readonly conflicting = new Set<Member>()
   /** Increases whenever shards are added or replaced. */
   version = 0
   /** Null without a disk. */
@@ -107,6 +107,7 @@ export class ShardTable {
 
   onLinkDown(member: Member): void {
     this.#links.delete(member)
+    this.conflicting.delete(member)
     this.#onLinkChanged(member)
   }
 
@@ -165,7 +166,8 @@ export class ShardTable {
   }
 
   #onDescriptors(from: Member, { descriptors, isReplyWanted }: DescriptorsMessage): void {
-    if (!this.#replaceShards(descriptors)) return
+    if (!this.#replaceShards(descriptors)) return void this.conflicting.add(from)
+    this.conflicting.delete(from)
     for (const { configuration, id } of descriptors) this.#shards.get(id)?.adoptConfiguration(configuration)
     this.#reports.set(from, descriptors)
     if (isReplyWanted) this.#sendDescriptors(from, false)
@@ -192,10 +194,7 @@ export class ShardTable {
     if (added.length === 0) return true
     const retired = [...this.shards].filter(({ descriptor }) => isSuperseded(descriptor, added))
     const replaced = retired.map(({ descriptor }) => descriptor)
-    if (known.length > 0 && !coverSameSlots(added, replaced)) {
-      this.conflictCount++
-      return false
-    }
+    if (known.length > 0 && !coverSameSlots(added, replaced)) return false
     for (const { id } of replaced) this.#shards.delete(id)
     for (const descriptor of added) {
       const copy = inheritCopy(this.#host, descriptor, retired)

@@ -91,7 +91,7 @@ const resharded = { parentId: shardId, seal: position, term: u32 }
 const anyDescriptor = record<Descriptor>({
   id: shardId,
   slots,
-  epoch: u32,
+  epoch: count,
   origin: union<Origin, 'kind'>('kind', {
     bootstrap: {},
     split: resharded,
@@ -148,7 +148,7 @@ const anyEntry = union<Entry, 'kind'>('kind', {
   start: at,
   split: { ...at, shardId, children: list(record({ id: shardId, slots })), databaseOrder },
   freeze: { ...at, shardId, targetId: shardId, targetTerm: u32 },
-  merge: { ...at, shardId, mergedId: shardId, source: record({ slots, epoch: u32, term: u32 }) },
+  merge: { ...at, shardId, mergedId: shardId, source: record({ slots, epoch: count, term: u32 }) },
   cancel: at,
 })
 

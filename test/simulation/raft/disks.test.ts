@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { isHandoffTarget } from '../../../src/session/client-handoff.ts'
 import { ORDER_KEY } from '../../../src/shard-host/store/database-order.ts'
+import type { DiskImage } from '../../support/simulated-disk.ts'
 import type { Directives } from '../client-fixture.ts'
 import { keyAt, runUntilStable } from '../data-helpers.ts'
 import { BUS_PORT } from '../data-node.ts'
@@ -605,4 +606,47 @@ test('a stalled disk that has the only copy makes its slots count as unserved, a
     scene.logLines.filter((line) => /is stalled, and no other node can take its place/.test(line)).length,
     1,
   )
+})
+
+for (const placement of ['single-primary', 'sharded'])
+  test(`a backup with shards that all disks have forgotten rejoins the later history, in ${placement} mode`, () => {
+    const scene = new Scene(withDisks({ ...EVERYSEC, placement }))
+    const { disks } = scene.mesh
+    const all = [0, 1, 2]
+    const restartFrom = (images: readonly DiskImage[]): void => {
+      losePower(scene, all)
+      for (const number of all) disks[number]!.image = images[number]!
+      start(scene, all)
+      scene.assertHealed()
+    }
+    scene.call(0, 'SET key first')
+    scene.runFor(2000)
+    const images = disks.map(({ image }) => image)
+    restartFrom(images)
+    scene.call(0, 'SET key forgotten')
+    scene.runFor(2000)
+    const backup = disks[2]!.image
+    restartFrom(images)
+    scene.call(0, 'SET key last')
+    losePower(scene, [2])
+    disks[2]!.image = backup
+    start(scene, [2])
+    scene.assertHealed()
+    assert.equal(scene.call(2, 'GET key'), '"last"')
+  })
+
+test('a node reports once that the shards of a peer contradict its own', () => {
+  const scene = new Scene()
+  const [primary, replica] = scene.roles
+  const { descriptor } = scene.shardAt(primary)
+  const rival = { ...descriptor, id: 'f'.repeat(16) }
+  const { links, outbox } = scene.nodeAt(replica).mesh.raft!.host
+  for (let repeat = 0; repeat < 2; repeat++) {
+    const to = links.memberAt(scene.nodeAt(primary).mesh.settings.id)!
+    outbox.send(to, { type: 'descriptors', descriptors: [rival], isReplyWanted: false })
+    scene.runFor(1000)
+  }
+  const reports = scene.logLines.filter((line) => line.includes(`n${replica} has a different history`))
+  assert.equal(reports.length, 1)
+  assert.equal(scene.call(primary, 'SET key value'), '+OK')
 })

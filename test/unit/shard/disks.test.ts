@@ -259,3 +259,21 @@ test('no disk is reported as lost while a node has not replied', () => {
   cluster.runFor(3000)
   assert.deepEqual(cluster.shard('B').lostDisks, [])
 })
+
+test('a backup from a forced election that all disks have forgotten follows the later one', () => {
+  const cluster = new DiskScenario()
+  const images = cluster.durableImages
+  const writeInNewHistory = (value: number): void => {
+    for (const id of 'ABC') cluster.stop(id)
+    for (const id of 'ABC') cluster.restore(id, images.get(id))
+    cluster.converge()
+    cluster.write('A', ['set', X, value])
+    cluster.converge()
+  }
+  writeInNewHistory(1)
+  const backup = cluster.durableImages.get('C')
+  writeInNewHistory(2)
+  cluster.restore('C', backup)
+  cluster.converge()
+  assert.equal(cluster.node('C').store.get(X), 2)
+})

@@ -3,7 +3,7 @@
  *
  * Each seed draws its own kinds of faults, pacing, latency and limits, because a uniform mix of everything hides the bugs that
  * need one fault many times. Faults also strike right after rare messages, such as a vote or a seal. Then progress is checked
- * (progress-checks.ts).
+ * (progress-checks.ts). Runs with disks end with the loss of recent history, part of which a backup then brings back.
  */
 import type { Limits } from '../../../src/shard/limits.ts'
 import { type NodeId, nodeOf } from '../../../src/shard/member.ts'
@@ -14,7 +14,7 @@ import type { Key } from '../../../src/shard/store.ts'
 import { Prng } from '../../support/prng.ts'
 import { ALL_SLOT_NUMBERS, slotNumbersOf, type Write } from './invariants.ts'
 import { type CheckedRun, ProgressChecks } from './progress-checks.ts'
-import { type Restart, TICK_MS, ToyCluster } from './toy-cluster.ts'
+import { type Images, type Restart, TICK_MS, ToyCluster } from './toy-cluster.ts'
 import type { Delivery } from './toy-network.ts'
 import type { Plan } from './toy-node.ts'
 import type { Command } from './toy-store.ts'
@@ -22,6 +22,7 @@ import { describeMessage } from './transcript.ts'
 
 const NODE_IDS = 'ABCDEFG'
 const CHAOS_MS = 20_000
+const LOST_HISTORY_MS_MAX = 600_000
 
 const FAULTS = {
   isolate: (run, id) => run.cluster.cut(id, undefined, run.keptCount),
@@ -235,7 +236,9 @@ class FuzzRun implements CheckedRun {
       if (event !== null && isChaos && prng.chance(this.#ambushChance))
         this.#inject(prng.pick([nodeOf(from), to.id]))
     }
+    let earlierImages: Images = new Map()
     while (cluster.nowMs < CHAOS_MS) {
+      if (cluster.nowMs === CHAOS_MS / 2) earlierImages = cluster.durableImages
       if (prng.chance((this.#faultsPerSecond * TICK_MS) / 1000)) this.#inject(this.anyNode())
       if (prng.chance((this.#repairsPerSecond * TICK_MS) / 1000)) this.#repair()
       for (const node of cluster.nodes.values()) if (prng.chance(0.03)) node.plan = cluster.plan
@@ -246,6 +249,33 @@ class FuzzRun implements CheckedRun {
     cluster.desire({ withdrawn: [] })
     new ProgressChecks(this).checkAll()
     if (cluster.invariants.forcedElectionCount > 0) this.#count('run with a forced election')
+    if (cluster.hasDisks) this.#checkLostHistory(earlierImages)
+  }
+
+  /**
+   * Takes all disks back to an earlier time, as a power loss does with `everysec`, so that the splits, merges and forced elections
+   * since then are forgotten. A backup that still knows of them must not disturb the history that follows.
+   */
+  #checkLostHistory(earlierImages: Images): void {
+    const { cluster, liveIds } = this
+    if (!liveIds.some((id) => earlierImages.get(id)?.shards[0] !== undefined)) return
+    this.trace?.(`${cluster.nowMs} LOSE HISTORY`)
+    const restoredId = this.anyNode()
+    const backup = cluster.durableImages.get(restoredId)
+    const serve = (): void => {
+      cluster.converge(LOST_HISTORY_MS_MAX)
+      for (let tick = 0; tick < 20; tick++) {
+        this.load()
+        cluster.tick()
+      }
+      cluster.converge(LOST_HISTORY_MS_MAX)
+    }
+    for (const id of liveIds) cluster.stop(id)
+    for (const id of liveIds) cluster.restore(id, earlierImages.get(id))
+    serve()
+    if (liveIds.length === 1) return
+    cluster.restore(restoredId, backup)
+    serve()
   }
 
   #count(event: string): void {

@@ -95,7 +95,7 @@ export class Invariants {
   }
 
   check(node: ToyNode): void {
-    assert.equal(node.table.conflictCount, 0, 'I5: two histories of a slot have met')
+    assert.equal(node.table.conflicting.size, 0, 'I5: two histories of a slot have met')
     this.#settleWrites(node)
     this.#settleReads()
     for (const shard of node.table.shards) {

@@ -152,7 +152,7 @@ test('when most voters restart, the survivor wins a forced election and is the o
   cluster.start('A')
   cluster.start('B')
   const lines = cluster.record(
-    () => cluster.runUntil('C wins', () => cluster.shard('C').descriptor.epoch === 2),
+    () => cluster.runUntil('C wins', () => cluster.shard('C').descriptor.origin.kind === 'forced'),
     /A' > C|C > A'/,
   )
   assertTranscript(
@@ -276,7 +276,7 @@ test('after a forced vote, the descriptors of an earlier winner that has restart
   const cluster = new Scenario({ owners: 'A' })
   cluster.start('A')
   cluster.lose('A', 'BC', /descriptors/)
-  cluster.runUntil('A wins', () => cluster.node('A').shardOf(0)?.descriptor.epoch === 2)
+  cluster.runUntil('A wins', () => cluster.node('A').shardOf(0)?.descriptor.origin.kind === 'forced')
   const late = { from: cluster.node('A').self, descriptors: [cluster.shard('A').descriptor] }
   cluster.cut('A', 'C')
   cluster.start('A')
@@ -284,7 +284,7 @@ test('after a forced vote, the descriptors of an earlier winner that has restart
   cluster.lose('A', 'B', /pre-vote/)
   cluster.lose('B', 'C', /descriptors/)
   cluster.lose('C', 'B', /pre-vote/)
-  cluster.runUntil('B wins', () => cluster.shard('B').descriptor.epoch === 2)
+  cluster.runUntil('B wins', () => cluster.shard('B').descriptor.origin.kind === 'forced')
   assert.equal(cluster.node('C').isGone(late.from), true)
   cluster
     .node('C')

@@ -433,4 +433,9 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [['election.ts', 'this.lostDisks?.length === 0', 'true']],
     test: ['disks', 'a forced election waits for the operator'],
   },
+  {
+    name: 'reusing a forgotten epoch',
+    edits: [['epochs.ts', 'Math.floor(host.wallMs())', '0']],
+    test: ['disks', 'a backup from a forced election that all disks have forgotten'],
+  },
 ]

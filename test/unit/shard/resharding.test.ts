@@ -306,7 +306,8 @@ test('a forced election voids an uncommitted split', () => {
   cluster.start('A')
   cluster.start('B')
   cluster.converge()
-  assert.deepEqual(epochsAt(cluster, 'A'), [2])
+  const origins = Array.from(cluster.node('A').table.shards, ({ descriptor }) => descriptor.origin.kind)
+  assert.deepEqual(origins, ['forced'])
 })
 
 test('descriptors that do not fit the known ones are ignored', () => {
@@ -314,7 +315,7 @@ test('descriptors that do not fit the known ones are ignored', () => {
   const { table } = cluster.node('B')
   const half = { ...cluster.shard('A').descriptor, id: 'other', slots: LOW, epoch: 5 }
   table.receive(cluster.node('A').self, { type: 'descriptors', descriptors: [half], isReplyWanted: false })
-  assert.deepEqual([epochsAt(cluster, 'B'), table.conflictCount], [[1], 1])
+  assert.deepEqual([epochsAt(cluster, 'B'), table.conflicting.size], [[1], 1])
 })
 
 test('a frozen source that cannot reach the primary of the target learns from others that the merge is off', () => {

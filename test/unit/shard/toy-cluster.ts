@@ -47,6 +47,8 @@ export interface ClusterOptions {
 /** The last two keep what is on the node's disk. */
 export type Restart = 'empty' | 'new member' | 'same member'
 
+export type Images = Map<NodeId, DiskImage | undefined>
+
 export class ToyCluster implements World {
   nowMs = 0
   limits: Limits
@@ -58,7 +60,7 @@ export class ToyCluster implements World {
   plan: Plan
   readonly hasDisks: boolean
   /** The disks of the nodes that have stopped. */
-  readonly images = new Map<NodeId, DiskImage | undefined>()
+  readonly images: Images = new Map()
   readonly nodeIds: NodeId[] = []
   /** The running processes. */
   readonly nodes = new Map<NodeId, ToyNode>()
@@ -67,6 +69,8 @@ export class ToyCluster implements World {
   readonly prng: Prng
   readonly #cutPairs = new Set<string>()
   readonly #startCounts = new Map<NodeId, number>()
+  /** Older disks make terms repeat, so only the time tells their versions from the forgotten ones. */
+  #timeBase = 0
 
   constructor({ hasDisks = false, limits, nodes = 'ABC', owners = nodes, seed = 1 }: ClusterOptions = {}) {
     this.hasDisks = hasDisks
@@ -112,6 +116,19 @@ export class ToyCluster implements World {
     this.#startCounts.set(id, startOf(node.self))
     this.nodes.set(id, node)
     this.#connectAll()
+  }
+
+  /** Restarts the node from an older copy of its disk, as a new member. */
+  restore(id: NodeId, image: DiskImage | undefined): void {
+    this.stop(id)
+    this.images.set(id, image)
+    this.#timeBase += 1_000_000
+    this.start(id, 'new member')
+  }
+
+  /** What all disks would hold after a power loss. */
+  get durableImages(): Images {
+    return new Map(this.nodeIds.map((id) => [id, this.nodes.get(id)?.disk?.durable ?? this.images.get(id)]))
   }
 
   stop(id: NodeId, keptCount: (count: number) => number = () => 0): void {
@@ -179,7 +196,7 @@ export class ToyCluster implements World {
     const earlyReplyAt =
       coordinator !== undefined && primary.allowsEarlyReplyAt(coordinator) ? coordinator : null
     const position = primary.propose(
-      node.store.execute([...commands, ...history], descriptor.slots, term, log.lastIndex),
+      node.store.execute([...commands, ...history], descriptor.slots, term, this.#timeBase + log.lastIndex),
     )
     const write: Write = { number, node, shard, position, previous, earlyReplyAt, outcome: 'pending' }
     this.invariants.onWrite(write)

@@ -90,6 +90,10 @@ export class ToyNode implements Host, Membership {
     return this.#world.nowMs
   }
 
+  wallMs(): number {
+    return this.#world.nowMs
+  }
+
   random(): number {
     return this.#world.random()
   }
