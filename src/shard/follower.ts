@@ -95,19 +95,28 @@ export class Follower {
     if (this.workingPrimary === member) this.workingPrimary = null
   }
 
-  /** Keeps the copy while the removal could be rolled back, and while the shard has only one voter. */
+  /** Keeps the copy while the removal could be rolled back, while the shard has only one voter, and for a forced election. */
   dropCopyIfRemoved(): void {
     const state = this.#state
     const { configuration, host } = state
     const isEmpty = state.isWhole && state.log.lastIndex === 0 && this.#sync === null
     const mayBeNeeded = !configuration.isCommitted || configuration.awaitsSecondCopy
     if (isEmpty || mayBeNeeded || membersOf(configuration).includes(host.self)) return
-    // A node that has restarted as a new member is about to be added again, and then needs only what it has missed.
-    if (host.disk !== null && host.membership.desiredOwners(state.descriptor).includes(nodeOf(host.self)))
-      return
+    if (!state.hasSurvivingMajority || this.#mayReplacePredecessor) return
     state.isWhole = host.store.clearGradually(state.descriptor.slots)
     if (state.log.lastIndex > 0) state.log = new Log(host)
     state.damage = null
     this.#sync = null
+  }
+
+  /**
+   * A node that has restarted as a new member has the copy of its predecessor. While that one is in the configuration, the copy
+   * has not been replaced, and may be the last. And if the node is about to be added again, it needs only what it has missed.
+   */
+  get #mayReplacePredecessor(): boolean {
+    const { configuration, descriptor, host } = this.#state
+    if (host.disk === null) return false
+    const nodeIds = [...membersOf(configuration).map(nodeOf), ...host.membership.desiredOwners(descriptor)]
+    return nodeIds.includes(nodeOf(host.self))
   }
 }

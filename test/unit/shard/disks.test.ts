@@ -277,3 +277,34 @@ test('a backup from a forced election that all disks have forgotten follows the 
   cluster.converge()
   assert.equal(cluster.node('C').store.get(X), 2)
 })
+
+test('new members keep the copies of their predecessors, even if the shard should move elsewhere', () => {
+  const cluster = new DiskScenario({ nodes: 'ABCD', owners: 'ABC' })
+  cluster.write('A', ['set', X, 1])
+  cluster.converge()
+  cluster.losePower('ABC')
+  cluster.desireOwners('D')
+  for (const id of 'ABC') {
+    cluster.start(id, 'new member')
+    cluster.runFor(100)
+  }
+  cluster.converge()
+  assert.equal(cluster.node('D').store.get(X), 1)
+})
+
+test('a node outside of the shard keeps an old copy that a forced election may need', () => {
+  const cluster = new DiskScenario({ nodes: 'ABCD', owners: 'ABC' })
+  cluster.write('A', ['set', X, 1])
+  cluster.converge()
+  const backup = cluster.durableImages.get('C')
+  cluster.desireOwners('ABD')
+  cluster.converge()
+  cluster.losePower('D')
+  for (const id of 'AB') cluster.start(id)
+  cluster.runFor(100)
+  cluster.restore('C', backup)
+  cluster.runFor(1000)
+  cluster.start('D')
+  cluster.converge()
+  assert.equal(cluster.node('A').store.get(X), 1)
+})

@@ -415,7 +415,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a new member drops its copy',
-    edits: [['follower.ts', 'host.disk !== null &&', 'false &&']],
+    edits: [['follower.ts', 'host.disk === null', 'true']],
     test: ['disks', 'a new member keeps its copy'],
   },
   {
@@ -432,6 +432,16 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'forcing an election despite lost disks',
     edits: [['election.ts', 'this.lostDisks?.length === 0', 'true']],
     test: ['disks', 'a forced election waits for the operator'],
+  },
+  {
+    name: 'dropping the copy of a predecessor that is still a voter',
+    edits: [['follower.ts', '...membersOf(configuration).map(nodeOf), ', '']],
+    test: ['disks', 'new members keep the copies of their predecessors'],
+  },
+  {
+    name: 'dropping a copy before a forced election',
+    edits: [['follower.ts', '!state.hasSurvivingMajority || ', '']],
+    test: ['disks', 'a node outside of the shard keeps an old copy'],
   },
   {
     name: 'reusing a forgotten epoch',

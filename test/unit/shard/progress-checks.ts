@@ -102,7 +102,21 @@ export class ProgressChecks {
       }
       this.#run.load()
     }
-    cluster.runUntil(`${ids} commit`, () => ALL_SLOT_NUMBERS.every(isServedOrExcused), PROGRESS_MS_MAX, probe)
+    this.#runWhileSyncsAdvance(`${ids} commit`, () => ALL_SLOT_NUMBERS.every(isServedOrExcused), probe)
+  }
+
+  #runWhileSyncsAdvance(what: string, isDone: () => boolean, beforeTick: () => void): void {
+    const { cluster } = this.#run
+    this.#run.longestSyncFrames = 0
+    // A sync that keeps starting over sets no new record, so it does not count as progress.
+    let record = { frames: 0, atMs: cluster.nowMs }
+    cluster.runUntil(what, isDone, TRANSFER_MS_MAX, () => {
+      const frames = this.#run.longestSyncFrames
+      if (frames > record.frames) record = { frames, atMs: cluster.nowMs }
+      if (cluster.nowMs >= record.atMs + PROGRESS_MS_MAX)
+        assert.fail(`I7: no sync advances, while waiting until ${what}\n${cluster.describe()}`)
+      beforeTick()
+    })
   }
 
   #checkRecovery(): void {
@@ -119,18 +133,11 @@ export class ProgressChecks {
         )
       })
     const unrestored = new Set(ALL_SLOT_NUMBERS)
-    this.#run.longestSyncFrames = 0
-    // A sync that keeps starting over sets no new record, so it does not count as progress.
-    let record = { frames: 0, atMs: cluster.nowMs }
     const step = (): void => {
-      const frames = this.#run.longestSyncFrames
-      if (frames > record.frames) record = { frames, atMs: cluster.nowMs }
-      if (cluster.nowMs >= record.atMs + PROGRESS_MS_MAX)
-        assert.fail(`I7: some voters are not whole, and no sync advances\n${cluster.describe()}`)
       for (const slot of unrestored) if (isRestored(slot)) unrestored.delete(slot)
       this.#run.load()
     }
-    cluster.runUntil('all voters are whole', () => unrestored.size === 0, TRANSFER_MS_MAX, step)
+    this.#runWhileSyncsAdvance('all voters are whole', () => unrestored.size === 0, step)
     this.#drainBacklog()
     cluster.converge(PROGRESS_MS_MAX)
   }
