@@ -18,9 +18,7 @@ jobs:
         # test/tidy/release.test.ts compares this list with test/support/tiers/table.ts.
         part: [test/, quick, system, disk-bytes, data, bank, switches, scenarios, changes, busy, operator, forgetting,
           leases, tracking, edges, balancer, local-reads, power, lost-machine, hosts, shard, liveness, graphs, rules, kpi, soak,
-          raft-isolation, raft-liveness, raft-data, raft-bank, raft-switches, raft-leases, raft-local-reads,
-          raft-power, raft-lost-machine, raft-suite, raft-bullmq,
-          raft-failovers,
+          isolation, bullmq-failovers, invisible-failovers,
           'soak:tls-disk', 'soak:sharded', 'soak:bullmq', blackouts,
           'soak:saturation', 'soak:throttling', 'soak:loss']
     runs-on: ubuntu-latest

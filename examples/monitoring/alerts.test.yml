@@ -72,7 +72,7 @@ tests:
   - name: HyperCacheSlotsNotServed
     interval: 1m
     input_series:
-      - { series: 'hypercache_dist_slots{state="recovering"}', values: 0x10 100x30 }
+      - { series: 'hypercache_dist_slots{state="unavailable"}', values: 0x10 100x30 }
     promql_expr_test:
       - expr: count(ALERTS{alertname="HyperCacheSlotsNotServed"})
         eval_time: 10m
@@ -94,7 +94,7 @@ tests:
   - name: HyperCacheRequestsTimeOut
     interval: 1m
     input_series:
-      - { series: 'hypercache_dist_doubts_total{result="open"}', values: 0x10 0x30 }
+      - { series: 'hypercache_dist_lost_replies_total{result="unknown"}', values: 0x10 0x30 }
       - { series: 'hypercache_dist_batches_unconfirmed_total{result="expired"}', values: 0x10 5+5x30 }
     promql_expr_test:
       - expr: count(ALERTS{alertname="HyperCacheRequestsTimeOut"})
@@ -163,27 +163,35 @@ tests:
       - expr: count(ALERTS{alertname="HyperCacheLimitReached", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 1 }]
-  - name: HyperCacheTombstonesDropped
+  - name: HyperCacheFrequentElections
     interval: 1m
     input_series:
-      - { series: 'hypercache_dist_tombstones_purged_total{result="dropped"}', values: 0x10 5+5x30 }
+      - { series: 'hypercache_dist_elections_won_total', values: 0x10 1+1x30 }
     promql_expr_test:
-      - expr: count(ALERTS{alertname="HyperCacheTombstonesDropped"})
+      - expr: count(ALERTS{alertname="HyperCacheFrequentElections"})
         eval_time: 10m
         exp_samples: []
-      - expr: count(ALERTS{alertname="HyperCacheTombstonesDropped", alertstate="firing"})
-        eval_time: 20m
+      - expr: count(ALERTS{alertname="HyperCacheFrequentElections", alertstate="firing"})
+        eval_time: 35m
         exp_samples: [{ labels: '{}', value: 1 }]
+  - name: one burst of elections is normal
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_elections_won_total', values: 0x10 20x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheFrequentElections"})
+        eval_time: 25m
+        exp_samples: []
   - name: HyperCacheCopyMissing
     interval: 1m
     input_series:
-      - { series: 'hypercache_dist_entries_oversized_total', values: 0x10 1+1x30 }
+      - { series: 'hypercache_dist_slots{state="importing"}', values: 0x10 100x40 }
     promql_expr_test:
       - expr: count(ALERTS{alertname="HyperCacheCopyMissing"})
         eval_time: 10m
         exp_samples: []
       - expr: count(ALERTS{alertname="HyperCacheCopyMissing", alertstate="firing"})
-        eval_time: 20m
+        eval_time: 45m
         exp_samples: [{ labels: '{}', value: 1 }]
   - name: HyperCacheCertificateExpires
     interval: 1m

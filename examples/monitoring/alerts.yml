@@ -44,11 +44,11 @@ groups:
           summary: A failure may have lost acknowledged writes.
           runbook: docs/troubleshooting/quorum-loss.md
       - alert: HyperCacheSlotsNotServed
-        expr: hypercache_dist_slots{state="recovering"} > 0
+        expr: hypercache_dist_slots{state=~"unavailable|recovering"} > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The node is the primary of keys that it cannot serve yet.
+          summary: Some keys have no primary that can serve them.
           runbook: docs/troubleshooting/clusterdown.md
       - alert: HyperCacheWritesRefused
         expr: rate(hypercache_dist_errors_total{code="NOREPLICAS"}[2m]) > 0
@@ -60,7 +60,7 @@ groups:
       - alert: HyperCacheRequestsTimeOut
         expr: |
           sum without (result) (
-            rate(hypercache_dist_doubts_total{result="open"}[2m])
+            rate(hypercache_dist_lost_replies_total{result="unknown"}[2m])
             or rate(hypercache_dist_batches_unconfirmed_total{result="expired"}[2m])
             or rate(hypercache_dist_requests_forwarded_total{result="failed"}[2m])
           ) > 0
@@ -100,24 +100,27 @@ groups:
           summary: The node is overloaded.
           runbook: docs/troubleshooting/high-latency.md
       - alert: HyperCacheLimitReached
-        expr: rate(hypercache_dist_limit_exceeded_total{limit!~"evaluated-scripts|open-spans"}[2m]) > 0
+        expr: rate(hypercache_dist_limit_exceeded_total{limit!~"evaluated-scripts|open-spans|tombstones|tombstone-bytes"}[2m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: Work is delayed, refused or dropped because a resource limit was reached.
           runbook: docs/reference/limits.md
-      - alert: HyperCacheTombstonesDropped
-        expr: increase(hypercache_dist_tombstones_purged_total{result="dropped"}[10m]) > 0
+      - alert: HyperCacheFrequentElections
+        # A restart or a rebalance causes one burst of elections, which leaves the window before the alert fires.
+        expr: sum by (job) (increase(hypercache_dist_elections_won_total[10m])) > 3
+        for: 15m
         labels: { severity: warning }
         annotations:
-          summary: Tombstones were purged early because too many keys were deleted.
-          runbook: docs/reference/limits.md
+          summary: The primary keeps changing, usually because nodes stall or the network loses packets.
+          runbook: docs/troubleshooting/high-latency.md
       - alert: HyperCacheCopyMissing
-        expr: increase(hypercache_dist_entries_oversized_total[10m]) > 0
+        expr: hypercache_dist_slots{state="importing"} > 0
+        for: 30m
         labels: { severity: warning }
         annotations:
-          summary: A collection is too large to be sent to another owner.
-          runbook: docs/reference/limits.md
+          summary: The node still has no complete copy of keys that it should store. It may lack memory, or rebalancing may be paused.
+          runbook: docs/operations/scaling.md
       - alert: HyperCacheClockSkew
         expr: abs(hypercache_dist_clock_skew_seconds) > 1
         for: 1m

@@ -52,8 +52,8 @@ export class Executor {
   #depth = 0
   /** True if the script that just ended returned an error from one of its commands, which has already been counted. */
   #isErrorCounted = false
-  /** The effect count and version from before the request that is now suspended on a long script. */
-  #suspended: { readonly effectCount: number; readonly version: number } | null = null
+  /** A request is suspended on a long script. */
+  #isSuspended = false
 
   constructor(node: NodeState, call: Call) {
     this.#node = node
@@ -254,11 +254,9 @@ export class Executor {
     if (reply.bytes[replyStart] === ERROR_PREFIX) this.#countError(spec, session, replyStart)
   }
 
-  /** Ends a request that ran long scripts, grouping all its effects into one atomic write. */
+  /** Ends a request that ran long scripts. */
   endSuspended(): void {
-    const { effectCount, version } = this.#suspended!
-    this.#suspended = null
-    this.call.effects.endCommand(effectCount, version)
+    this.#isSuspended = false
   }
 
   /**
@@ -272,7 +270,7 @@ export class Executor {
   #executeBatchTimed(call: Call, spec: CommandSpec, args: Args): void {
     if (spec !== this.#batchSpec || this.#batchCalls >= TIMING_BATCH_CALLS_MAX) {
       this.endTurn()
-      if (this.#suspended === null) call.budget.beginSingleCommand()
+      if (!this.#isSuspended) call.budget.beginSingleCommand()
       this.#batchSpec = spec
       this.#isBatchForwarded = isForwarded(call.session)
       this.#batchStartUs = this.#readUs()
@@ -285,7 +283,7 @@ export class Executor {
     this.endTurn()
     const session = call.session
     const startUs = this.#readUs()
-    if (this.#depth++ === 0 && this.#suspended === null) {
+    if (this.#depth++ === 0 && !this.#isSuspended) {
       call.versionBeforeRequest = call.space.hlc.last
       call.budget.beginRequest(session.isResent)
       this.requestStartUs = startUs
@@ -319,8 +317,6 @@ export class Executor {
     const { reply } = call
     const before = reply.length
     const changesBefore = call.space.changes
-    const effectsBefore = call.effects.count
-    const versionBefore = call.space.hlc.last
     call.budget.reservedBytes = 0
     const outer = call.space.running
     call.space.running = (spec.flags & WRITE) === 0 ? 'read' : 'write'
@@ -331,15 +327,9 @@ export class Executor {
       call.space.running = outer
     }
     this.replyLimit.isRunning = false
-    if (this.#node.scripting.long !== null) this.#recordSuspended(effectsBefore, versionBefore)
+    if (this.#node.scripting.long !== null) this.#isSuspended = true
     if (call.space.changes !== changesBefore) {
       if (spec.isSelfEffect && call.effects.isOn) this.#recordSelfEffect(call, spec, args)
-      // Passing a version allocates: commands with one effect skip the call.
-      else if (call.effects.count - effectsBefore > 1) call.effects.endCommand(effectsBefore, versionBefore)
-      // A multi-key write may leave some keys unchanged, as DEL does with absent ones. They still need a new version if
-      // an uncommitted (orphaned) write to them may exist on another node.
-      if (spec.keys.first !== spec.keys.last && this.#node.router?.mayHaveOrphans === true)
-        this.#node.router.onUnchanged(call.session, spec, args)
       return
     }
     const { router } = this.#node
@@ -347,8 +337,7 @@ export class Executor {
     if ((spec.flags & MAY_WRITE) === 0 && call.session.readLevel === 'one' && !router.confirmsReads) return
     if (call.isBlocked) return
     // The error of a script reveals only what its commands have read, and those are confirmed one by one.
-    const mayRevealData =
-      reply.bytes[before] !== ERROR_PREFIX || (router.confirmsAllReplies && spec.script === undefined)
+    const mayRevealData = reply.bytes[before] !== ERROR_PREFIX || spec.script === undefined
     if (mayRevealData) router.onUnchanged(call.session, spec, args)
   }
 
@@ -362,11 +351,6 @@ export class Executor {
     const ref = excessUs > 0 ? call.peek(1) : 0
     if (ref !== 0 && call.space.entries.bytesOf(ref) < excessUs * SENT_BYTES_PER_US) call.effects.put(ref)
     else call.effects.self(call.database, args)
-  }
-
-  #recordSuspended(effectCount: number, version: number): void {
-    if (this.#suspended === null || effectCount < this.#suspended.effectCount)
-      this.#suspended = { effectCount, version }
   }
 
   #countError(spec: CommandSpec, session: Session, at: number): void {

@@ -1,6 +1,6 @@
 /**
  * Applies effects (effect-log.ts) to a store, reproducing the values, versions and expiries of the store that recorded
- * them. conflict-rule.ts decides whether an effect may be applied. Outcomes:
+ * them. replay-rule.ts decides whether an effect may be applied. Outcomes:
  *
  *   applied         applied now or previously
  *   base-mismatch   not applied; `refusal` says whether the base version is missing or the local version is newer
@@ -15,7 +15,6 @@ import { createInternalSession } from '../session/internal-session.ts'
 import type { NodeState } from '../session/node-state.ts'
 import { replayLimits } from '../session/request-limits.ts'
 import { ByteReader } from '../store/byte-writer.ts'
-import { decide, type Incoming, supersedes } from '../store/conflict-rule.ts'
 import {
   EFFECT_EDIT,
   EFFECT_EXPIRE,
@@ -28,19 +27,17 @@ import {
   keyArgumentOf,
 } from '../store/effects/effect-header.ts'
 import { EffectLog, STRING_HEAD_BYTES } from '../store/effects/effect-log.ts'
+import { decide, type Incoming, supersedes } from '../store/effects/replay-rule.ts'
 import { DATABASE_COUNT, TYPE_STRING } from '../store/entry.ts'
 import { copyEntry, readEntry } from '../store/entry-codec.ts'
-import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import type { Journal } from '../store/journal.ts'
-import { KeyState } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { KeyspaceObserver } from '../store/keyspace-observer.ts'
-import { tombstoneMovedEntry } from '../store/moved-entry.ts'
 import { applyPlain } from '../store/plain-string.ts'
-import { addsEntry, applyEdits, areValidEdits } from '../store/streams/stream-codec.ts'
+import { applyEdits, areValidEdits } from '../store/streams/stream-codec.ts'
 import { STRING_FLAGS, writeString } from '../store/strings/string.ts'
 import { Call } from './call.ts'
-import { DENYOOM, WRITE } from './command.ts'
+import { WRITE } from './command.ts'
 import type { CommandTable } from './command-table.ts'
 import { isServed } from './keys/served-slots.ts'
 
@@ -59,7 +56,7 @@ export const STAGING_SUFFIX = Buffer.from('\0staging', 'latin1')
 const NO_VIEW: DataView = new DataView(new ArrayBuffer(0))
 
 /**
- * Maps an effect's verb (opcode) to its kind in conflict-rule.ts. RUN re-executes a request, EDIT modifies a stream,
+ * Maps an effect's verb (opcode) to its kind in replay-rule.ts. RUN re-executes a request, EDIT modifies a stream,
  * and PUT replaces the whole entry.
  */
 const INCOMING: Incoming[] = []
@@ -88,10 +85,7 @@ export class Replay {
   readonly #call: Call
   readonly #args = new Args()
   readonly #header = new EffectHeader()
-  readonly #keyState: KeyState
   readonly #watchObserver: KeyspaceObserver
-  #base = 0
-  #baseTerm = 0
   #keyArgument = 0
   /** The effect's byte range in the input buffer. */
   #start = 0
@@ -103,7 +97,6 @@ export class Replay {
     this.#node = node
     this.#space = node.space
     this.#table = table
-    this.#keyState = new KeyState(node.space)
     // This effect log stays off: replayed effects were recorded at their primary and must not be recorded again.
     const disabledLog = new EffectLog(node.space)
     const session = createInternalSession(new DiscardingWriter(new SlabPool()))
@@ -134,17 +127,10 @@ export class Replay {
     return true
   }
 
-  /** True if the current effect may need more memory. */
-  get isGrowth(): boolean {
-    if (this.verb === EFFECT_RUN) return ((this.#table.find(this.#args)?.flags ?? 0) & DENYOOM) !== 0
-    if (this.verb === EFFECT_EDIT) return addsEntry(this.#args)
-    return this.verb === EFFECT_PUT || (this.verb === EFFECT_TAKE && this.#keepsSource)
-  }
-
   /** True if the current effect's result does not depend on the key's previous value. */
   get setsWholeKey(): boolean {
     const { verb } = this
-    return verb === EFFECT_PUT || verb === EFFECT_REMOVE || (verb !== EFFECT_TAKE && this.#base === 0)
+    return verb === EFFECT_PUT || verb === EFFECT_REMOVE || (verb !== EFFECT_TAKE && this.#header.base === 0)
   }
 
   /** Applies the most recently read effect. */
@@ -223,8 +209,6 @@ export class Replay {
     const verb = header.verb
     const count = header.argumentCount
     this.database = header.database
-    this.#base = header.base
-    this.#baseTerm = header.baseTerm
     this.version = header.version
     this.term = header.term
     if (args.bytes !== input.bytes) {
@@ -239,36 +223,33 @@ export class Replay {
       !input.isBroken &&
       this.database < DATABASE_COUNT &&
       this.version > 0 &&
-      this.#base >= 0 &&
+      this.#header.base >= 0 &&
       Number.isSafeInteger(this.version) &&
-      Number.isSafeInteger(this.#base)
+      Number.isSafeInteger(this.#header.base)
     if (!isValid) return 0
     this.#keyArgument = keyArgumentOf(verb)
     if (verb === EFFECT_EDIT) return areValidEdits(args) ? verb : 0
     if (verb === EFFECT_RUN) return count >= 2 ? verb : 0
     if (verb === EFFECT_PUT || verb === EFFECT_EXPIRE) return count === 2 ? verb : 0
     if (verb === EFFECT_TAKE) return count === 3 && this.#args.length(2) === ORIGIN_BYTES ? verb : 0
-    return verb === EFFECT_REMOVE && (count === 1 || count === 2) ? verb : 0
+    return verb === EFFECT_REMOVE && count === 1 ? verb : 0
   }
 
   #applyVerb(verb: number): ReplayOutcome {
     if (verb === EFFECT_RUN && !this.#isRunnable()) return 'broken'
-    const hasTimestamp = verb === EFFECT_EXPIRE || (verb === EFFECT_REMOVE && this.#args.count === 2)
-    if (hasTimestamp && (this.#args.length(1) !== 8 || !this.#isExpiryValid(0))) return 'broken'
+    if (verb === EFFECT_EXPIRE && (this.#args.length(1) !== 8 || !this.#isExpiryValid(0))) return 'broken'
     if (verb === EFFECT_PUT && (this.#args.length(1) < HEAD_BYTES || !this.#isExpiryValid(1))) return 'broken'
     const ref = this.#peekLive(verb)
-    const keyState = this.#keyState
-    keyState.loadRef(ref, this.database, this.#args.bytes, this.keyStart, this.keyEnd)
-    const { presence, version, term } = keyState
-    if (this.version <= keyState.flushed) return this.#refuse('ahead')
+    const { entries } = this.#space
+    const version = ref === 0 ? 0 : entries.versionOf(ref)
+    const term = ref === 0 ? 0 : entries.termOf(ref)
     const incoming = INCOMING[verb]!
     const decision = decide(
       incoming,
-      this.#base,
-      this.#baseTerm,
+      this.#header.base,
+      this.#header.baseTerm,
       this.version,
       this.term,
-      presence,
       version,
       term,
     )
@@ -280,11 +261,9 @@ export class Replay {
     if (verb === EFFECT_EDIT)
       return applyEdits(this.#space, this.database, ref, this.#args) ? 'applied' : this.#refuse('gap')
     if (verb === EFFECT_EXPIRE) this.#space.setExpiry(ref, this.#expiryAt(0))
-    else if (ref === 0) this.#addTombstone()
-    else if (this.version !== version || this.term !== term) {
-      this.#space.remove(ref)
-      if (hasTimestamp) this.#addTombstone()
-    } else if (this.#space.entries.expiryOf(ref) !== 0) this.#space.removeUnstamped(ref, 'expired')
+    else if (ref === 0) return 'applied'
+    else if (this.version !== version || this.term !== term) this.#space.remove(ref)
+    else if (entries.expiryOf(ref) !== 0) this.#space.removeUnstamped(ref, 'expired')
     return 'applied'
   }
 
@@ -310,7 +289,7 @@ export class Replay {
     const created = this.#keepsSource
       ? copyEntry(space, source, database, bytes, keyStart, keyEnd)
       : space.transfer(source, database, bytes, keyStart, keyEnd)
-    if (!this.#keepsSource) tombstoneMovedEntry(space, source, bytes, starts[1]!, ends[1]!)
+    if (!this.#keepsSource) space.removeUnstamped(source, 'moved')
     space.changed(created)
     return 'applied'
   }
@@ -321,31 +300,13 @@ export class Replay {
   }
 
   /**
-   * Adds a tombstone for a key that does not exist locally. The key was either deleted or expired at the time given in
-   * the effect.
-   */
-  #addTombstone(): void {
-    const { database, keyStart, keyEnd, version, term } = this
-    const removedMs = this.#args.count === 2 ? this.#expiryAt(0) : wallMsOf(version)
-    this.#space.tombstones?.addTombstone(
-      database,
-      this.#args.bytes,
-      keyStart,
-      keyEnd,
-      version,
-      term,
-      removedMs,
-    )
-  }
-
-  /**
    * Returns the key's entry, or 0. If a newer effect has no base entry while the local entry has an expiry, the key
    * must have expired on the primary, so it is expired here without consulting a clock.
    */
   #peekLive(verb: number): number {
     const space = this.#space
     const ref = space.peek(this.database, this.#args.bytes, this.keyStart, this.keyEnd)
-    if (ref === 0 || this.#base !== 0 || INCOMING[verb] !== 'run') return ref
+    if (ref === 0 || this.#header.base !== 0 || INCOMING[verb] !== 'run') return ref
     const { entries } = space
     const isNewer = supersedes(this.version, this.term, entries.versionOf(ref), entries.termOf(ref))
     if (entries.expiryOf(ref) === 0 || !isNewer) return ref

@@ -39,18 +39,6 @@ const CONSTRAINTS: readonly Constraint[] = [
     unit: 'ms',
     why: 'the normal gap between heartbeats must not count as a failure',
   },
-  {
-    longer: 'tombstones-min-age',
-    shorter: 'hints-max-age',
-    unit: 's',
-    why: 'a hint that outlives the tombstone of a key would bring the key back',
-  },
-  {
-    longer: 'tombstones-min-age',
-    shorter: 'repair-interval',
-    unit: 's',
-    why: 'owners must compare their keys before tombstones are purged',
-  },
 ]
 
 export function isConstrained(name: string, config: DirectiveValues): boolean {

@@ -55,7 +55,7 @@ export const membershipDirectives = [
     default: '0',
     min: 0,
     max: DAY_MS,
-    doc: 'How long a node may stay unresponsive, measured from the first failed probe, before it is removed from the mesh and its data is re-replicated. Hints for the node are kept until then, so choose a value longer than the outages that you expect (`600000` is ten minutes). Nodes that join or restart in the meantime receive slots only after it returns or is removed; CLUSTER FORGET removes it immediately. The timer restarts when another node fails or returns. With `0`, a node is removed 7 seconds after being declared dead in a mesh of 5 nodes, rising to 30 seconds with 1,000 nodes.',
+    doc: 'How long a node may stay unresponsive, measured from the first failed probe, before it is removed from the mesh and its data is re-replicated. The writes that it misses are tracked until then, so choose a value longer than the outages that you expect (`600000` is ten minutes). Nodes that join or restart in the meantime receive slots only after it returns or is removed; CLUSTER FORGET removes it immediately. The timer restarts when another node fails or returns. With `0`, a node is removed 7 seconds after being declared dead in a mesh of 5 nodes, rising to 30 seconds with 1,000 nodes.',
   },
   {
     name: 'forget-after',
@@ -111,7 +111,7 @@ export const membershipDirectives = [
     default: 'keep-majority',
     isMutable: false,
     isMeshWide: true,
-    doc: 'Which side of a network partition stays in the mesh: the larger side (`keep-majority`), the side with the oldest member (`keep-oldest`) or a designated node (`keep-referee`), a side with a minimum size (`static-quorum`) or weight (`role-weighted-quorum`), or the side that acquires a lease in etcd (`lease-majority`). Nodes on other sides are marked down, which means that they are removed and must rejoin. With `down-all`, all nodes are marked down, and with `none`, no node is. See docs/internals/gossip.md.',
+    doc: 'Which side of a network partition stays in the mesh: the larger side (`keep-majority`), the side with the oldest member (`keep-oldest`) or a designated node (`keep-referee`), a side with a minimum size (`static-quorum`) or weight (`role-weighted-quorum`), or the side that acquires a lease in etcd (`lease-majority`). Nodes on other sides are marked down, which means that they are removed and must rejoin. With `down-all`, all nodes are marked down, and with `none`, no node is. No strategy affects which writes are committed. With any but the default, a node that is marked down refuses clients. See docs/internals/gossip.md.',
   },
   {
     ...text,

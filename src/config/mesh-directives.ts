@@ -166,7 +166,7 @@ export const meshDirectives = [
     values: ['auto', 'yes', 'no'],
     default: 'auto',
     isMutable: true,
-    doc: "Let replicas serve reads at consistency level `one` under a short lease, which guarantees that their values are as recent as the primary's. With `auto`, leases are used only in single-primary mode. With `yes`, they are also used in sharded mode.",
+    doc: "Let replicas serve reads at consistency level `one` under a short lease, which guarantees that their values are as recent as the primary's. `auto` and `yes` both enable leases, which exist only in single-primary mode.",
   },
   {
     name: 'max-staleness',
@@ -286,7 +286,7 @@ export const meshDirectives = [
     type: 'bytes',
     default: '0',
     isMutable: true,
-    doc: 'The maximum bytes per second that this node fetches during rebalancing. Slots with waiting client requests are exempt. `0` means no limit.',
+    doc: 'The maximum bytes per second that this node sends, as a primary, to move copies to other nodes. Restoring a missing copy is exempt. `0` means no limit.',
   },
   {
     name: 'rebalance-concurrency',
@@ -296,7 +296,7 @@ export const meshDirectives = [
     min: 1,
     max: 64,
     isMutable: true,
-    doc: 'How many batches of data this node may fetch concurrently during rebalancing.',
+    doc: 'How many copies of shards this node may move to other nodes at once, as their primary.',
   },
   {
     name: 'rebalance-yield',
@@ -304,7 +304,7 @@ export const meshDirectives = [
     type: 'bool',
     default: 'yes',
     isMutable: true,
-    doc: 'Slow down rebalancing while the nodes that supply the data are busy with client traffic.',
+    doc: 'While this node has clients, spend at most a quarter of its time on moving copies to other nodes.',
   },
   {
     name: 'failover-timeout',
@@ -334,7 +334,7 @@ export const meshDirectives = [
     max: 86400,
     unit: 'seconds',
     isMutable: true,
-    doc: "The maximum interval between anti-entropy runs, which compare this node's keys with each other owner and repair differences. Runs are more frequent after a failure or a detected difference. If nothing differs, a run costs one short request. `0` disables periodic runs, but MESH REPAIR still works.",
+    doc: "The interval between anti-entropy runs, in which a primary compares a checksum of its keys' versions with each replica and repairs differences. If nothing differs, a run costs one short request per shard and replica. `0` disables periodic runs, but MESH REPAIR still works.",
   },
   {
     name: 'virtual-nodes',

@@ -15,3 +15,11 @@ export const PLACEMENT_NAMES: readonly string[] = [...PLACEMENT_MODES, ...Object
 export function parsePlacementMode(text = ''): PlacementMode | undefined {
   return choiceOf({ values: PLACEMENT_MODES, valueAliases: PLACEMENT_ALIASES }, text)
 }
+
+/** The mode that a mesh is in, or the switch that is in progress. */
+export const PLACEMENT_PHASES = [
+  'single-primary',
+  'switching-to-sharded',
+  'sharded',
+  'switching-to-single-primary',
+] as const

@@ -12,7 +12,7 @@ export const repairDirectives = [
   {
     ...toggle,
     name: 'hinted-handoff',
-    doc: 'Record which keys an unreachable owner has missed, and send them when it returns. With `no`, it catches up through anti-entropy repair, which takes longer.',
+    doc: 'Remember the names of the keys that were changed by log entries which an unreachable owner has missed, and which no longer fit in the log. It then fetches only those keys. With `no`, it finds them with the Merkle tree, which takes longer.',
   },
   {
     name: 'hints-max-age',
@@ -22,25 +22,13 @@ export const repairDirectives = [
     max: 2_592_000,
     unit: 'seconds',
     isMutable: true,
-    doc: 'How long hints are kept for an unreachable owner, like `max_hint_window` in Cassandra. After a longer outage, it catches up through anti-entropy repair. Hints for a node are dropped as soon as it is removed from the mesh (see `evict-timeout`).',
-  },
-  {
-    ...count,
-    name: 'hints-max-count-per-node',
-    default: '1000000',
-    doc: 'The maximum number of hints for one unreachable owner. Further hints are dropped, and the owner catches up through anti-entropy repair.',
-  },
-  {
-    ...bytes,
-    name: 'hints-max-bytes-per-node',
-    default: '134217728',
-    doc: 'Memory limit for the hints for one unreachable owner.',
+    doc: 'How long hints are kept for an unreachable owner, like `max_hint_window` in Cassandra. After a longer outage, it catches up through the Merkle tree.',
   },
   {
     ...count,
     name: 'hints-max-count',
     default: '3000000',
-    doc: 'The maximum number of hinted keys across all unreachable owners.',
+    doc: 'The maximum number of hinted keys. Beyond it, the hints are dropped.',
   },
   {
     ...bytes,
@@ -51,23 +39,22 @@ export const repairDirectives = [
   {
     name: 'tombstones-min-age',
     type: 'int',
-    default: '14400',
-    min: 60,
+    default: '10',
+    min: 1,
     max: 2_592_000,
     unit: 'seconds',
-    isMutable: false,
-    isMeshWide: true,
-    doc: "The minimum time to keep a deleted key's tombstone, so that an owner that missed the deletion cannot resurrect the key. Keep it longer than `hints-max-age` and `repair-interval`. Cassandra calls this `gc_grace_seconds`.",
+    isMutable: true,
+    doc: 'How long the primary remembers a deleted key. A transaction that has watched a missing key through another node for longer than this is aborted if any key in that slot was deleted meanwhile.',
   },
   {
     ...toggle,
     name: 'read-repair',
-    doc: 'After a read at consistency level `all`, send the newest value to owners that have an older one.',
+    doc: 'After a read at consistency level `all`, compare the versions of its keys on all owners, and repair copies that differ.',
   },
   {
     ...toggle,
     name: 'repair',
-    doc: 'Run anti-entropy repair automatically: every `repair-interval`, and after outages for which hints are incomplete. With `no`, it runs only on MESH REPAIR.',
+    doc: 'Run anti-entropy repair automatically, every `repair-interval`. With `no`, it runs only on MESH REPAIR.',
   },
   {
     name: 'scrub-interval',
@@ -89,6 +76,6 @@ export const repairDirectives = [
     ...toggle,
     name: 'rebalance',
     isPerNode: true,
-    doc: 'Fetch the data of slots that are assigned to this node after a membership change. With `no`, the node fetches only slots with waiting client requests, and the rest stay on their former owners. Disable it only temporarily, such as during peak load, because keys may have fewer copies until rebalancing completes.',
+    doc: 'Move the copies of the shards that this node leads to their new owners after a membership change. With `no`, it begins no such move, but still restores missing copies. Disable it only temporarily, such as during peak load, because a join or drain cannot finish meanwhile.',
   },
 ] as const satisfies readonly Directive[]

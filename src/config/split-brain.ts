@@ -92,9 +92,8 @@ export function splitBrainProblems(config: DirectiveValues): string[] {
 }
 
 /**
- * Describes which side survives a partition, for the startup log. Every strategy preserves acknowledged writes: removed
- * nodes rejoin with their data, and a slot is not served until enough of its former owners have replied
- * (replication/recovery/recovery-quorum.ts).
+ * Describes which side survives a partition, for the startup log. Every strategy preserves acknowledged writes, because
+ * only the voters of a shard decide who commits.
  */
 const SURVIVORS: Readonly<Record<Strategy, string>> = {
   'keep-majority': 'the larger side survives',

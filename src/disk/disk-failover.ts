@@ -10,9 +10,9 @@
  *   2. If owners with better disks form a quorum (participation.ts), the node WITHDRAWS. It stops being a candidate for
  *      primary, is sent no writes, and refuses requests whose replies would wait for its disk. It remains a member and
  *      forwards its clients' requests. It first waits briefly, in case the other disks have the same problem.
- *   3. Its log has no gaps: it logs everything that it applies, and acknowledges only what is durable. To recovery it
+ *   3. Its log has no gaps: it logs everything that it applies, and acknowledges only what is durable. To its shards it
  *      is an ordinary lagging replica. Safety therefore never depends on these rules or their timing.
- *   4. A slow or full disk is better than none. The node is a replica again as soon as a quorum or a recovery needs it.
+ *   4. A slow or full disk is better than none. The node is a replica again as soon as a quorum needs it.
  *      Frames then wait for a slow disk again. While that breaks its links, the node reports that it does not serve.
  *   5. Once the disk is healthy, a probation begins. Halfway through, the node becomes a replica and catches up, which
  *      tests the disk under load at no cost to clients. At the end it may be primary again. Each relapse doubles the
@@ -50,14 +50,8 @@ import {
 export interface DiskFailoverDeps
   extends Pick<MeshServices, 'clock' | 'members' | 'node' | 'peerStatuses' | 'roles' | 'selfId'> {
   readonly eventLog: MeshEventLog
-  readonly recovery: {
-    /** The slots of which this node has no complete copy, and those for which it is fetching writes that it has missed. */
-    readonly missingCount: number
-    readonly pendingCount: number
-    catchUp?(): void
-  }
-  /** The slots that their new owners must fetch from this node. */
-  readonly migrating?: { readonly pendingCount: number }
+  /** Numbers of slots: those of which this node has no complete copy, and those in which it lags. */
+  readonly copies: { readonly missingCount: number; readonly laggingCount: number }
 }
 
 /** Time for the announcements of other nodes to arrive (rule 2). */
@@ -66,8 +60,6 @@ const PROBATION_MS_MIN = 6000
 const PROBATION_MS_MAX = 300_000
 /** A fault within this time of the last return is a relapse. */
 const RELAPSE_MS = 600_000
-/** Recovery queries that keep arriving for this long, without a gap as long, show that a peer needs this copy. */
-const NEEDED_AFTER_MS = 2000
 /** How long the loss of a link counts as recent. It covers a reconnection through a relay and the next timeout. */
 const LINK_LOSS_MS = 5000
 const NEVER = Number.POSITIVE_INFINITY
@@ -84,20 +76,11 @@ export class DiskFailover {
   #probationMs = PROBATION_MS_MIN
   /** When this node returned with a healthy disk, unless it has been restricted again since. */
   #returnedMs: number | undefined
-  #needsCatchUp = false
-  readonly #queries = { firstMs: Number.NEGATIVE_INFINITY, lastMs: Number.NEGATIVE_INFINITY }
 
   constructor(deps: DiskFailoverDeps, disk: Disk) {
     this.#deps = deps
     this.#disk = disk
     this.monitor = new DiskMonitor(disk)
-  }
-
-  /** Called for each recovery query from a peer, whether or not it is refused. */
-  onQueried(): void {
-    const nowMs = this.#deps.clock.monotonicMs()
-    if (nowMs - this.#queries.lastMs > NEEDED_AFTER_MS) this.#queries.firstMs = nowMs
-    this.#queries.lastMs = nowMs
   }
 
   /** Called when a link closes while its frames are waiting for the disk. */
@@ -178,7 +161,7 @@ export class DiskFailover {
     const isTestingDisk =
       condition === 'recovering' &&
       (healthyMs >= this.#probationMs / 2 || this.#participation === REPLICA_ONLY)
-    return isTestingDisk || this.#isCopyNeeded(nowMs) ? REPLICA_ONLY : WITHDRAWN
+    return isTestingDisk ? REPLICA_ONLY : WITHDRAWN
   }
 
   #compareWithPeers(condition: DiskCondition): Participation {
@@ -195,22 +178,6 @@ export class DiskFailover {
     )
   }
 
-  #isCopyNeeded(nowMs: number): boolean {
-    const { firstMs, lastMs } = this.#queries
-    const isQueried = nowMs - lastMs <= NEEDED_AFTER_MS && lastMs - firstMs >= NEEDED_AFTER_MS
-    return isQueried || ((this.#deps.migrating?.pendingCount ?? 0) > 0 && !this.#canPostponeHandoff)
-  }
-
-  /** New owners fetch their data themselves, so a handoff is urgent only to free up disk space or to leave the mesh. */
-  get #canPostponeHandoff(): boolean {
-    const { members, selfId } = this.#deps
-    if (!members.isUp) return false
-    // An excluded node will own the same slots again.
-    if (members.isExcluded(selfId)) return true
-    // Under load, the queries of a handoff wait for two slow syncs and time out, so the node might never withdraw again.
-    return this.monitor.condition === 'slow' && members.decommission.state === 'staying'
-  }
-
   #restrict(target: Participation, nowMs: number): void {
     this.#graceEndMs = Math.min(this.#graceEndMs, nowMs + GRACE_MS)
     // A full primary is refusing writes. One that was blocked may have been replaced, and must not take over again.
@@ -222,7 +189,6 @@ export class DiskFailover {
       this.#returnedMs = undefined
     }
     this.#participation = target
-    this.#needsCatchUp = true
     const { directory, isFull } = this.#disk
     const consequence = target === WITHDRAWN ? 'stores no writes' : 'is not a primary'
     this.#deps.eventLog.report(
@@ -233,17 +199,13 @@ export class DiskFailover {
   }
 
   #rejoin(target: Participation, nowMs: number): void {
-    const { eventLog, recovery, roles } = this.#deps
+    const { copies, eventLog, roles } = this.#deps
     const isHealthy = this.monitor.condition === 'ok'
     this.#participation = REPLICA_ONLY
     this.#announce()
     if (isHealthy) this.#returnedMs = nowMs
-    if (this.#needsCatchUp && (isHealthy || target === UNRESTRICTED)) {
-      this.#needsCatchUp = false
-      recovery.catchUp?.()
-    }
     // An election would fetch the missed writes too, but clients would have to wait for it.
-    const isBehind = recovery.pendingCount > 0 && !roles.roles.includes(NO_PRIMARY)
+    const isBehind = copies.laggingCount + copies.missingCount > 0 && !roles.roles.includes(NO_PRIMARY)
     if (target !== UNRESTRICTED || isBehind) return
     this.#participation = UNRESTRICTED
     const reason = isHealthy ? 'its disk has recovered' : 'no other owner has a better disk'
@@ -251,7 +213,7 @@ export class DiskFailover {
   }
 
   #announce(): void {
-    const { eventLog, members, recovery } = this.#deps
+    const { copies, eventLog, members } = this.#deps
     const disk = this.#disk
     const condition = this.#condition
     const isWithdrawn = this.#participation === WITHDRAWN
@@ -273,6 +235,6 @@ export class DiskFailover {
     disk.isWithdrawn = isWithdrawn
     disk.hasSteppedDown = hasSteppedDown
     members.announceDisk({ condition, isWithdrawn })
-    if (isReturning && recovery.missingCount === 0) members.becomeReady()
+    if (isReturning && members.isUp && copies.missingCount === 0) members.becomeReady()
   }
 }

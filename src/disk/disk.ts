@@ -38,8 +38,6 @@ import { WriteAheadLog } from './write-ahead-log.ts'
 
 export interface DiskPorts extends Clock {
   readonly directory: DataDirectory
-  /** One of `FORMATS` (manifest.ts). Files of any other format are refused. */
-  readonly format: number
   /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
 }
@@ -83,7 +81,7 @@ export class Disk implements NodeDisk {
   readonly manifest: ManifestCopies
   /** All sections must be registered before `load`. */
   readonly sections: Section[] = []
-  /** Set on the Raft core, before `load`. */
+  /** Set in a mesh, before `load`. */
   entries: EntryReplay | undefined
   isLoading = true
   isFull = false
@@ -128,7 +126,7 @@ export class Disk implements NodeDisk {
     this.#node = node
     this.#ports = ports
     this.directory = ports.directory
-    this.manifest = new ManifestCopies(ports.directory, [ports.format])
+    this.manifest = new ManifestCopies(ports.directory)
     const reclaimSpace = (): boolean => this.#dropReserve()
     const { limits, sections } = this
     this.log = new WriteAheadLog({ ...ports, space, pause, sections, limits, reclaimSpace })
@@ -151,7 +149,7 @@ export class Disk implements NodeDisk {
 
   /**
    * `everysec` takes effect only after a sync. By then the log records that it may lack acknowledged writes
-   * (member-section.ts, owner-history.ts).
+   * (member-section.ts).
    */
   #applyFsyncPolicy(): void {
     const syncsAlways = this.#node.state.config.text('appendfsync') === 'always'
@@ -260,7 +258,7 @@ export class Disk implements NodeDisk {
         `${directory.path} holds Redis files: choose another dir, and load the keys with hypercache import`,
       )
     const salt = this.#node.state.ports.secret32() >>> 0
-    this.#beginEmpty({ salt, owner, hasTombstones: false, roll: null }, 1, done)
+    this.#beginEmpty({ salt, owner, hasPeers: false, roll: null }, 1, done)
   }
 
   #quarantine(damage: string, owner: DiskOwner, done: () => void): void {
@@ -487,8 +485,8 @@ export class Disk implements NodeDisk {
 
   /** An entry is about the same size on disk as in memory. */
   get #nextSnapshotBytes(): number {
-    const { arena, entries, tombstones } = this.#node.state.space
-    return 1.25 * (arena.usedBytes + entries.outsideBytes + (tombstones?.usedBytes() ?? 0))
+    const { arena, entries } = this.#node.state.space
+    return 1.25 * (arena.usedBytes + entries.outsideBytes)
   }
 
   get #logBytes(): number {
@@ -580,12 +578,12 @@ export class Disk implements NodeDisk {
 }
 
 /** Returns the reason the node must not start with these files, or undefined if it may. */
-function incompatibilityOf({ hasTombstones, owner: stored }: Manifest, owner: DiskOwner): string | undefined {
+function incompatibilityOf({ hasPeers, owner: stored }: Manifest, owner: DiskOwner): string | undefined {
   if ((stored.id === '') !== (owner.id === ''))
     return `were written with mesh ${stored.id === '' ? 'no' : 'yes'}: start with the same setting, or move the keys with hypercache export and import`
   if (stored.id !== owner.id)
     return `belong to the node ${stored.name}, and this one is ${owner.name}: give each node its own directory, and a new node an empty one`
-  if (hasTombstones && stored.layout !== owner.layout)
+  if (hasPeers && stored.layout !== owner.layout)
     return `were written with ${stored.layout}: start with the same setting, or move the keys with hypercache export and import`
   return undefined
 }

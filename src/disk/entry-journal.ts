@@ -1,8 +1,8 @@
 /**
- * Passes to the write-ahead log those changes of the keyspace that are in no entry of the Raft core: the work of syncs and
+ * Passes to the write-ahead log those changes of the keyspace that are in no entry of a shard's log: the work of syncs and
  * rollbacks. An entry is written as a whole instead (shard-section.ts).
  */
-import type { ShardHost } from '../shard-host/shard-host.ts'
+import type { ShardHost } from '../replication/host/shard-host.ts'
 import type { Journal } from '../store/journal.ts'
 import type { Disk } from './disk.ts'
 import type { Section } from './operations.ts'

@@ -11,11 +11,8 @@ import { hashBytes } from '../store/xxhash.ts'
 import { type DataDirectory, DiskFailure, unlessOutOfDescriptors } from './data-directory.ts'
 import type { Roster } from './roster.ts'
 
-/**
- * Format version of all files in the directory, including the encoding of effects and full entries. A standalone node uses that
- * of the legacy core.
- */
-export const FORMATS = { legacy: 3, raft: 4 } as const
+/** Format version of all files in the directory, including the encoding of effects and full entries. */
+export const FORMAT = 4
 export const MANIFEST_NAMES = ['manifest.1', 'manifest.2'] as const
 /** File name prefix of quarantined files. */
 export const DAMAGED_PREFIX = 'damaged.'
@@ -50,7 +47,8 @@ export interface Manifest {
   readonly snapshot: StoredSnapshot | null
   /** Log generations, oldest first. */
   readonly logs: readonly number[]
-  readonly hasTombstones: boolean
+  /** Whether the keys have been shared with other nodes, which would not accept other key groups. */
+  readonly hasPeers: boolean
   /** The persisted membership, including the nodes that may hold data (`holders`). Null if the node never joined a mesh. */
   readonly roll: Roster | null
 }
@@ -74,9 +72,9 @@ export function canRecoverFromPeers({ owner, roll }: Manifest): boolean {
   return roll === null ? owner.id !== '' : Math.min(roll.replicationFactor, roll.holders.length) > 1
 }
 
-function encode(manifest: Manifest, format: number): Buffer {
+function encode(manifest: Manifest): Buffer {
   const json = Buffer.from(JSON.stringify(manifest))
-  const head = Buffer.from(`hypercache ${format} ${hashBytes(json, format)}\n`)
+  const head = Buffer.from(`hypercache ${FORMAT} ${hashBytes(json, FORMAT)}\n`)
   const padding = Buffer.alloc(BLOCK_BYTES - ((head.length + json.length) % BLOCK_BYTES), ' ').fill(
     '\n',
     0,
@@ -85,11 +83,7 @@ function encode(manifest: Manifest, format: number): Buffer {
   return Buffer.concat([head, json, padding])
 }
 
-function readCopy(
-  directory: DataDirectory,
-  name: string,
-  formats: readonly number[],
-): { manifest: Manifest; format: number } | undefined {
+function readCopy(directory: DataDirectory, name: string): Manifest | undefined {
   const file = directory.open(name)
   const bytes = Buffer.alloc(Math.min(file?.size ?? 0, BYTES_MAX))
   const isRead = file?.read(bytes, bytes.length, 0)
@@ -97,10 +91,9 @@ function readCopy(
   const [, format, hash, json] = /^hypercache (\d{1,9}) (\d+)\n([^\n]*)\n/.exec(bytes.toString()) ?? []
   if (!isRead || json === undefined) return undefined
   if (hashBytes(Buffer.from(json), Number(format)) !== Number(hash)) return undefined
-  if (formats.includes(Number(format)))
-    return { manifest: JSON.parse(json) as Manifest, format: Number(format) }
+  if (Number(format) === FORMAT) return JSON.parse(json) as Manifest
   throw new DiskFailure(
-    `the files in ${directory.path} have format ${format}, and this version reads only format ${formats.join(' or ')}: start the version that wrote them and run 'hypercache export', then start this version with an empty directory and run 'hypercache import'`,
+    `the files in ${directory.path} have format ${format}, and this version reads only format ${FORMAT}: start the version that wrote them and run 'hypercache export', then start this version with an empty directory and run 'hypercache import'`,
   )
 }
 
@@ -112,21 +105,18 @@ export class ManifestCopies {
   readonly #directory: DataDirectory
   /** The older or damaged copy comes first, so the better one is not overwritten until the other is intact. */
   readonly #names: readonly string[]
-  readonly #format: number
   #isSaving = false
   #waiting: (() => void)[] = []
   /** A write that failed for lack of space or file descriptors, to be resumed by `retry`. */
   #pendingRetry: (() => void) | undefined
 
-  /** A new manifest gets the first of the accepted formats. */
-  constructor(directory: DataDirectory, formats: readonly number[] = Object.values(FORMATS)) {
+  constructor(directory: DataDirectory) {
     this.#directory = directory
-    const copies = MANIFEST_NAMES.map((name) => ({ name, ...readCopy(directory, name, formats) }))
+    const copies = MANIFEST_NAMES.map((name) => ({ name, manifest: readCopy(directory, name) }))
     copies.sort((a, b) => (a.manifest?.serial ?? 0) - (b.manifest?.serial ?? 0))
     this.#names = copies.map(({ name }) => name)
     this.unreadable = copies.flatMap(({ manifest, name }) => (manifest === undefined ? name : []))
     this.current = copies[1]!.manifest
-    this.#format = copies[1]!.format ?? formats[0]!
   }
 
   get isStuck(): boolean {
@@ -150,7 +140,7 @@ export class ManifestCopies {
   }
 
   #saveBoth(): void {
-    const [bytes, waiting] = [encode(this.current!, this.#format), this.#waiting]
+    const [bytes, waiting] = [encode(this.current!), this.#waiting]
     this.#waiting = []
     this.#isSaving = true
     this.#saveOne(this.#names[0]!, bytes, () =>

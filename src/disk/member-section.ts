@@ -1,12 +1,12 @@
 /**
- * Stores which member of the Raft core this node is, and what it knows of the identities of the others, as JSON.
+ * Stores which member this node is, and what it knows of the identities of the others, as JSON.
  *
  * A node may restart as the same member only if it still has everything that it has acknowledged. `isDurable` is the promise
  * that it has. It is withdrawn, and that is synced, before the node acknowledges anything without a sync or leaves the mesh.
  */
-import type { KnownIdentities } from '../shard-host/member-identities.ts'
-import type { ShardHost } from '../shard-host/shard-host.ts'
-import { text } from '../shard-host/wire/codec.ts'
+import type { KnownIdentities } from '../replication/host/members/member-identities.ts'
+import type { ShardHost } from '../replication/host/shard-host.ts'
+import { text } from '../replication/host/wire/codec.ts'
 import type { ByteReader, ByteWriter } from '../store/byte-writer.ts'
 import type { HashSecret } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'

@@ -1,6 +1,6 @@
 /**
- * Integrates persistence with the mesh, as far as that is the same for both replication cores: the settings, the sync mark, and
- * what happens if the disk is bad. raft-disk.ts and legacy-disk.ts store the state of the cores.
+ * Integrates persistence with the mesh: the settings, the sync mark, and what happens if the disk is bad. raft-disk.ts stores
+ * the state of the shards.
  *
  * Also holds back frames that depend on state which is not synced yet, such as the reply to a change of the users. A held frame
  * blocks the later frames on its link, which to the protocols looks like a slow network. Replicated writes are not held, so that
@@ -9,36 +9,14 @@
 import type { MeshServices } from '../membership/services.ts'
 import type { Catalog } from '../scripting/catalog.ts'
 import type { OutputGate } from '../transport/link-ports.ts'
-import { type VerbSpec, verbs } from '../transport/verbs.ts'
 import { DiskFailure } from './data-directory.ts'
 import type { Disk } from './disk.ts'
 import { DiskFailover, type DiskFailoverDeps } from './disk-failover.ts'
 import type { DiskOwner } from './manifest.ts'
+import type { RaftDisk } from './raft-disk.ts'
 import type { Holder } from './roster.ts'
 import { StoredSecrets } from './stored-secrets.ts'
 import { SyncMark } from './sync-mark.ts'
-
-/** How a replication core uses the disk. */
-export interface StoredCore {
-  /** No frame may be sent before this record is synced. */
-  readonly requiredLsn: number
-  beforeLoad(): void
-  /** Continues with the loaded state. `hasLostRecords` means that the log lacks records that were synced. */
-  restore(hasLostRecords: boolean, done: () => void): void
-  /** Called once gossip has started. */
-  onStarted(): void
-  onTick(): void
-  /** Called at the end of each event loop iteration, before the log is written. */
-  beforeFlush?(): void
-  /** Called after each sync, even during a long script. */
-  onSynced?(): void
-  /** Called on every tick while this node has withdrawn from replication. */
-  whileWithdrawn?(): void
-  /** Calls `done` once the disk records that this node is about to leave the mesh. */
-  recordDeparture(done: () => void): void
-  /** The previous mesh's keys are being dropped. */
-  onMeshChanged(): void
-}
 
 export interface MeshDiskDeps
   extends DiskFailoverDeps,
@@ -55,13 +33,13 @@ const HELD_FRAME_MS_MAX = 200
 
 export class MeshDisk implements OutputGate {
   readonly disk: Disk
-  readonly core: StoredCore
+  readonly core: RaftDisk
   readonly failover: DiskFailover
   readonly #deps: MeshDiskDeps
   /** Undefined until the mark may be overwritten. */
   #syncMark: SyncMark | undefined
 
-  constructor(deps: MeshDiskDeps, disk: Disk, core: StoredCore) {
+  constructor(deps: MeshDiskDeps, disk: Disk, core: RaftDisk) {
     const { directives, node, pool, roles } = deps
     this.#deps = deps
     this.disk = disk
@@ -91,7 +69,7 @@ export class MeshDisk implements OutputGate {
     }
     disk.log.onSynced = () => {
       pool.context.onGateOpen()
-      core.onSynced?.()
+      core.onSynced()
     }
     pool.context.gate = this
     pool.isAccepting = false
@@ -114,10 +92,6 @@ export class MeshDisk implements OutputGate {
     return this.disk.manifest.current?.roll?.holders ?? []
   }
 
-  onRequest(verb: VerbSpec): void {
-    if (verb === verbs.digests) this.failover.onQueried()
-  }
-
   onGatedLinkClosed(): void {
     this.failover.onGatedLinkClosed()
   }
@@ -130,7 +104,7 @@ export class MeshDisk implements OutputGate {
   lsnFor(waitsForDisk: boolean): number {
     const { pause, router } = this.#deps.node
     if (pause.isOn || this.isWithdrawn) return 0
-    return waitsForDisk || router === null ? this.disk.log.requestSync() : this.core.requiredLsn
+    return waitsForDisk || router === null ? this.disk.log.requestSync() : 0
   }
 
   /** Loads the disk. Peer links are refused until `done` is called. */
@@ -153,7 +127,7 @@ export class MeshDisk implements OutputGate {
   }
 
   flush(): void {
-    this.core.beforeFlush?.()
+    this.core.beforeFlush()
     this.disk.log.flush()
   }
 
@@ -214,7 +188,6 @@ export class MeshDisk implements OutputGate {
     if (isLoading) return
     this.failover.refresh()
     if (!this.isWithdrawn) return
-    this.core.whileWithdrawn?.()
     // A held frame can be neither sent nor skipped, so its link is replaced.
     if (log.stalledMs > HELD_FRAME_MS_MAX || manifest.isStuck) this.#deps.pool.context.closeGatedLinks()
   }

@@ -9,7 +9,7 @@
  *   FLUSH_SLOT u8 database + 1 | u16 slot
  *   RESET
  *   SECTION    u8 number | u32 length | bytes (sections.ts)
- *   ENTRY      an entry of the Raft core, whose effects are replayed like the others (shard-section.ts)
+ *   ENTRY      an entry of a shard's log, whose effects are replayed like the others (shard-section.ts)
  *
  * Snapshots are fuzzy: commands keep running, so each key is captured at a different point after the start of the
  * snapshot's log. The log contains only what was applied, in order, so it is replayed verbatim rather than through

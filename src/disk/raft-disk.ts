@@ -1,5 +1,5 @@
 /**
- * Persistence for the Raft core: decides what a node is after a restart, and brings it back to its mesh.
+ * Decides what a node is after a restart, and brings it back to its mesh.
  *
  * PROBLEM. Raft assumes that a member never forgets an entry that it has acknowledged, or a vote. Disks break that assumption:
  * `everysec` loses the last second, files get corrupted or truncated, and operators restore backups.
@@ -8,9 +8,9 @@
  *   1. A node restarts as the same member only if its files are intact, and say that it has acknowledged only what was synced
  *      (member-section.ts). That holds with `appendfsync always`, and after any clean shutdown.
  *   2. Otherwise it is a new member, whose predecessor is gone. It keeps its keys and its log, which are a valid older copy, so
- *      it needs only what it has missed. If most voters are gone, a forced election picks the best copy (shard/election.ts).
+ *      it needs only what it has missed. If most voters are gone, a forced election picks the best copy (replication/raft/election.ts).
  *   3. Peers remember the starts of a member, and so recognize a disk from before its last start
- *      (shard-host/member-identities.ts).
+ *      (replication/host/members/member-identities.ts).
  *   4. The stored descriptors alone decide who may serve. The roster only tells the node which mesh it is in, and whom to dial.
  *      Gossip forms its member list again afterward, as it does after a partition.
  *   5. Nothing is acknowledged until the roster has the mesh ID and every member. A node that believed itself alone could
@@ -22,14 +22,13 @@
 import { NO_MESH_ID } from '../../gossip/index.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
-import { nodeOf } from '../shard/member.ts'
-import type { ShardHost } from '../shard-host/shard-host.ts'
-import { ALL_SLOTS } from '../shard-host/shard-map.ts'
+import type { ShardHost } from '../replication/host/shard-host.ts'
+import { ALL_SLOTS } from '../replication/host/shard-map.ts'
+import { nodeOf } from '../replication/raft/member.ts'
 import type { EffectRoute } from '../store/effects/effect-log.ts'
 import type { Disk } from './disk.ts'
 import { EntryJournal } from './entry-journal.ts'
 import { MemberSection } from './member-section.ts'
-import type { StoredCore } from './mesh-disk.ts'
 import { HOLDERS_MAX, holdersIn, type Roster, storedStateOf, toGossipState } from './roster.ts'
 import { ShardSection } from './shard-section.ts'
 
@@ -42,8 +41,7 @@ export interface RaftDiskDeps
 /** Gossip announces itself to an address for a minute. */
 const MEET_INTERVAL_MS = 30_000
 
-export class RaftDisk implements StoredCore {
-  readonly requiredLsn = 0
+export class RaftDisk {
   readonly #deps: RaftDiskDeps
   readonly #disk: Disk
   readonly #shards: ShardSection
@@ -201,7 +199,6 @@ export class RaftDisk implements StoredCore {
     if (JSON.stringify(roster) === JSON.stringify(previous)) return
     const isListed = ({ id }: { id: string }): boolean => previous!.holders.some((holder) => holder.id === id)
     const mustWait = previous === null || !holders.every(isListed)
-    // `hasTombstones` makes a restart refuse other key groups, which the peers would not accept.
-    manifest.save({ roll: roster, hasTombstones: holders.length > 1 }, mustWait ? log.hold() : () => {})
+    manifest.save({ roll: roster, hasPeers: holders.length > 1 }, mustWait ? log.hold() : () => {})
   }
 }

@@ -1,19 +1,7 @@
 /**
- * The roster: the mesh membership that a node persists across restarts. It is stored in the manifest (as `roll`) and
- * exchanged between nodes during cold-start recovery (disk/cold-start-recovery.ts).
+ * The roster: the mesh membership that a node persists across restarts. It is stored in the manifest (as `roll`).
  */
-import {
-  type Address,
-  type FieldCheck,
-  isAddress,
-  isCount,
-  isFlag,
-  isId,
-  isListOf,
-  isU32,
-  type MeshState,
-} from '../../gossip/index.ts'
-import { hasFields } from './json-validation.ts'
+import type { Address, MeshState } from '../../gossip/index.ts'
 
 /** A node whose disk may hold committed writes that too few other nodes have. */
 export interface Holder {
@@ -24,7 +12,7 @@ export interface Holder {
   readonly generation: number
   /** Its position in join order. */
   readonly upNumber: number
-  /** Its replica group. Only the Raft core has them. */
+  /** Its replica group. */
   readonly group?: string | undefined
 }
 
@@ -55,37 +43,7 @@ export interface Roster {
 
 export const HOLDERS_MAX = 4096
 /** Only the most recent removal records are kept. */
-export const REMOVED_MEMBERS_MAX = 256
-
-const isText: FieldCheck = (value) => typeof value === 'string' && value.length <= 512
-
-const isHolder = hasFields({
-  id: isId,
-  name: isText,
-  address: isAddress,
-  generation: isCount,
-  upNumber: isU32,
-  group: (value) => value === undefined || isText(value),
-})
-
-const isRemovedMember = hasFields({
-  id: isId,
-  generation: isCount,
-  removedWallMs: Number.isFinite,
-  address: (value) => value === '' || isAddress(value),
-  hasLeft: isFlag,
-})
-
-export const isRoster = hasFields({
-  meshId: isCount,
-  isWritten: isFlag,
-  generation: isCount,
-  replicationFactor: isU32,
-  isDamaged: isFlag,
-  holders: isListOf(isHolder, HOLDERS_MAX),
-  ended: isListOf(isRemovedMember, REMOVED_MEMBERS_MAX),
-  settings: isListOf(hasFields({ name: isText, value: isText, version: isCount }), 32),
-})
+const REMOVED_MEMBERS_MAX = 256
 
 /** The members that are or have been up, and so may have data. */
 export function holdersIn(

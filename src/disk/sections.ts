@@ -1,11 +1,10 @@
 /**
- * The state other than keys that every node persists. disk/mesh-sections.ts adds the sections specific to mesh members.
+ * The state other than keys that every node persists. raft-disk.ts adds the sections specific to mesh members.
  */
 import { decodeEntries, encodeEntries } from '../replication/catalog-sync.ts'
 import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'
-import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Section } from './operations.ts'
 
@@ -72,51 +71,6 @@ export function expiriesSection(space: Keyspace, bytesMax: () => number): Sectio
     },
     onLoaded() {
       space.onExpired = onExpired
-    },
-  }
-}
-
-/**
- * The watermarks that replace purged tombstones. Without them, an old disk would resurrect deleted keys. A flush mark
- * is the version of a database's last FLUSHDB.
- *
- *   f64 purged up to | u8 count | { f64 flush mark }* | { u16 slot | f64 version | u32 term of its purge mark }*
- */
-export function removalsSection(space: Keyspace, tombstones: NonNullable<Keyspace['tombstones']>): Section {
-  const { flushVersion, purgeMarks } = tombstones
-  const changed = (purgeMarks.changedSlots = new Set<number>())
-  let purgedUpTo = 0
-  return {
-    name: 'removals',
-    get hasChanged() {
-      return changed.size > 0 || purgedUpTo !== tombstones.purgedUpTo
-    },
-    write(out, isFull) {
-      out.f64((purgedUpTo = tombstones.purgedUpTo))
-      // The log has an operation for each flush.
-      out.u8(isFull ? DATABASE_COUNT : 0)
-      if (isFull) for (const version of flushVersion) out.f64(version)
-      for (const slot of isFull ? purgeMarks.versions.keys() : changed) {
-        if (isFull && purgeMarks.versions[slot] === 0) continue
-        out.u16(slot)
-        out.f64(purgeMarks.versions[slot]!)
-        out.u32(purgeMarks.terms[slot]!)
-      }
-      changed.clear()
-    },
-    read(input) {
-      tombstones.notePurged(input.f64())
-      for (let database = 0, count = input.u8(); database < count; database++)
-        tombstones.onFlush(database, input.f64())
-      while (!input.isAtEnd) {
-        const [slot, version, term] = [input.u16() % SLOT_COUNT, input.f64(), input.u32()]
-        purgeMarks.restore(slot, version, term)
-        space.hlc.observe(version)
-      }
-    },
-    onLoaded() {
-      purgedUpTo = tombstones.purgedUpTo
-      changed.clear()
     },
   }
 }

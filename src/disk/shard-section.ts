@@ -1,5 +1,5 @@
 /**
- * Stores the shards of the Raft core in the node's write-ahead log, and rebuilds them at startup.
+ * Stores the shards in the node's write-ahead log, and rebuilds them at startup.
  *
  * An entry is written once, as an ENTRY operation. Replay applies it to the keys, and appends it to its shard's log. Everything
  * else is in this section, which is written whenever it has changed. A sync changes keys through ordinary operations
@@ -8,12 +8,19 @@
  *   ENTRY     shard ID | f64 commit index | u32 bytes of effects that were applied | entry
  *   section   u32 count | { hard state | u8 1 if the log was replaced | its tail }*
  *
- * The layouts are those of the messages (shard-host/wire/layouts.ts).
+ * The layouts are those of the messages (replication/host/wire/layouts.ts).
  */
-import type { ShardId } from '../shard/descriptor.ts'
-import type { Disk as ShardDisk } from '../shard/host.ts'
-import type { Entry } from '../shard/log/entry.ts'
-import type { SlotSet } from '../shard/slot-set.ts'
+
+import type { ShardHost } from '../replication/host/shard-host.ts'
+import { effectsEndOf } from '../replication/host/store/batch-layout.ts'
+import { readEffect } from '../replication/host/store/encoded-effect.ts'
+import { borrowBatch, spanOf } from '../replication/host/store/span.ts'
+import { count, flag, list, nullable, record, reject, u32 } from '../replication/host/wire/codec.ts'
+import * as layouts from '../replication/host/wire/layouts.ts'
+import type { ShardId } from '../replication/raft/descriptor.ts'
+import type { Disk as ShardDisk } from '../replication/raft/host.ts'
+import type { Entry } from '../replication/raft/log/entry.ts'
+import type { SlotSet } from '../replication/raft/slot-set.ts'
 import {
   type HardState,
   isStored,
@@ -22,13 +29,7 @@ import {
   type StoredShard,
   storedShardOf,
   tailOf,
-} from '../shard/stored-shard.ts'
-import type { ShardHost } from '../shard-host/shard-host.ts'
-import { effectsEndOf } from '../shard-host/store/batch-layout.ts'
-import { readEffect } from '../shard-host/store/encoded-effect.ts'
-import { borrowBatch, spanOf } from '../shard-host/store/span.ts'
-import { count, flag, list, nullable, record, reject, u32 } from '../shard-host/wire/codec.ts'
-import * as layouts from '../shard-host/wire/layouts.ts'
+} from '../replication/raft/stored-shard.ts'
 import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
 import { EFFECT_FLUSH } from '../store/effects/effect-header.ts'
 import { ENTRY, type EntryReplay, type Section } from './operations.ts'

@@ -8,9 +8,9 @@
  * it consistent (operations.ts). After a power loss at any step, the files in the manifest form a consistent state.
  */
 import { assertionFailed } from '../assertion.ts'
-import { writeLiveEntry, writeRemovalOf } from '../replication/writes/entry-transfer.ts'
 import { empty } from '../scheduling/reused-lists.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
+import { writeLiveEntry } from '../store/effects/full-entries.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { type DataDirectory, unlessOutOfDescriptors } from './data-directory.ts'
 import { logName, type ManifestCopies, snapshotName } from './manifest.ts'
@@ -55,7 +55,6 @@ export class Snapshot {
   #syncedBytes = 0
   #slot = 0
   #cursor = 0
-  #isAtTombstones = false
   /** False once an append has failed for lack of space. */
   #hasDiskSpace = true
 
@@ -133,29 +132,16 @@ export class Snapshot {
 
   #walk(): void {
     const { limits, space } = this.#deps
-    const { index, tombstones } = space
     const [out, refs] = [this.#record, this.#refs]
     empty(refs)
-    if (!this.#isAtTombstones) {
-      this.#cursor = index.walk(this.#slot, this.#cursor, KEYS_PER_BATCH, refs)
-      for (let at = 0; at < refs.length; at++) {
-        // Large keys get a record each, so at most one is duplicated in memory at a time.
-        if (out.length > limits.syncBytes) this.#endRecord()
-        writeLiveEntry(space, refs[at]!, out)
-      }
-      this.keyCount += refs.length
-    } else if (tombstones === null) {
-      // A primary of the Raft core drops its tombstones with its role, which may be between two steps.
-      this.#cursor = 0
-    } else {
-      this.#cursor = tombstones.walk(this.#slot, this.#cursor, KEYS_PER_BATCH, refs)
-      for (const ref of refs)
-        if (!tombstones.isFlushed(ref))
-          writeRemovalOf(tombstones.entries, ref, tombstones.expiredMsOf(ref), out)
+    this.#cursor = space.index.walk(this.#slot, this.#cursor, KEYS_PER_BATCH, refs)
+    for (let at = 0; at < refs.length; at++) {
+      // Large keys get a record each, so at most one is duplicated in memory at a time.
+      if (out.length > limits.syncBytes) this.#endRecord()
+      writeLiveEntry(space, refs[at]!, out)
     }
-    if (this.#cursor !== 0) return
-    if (this.#isAtTombstones) this.#slot++
-    this.#isAtTombstones = !this.#isAtTombstones
+    this.keyCount += refs.length
+    if (this.#cursor === 0) this.#slot++
   }
 
   #abort(): void {

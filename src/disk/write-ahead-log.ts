@@ -7,21 +7,19 @@
  * One sync runs at a time and covers all earlier records. Callers wait on an LSN: the number of the record that
  * contains the latest change. There are two durability levels:
  *
- * - synced: required before other nodes depend on a change, to drop a copy, purge a tombstone or count an election
- *   vote.
+ * - synced: required before other nodes depend on a change, such as that of a user or of the mesh's members.
  * - committed: required to reply to a write. With `appendfsync always` this equals synced. With `everysec` a written
  *   record suffices, but only while no unsynced record is older than a second; otherwise a slow disk would put more
  *   than a second of writes at risk.
  */
 import { assertionFailed } from '../assertion.ts'
-import { writeKeyState } from '../replication/writes/entry-transfer.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Pause } from '../scheduling/pause.ts'
 import { dropFirst } from '../scheduling/reused-lists.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import type { EffectRoute } from '../store/effects/effect-log.ts'
+import { writeLiveEntry } from '../store/effects/full-entries.ts'
 import type { Journal } from '../store/journal.ts'
-import { KeyState } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { DROP_SLOT, FLUSH, FLUSH_SLOT, FORGET, RESET, type Section, writeSection } from './operations.ts'
 import { beginRecord, HEADER_BYTES, type RecordWriter } from './records.ts'
@@ -189,14 +187,13 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   #writeMovedKeys(): void {
     const { space } = this.#deps
-    const keyState = new KeyState(space)
     for (const name of this.#movedKeys) {
       const bytes = Buffer.from(name, 'latin1')
       // An ordinary lookup could expire the key, which is one more change.
-      keyState.loadRef(space.findStored(bytes[0]!, bytes, 1, bytes.length), bytes[0]!, bytes, 1, bytes.length)
-      // The key may have been removed since, and the snapshot may have an older value of it.
-      if (!writeKeyState(space, keyState, bytes[0]!, bytes, 1, bytes.length, this.#open))
-        this.onForgotten(bytes[0]!, bytes, 1, bytes.length)
+      const ref = space.findStored(bytes[0]!, bytes, 1, bytes.length)
+      if (ref !== 0) writeLiveEntry(space, ref, this.#open)
+      // The key has been removed since, and the snapshot may have an older value of it.
+      else this.onForgotten(bytes[0]!, bytes, 1, bytes.length)
     }
     this.#movedKeys.clear()
   }

@@ -2,11 +2,9 @@
  * Parses item API requests from JSON bodies and query strings, and serializes their results. Unknown fields are
  * refused, so that a misspelled expiry is not silently ignored.
  *
- *   POST   /internal/set   {key, value, expiration_ms | expires_at, consistency, database, replicate, version, term}
+ *   POST   /internal/set   {key, value, expiration_ms | expires_at, consistency, database}
  *   GET    /internal/get   ?key&consistency&database&local
- *   DELETE /internal/del   ?key&consistency&database&replicate&version&term
- *
- * `replicate: false` with `version` and `term` marks a replica write, whose version is already assigned.
+ *   DELETE /internal/del   ?key&consistency&database
  */
 import { Buffer } from 'node:buffer'
 import { LEVELS, type Level } from '../session/consistency-level.ts'
@@ -14,11 +12,6 @@ import { decodeBytes, encodeBytes, isEncoding } from './json-bytes.ts'
 import { badRequest, isProblem, type Problem } from './problem.ts'
 
 export type Json = Readonly<Record<string, unknown>>
-
-export interface Stamp {
-  readonly version: number
-  readonly term: number
-}
 
 export interface ItemRequest {
   readonly key: Buffer
@@ -33,7 +26,6 @@ export interface SetRequest extends ItemRequest {
   readonly ttlMs: number
   /** Unix time in ms; 0 means no absolute expiry. */
   readonly expiresAtMs: number
-  readonly stamp: Stamp | undefined
 }
 
 export interface GetRequest extends ItemRequest {
@@ -41,27 +33,21 @@ export interface GetRequest extends ItemRequest {
   readonly isOwnCopyEnough: boolean
 }
 
-export interface RemoveRequest extends ItemRequest {
-  readonly stamp: Stamp | undefined
-}
-
-export interface Item extends Stamp {
+export interface Item {
+  readonly version: number
+  readonly term: number
   readonly value: Buffer
   /** 0 means no expiry. */
   readonly expiresAtMs: number
 }
 
-const U32_MAX = 4294967295
 const DATABASE_MAX = 15
 const COMMON = ['key', 'key_encoding', 'database', 'consistency']
-const STAMP = ['replicate', 'version', 'term']
 const SET_FIELDS: readonly string[] = [
   ...COMMON,
-  ...STAMP,
   ...['value', 'value_encoding', 'expiration_ms', 'expires_at'],
 ]
 const GET_FIELDS: readonly string[] = [...COMMON, 'local']
-const REMOVE_FIELDS: readonly string[] = [...COMMON, ...STAMP]
 
 export function readSet(json: unknown): SetRequest | Problem {
   if (!isJson(json)) return badRequest('the body must be a JSON object')
@@ -69,14 +55,12 @@ export function readSet(json: unknown): SetRequest | Problem {
   if (unknownField !== undefined) return unknownField
   const common = readCommon(json)
   const value = readBytes(json, 'value')
-  const stamp = readStamp(json)
   const ttlMs = readCount(json, 'expiration_ms')
   const expiresAtMs = readCount(json, 'expires_at')
-  for (const read of [common, value, stamp, ttlMs, expiresAtMs]) if (isProblem(read)) return read
+  for (const read of [common, value, ttlMs, expiresAtMs]) if (isProblem(read)) return read
   if (ttlMs !== 0 && expiresAtMs !== 0)
     return badRequest('expiration_ms and expires_at cannot be used together')
-  if (stamp !== undefined && ttlMs !== 0) return badRequest('a copy needs expires_at, not expiration_ms')
-  return { ...common, value, stamp, ttlMs, expiresAtMs } as SetRequest
+  return { ...common, value, ttlMs, expiresAtMs } as SetRequest
 }
 
 export function readGet(query: ReadonlyMap<string, string>): GetRequest | Problem {
@@ -89,14 +73,11 @@ export function readGet(query: ReadonlyMap<string, string>): GetRequest | Proble
   return { ...common, isOwnCopyEnough } as GetRequest
 }
 
-export function readRemove(query: ReadonlyMap<string, string>): RemoveRequest | Problem {
+export function readRemove(query: ReadonlyMap<string, string>): ItemRequest | Problem {
   const json = jsonOf(query)
-  const unknownField = rejectUnknownFields([...query.keys()], REMOVE_FIELDS)
+  const unknownField = rejectUnknownFields([...query.keys()], COMMON)
   if (unknownField !== undefined) return unknownField
-  const common = readCommon(json, query)
-  const stamp = readStamp(json)
-  for (const read of [common, stamp]) if (isProblem(read)) return read
-  return { ...common, stamp } as RemoveRequest
+  return readCommon(json, query)
 }
 
 /** `hasBytes` means the output format has a binary type, so bytes need no encoding. */
@@ -170,16 +151,4 @@ export function readCount(json: Json, name: string): number | Problem {
 function readBoolean(json: Json, name: string, defaultValue: boolean): boolean | Problem {
   const value = json[name] ?? defaultValue
   return typeof value === 'boolean' ? value : badRequest(`${name} must be true or false`)
-}
-
-function readStamp(json: Json): Stamp | undefined | Problem {
-  const replicates = readBoolean(json, 'replicate', true)
-  if (isProblem(replicates)) return replicates
-  const { term, version } = json
-  const isStamped = version !== undefined || term !== undefined
-  if (replicates) {
-    return isStamped ? badRequest('the node chooses the version, unless replicate is false') : undefined
-  }
-  const isValid = isCount(version) && version > 0 && isCount(term) && term <= U32_MAX
-  return isValid ? { version, term } : badRequest('a copy needs its version and term')
 }

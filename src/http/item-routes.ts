@@ -1,29 +1,22 @@
 /**
  * JSON routes for keys and their versions. Disabled unless the operator sets `http-items yes`.
  *
- * A request without a version is translated into Redis commands at the requested consistency level. A request with a
- * version is a replica write: only this node applies it, under the same conflict rule as data from other owners.
+ * Each request is translated into Redis commands at the requested consistency level.
  */
 import { Buffer } from 'node:buffer'
 import { isSelectable } from '../commands/connection/connection.ts'
-import { writeRemoval, writeStringEntry } from '../replication/writes/entry-transfer.ts'
-import { ByteWriter } from '../store/byte-writer.ts'
-import { wallMsOf } from '../store/hybrid-logical-clock.ts'
-import { KeyState } from '../store/key-state.ts'
 import type { InProcessRequest } from './in-process-client.ts'
 import {
   type GetRequest,
   type ItemRequest,
   itemJson,
   type Json,
-  type RemoveRequest,
   readGet,
   readRemove,
   readSet,
   type SetRequest,
-  type Stamp,
 } from './item-json.ts'
-import { BUSY, badRequest, isProblem, outcomeUnknown, type Problem, problem } from './problem.ts'
+import { badRequest, isProblem, outcomeUnknown, type Problem, problem } from './problem.ts'
 import { messagePackTypeOf } from './protocol/negotiation.ts'
 import {
   errorResponse,
@@ -72,16 +65,6 @@ const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = n
 ])
 const WRONG_TYPE = problem(409, 'WRONG_TYPE', 'the value of this key is not a string')
 const NO_DATABASE = badRequest('ERR DB index is out of range')
-const LOGGED = problem(
-  409,
-  'CONFLICT',
-  'every write of this mesh is ordered by its primary: send the request without a version',
-)
-const STANDALONE = problem(409, 'NO_MESH', 'this node is standalone and accepts no copies')
-const UNKNOWN_TERM = problem(409, 'VERSION_REFUSED', 'this node does not know that term')
-/** Replica writes come from clients, which must not be able to push the cluster-wide version clock far ahead. */
-const VERSION_LEAD_MS_MAX = 120_000
-const SKEWED = problem(409, 'VERSION_REFUSED', 'the version is too far ahead of the clock of this node')
 
 function precheck({ node }: HttpContext, { headers, method }: HttpHead): Problem | undefined {
   if (!node.state.config.is('http-items')) return DISABLED
@@ -107,13 +90,7 @@ function handler<Request extends ItemRequest>(
 }
 
 function setItem(call: ItemCall<SetRequest>): void {
-  const { expiresAtMs, key, stamp, ttlMs, value } = call.request
-  if (stamp !== undefined) {
-    const current = applyReplicaWrite(call, stamp, (database, writer) =>
-      writeStringEntry(database, key, value, expiresAtMs, stamp.version, stamp.term, writer),
-    )
-    return call.context.client.soon(() => call.done({ ...current }))
-  }
+  const { expiresAtMs, key, ttlMs, value } = call.request
   const args: (string | Buffer)[] = ['SET', key, value]
   if (ttlMs !== 0) args.push('PX', String(ttlMs))
   if (expiresAtMs !== 0) args.push('PXAT', String(expiresAtMs))
@@ -140,41 +117,8 @@ function getItem(call: ItemCall<GetRequest>): void {
   })
 }
 
-function removeItem(call: ItemCall<RemoveRequest>): void {
-  const { key, stamp } = call.request
-  if (stamp === undefined) return runCommands(call, [['DEL', key]], (reply) => ({ removed: Number(reply) }))
-  const current = applyReplicaWrite(call, stamp, (database, writer) =>
-    writeRemoval(database, key, 0, key.length, stamp.version, stamp.term, writer),
-  )
-  call.context.client.soon(() => call.done(isProblem(current) ? current : { removed: 0, ...current }))
-}
-
-/** Returns the key's version afterwards: the given one or a newer one. Fails during a long script (`pause`). */
-function applyReplicaWrite(
-  { context, request }: ItemCall,
-  stamp: Stamp,
-  encode: (physicalDatabase: number, writer: ByteWriter) => void,
-): Stamp | Problem {
-  const { mesh, node } = context
-  const { database, key } = request
-  const { space, state } = node
-  if (mesh === undefined) return STANDALONE
-  if (mesh.legacy === undefined) return LOGGED
-  if (state.pause.isOn) return BUSY
-  const slot = space.groups.slotOf(key, 0, key.length)
-  // A write with a term that no election (`claims`) has reached would win against every later write.
-  if (stamp.term > Math.max(mesh.replication.claims.termOf(slot), space.terms[slot]!)) return UNKNOWN_TERM
-  const wallMs = state.ports.wallMs()
-  if (wallMsOf(stamp.version) > Math.max(wallMs + VERSION_LEAD_MS_MAX, space.hlc.timeMs(wallMs)))
-    return SKEWED
-  const physical = space.databaseMap[database]!
-  const writer = new ByteWriter()
-  encode(physical, writer)
-  const { refusals } = mesh.replica.onTransfer(writer.copy(), wallMs)
-  if (refusals.some(({ reason }) => reason === 'skewed')) return SKEWED
-  const current = new KeyState(space)
-  current.load(physical, key, 0, key.length)
-  return current.version === 0 ? stamp : { version: current.version, term: current.term }
+function removeItem(call: ItemCall): void {
+  runCommands(call, [['DEL', call.request.key]], (reply) => ({ removed: Number(reply) }))
 }
 
 /** Runs the commands at the request's consistency level, and responds with the first error or the converted last reply. */

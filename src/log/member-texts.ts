@@ -198,10 +198,6 @@ export function forgottenAutomatically(name: string, afterMs: number): string {
   return `${name} has been silent for ${formatDuration(afterMs)} while other nodes could replace it, so forget-after gives it up: acknowledged writes may be lost`
 }
 
-export function forgottenWithData(name: string): string {
-  return `the mesh goes on without ${name}, which it was waiting for: acknowledged writes may have been lost`
-}
-
 export function possibleLoss(atMs: number): { text: string; advice: string } {
   return {
     text: `Acknowledged writes may have been lost at ${new Date(atMs).toISOString()}, when the mesh went on without the nodes that had them.`,

@@ -13,7 +13,7 @@ import type { MessageLevel, OperatorLog } from '../log/operator-log.ts'
 import { placementMismatch } from '../log/placement-messages.ts'
 import { majorityOf } from '../placement/majority.ts'
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
-import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-table.ts'
+import type { OwnerLists } from '../replication/ownership/owners-table.ts'
 import { NO_PRIMARY, RECOVERING } from '../replication/ownership/slot-roles.ts'
 import type { MeshEvent } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
@@ -50,7 +50,7 @@ export class MeshEventLog implements OperatorLog {
   readonly #events: MeshEvent[] = []
   /** Members whose removal was decided on this node, and how. */
   readonly #locallyRemoved = new Map<string, 'split-brain' | 'forgotten'>()
-  /** On the Raft core: the primary, and its predecessors in the current transition. A loss is logged after the failover. */
+  /** The primary, and its predecessors in the current transition. A loss is logged after the failover. */
   readonly #recentPrimaryIds = new Set<string>()
   #factor: number | undefined
   #hasMode = false
@@ -128,7 +128,7 @@ export class MeshEventLog implements OperatorLog {
 
   onTick(nowMs: number): void {
     this.#dropped.onTick(() => this.dropCounts, nowMs)
-    if (this.#deps.settings.core === 'raft') this.#trackPrimary()
+    this.#trackPrimary()
     const isDue =
       this.#hasChanges || (nowMs - this.#lastPollMs >= POLL_INTERVAL_MS && this.memberMessages.isWaiting)
     // A leaving node does not report changes in other members.
@@ -219,8 +219,7 @@ export class MeshEventLog implements OperatorLog {
         !roles.hasQuorumLoss &&
         !roles.roles.includes(RECOVERING) &&
         !roles.roles.includes(NO_PRIMARY),
-      serversFor: (ids) =>
-        this.#deps.settings.core === 'raft' ? this.#successorsOf(ids) : this.#serversFor(ids),
+      serversFor: (ids) => this.#successorsOf(ids),
       keysReceived: core.keysReceived,
       keysSent: this.keysSent,
     }
@@ -293,19 +292,6 @@ export class MeshEventLog implements OperatorLog {
     const primaryId = this.#deps.roles.primaryId(0)
     if (primaryId === undefined || ids.includes(primaryId)) return []
     return ids.some((id) => this.#recentPrimaryIds.has(id)) ? [this.names.of(primaryId)] : []
-  }
-
-  /** Names of the current primaries of the slots for which these nodes rank first. */
-  #serversFor(ids: readonly string[]): string[] {
-    const { preferred, primaries, table } = this.#deps.roles
-    const { copies, members, owners } = table
-    const absent = new Set(ids.map((id) => members.indexOf(id)))
-    const servers = new Set<number>()
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const first = preferred === -1 ? owners[slot * copies]! : preferred
-      if (absent.has(first) && primaries[slot] !== NO_MEMBER) servers.add(primaries[slot]!)
-    }
-    return [...servers].map((server) => this.names.of(members[server]!)).sort()
   }
 }
 

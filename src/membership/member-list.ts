@@ -28,7 +28,6 @@ export interface PlacementRules {
   readonly replicationFactor: number
   readonly epoch: number
   readonly placementMode: string
-  readonly ringSize: number
   /** The preferred primary, or empty if there is none. */
   readonly preferredId: string
 }

@@ -12,7 +12,6 @@ import {
   type GossipPorts,
   type JoinVerdict,
   type LeasePort,
-  type MemberStatus,
   Membership,
   NO_MESH_ID,
   type StateMember,
@@ -20,12 +19,10 @@ import {
 import type { OnError } from '../assertion.ts'
 import { differingDirectives } from '../config/index.ts'
 import { type PlacementMode, parsePlacementMode } from '../config/placement-mode.ts'
-import type { Epoch } from '../placement/epoch.ts'
-import { phaseOf } from '../placement/epoch.ts'
+import { isShardedEpoch } from '../placement/epoch.ts'
 import { Placement } from '../placement/placement.ts'
 import { PlacementCache } from '../placement/placement-cache.ts'
 import { REPLICATION_MAX } from '../placement/ring.ts'
-import { singlePrimaryOwners } from '../placement/single-primary.ts'
 import type { MeshTime } from '../replication/clocks/mesh-time.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { Decommission, type DecommissionPorts } from '../replication/rebalance/decommission.ts'
@@ -54,7 +51,7 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
 
 /** Calls from membership to the components that are built on it. None is made before gossip starts. */
 export interface MembersCallbacks {
-  epoch(): Epoch
+  epoch(): number
   /** True if no slot of this node is recovering or being copied. */
   hasRecovered(): boolean
   /** Calls `done` once this node may announce that it leaves. */
@@ -68,9 +65,9 @@ export interface MembersCallbacks {
   /** The number of slots that this node has handed over, but not yet deleted. */
   droppingCount(): number
   owesReplies(): boolean
-  /** True if this node is a member of a shard of the Raft core, or has a link to one. */
+  /** True if this node is a member of a shard, or has a link to one. */
   reachesMember(): boolean
-  /** True if this node is the primary of the Raft core, and can commit. */
+  /** True if this node is the primary, and can commit. */
   leadsMajority(): boolean
   /** True while a conflict with another mesh keeps this node from serving. */
   hasMeshConflict(): boolean
@@ -81,10 +78,10 @@ export interface MembersCallbacks {
   onForget(id: string): boolean
   /** Whether the node has come back without its data, and the mesh waits for the operator to accept that. */
   hasLostDisk(id: string): boolean
-  /** The nodes of the voters and learners, each once. Empty on the legacy core. */
+  /** The nodes of the voters and learners, each once. */
   shardMemberIds(): readonly string[]
   /** On an edge node: receives the epoch of the latest member list. */
-  onListedEpoch(epoch: Epoch): void
+  onListedEpoch(epoch: number): void
   /** Called before the placement is recomputed. May advance the epoch. */
   beforePlacement(): void
   /** Called just before a different placement takes effect. */
@@ -114,7 +111,6 @@ const [FACTOR, TARGET_FACTOR] = ['replication-factor', 'wanted-replication-facto
 const POSSIBLE_LOSS = 'possible-loss'
 /** Mesh-wide settings: the requested placement mode, and the mode at bootstrap. */
 export const [MODE, BOOTSTRAP_MODE] = ['placement', 'founding-placement']
-export const RING_SIZE = 'ring-size'
 /** The placement epoch in which a mesh with `placement auto` returns to `single-primary`. */
 export const CONSOLIDATION_EPOCH = 'gathering-epoch'
 
@@ -182,8 +178,7 @@ export class MeshMembers {
         ...membership,
         agreement: {
           ...membership.agreement,
-          rolesFor: (promoted, all) =>
-            this.#hasGroups ? this.groups.rolesFor(promoted, all, this.targetFactor) : promoted.roles,
+          rolesFor: (promoted, all) => this.groups.rolesFor(promoted, all, this.targetFactor),
         },
       },
       {
@@ -212,9 +207,8 @@ export class MeshMembers {
       monotonicMs: this.#ports.monotonicMs,
       recordDeparture: (done) => deps.recordDeparture(done),
       isDiskDispensable: () => deps.isDiskDispensable(),
-      // On the Raft core, a node that gossip has removed may still be a voter.
-      leave: () =>
-        this.#settings.core === 'raft' ? this.membership.leaveAfterHandover() : this.membership.leave(true),
+      // A node that gossip has removed may still be a voter.
+      leave: () => this.membership.leaveAfterHandover(),
       reset: () => this.membership.reset(),
       canReset: () => this.isUp || this.membership.detachment !== undefined,
       exit: () => this.membership.completeLeave(),
@@ -231,7 +225,7 @@ export class MeshMembers {
     return (this.#edgeMemberList ?? this.membership.generation.agreement.state).members
   }
 
-  get epoch(): Epoch {
+  get epoch(): number {
     return this.#deps.epoch()
   }
 
@@ -258,33 +252,19 @@ export class MeshMembers {
   /** The placement mode, or `single-primary` while a mesh in `auto` mode is returning to single-primary mode. */
   get targetPlacement(): PlacementMode {
     const mode = this.placementMode
-    const { number } = this.#deps.epoch()
-    return mode === 'auto' && this.setting(CONSOLIDATION_EPOCH) === String(number) ? 'single-primary' : mode
-  }
-
-  /** A change of groups can replace all owners of a slot at once, which only the Raft core survives. */
-  get #hasGroups(): boolean {
-    return this.#settings.core === 'raft'
+    return mode === 'auto' && this.setting(CONSOLIDATION_EPOCH) === String(this.epoch)
+      ? 'single-primary'
+      : mode
   }
 
   /** True if all slots have the same owners. When returning to single-primary mode, this holds before the epoch changes. */
   get #hasUniformOwners(): boolean {
-    return phaseOf(this.#deps.epoch()) !== 'sharded' || this.targetPlacement === 'single-primary'
+    return !isShardedEpoch(this.epoch) || this.targetPlacement === 'single-primary'
   }
 
   /** The nodes that would own the slots in single-primary mode. */
   get singlePrimaryOwnerIds(): readonly string[] {
-    return this.#placementOf(['up'], true).members
-  }
-
-  /** If positive, only this many members are on the hash ring, and the rest own no slots yet. */
-  get ringSize(): number {
-    return this.#edgeMemberList?.ringSize ?? Number(this.setting(RING_SIZE)) >>> 0
-  }
-
-  /** Precomputes the ring of the given size, so that requests do not have to wait for it later. */
-  prepareRing(ringSize: number): void {
-    this.#placementOf(['up'], false, ringSize)
+    return this.#placementOf(true).members
   }
 
   /** The preferred primary, as long as the process that it names is a member. */
@@ -357,7 +337,7 @@ export class MeshMembers {
       agreement.set(FACTOR, String(this.replicationFactor + step))
   }
 
-  /** The running members of the Raft core that gossip has not admitted. Edge nodes need links to them, because each may be elected. */
+  /** The running voters and learners that gossip has not admitted. Edge nodes need links to them, because each may be elected. */
   get unadmitted(): StateMember[] {
     return this.#deps.shardMemberIds().flatMap((id) => {
       const peer = this.peerStatuses.get(id)
@@ -392,7 +372,7 @@ export class MeshMembers {
   applyMemberList(list: MemberList): void {
     for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#onEvicted(id)
     this.#edgeMemberList = list
-    this.#deps.onListedEpoch({ number: list.epoch, term: 0 })
+    this.#deps.onListedEpoch(list.epoch)
     for (const member of list.members.values()) this.peerStatuses.onGossip(member, member.mayHold)
     this.onAgreed()
   }
@@ -453,26 +433,23 @@ export class MeshMembers {
     this.#sharePossibleLoss()
     const { members } = this.membership.generation.agreement.state
     // Ownership can depend on ages and groups, and no event fires when a gossip merge changes one.
-    if ((this.#hasUniformOwners || this.ringSize > 0 || this.#hasGroups) && members !== this.#previousMembers)
-      this.#updatePlacementIfChanged()
+    if (members !== this.#previousMembers) this.#updatePlacementIfChanged()
     this.#previousMembers = members
   }
 
   #updatePlacementIfChanged(): void {
-    if (this.#placementOf(['up']).fingerprint !== this.placement.fingerprint) this.onAgreed()
+    if (this.#placementOf().fingerprint !== this.placement.fingerprint) this.onAgreed()
   }
 
   /**
-   * Announces that this node has caught up with the other owners of its slots. Returns false if it is not a member yet. On the
-   * Raft core it need not be one, because gossip admits nobody while a member is unreachable.
+   * Announces that this node has caught up with the other owners of its slots. It need not be a member yet, because gossip admits
+   * nobody while a member is unreachable.
    */
-  becomeReady(skipsAdmission = false): boolean {
-    if (this.isReady || !(this.isUp || skipsAdmission) || this.hasResigned) return this.isReady
-    if (this.hasSteppedDown) return false
+  becomeReady(): void {
+    if (this.isReady || this.hasResigned || this.hasSteppedDown) return
     this.isReady = true
     if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#deps.onMembers(false)
-    return true
   }
 
   /** Steps down before a shutdown with persistence. This node remains an owner, but other owners become the primaries. */
@@ -524,21 +501,6 @@ export class MeshMembers {
   /** Reachable peers that can accept replicated data. */
   get reachableIds(): string[] {
     return [...this.peerStatuses.all()].map(({ id }) => id).filter((id) => this.peerStatuses.mayHold(id))
-  }
-
-  get isAnyUnavailable(): boolean {
-    return [...this.peerStatuses.all()].some(({ id }) => !this.peerStatuses.mayBePrimary(id))
-  }
-
-  /**
-   * True if a member is unreachable or excluded, or if a node was removed without leaving gracefully. Each may return
-   * with its data.
-   */
-  get isAnyMissing(): boolean {
-    const isAway = [...this.peerStatuses.all()].some(
-      ({ id }) => !this.peerStatuses.mayHold(id) || this.isExcluded(id),
-    )
-    return isAway || this.membership.generation.agreement.formerMembers.some(({ hasLeft }) => !hasLeft)
   }
 
   /** When the last heartbeat of the peer arrived. */
@@ -605,10 +567,6 @@ export class MeshMembers {
       case 'peer_evicted':
         this.#onEvicted(event.id)
         return this.#deps.onMembers(true)
-      case 'member_joined':
-        // The new member will soon own slots. Compute that placement now, so that requests wait less at the change.
-        // Its replica group is not known yet.
-        return this.#hasGroups ? undefined : void this.#placementOf(['up', 'joining'])
       case 'member_up':
       case 'member_left':
       case 'member_downed':
@@ -663,38 +621,23 @@ export class MeshMembers {
     this.#deps.forgetMesh()
   }
 
-  /** The placement of all members with one of these statuses. */
-  #placementOf(
-    statuses: readonly MemberStatus[],
-    isSinglePrimary = this.#hasUniformOwners,
-    ringSize = this.ringSize,
-  ): Placement {
+  #placementOf(isSinglePrimary = this.#hasUniformOwners): Placement {
     const { self } = this.membership
     // A leaving member owns no slots: it hands off its data first. A restarted node does not inherit the slots of its
     // previous process generation until it is readmitted. Otherwise both the nodes that removed it and those that
     // missed the removal would count it.
     const owning = [...this.agreed.values()].filter(({ generation, id, status }) => {
-      return (
-        statuses.includes(status) &&
-        (id !== self.id || generation === self.generation) &&
-        !this.isExcluded(id)
-      )
+      return status === 'up' && (id !== self.id || generation === self.generation) && !this.isExcluded(id)
     })
     const { replicationFactor } = this
-    if (isSinglePrimary || ringSize > 0)
-      owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
+    if (isSinglePrimary) owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
     let members = placementMembersOf(owning)
-    if (!isSinglePrimary && this.#hasGroups) members = withGroups(members, owning)
-    if (!isSinglePrimary && ringSize > 0) {
-      // The ring grows from the nodes that have the data. The oldest members alone might all be on one host.
-      const ownersFirst = new Set([...singlePrimaryOwners(members, replicationFactor), ...members])
-      members = [...ownersFirst].slice(0, Math.max(ringSize, replicationFactor))
-    }
+    if (!isSinglePrimary) members = withGroups(members, owning)
     return placements.of(members, {
       replicationFactor,
       isSinglePrimary,
       keyGroups: this.#settings.keyGroups,
-      epoch: this.#deps.epoch().number,
+      epoch: this.epoch,
     })
   }
 
@@ -702,13 +645,13 @@ export class MeshMembers {
   onAgreed(): void {
     this.groups.onMembers(this.agreed.values())
     this.#deps.beforePlacement()
-    const placement = this.#placementOf(['up'])
+    const placement = this.#placementOf()
     if (placement.fingerprint !== this.placement.fingerprint) {
       this.#deps.onPlacement(this.placement, placement)
       this.placement = placement
     }
     // A node without slots has nothing to catch up with.
-    if (placement.numberOf(this.#settings.id) === -1 && placement.copies > 0) this.becomeReady()
+    if (this.isUp && placement.numberOf(this.#settings.id) === -1 && placement.copies > 0) this.becomeReady()
     this.#deps.onMembers(true)
   }
 }

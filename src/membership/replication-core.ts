@@ -1,18 +1,10 @@
 /**
- * What routing and the mesh-wide features ask of replication. Two cores provide it for now: the Raft core (mesh/raft-core.ts)
- * and the legacy core that it is replacing (mesh/legacy-core.ts). Only mesh/node.ts and the status reports know which one runs.
+ * What the mesh-wide features ask of replication. mesh/replication.ts provides it, from a higher layer.
  */
 import type { PlacementMode } from '../config/placement-mode.ts'
-import type { Epoch } from '../placement/epoch.ts'
 import type { GrantedLeases } from '../replication/leases/granted-leases.ts'
 import type { HeldLeases } from '../replication/leases/held-leases.ts'
-import type {
-  PendingWrites,
-  ReadableCopies,
-  ReadConfirmations,
-  ReceivedWrites,
-  Terms,
-} from '../replication/ports.ts'
+import type { PendingWrites, ReadConfirmations, ReplicaState } from '../replication/ports.ts'
 import type { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import type { Scrubber } from '../replication/scrub/scrubber.ts'
 import type { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
@@ -29,44 +21,36 @@ export interface RepairControl {
     readonly failed: number
     readonly keysRepaired: number
   }
-  /** Compares one slot, or all (-1), with the other copies soon. Returns the number of comparisons. */
-  enqueue(slot: number): number
+  /** Compares the shards that this node leads with the other copies soon. Returns the number of comparisons. */
+  enqueue(): number
   state(): RepairState
 }
 
 /** The switch between single-primary and sharded mode. mesh/control/placement-controller.ts decides when it happens. */
-export interface ModeSwitch {
-  readonly epoch: Epoch
-  /** Whether the switch is holding up all requests. */
-  readonly isSealed: boolean
-  /** Whether the standbys of a mesh that becomes sharded must join the ring one at a time. */
-  readonly growsRingInSteps: boolean
+export interface ModeSwitchControl {
+  readonly epoch: number
   /** Switches to the other mode. This node must be serving all slots. */
   begin(): void
   /** Called when the mesh-wide settings first become known, and when they change. */
   onSettings(bootstrapMode: PlacementMode | undefined): void
   /** On an edge node: adopts the epoch of the member list. */
-  follow(epoch: Epoch): void
+  follow(epoch: number): void
 }
 
 export interface ReplicationCore {
   readonly batches: PendingWrites
-  readonly replica: ReceivedWrites
-  readonly claims: Terms
+  readonly replica: ReplicaState
   readonly readIndex: ReadConfirmations
-  readonly copies: ReadableCopies
   readonly leases: GrantedLeases
   readonly held: HeldLeases
   readonly offsets: ReplicationOffsets
   readonly rebalance: Rebalance
   readonly scrub: Scrubber
   readonly repair: RepairControl
-  readonly placementSwitch: ModeSwitch
+  readonly modeSwitch: ModeSwitchControl
 
   /** True if this node has all the data that it should have, and serves if it is the primary. */
   readonly hasRecovered: boolean
-  /** Like `hasRecovered`, but also true while a switch of the placement holds up requests. */
-  readonly hasCopies: boolean
   /** True if the owners are known, and this node is none of them, whether or not gossip has admitted it. */
   readonly isStandby: boolean
   /** The number of slots that this node should store, but has no complete copy of. */
@@ -94,8 +78,6 @@ export interface ReplicationCore {
   readonly keysReceived: number
   /** Changes while this node is spending time on such transfers. */
   readonly transferProgress: number
-  /** How long after one planned move of the primary the next may begin. */
-  readonly moveIntervalMs: number
 
   isComplete(slot: number): boolean
   isMigrating(slot: number): boolean

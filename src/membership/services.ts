@@ -4,15 +4,10 @@
  */
 
 import type { Membership } from '../../gossip/index.ts'
-import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
-import type { PlacementSwitch } from '../replication/atomic/placement-switch.ts'
 import type { MeshTime } from '../replication/clocks/mesh-time.ts'
 import type { GrantedLeases } from '../replication/leases/granted-leases.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
-import type { PastOwners } from '../replication/ownership/past-owners.ts'
 import type { PendingWrites } from '../replication/ports.ts'
-import type { SlotRecovery } from '../replication/recovery/slot-recovery.ts'
-import type { Batches } from '../replication/writes/batches.ts'
 import type { ForwardProtocol } from '../routing/forwarding/forward-protocol.ts'
 import type { Forwards } from '../routing/forwarding.ts'
 import type { PeerStatuses } from '../routing/peer-status.ts'
@@ -37,13 +32,4 @@ export interface MeshServices extends MeshContext {
   soon(run: () => void): void
   /** Reports that the status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */
   onMembers(canDialChanged: boolean): void
-}
-
-/** The persistence of the legacy core uses its components directly. */
-export interface LegacyServices extends MeshServices {
-  readonly atomic: AtomicWrites
-  readonly batches: Batches
-  readonly past: PastOwners
-  readonly placementSwitch: PlacementSwitch
-  readonly recovery: SlotRecovery
 }

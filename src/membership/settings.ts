@@ -23,7 +23,6 @@ import { hexIdOf } from '../session/hex-id.ts'
 import { edgeIdOf } from '../transport/mesh-keys.ts'
 import { type MeshSecret, meshSecret } from '../transport/secret.ts'
 import { readSeed } from '../transport/seed-names.ts'
-import type { CoreName } from './core-switch.ts'
 
 /** The default for virtual-nodes, which corresponds to weight 1. */
 export const DEFAULT_VIRTUAL_NODES = 64
@@ -84,7 +83,6 @@ export interface MeshSettings extends MeshSecret {
   readonly keyGroups: readonly string[]
   /** Describes how keys map to slots. Two nodes only connect if their layouts match. */
   readonly layout: string
-  readonly core: CoreName
   /** The value of `link-compression`. */
   readonly compression: string
   readonly membership: MembershipSettings
@@ -105,7 +103,6 @@ export function meshSettings(
   boundHost: string,
   bindHosts: readonly string[] = [boundHost],
   storedId = '',
-  core: CoreName = 'legacy',
 ): MeshSettings {
   const name = config.text('id')
   const ports = portsOf(config, port)
@@ -145,8 +142,7 @@ export function meshSettings(
     needsAllSeeds: config.is('appendonly') && (hasDnsSeed || config.number('bootstrap-expect') === 0),
     placement: config.text('placement') as PlacementMode,
     keyGroups,
-    layout: `the key groups '${keyGroups.join(' ')}'${core === 'raft' ? ' on the Raft core' : ''}`,
-    core,
+    layout: `the key groups '${keyGroups.join(' ')}'`,
     compression: config.text('link-compression'),
     membership: membershipSettings(config),
     configHashes: meshWideFingerprints(config, 'fixed'),

@@ -326,7 +326,7 @@ async function resign(
     roles.table.members.some((id) => id !== mesh.settings.id && peerStatuses.mayBePrimary(id))
   // Until the successors have been elected as primaries, coordinators may still send requests here.
   const isElectedPrimary = (_role: number, slot: number): boolean =>
-    core.claims.holderOf(slot) === mesh.settings.id
+    core.replica.holderOf(slot) === mesh.settings.id
   const isNeeded = (): boolean =>
     core.batches.waitingCount + forwards.count > 0 ||
     mesh.routing.requests.backlog.isBeingFetched ||

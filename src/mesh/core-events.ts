@@ -2,9 +2,7 @@
  * Tells the components that are built on replication when the role of this node or its databases change.
  */
 
-import type { LegacyDisk } from '../disk/legacy-disk.ts'
 import { conflictingHistory, forcedElection, UNCONFIRMED_WRITES } from '../log/failover-messages.ts'
-import { forgottenWithData } from '../log/member-texts.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
 import type { Node } from '../node/node.ts'
@@ -13,22 +11,19 @@ import type { ChangedKeys } from '../routing/mesh-wide/changed-keys.ts'
 import type { ReplicaWaits } from '../routing/mesh-wide/replica-waits.ts'
 import type { OtherMeshes } from './control/other-meshes.ts'
 import type { MeshReadiness } from './control/readiness.ts'
-import type { RaftCore, RaftListeners } from './raft-core.ts'
-import type { MeshReplication } from './replication.ts'
+import type { MeshReplication, ReplicationListeners } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
 /** The mesh node. It is still under construction when the listeners are created, so they must not read it before they are called. */
 export interface CoreObservers
-  extends Pick<MeshServices, 'clock' | 'core' | 'forwards' | 'members' | 'meshTime' | 'roles' | 'wake'> {
+  extends Pick<MeshServices, 'clock' | 'forwards' | 'members' | 'meshTime' | 'roles' | 'wake'> {
   readonly node: Node
+  readonly core: MeshReplication
   readonly changedKeys: ChangedKeys
-  readonly legacyDisk: LegacyDisk | undefined
   readonly eventLog: MeshEventLog
   readonly otherMeshes: OtherMeshes
-  readonly raft: RaftCore | undefined
   readonly readiness: MeshReadiness
   readonly replicaWaits: ReplicaWaits
-  readonly replication: MeshReplication
   readonly routing: MeshRouting
 }
 
@@ -39,7 +34,7 @@ export class CoreEvents {
     this.#mesh = mesh
   }
 
-  onPrimariesChanged(): void {
+  #onPrimariesChanged(): void {
     this.#mesh.forwards.order.onPrimariesChanged()
     this.#mesh.replicaWaits.onPrimariesChanged()
     this.#mesh.changedKeys.onPrimariesChanged()
@@ -47,39 +42,26 @@ export class CoreEvents {
     this.#mesh.routing.cacheSubscribers.onPrimariesChanged()
   }
 
-  onDatabasesChanged(): void {
+  #onDatabasesChanged(): void {
     this.#mesh.routing.replyCache.onDatabasesChanged()
     this.#mesh.routing.cacheSubscribers.onGap()
   }
 
-  beforeServing(slots: readonly number[]): void {
+  #beforeServing(slots: readonly number[]): void {
     this.#mesh.meshTime.start()
     this.#mesh.routing.replyCache.onRecovered()
     this.#mesh.routing.cacheSubscribers.onRecovered(slots)
-    this.#mesh.legacyDisk?.onRecovered()
     this.#mesh.routing.requests.fencing.onRecovered(slots)
   }
 
-  /** The Raft core reports its forced elections instead, which not every `forget` causes. */
-  beforeForget(id: string): void {
-    const { raft, readiness } = this.#mesh
-    const name = raft ? undefined : readiness.indispensable.find((node) => node.id === id)?.name
-    if (name !== undefined) this.#reportPossibleLoss('forgotten-with-data', forgottenWithData(name), [name])
-  }
-
-  #reportPossibleLoss(
-    event: 'forced-election' | 'forgotten-with-data' | 'unconfirmed-writes',
-    text: string,
-    nodes: string[],
-  ): void {
+  #reportPossibleLoss(event: 'forced-election' | 'unconfirmed-writes', text: string, nodes: string[]): void {
     this.#mesh.members.notePossibleLoss(this.#mesh.clock.wallMs())
     this.#mesh.eventLog.report('warning', event, text, { nodes })
   }
 
-  onCaughtUp(): boolean {
-    const isReady = this.#mesh.members.becomeReady(this.#mesh.raft !== undefined)
+  #onCaughtUp(): void {
+    this.#mesh.members.becomeReady()
     this.#mesh.readiness.onCaughtUp()
-    return isReady
   }
 
   /** Whether this node is the only owner of every slot, and nothing else needs the router. */
@@ -91,27 +73,23 @@ export class CoreEvents {
 
   /** Enables the router only while other nodes may own slots, so that a single node has no routing overhead. */
   updateRouting(): void {
-    const { node, raft, routing } = this.#mesh
-    const isAlone = raft?.host.isUnlogged ?? this.#isAlone
-    node.state.router = isAlone ? null : routing.router
-    node.state.servedSlots = isAlone ? null : this.#mesh.roles.roles
-    if (this.#mesh.legacyDisk !== undefined)
-      this.#mesh.legacyDisk.disk.log.route = isAlone
-        ? null
-        : (this.#mesh.replication.tracer ?? this.#mesh.replication.writes.batches)
+    const { core, node, roles, routing } = this.#mesh
+    const { isUnlogged } = core.host
+    node.state.router = isUnlogged ? null : routing.router
+    node.state.servedSlots = isUnlogged ? null : roles.roles
   }
 
-  raftListeners(): RaftListeners {
+  listeners(): ReplicationListeners {
     return {
       needsLog: () => !this.#isAlone,
-      beforeServing: (slots) => this.beforeServing([...slots]),
+      beforeServing: (slots) => this.#beforeServing([...slots]),
       onSuspended: (slots) => {
         this.#mesh.node.state.tracking.onPrimaryInDoubt()
         this.#mesh.node.state.watches.touchMissingKeys()
         this.#mesh.routing.waits.onSlots([...slots])
       },
       onRolesChanged: (hasPrimaryChanged) => {
-        if (hasPrimaryChanged) this.onPrimariesChanged()
+        if (hasPrimaryChanged) this.#onPrimariesChanged()
         this.updateRouting()
         this.#mesh.eventLog.onMembersChanged()
         this.#mesh.readiness.refresh()
@@ -121,7 +99,7 @@ export class CoreEvents {
           this.#mesh.readiness.onRecovered()
         this.#mesh.wake()
       },
-      onDatabasesChanged: () => this.onDatabasesChanged(),
+      onDatabasesChanged: () => this.#onDatabasesChanged(),
       onForcedElection: (winnerId) => {
         const name = this.#mesh.eventLog.names.of(winnerId)
         this.#reportPossibleLoss('forced-election', forcedElection(name), [name])
@@ -133,7 +111,7 @@ export class CoreEvents {
         })
       },
       onUnconfirmedLoss: () => this.#reportPossibleLoss('unconfirmed-writes', UNCONFIRMED_WRITES, []),
-      onCaughtUp: () => this.onCaughtUp(),
+      onCaughtUp: () => this.#onCaughtUp(),
     }
   }
 }

@@ -8,9 +8,9 @@
 import type { Buffer } from 'node:buffer'
 import { viewOf } from '../../resp/index.ts'
 import { dcOf, type MeshSettings } from '../membership/settings.ts'
+import { isFragment } from '../replication/host/wire/fragments.ts'
+import { findEffects } from '../replication/host/wire/message-codec.ts'
 import { EARLY_BYTES, parseEarlyPrefix, rawRequestsOffset } from '../routing/forwarding/forward-codec.ts'
-import { isFragment } from '../shard-host/wire/fragments.ts'
-import { findEffects } from '../shard-host/wire/message-codec.ts'
 import {
   argumentCountAt,
   EFFECT_EDIT,
@@ -42,15 +42,8 @@ export function linkCompression(
     inFrames: new Map<VerbSpec, FindValues>([
       [verbs.forward, (body, onValue) => findValuesInResp(body, rawRequestsOffset(body), onValue)],
       [verbs.shard, findValuesInShardMessage],
-      [verbs.effects, findValuesInEffects],
-      [verbs.transfer, findValuesInEffects],
-      [verbs.transferCommitted, findValuesInEffects],
     ]),
-    inReplies: new Map<VerbSpec, FindValues>([
-      [verbs.forward, findValuesInReplies],
-      [verbs.stream, findValuesInEffects],
-      [verbs.read, findValuesInEffects],
-    ]),
+    inReplies: new Map<VerbSpec, FindValues>([[verbs.forward, findValuesInReplies]]),
   }
 }
 
@@ -80,8 +73,7 @@ function findValuesInResp(body: Buffer, from: number, onValue: OnValue): void {
 }
 
 /**
- * Scans a sequence of effects. Stops at the first bytes that are something else, such as the metadata of uncommitted
- * multi-key writes.
+ * Scans a sequence of effects. Stops at the first bytes that are something else.
  */
 function findValuesInEffects(body: Buffer, onValue: OnValue): void {
   for (let at = 0; at + EFFECT_HEADER_BYTES <= body.length; ) {

@@ -22,7 +22,6 @@ import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeNode } from './edge/edge-node.ts'
 import { edgePolicyOf } from './edge/edge-policy.ts'
 import { linkCompression } from './link-compression.ts'
-import type { RaftCore } from './raft-core.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
@@ -42,13 +41,13 @@ interface PoolDeps
 
 interface EdgeLinkDeps extends Pick<MeshServices, 'clock' | 'peerStatuses'> {
   readonly observers: MeshObservers
-  readonly raft: RaftCore | undefined
+  readonly core: MeshReplication
   readonly readiness: Pick<MeshReadiness, 'reports'>
   readonly routing: MeshRouting
   readonly scripts: MeshScripts
 }
 
-interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'core' | 'membership' | 'onMembers' | 'pool'> {
+interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'membership' | 'onMembers' | 'pool'> {
   readonly clockReports: ClockReports
   readonly datagrams: MeshDatagrams
   readonly detection: FailureDetection
@@ -56,7 +55,6 @@ interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'core' | 'membership
   readonly edgeLinks: EdgeLinks
   readonly eviction: MeshEviction
   readonly pubsub: MeshPubsub
-  readonly legacy: MeshReplication | undefined
 }
 
 export function makePool(deps: PoolDeps, ports: PoolPorts): Pool {
@@ -99,16 +97,16 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
     ...events,
     onLinkUp: (peerId, link) => {
       replyCache.onLinkUp(peerId)
-      deps.raft?.onLinkUp(link)
+      deps.core.onLinkUp(link)
       events.onLinkUp(peerId, link)
     },
     onLinkReplaced: (peerId, link) => {
       replyCache.onLinkUp(peerId)
-      deps.raft?.onLinkReplaced(link)
+      deps.core.onLinkReplaced(link)
       events.onLinkReplaced?.(peerId, link)
     },
     onLinkDown: (peerId, ...details) => {
-      deps.raft?.onLinkDown(peerId)
+      deps.core.onLinkDown(peerId)
       events.onLinkDown(peerId, ...details)
     },
   }
@@ -161,14 +159,10 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       deps.datagrams.onLinkUp(link)
       // A peer that returns only through a relay did not stall: its direct path has failed.
       if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
-      deps.routing.requests.inDoubt.onLinkUp(peerId)
-      deps.legacy?.past.onLinkUp(peerId, link.peer.generation)
       deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
       deps.onMembers(false)
       deps.routing.lease.onReconnected(peerId, deps.peerStatuses.isSlow(peerId), isRelayed)
-      if (!deps.peerStatuses.isWithdrawn(peerId)) deps.legacy?.hints.onPeerUp(peerId)
       deps.eviction.onLinkUp(peerId)
-      deps.routing.scatterGather.databases.onLinkUp(peerId)
       deps.routing.waits.onLinkUp(peerId, link.peer.generation)
     },
     onLinkReplaced: (peerId, link) => {
@@ -180,7 +174,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       deps.eviction.onLinkUp(peerId)
       deps.routing.lease.onReconnected(peerId, deps.peerStatuses.isSlow(peerId), isRelayed)
     },
-    onLinkDown: (peerId, isLost, reason) => {
+    onLinkDown: (peerId, isLost) => {
       deps.readiness.reports.onLinkDown(peerId)
       deps.clockReports.onLinkDown(peerId)
       deps.core.offsets.onLinkDown(peerId)
@@ -192,15 +186,11 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
         deps.routing.waits.served.forget(peerId)
         return deps.pubsub.onMembers()
       }
-      if (reason === 'silent') deps.routing.requests.inDoubt.onSilent(peerId)
       deps.datagrams.onLinkDown(peerId)
       deps.peerStatuses.onLinkDown(peerId, isLost)
       deps.core.leases.onLinkDown(peerId)
       deps.core.held.end(peerId)
-      deps.legacy?.writes.batches.onPeerGone(peerId)
       deps.eviction.onPeerGone(peerId)
-      deps.legacy?.atomic.incoming.onPeerGone(peerId)
-      deps.legacy?.hints.onPeerDown(peerId)
       deps.routing.requests.backlog.forget(peerId)
       deps.routing.waits.onLinkDown(peerId)
       deps.scripts.onLinkDown(peerId)
@@ -219,7 +209,6 @@ function onDialFailed(deps: LinkDeps, address: string, peerId: string, wasRefuse
   if (wasRefused) {
     deps.membership.onLinkDown(peerId)
     deps.routing.waits.undelivered.onRefused(peerId)
-    deps.routing.requests.inDoubt.onRefused(peerId)
   }
   deps.onMembers(false)
 }

@@ -2,7 +2,6 @@
  * Connects the queues and tables of a mesh node to its memory budget (session/memory-budget.ts).
  */
 
-import type { ReplicationCore } from '../membership/replication-core.ts'
 import type { MeshObservers } from '../routing/mesh-wide/observers.ts'
 import type { MeshPubsub } from '../routing/mesh-wide/pubsub.ts'
 import type { MemoryBudget } from '../session/memory-budget.ts'
@@ -10,7 +9,6 @@ import type { NodeState } from '../session/node-state.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
-import type { RaftCore } from './raft-core.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
@@ -20,9 +18,7 @@ interface MeshComponents {
   readonly observers: MeshObservers
   readonly pool: Pool
   readonly pubsub: MeshPubsub
-  readonly core: ReplicationCore
-  readonly legacy: MeshReplication | undefined
-  readonly raft: RaftCore | undefined
+  readonly core: MeshReplication
   readonly routing: MeshRouting
   readonly tombstones: Tombstones
 }
@@ -78,15 +74,14 @@ function registerRouting(memory: MemoryBudget, { parking, replyCache, requests, 
 
 function registerReplication(node: NodeState, mesh: MeshComponents): void {
   const { memory } = node
-  const { core, legacy, raft, routing, tombstones } = mesh
+  const { core, routing, tombstones } = mesh
   const { keys } = routing.cacheSubscribers
   memory.register(
     'tombstones',
     () => tombstones.usedBytes(),
     (bytes) => (tombstones.limits.bytesMax = bytes),
   )
-  if (legacy !== undefined) registerLegacyCore(node, legacy)
-  if (raft !== undefined) registerLog(node, raft)
+  registerLog(node, core)
   memory.scale(core.scrub.limits, 'savedBytesMax', 1 / 4)
   memory.register(
     'cache_tracking',
@@ -95,36 +90,19 @@ function registerReplication(node: NodeState, mesh: MeshComponents): void {
   )
 }
 
-function registerLegacyCore({ config, memory }: NodeState, { atomic, hints, writes }: MeshReplication): void {
-  memory.register(
-    'hints',
-    () => hints.bytes,
-    (bytes) => (hints.limits.bytesMax = Math.min(bytes, config.number('hints-max-bytes'))),
-  )
-  memory.register(
-    'replication',
-    () => writes.batches.bufferBytes + atomic.incoming.waitingBytes,
-    (bytes) => {
-      // These limits count the effects, whose buffers can be twice as large.
-      writes.batches.limits.unconfirmedBytesMax = Math.floor(bytes / 2)
-      atomic.incoming.limits.waitingBytesMax = Math.floor(bytes / 2)
-    },
-  )
-}
-
-function registerLog({ config, memory }: NodeState, { host }: RaftCore): void {
+function registerLog({ config, memory }: NodeState, { host }: MeshReplication): void {
   const { limits } = host
   const defaults = { ...limits }
   let hintBudgetBytes = Number.POSITIVE_INFINITY
   const limitHints = (): void => {
-    const configuredBytes = Math.min(
-      config.number('hints-max-bytes'),
-      config.number('hints-max-bytes-per-node'),
-    )
-    limits.hintBytes = config.is('hinted-handoff') ? Math.min(hintBudgetBytes, configuredBytes) : 0
+    limits.hintBytes = config.is('hinted-handoff')
+      ? Math.min(hintBudgetBytes, config.number('hints-max-bytes'))
+      : 0
+    limits.hintCount = config.number('hints-max-count')
+    limits.hintAgeMs = 1000 * config.number('hints-max-age')
   }
   limitHints()
-  for (const name of ['hinted-handoff', 'hints-max-bytes', 'hints-max-bytes-per-node'] as const)
+  for (const name of ['hinted-handoff', 'hints-max-bytes', 'hints-max-count', 'hints-max-age'] as const)
     config.onChange(name, limitHints)
   memory.register(
     'hints',

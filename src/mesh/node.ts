@@ -3,48 +3,39 @@
  * wires them together.
  *
  *   gossip -> peer statuses + agreed members -> placement -> slot roles -> router <- client requests
- *   effects -> batches -> links -> replicas -> acknowledgments -> client replies
+ *   effects -> log entries -> links -> replicas -> acknowledgments -> client replies
  *
  * A component receives only components that are already constructed, so the compiler rejects a wrong order. Calls in
  * the other direction go through the callbacks at the end of this file, which no constructor may invoke.
  *
- * Each event loop iteration ends with `flush`, which sends batches, forwarded requests and acknowledgments. The
- * simulator and the real server build the same mesh node. `meshTime` is the cluster-wide clock behind write versions,
- * `claims` runs primary elections, and an epoch is sealed (serves no requests) while the placement mode switches.
+ * Each event loop iteration ends with `flush`, which sends log entries, forwarded requests and acknowledgments. The
+ * simulator and the real server build the same mesh node. `meshTime` is the cluster-wide clock behind write versions.
  */
 
 import type { Address, Membership } from '../../gossip/index.ts'
-import { assertionFailed } from '../assertion.ts'
 import { MeshCatalogs } from '../catalogs/catalogs.ts'
 import { MeshDirectives } from '../catalogs/directives.ts'
 import { MeshScripts } from '../catalogs/scripts.ts'
 import { UsedSignatures } from '../catalogs/used-signatures.ts'
 import { MeshUsers } from '../catalogs/users.ts'
-import type { ColdStartRecovery } from '../disk/cold-start-recovery.ts'
 import type { Disk } from '../disk/disk.ts'
-import type { DiskMajority } from '../disk/disk-majority.ts'
-import type { LegacyDisk } from '../disk/legacy-disk.ts'
 import type { MeshDisk } from '../disk/mesh-disk.ts'
 import { type BusyPort, MeshBusy } from '../membership/busy.ts'
 import { MeshEventLog } from '../membership/event-log.ts'
 import { FailureDetection } from '../membership/failure-detection.ts'
 import type { MembersCallbacks } from '../membership/members.ts'
 import { type MembersPorts, MeshMembers } from '../membership/members.ts'
-import type { ReplicationCore } from '../membership/replication-core.ts'
 import type { MeshSettings } from '../membership/settings.ts'
 import { MeshSnapshots } from '../node/mesh-snapshots.ts'
 import type { Node } from '../node/node.ts'
 import type { Placement } from '../placement/placement.ts'
 import { planOf } from '../placement/plan.ts'
-import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
 import { ClockReports } from '../replication/clocks/clock-reports.ts'
 import type { MeshTime } from '../replication/clocks/mesh-time.ts'
-import { ReadLease } from '../replication/leases/read-lease.ts'
+import { applyOrder, INITIAL_ORDER } from '../replication/host/store/database-order.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
-import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
-import type { Batches } from '../replication/writes/batches.ts'
-import { MeshEviction, type ReplicaPolicy } from '../replication/writes/remote-eviction.ts'
-import type { Replica } from '../replication/writes/replica.ts'
+import { SlotRoles } from '../replication/ownership/slot-roles.ts'
+import { MeshEviction } from '../replication/writes/remote-eviction.ts'
 import type { Forwards } from '../routing/forwarding.ts'
 import { ChangedKeys } from '../routing/mesh-wide/changed-keys.ts'
 import { MeshObservers } from '../routing/mesh-wide/observers.ts'
@@ -76,30 +67,20 @@ import { MeshReadiness } from './control/readiness.ts'
 import { RelayedLinks } from './control/relayed-links.ts'
 import { SentinelClients } from './control/sentinel-clients.ts'
 import { CoreEvents } from './core-events.ts'
-import {
-  type Cores,
-  createBase,
-  createContext,
-  createPersistence,
-  dataPathOf,
-  type Persistence,
-} from './deps.ts'
+import { createBase, createContext, createDisk, dataPathOf } from './deps.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeCallbacks } from './edge/edge-node.ts'
 import { EdgeNode } from './edge/edge-node.ts'
 import { AutomaticFailover } from './failover/automatic-failover.ts'
 import { Failover } from './failover/failover.ts'
 import { SlowOwner } from './failover/slow-owner.ts'
-import { createLegacyCore, type LegacyCoreDeps } from './legacy-core.ts'
-import { LegacyWiring } from './legacy-wiring.ts'
 import type { PoolCallbacks } from './links.ts'
 import { linkEvents, makePool } from './links.ts'
 import type { CacheReport } from './management/cache-reports.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
 import { registerMeshMemoryConsumers } from './memory-consumers.ts'
-import { RaftCore, type RaftCoreDeps } from './raft-core.ts'
-import type { MeshReplication } from './replication.ts'
+import { MeshReplication } from './replication.ts'
 import { MeshRouting } from './routing.ts'
 import { cacheReportOf } from './status/cache-status.ts'
 
@@ -136,6 +117,9 @@ export class MeshNode {
   readonly detection: FailureDetection
   readonly pool: Pool
   readonly roles: SlotRoles
+  readonly core: MeshReplication
+  /** Undefined if persistence is off. */
+  readonly disk: MeshDisk | undefined
 
   readonly eviction: MeshEviction
   readonly routing: MeshRouting
@@ -163,14 +147,11 @@ export class MeshNode {
   readonly handlers: Verbs
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
-  readonly #cores: Cores
-  readonly #persistence: Persistence
   readonly #automaticFailover: AutomaticFailover
   readonly #slowOwner: SlowOwner
   readonly #announcer: PrimaryAnnouncer
   readonly #linkEvents: PoolEvents
   readonly #events: CoreEvents = new CoreEvents(this)
-  readonly #legacyWiring: LegacyWiring = new LegacyWiring(this, this.#events)
   #isStopped = false
   #workFrames = 0
   #lastActiveMs = 0
@@ -198,17 +179,19 @@ export class MeshNode {
     const members = (this.members = new MeshMembers({ ...network, ...this.#memberCallbacks() }, ports))
     const view = { ...network, members, membership: members.membership, peerStatuses: members.peerStatuses }
     this.edge = settings.isEdge ? new EdgeNode({ ...view, ...this.#edgeCallbacks() }) : undefined
-    this.roles = this.#legacyWiring.makeRoles(settings.id, this.edge ?? members.peerStatuses)
+    this.roles = new SlotRoles(settings.id, this.edge ?? members.peerStatuses)
     const context = createContext({ ...view, roles: this.roles })
-    const eviction = (this.eviction = new MeshEviction(node.eviction, context, this.#replicaPolicy))
-    const cores = (this.#cores = this.#makeCores(node, { ...view, ...context }))
-    this.routing = this.#makeRouting(node, context, { ...cores, edge: this.edge, eviction, members, pool })
-    const deps = { ...view, ...context, ...dataPathOf(cores, this.routing), edge: this.edge, eviction }
+    const sharesEvictions = (): boolean => this.core.localCopies.sharesEvictions
+    const eviction = (this.eviction = new MeshEviction(node.eviction, context, sharesEvictions))
+    const coreDeps = { ...view, ...context, eviction: node.eviction, replay: node.replay }
+    const core = (this.core = new MeshReplication(coreDeps, this.#events.listeners()))
+    this.routing = this.#makeRouting(node, context, { core, edge: this.edge, eviction, members, pool })
+    const deps = { ...view, ...context, ...dataPathOf(core, this.routing), edge: this.edge, eviction }
 
     const edgeLinks = (this.edgeLinks = new EdgeLinks(deps))
     const busy = (this.busy = new MeshBusy({ ...deps, edgeLinks }, ports.busyNotifier, ports.after))
     const detection = (this.detection = new FailureDetection({ ...deps, busy }))
-    const pubsub = (this.pubsub = new MeshPubsub({ ...deps, edgeLinks, log: cores.raft?.batches.messages }))
+    const pubsub = (this.pubsub = new MeshPubsub({ ...deps, edgeLinks, log: core.batches.messages }))
     const observers = (this.observers = new MeshObservers(deps, ports.after))
     const catalogs = (this.catalogs = new MeshCatalogs(deps))
     // Catalogs are sent in this order: configuration before ACLs, so a peer never has users without requirepass.
@@ -224,9 +207,8 @@ export class MeshNode {
     const clockReports = (this.clockReports = new ClockReports({ ...deps, eventLog }))
     const relayedLinks = (this.relayedLinks = new RelayedLinks({ ...deps, eventLog }))
     const udpProbes = (this.udpProbes = new UdpProbes(deps))
-    const reporting = { ...deps, clockReports, eventLog, udpProbes, ...this.#controlCallbacks() }
-    this.#persistence = createPersistence({ ...reporting, directives: this.directives }, ports.disk)
-    const control = { ...reporting, coldStart: this.coldStart }
+    const control = { ...deps, clockReports, eventLog, udpProbes, ...this.#controlCallbacks() }
+    this.disk = ports.disk && createDisk({ ...control, directives: this.directives }, ports.disk)
     const otherMeshes = (this.otherMeshes = new OtherMeshes({ ...control, disk: this.disk }))
     const readiness = (this.readiness = new MeshReadiness({ ...control, disk: this.disk, otherMeshes }))
     this.sentinelClients = new SentinelClients({ ...deps, readiness })
@@ -246,8 +228,7 @@ export class MeshNode {
   #attach(): void {
     const { eviction, state } = this.node
     const { idleMode, pause, pressure, scripting, spans } = state
-    if (this.raft === undefined) this.#legacyWiring.attach()
-    else this.raft.attach()
+    this.core.attach()
     eviction.remote = this.eviction
     scripting.peers = this.scripts
     state.replicas = this.replicaWaits
@@ -288,35 +269,6 @@ export class MeshNode {
     }
   }
 
-  get core(): ReplicationCore {
-    return this.#cores.core
-  }
-
-  get raft(): RaftCore | undefined {
-    return this.#cores.raft
-  }
-
-  get legacy(): MeshReplication | undefined {
-    return this.#cores.legacy
-  }
-
-  /** Undefined if persistence is off. */
-  get disk(): MeshDisk | undefined {
-    return this.#persistence.disk
-  }
-
-  get legacyDisk(): LegacyDisk | undefined {
-    return this.#persistence.legacyDisk
-  }
-
-  get coldStart(): ColdStartRecovery | undefined {
-    return this.#persistence.coldStart
-  }
-
-  get diskMajority(): DiskMajority | undefined {
-    return this.#persistence.diskMajority
-  }
-
   get membership(): Membership {
     return this.members.membership
   }
@@ -331,23 +283,6 @@ export class MeshNode {
 
   get isReady(): boolean {
     return this.members.isReady
-  }
-
-  /** This and the next three are parts of the legacy core, and must not be used with the other. */
-  get replication(): MeshReplication {
-    return this.legacy ?? assertionFailed('This node must run the legacy core.')
-  }
-
-  get batches(): Batches {
-    return this.replication.writes.batches
-  }
-
-  get replica(): Replica {
-    return this.replication.writes.replica
-  }
-
-  get atomic(): AtomicWrites {
-    return this.replication.atomic
   }
 
   get forwards(): Forwards {
@@ -391,16 +326,14 @@ export class MeshNode {
     this.routing.replyCache.flush()
     this.forwards.flush()
     this.eviction.flush()
-    this.legacy?.writes.flush()
-    this.raft?.flush()
+    this.core.flush()
     this.core.leases.flush()
     this.routing.requests.flush()
     this.routing.waits.served.flush()
-    this.legacy?.flush()
     this.changedKeys.flush()
     this.pubsub.flush()
     this.core.leases.flushDeferred()
-    this.raft?.host.outbox.flush()
+    this.core.host.outbox.flush()
     this.pool.flush()
     if (!this.#isIdle || !this.#hasActivity) return
     this.#isIdle = false
@@ -431,11 +364,9 @@ export class MeshNode {
       // The link may have come up before gossip knew the peer.
       if (isAlive && !isLinkUp && this.pool.to(id) !== undefined) this.peerStatuses.onLinkUp(id, nowMs)
     }
-    this.legacy?.onTick(nowMs, this.node.state.pressure.share)
-    this.raft?.onTick(nowMs, this.node.state.pressure.share)
+    this.core.onTick(nowMs, this.node.state.pressure.share)
     this.members.onTick(nowMs)
     this.disk?.onTick()
-    this.diskMajority?.onTick(nowMs)
     this.placementController.onTick(nowMs)
     this.#automaticFailover.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
@@ -476,7 +407,6 @@ export class MeshNode {
     this.#earliestTickMs = Math.min(this.#earliestTickMs, tickMs)
     this.pool.context.tickDueMs = this.#earliestTickMs
     this.pool.context.isIdle = isOn
-    if (this.legacy !== undefined) this.legacy.repair.antiEntropy.tickDueMs = this.#earliestTickMs
     this.busy.expectTick(this.#earliestTickMs)
     // Ignore the timer of a tick that was rescheduled.
     this.clock.after(tickMs - nowMs, () => tickMs === this.#nextTickMs && this.#tick())
@@ -516,14 +446,11 @@ export class MeshNode {
   }).wake
 
   #onGone(id: string): void {
-    this.legacy?.writes.replica.forget(id)
     this.eviction.forget(id)
     this.busy.peers.forget(id)
     this.detection.forget(id)
-    this.legacy?.onGone(id)
     this.core.offsets.forget(id)
     this.core.leases.forget(id)
-    this.routing.requests.inDoubt.forget(id)
   }
 
   /**
@@ -533,12 +460,11 @@ export class MeshNode {
   #forgetMesh(): void {
     const { space, state } = this.node
     const nowMs = this.clock.wallMs()
-    this.legacy?.forgetMesh()
-    this.raft?.forgetMesh()
+    this.core.forgetMesh()
     notifyBeforeFlush(state, ALL_DATABASES)
     space.reset()
     this.disk?.core.onMeshChanged()
-    this.routing.scatterGather.databases.order.forgetMesh()
+    applyOrder(state, INITIAL_ORDER)
     for (const { catalog } of [state.scripting.cache, state.scripting.libraries]) catalog.clear(nowMs)
     this.directives.onMeshChanged(nowMs)
     this.users.onMeshChanged(nowMs)
@@ -554,8 +480,7 @@ export class MeshNode {
       this.pool.onMembers(peers)
       this.busy.onMembers()
     }
-    if (this.raft === undefined) this.#legacyWiring.updateRoles()
-    else this.raft.onMembers()
+    this.core.onMembers()
     this.pubsub.onMembers()
     this.edgeLinks.onMembers()
     this.eventLog.onMembersChanged()
@@ -597,41 +522,33 @@ export class MeshNode {
 
   #memberCallbacks(): MembersCallbacks {
     return {
-      epoch: () => this.core.placementSwitch.epoch,
+      epoch: () => this.core.modeSwitch.epoch,
       hasRecovered: () => this.core.hasRecovered,
       recordDeparture: (done) => (this.disk === undefined ? done() : this.disk.recordDeparture(done)),
       isDiskDispensable: () => this.disk?.failover.isDiskDispensable === true,
-      ownedCount: () => this.legacy?.recovery.completeSlots.ownedCount ?? 0,
+      ownedCount: () => this.roles.ownedCount,
       migratingCount: () => this.core.migratingCount,
       droppingCount: () => this.core.droppingCount,
       owesReplies: () => this.routing.requests.backlog.isBeingFetched,
-      reachesMember: () => this.raft?.host.reachesMember === true,
-      leadsMajority: () => this.raft?.leadsMajority === true,
+      reachesMember: () => this.core.host.reachesMember,
+      leadsMajority: () => this.core.leadsMajority,
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
       verifyMesh: (meshId, address) => this.otherMeshes.seedCheck.verify(meshId, address),
       markDataLost: (id) => this.core.markDataLost(id),
       hasLostDisk: (id) => this.core.lostDiskIds.includes(id),
-      shardMemberIds: () => this.raft?.memberIds ?? [],
+      shardMemberIds: () => this.core.memberIds,
       onForget: (id) => {
         this.forgotten.onForget(id)
-        this.#events.beforeForget(id)
-        const wasAwaited = this.core.markDataLost(id)
-        const wasInRoster = this.legacyDisk?.release(id) === true
-        return wasAwaited || wasInRoster
+        return this.core.markDataLost(id)
       },
-      onListedEpoch: (epoch) => this.core.placementSwitch.follow(epoch),
+      onListedEpoch: (epoch) => this.core.modeSwitch.follow(epoch),
       beforePlacement: () => this.placementController.onSettings(),
-      onPlacement: (previous, next) => {
-        for (const { id, record } of this.peerStatuses.all())
-          this.legacy?.past.onGeneration(id, record.generation)
-        this.core.rebalance.onPlaced(planOf(previous, next))
-      },
+      onPlacement: (previous, next) => this.core.rebalance.onPlaced(planOf(previous, next)),
       onMembers: (canDialChanged) => this.onMembers(canDialChanged),
       onGone: (id) => this.#onGone(id),
       onSelfRemoved: () => {
-        this.legacy?.onSelfRemoved()
         // A node that gossip has merely removed keeps its data and its votes.
-        if (this.membership.detachment !== undefined) this.raft?.forgetMesh()
+        if (this.membership.detachment !== undefined) this.core.forgetMesh()
       },
       onSettingsChanged: (replicationFactor, mode) => {
         this.eventLog.onFactor(replicationFactor)
@@ -646,10 +563,10 @@ export class MeshNode {
   #edgeCallbacks(): EdgeCallbacks {
     return {
       report: (...args) => this.eventLog.report(...args),
-      onDatabaseOrder: (order) => this.routing.scatterGather.databases.order.follow(order),
+      onDatabaseOrder: (order) => applyOrder(this.node.state, order),
       onMemberListed: (id) => this.eventLog.names.learn(id),
       onMemberRemoved: (id) => this.eventLog.memberMessages.onRemoved(id, 'the mesh'),
-      announcedPrimaryId: () => this.raft?.announcedPrimaryId,
+      announcedPrimaryId: () => this.core.announcedPrimaryId,
     }
   }
 
@@ -671,29 +588,13 @@ export class MeshNode {
     }
   }
 
-  #makeCores(node: Node, deps: Omit<RaftCoreDeps, 'eviction' | 'replay'> & LegacyCoreDeps): Cores {
-    const { eviction, effects, replay } = node
-    if (this.settings.core === 'raft') {
-      effects.recordsDatabaseChanges = true
-      const raft = new RaftCore({ ...deps, eviction, replay }, this.#events.raftListeners())
-      return { core: raft, legacy: undefined, raft }
-    }
-    const legacy = this.#legacyWiring.makeReplication(node, deps, deps.pool, deps.members)
-    return { core: createLegacyCore(legacy, deps), legacy, raft: undefined }
-  }
-
-  readonly #replicaPolicy: ReplicaPolicy = {
-    sharesEvictions: () => this.raft?.localCopies.sharesEvictions ?? true,
-    acceptsAllWrites: () => this.raft !== undefined,
-  }
-
   #makeRouting(
     node: Node,
     context: MeshContext,
-    components: Pick<MeshNode, 'core' | 'edge' | 'eviction' | 'members' | 'pool' | 'raft'>,
+    components: Pick<MeshNode, 'core' | 'edge' | 'eviction' | 'members' | 'pool'>,
   ): MeshRouting {
-    const { core, edge, eviction, members, pool, raft } = components
-    const { batches, claims, copies, held, leases, readIndex, replica } = core
+    const { core, edge, eviction, members, pool } = components
+    const { batches, held, leases, readIndex, receipts, replica, watchHistory } = core
     const { dispatch, executor, state } = node
     return new MeshRouting({
       ...context,
@@ -705,20 +606,15 @@ export class MeshNode {
       members,
       pool,
       replica,
-      memberIds: () => [...members.agreed.keys(), ...members.reachableIds],
-      claims,
       readIndex,
-      copies,
       leases,
       held,
-      receipts: raft?.receipts,
-      watchTokens: raft?.watchHistory,
-      createLease: (ports) =>
-        raft?.createLease(ports) ?? new ReadLease({ ...context, ...ports, pool, readIndex }),
+      receipts,
+      watchTokens: watchHistory,
+      createLease: (ports) => core.createLease(ports),
       evictionSettings: node.eviction.settings,
       soon: (run) => this.soon(() => state.pause.run('data', run)),
       wasReportedBusy: (pauseMs) => this.busy.wasReportedBusy(pauseMs),
-      onDatabasesSwapped: () => this.edgeLinks.onMembers(),
     })
   }
 }

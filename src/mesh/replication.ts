@@ -1,428 +1,558 @@
 /**
- * Wires together the components that keep a slot's copies consistent: write replication, primary elections (`claims`),
- * slot recovery for new primaries, hinted handoff, quorum reads, read repair, rebalancing, anti-entropy, and the
- * handlers for other owners' requests.
+ * Wires together a node's replication: the shards and their host, replica leases, WATCH history, anti-entropy and scrubbing.
+ * docs/internals/consensus.md explains the protocol. disk/raft-disk.ts adds persistence.
  *
- * Writes are replicated as batches of effects. Batches carry marks that describe the tail.
+ * An edge node has the same parts, but never becomes a member. It only follows the primaries' notices.
  */
 
-import type { Config, DirectiveName } from '../config/index.ts'
-import { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
-import { PlacementSwitch, type SwitchDeps } from '../replication/atomic/placement-switch.ts'
-import { GrantedLeases, type GrantedLeasesDeps } from '../replication/leases/granted-leases.ts'
+import type { ReplicationCore } from '../membership/replication-core.ts'
+import { FIRST_EPOCH } from '../placement/epoch.ts'
+import { LocalCopies } from '../replication/host/local-copies.ts'
+import type { Envelope } from '../replication/host/members/member-links.ts'
+import { ModeSwitch } from '../replication/host/members/mode-switch.ts'
+import { PrimaryLease } from '../replication/host/reads/primary-lease.ts'
+import { ReadRounds } from '../replication/host/reads/read-rounds.ts'
+import { ReplicaView } from '../replication/host/reads/replica-view.ts'
+import { WatchHistory, type WatchHistoryDeps } from '../replication/host/reads/watch-history.ts'
+import { RepairSchedule } from '../replication/host/repair-schedule.ts'
+import { PrimaryNotices } from '../replication/host/roles/primary-notices.ts'
+import { type RoleListeners, RoleTracker } from '../replication/host/roles/role-tracker.ts'
+import {
+  type HostListeners,
+  ShardHost,
+  type ShardHostDeps,
+  type StepScope,
+} from '../replication/host/shard-host.ts'
+import type { LogWriter } from '../replication/host/writes/log-writer.ts'
+import { LoggedReceipts } from '../replication/host/writes/logged-receipts.ts'
+import { PrimaryExpiry } from '../replication/host/writes/primary-expiry.ts'
+import { ShardRollback } from '../replication/host/writes/script-rollback.ts'
+import { GrantedLeases } from '../replication/leases/granted-leases.ts'
 import { HeldLeases } from '../replication/leases/held-leases.ts'
-import type { ExchangeDeps, OwnerDeps } from '../replication/owner-queries/key-pull.ts'
-import { OwnerReplies } from '../replication/owner-queries/owner-replies.ts'
-import { Claims } from '../replication/ownership/claims.ts'
-import { CompleteSlots } from '../replication/ownership/complete-slots.ts'
-import type { MeshContext } from '../replication/ownership/context.ts'
-import { PastOwners } from '../replication/ownership/past-owners.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
-import { OrphanedWrites, type OrphanedWritesDeps } from '../replication/reads/orphaned-writes.ts'
-import { ReadIndex, type ReadIndexDeps } from '../replication/reads/read-index.ts'
-import { ReadRepair } from '../replication/reads/read-repair.ts'
-import { ImportCapacity } from '../replication/rebalance/import-capacity.ts'
-import { ImportingSlots } from '../replication/rebalance/importing-slots.ts'
-import { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
-import { PushQueue } from '../replication/rebalance/push-queue.ts'
+import type { LeasePorts } from '../replication/ports.ts'
+import type { ShardId } from '../replication/raft/descriptor.ts'
+import { nodeOf } from '../replication/raft/member.ts'
+import type { ShardMessage } from '../replication/raft/messages.ts'
+import type { Progress } from '../replication/raft/primary/progress.ts'
+import type { Shard } from '../replication/raft/shard.ts'
+import type { SlotSet } from '../replication/raft/slot-set.ts'
 import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
-import { SlotStreamSource } from '../replication/rebalance/slot-stream.ts'
-import { LeadershipTransfer } from '../replication/recovery/leadership-transfer.ts'
-import type { RecoveryDeps } from '../replication/recovery/recovery-deps.ts'
-import { SlotRecovery } from '../replication/recovery/slot-recovery.ts'
-import { StalePrimaryNotices } from '../replication/recovery/stale-primary-notice.ts'
 import { Scrubber } from '../replication/scrub/scrubber.ts'
-import type { WriteListeners } from '../replication/writes/effect-frames.ts'
-import { EffectFrames, type EffectFramesDeps } from '../replication/writes/effect-frames.ts'
-import { Hints } from '../replication/writes/hinted-handoff.ts'
 import { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
-import { Transfers } from '../replication/writes/transfers.ts'
-import { UncommittedWrites } from '../replication/writes/uncommitted-writes.ts'
-import type { PeerStatus } from '../routing/peer-status.ts'
+import { DOWN } from '../routing/forwarding/refusals.ts'
+import type { Rollback } from '../session/scripting.ts'
+import type { Link } from '../transport/link.ts'
 import { verbs } from '../transport/verbs.ts'
-import { MeshAntiEntropy } from './anti-entropy.ts'
-import { FanoutSpans } from './tracing/fanout-spans.ts'
 import { FrameContexts } from './tracing/frame-contexts.ts'
+import { LogSpans } from './tracing/log-spans.ts'
+import { SyncSpans } from './tracing/sync-spans.ts'
 
-export interface ReplicationDeps
-  extends MeshContext,
-    Pick<EffectFramesDeps, 'pool' | 'replay' | 'eviction'>,
-    Pick<SwitchDeps, 'onEpoch'>,
-    Pick<OrphanedWritesDeps, 'isAnyMissing' | 'isWritten'>,
-    Pick<GrantedLeasesDeps, 'mayBeReplaced'>,
-    Pick<RecoveryDeps, 'isMember' | 'waitingSlots' | 'onRecovered' | 'onAllComplete'> {
-  /** True if any peer is unreachable or has not caught up. */
-  isAnyUnreachable(): boolean
-  /** The peer reported that it has caught up. */
-  onReady(peerId: string): void
+export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {}
+
+/** Calls to the components that are built on the core. None is made during construction. */
+export interface ReplicationListeners
+  extends Pick<HostListeners, 'needsLog' | 'onConflictingHistory'>,
+    Pick<RoleListeners, 'onSuspended'> {
+  /** This node begins or resumes serving these slots. Called before the roles show that. */
+  beforeServing(slots: SlotSet): void
+  /** The roles have changed, or whether this node is alone. Parked requests may run now. */
+  onRolesChanged(hasPrimaryChanged: boolean): void
   /** A flush or swap is changing this node's databases. */
   onDatabasesChanged(): void
+  /** That node has become the only voter of a shard, because most of the others have lost their data. */
+  onForcedElection(winnerId: string): void
+  /** This node has replaced a failed primary, whose writes at level ONE may be lost. */
+  onUnconfirmedLoss(): void
+  /** This node has become a voter with a complete copy, or needs no copy. */
+  onCaughtUp(): void
 }
 
-/**
- * The deadline of a query to another owner. It is three times the round trip at which a node counts as slow
- * (failover/slow-owner.ts). It does not grow beyond that, because elections would then wait for the slowest owner.
- */
-const DEADLINE_MS = 1500
+/** How long a primary keeps trying to hand over to a newly preferred node, before that is left to the shard's own backoff. */
+const HANDOVER_TIMEOUT_MS = 5000
 
-const WATCHED_DIRECTIVES = [
-  ...(['rebalance', 'rebalance-rate', 'rebalance-concurrency', 'rebalance-yield'] as const),
-  ...(['read-repair', 'hinted-handoff', 'hints-max-age'] as const),
-  ...(['hints-max-count', 'hints-max-count-per-node', 'hints-max-bytes-per-node'] as const),
-] satisfies readonly DirectiveName[]
+const INSUFFICIENT_CAPACITY_MESSAGE =
+  'this node cannot hold its share of the keys: raise its maxmemory, or add nodes'
 
-export class MeshReplication {
-  readonly claims = new Claims((slot, term) => this.writes.replica.onInformed(slot, term))
-  readonly writes: EffectFrames
-  readonly tracer: FanoutSpans | null
-  readonly atomic: AtomicWrites
-  readonly stalePrimaries: StalePrimaryNotices
-  readonly transfers: Transfers
-  readonly repairs: PushQueue
-  readonly past = new PastOwners()
-  readonly importing: ImportingSlots
-  readonly contents: SlotStreamSource
-  readonly migrating: MigratingSlots
-  readonly rebalance: Rebalance
-  readonly recovery: SlotRecovery
-  readonly placementSwitch: PlacementSwitch
-  readonly hints: Hints
-  readonly offsets: ReplicationOffsets
-  readonly readIndex: ReadIndex
-  readonly orphans: OrphanedWrites
+export class MeshReplication implements ReplicationCore {
+  readonly host: ShardHost
+  readonly batches: LogWriter
+  readonly replica: ReplicaView
+  readonly readIndex: ReadRounds
+  readonly receipts: LoggedReceipts
+  readonly watchHistory: WatchHistory
   readonly leases: GrantedLeases
   readonly held: HeldLeases
-  readonly readRepair: ReadRepair
-  readonly transfer: LeadershipTransfer
-  readonly uncommitted: UncommittedWrites
-  readonly ownerReplies: OwnerReplies
-  readonly repair: MeshAntiEntropy
+  readonly offsets: ReplicationOffsets
+  readonly rebalance: Rebalance
   readonly scrub: Scrubber
-  readonly exchange: ExchangeDeps
-  readonly exchangeCounters = { pages: 0, keysPulled: 0, keysPushed: 0, bytesPulled: 0 }
+  readonly repair: RepairSchedule
+  readonly localCopies: LocalCopies
+  readonly modeSwitch: ModeSwitch
   readonly #deps: ReplicationDeps
-  /** The peers that have withdrawn from replication because of their disks. */
-  readonly #withdrawnIds = new Set<string>()
+  readonly #listeners: ReplicationListeners
+  readonly #notices: PrimaryNotices
+  readonly #roleTracker: RoleTracker
+  readonly #tracer: LogSpans | null
+  readonly #syncSpans: SyncSpans | null
+  #lease: PrimaryLease | undefined
+  #wasUnlogged = false
+  #unconfirmedFailovers = 0
+  /** The shards that this node had after the last step, and the last IDs that it had in its current mesh. */
+  #shards: readonly Shard[] = []
+  #shardIds = new Set<ShardId>()
+  readonly #outOfMemory = { count: 0, excessBytes: 0 }
+  #handover: { readonly nodeId: string; readonly untilMs: number } | undefined
 
-  constructor(baseDeps: ReplicationDeps) {
-    const { clock, handlers, node, peers, pool, space } = baseDeps
-    this.#deps = baseDeps
-    const context = {
-      ...baseDeps,
-      claims: this.claims,
-      past: this.past,
-      completeSlots: new CompleteSlots(),
-      admitEffects: (slot: number, senderId: string, term: number) => this.admitEffects(slot, senderId, term),
-      noteTerm: (slot: number, term: number) => this.noteTerm(slot, term),
-      onPreempted: (slots: readonly number[]) => this.recovery.onPreempted(slots),
-    }
-    this.writes = new EffectFrames(context, this.#writeListeners())
-    const { batches, replica } = this.writes
-    this.tracer =
-      node.spans &&
-      new FanoutSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), batches)
-    this.transfers = new Transfers(context, replica)
-    const counters = this.exchangeCounters
-    this.exchange = { space, replica, peers, wallMs: clock.wallMs, deadlineMs: () => DEADLINE_MS, counters }
-    const leases = (this.leases = new GrantedLeases({ ...context, batches }))
-    const deps = { ...context, batches, replica, leases, transfers: this.transfers, exchange: this.exchange }
-    this.stalePrimaries = new StalePrimaryNotices(deps)
-    this.repairs = new PushQueue(deps, baseDeps.waitingSlots)
-    this.contents = new SlotStreamSource(deps)
-    const capacity = new ImportCapacity({ ...context, log: node.log })
-    this.importing = new ImportingSlots(this.exchange, {
-      ...clock,
-      capacity,
-      distanceMs: (peerId) => pool.distanceMs(peerId),
-      waitingSlots: baseDeps.waitingSlots,
-    })
-    this.migrating = new MigratingSlots(deps)
-    this.rebalance = new Rebalance({
+  constructor(deps: ReplicationDeps, listeners: ReplicationListeners) {
+    const { handlers, members, node, pool, selfId } = deps
+    this.#deps = deps
+    this.#listeners = listeners
+    const host = (this.host = new ShardHost(deps, this.#hostListeners()))
+    const batches = (this.batches = host.writer)
+    const { shards } = host
+    const isMember = (nodeId: string): boolean => members.agreed.has(nodeId)
+    const notices = (this.#notices = new PrimaryNotices({
       ...deps,
-      received: () => ({ keys: counters.keysPulled, bytes: counters.bytesPulled }),
-    })
-    this.uncommitted = new UncommittedWrites(deps)
-    this.readRepair = new ReadRepair(deps)
-    this.hints = new Hints(this.transfers, {
+      shards,
+      isOutdated: (shardId, index) => this.receipts.isOutdated(shardId, index),
+      onNotice: () => this.#roleTracker.update('all'),
+    }))
+    this.#roleTracker = new RoleTracker({ ...deps, host, notices }, this.#roleListeners())
+    this.localCopies = new LocalCopies({ ...deps, shards })
+    this.modeSwitch = new ModeSwitch(members, shards)
+    const view = (this.replica = new ReplicaView(selfId, host, this.#roleTracker))
+    const linkedMember = host.links.memberAt
+    this.readIndex = new ReadRounds({ ...deps, shards, linkedMember, replies: host.replies, writer: batches })
+    this.receipts = new LoggedReceipts(host, this.#roleTracker)
+    this.watchHistory = new WatchHistory(deps)
+    this.leases = new GrantedLeases({
       ...deps,
-      repair: (peerId, done) => this.#repairPeer(peerId, done),
+      batches,
+      // The batch numbers of a lease are the indexes of a single log.
+      isBehind: (peerId) => shards.sole === undefined || this.isBehind(peerId),
+      mayBeReplaced: () => !this.#lease!.outlastsReplicaLease(),
     })
-    this.ownerReplies = new OwnerReplies({ ...deps, migrating: this.migrating })
-    this.atomic = this.#makeAtomicWrites(deps, this.writes, this.uncommitted, this.migrating)
-    this.held = new HeldLeases({ ...deps, copies: this.atomic.copies })
-    space.onUnreplicated = (slot) => this.#onUnreplicated(slot)
-    this.recovery = this.#makeRecovery(deps, this.repairs, this.importing, this.atomic)
-    this.placementSwitch = new PlacementSwitch({ ...deps, atomic: this.atomic, recovery: this.recovery })
-    this.repair = this.#makeRepair(deps, this.recovery)
-    this.scrub = new Scrubber(deps)
-    this.orphans = this.#makeOrphans(baseDeps)
-    this.readIndex = this.#makeReadIndex({ ...deps, orphans: this.orphans, readRepair: this.readRepair })
-    this.transfer = new LeadershipTransfer({
+    this.held = new HeldLeases({ ...deps, replica: view })
+    this.offsets = new ReplicationOffsets({
       ...deps,
-      readIndex: this.readIndex,
-      onTakenOver: (slots) => this.recovery.onTakenOver(slots),
-    })
-    this.offsets = this.#makeOffsets(baseDeps)
-    this.#watchConfig(node.config)
-  }
-
-  // The next methods run during construction, so they use `this` only inside callbacks.
-
-  #writeListeners(): WriteListeners {
-    return {
-      atomic: {
-        marker: {
-          update: () => this.atomic.marker.update(),
-          mark: (batch) => this.atomic.marker.mark(batch),
-        },
-        isClaimingAllSlots: () => this.atomic.isClaimingAllSlots(),
-        attach: (frame, omitSuperseded) => this.atomic.attach(frame, omitSuperseded),
-        admit: (frame) => this.atomic.admit(frame),
-        onEntry: (slot, term) => this.atomic.onEntry(slot, term),
-        onApplied: () => this.atomic.onApplied(),
-        stateOf: (slot) => this.atomic.stateOf(slot),
-        hasLate: (slot) => this.atomic.hasLate(slot),
-        isWaiting: (sender) => this.atomic.isWaiting(sender),
-        onBatch: (batch, marksEnd) => this.atomic.onBatch(batch, marksEnd),
-        onEffect: (slot, term) => this.atomic.onEffect(slot, term),
-        hasServed: (term) => this.atomic.hasServed(term),
-        onGap: () => this.atomic.onGap(),
-      },
-      onMissed: (peerId, bytes, length) => this.hints.remember(peerId, bytes, length),
-      onKeyMissed: (peerId, database, key) => this.hints.rememberKey(peerId, database, key),
-      onUncommitted: (...args) => this.uncommitted.open(...args),
-      onLost: (bytes, length) => this.readIndex.onLost(bytes, length),
-      onBatchProgress: (primaryId, stable) => this.held.onBatchProgress(primaryId, stable),
-      beforeSend: (peerId, batch) => this.tracer?.beforeSend(peerId, batch),
-      beforeApply: (peerId, batch) => this.tracer?.beforeApply(peerId, batch),
-    }
-  }
-
-  #makeAtomicWrites(
-    deps: ReplicationDeps & OwnerDeps,
-    writes: EffectFrames,
-    uncommitted: UncommittedWrites,
-    migrating: MigratingSlots,
-  ): AtomicWrites {
-    return new AtomicWrites({
-      ...deps,
-      writes,
-      batches: writes.batches,
-      uncommitted,
-      migrating,
-      isImporting: (slot, term) => this.recovery.isImporting(slot, term),
-      onRolledBack: (scope) => this.recovery.onRolledBack(scope),
-    })
-  }
-
-  #makeRecovery(
-    deps: ReplicationDeps & OwnerDeps,
-    repairs: PushQueue,
-    importing: ImportingSlots,
-    atomic: AtomicWrites,
-  ): SlotRecovery {
-    return new SlotRecovery({
-      ...deps,
-      repairs,
-      importing,
-      tails: atomic.recovery,
-      hasOnlyCommitted: (slot) => {
-        const { tails } = this.atomic
-        const scope = tails.scopeOf(slot)
-        const isQuiet = this.uncommitted.size + this.writes.batches.waitingCount === 0 && !tails.has(scope)
-        return isQuiet && deps.space.terms[slot]! >= Math.max(1, tails.servedTerms[scope]!)
-      },
-      roundTripMs: () => deps.pool.context.slowestRoundTripMs,
-      takeOver: (start, end, servers) => this.transfer.takeOver(start, end, servers),
-      isYielding: (primaryId) => this.transfer.isYielding(primaryId),
-    })
-  }
-
-  #makeReadIndex(deps: Omit<ReadIndexDeps, 'resolvePossiblyDeleted'>): ReadIndex {
-    return new ReadIndex({
-      ...deps,
-      resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
-    })
-  }
-
-  #makeOffsets(deps: ReplicationDeps): ReplicationOffsets {
-    return new ReplicationOffsets({
-      ...deps,
-      streamedBytes: () => this.writes.batches.counters.bytes + this.writes.receivedBytes,
-      isBehind: (peerId) => this.hints.isBehind(peerId),
+      isMember,
+      // A report is exact only if it follows all entries on the link.
+      isBehind: (peerId) => progressOf(shards.sole, peerId)?.isFullySent !== true,
+      streamedBytes: () => batches.counters.bytes + host.store.counters.bytes,
       hasRecovered: () => this.hasRecovered,
     })
-  }
-
-  #makeOrphans(deps: ReplicationDeps): OrphanedWrites {
-    return new OrphanedWrites({
+    this.rebalance = new Rebalance({
       ...deps,
-      timeMs: () => deps.space.hlc.timeMs(deps.clock.wallMs()),
-      isRepairedSince: (slot, ms) => this.repair.repaired.isRepairedSince(slot, ms, deps.roles),
+      completeSlots: {
+        isComplete: (slot) => view.isReadable(slot),
+        areComplete: (first, last) => areReadable(view, first, last),
+      },
+      received: () => ({ keys: host.counters.keysReceived, bytes: host.counters.bytesReceived }),
     })
+    this.scrub = new Scrubber({ ...deps, batches })
+    this.repair = new RepairSchedule(deps, host)
+    this.#syncSpans = node.spans && new SyncSpans(node.spans)
+    this.#tracer =
+      node.spans && new LogSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), host)
   }
 
-  #makeRepair(deps: ReplicationDeps & OwnerDeps, recovery: SlotRecovery): MeshAntiEntropy {
-    const { claims, isAnyUnreachable, node, roles } = deps
-    return new MeshAntiEntropy({
-      ...deps,
-      recovery,
-      intervalMs: () => (node.config.is('repair') ? node.config.number('repair-interval') * 1000 : 0),
-      isAnyBehind: () => isAnyUnreachable() || this.hints.statuses().length > 0,
-      followsPrimary: (slot) =>
-        !roles.isWithdrawn(deps.selfId) &&
-        claims.holderOf(slot) === roles.primaryId(slot) &&
-        this.atomic.copies.admitRead(slot),
-    })
-  }
-
-  /**
-   * Called when local data changes outside the primary's replication stream. `slot` is undefined if whole databases
-   * changed.
-   */
-  #onUnreplicated(slot: number | undefined): void {
-    this.atomic.copies.forget(slot)
-    if (slot === undefined) {
-      this.held.end()
-      this.#deps.onDatabasesChanged()
+  /** Installs the core's hooks in the store. */
+  attach(): void {
+    const { effects, isEdge, roles, space } = this.#deps
+    effects.route = this.#tracer ?? this.batches
+    effects.isOn = !isEdge
+    space.expiryClock = new PrimaryExpiry(roles)
+    space.databaseObserver = this.watchHistory
+    space.onExpired = (ref) => this.batches.recordExpiry(ref)
+    space.onUnreplicated = (slot) => {
+      if (slot !== undefined) return
+      // Leases track changes by slot, and a flush or swap names none.
+      this.#endLeases()
+      this.#listeners.onDatabasesChanged()
     }
-    if (slot === undefined || this.#deps.roles.roles[slot] === SERVING) this.leases.revokeAll()
   }
 
-  #repairPeer(peerId: string, done: (isDone: boolean) => void): void {
-    if (this.#deps.node.config.is('repair')) this.repair.antiEntropy.repairPeer(peerId, done)
-    else done(false)
+  createLease(ports: LeasePorts): PrimaryLease {
+    this.#lease = new PrimaryLease({ ...this.#deps, ...ports, shards: this.host.shards })
+    return this.#lease
   }
 
-  /** Applies the directives now and after each change. */
-  #watchConfig(config: Config): void {
-    const { hints, importing, readRepair } = this
-    const apply = (): void => {
-      importing.throttle.tokensPerSecond = config.number('rebalance-rate')
-      importing.limits.streamsMax = config.number('rebalance-concurrency')
-      importing.limits.isYielding = config.is('rebalance-yield')
-      importing.limits.isOn = config.is('rebalance')
-      readRepair.limits.isOn = config.is('read-repair')
-      hints.limits.isOn = config.is('hinted-handoff')
-      hints.limits.ttlMs = config.number('hints-max-age') * 1000
-      hints.limits.countMax = config.number('hints-max-count')
-      hints.limits.countPerPeerMax = config.number('hints-max-count-per-node')
-      hints.limits.bytesPerPeerMax = config.number('hints-max-bytes-per-node')
+  createRollback(): Rollback {
+    const onDamaged = (): void => {
+      this.#roleTracker.update('all')
+      this.host.requestTick()
     }
-    apply()
-    for (const name of WATCHED_DIRECTIVES) config.onChange(name, apply)
+    return new ShardRollback({ ...this.#deps, writer: this.batches, onDamaged })
   }
 
-  /** True if no slot of this node is recovering or being copied, and no placement mode switch is blocking requests. */
+  // State
+
   get hasRecovered(): boolean {
-    return this.recovery.pendingCount === 0 && !this.placementSwitch.isSealed
+    return this.missingCount === 0 && this.#deps.roles.recoveringSlot === -1
   }
 
-  /** Called at the end of each event loop iteration, after the batches were sent. */
-  flush(): void {
-    this.transfer.flush()
-    this.placementSwitch.flush()
-    this.readIndex.flush()
-    this.readRepair.flush()
+  /** While a voter is missing, this node may be about to replace it. */
+  get isStandby(): boolean {
+    const { members, roles, selfId } = this.#deps
+    const { decided, voterIds } = this.#roleTracker.routes[0]!
+    if (!roles.isSinglePrimary || decided.primaryId === undefined) return false
+    const isOwner = voterIds.includes(selfId) || members.placement.numberOf(selfId) >= 0
+    return (
+      voterIds.length >= members.replicationFactor &&
+      !isOwner &&
+      decided.primaryId === this.announcedPrimaryId
+    )
   }
 
-  /** Called after the slot owners and the slot roles have changed. */
-  onOwners(): void {
-    this.atomic.copies.forget()
-    this.leases.onOwners()
-    this.held.end()
-    this.past.follow(this.#deps.roles.table)
-    this.migrating.onOwners()
-    this.recovery.onOwners()
+  get missingCount(): number {
+    return this.localCopies.missingCount
   }
 
-  /** The mesh removed this node, so it missed writes: its copies count as incomplete until they have been compared. */
-  onSelfRemoved(): void {
-    this.recovery.forgetAll()
-    this.migrating.onOut()
+  /** Nobody knows how large the copy would become, so this is the amount by which the last attempt exceeded `maxmemory`. */
+  get missingBytes(): number {
+    return this.missingCount === 0 ? 0 : this.#outOfMemory.excessBytes
   }
 
-  /** Resets replication state before this node, which no longer owns any slots, joins another mesh. */
-  forgetMesh(): void {
-    this.claims.forgetMesh()
-    this.past.forgetMesh()
-    this.migrating.forgetMesh()
-    this.atomic.tails.forgetMesh()
-    this.placementSwitch.forgetMesh()
-    this.#deps.space.terms.fill(0)
+  get migratingCount(): number {
+    return this.localCopies.migratingCount
   }
 
-  /** Treats a peer that has withdrawn like one whose link is down: it gets hints instead of writes. */
-  onPeerStatus({ id, isLinkUp, nodeMeta }: PeerStatus): void {
-    const isWithdrawn = nodeMeta.disk?.isWithdrawn === true
-    if (isWithdrawn) this.writes.batches.onPeerWithdrawn(id)
-    if (isWithdrawn === this.#withdrawnIds.has(id)) return
-    // Its next lease must not rely on comparisons from before the gap.
-    this.leases.revokeAll()
-    if (isWithdrawn) {
-      this.#withdrawnIds.add(id)
-      this.hints.onPeerDown(id)
-    } else {
-      this.#withdrawnIds.delete(id)
-      if (isLinkUp) this.hints.onPeerUp(id)
+  get droppingCount(): number {
+    return this.localCopies.droppingCount
+  }
+
+  get awaitedIds(): string[] {
+    return this.#deps.isEdge ? [] : this.host.awaitedIds
+  }
+
+  get memberIds(): string[] {
+    return [...new Set(this.host.shards.members.map(nodeOf))]
+  }
+
+  get lostDiskIds(): readonly string[] {
+    return [...new Set(this.host.shards.all.flatMap(({ lostDisks }) => lostDisks))]
+  }
+
+  get laggingIds(): string[] {
+    const { followers } = this.host.shards
+    const lagging = followers.filter(({ isCaughtUp, throttle }) => throttle.isSuspended && !isCaughtUp)
+    return [...new Set(lagging.map(({ nodeId }) => nodeId))]
+  }
+
+  get hasUnsettledWrites(): boolean {
+    return this.batches.hasOpen || this.batches.waitingCount > 0
+  }
+
+  /** With the default strategy, only the voters decide who serves. An operator who chose another one wants it enforced. */
+  get refusal(): string | undefined {
+    const { members, node } = this.#deps
+    return members.isDowned && node.config.text('split-brain-strategy') !== 'keep-majority' ? DOWN : undefined
+  }
+
+  /** This holds for at most one node, on a side of a partition that can commit in every shard. */
+  get leadsMajority(): boolean {
+    const { roles } = this.#deps
+    const isLeading = this.host.shards.at(0)?.primary?.readObstacle === null && this.refusal === undefined
+    return isLeading && !roles.hasQuorumLoss && roles.shards.every(({ primaryId }) => primaryId !== undefined)
+  }
+
+  get announcedPrimaryId(): string | undefined {
+    return this.#roleTracker.announcedPrimaryId
+  }
+
+  get electionCount(): number {
+    return this.host.shards.all.reduce((sum, { state }) => sum + state.term, 0)
+  }
+
+  get keysSent(): number {
+    return this.host.counters.keysSent
+  }
+
+  get keysReceived(): number {
+    return this.host.counters.keysReceived
+  }
+
+  get transferProgress(): number {
+    return this.keysSent + this.keysReceived
+  }
+
+  isComplete(slot: number): boolean {
+    return this.localCopies.isComplete(slot)
+  }
+
+  isMigrating(slot: number): boolean {
+    return this.localCopies.isMigrating(slot)
+  }
+
+  isBehind(peerId: string): boolean {
+    return this.host.shards.all.some((shard) => progressOf(shard, peerId)?.isReplicating === false)
+  }
+
+  markWrites(): (peerId: string, slot: number) => boolean {
+    const { shards } = this.host
+    const lastIndexes = new Map(shards.led.map(({ primary, state }) => [primary, state.log.lastIndex]))
+    return (peerId, slot) => {
+      const shard = shards.at(slot)
+      const progress = progressOf(shard, peerId)
+      if (progress?.isReplicating !== true) return false
+      // A later primary's log has the writes that this node has kept.
+      return progress.matchIndex >= (lastIndexes.get(shard!.primary) ?? shard!.state.log.lastIndex)
     }
   }
 
-  /** Called when a peer is permanently evicted. */
-  onGone(id: string): void {
-    this.#withdrawnIds.delete(id)
-    this.hints.forget(id)
-
-    this.past.forgetMember(id)
-    this.repair.repaired.forget(id)
+  /** Entries that are kept for an absent member count as hints too, one each. */
+  hints(): ReturnType<ReplicationCore['hints']> {
+    const nowMs = this.#deps.clock.monotonicMs()
+    const rows = new Map<string, ReturnType<ReplicationCore['hints']>[number]>()
+    for (const { primary, state } of this.host.shards.led) {
+      const { log } = state
+      for (const { behindSinceMs, isReplicating, matchIndex, nodeId } of primary!.followers) {
+        if (isReplicating || matchIndex === log.lastIndex) continue
+        const hasNames = matchIndex < log.baseIndex && matchIndex >= log.hints.coveredAfter
+        const { bytes = 0, count = 0, oldestMs = 0 } = rows.get(nodeId) ?? {}
+        rows.set(nodeId, {
+          nodeId,
+          count:
+            count + log.lastIndex - Math.max(matchIndex, log.baseIndex) + (hasNames ? log.hints.count : 0),
+          bytes: bytes + log.bytesAfter(matchIndex) + (hasNames ? log.hints.bytes : 0),
+          oldestMs: Math.max(oldestMs, Math.round(nowMs - behindSinceMs)),
+        })
+      }
+    }
+    return [...rows.values()]
   }
 
-  /**
-   * Stops waiting for a member that left gracefully or whose data was abandoned. Returns false if no slot was waiting
-   * for it.
-   */
-  markDataLost(id: string): boolean {
-    return this.past.markDataLost(id)
+  // Events
+
+  acknowledge(primaryId: string): void {
+    this.host.releaseAcks()
+    this.host.outbox.sendAck(primaryId)
+  }
+
+  onPreferred(nodeId: string): void {
+    const { clock, selfId } = this.#deps
+    this.#handover =
+      nodeId === selfId ? undefined : { nodeId, untilMs: clock.monotonicMs() + HANDOVER_TIMEOUT_MS }
+    this.#deps.wake()
+  }
+
+  markDataLost(nodeId: string): boolean {
+    this.#requestTick()
+    return this.host.directory.onDeparture(nodeId)
+  }
+
+  /** Called when the members, the placement or the status of a peer have changed. */
+  onMembers(): void {
+    this.#requestTick()
+  }
+
+  onLinkUp(link: Link): void {
+    if (this.#deps.isEdge) return
+    this.#notices.onLinkUp(link)
+    if (link.peer.isEdge) return
+    this.held.end(link.peer.id)
+    this.host.links.onLinkUp(link.peer.id)
+  }
+
+  /** Starting over would end the primary's claim. A peer that has seen the old link close starts over by itself. */
+  onLinkReplaced(link: Link): void {
+    if (!this.#deps.isEdge) this.#notices.onLinkUp(link)
+  }
+
+  onLinkDown(nodeId: string): void {
+    this.#notices.onLinkDown(nodeId)
+    this.#roleTracker.invalidate()
+    this.host.links.onLinkDown(nodeId)
+    this.#deps.wake()
+  }
+
+  /** This node has left its mesh, or was told that the mesh has forgotten it. */
+  forgetMesh(): void {
+    this.#shardIds.clear()
+    this.modeSwitch.follow(FIRST_EPOCH)
+    this.host.directory.forgetMesh()
+    if (!this.#deps.isEdge) this.host.renew()
+    this.#roleTracker.forgetMesh()
   }
 
   /** `share` is the fraction of its budget that background work may currently use. */
   onTick(nowMs: number, share: number): void {
-    this.writes.batches.onTick(this.#deps.clock.pausableMs())
-    this.importing.onTick()
-    this.stalePrimaries.onTick(nowMs)
-    this.recovery.onTick(nowMs)
-    this.migrating.onTick(nowMs)
-    this.rebalance.onTick(nowMs)
-    this.hints.onTick(nowMs, share)
-    this.readIndex.onTick(nowMs)
-    this.uncommitted.onTick(this.#deps.clock.pausableMs())
+    this.held.onTick()
+    this.#roleTracker.invalidate()
+    const hasCopies = this.missingCount === 0 && this.#deps.members.isReady
+    if (hasCopies) this.#outOfMemory.excessBytes = 0
+    this.offsets.onTick(nowMs)
+    if (this.#deps.isEdge) return
+    this.host.onTick(nowMs)
+    this.#notices.onTick(nowMs)
+    this.watchHistory.onTick()
     this.repair.onTick(nowMs)
     this.scrub.onTick(nowMs, share)
-    this.orphans.onTick(nowMs)
-    this.atomic.onTick()
-    this.held.onTick()
-    this.offsets.onTick(nowMs)
+    this.rebalance.onTick(nowMs)
   }
 
-  /**
-   * Returns whether the sender's term is current. If so, this node promises to reject older terms, as in Paxos, and
-   * recovers the slot again if it was the primary.
-   */
-  admitEffects(slot: number, senderId: string, term: number): boolean {
-    const isLocalPrimary = this.#deps.roles.roles[slot] === SERVING
-    if (!this.claims.promiseIfCurrent(slot, senderId, term)) return false
-    if (isLocalPrimary) this.recovery.onPreempted([slot])
-    return true
+  /** Called at the end of each event loop iteration, before the replies to forwarded requests are sent. */
+  flush(): void {
+    if (this.#handover !== undefined) this.#handOver(this.#handover)
+    for (const shard of this.host.shards.all) {
+      if (shard.primary === null) continue
+      shard.primary.hasLeaseHolders = this.leases.count > 0
+      this.#resignIfUnfit(shard)
+    }
+    this.host.flush()
+    this.#roleTracker.flush()
   }
 
-  /**
-   * Records the term of a received entry, deposing this node if it is a primary with a lower term. Returns false if the
-   * term is implausibly high.
-   */
-  noteTerm(slot: number, term: number): boolean {
-    if (!this.claims.isPossible(slot, term)) return false
-    const isNewTerm = this.claims.learn(slot, term)
-    if (isNewTerm && this.#deps.roles.roles[slot] === SERVING) this.recovery.onPreempted([slot])
-    return true
+  #requestTick(): void {
+    this.#roleTracker.invalidate()
+    if (!this.#deps.isEdge) this.host.requestTick()
+    this.#deps.wake()
   }
+
+  /** An operator is waiting, so this skips the tenure and the backoff of the shard's own transfers. */
+  #handOver({ nodeId, untilMs }: { nodeId: string; untilMs: number }): void {
+    const { clock, members } = this.#deps
+    const shard = this.host.shards.sole
+    const target = this.host.links.memberAt(nodeId)
+    this.batches.propose()
+    const isOver = members.preferredId !== nodeId || !shard?.primary || clock.monotonicMs() >= untilMs
+    if (isOver || (target !== undefined && shard.primary!.transferTo(target))) this.#handover = undefined
+  }
+
+  /** A node with a disk stays a voter when it shuts down, or when its disk is bad. Neither can wait for the end of a backoff. */
+  #resignIfUnfit({ descriptor, primary }: Shard): void {
+    const { members, selfId } = this.#deps
+    if (!members.hasResigned && !members.hasSteppedDown) return
+    const { directory, links } = this.host
+    this.batches.propose()
+    for (const nodeId of directory.desiredOwners(descriptor)) {
+      const target = links.memberAt(nodeId)
+      if (nodeId === selfId || (target !== undefined && primary!.transferTo(target))) return
+    }
+  }
+
+  #endLeases(): void {
+    this.held.end()
+    this.leases.revokeAll()
+  }
+
+  #beforeReceive(nodeId: string, { body }: ShardMessage, { stableIndex }: Envelope): void {
+    this.watchHistory.setHidden(true)
+    // A sync changes keys without telling the lease which ones.
+    if (body.type !== 'append') return this.held.end()
+    this.held.onBatchProgress(nodeId, stableIndex)
+    this.#tracer?.beforeApply(nodeId, body)
+  }
+
+  #afterReceive(nodeId: string): void {
+    this.watchHistory.setHidden(false)
+    if (this.leases.count > 0)
+      this.leases.onAcknowledged(nodeId, progressOf(this.host.shards.sole, nodeId)?.matchIndex ?? 0)
+  }
+
+  #afterStep(scope: StepScope): void {
+    const { counters, isUnlogged, shards } = this.host
+    this.#roleTracker.update(scope)
+    this.#tracer?.afterStep()
+    this.#syncSpans?.afterStep(shards.followers)
+    if (shards.all !== this.#shards) this.#onNewShards(shards.all)
+    if (counters.syncsOutOfMemory !== this.#outOfMemory.count) this.#onOutOfMemory()
+    if (counters.unconfirmedFailovers !== this.#unconfirmedFailovers) {
+      this.#unconfirmedFailovers = counters.unconfirmedFailovers
+      this.#listeners.onUnconfirmedLoss()
+    }
+    if (isUnlogged !== this.#wasUnlogged) {
+      this.#wasUnlogged = isUnlogged
+      this.#updateWatchHistory()
+      this.#listeners.onRolesChanged(false)
+    }
+    const { isEdge, members } = this.#deps
+    if (!members.isReady && !isEdge && (this.localCopies.hasCaughtUp || this.isStandby))
+      this.#listeners.onCaughtUp()
+  }
+
+  /** The forced elections that created a node's first shards were before its time. */
+  #onNewShards(shards: readonly Shard[]): void {
+    this.#shards = shards
+    if (shards.length === 0) return
+    const known = this.#shardIds
+    this.#shardIds = new Set(shards.map(({ descriptor }) => descriptor.id))
+    const winners = shards.flatMap(({ descriptor: { id, origin } }) =>
+      origin.kind === 'forced' && known.size > 0 && !known.has(id) ? nodeOf(origin.winner) : [],
+    )
+    for (const winnerId of new Set(winners)) this.#listeners.onForcedElection(winnerId)
+  }
+
+  #onOutOfMemory(): void {
+    const { node, space } = this.#deps
+    const [maxmemory, used] = [node.config.number('maxmemory'), Math.ceil(space.usedBytes())]
+    if (this.#outOfMemory.excessBytes === 0)
+      node.log.warning(INSUFFICIENT_CAPACITY_MESSAGE, { maxmemory, used })
+    this.#outOfMemory.count = this.host.counters.syncsOutOfMemory
+    this.#outOfMemory.excessBytes = Math.max(1, used - maxmemory)
+  }
+
+  #updateWatchHistory(): void {
+    const isServing = this.#deps.roles.shards.some(({ role }) => role === SERVING)
+    if (isServing && !this.host.isUnlogged) this.watchHistory.start()
+    else this.watchHistory.stop()
+  }
+
+  // The methods below run during construction, so they use `this` only inside callbacks.
+
+  #hostListeners(): HostListeners {
+    return {
+      afterStep: (scope) => this.#afterStep(scope),
+      beforeReceive: (nodeId, message, envelope) => this.#beforeReceive(nodeId, message, envelope),
+      afterReceive: ({ nodeId }) => this.#afterReceive(nodeId),
+      beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
+      onLinkChanged: () => this.#lease!.update(),
+      onConflictingHistory: (nodeId) => this.#listeners.onConflictingHistory(nodeId),
+      needsLog: () => this.#listeners.needsLog(),
+    }
+  }
+
+  #roleListeners(): RoleListeners {
+    return {
+      onElected: ({ descriptor }) => {
+        // The indexes of an earlier term may be higher than those of this log.
+        this.leases.batchOf.fill(0)
+        this.batches.batchAt(descriptor.slots.first)!.messages.onElected()
+      },
+      beforeServing: ({ descriptor: { slots }, state }) => {
+        slots.fill(this.#deps.space.terms, state.term)
+        this.watchHistory.beforeServing(slots)
+        this.batches.batchAt(slots.first)!.messages.beforeServing()
+        this.#listeners.beforeServing(slots)
+      },
+      onSuspended: (slots) => {
+        this.watchHistory.forget(slots)
+        this.leases.revokeAll()
+        this.#listeners.onSuspended(slots)
+      },
+      onChanged: (hasPrimaryChanged, haveVotersChanged) => {
+        if (hasPrimaryChanged || haveVotersChanged) this.#endLeases()
+        if (!this.host.isUnlogged) this.#updateWatchHistory()
+        this.#lease!.update()
+        this.#notices.announce()
+        this.#listeners.onRolesChanged(hasPrimaryChanged)
+      },
+    }
+  }
+}
+
+function progressOf(shard: Shard | undefined, nodeId: string): Progress | undefined {
+  if (!shard?.primary) return undefined
+  let found: Progress | undefined
+  for (const progress of shard.primary.followers) {
+    // The predecessor of a restarted node may still be in the configuration.
+    if (progress.nodeId === nodeId && (found === undefined || progress.isReplicating)) found = progress
+  }
+  return found
+}
+
+function areReadable(view: ReplicaView, first: number, last: number): boolean {
+  for (let slot = first; slot <= last; slot++) if (!view.isReadable(slot)) return false
+  return true
 }

@@ -37,7 +37,7 @@ export interface MeshRoutingDeps
     Pick<LeasePorts, 'edge' | 'wasReportedBusy'>,
     Pick<InternalCommandsDeps, 'watchTokens'>,
     Pick<RouterDeps, 'evictionSettings'>,
-    Pick<RoutingDeps, 'batches' | 'readIndex' | 'copies' | 'onDatabasesSwapped'> {
+    Pick<RoutingDeps, 'batches' | 'readIndex'> {
   readonly members: MeshMembers
   readonly eviction: FullOwners
   createLease(ports: LeasePorts): ServingLease
@@ -135,7 +135,6 @@ export class MeshRouting {
       run,
       onDatabasesChanged: () => this.replyCache.onDatabasesChanged(),
       onWaitResult: (peerId: string) => this.replyCache.onDataFrom(peerId),
-      reachablePeers: () => members.reachableIds,
       formerRelayTo: (peerId: string) => pool.formerRelayTo(peerId),
     }
     this.internal = new InternalCommands({ ...deps, lease: () => this.lease })
@@ -188,6 +187,7 @@ export class MeshRouting {
     const resumeId = ++this.#resumeCount
     this.router.isThawing = true
     this.replyCache.onThaw()
+    this.requests.forwards.onProcessResumed()
     clock.after(RESUME_DELAY_MS, () =>
       soon(() => {
         if (resumeId !== this.#resumeCount) return
@@ -195,13 +195,6 @@ export class MeshRouting {
         this.release([NO_OWNERS])
       }),
     )
-  }
-
-  /** The slots whose recovery a client waits for. */
-  get awaitedSlots(): Set<number> {
-    const { slots } = this.parking
-    for (const slot of this.requests.fencing.awaitedSlots) slots.add(slot)
-    return slots
   }
 
   /** Resumes requests parked for these slots: the slots have recovered, or have another primary. */
@@ -222,6 +215,5 @@ export class MeshRouting {
     this.requests.backlog.onTick(nowMs)
     this.requests.refused.onTick()
     this.requests.fencing.onTick(nowMs)
-    this.scatterGather.databases.onTick()
   }
 }

@@ -16,7 +16,10 @@ export const metrics = {
   replication_factor: { help: 'Number of copies of each key.' },
   slots: {
     label: 'state',
-    help: 'Hash slots by state: this node is their primary (`serving`), is catching up before serving them as primary (`recovering`), is importing them (`importing`), or is migrating them to other nodes (`migrating`).',
+    help: 'Hash slots by state: this node is their primary (`serving`), has been elected but cannot serve them yet (`recovering`), knows no primary that can serve them (`unavailable`), should store them but has no complete copy yet (`importing`), or is handing them over to other nodes (`migrating`).',
+  },
+  elections_won_total: {
+    help: 'How often this node became the primary of a shard: after a failure, a handover, a split or a merge.',
   },
   clock_skew_seconds: { help: "Offset of this node's wall clock from the median clock of all data nodes." },
   heartbeats_total: {
@@ -42,32 +45,37 @@ export const metrics = {
   commit_estimate_seconds: {
     help: 'Estimated time for this owner to commit a write as the single primary, from its round trips to a quorum, scheduling delay and sync time.',
   },
+  syncs_total: {
+    label: 'result',
+    help: 'Syncs by which this primary brought a new, lagging or damaged replica up to date, by result.',
+  },
   hints_total: {
     label: 'result',
-    help: 'Hints recorded for unreachable owners, by result. The `dropped` result means that a limit was reached or the owner refused the write.',
+    help: 'Keys whose names were kept when their log entries were trimmed before a replica had them (`queued`), that a sync then compared (`replayed`), or that were `dropped` at a limit or by a flush.',
   },
   read_repairs_total: {
     label: 'result',
-    help: 'Read repair: keys compared with all owners after a read, and older values replaced at an owner.',
+    help: 'Read repair: keys `compared` with the replicas after a read at level ALL, and replicas that differed and are `repaired`.',
   },
   bus_connections_evicted_total: {
     help: 'Connections to the bus port that sent nothing and were closed to make room for others.',
   },
-  batches_sent_total: { help: 'Batches of writes sent to other owners.' },
+  batches_sent_total: { help: 'Batches of writes that this primary appended to its log.' },
   batches_unconfirmed_total: {
     label: 'result',
-    help: 'Batches of writes that a replica did not acknowledge, because it timed out, refused some of the writes or was unreachable.',
+    help: 'Batches of requests that this primary could not confirm: too few replicas replied in time (`expired`), or the writes were rolled back after a failover (`refused`).',
   },
   effects_applied_total: { help: 'Replicated writes applied on this node.' },
-  effects_gaps_total: { help: 'Replicated writes that depend on a write this node is missing.' },
-  effects_refused_total: { label: 'reason', help: 'Replicated writes refused by this node.' },
-  doubts_total: {
-    label: 'result',
-    help: 'Writes that did not reach a quorum in time, by whether they committed later or failed with -TIMEOUT.',
+  effects_gaps_total: {
+    help: 'Log entries that could not be applied because this copy was damaged. A sync then repairs it.',
   },
   requests_forwarded_total: {
     label: 'result',
     help: 'Client requests forwarded to the primary of their key.',
+  },
+  lost_replies_total: {
+    label: 'result',
+    help: 'Forwarded writes whose reply was lost. It was found in the log (`delivered`), the write had not run and was `resent`, or the outcome stayed `unknown`.',
   },
   primary_round_trip_seconds: {
     scale: 0.001,
@@ -119,16 +127,11 @@ export const metrics = {
   relay_bytes_total: { help: 'Bytes that this node has relayed between other nodes.' },
   rebalance_keys_total: {
     label: 'direction',
-    sequence: ['in', 'out', 'pushed'],
-    help: 'Keys transferred by rebalancing. The `in` direction also counts keys fetched by repair.',
+    help: 'Keys transferred by syncs, for rebalancing and for repair.',
   },
   rebalance_bytes_total: {
     label: 'direction',
-    help: 'Bytes transferred by rebalancing. The `in` direction also counts bytes fetched by repair.',
-  },
-  rebalance_slots_total: { label: 'result', help: 'Slots fetched from other owners, by result.' },
-  entries_oversized_total: {
-    help: 'Entries too large to send to another owner. Writes that would create one are refused, so a nonzero value indicates a bug.',
+    help: 'Bytes of the keys and values transferred by syncs, for rebalancing and for repair.',
   },
   rebalances_total: {
     help: 'Completed rebalances, in which this node imported all of its newly assigned slots.',
@@ -140,12 +143,14 @@ export const metrics = {
     label: 'reason',
     help: 'Time for which rebalancing paused: at the rate limit, or to yield to clients.',
   },
-  repair_cycles_total: { label: 'result', help: 'Comparisons with another owner (anti-entropy), by result.' },
-  repair_keys_total: {
-    label: 'direction',
-    help: 'Keys repaired by anti-entropy, on this node and on other owners.',
+  repair_cycles_total: {
+    label: 'result',
+    help: 'Comparisons of this primary with its replicas (anti-entropy), by result.',
   },
-  repair_bytes_total: { help: 'Bytes sent and received for anti-entropy comparisons.' },
+  repair_keys_total: { help: 'Keys that this primary sent after anti-entropy had found a difference.' },
+  repair_bytes_total: {
+    help: 'Bytes of the keys and values that this primary sent after anti-entropy had found a difference.',
+  },
   repair_last_seconds: { scale: 0.001, help: 'Duration of the latest anti-entropy comparison.' },
   scrub_passes_total: { help: 'Completed passes of the background scrub over the keys of this primary.' },
   scrub_last_pass_seconds: { scale: 0.001, help: 'How long the latest pass of the scrub took.' },
@@ -160,10 +165,10 @@ export const metrics = {
   scrub_unresolved_keys: {
     help: 'Keys with differing copies that the scrub could not repair. They require operator action.',
   },
-  tombstones: { help: 'Tombstones kept for deleted keys.' },
+  tombstones: { help: 'Recently deleted keys that this primary remembers for `WATCH`.' },
   tombstones_purged_total: {
     label: 'result',
-    help: 'Tombstones purged: at their age limit, or early because there were too many.',
+    help: 'Tombstones purged at their age limit (`collected`), or early because there were too many (`dropped`). Either can abort a transaction that watches a missing key.',
   },
   local_health_score: { help: 'Local health score of the failure detector (Lifeguard); 0 is healthy.' },
 } satisfies Record<string, StatMetric>
@@ -174,10 +179,7 @@ function metricFromStats([name, metric]: [string, StatMetric]): Metric {
     const stats = mesh.filter((stat) => stat[2] === metric)
     const values = stats.map(([, value, , labelValue = '']) => [labelValue, Number(value) * scale] as const)
     values.sort(([a], [b]) => sequence.indexOf(a) - sequence.indexOf(b))
-    // Some stats exist on only one of the replication cores.
-    return label === undefined && values.length > 0
-      ? singleSample(values[0]![1])
-      : labeledSamples(label ?? '', values)
+    return label === undefined ? singleSample(values[0]![1]) : labeledSamples(label, values)
   }
   const labelNames = label === undefined ? [] : [label]
   return { name, labelNames, kind: name.endsWith('_total') ? 'counter' : 'gauge', help, read }
@@ -207,14 +209,14 @@ export const meshMetrics: readonly Metric[] = [
     name: 'hints',
     kind: 'gauge',
     labelNames: ['node'],
-    help: 'Hints for unreachable owners, by the name of the owner.',
+    help: 'Log entries and hints that this primary keeps for an absent or lagging replica, by its name.',
     read: hintsByOwner('count'),
   },
   {
     name: 'hint_bytes',
     kind: 'gauge',
     labelNames: ['node'],
-    help: 'Size of the stored hints.',
+    help: 'Size of the log entries and hints that this primary keeps for an absent or lagging replica.',
     read: hintsByOwner('bytes'),
   },
   {

@@ -161,7 +161,7 @@ function addInspectionCommands(add: AddCommand): void {
 
 function addManagementCommands(add: AddCommand): void {
   overHttp(add('repair', 'Compare all replicas and repair differences'))
-    .option('--slot <NUMBER>', 'Repair only this slot')
+    .option('--slot <NUMBER>', 'With --deep, compare the values of only this slot')
     .option('--deep', 'Also compare values, and replace copies that differ from the majority')
   overHttp(add('drain', "Hand over a node's keys and stop it"))
     .argument('<NODE>')

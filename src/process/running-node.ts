@@ -16,12 +16,10 @@ import { VERSION } from '../config/version.ts'
 import { publishedSecrets } from '../config/weaknesses.ts'
 import { DiskFailure } from '../disk/data-directory.ts'
 import { Disk } from '../disk/disk.ts'
-import { FORMATS } from '../disk/manifest.ts'
 import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
 import { containerTooSmall } from '../log/memory-messages.ts'
 import { TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../log/tls-refusals.ts'
-import { coreIn } from '../membership/core-switch.ts'
 import { meshSettings } from '../membership/settings.ts'
 import {
   addressesOf,
@@ -157,8 +155,7 @@ export class RunningNode {
     this.#directory = directory
     directory.make()
     await directory.lock()
-    const format = FORMATS[config.is('mesh') ? coreIn(process.env) : 'legacy']
-    this.#disk = new Disk(this.node, { directory, format, after, soon, monotonicMs, wallMs: ports.wallMs })
+    this.#disk = new Disk(this.node, { directory, after, soon, monotonicMs, wallMs: ports.wallMs })
   }
 
   /** Loads the persisted data, while clients get -LOADING. Returns false if the node was stopped in the meantime. */
@@ -370,7 +367,6 @@ function openBus(
     reachableHost(hosts),
     hosts,
     overrides.disk?.manifest.current?.owner.id,
-    coreIn(process.env),
   )
   const options = { bindHosts: hosts, seeds: config.list('seeds'), ...overrides, timers, onError }
   return openMesh(node, settings, options).catch(

@@ -24,17 +24,6 @@ export interface PeerPort {
   ): void
 }
 
-/** Flags of the verb `read`. */
-export const READ_VERSIONS = 0
-export const READ_ENTRIES = 1
-/**
- * Read only from a fully recovered copy of the slot, so that a missing entry in the reply proves the key does not
- * exist.
- */
-export const READ_AUTHORITATIVE = 2
-/** The reader is becoming primary and has already collected the uncommitted multi-key writes (atomic/tail-recovery.ts). */
-export const READ_AS_CLAIMANT = 4
-
 /** A key in a physical database; `key` holds its own copy of the bytes. */
 export interface KeyName {
   readonly database: number

@@ -1,6 +1,6 @@
 /**
- * What routing needs from replication. The consensus core (src/shard-host) and the protocol in this directory both provide it,
- * until the latter is deleted. A *batch number* of the one is a log index of the other.
+ * What routing needs from replication, which is in a higher layer. A *batch* is a log entry with the writes of one event loop
+ * iteration, and its number is its index.
  */
 import type { Barrier } from './writes/reply-barrier.ts'
 
@@ -27,35 +27,19 @@ export interface PendingWrites {
   skipCommit(): void
   /** Makes the barrier wait for the writes that the current request has touched. */
   joinTouched(barrier: Barrier): void
-  /** Makes the barrier wait for all writes that have been sent, or at least for those in the shard of `requestSlot`. */
-  joinWaiting(barrier: Barrier): void
   /** The batch whose application by this peer commits the touched writes, or 0 if its copy is not enough. */
   lastSharedWith(peerId: string): number
   /** Sends the open writes now. Must not be called in the middle of a request. */
   flush(): void
   /** Sends the writes to all replicas without the usual delay. */
   expedite(): void
-  /** Only on the legacy core, where a flush is not a write (routing/scatter/flush-and-swap.ts). */
-  expectFlush?(withinMs: number): void
 }
 
 /** Confirms that requests without effects have seen the latest committed data. */
 export interface ReadConfirmations {
   /** Whether the current request needs a confirmation. */
   readonly hasNoted: boolean
-  /** Whether errors need one too, and so do reads without keys, such as DBSIZE. */
-  readonly confirmsAllReplies: boolean
-  /** Whether another node may have an unacknowledged write that could still take effect. */
-  readonly mayHaveOrphans: boolean
-  note(
-    database: number,
-    key: Buffer,
-    start: number,
-    end: number,
-    slot: number,
-    wantsAll: boolean,
-    isWrite?: boolean,
-  ): void
+  note(database: number, key: Buffer, start: number, end: number, slot: number, wantsAll: boolean): void
   noteSlot(slot: number): void
   forget(): void
   join(barrier: Barrier): void
@@ -65,35 +49,21 @@ export interface ReadConfirmations {
   confirm(slots: readonly number[], done: (isConfirmed: boolean) => void): void
 }
 
-/** Whom this node recognizes as the primary. */
-export interface Terms {
-  termOf(slot: number): number
-  /** Empty if there is none. */
-  holderOf(slot: number): string
-  /** Whether this node remembers all its votes for the slot. */
-  isInformed(slot: number): boolean
-  /** The term in which this node follows the peer in all slots, or 0. */
-  allSlotsTermOf(peerId: string): number
-}
-
-/** What this replica has received from its primary. */
-export interface ReceivedWrites {
+/** Whom this node recognizes as the primary, and what it has received from that node. */
+export interface ReplicaState {
   readonly counters: { readonly applied: number }
   /** For each slot, the last batch that has changed it. */
   readonly batchOf: Float64Array
+  /** Whether this node's copy is complete, and so may serve reads. */
+  isReadable(slot: number): boolean
+  termOf(slot: number): number
+  /** The primary whose term this node has accepted, or empty if there is none. */
+  holderOf(slot: number): string
+  /** Whether this node follows the peer in all slots. */
+  followsInAllSlots(peerId: string): boolean
   receivedUpTo(primaryId: string): number
   /** Whether this replica has applied everything from the primary up to this batch, and has not voted for another since. */
   hasApplied(primaryId: string, batch: number): boolean
-  /** Only on the legacy core, like `PendingWrites.expectFlush`. */
-  onFlush?(database: number, version: number, nowMs: number): void
-}
-
-/** Whether this replica's copy may serve reads. */
-export interface ReadableCopies {
-  /** False while even single keys must not be read. */
-  isReadable(slot: number): boolean
-  /** Whether several keys can be read without seeing a part of a transaction. */
-  admitRead(slot: number): boolean
 }
 
 /** The primary's permission to serve reads at level ONE without a confirmation. */
@@ -120,4 +90,16 @@ export interface LeasePorts {
   onProcessResumed(): void
   /** Set on an edge node, which has no slots and detects process pauses itself in this callback. */
   readonly edge?: { onTurn(): void } | undefined
+}
+
+/** The replicas that serve reads under a lease (leases/granted-leases.ts). */
+export interface LeaseHolders {
+  /** Last batch number per slot. */
+  readonly batchOf: Float64Array
+  /** Called before a frame is sent. Returns true if the peer holds a lease and a reply is waiting for its ack. */
+  awaits(peerId: string, number: number): boolean
+  /** Returns the stable batch number to report to this peer. `sending` is the batch currently being sent. */
+  stableFor(peerId: string, sending?: number): number
+  onAcknowledged(peerId: string, upTo: number): void
+  revoke(peerId: string): void
 }

@@ -10,10 +10,8 @@
  * (router.ts) and limits the reply size (reply-limit.ts).
  *
  * In single-primary mode, the connection is closed when a write's outcome is unknown, as a crashed Redis would. Every
- * client library handles that, whereas an unfamiliar error kills a Celery worker. Before closing, the coordinator
- * checks whether the write was replicated to any other node (in-doubt-frames.ts). If not, the write is retried like a
- * read: on at most one other node, and only if it is simple and small. On the Raft core, the log tells instead what has
- * become of the write (resolver.ts).
+ * client library handles that, whereas an unfamiliar error kills a Celery worker. Usually it does not come to that,
+ * because the log tells what has become of the write (resolver.ts).
  */
 
 import { type Args, ObjectPool } from '../../resp/index.ts'
@@ -33,13 +31,10 @@ import {
   clientFlagsOf,
   clientOf,
   HAS_VOTE,
-  headAt,
   headOf,
   IS_FILL,
-  IS_REPEATABLE,
   IS_RESENT,
   isDeferred,
-  isRepeatable,
   replyEndsOf,
   writeHead,
   writeRequests,
@@ -55,7 +50,6 @@ import {
   newItem,
   type Tries,
 } from './forwarding/forward-frame.ts'
-import type { InDoubtFrames } from './forwarding/in-doubt-frames.ts'
 import { OK } from './forwarding/merge-replies.ts'
 import { RETRY_BYTES_MAX, recoveryActionOf } from './forwarding/recovery-action.ts'
 import {
@@ -89,13 +83,9 @@ export interface ForwardPorts
   extends Pick<FetcherPorts, 'clock' | 'connectionOf' | 'distanceMs' | 'linkSerial'> {
   readonly fences: Pick<Fencing, 'issue' | 'whenFenced'>
   readonly tracer: ForwardTracer | null
-  readonly inDoubt: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
-  /** Replaces `inDoubt` if the primary has a log. */
-  readonly resolver?: Resolver | undefined
+  readonly resolver: Resolver
   /** The clock for client deadlines. It pauses while a node is busy (pausable-clock.ts). */
   pausableMs(): number
-  /** Whether a write forwarded now may be retried on the next primary. */
-  mayRepeat(): boolean
   /**
    * Whether this node owns the slot and recognizes the peer as its elected primary. If so, the request doubles as this
    * node's ReadIndex confirmation.
@@ -254,7 +244,7 @@ export class Forwards {
         this.#finish(frame)
       },
       onLost: (frame, item, outcome) => {
-        const needsFence = item.isWrite || (ports.resolver !== undefined && this.#hasPendingWrites(item))
+        const needsFence = item.isWrite || this.#hasPendingWrites(item)
         if (outcome !== undefined && needsFence) return this.#abandonDeferred(frame, item, outcome)
         if (outcome === undefined) this.#fail(item, UNREACHABLE)
         else this.#onNoReply(frame, item, outcome)
@@ -341,10 +331,9 @@ export class Forwards {
     const number = this.#numbers.next()
     frame.number = number
     // Sending now would overtake the in-doubt frames.
-    const { inDoubt, resolver } = this.#ports
-    if (inDoubt.isDeciding(peerId) || resolver?.isResolving(peerId))
-      return this.#onOutcome(peerId, frame, NOT_RUN)
-    resolver?.markCommits(frame)
+    const { resolver } = this.#ports
+    if (resolver.isResolving(peerId)) return this.#onOutcome(peerId, frame, NOT_RUN)
+    resolver.markCommits(frame)
     frame.previous = this.#lastFrameByPeer.get(peerId) ?? 0
     this.#lastFrameByPeer.set(peerId, number)
     this.#sent.add(number, frame)
@@ -379,12 +368,12 @@ export class Forwards {
       this.#lastFrameByPeer.set(peerId, frame.previous)
     if (outcome.kind === 'out-of-order') this.#resend(frame, outcome.lastAccepted)
     else if (outcome.kind !== 'failed' || !outcome.mayHaveRun) this.#onOutcome(peerId, frame, outcome)
-    else if (this.#ports.resolver === undefined) this.#onInDoubt(frame, outcome)
-    else this.#resolve(this.#ports.resolver, frame, outcome)
+    else this.#resolve(frame, outcome)
   }
 
   /** A read waits for the resolution too if its client has writes in flight, because it must not see a later one. */
-  #resolve(resolver: Resolver, frame: Frame, outcome: ForwardOutcome): void {
+  #resolve(frame: Frame, outcome: ForwardOutcome): void {
+    const { resolver } = this.#ports
     const { items, number, peerId } = frame
     frame.isInDoubt = true
     for (const item of items) {
@@ -401,7 +390,7 @@ export class Forwards {
     const askers = marks.map((mark) =>
       resolver.open(peerId, number, { ...mark }, (resolution) => {
         for (const [at, item] of items.entries())
-          if (!item.isDone && mark.slots.has(item.slot)) this.#recover(resolver, resolution, frame, at)
+          if (!item.isDone && mark.slots.has(item.slot)) this.#recover(resolution, frame, at)
         if (--openCount === 0) this.#onOutcome(peerId, frame, outcome)
       }),
     )
@@ -416,7 +405,8 @@ export class Forwards {
   }
 
   /** Leaves the request pending if it is unresolved. */
-  #recover({ counters }: Resolver, resolution: Resolution | undefined, frame: Frame, at: number): void {
+  #recover(resolution: Resolution | undefined, frame: Frame, at: number): void {
+    const { counters } = this.#ports.resolver
     const item = frame.items[at]!
     switch (recoveryActionOf(resolution, frame, at)) {
       case 'deliver':
@@ -440,41 +430,6 @@ export class Forwards {
     this.#complete(item, frame)
   }
 
-  /**
-   * Reroutes reads immediately. Writes stay pending until they are fenced and it is known whether they were replicated
-   * to another node.
-   */
-  #onInDoubt(frame: Frame, outcome: ForwardOutcome): void {
-    const { heads, items, number, peerId } = frame
-    frame.isInDoubt = true
-    const writes = items.filter((item) => item.isWrite && !item.isDone)
-    if (writes.length === 0) return this.#onOutcome(peerId, frame, outcome)
-    for (const item of items) {
-      if (item.isWrite || item.isDone) continue
-      this.#onNoReply(frame, item, outcome)
-      this.#complete(item, frame)
-    }
-    const repeatable = items.filter((_item, at) => isRepeatable(headAt(heads.bytes, at)))
-    let hadNoEffect = false
-    let awaitedCount = repeatable.length === 0 ? 1 : 2
-    const conclude = (): void => {
-      if (--awaitedCount > 0) return
-      if (this.#sent.get(number) !== frame) assertionFailed('A frame in doubt is not sent again.', { number })
-      for (const item of repeatable) {
-        if (!hadNoEffect || item.isDone) continue
-        this.#retryItem(frame, { ...item, tries: { ...item.tries, crashedId: peerId } })
-        this.#complete(item, frame)
-      }
-      this.#onOutcome(peerId, frame, outcome)
-    }
-    this.#fence(frame, writes, conclude)
-    if (repeatable.length === 0) return
-    this.#ports.inDoubt.decide(peerId, (lastAccepted) => {
-      hadNoEffect = lastAccepted !== undefined && isAfter(number, lastAccepted)
-      conclude()
-    })
-  }
-
   /** Settles a request that the primary deferred, after fetching its reply has failed. */
   #abandonDeferred(frame: Frame, item: ForwardItem, outcome: ForwardOutcome): void {
     const { resolver } = this.#ports
@@ -485,7 +440,7 @@ export class Forwards {
       // A late fetch may have delivered the reply in the meantime, and the item may have been reused for another
       // request.
       if (item.isDone || item.order !== order) return
-      if (resolver !== undefined) this.#recover(resolver, resolution, frame, frame.items.indexOf(item))
+      this.#recover(resolution, frame, frame.items.indexOf(item))
       if (!item.isDone) {
         this.#onNoReply(frame, item, outcome)
         this.#complete(item, frame)
@@ -493,7 +448,7 @@ export class Forwards {
       this.#finish(frame)
     }
     frame.isInDoubt = true
-    this.#fence(frame, [item], () => (resolver ? resolver.resolveDeferred(number, mark, settle) : settle()))
+    this.#fence(frame, [item], () => resolver.resolveDeferred(number, mark, settle))
   }
 
   /**
@@ -558,9 +513,8 @@ export class Forwards {
     const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), isFirstRetry)
     const vote = this.#ports.votesFor(peerId, item.slot) ? HAS_VOTE : 0
     const fill = item.isFill && item.tries === NO_TRIES ? IS_FILL : 0
-    const repeatable = this.#mayRepeat(item) ? IS_REPEATABLE : 0
     const resent = needsResendBudget(item.tries, item.isPlain) ? IS_RESENT : 0
-    writeHead(head | vote | fill | repeatable | resent, item.clientFlags, frame.heads)
+    writeHead(head | vote | fill | resent, item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder
     frame.items.push(item)
     this.#ports.tracer?.onAttempt(peerId, item)
@@ -574,11 +528,6 @@ export class Forwards {
   #countWrite({ clientFlags, isOneKey, slot }: ForwardItem, change: number): void {
     this.#writeCounts[isOneKey ? slot : SLOT_COUNT]! += change
     this.#pendingWriteCounts[clientOf(clientFlags) % CLIENT_COUNTERS]! += change
-  }
-
-  #mayRepeat({ end, isPlain, isWrite, start, tries }: ForwardItem): boolean {
-    const isEligible = isWrite && isPlain && end - start <= RETRY_BYTES_MAX && tries.crashedId === undefined
-    return isEligible && this.#ports.mayRepeat()
   }
 
   #onOutcome(peerId: string, frame: Frame, outcome: ForwardOutcome): void {
@@ -771,15 +720,18 @@ export class Forwards {
 
   #sendAgain(item: ForwardItem, raw: Buffer): void {
     const peerId = this.#ports.primaryId(item.slot)
-    const { crashedId } = item.tries
     if (this.#disconnected.has(clientOf(item.clientFlags))) this.#fail(item, UNREACHABLE)
-    // A refused connection may also come from a firewall. In that case the process is alive and may have run the write.
-    else if (crashedId !== undefined && (peerId ?? crashedId) === crashedId)
-      this.#failWithUnknownOutcome(item)
     else if (item.receiver.reroute !== undefined) item.receiver.reroute(item.placeholder, item.tries, raw)
     else if (peerId === undefined) this.#fail(item, UNREACHABLE)
     else if (!this.#ports.divide(item, raw)) this.#add(peerId, item, raw, 0, raw.length)
     this.#remove(raw.length)
+  }
+
+  /** Called when this process resumes after a pause. A write in flight that turns out to be lost is then not sent again. */
+  onProcessResumed(): void {
+    for (const { items } of [...this.#sent.values(), ...this.#openFrames])
+      for (const item of items)
+        if (item.isWrite && !item.isDone) item.tries = { ...item.tries, wasSuspended: true }
   }
 
   #oldestInFlight(): Map<number, number> {

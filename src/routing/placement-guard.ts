@@ -60,8 +60,7 @@ export class PlacementGuard implements RequestGuard {
       const isInSlot =
         isInScript && mayUseKeys && this.#slot >= 0 && slotOfScan(this.#call, spec, args) === this.#slot
       if (isInner && !isInSlot) this.#onFound([this.#name, spec.upperName])
-      else if (spec.name === 'swapdb' && this.#call.effects.recordsDatabaseChanges)
-        this.#onFound([spec.upperName])
+      else if (spec.name === 'swapdb') this.#onFound([spec.upperName])
       return
     }
     const keys = this.#keys

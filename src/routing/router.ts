@@ -8,7 +8,7 @@
  *   a read whose reply is cached                 -> reply immediately (reply-cache/)
  *   no primary, or the primary has no quorum     -> refuse without side effects
  *
- * Dispatch also reports each request that wrote, or whose reply depends on a quorum (read-index.ts). The router holds
+ * Dispatch also reports each request that wrote, or whose reply depends on a quorum (read-rounds.ts). The router holds
  * that reply behind a barrier, one per turn: the requests that a connection runs in one go (turn-barriers.ts).
  */
 
@@ -20,7 +20,6 @@ import { hasExpiredFields } from '../commands/hashes/expired-fields.ts'
 import { isSimpleCommand } from '../commands/resend-budget.ts'
 import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
 import { ELSEWHERE, NO_PRIMARY, SERVING } from '../replication/ownership/slot-roles.ts'
-import type { Terms } from '../replication/ports.ts'
 import { stricter } from '../session/consistency-level.ts'
 import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
@@ -52,13 +51,7 @@ import {
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
 import { refuseOrSignal } from './forwarding/signals.ts'
-import {
-  isOneSlot,
-  isSinglePrimary,
-  needsOneSlot,
-  readsRelatedKeys,
-  referencesOtherSlots,
-} from './forwarding/slot-rule.ts'
+import { isOneSlot, isSinglePrimary, needsOneSlot, referencesOtherSlots } from './forwarding/slot-rule.ts'
 import { populateItem, TurnBarriers } from './forwarding/turn-barriers.ts'
 import { wrapRequest } from './forwarding/user-wrapper.ts'
 import { checkShardChannels, isPublishCommand } from './pubsub/shard-channels.ts'
@@ -74,7 +67,6 @@ export interface FullOwners {
 }
 
 export interface RouterDeps extends LeaseReadsDeps {
-  readonly claims: Terms
   readonly linkContext: { onWork(): void }
   readonly eviction: FullOwners
   readonly replyCache: ReplyCache
@@ -138,14 +130,6 @@ export class Router implements RequestRouter {
   get confirmsReads(): boolean {
     const { lease } = this.#deps
     return lease.isExpired || lease.hasLapsed
-  }
-
-  get confirmsAllReplies(): boolean {
-    return this.#deps.readIndex.confirmsAllReplies
-  }
-
-  get mayHaveOrphans(): boolean {
-    return this.#deps.readIndex.mayHaveOrphans
   }
 
   onUnchanged(session: Session, spec: CommandSpec, args: Args): void {
@@ -286,9 +270,9 @@ export class Router implements RequestRouter {
   }
 
   onWritten(session: Session, length: number): void {
-    const { batches, claims, roles, space } = this.#deps
+    const { batches, replica, roles, space } = this.#deps
     const slot = batches.lastSlot
-    const isServed = roles.roles[slot] === SERVING && space.terms[slot] === claims.termOf(slot)
+    const isServed = roles.roles[slot] === SERVING && space.terms[slot] === replica.termOf(slot)
     if (!isServed && batches.hasTouched) this.#assertExempt(slot)
     this.#barriers.onWritten(session, length)
   }
@@ -299,10 +283,10 @@ export class Router implements RequestRouter {
    * trigger an assertion.
    */
   #assertExempt(slot: number): void {
-    const { call, claims, roles, space } = this.#deps
+    const { call, replica, roles, space } = this.#deps
     if ((call.spec.flags & WRITE) === 0 || call.spec.findKeys !== undefined || call.node.waiters.isWaking)
       return
-    const state = { slot, role: roles.roles[slot], term: space.terms[slot], promised: claims.termOf(slot) }
+    const state = { slot, role: roles.roles[slot], term: space.terms[slot], promised: replica.termOf(slot) }
     assertionFailed('A primary writes only in slots that it serves, under the promised term.', state)
   }
 
@@ -310,7 +294,6 @@ export class Router implements RequestRouter {
     this.onTurnEnd(session)
     this.#deps.parking.forget(session)
     this.#cache.hedges.forget(session.connection)
-    this.#deps.scatterGather.databases.forget(session)
     this.#deps.waits.remote.forget(session)
   }
 
@@ -351,11 +334,10 @@ export class Router implements RequestRouter {
     if (isPublishCommand(spec)) return this.#admitPublish(session, spec, args)
     if (mustFollowEarlierRequests(spec) && this.#parkBehindEarlier(session, args)) return false
     if (spec.crossNode !== 'all-nodes') return true
-    const { effects, node, roles, scatterGather } = this.#deps
+    const { node, roles, scatterGather } = this.#deps
     // The request for the shard has been admitted already.
     if (node.shardSlots !== null) return true
-    if ((spec.flags & WRITE) === 0 || !effects.recordsDatabaseChanges)
-      return scatterGather.onAllNodes(session, spec, args)
+    if ((spec.flags & WRITE) === 0) return scatterGather.onAllNodes(session, spec, args)
     // With a single log, a flush or swap is a write like any other.
     return roles.isSinglePrimary
       ? this.#admitSlot(session, spec, args, 0)
@@ -432,9 +414,7 @@ export class Router implements RequestRouter {
     if (keys.count === 0) return true
     const first = keys.slots[0]!
     const mayUseOtherSlots = referencesOtherSlots(spec, call, args, first)
-    const isRelated = mayReadHere && readsRelatedKeys(spec, keys, this.#deps.roles)
-    if (!mayUseOtherSlots && isOneSlot(keys.slots, first))
-      return this.#admitSlot(session, spec, args, first, isRelated)
+    if (!mayUseOtherSlots && isOneSlot(keys.slots, first)) return this.#admitSlot(session, spec, args, first)
     if (!this.isSinglePrimary) {
       if (needsOneSlot(spec, keys)) return this.#refuse(session, crossSlot(keys.crossSlotExamples(args)))
       if (mayUseOtherSlots || !this.#areTogether(keys.slots)) return this.#admitManyNodes(session, spec, args)
@@ -442,7 +422,7 @@ export class Router implements RequestRouter {
     for (let i = 0; i < keys.count; i++) {
       const slot = keys.slots[i]!
       if (i > 0 && slot === keys.slots[i - 1]) continue
-      if (!this.#admitSlot(session, spec, args, slot, isRelated)) return false
+      if (!this.#admitSlot(session, spec, args, slot)) return false
       // The lease check has already covered all keys.
       if (roles.roles[slot] === ELSEWHERE && !mayReadHere) break
     }
@@ -473,12 +453,12 @@ export class Router implements RequestRouter {
     if (!this.isSinglePrimary) {
       if (count === 0) return true
       return isOneSlot(slots, slot)
-        ? this.#admitSlot(session, spec, args, slot, true)
+        ? this.#admitSlot(session, spec, args, slot)
         : this.#refuse(session, crossSlot(this.#keys.crossSlotExamples(args)))
     }
     const { recoveringSlot } = this.#deps.roles
     return recoveringSlot === -1
-      ? this.#admitSlot(session, spec, args, slot, true)
+      ? this.#admitSlot(session, spec, args, slot)
       : this.#park(session, args, recoveringSlot)
   }
 
@@ -488,11 +468,7 @@ export class Router implements RequestRouter {
     return true
   }
 
-  /**
-   * `isRelated` means that the read could observe a partial transaction, so a replica may serve it only from a
-   * consistent copy.
-   */
-  #admitSlot(session: Session, spec: CommandSpec, args: Args, slot: number, isRelated = false): boolean {
+  #admitSlot(session: Session, spec: CommandSpec, args: Args, slot: number): boolean {
     const { roles } = this.#deps
     const role = roles.roles[slot]!
     if ((spec.flags & PUBSUB) !== 0) return this.#admitChannels(session, spec, args)
@@ -500,15 +476,15 @@ export class Router implements RequestRouter {
     if (acceptsStaleReads(session) && (spec.flags & READONLY) !== 0 && !session.isProxied) {
       // Replicated writes do not wake blocked clients, so blocking reads go to the primary. So do reads that the client
       // caches.
-      const { call, copies, space } = this.#deps
+      const { call, replica, space } = this.#deps
       const canReadLocally =
         roles.owns(slot) &&
-        copies.isReadable(slot) &&
+        replica.isReadable(slot) &&
         call.node.disk?.isWithdrawn !== true &&
         session.tracker === null &&
         !spec.mayWait(args) &&
         !hasExpiredFields(call, space.databaseMap[session.database]!, spec, args)
-      if (canReadLocally && (!isRelated || copies.admitRead(slot))) return true
+      if (canReadLocally) return true
     }
     if (role === ELSEWHERE) {
       if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)

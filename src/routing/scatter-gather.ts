@@ -6,8 +6,7 @@
  *                              gather-and-run        SINTER ZUNION LCS ... (reads)
  *                              multi-step-commands   SINTERSTORE COPY RENAME LMOVE LMPOP ... (multi-step writes)
  *   reads over all keys        all-nodes             DBSIZE KEYS RANDOMKEY SCAN
- *   whole databases            flush-and-swap        FLUSHDB FLUSHALL SWAPDB
- *                              shard-flush           the same on the Raft core
+ *   whole databases            shard-flush           FLUSHDB FLUSHALL
  *   transactions               transactions          WATCH MULTI EXEC
  *
  * The router refuses all other cross-slot commands before they get here (slot-rule.ts).
@@ -15,7 +14,6 @@
 
 import type { Args } from '../../resp/index.ts'
 import { arityError } from '../commands/arguments.ts'
-import { WRITE } from '../commands/command.ts'
 import type { CommandSpec } from '../commands/command-spec.ts'
 import { commandTableOf } from '../commands/command-table.ts'
 import { isFlushMode } from '../commands/keys/databases.ts'
@@ -42,7 +40,6 @@ import {
 import { parseRequest, type SubRequestDeps, SubRequestSender } from './forwarding/sub-request-sender.ts'
 import type { InternalCommands } from './internal-commands/internal-commands.ts'
 import { AllNodes, Primaries } from './scatter/all-nodes.ts'
-import { FlushAndSwap } from './scatter/flush-and-swap.ts'
 import { type GatherDeps, gatherAndRun } from './scatter/gather-and-run.ts'
 import { ScratchStore } from './scatter/scratch-store.ts'
 import { isFlushCommand, ShardFlush } from './scatter/shard-flush.ts'
@@ -51,7 +48,6 @@ import { Transactions } from './transactions/transactions.ts'
 
 export class ScatterGather {
   readonly transactions: Transactions
-  readonly databases: FlushAndSwap
   readonly counters = { bySlot: 0 }
   readonly #deps: SubRequestDeps
   readonly #allNodes: AllNodes
@@ -70,7 +66,6 @@ export class ScatterGather {
       queued: remote.queued,
       keys: new RequestKeys(call),
     })
-    this.databases = new FlushAndSwap(deps)
   }
 
   get subRequestDeps(): SubRequestDeps {
@@ -79,17 +74,10 @@ export class ScatterGather {
 
   /** Requests forwarded by a coordinator come here too: this node's part of the result waits until its slots are recovered. */
   onAllNodes(session: Session, spec: CommandSpec, args: Args): boolean {
-    if ((spec.flags & WRITE) === 0) return this.#allNodes.route(session, spec, args)
-    if (spec.name === 'swapdb') return this.databases.swap(session, args)
-    return this.databases.flush(session, spec, args)
+    return this.#allNodes.route(session, spec, args)
   }
 
-  get #flushesByShard(): boolean {
-    const { effects, roles } = this.#deps
-    return effects.recordsDatabaseChanges && !roles.isSinglePrimary
-  }
-
-  /** A flush or swap in sharded mode on the Raft core. Returns true if its arguments are invalid, so that the command says why. */
+  /** A flush or swap in sharded mode. Returns true if its arguments are invalid, so that the command says why. */
   onAllShards(session: Session, spec: CommandSpec, args: Args): boolean {
     if (!isFlushCommand(spec)) return refuse(session, SWAP_REFUSED)
     if (!isFlushMode(args)) return true
@@ -105,10 +93,10 @@ export class ScatterGather {
 
   /** Whether this node's copies may serve a READONLY client's request, although the keys have several primaries. */
   canReadLocally(session: Session, spec: CommandSpec, keys: RequestKeys): boolean {
-    const { copies, node, roles, selfId } = this.#deps
+    const { node, replica, roles, selfId } = this.#deps
     if (!acceptsStaleReads(session) || !isReadOnlyRequest(spec, keys) || node.disk?.isWithdrawn) return false
     const isReadable = (slot: number): boolean =>
-      roles.roles[slot] === SERVING || (roles.rankOf(slot, selfId) >= 0 && copies.isReadable(slot))
+      roles.roles[slot] === SERVING || (roles.rankOf(slot, selfId) >= 0 && replica.isReadable(slot))
     return !readsRelatedKeys(spec, keys, roles) && keys.slots.every(isReadable)
   }
 
@@ -134,7 +122,7 @@ export class ScatterGather {
     if (spec === undefined || spec.script !== undefined || spec.subcommandsByName.size > 0) return false
     const fill = (reply: Buffer | readonly Buffer[]): void =>
       item.receiver.fillReply(item.placeholder, Buffer.isBuffer(reply) ? reply : Buffer.concat(reply))
-    if (isFlushCommand(spec) && this.#flushesByShard) {
+    if (isFlushCommand(spec) && !roles.isSinglePrimary) {
       new ShardFlush(this.#deps, item, request, fill)
       return true
     }

@@ -34,7 +34,7 @@ export const MEMORY_SHARES = {
   tombstones: { doc: 'Records of deleted keys', reserved: 1 / 8, max: 1 / 8, bytesMax: 256 * MEBIBYTE },
   hints: { doc: 'Names of the keys that an absent replica has missed', reserved: 1 / 16, max: 1 / 16 },
   replication: {
-    doc: 'Writes that a replica has not acknowledged or applied yet',
+    doc: 'The replication logs, and the buffers of syncs',
     reserved: 1 / 8,
     max: 1 / 4,
     bytesMax: 128 * MEBIBYTE,

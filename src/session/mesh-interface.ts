@@ -302,8 +302,8 @@ export interface MeshInterface {
     readonly bytes: number
     readonly oldestMs: number
   }[]
-  /** Compares a slot (-1: all slots) with its other owners soon. Returns the number of comparisons. */
-  repair(slot: number): number
+  /** Compares the shards that this node leads with their other copies soon. Returns the number of comparisons. */
+  repair(): number
   repairState(): RepairState
   /** All resources that can grow. */
   limits(): readonly ResourceLimit[]

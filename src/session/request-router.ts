@@ -78,14 +78,7 @@ export interface RequestRouter {
   onWritten(session: Session, replyOffset: number): void
   /** Must even reads at level ONE be confirmed by other owners at the moment? */
   readonly confirmsReads: boolean
-  /** Whether errors are confirmed like reads, because those such as -WRONGTYPE reveal data too. */
-  readonly confirmsAllReplies: boolean
-  /**
-   * Whether a deposed primary may have left unacknowledged writes on other nodes. If so, a write must also bump the
-   * version of keys that it does not change, to supersede them (orphaned-writes.ts).
-   */
-  readonly mayHaveOrphans: boolean
-  /** Called when a local command left some or all of its keys unchanged. */
+  /** Called when a local command has changed nothing. */
   onUnchanged(session: Session, spec: RoutedCommand, args: Args): void
   /** Are there new writes, or replies that may have to wait for other owners, since the last call of `onWritten`? */
   readonly hasWritten: boolean

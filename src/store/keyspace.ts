@@ -351,12 +351,11 @@ export class Keyspace {
     this.removeUnstamped(ref, 'moved')
   }
 
-  /** Drops a key's entry or tombstone, leaving no record of it. */
+  /** Drops a key's entry, leaving no record of it. */
   forget(database: number, key: Uint8Array, start: number, end: number): void {
     const ref = this.peek(database, key, start, end)
     if (ref !== 0) return this.forgetEntry(ref)
     this.journal?.onForgotten(database, key, start, end)
-    this.tombstones?.drop(database, key, start, end)
   }
 
   /** Drops all entries and tombstones of a slot. */
@@ -417,7 +416,6 @@ export class Keyspace {
   clear(database: number): void {
     this.databaseObserver?.beforeClear()
     const others = this.keyCount.reduce((sum, count, other) => (other === database ? sum : sum + count), 0)
-    this.tombstones?.onFlush(database, this.forcedVersion || this.hlc.next(this.nowMs, 0))
     this.journal?.onFlushed(database, this.forcedVersion || this.hlc.last)
     this.onUnreplicated?.()
     if (database === -1 || others === 0) this.#reset()
@@ -458,7 +456,6 @@ export class Keyspace {
 
   #clearUpTo(database: number, version: number): void {
     const { entries, index } = this
-    this.tombstones?.onFlush(database, version)
     this.journal?.onFlushed(database, version)
     this.onUnreplicated?.()
     const toRemove: number[] = []
@@ -528,7 +525,7 @@ export class Keyspace {
     this.fieldExpiries = null
     this.entries.reset()
     this.index.reset()
-    // A mesh clears each copy twice per flush (flush-and-swap.ts), and an empty keyspace has no digests.
+    // An empty keyspace has no digests.
     if (this.totalKeyCount() > 0) this.digest.reset()
     this.keyCount.fill(0)
     this.expiries.reset()

@@ -5,7 +5,7 @@
  * general path is required, functions return false or 0 without changing anything.
  */
 import { copyBytes, type ReplyWriter } from '../../resp/index.ts'
-import { supersedes } from './conflict-rule.ts'
+import { supersedes } from './effects/replay-rule.ts'
 import type { Entries } from './entries.ts'
 import { HEADER_BYTES, KEY_INLINE_MAX, META_DATABASE_SHIFT, TYPE_STRING } from './entry.ts'
 import type { Hlc } from './hybrid-logical-clock.ts'
@@ -214,8 +214,7 @@ export function applyPlain(
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
   const localVersion = space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1]!
-  const flushed = space.tombstones === null ? 0 : space.tombstones.flushVersion[database]!
-  const isNewer = version > flushed && supersedes(version, term, localVersion, words[word + 4]!)
+  const isNewer = supersedes(version, term, localVersion, words[word + 4]!)
   if (!isNewer || !replaceValue(space, ref, keyEnd - keyStart, bytes, valueStart, valueEnd)) return false
   replaceExpiry(space, ref, database, put)
   space.baseVersion = localVersion
@@ -225,7 +224,7 @@ export function applyPlain(
   return true
 }
 
-/** Creates the entry after `findPlain` missed. Returns false if another entry, a tombstone or a flush might conflict. */
+/** Creates the entry after `findPlain` missed. Returns false if another entry or a tombstone might conflict. */
 function createPlain(
   space: PlainStrings,
   put: PlainPut,
@@ -239,7 +238,6 @@ function createPlain(
   const { hash, slot } = lookAhead
   if (space.index.seek(slot, hash) !== 0) return false
   if (tombstones !== null && tombstones.countIn(slot) !== 0) return false
-  if (tombstones !== null && version <= tombstones.flushVersion[database]!) return false
   const ref = entries.create(database, TYPE_STRING, bytes, keyStart, keyEnd, length)
   const segment = ref >>> SEGMENT_SHIFT
   const words = entries.arena.u32[segment]!

@@ -16,7 +16,7 @@
  *   4. The detector is armed only if the peer has a watchdog thread and normally replies to probes.
  *   5. The measured round-trip time is added to the timeout.
  *   6. The reply to a ping grants a grace period: for that long, this detector will not declare the sender failed.
- *      The primary's read lease rests on these grants (replication/leases/read-lease.ts). Nodes therefore need not
+ *      The primary's read lease rests on these grants (primary-lease.ts). Nodes therefore need not
  *      agree on the timeout, and no estimate affects safety.
  *
  * EXAMPLE. The timeout is 400 ms, and A freezes at time 0, just after B replied to its ping.

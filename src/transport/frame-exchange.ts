@@ -66,10 +66,6 @@ export class Exchange {
    */
   readonly #hasEdgeKey: boolean
   #isFlushScheduled: boolean
-  /** The last placement epoch sent on this link. It advances on switches between single-primary and sharded mode. */
-  #sentEpoch = 0
-  /** The value of `context.acceptedCount` when this link last reported which forwarded frames this node has accepted. */
-  #sentAcceptedCount = 0
   /** The serial number of the last fencing token sent on this link. */
   #sentTokenSerial = 0
 
@@ -171,9 +167,7 @@ export class Exchange {
     waitsForDisk = verb.waitsForDisk,
   ): void {
     this.context.preamble?.beforeFrame(this.#link)
-    const { counters, epoch, gate, headers, acceptedCount } = this.context
-    if (acceptedCount !== this.#sentAcceptedCount) this.#sendAcceptedFrames()
-    if (epoch.number !== this.#sentEpoch) this.sendEpoch()
+    const { counters, gate, headers } = this.context
     if (this.context.fencingTokenSerial !== this.#sentTokenSerial) this.sendFencingToken()
     if (verb.number > linkVerbNumberMax && verb.isRoutine !== true) counters.workFrames++
     const mayCompress = findValues !== undefined && end - start >= VALUE_BYTES_MIN
@@ -197,23 +191,10 @@ export class Exchange {
     this.scheduleFlush()
   }
 
-  sendEpoch(): void {
-    const { number, term } = this.context.epoch
-    this.#sentEpoch = number
-    this.put(verbs.epoch, 0, [number, term], EMPTY_BODY, 0, 0)
-  }
-
   sendFencingToken(): void {
     const { fencingGeneration, fencingTokenSerial, ports } = this.context
     this.#sentTokenSerial = fencingTokenSerial
     this.put(verbs.fencingToken, 0, [fencingGeneration, Math.floor(ports.monotonicMs())], EMPTY_BODY, 0, 0)
-  }
-
-  #sendAcceptedFrames(): void {
-    const sentCount = this.#sentAcceptedCount
-    this.#sentAcceptedCount = this.context.acceptedCount
-    for (const { count, fields, id } of this.context.acceptedFrames.values())
-      if (count > sentCount) this.put(verbs.frameAccepted, 0, fields, id, 0, id.length)
   }
 
   /** Schedules the link for the next flush, unless its output may be delayed to batch more frames. */
@@ -232,8 +213,6 @@ export class Exchange {
     this.output.takeFrom(other.output)
     other.pending.takeAll((request) => this.pending.add(request))
     // The other link may still come up and replace this one. It must then resend the state that was in its queue.
-    other.#sentEpoch = 0
-    other.#sentAcceptedCount = 0
     other.#sentTokenSerial = 0
     this.scheduleFlush()
   }
@@ -294,7 +273,6 @@ export class Exchange {
       this.putFailure(correlation, 'overload', 'too many requests are waiting')
       return false
     }
-    this.context.gate?.onRequest(verb)
     if (this.#needsBadDisk(verb)) {
       this.putFailure(correlation, 'refused', WITHDRAWN)
       return false

@@ -81,14 +81,6 @@ interface Failure {
   readonly detail: string
 }
 
-interface AcceptedFrame {
-  /** Fields of the `frame-accepted` verb. */
-  readonly fields: [generation: number, number: number]
-  readonly id: Buffer
-  /** The value of `acceptedCount` after this frame was accepted. */
-  count: number
-}
-
 export class LinkContext {
   readonly identity: NodeIdentity
   readonly meshes: MeshCheck
@@ -127,17 +119,6 @@ export class LinkContext {
   onWork: () => void = () => {}
   /** Called on signs that a peer is not idle, and so expects timely notices if this node's event loop blocks. */
   onWatched: () => void = () => {}
-  /**
-   * This node's placement epoch, which advances on switches between single-primary and sharded mode. A peer must learn
-   * the epoch before it reads any frame sent in it (placement-switch.ts).
-   */
-  epoch = { number: 0, term: 0 }
-  /**
-   * The last forwarded frame accepted from each coordinator. A peer must learn of it before reading any later frame
-   * (in-doubt-frames.ts).
-   */
-  readonly acceptedFrames = new Map<string, AcceptedFrame>()
-  acceptedCount = 0
   /** The generation in this node's fencing tokens (routing/forwarding/fencing.ts). */
   fencingGeneration = NO_GENERATION
   /** When this number has changed, each link sends a new token before its next frame. */
@@ -194,23 +175,6 @@ export class LinkContext {
     if (this.gated.size === 0) return
     for (const link of this.gated) this.onOutput(link)
     this.gated.clear()
-  }
-
-  /**
-   * Call before executing the frame's requests. Does nothing with persistence enabled, because a write may then survive
-   * the process on disk.
-   */
-  recordAcceptedFrame(id: string, generation: number, number: number): void {
-    if (this.gate !== null) return
-    let last = this.acceptedFrames.get(id)
-    if (last === undefined)
-      this.acceptedFrames.set(
-        id,
-        (last = { fields: [generation, number], id: Buffer.from(id, 'latin1'), count: 0 }),
-      )
-    last.fields[0] = generation
-    last.fields[1] = number
-    last.count = ++this.acceptedCount
   }
 
   nextSerial(): number {

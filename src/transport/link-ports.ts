@@ -430,8 +430,6 @@ export interface OutputGate {
   lsnFor(waitsForDisk: boolean): number
   /** The disk is bad, so requests and replies that would wait for it fail instead (disk/disk-failover.ts). */
   readonly isWithdrawn: boolean
-  /** Called for each incoming request. */
-  onRequest(verb: VerbSpec): void
   /** Called when a link closes while it has frames that are held back. */
   onGatedLinkClosed(): void
 }

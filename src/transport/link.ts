@@ -272,12 +272,14 @@ export class Link implements ReceivingLink, WireEvents {
     this.#exchange.put(verb, 0, fields, body, 0, length)
   }
 
-  sendEpoch(): void {
-    if (this.isUp) this.#exchange.sendEpoch()
-  }
-
   sendFencingToken(): void {
     if (this.isUp) this.#exchange.sendFencingToken()
+  }
+
+  isStalled(nowMs: number): boolean {
+    const { lastReceivedAtMs, pings, roundTrip } = this
+    const silentMs = nowMs - Math.max(pings.sentMs, lastReceivedAtMs)
+    return pings.isInFlight && silentMs > roundTrip.timeoutMs + STALLED_MS
   }
 
   /** Does nothing if a ping is already in flight. */
@@ -697,6 +699,8 @@ export class Link implements ReceivingLink, WireEvents {
 
 /** Keeps a ping that was sent earlier in the same tick from counting as overdue. */
 const PING_DUE_MS = 10
+/** A link is stalled once the reply to its ping is this much later than the round-trip time suggests. */
+const STALLED_MS = 100
 
 /** More than the kernel buffers between two nodes hold. */
 const longFrameBytes = 16 * 1024 * 1024

@@ -383,11 +383,6 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
       link.send(verbs.mesh, meshFields(this.context.meshes.describeTo(link.peer)))
   }
 
-  announceEpoch(epoch: LinkContext['epoch']): void {
-    this.context.epoch = epoch
-    for (const link of this.#links) link.sendEpoch()
-  }
-
   /** Skips edge nodes, which can be numerous. They get the token with their next frame. */
   announceFencingToken(): void {
     for (const link of this.#links) if (!link.peer.isEdge) link.sendFencingToken()

@@ -1,7 +1,7 @@
 /*
  * Two histories of one slot, and how a node tells them apart.
  *
- * NOT IMPLEMENTED YET. src/shard/ keeps no such records. The model also lets a `cancel` raise the epoch, which the code
+ * NOT IMPLEMENTED YET. src/replication/raft/ keeps no such records. The model also lets a `cancel` raise the epoch, which the code
  * does not; that only adds behaviours.
  *
  * The problem. A forced election trusts that the members that are gone have stopped. If the operator forgets nodes that

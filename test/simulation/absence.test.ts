@@ -1,11 +1,13 @@
 /*
  * A node that is unreachable for five minutes under writes and comes back with its data: if evict-timeout is longer,
- * it stays a member, and gets all missed writes from hints.
+ * it stays a member, and gets all missed writes from the log or from hints.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
+import type { DataNode } from './data-node.ts'
 import type { Operation } from './history.ts'
 
 const AWAY_MS = 300_000
@@ -32,12 +34,12 @@ function clientOf(
   })
 }
 
-function sumOf(
-  mesh: DataMesh,
-  pick: (hints: DataMesh['up'][number]['mesh']['replication']['hints']) => number,
-): number {
-  return mesh.up.reduce((sum, { mesh: node }) => sum + pick(node.replication.hints), 0)
+function sumOf(mesh: DataMesh, pick: (core: DataNode['mesh']['core']) => number): number {
+  return mesh.up.reduce((sum, node) => sum + pick(node.mesh.core), 0)
 }
+
+const pendingHints = (mesh: DataMesh): number =>
+  sumOf(mesh, (core) => core.hints().reduce((sum, { count }) => sum + count, 0))
 
 /** `goAway` returns the function that brings the node back. */
 function absence(seed: number, goAway: (mesh: DataMesh, address: string) => () => void): void {
@@ -49,6 +51,7 @@ function absence(seed: number, goAway: (mesh: DataMesh, address: string) => () =
     mesh.world.runUntil(() => mesh.isStable, 60_000, 250),
     mesh.describe(),
   )
+  const comparedBefore = sumOf(mesh, ({ host }) => host.counters.syncsByMerkleTree)
   const comeBack = goAway(mesh, mesh.addresses[2]!)
   mesh.world.runFor(10_000)
   const history: Operation[] = []
@@ -59,21 +62,17 @@ function absence(seed: number, goAway: (mesh: DataMesh, address: string) => () =
   const failed = history.filter(({ outcome }) => outcome !== 'done')
   assert.deepEqual(failed, [], 'two of three owners are a quorum')
   const missed = new Set(history.filter(({ args }) => args[0] === 'SET').map(({ key }) => key)).size
-  assert.ok(sumOf(mesh, ({ count }) => count) >= missed, `hints for all of ${missed} keys`)
+  assert.ok(pendingHints(mesh) >= missed, `hints for all of ${missed} keys`)
 
   comeBack()
-  const areDelivered = (): boolean =>
-    sumOf(mesh, ({ count }) => count) === 0 && mesh.slotsThatDiffer().length === 0
+  const areDelivered = (): boolean => pendingHints(mesh) === 0 && mesh.slotsThatDiffer().length === 0
   assert.ok(mesh.world.runUntil(areDelivered, HINTS_SENT_MS_MAX, 250), mesh.describe())
   assert.ok(
     mesh.world.runUntil(() => mesh.isStable, 60_000, 250),
     mesh.describe(),
   )
-  const queued = sumOf(mesh, ({ counters }) => counters.hintedQueued)
-  const replayed = sumOf(mesh, ({ counters }) => counters.hintedReplayed)
-  const lost = sumOf(mesh, ({ counters }) => counters.hintedExpired + counters.hintedDropped)
-  assert.deepEqual([replayed, lost], [queued, 0])
-  assert.ok(replayed >= missed)
+  const compared = sumOf(mesh, ({ host }) => host.counters.syncsByMerkleTree) - comparedBefore
+  assert.deepEqual([compared, sumOf(mesh, ({ host }) => host.counters.hintsDropped)], [0, 0])
   const newGenerations = mesh.up.map(({ mesh: node }) => node.membership.counters.newGenerations)
   assert.deepEqual(newGenerations, [0, 0, 0], 'nobody was given up')
   assert.deepEqual(mesh.faults, [])

@@ -1,12 +1,14 @@
 /*
  * A flush takes effect once, and never between the writes of a transaction or script.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { connect } from './client-fixture.ts'
-import { runUntilStable } from './data-helpers.ts'
+import { repeat, runUntil, runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { DiskFixture } from './disk-fixture.ts'
+import { primaryOf } from './failover-helpers.ts'
 
 const UNITS = 60
 const KEYS = Array.from({ length: UNITS }, (_, at) => `{a}${at}`)
@@ -51,21 +53,16 @@ for (const placement of ['single-primary', 'sharded'])
       }
     })
 
-test('requests resume if the coordinator of a flush freezes', () => {
+test('no request waits if the coordinator of a flush freezes', () => {
   const { at, mesh } = setUp('single-primary')
   const primary = mesh.up.findIndex(({ mesh }) => mesh.roles.primaryId(0) === mesh.settings.id)
   const coordinator = (primary + 1) % 3
-  const { pool } = mesh.nodes[coordinator]!.mesh
-  const request = pool.request.bind(pool)
-  pool.request = (id, verb, ...rest) => {
-    if (verb.name !== 'flush') request(id, verb, ...rest)
-  }
   const client = at(primary)
   at(coordinator).send('FLUSHALL')
-  mesh.world.runFor(20)
+  runUntil(mesh, 'the flush is forwarded', () => mesh.nodes[coordinator]!.mesh.forwards.count > 0, 0.05)
   mesh.world.pause(mesh.addresses[coordinator]!)
   client.send('SET a 1')
-  mesh.world.runFor(600)
+  mesh.world.runFor(200)
   assert.deepEqual(client.replies, ['+OK'])
 })
 
@@ -86,17 +83,16 @@ for (const hasUnsyncedWrite of [false, true])
     disk.recover()
     fixture.runFor(100)
     fixture.restart()
-    const count = hasUnsyncedWrite ? ':2' : ':1'
-    assert.deepEqual(fixture.call(['EXISTS', ...KEYS], 'INCRBY {a} 0'), [count, count])
-    assert.match(flusher.replies[0]!, hasUnsyncedWrite ? /^-TRYAGAIN nothing was flushed/ : /^-TIMEOUT/)
+    assert.deepEqual(fixture.call(['EXISTS', ...KEYS], 'INCRBY {a} 0'), [':1', ':1'])
+    assert.deepEqual(flusher.replies, ['+OK'])
   })
 
-test('a coordinator that has just been isolated flushes nothing', () => {
+test('the flush of a primary that has just been isolated is rolled back', () => {
   const { at, mesh } = setUp('single-primary')
   const client = at(0)
   client.call('SET a 1')
   mesh.isolate(mesh.addresses[0]!, true)
-  assert.match(client.call('FLUSHALL'), /^-NOREPLICAS/)
+  assert.match(client.call('FLUSHALL'), /^-TIMEOUT/)
   mesh.isolate(mesh.addresses[0]!, false)
   runUntilStable(mesh)
   assert.equal(client.call('GET a'), '"1"')
@@ -104,11 +100,11 @@ test('a coordinator that has just been isolated flushes nothing', () => {
 
 test('back-to-back flushes do not starve other requests', () => {
   const { at, mesh } = setUp('single-primary')
-  const primary = mesh.up.findIndex(({ mesh }) => mesh.roles.primaryId(0) === mesh.settings.id)
+  const primary = primaryOf(mesh)
   const client = at(primary)
-  const flushers = Array.from({ length: 20 }, () => at(primary + 1))
-  for (const flusher of flushers) flusher.send('FLUSHALL')
-  mesh.world.runFor(10)
+  const flushers = Array.from({ length: 20 }, () => repeat(mesh, (primary + 1) % 3, 'FLUSHALL'))
+  runUntil(mesh, 'all are flushing', () => flushers.every(({ history }) => history.length > 1), 1)
+  const startMs = mesh.world.nowMs
   assert.equal(client.call('SET a 1'), '+OK')
-  assert.ok(flushers.filter(({ replies }) => replies.length > 0).length < 10)
+  assert.ok(mesh.world.nowMs - startMs < 20, `${mesh.world.nowMs - startMs} ms`)
 })

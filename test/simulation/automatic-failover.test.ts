@@ -1,9 +1,10 @@
 /* A primary that is alive but serves badly is replaced, and one that any other owner would only match is not. */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { verbs } from '../../src/transport/verbs.ts'
 import { createClientFixture } from './client-fixture.ts'
-import { repeat, runUntil, runUntilStable, send, withoutRelays } from './data-helpers.ts'
+import { ignoreMessages, repeat, runUntil, runUntilStable, send, withoutRelays } from './data-helpers.ts'
 import { failOver, moveReasons, primaryOf } from './failover-helpers.ts'
 import { PermanentFaults } from './permanent-faults.ts'
 
@@ -69,11 +70,11 @@ test('without clients, a distant node that restarts made the primary is replaced
 for (const periodMs of [100, 400, 1000, 3000]) {
   test(`a primary that runs for 5 % of every ${periodMs} ms loses the role permanently`, () => {
     const { errors, faults, mesh, primary, replica, writeFor } = createFixture()
-    const termOf = (): number => mesh.nodes[replica]!.mesh.core.claims.termOf(0)
+    const termOf = (): number => mesh.nodes[replica]!.mesh.core.replica.termOf(0)
     faults.throttle(primary, 0.95 * periodMs, 0.05 * periodMs)
     writeFor(15_000)
     const [term, errorCount] = [termOf(), errors.length]
-    assert.equal(moveReasons(mesh).length, 1)
+    assert.notEqual(primaryOf(mesh), primary)
     writeFor(8000)
     faults.heal()
     writeFor(2000)
@@ -82,16 +83,16 @@ for (const periodMs of [100, 400, 1000, 3000]) {
   })
 }
 
-test('the role returns after one failure, but not after the second', () => {
+test('the role does not return to a primary that has failed', () => {
   const { faults, mesh, primary, writeFor } = createFixture()
-  for (const returns of [true, false]) {
-    faults.freeze(primary)
-    writeFor(4000)
-    faults.heal()
-    runUntil(mesh, 'the node is back', () => mesh.isFullyConnected && mesh.isStable)
-    assert.equal(primaryOf(mesh) === primary, returns)
-  }
-  assert.deepEqual(moveReasons(mesh), ['unstable'])
+  faults.freeze(primary)
+  writeFor(4000)
+  const successor = primaryOf(mesh)
+  faults.heal()
+  runUntil(mesh, 'the node is back', () => mesh.isFullyConnected && mesh.isStable)
+  writeFor(15_000)
+  assert.notEqual(successor, primary)
+  assert.deepEqual([primaryOf(mesh), moveReasons(mesh)], [successor, []])
 })
 
 test('the restart of a killed primary is not its second failure', () => {
@@ -105,30 +106,30 @@ test('the restart of a killed primary is not its second failure', () => {
   assert.deepEqual(moveReasons(mesh), [])
 })
 
-test('a successor that has no link to an unstable primary keeps the role too', () => {
+test('an unstable primary does not get the role back, although one replica has no link to it', () => {
   const { faults, mesh, primary, writeFor } = createFixture()
   const { roles } = withoutRelays(mesh).nodes[primary]!.mesh
   const successor = mesh.up.findIndex((node) => node.mesh.settings.id === roles.ownersOf(0)[1])
   faults.reject(primary, successor)
   faults.throttle(primary, 2500, 300)
   writeFor(15_000)
-  assert.deepEqual(moveReasons(mesh), ['unstable'])
+  const termOf = (): number => mesh.nodes[successor]!.mesh.core.replica.termOf(0)
+  const term = termOf()
+  writeFor(15_000)
+  assert.notEqual(primaryOf(mesh), primary)
+  assert.equal(termOf(), term)
   assert.equal(send(mesh, successor, 'SET key value'), 'OK')
 })
 
-test('a responsive primary is replaced if its writes never commit, or its recovery never ends', () => {
-  for (const fault of ['writes', 'recovery']) {
-    const { mesh, other, primary, writeFor } = createFixture()
-    const { batches, replication, roles } = mesh.nodes[primary]!.mesh
-    if (fault === 'writes') batches.onAcknowledged = () => {}
-    else {
-      replication.recovery.limits.queriesMax = 0
-      roles.recoverAll()
-    }
-    writeFor(15_000)
-    assert.deepEqual(moveReasons(mesh), ['stalled'], fault)
-    assert.equal(send(mesh, other, 'SET k v'), 'OK')
-  }
+// A leadership transfer needs a replica that the primary knows to be caught up (docs/internals/consensus.md).
+test('a responsive primary whose writes never commit is reported as stalled, but is replaced only once it can hand over', () => {
+  const { mesh, other, primary, writeFor } = createFixture()
+  const resume = ignoreMessages(mesh.nodes[primary]!, ({ type }) => type === 'ack')
+  writeFor(15_000)
+  assert.deepEqual([new Set(moveReasons(mesh)), primaryOf(mesh)], [new Set(['stalled']), primary])
+  resume()
+  runUntil(mesh, 'the role has moved', () => ![-1, primary].includes(primaryOf(mesh)))
+  assert.equal(send(mesh, other, 'SET k v'), 'OK')
 })
 
 test('a primary that an operator chose may be distant, up to a limit', () => {
@@ -170,14 +171,8 @@ const HARMLESS: Record<string, (fixture: ReturnType<typeof createFixture>) => vo
     mesh.world.runFor(50)
     for (const number of [replica, other]) faults.throttle(number, 50, 50)
   },
-  'its election is slow on a machine that starves all nodes': ({ faults, mesh, primary, writeFor }) => {
+  'a machine starves all nodes': ({ faults }) => {
     for (const number of [0, 1, 2]) faults.throttle(number, 180, 20)
-    const { replication, roles } = mesh.nodes[primary]!.mesh
-    const { limits } = replication.recovery
-    replication.recovery.limits = { ...limits, queriesMax: 0 }
-    roles.recoverAll()
-    writeFor(12_000)
-    replication.recovery.limits = limits
   },
   'its links lose packets': ({ mesh, primary }) => mesh.nodes[primary]!.chaos.setAll({ dropShare: 0.1 }),
   'its own work delays it': ({ faults, mesh, primary, writeFor }) => {

@@ -21,9 +21,7 @@ export class BadDiskFixture extends DiskFixture {
   }
 
   get highestTerm(): number {
-    return Math.max(
-      ...this.mesh.up.map(({ mesh }) => mesh.legacy?.claims.highestTerm ?? mesh.core.claims.termOf(0)),
-    )
+    return Math.max(...this.mesh.up.map(({ mesh }) => mesh.core.replica.termOf(0)))
   }
 
   impair(fault: DiskFault, ...numbers: number[]): void {

@@ -75,7 +75,7 @@ test('mesh-wide commands work at every node, and a withdrawn copy is neither cou
 
 test('nothing accumulates while a disk stays hung, and the node catches up without hints', () => {
   const { fixture, healthy, victim } = afterWithdrawal('hung', { directives: { 'hints-max-count': '2' } })
-  const { core, legacy } = fixture.mesh.nodes[fixture.primary]!.mesh
+  const { core } = fixture.mesh.nodes[fixture.primary]!.mesh
   const sizes = () => [
     fixture.diskOf(victim).stats.backlogBytes,
     fixture.mesh.nodes[victim]!.mesh.core.batches.waitingCount,
@@ -88,7 +88,6 @@ test('nothing accumulates while a disk stays hung, and the node catches up witho
   }
   assert.deepEqual(sizes(), before)
   assert.deepEqual([core.batches.waitingCount, fixture.failures], [0, []])
-  if (legacy !== undefined) assert.equal(legacy.hints.count, 2)
   fixture.recover()
   runUntil(fixture.mesh, 'the node is ready', () => fixture.mesh.nodes[victim]!.mesh.isReady, 1)
   assert.deepEqual(fixture.mesh.slotsThatDiffer(), [])

@@ -17,6 +17,7 @@ import {
   threeNodes,
 } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
+import { stallFailover } from './failover-helpers.ts'
 
 /** Until the test ends, the command calls `run` first. All nodes of a process share their commands. */
 function before(t: TestContext, mesh: DataMesh, name: string, run: (call: Call) => void): void {
@@ -66,22 +67,19 @@ test('an exception after waiting for a slot, a pause or an element fails only th
   const primary = mesh.nodes[1]!
   before(t, mesh, 'STRLEN', runOutOfMemory)
   before(t, mesh, 'BLPOP', (call) => call.node.waiters.isWaking && runOutOfMemory(call))
-  const { roles, routing } = primary.mesh
-  const route = routing.router.route.bind(routing.router)
-  const routed = t.mock.method(routing.router, 'route')
-  // The first request is the client's handshake.
-  routed.mock.mockImplementationOnce((...args) => {
-    roles.demote(slotOf(Buffer.from(key), 0, key.length))
-    return route(...args)
-  }, 1)
-  assert.deepEqual([send(mesh, 1, `STRLEN ${key}`), routed.mock.callCount()], ['-ERR', 3])
   send(mesh, 1, 'CLIENT PAUSE 200')
   assert.equal(send(mesh, 0, `STRLEN ${key}`), '-ERR')
   const waiter = repeat(mesh, 0, `BLPOP ${key} 0`, 1)
   runUntil(mesh, 'it waits', () => primary.node.state.waiters.count === 1, 1)
   assert.equal(send(mesh, 2, `RPUSH ${key} a`), '1')
   runUntil(mesh, 'it has a reply', () => waiter.isDone, 1)
-  assert.deepEqual([replyOf(waiter.history[0]!), reports.length], ['-ERR', 3])
+  assert.deepEqual([replyOf(waiter.history[0]!), reports.length], ['-ERR', 2])
+  const resume = stallFailover(mesh, 1, 0, slotOf(Buffer.from(key), 0, key.length))
+  const parked = repeat(mesh, 0, `STRLEN ${key}`, 1)
+  runUntil(mesh, 'it is parked', () => mesh.nodes[0]!.mesh.routing.parking.count === 1, 1)
+  resume()
+  runUntil(mesh, 'it has a reply', () => parked.isDone, 1)
+  assert.deepEqual([replyOf(parked.history[0]!), reports.length], ['-ERR', 3])
 })
 
 test('a failed assertion in a forwarded command still stops the node', (t) => {

@@ -138,12 +138,7 @@ export class Bank implements Workload {
 }
 
 function shrinkFrames({ mesh }: DataNode): void {
-  if (mesh.raft !== undefined)
-    return void Object.assign(mesh.raft.host.limits, { messageBytes: 1, keysPerMessage: 2 })
-  const { replication } = mesh
-  replication.transfers.limits.frameBytes = 1
-  replication.ownerReplies.limits.entriesBytes = 1
-  replication.contents.limits.frameBytes = 1
+  Object.assign(mesh.core.host.limits, { messageBytes: 1, keysPerMessage: 2 })
 }
 
 /** Returns the first violation in the history of one set of accounts. The history must end with an audit. */

@@ -122,14 +122,16 @@ for (const coordinator of ['first replica', 'second replica', 'edge node'] as co
   })
 }
 
-test('a pop is not repeated silently after a running primary was deposed, because it may have run there', () => {
+test('a pop that a deposed primary may have run takes effect once', () => {
   const { key, mesh, primary, producer, worker } = setUp('auto', 'first replica')
   producer.call(`RPUSH ${key} first second`)
   const address = mesh.addresses[primary]!
   for (const other of mesh.addresses) if (other !== address) mesh.world.cut(address, other)
   worker.send(`BLPOP ${key} 0`)
-  runUntil(mesh, 'the wait ends', () => worker.state.isClosed || worker.replies.length > 0)
-  assert.deepEqual(worker.replies, [])
+  assert.equal(worker.take(), `["${key}", "first"]`)
+  for (const other of mesh.addresses) if (other !== address) mesh.world.mend(address, other)
+  runUntilStable(mesh)
+  assert.equal(worker.call(`LRANGE ${key} 0 -1`), '["second"]')
 })
 
 /** `block` returns a worker that waits for `queue` at the node `other`, whose link to the primary `replica` relays. */

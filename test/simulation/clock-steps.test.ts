@@ -141,10 +141,9 @@ test('a replica whose clock is a year ahead removes no key and no field', () => 
     // Long enough for repair.
     mesh.world.runFor(35_000)
     assertKept()
-    // The replica loads its disk with the wrong clock, and the primary recovers from it.
+    // The replica loads its disk with the wrong clock, and is needed for the quorum.
     restart(mesh, [replica])
     mesh.crash(other, false)
-    mesh.nodes[primary]!.mesh.roles.recoverAll()
     mesh.world.runFor(2000)
     mesh.start(other)
     runUntilStable(mesh)

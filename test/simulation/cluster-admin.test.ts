@@ -49,8 +49,8 @@ test('a reset primary stops serving until either side sends MEET, and no other c
     mesh.world.runFor(25_000)
     assertDetached(mesh, primary, /^-CLUSTERDOWN .*CLUSTER RESET/)
     assert.equal(mesh.nodes[primary]!.node.space.totalKeyCount(), 0)
-    // A Raft primary still serves until it has transferred its role.
-    const wasServed = mesh.core === 'raft' && blocked.replies[0] === `["queue${from}", "job"]`
+    // A primary still serves until it has transferred its role.
+    const wasServed = blocked.replies[0] === `["queue${from}", "job"]`
     assert.equal(send(mesh, replica, `LLEN queue${from}`), wasServed ? '0' : '1')
     const isReleased = wasServed || blocked.state.isClosed || blocked.replies[0]?.startsWith('-')
     assert.ok(isReleased, 'the blocked client is released')

@@ -31,7 +31,6 @@ export class ColdKeys implements Workload {
   readonly directives: Workload['directives']
   readonly clients: Workload['clients']
   readonly firstRequests: Request[]
-  readonly purgesTombstones = true
   readonly #kinds: Kind[] = ['set', 'set', 'count', 'delete', 'audit']
   readonly #lifecycles = new Map(TAGS.map((tag) => [tag, [] as KeyLifecycle[]]))
   readonly #isEverysec: boolean

@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict'
-import type { CoreName } from '../../src/membership/core-switch.ts'
+import type { Body } from '../../src/replication/raft/messages.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -29,9 +29,8 @@ export function runUntilStable(mesh: DataMesh): void {
 }
 
 /** Creates a stable three-node mesh in which every node has a copy of every key. */
-export function threeNodes(directives: Readonly<Record<string, string>> = {}, core?: CoreName): DataMesh {
+export function threeNodes(directives: Readonly<Record<string, string>> = {}): DataMesh {
   const mesh = new DataMesh({
-    core,
     seed: Number(process.env.SEED ?? 1),
     size: 3,
     replicationFactor: 3,
@@ -54,6 +53,18 @@ export function withoutRelays(mesh: DataMesh): DataMesh {
     onStart?.(node)
   }
   return mesh
+}
+
+/** Makes the node ignore some messages about its shards, while its links stay up. Returns a function that ends this. */
+export function ignoreMessages({ mesh }: DataNode, isIgnored: (body: Body) => boolean): () => void {
+  const { table } = mesh.core.host
+  const { receive } = table
+  table.receive = (from, message) => {
+    if (message.type !== 'shard' || !isIgnored(message.body)) receive.call(table, from, message)
+  }
+  return () => {
+    table.receive = receive
+  }
 }
 
 /** Whether the node considers itself the primary of the key. */

@@ -6,8 +6,6 @@
  */
 
 import { splitAddress } from '../../gossip/index.ts'
-import { type CoreName, coreIn } from '../../src/membership/core-switch.ts'
-import { SlotSummary } from '../../src/replication/owner-queries/slot-summary.ts'
 import { ELSEWHERE, SERVING, type SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { TracerPort } from '../../src/tracing/spans.ts'
@@ -36,8 +34,6 @@ export interface DataMeshOptions {
   readonly seed: number
   readonly size: number
   readonly replicationFactor: number
-  /** By default, the one that the environment selects. */
-  readonly core?: CoreName | undefined
   /** Simulates a firewall that allows TCP but blocks UDP. */
   readonly areDatagramsBlocked: boolean
   /** By default each node has its name as `id`, and all nodes as seeds. */
@@ -59,7 +55,6 @@ export class DataMesh {
   readonly world: SimulatedWorld
   readonly wires: SimulatedWires
   readonly options: DataMeshOptions
-  readonly core: CoreName
   /** The nodes by number; undefined while one is down. */
   readonly nodes: (DataNode | undefined)[] = []
   readonly addresses: string[]
@@ -87,7 +82,6 @@ export class DataMesh {
 
   constructor(options: DataMeshOptions) {
     this.options = options
-    this.core = options.core ?? coreIn(process.env)
     const { areDatagramsBlocked, clockRateSpread, seed } = options
     this.world = new SimulatedWorld({ seed, clockRateSpread, links: { areDatagramsBlocked } })
     this.wires = new SimulatedWires(this.world)
@@ -171,7 +165,6 @@ export class DataMesh {
     if (host !== undefined) this.wires.onPowerBack(host)
     this.disks[number] ??= new SimulatedDisk(new SimulatedRandom(this.options.seed, DISK_SALT, number))
     this.nodes[number] = new DataNode(this.world, this.wires, {
-      core: this.core,
       name,
       disk: this.disks[number],
       onDiskFailure: (failure) => this.#onDiskFailure(number, failure),
@@ -248,10 +241,10 @@ export class DataMesh {
     poll()
   }
 
-  /** Whether a node that left without a handover is still a voter on the Raft core. Requests at level ALL fail meanwhile. */
+  /** Whether a node that left without a handover is still a voter. Requests at level ALL fail meanwhile. */
   get hasDepartedVoter(): boolean {
     return this.up.some(({ mesh }) =>
-      mesh.raft?.memberIds.some((id) => this.#leftWithoutHandover.has(id) && !this.#isRunning(id)),
+      mesh.core.memberIds.some((id) => this.#leftWithoutHandover.has(id) && !this.#isRunning(id)),
     )
   }
 
@@ -324,16 +317,14 @@ export class DataMesh {
       const ownerCount = mesh.roles.isSinglePrimary ? Math.min(replicationFactor, up.length) : up.length
       const { mode, phase } = mesh.placementController.status
       const isWaitingToMerge = phase === 'switching-to-single-primary' && isMergeBlocked(mesh)
-      const isSwitching =
-        mesh.core.placementSwitch.isSealed || (mode !== 'auto' && mode !== phase && !isWaitingToMerge)
+      const isSwitching = mode !== 'auto' && mode !== phase && !isWaitingToMerge
       if (replicationFactor !== wantedFactor || isSwitching || mesh.peerStatuses.isLocalSlow) return false
       if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
         return false
-      // On the Raft core, a standby is ready before gossip has admitted it.
-      if (mesh.raft && !mesh.members.isUp) return false
+      // A standby is ready before gossip has admitted it.
+      if (!mesh.members.isUp) return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
-      if (!mesh.core.hasCopies || !(mesh.raft ? areShardsSettled(mesh) : mesh.placement === mesh.roles.table))
-        return false
+      if (!mesh.core.hasRecovered || !areShardsSettled(mesh)) return false
     }
     // Identical placements assign the same member numbers.
     const { primaries } = first!.mesh.roles
@@ -352,37 +343,28 @@ export class DataMesh {
     return up.every(({ mesh }) => up.every((other) => mesh.peerStatuses.mayHold(other.mesh.settings.id)))
   }
 
-  /**
-   * Number of slots for which an owner has promised a higher term than the primary's, forcing the primary to claim them
-   * again.
-   */
+  /** Number of slots for which an owner knows a higher term than the primary's, which will depose it. */
   get staleTermCount(): number {
     const { up } = this
     let count = 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const primary = up[0]!.mesh.roles.primaryId(slot)
       const term = up.find(({ mesh }) => mesh.settings.id === primary)?.node.space.terms[slot] ?? 0
-      if (up.some(({ mesh }) => mesh.roles.owns(slot) && mesh.core.claims.termOf(slot) > term)) count++
+      if (up.some(({ mesh }) => mesh.roles.owns(slot) && mesh.core.replica.termOf(slot) > term)) count++
     }
     return count
   }
 
-  /** Returns the slots whose owners differ in their entries or, optionally, their tombstones. */
-  slotsThatDiffer(countsTombstones = true): number[] {
+  /** Returns the slots whose owners differ in their entries. */
+  slotsThatDiffer(): number[] {
     const differing: number[] = []
-    const own = new SlotSummary()
-    const other = new SlotSummary()
     const { up } = this
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      let hasOwner = false
-      for (const { mesh, node } of up) {
-        if (!mesh.roles.owns(slot)) continue
-        const summary = hasOwner ? other : own
-        summary.measure(node.space, slot)
-        // On the Raft core, only the primary keeps tombstones.
-        if (!countsTombstones || this.core === 'raft') summary.removals = 0
-        hasOwner = true
-        if (summary === own || own.isEqual(other)) continue
+      let first: DataNode | undefined
+      for (const node of up) {
+        if (!node.mesh.roles.owns(slot)) continue
+        first ??= node
+        if (haveSameDigest(first, node, slot)) continue
         differing.push(slot)
         break
       }
@@ -392,9 +374,9 @@ export class DataMesh {
 
   /** Names two nodes that are both up although each has removed the other, if such a pair exists. */
   get splitBrainPair(): string | undefined {
-    // On the Raft core, the side with most voters forms a member list of its own, unless the operator chose a strategy.
+    // The side with most voters forms a member list of its own, unless the operator chose a strategy.
     const strategy = this.up[0]?.node.state.config.text('split-brain-strategy')
-    if (this.core === 'raft' && strategy === 'keep-majority') return undefined
+    if (strategy === 'keep-majority') return undefined
     const members = this.up
       .map(({ mesh }) => mesh.membership)
       .filter(({ generation }) => generation.agreement.status === 'up')
@@ -409,17 +391,10 @@ export class DataMesh {
 
   /** Returns a human-readable summary of each node's state. */
   describe(): string {
-    const summaries = this.nodes.map((node, number) => {
-      if (node === undefined) return `${nameOf(number)} down`
-      if (node.mesh.raft) return `${nameOf(number)} ${describeShards(node.mesh)}`
-      const { replication, isReady, placement, roles } = node.mesh
-      const counts = [0, 0, 0, 0]
-      for (const role of roles.roles) counts[role]!++
-      const { missingCount, pendingCount } = replication.recovery
-      const state = `${isReady ? 'ready' : 'not ready'} of ${placement.members.length}`
-      return `${nameOf(number)} ${state} serves ${counts[1]} recovering ${counts[2]} nobody ${counts[3]} missing ${missingCount} pending ${pendingCount}${roles.hasQuorumLoss ? ' lapsed' : ''}`
-    })
-    return `${summaries.join('; ')}; promised away ${this.up.length === 0 ? 0 : this.staleTermCount}`
+    const summaries = this.nodes.map(
+      (node, number) => `${nameOf(number)} ${node === undefined ? 'down' : describeShards(node.mesh)}`,
+    )
+    return `${summaries.join('; ')}; slots with a stale term ${this.up.length === 0 ? 0 : this.staleTermCount}`
   }
 }
 
@@ -436,6 +411,12 @@ function hasExpectedRoles({ primaries, roles }: SlotRoles, expected: Uint16Array
     if (number !== expected[slot] || roles[slot] !== (number === self ? SERVING : ELSEWHERE)) return false
   }
   return true
+}
+
+function haveSameDigest(a: DataNode, b: DataNode, slot: number): boolean {
+  const { sums } = a.node.space.digest
+  const other = b.node.space.digest.sums
+  return sums[2 * slot] === other[2 * slot] && sums[2 * slot + 1] === other[2 * slot + 1]
 }
 
 function isRecovered({ mesh }: DataNode): boolean {

@@ -12,10 +12,8 @@ import { Args, Connection, RequestScan, type Sink, SlabPool, TurnQueue } from '.
 import { type Config, loadConfig } from '../../src/config/index.ts'
 import { DiskFailure } from '../../src/disk/data-directory.ts'
 import { Disk } from '../../src/disk/disk.ts'
-import { FORMATS } from '../../src/disk/manifest.ts'
 import { Log } from '../../src/log/log.ts'
 import { scriptEngine } from '../../src/lua/index.ts'
-import { type CoreName, coreIn } from '../../src/membership/core-switch.ts'
 import { meshSettings } from '../../src/membership/settings.ts'
 import { MeshNode } from '../../src/mesh/node.ts'
 import { MeshStatus } from '../../src/mesh/status/status.ts'
@@ -42,7 +40,6 @@ export interface DataNodeOptions {
   readonly name: string
   readonly host: string
   readonly replicationFactor: number
-  readonly core?: CoreName
   /** If unset, the `seeds` directive is used and `resolve` looks up its hostnames. */
   readonly seeds?: readonly Address[] | undefined
   readonly resolve?: (name: string) => readonly string[]
@@ -117,9 +114,8 @@ export class DataNode {
     const log = new Log({ sink, nowMs: () => ports.wallMs(), level })
     const nodePorts = { ...nodePortsOf(ports), openTracer: () => options.tracer! }
     this.node = new Node(config, log, nodePorts, hexIdOf(`run of ${name} ${ports.random()}`))
-    const core = options.core ?? coreIn(process.env)
     const disk = config.is('appendonly')
-      ? this.#openDisk(options.disk!, blockerOf(world, this.address), FORMATS[core])
+      ? this.#openDisk(options.disk!, blockerOf(world, this.address))
       : undefined
     const settings = meshSettings(
       config,
@@ -128,7 +124,6 @@ export class DataNode {
       host,
       [host],
       disk?.manifest.current?.owner.id,
-      core,
     )
     this.mesh = new MeshNode(this.node, settings, {
       monotonicMs: () => ports.monotonicMs(),
@@ -181,14 +176,13 @@ export class DataNode {
   }
 
   /** Uses small limits, so that even a few keys take many disk steps. */
-  #openDisk(device: SimulatedDisk, block: BlockProcess, format: number): Disk {
+  #openDisk(device: SimulatedDisk, block: BlockProcess): Disk {
     const { monotonicMs, wallMs } = this.#ports
     const after = (delayMs: number, run: () => void): void =>
       this.#ports.after(delayMs, () => this.#guard(run))
     const soon = (run: () => void): void => after(0, run)
     const disk = new Disk(this.node, {
       directory: device.directory(after, block),
-      format,
       after,
       soon,
       monotonicMs,

@@ -160,7 +160,7 @@ class DataRun {
       clockRateSpread: options.clockRateSpread,
       onNode: (node: DataNode) => {
         // Runs are short, and merges must happen during the faults.
-        if (node.mesh.raft) node.mesh.raft.host.directory.desired.limits.quietMs = MERGE_AFTER_MS
+        node.mesh.core.host.directory.desired.limits.quietMs = MERGE_AFTER_MS
         const adapt = options.without === undefined ? options.onNode : disableRule(options.without)
         adapt?.(node)
       },
@@ -271,9 +271,9 @@ class DataRun {
         this.#addViolation(`not done though all is calm: ${formatOperation(operation)}`)
     }
     const startMs = this.#world.nowMs
-    const isEqual = (): boolean => this.mesh.slotsThatDiffer(!this.#workload.purgesTombstones).length === 0
+    const isEqual = (): boolean => this.mesh.slotsThatDiffer().length === 0
     if (!this.#world.runUntil(isEqual, CONVERGE_TIMEOUT_MS, 1000)) {
-      const slots = this.mesh.slotsThatDiffer(!this.#workload.purgesTombstones)
+      const slots = this.mesh.slotsThatDiffer()
       this.#addViolation(
         `after ${CONVERGE_TIMEOUT_MS / 1000} s owners still differ in slots ${slots.slice(0, 10).join(' ')}`,
       )

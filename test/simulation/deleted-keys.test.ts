@@ -43,14 +43,6 @@ function deleteAtTombstoneLimit(mesh: DataMesh, key: string): void {
   mesh.world.runFor(1000)
 }
 
-/**
- * A removed node hands off and drops its slots until it is readmitted. Simulates a large dataset, where this makes
- * little progress.
- */
-function delayHandover(mesh: DataMesh): void {
-  mesh.nodes[2]!.mesh.replication.migrating.limits.backoffMsMin = 60_000
-}
-
 /** Unlike a QUORUM read, a write does not query the other owners. */
 function assertGone(mesh: DataMesh, number: number, key: string): void {
   assert.equal(send(mesh, number, `INCR ${key}`), '1')
@@ -64,7 +56,6 @@ test('a frozen node that returns after tombstones are purged resurrects no delet
   runUntilRemoved(mesh)
   assert.equal(send(mesh, 0, `DEL ${key}`), '1')
   runUntilPurged(mesh, 0, 1)
-  delayHandover(mesh)
   mesh.world.resume(mesh.addresses[2]!)
   runUntil(mesh, 'node 2 is back', () => ownerCountAt(mesh, 0) === 3 && mesh.isStable, 10)
   assertGone(mesh, 2, key)
@@ -81,7 +72,6 @@ for (const [state, directives] of Object.entries({ removed: {}, 'still a member'
     runUntil(mesh, 'another primary', () => isPrimary(mesh, 0, key) || isPrimary(mesh, 1, key))
     if (state === 'removed') runUntilRemoved(mesh)
     deleteAtTombstoneLimit(mesh, key)
-    delayHandover(mesh)
     mesh.world.heal()
     runUntil(mesh, 'node 2 is back', () => mesh.isStable, 10)
     assertGone(mesh, 2, key)
@@ -108,13 +98,13 @@ test('a replica that had no capacity for a tombstone still honors the delete whe
 test('a replica that missed a committed write does not treat it as deleted, whichever tombstones it drops', () => {
   const mesh = threeNodes({ ...LONG_EVICT_TIMEOUT, repair: 'no' })
   const key = keyAt(mesh, 0)
-  setOld(mesh, key, `{${key}}deleted`)
-  const { space } = mesh.nodes[1]!.node
-  space.removeUnstamped(space.peek(0, Buffer.from(key), 0, key.length), 'moved')
+  setOld(mesh, `{${key}}deleted`)
+  mesh.world.partition([mesh.addresses[2]!])
+  setOld(mesh, key)
   deleteAtTombstoneLimit(mesh, `{${key}}deleted`)
   assert.deepEqual(mesh.slotsThatDiffer(), [slotOf(Buffer.from(key), 0, key.length)])
   swapAbsentNodes(mesh, key)
-  assert.equal(send(mesh, 1, `INCR ${key}`), '101')
+  assert.equal(send(mesh, 2, `INCR ${key}`), '101')
 })
 
 test('a value overwritten by one that expired is not resurrected, even if every other node has restarted since', () => {
@@ -127,7 +117,7 @@ test('a value overwritten by one that expired is not resurrected, even if every 
   const others = [0, 1, 3].map((number) => () => mesh.nodes[number]!.mesh)
   const areWhole = (): boolean =>
     others.every(
-      (node) => node().isReady && node().placement.members.length === 3 && node().replication.hasRecovered,
+      (node) => node().isReady && node().placement.members.length === 3 && node().core.hasRecovered,
     )
   runUntil(mesh, 'node 3 has joined', areWhole)
   assert.equal(send(mesh, 0, `SET ${key} new PX 1000`), 'OK')
@@ -162,8 +152,11 @@ test('a returning node hands off no deleted or expired key with the slots it no 
   runUntilPurged(mesh, 0, 1, 2, 4, 5)
   mesh.world.heal()
   runUntilStable(mesh)
-  const { migrating } = away.mesh.replication
-  runUntil(mesh, 'the slots are handed over', () => migrating.pendingCount + migrating.droppingCount === 0)
+  runUntil(
+    mesh,
+    'the slots are handed over',
+    () => away.mesh.core.migratingCount + away.mesh.core.droppingCount === 0,
+  )
   assert.ok(!keys.every(isOwned))
   for (const key of keys) assertGone(mesh, 0, key)
 })

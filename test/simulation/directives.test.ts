@@ -99,8 +99,12 @@ test('CONFIG SET on a newly started single node waits until it has bootstrapped 
 test('concurrent changes on two nodes converge, and conflicting timeouts crash no node', () => {
   const { at, mesh, other, replica, valuesOf } = createClientFixture()
   const [first, second] = [at(replica), at(other)]
+  // Neither node may hear of the other change before it has made its own.
+  for (const number of [replica, other]) mesh.world.pause(mesh.addresses[number]!)
   first.send('CONFIG SET timeout 100 suspect-timeout 4000')
   second.send('CONFIG SET timeout 200 dead-timeout 3000')
+  mesh.world.runFor(10)
+  for (const number of [replica, other]) mesh.world.resume(mesh.addresses[number]!)
   assert.deepEqual([first.take(), second.take()], ['+OK', '+OK'])
   assert.equal(new Set(valuesOf('timeout')).size, 1)
   assert.match(status(mesh, replica).summary, /differ in (suspect|dead)-timeout/)

@@ -1,7 +1,6 @@
 /*
  * Fixture for persistence tests: a stable simulated mesh with a disk on every node.
  */
-import type { CoreName } from '../../src/membership/core-switch.ts'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { connect, type Directives } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
@@ -10,7 +9,6 @@ import type { DataNode } from './data-node.ts'
 
 export interface DiskFixtureOptions {
   readonly size?: number
-  readonly core?: CoreName | undefined
   readonly directives?: Directives
   readonly onNode?: ((node: DataNode) => void) | undefined
 }
@@ -21,13 +19,12 @@ export class DiskFixture {
   /** Error messages of nodes that exited or refused to start. */
   readonly failures: string[] = []
 
-  constructor({ core, directives, onNode, size = 3 }: DiskFixtureOptions = {}) {
+  constructor({ directives, onNode, size = 3 }: DiskFixtureOptions = {}) {
     this.mesh = new DataMesh({
       ...{ seed: Number(process.env.SEED ?? 1), size, replicationFactor: 3, areDatagramsBlocked: false },
       directivesOf: () => ({ placement: 'auto', appendonly: 'yes', ...directives }),
       onLine: (_name, line) => this.lines.push(line),
       onNode,
-      core,
     })
     this.mesh.onDiskFailure = (_number, message) => this.failures.push(message)
     runUntilStable(this.mesh)

@@ -1,6 +1,6 @@
 /*
  * Tests when a persistent mesh resumes without one of its machines, and when it must wait
- * (docs/internals/disk-majority.md).
+ * (docs/internals/consensus.md).
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -45,10 +45,9 @@ function crashWhileLagging(
   mesh.isolate(mesh.addresses[lagging]!, false)
 }
 
-/** The Raft core serves long before gossip has formed its member list again. */
+/** A mesh serves long before gossip has formed its member list again. */
 function assertResumes({ mesh }: DiskFixture): void {
-  const hasResumed = (): boolean =>
-    mesh.core === 'raft' ? mesh.up.every((node) => node.mesh.isReady) : mesh.isStable
+  const hasResumed = (): boolean => mesh.up.every((node) => node.mesh.isReady)
   assert.ok(mesh.world.runUntil(hasResumed, RESUME_MS, 100), mesh.describe())
 }
 
@@ -76,24 +75,20 @@ for (const placement of ['single-primary', 'sharded']) {
       ),
       ['"new"', ':0', '["timeout", "77"]', '+OK', '+OK'],
     )
-    if (scenario.mesh.core === 'raft') return
-    assert.match(scenario.lines.join('\n'), /the mesh will resume without n2 in a few seconds/)
-    assert.match(scenario.lines.join('\n'), /recovering without n2: a majority of the disks is intact/)
   })
 }
 
-test('the grace period for a missing node starts again after the majority was lost', () => {
+test('one disk of three waits, and serves again as soon as a second one is back', () => {
   const scenario = createScenario()
   scenario.losePower()
   scenario.start([0, 1])
   scenario.runFor(3000)
   scenario.losePower([1])
   scenario.runFor(RESUME_MS)
+  assert.match(scenario.at(0).call('GET a'), /^-(LOADING|CLUSTERDOWN)/)
   scenario.start([1])
-  scenario.runFor(7000)
-  assert.match(scenario.at(0).call('GET a'), /^-LOADING/)
-  scenario.start([2])
-  assertResumes(scenario)
+  scenario.runFor(3000)
+  assert.equal(scenario.at(0).call('GET a'), '"old"')
 })
 
 // The survivor wins the split-brain decision only if it has a lower address than the missing node.
@@ -196,21 +191,7 @@ test('no write is acknowledged without a sync until the log records the switch t
   assert.equal(client.take(), '+OK')
 })
 
-test('directories without an owner history need every node', () => {
-  let omitsHistory = true
-  const scenario = new DiskFixture({
-    onNode({ mesh }) {
-      const { sections } = mesh.disk!.disk
-      if (omitsHistory) sections.splice(sections.indexOf(mesh.diskMajority!.history), 1)
-    },
-  })
-  crashWhileLagging(scenario, 0, [0, 1, 2])
-  omitsHistory = false
-  scenario.start([0, 1])
-  assertWaits(scenario)
-})
-
-test('the missing node cannot resume with one of the two that continued without it', () => {
+test('the missing node resumes with one of the two that continued without it, and has their writes', () => {
   const scenario = createScenario()
   const { mesh } = scenario
   for (const number of scenario.numbers) mesh.abandon(number)
@@ -219,7 +200,8 @@ test('the missing node cannot resume with one of the two that continued without 
   scenario.call('SET a new')
   scenario.losePower()
   scenario.start([0, 1])
-  assertWaits(scenario)
+  assertResumes(scenario)
+  assert.equal(scenario.at(0).call('GET a'), '"new"')
 })
 
 test('the uncommitted writes of a missing primary lose when it returns', () => {
@@ -272,7 +254,7 @@ test('a truncated log is reported, and counts again once its node has caught up'
   assert.equal(scenario.lines.filter((line) => line.includes('the log has lost records')).length, 1)
 })
 
-test('new owners that lost power before they stored the membership count as intact (sharded)', () => {
+test('new owners that lost power before they stored the membership do not keep the old voters from serving (sharded)', () => {
   const scenario = createScenario({ placement: 'sharded' })
   const { mesh } = scenario
   const added = [mesh.addNode(), mesh.addNode()]
@@ -282,8 +264,9 @@ test('new owners that lost power before they stored the membership count as inta
   scenario.runFor(500)
   for (const number of scenario.numbers) mesh.abandon(number)
   scenario.start([1, 2, ...added])
-  assertResumes(scenario)
-  assert.equal(scenario.at(1).call('GET a'), '"old"')
+  scenario.runFor(5000)
+  assert.deepEqual(['GET a', 'SET a new'].map(scenario.at(1).call), ['"old"', '+OK'])
+  runUntil(mesh, 'all are ready', () => mesh.up.every((node) => node.mesh.isReady))
 })
 
 /** Drains the nodes at once. Their disks hang from the start, or from the moment that they announce it. */
@@ -329,7 +312,7 @@ test('a drained node whose disk hangs is removed as a failed node, and the other
   assert.equal(scenario.mesh.up.length, 2)
   assertResumes(scenario)
   assert.deepEqual(scenario.call('GET a', 'SET a new'), ['"old"', '+OK'])
-  assert.ok(scenario.mesh.up.every(({ mesh }) => mesh.members.isAnyMissing))
+  assert.ok(scenario.mesh.hasDepartedVoter)
 })
 
 test('a reset that is waiting for the disk is canceled if the mesh removes the node', () => {
@@ -352,21 +335,17 @@ function dryRunForget(scenario: DiskFixture): string {
   return post(scenario.mesh, 0, '/cluster/forget', { node: 'n2', dryRun: true })
 }
 
-for (const [appendfsync, withOne, withTwo] of [
-  [
-    'always',
-    /"If a majority .* resumes by itself .* Writes that only n2 .* will be lost/,
-    /"A majority of the disks is intact, so nothing will be lost\. .* resume without n2/,
-  ],
-  ['everysec', /"Writes that only n2 .* will be lost/, /"If all nodes stopped .* If n2 ran longer/],
+for (const [appendfsync, withTwo] of [
+  ['always', /"No key depends on n2, so nothing will be lost/],
+  ['everysec', /"Writes that only n2 .* will be lost/],
 ] as const)
-  test(`forget --dry-run says whether the mesh resumes by itself (appendfsync ${appendfsync})`, () => {
+  test(`forget --dry-run says whether writes may be lost (appendfsync ${appendfsync})`, () => {
     const scenario = createScenario({ appendfsync })
     for (const number of scenario.numbers) scenario.mesh.abandon(number)
     scenario.start([0])
     scenario.runFor(3000)
-    assert.match(dryRunForget(scenario), withOne)
+    assert.match(dryRunForget(scenario), /"Writes that only n2 .* will be lost/)
     scenario.start([1])
-    scenario.runFor(3000)
+    scenario.runFor(RESUME_MS)
     assert.match(dryRunForget(scenario), withTwo)
   })

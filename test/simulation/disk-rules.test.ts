@@ -1,12 +1,14 @@
 /*
  * Each persistence rule (disk-rules.ts) has a scenario that passes with the rule and fails without it.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { TAKE_THRESHOLD_BYTES } from '../../src/store/effects/effect-log.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
 import { DiskFixture, type DiskFixtureOptions } from './disk-fixture.ts'
 import { type DISK_RULES, disableRule } from './disk-rules.ts'
+import { SHORT_RETENTION } from './forgetting.ts'
 
 type Scenario = (createScenario: (options?: DiskFixtureOptions) => DiskFixture) => void
 type Role = 'primary' | 'replica' | 'other'
@@ -70,58 +72,11 @@ function rolledBack(after: (scenario: DiskFixture) => void): Scenario {
   }
 }
 
-const SHORT_MEMORY = { 'tombstones-min-age': '60', 'hints-max-age': '20', 'repair-interval': '20' }
-
 const SCENARIOS: Readonly<Record<keyof typeof DISK_RULES, Scenario>> = {
   'acknowledgements-wait': syncedOnce('SET a new', 'primary', 'primary'),
   'own-vote': syncedOnce('SET a new', 'primary', 'replica'),
-  'no-early-replies': syncedOnce('SET a new', 'replica', 'replica'),
-  'frames-wait': syncedOnce('FLUSHALL', 'primary', 'primary'),
-  'tails-are-stored': rolledBack(() => {}),
+  'frames-wait': syncedOnce('ACL SETUSER ada on', 'primary', 'primary'),
   'forgetting-is-logged': rolledBack((scenario) => scenario.restart()),
-
-  'in-doubt-stays-open'(createScenario) {
-    const scenario = createScenario()
-    const { primary, replica } = numbersOf(scenario)
-    const client = scenario.at(replica)
-    client.call('INCR n')
-    scenario.runFor(1000)
-    // The next write reaches the disk of the primary, and no other node.
-    scenario.mesh.nodes[primary]!.mesh.pool.context.flush = () => {}
-    client.send('INCR n')
-    scenario.runFor(30)
-    scenario.mesh.crash(primary, false)
-    scenario.runFor(5000)
-    assert.deepEqual(client.replies, [], 'violation: a write that is on a disk has run again')
-  },
-
-  'terms-are-stored'(createScenario) {
-    const scenario = createScenario()
-    const termOf = (): number =>
-      Math.max(...scenario.mesh.up.map(({ mesh }) => mesh.replication.claims.highestTerm))
-    for (let count = 0; count < 4; count++) {
-      const before = termOf()
-      scenario.restart()
-      assert.ok(termOf() > before, 'violation: a term is used twice')
-    }
-  },
-
-  'purge-marks-are-stored'(createScenario) {
-    const scenario = createScenario({ directives: SHORT_MEMORY })
-    const { disks, up } = scenario.mesh
-    scenario.call('SET removed 1', 'WAIT 2 0')
-    const backup = disks[1]!.image
-    scenario.call('DEL removed', 'WAIT 2 0')
-    scenario.runFor(600_000)
-    assert.ok(up.every(({ node }) => node.space.tombstones!.count === 0))
-    for (const number of scenario.numbers) scenario.save(number)
-    scenario.losePower()
-    disks[1]!.image = backup
-    scenario.start()
-    runUntilStable(scenario.mesh)
-    scenario.runFor(30_000)
-    assert.deepEqual(scenario.call('EXISTS removed'), [':0'], 'violation: a removed key is back')
-  },
 
   'taken-values-are-logged'(createScenario) {
     const scenario = createScenario({ size: 1 })
@@ -134,89 +89,6 @@ const SCENARIOS: Readonly<Record<keyof typeof DISK_RULES, Scenario>> = {
     runUntil(scenario.mesh, 'the snapshot is written', () => scenario.diskOf(0).stats.saves === 1)
     scenario.restart()
     assert.deepEqual(scenario.call('DBSIZE'), [':100'], 'violation: a renamed key is lost')
-  },
-
-  'members-are-synced-first'(createScenario) {
-    const scenario = createScenario({ size: 1, directives: { placement: 'sharded' } })
-    const { mesh } = scenario
-    const disk = mesh.disks[0]!
-    scenario.call('SET a 1')
-    scenario.runFor(2000)
-    const manifests = [...disk.image].filter(([name]) => name.startsWith('manifest'))
-    disk.hangsAt = /^manifest/
-    for (let count = 0; count < 3; count++) mesh.addNode()
-    scenario.runFor(15_000)
-    const clients = Array.from({ length: 20 }, () => scenario.at(1))
-    for (const [at, client] of clients.entries()) client.send(`SET k${at} 1`)
-    scenario.runFor(500)
-    scenario.losePower()
-    disk.hangsAt = undefined
-    disk.image = new Map([...disk.image, ...manifests])
-    scenario.start([0])
-    scenario.runFor(15_000)
-    for (const [at, { replies }] of clients.entries())
-      if (replies[0] === '+OK')
-        assert.notEqual(scenario.at(0).call(`EXISTS k${at}`), ':0', 'violation: a confirmed write is lost')
-  },
-
-  'all-holders-are-present'(createScenario) {
-    const scenario = createScenario()
-    const { mesh } = scenario
-    scenario.call('SET changed old', 'SET removed old', 'WAIT 2 0')
-    const haveMembers = (count: number) => () =>
-      mesh.up.every((node) => node.mesh.members.agreed.size === count && node.mesh.isReady)
-    for (const number of [0, 1]) {
-      scenario.losePower([number])
-      runUntil(mesh, 'the node is removed', haveMembers(2))
-      mesh.addNode()
-      runUntil(mesh, 'another has joined', haveMembers(3))
-      scenario.runFor(20_000)
-    }
-    scenario.call('SET changed new', 'DEL removed')
-    scenario.losePower()
-    for (const numbers of [[0, 1], [2]]) {
-      scenario.start(numbers)
-      scenario.runFor(60_000)
-      assert.match(
-        scenario.at(0).call('GET changed'),
-        /^-LOADING the mesh is waiting/,
-        'violation: old disks serve',
-      )
-    }
-    // Nodes 2 and 3 are a majority of the latest members.
-    mesh.abandon(4)
-    scenario.start([3])
-    runUntilStable(mesh)
-    assert.deepEqual(['GET changed', 'EXISTS removed'].map(scenario.at(0).call), ['"new"', ':0'])
-  },
-
-  'all-holders-are-heard'(createScenario) {
-    const scenario = createScenario({ size: 1, directives: { placement: 'sharded' } })
-    const { mesh } = scenario
-    const keys = Array.from({ length: 50 }, (_, at) => `k${at}`)
-    scenario.call(...keys.map((key) => `SET ${key} 1`))
-    const backup = mesh.disks[0]!.image
-    for (let count = 0; count < 4; count++) mesh.addNode()
-    // The new nodes are owners, and no key has reached their disks.
-    runUntil(
-      mesh,
-      'all are holders',
-      () =>
-        scenario.numbers.every(
-          (number) => scenario.diskOf(number).manifest.current?.roll?.holders.length === 5,
-        ),
-      1,
-    )
-    scenario.runFor(20)
-    scenario.losePower()
-    for (const disk of mesh.disks) disk.image = new Map(disk.image).set('log.1', Buffer.alloc(0))
-    mesh.disks[0]!.image = new Map(mesh.disks[0]!.image).set('log.1', backup.get('log.1')!)
-    scenario.start()
-    mesh.disks[0]!.syncMsMax = 1000
-    runUntil(mesh, 'a new node is a member', () => mesh.nodes[1]!.mesh.members.isUp, 1)
-    const clients = keys.map(() => scenario.at(1))
-    for (const [at, client] of clients.entries()) client.send(`INCR k${at}`)
-    for (const client of clients) assert.equal(client.take(), ':2', 'violation: a confirmed write is lost')
   },
 
   'syncs-every-second'(createScenario) {
@@ -234,6 +106,142 @@ for (const [rule, scenario] of Object.entries(SCENARIOS)) {
   test(`the scenario for rule ${rule} fails without the rule`, () =>
     assert.throws(
       () => scenario((options) => new DiskFixture({ ...options, onNode: disableRule(rule) })),
-      /violation: /,
+      // The replay oracle may notice before a client does.
+      /violation: |has loaded .* instead of/,
     ))
 }
+
+for (const [name, scenario] of Object.entries({
+  'a replica does not acknowledge a forwarded write that only its own disk has': syncedOnce(
+    'SET a new',
+    'replica',
+    'replica',
+  ),
+  'a flush that only one disk has is not acknowledged': syncedOnce('FLUSHALL', 'primary', 'primary'),
+  'a primary that restarts does not bring back half of an uncommitted transaction': rolledBack(() => {}),
+}))
+  test(name, () => scenario((options) => new DiskFixture(options)))
+
+test('a forwarded write that only the disk of its killed primary has takes effect once', () => {
+  const scenario = new DiskFixture()
+  const { primary, replica } = numbersOf(scenario)
+  const client = scenario.at(replica)
+  client.call('INCR n')
+  scenario.runFor(1000)
+  // The next write reaches the disk of the primary, and no other node.
+  scenario.mesh.nodes[primary]!.mesh.pool.context.flush = () => {}
+  client.send('INCR n')
+  scenario.runFor(30)
+  scenario.mesh.crash(primary, false)
+  scenario.runFor(5000)
+  assert.deepEqual(client.replies, [':2'])
+  scenario.start([primary])
+  runUntilStable(scenario.mesh)
+  assert.deepEqual(scenario.call('GET n'), ['"2"'])
+})
+
+test('no term is used twice after a power loss', () => {
+  const scenario = new DiskFixture()
+  const termOf = (): number => Math.max(...scenario.mesh.up.map(({ mesh }) => mesh.core.replica.termOf(0)))
+  for (let count = 0; count < 4; count++) {
+    const before = termOf()
+    scenario.restart()
+    assert.ok(termOf() > before, 'a term is used twice')
+  }
+})
+
+test('a restored backup brings no deleted key back', () => {
+  const scenario = new DiskFixture({ directives: SHORT_RETENTION })
+  const { disks, up } = scenario.mesh
+  scenario.call('SET removed 1', 'WAIT 2 0')
+  const backup = disks[1]!.image
+  scenario.call('DEL removed', 'WAIT 2 0')
+  scenario.runFor(120_000)
+  assert.ok(up.every(({ node }) => (node.space.tombstones?.count ?? 0) === 0))
+  for (const number of scenario.numbers) scenario.save(number)
+  scenario.losePower()
+  disks[1]!.image = backup
+  scenario.start()
+  runUntilStable(scenario.mesh)
+  scenario.runFor(30_000)
+  assert.deepEqual(scenario.call('EXISTS removed'), [':0'], 'a removed key is back')
+})
+
+test('the disks of replaced nodes do not serve without a majority of the latest voters', () => {
+  const scenario = new DiskFixture()
+  const { mesh } = scenario
+  scenario.call('SET changed old', 'SET removed old', 'WAIT 2 0')
+  const haveMembers = (count: number) => () =>
+    mesh.up.every((node) => node.mesh.members.agreed.size === count && node.mesh.isReady)
+  for (const number of [0, 1]) {
+    scenario.losePower([number])
+    runUntil(mesh, 'the node is removed', haveMembers(2))
+    mesh.addNode()
+    runUntil(mesh, 'another has joined', haveMembers(3))
+    scenario.runFor(20_000)
+  }
+  scenario.call('SET changed new', 'DEL removed')
+  scenario.losePower()
+  for (const numbers of [[0, 1], [2]]) {
+    scenario.start(numbers)
+    scenario.runFor(60_000)
+    assert.match(scenario.at(0).call('GET changed'), /^-LOADING the mesh is waiting/, 'old disks serve')
+  }
+  // Nodes 2 and 3 are a majority of the latest members.
+  mesh.abandon(4)
+  scenario.start([3])
+  runUntilStable(mesh)
+  assert.deepEqual(['GET changed', 'EXISTS removed'].map(scenario.at(0).call), ['"new"', ':0'])
+})
+
+test('new owners with empty logs do not serve without the node that has the keys', () => {
+  const scenario = new DiskFixture({ size: 1, directives: { placement: 'sharded' } })
+  const { mesh } = scenario
+  const keys = Array.from({ length: 50 }, (_, at) => `k${at}`)
+  scenario.call(...keys.map((key) => `SET ${key} 1`))
+  const backup = mesh.disks[0]!.image
+  for (let count = 0; count < 4; count++) mesh.addNode()
+  // The new nodes are owners, and no key has reached their disks.
+  runUntil(
+    mesh,
+    'all are holders',
+    () =>
+      scenario.numbers.every(
+        (number) => scenario.diskOf(number).manifest.current?.roll?.holders.length === 5,
+      ),
+    1,
+  )
+  scenario.runFor(20)
+  scenario.losePower()
+  for (const disk of mesh.disks) disk.image = new Map(disk.image).set('log.1', Buffer.alloc(0))
+  mesh.disks[0]!.image = new Map(mesh.disks[0]!.image).set('log.1', backup.get('log.1')!)
+  scenario.start()
+  mesh.disks[0]!.syncMsMax = 1000
+  runUntil(mesh, 'a new node is a member', () => mesh.nodes[1]!.mesh.members.isUp, 1)
+  const clients = keys.map(() => scenario.at(1))
+  for (const [at, client] of clients.entries()) client.send(`INCR k${at}`)
+  for (const client of clients) assert.equal(client.take(), ':2', 'a confirmed write is lost')
+})
+
+test('a node whose manifest lacks the new members does not serve alone after a power loss', () => {
+  const scenario = new DiskFixture({ size: 1, directives: { placement: 'sharded' } })
+  const { mesh } = scenario
+  const disk = mesh.disks[0]!
+  scenario.call('SET a 1')
+  scenario.runFor(2000)
+  const manifests = [...disk.image].filter(([name]) => name.startsWith('manifest'))
+  disk.hangsAt = /^manifest/
+  for (let count = 0; count < 3; count++) mesh.addNode()
+  scenario.runFor(15_000)
+  const clients = Array.from({ length: 20 }, () => scenario.at(1))
+  for (const [at, client] of clients.entries()) client.send(`SET k${at} 1`)
+  scenario.runFor(500)
+  scenario.losePower()
+  disk.hangsAt = undefined
+  disk.image = new Map([...disk.image, ...manifests])
+  scenario.start([0])
+  scenario.runFor(15_000)
+  for (const [at, { replies }] of clients.entries())
+    if (replies[0] === '+OK')
+      assert.notEqual(scenario.at(0).call(`EXISTS k${at}`), ':0', 'a confirmed write is lost')
+})

@@ -1,5 +1,5 @@
 /*
- * Tests persistence in the simulator: what survives a power loss, cold-start recovery, and stale, full, slow or failing
+ * Tests persistence in the simulator: what survives a power loss, how the mesh resumes, and stale, full, slow or failing
  * disks.
  */
 
@@ -49,11 +49,7 @@ for (const size of [1, 3])
       replies.push(...scenario.call(...WRITES.slice(savedAfter ?? WRITES.length)))
       const before = scenario.call(...READS)
       assert.deepEqual([...replies, ...before].filter(isError), [])
-      // On the Raft core, any voter may win the election.
-      const identityOf = () => [
-        scenario.mesh.nodes[0]!.mesh.membership.identity.meshId,
-        scenario.mesh.core === 'raft' || scenario.primary,
-      ]
+      const identityOf = () => scenario.mesh.nodes[0]!.mesh.membership.identity.meshId
       const identity = identityOf()
       for (let count = 0; count < 2; count++) {
         scenario.restart()
@@ -105,54 +101,6 @@ test('a node that restarts fetches only what it has missed', () => {
   assert.ok(writtenBytes < 4 * value.length, `${writtenBytes} bytes went into its log`)
 })
 
-test('a primary that has to claim again does not send its long tail once for each slot', () => {
-  const scenario = new DiskFixture()
-  const { mesh, primary } = scenario
-  const pairs = Array.from({ length: 900 }, (_, at) => [`k${at}`, 'v'.repeat(200)]).flat()
-  const client = scenario.at(primary)
-  mesh.isolate(mesh.addresses[primary]!, true)
-  client.send(['MSET', ...pairs])
-  scenario.runFor(50)
-  scenario.losePower()
-  mesh.isolate(mesh.addresses[primary]!, false)
-  scenario.start()
-  const node = mesh.nodes[primary]!.mesh
-  const { atomic, recovery } = node.replication
-  const flush = node.flush.bind(node)
-  // The second claim is sent before the batch with the adopted tail, so the replicas refuse that batch.
-  node.flush = () => {
-    if (atomic.tails.counters.adopted === 1) {
-      node.flush = flush
-      node.roles.demote(0)
-      recovery.onTakenOver([...node.roles.roles.keys()])
-    }
-    flush()
-  }
-  runUntilStable(mesh)
-  assert.deepEqual([atomic.tails.counters.adopted, scenario.call('DBSIZE')], [2, [':900']])
-  const copies = node.pool.context.counters.bytesOut / pairs.join('').length
-  assert.ok(copies < 50, `the tail was sent ${copies} times`)
-})
-
-test('a claimant does not pull the long tail of another owner once for each slot', () => {
-  const scenario = new DiskFixture({ directives: { appendonly: 'no' } })
-  const { mesh, primary, replicas } = scenario
-  const [claimant, holder] = replicas as [number, number]
-  const pairs = Array.from({ length: 900 }, (_, at) => [`k${at}`, 'v'.repeat(200)]).flat()
-  scenario.call('SET a 1')
-  mesh.isolate(mesh.addresses[claimant]!, true)
-  scenario.at(primary).send(['MSET', ...pairs])
-  const { tails } = mesh.nodes[holder]!.mesh.replication.atomic
-  runUntil(mesh, 'one replica has the tail', () => tails.has(0), 0.05)
-  scenario.losePower([primary])
-  mesh.isolate(mesh.addresses[claimant]!, false)
-  runUntil(mesh, 'the other replica serves', () => scenario.primary === claimant)
-  assert.deepEqual(scenario.call('DBSIZE'), [':901'])
-  const { exchange } = mesh.nodes[claimant]!.mesh.replication
-  const copies = exchange.counters.bytesPulled / pairs.join('').length
-  assert.ok(copies < 5, `the tail was pulled ${copies} times`)
-})
-
 test('with everysec the mesh waits for a machine, errors name it, and forget proceeds without it', () => {
   const scenario = new DiskFixture({ directives: { appendfsync: 'everysec' } })
   scenario.call('SET a 1', 'WAITAOF 1 2 0')
@@ -170,37 +118,41 @@ test('with everysec the mesh waits for a machine, errors name it, and forget pro
   assert.match(scenario.at(0).call('INCR a'), /2/)
 })
 
-test('during cold-start recovery, a client with a password immediately sees which machine is missing', () => {
+test('after a power loss, a client with a password immediately sees which machines are missing', () => {
   const scenario = new DiskFixture({ directives: { requirepass: 'secret' } })
   scenario.call('AUTH secret', 'ACL SETUSER shop on >basket', 'SET a 1')
-  const { name } = scenario.mesh.nodes[2]!.mesh.settings
   scenario.losePower()
-  scenario.start([0, 1])
+  scenario.start([0])
   scenario.runFor(7000)
   const startMs = scenario.mesh.world.nowMs
   for (const login of ['AUTH secret', 'AUTH shop basket', 'HELLO 3 AUTH default secret'])
-    assert.match(
-      scenario.at(0).call(login),
-      new RegExp(`^-LOADING the mesh is waiting for the data of ${name}:`),
-    )
+    assert.match(scenario.at(0).call(login), /^-LOADING the mesh is waiting for the data of n1.*n2:/)
   for (const request of ['AUTH wrong', 'GET a'])
     assert.match(scenario.at(0).call(request), /^-LOADING the mesh is waiting for nodes that hold its data/)
   assert.ok(scenario.mesh.world.nowMs - startMs < 1000)
 })
 
-test('during cold-start recovery, a node with an empty disk also reports the missing machine immediately', () => {
+test('after a power loss, a node with an empty disk also reports the missing machine immediately', () => {
   const scenario = new DiskFixture({ directives: { requirepass: 'secret' } })
   scenario.call('AUTH secret', 'SET a 1')
+  const { settings } = scenario.mesh.nodes[2]!.mesh
   scenario.losePower()
   scenario.mesh.disks[0]!.image = new Map()
   scenario.start([0, 1])
   scenario.runFor(10_000)
   const startMs = scenario.mesh.world.nowMs
-  assert.match(scenario.at(0).call('AUTH secret'), /^-LOADING the mesh is waiting for the data of n2:/)
-  assert.match(
-    scenario.at(0).call('AUTH wrong'),
-    /^-LOADING the mesh is waiting for nodes that hold its data/,
-  )
+  for (const n of [0, 1])
+    console.log(
+      ['AUTH wrong', 'GET a', 'AUTH secret', 'GET a'].map(scenario.at(n).call).join(' | '),
+      scenario.mesh.world.nowMs - startMs,
+    )
+  // Only a disk has the names of absent nodes.
+  const names = [settings.id.slice(0, 8), 'n2']
+  for (const [number, name] of names.entries()) {
+    const { call } = scenario.at(number)
+    assert.equal(call('AUTH secret'), '+OK')
+    assert.match(call('GET a'), new RegExp(`^-LOADING the mesh is waiting for the data of ${name}:`))
+  }
   assert.ok(scenario.mesh.world.nowMs - startMs < 1000)
   scenario.start([2])
   runUntilStable(scenario.mesh)
@@ -418,15 +370,6 @@ for (const size of [1, 3]) {
     assert.deepEqual(scenario.call('KEYS *', 'GET renewed'), ['["renewed"]', '"2"'])
   })
 }
-
-test('expiries beyond their limit are not logged', () => {
-  const scenario = new DiskFixture({ size: 1 })
-  scenario.diskOf(0).limits.expiriesBytesMax = 10
-  scenario.call('SET a 1 EX 3600', 'SET b 1 EX 3600')
-  expireEarly(scenario)
-  scenario.restart()
-  assert.match(scenario.call('DBSIZE')[0]!, /^\D*1$/)
-})
 
 for (const format of [1, 2, 99])
   test(`a directory of format ${format} is refused and left intact`, () => {

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { isPrimary, runUntil, runUntilStable, SHARDED, send, threeNodes } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
-import { failOver, moveReasons, primaryOf } from './failover-helpers.ts'
+import { failOver, primaryOf } from './failover-helpers.ts'
 import { PermanentFaults } from './permanent-faults.ts'
 
 /** Node 0 is the primary and the membership leader. */
@@ -17,7 +17,7 @@ function createMesh(areDatagramsBlocked = true): DataMesh {
     size: 3,
     replicationFactor: 3,
     areDatagramsBlocked,
-    directivesOf: () => ({ placement: 'single-primary', 'failover-timeout': '2000', 'scrub-interval': '0' }),
+    directivesOf: () => ({ placement: 'single-primary', 'scrub-interval': '0' }),
   })
   runUntilStable(mesh)
   // Gossip takes a few probes to change over to TCP.
@@ -36,17 +36,16 @@ function readFor(mesh: DataMesh, at: number, durationMs: number): string[] {
   return [...replies]
 }
 
-test('a primary that is too distant to finish its switch to sharded mode is replaced', () => {
+test('a switch to sharded mode ends although the primary is very distant', () => {
   const mesh = createMesh()
   new PermanentFaults(mesh).delay(0, 800)
   mesh.nodes[0]!.mesh.membership.generation.agreement.set('placement', 'sharded')
   runUntil(mesh, 'the mesh is sharded', () => mesh.up.every((node) => !node.mesh.roles.isSinglePrimary))
-  assert.deepEqual(moveReasons(mesh), ['stalled'])
   runUntil(mesh, 'the key is served', () => send(mesh, 1, 'GET k') === 'v')
 })
 
 test('slots that move away from a distant node wait only a few seconds for it', () => {
-  const mesh = threeNodes({ ...SHARDED, 'failover-timeout': '2000', 'scrub-interval': '0' })
+  const mesh = threeNodes({ ...SHARDED, 'scrub-interval': '0' })
   const { members } = mesh.nodes[mesh.addNode()]!.mesh
   for (const { node } of mesh.up) node.state.idleMode.mayBegin = () => false
   new PermanentFaults(mesh).delay(0, 900)
@@ -58,7 +57,7 @@ test('slots that move away from a distant node wait only a few seconds for it', 
 
 for (const placement of ['single-primary', 'sharded']) {
   test(`the only neighbor of a primary that is too distant to be relayed stops using it, placement ${placement}`, () => {
-    const mesh = threeNodes({ placement, 'failover-timeout': '2000', 'scrub-interval': '0' })
+    const mesh = threeNodes({ placement, 'scrub-interval': '0' })
     const neighbor = mesh.addNode()
     runUntilStable(mesh)
     if (placement === 'single-primary') assert.equal(failOver(mesh, 0, 0), 'OK')

@@ -179,35 +179,31 @@ test('a freeze visible only on the wall clock is also detected', () => {
 })
 
 test('a resumed node discards writes from disconnected clients and flushes requested before the freeze', () => {
-  const { atData, atEdge, connect, edge, edges, world } = createScenario(1)
-  const gone = connect(edge)
-  atEdge.send('FLUSHALL')
-  // On the Raft core, a flush is forwarded like any other write.
-  const isFlushing = (): boolean =>
-    edge.mesh.raft
-      ? edge.mesh.forwards.count > 0
-      : [...edge.node.state.clients.all()].some(({ isBlocked }) => isBlocked)
-  while (!isFlushing()) world.step()
-  edges.freeze()
-  gone.send('SET k abandoned')
-  gone.close()
-  world.runFor(60_000)
-  atData.call('SET k later')
-  edges.thaw()
-  assert.match(atEdge.take(100), /^-TRYAGAIN/)
-  world.runFor(10_000)
-  assert.equal(atEdge.call('GET k'), '"later"')
+  for (const request of ['FLUSHALL', 'SET k old']) {
+    const { atData, atEdge, connect, edge, edges, world } = createScenario(1)
+    const gone = connect(edge)
+    atEdge.send(request)
+    while (edge.mesh.forwards.count === 0) world.step()
+    edges.freeze()
+    gone.send('SET k abandoned')
+    gone.close()
+    world.runFor(60_000)
+    atData.call('SET k later')
+    edges.thaw()
+    assert.match(atEdge.take(100), /^-TRYAGAIN/)
+    world.runFor(10_000)
+    assert.equal(atEdge.call('GET k'), '"later"')
+  }
 })
 
-test('after NAT mappings are lost, a read is delayed and a write is not sent twice', () => {
-  // In single-primary mode, the connection is closed instead of replying -TIMEOUT.
+test('after NAT mappings are lost, requests are delayed, and a write runs once', () => {
   const { atEdge, dropMappings } = createScenario(1, 3, SHARDED)
   atEdge.call('INCR n')
   dropMappings()
   atEdge.send('INCR n')
   atEdge.send('GET n')
-  assert.match(atEdge.take(2500), /^-TIMEOUT/)
-  assert.equal(atEdge.take(500), '"1"')
+  assert.equal(atEdge.take(2500), ':2')
+  assert.equal(atEdge.take(500), '"2"')
 })
 
 test('a blocked client of a frozen node leaves the wait queue and rejoins it after the thaw', () => {
@@ -325,9 +321,9 @@ test('edge nodes that vanish leave no connections, blocked clients or membership
   const { connect, edges, lines, mesh, world } = createScenario(1)
   world.runFor(5000)
   const state = () =>
-    mesh.up.map(({ mesh: { edgeLinks, membership, pool, replication, routing } }) => [
+    mesh.up.map(({ mesh: { edgeLinks, membership, pool, core, routing } }) => [
       ...[edgeLinks.count, pool.linksCount, pool.nonMembersCount, routing.waits.served.count],
-      ...[membership.snapshot(), replication.hints.statuses()],
+      ...[membership.snapshot(), core.hints()],
     ])
   const before = state()
   // The limit is below the total number of edge nodes that connect, so each must release its connection slot.

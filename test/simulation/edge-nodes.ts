@@ -72,7 +72,6 @@ export class EdgeNodes {
       host: `10.1.0.${number + 1}`,
       // Deliberately differs from the mesh's factor, which an edge node must take from the member list.
       replicationFactor: 1,
-      core: this.#mesh.core,
       directives: {
         ...options.directivesOf?.(0),
         ...(user !== undefined && {

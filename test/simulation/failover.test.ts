@@ -139,9 +139,8 @@ test('connection state survives failovers', async (t) => {
     for (const change of ['PING', 'INCR watched', 'DEL watched', 'SWAPDB 0 1', 'FLUSHALL']) {
       writer.call('SET watched 1')
       const clients = nodes.map((node) => connect(mesh, node))
-      // On the Raft core, a new term aborts the watch of a missing key.
-      for (const client of clients)
-        client.call(mesh.core === 'raft' ? 'WATCH watched' : 'WATCH watched missing')
+      // A new term aborts the watch of a missing key.
+      for (const client of clients) client.call('WATCH watched')
       assert.equal(failOver(mesh, 0), 'OK')
       writer.call(change)
       for (const client of clients) {

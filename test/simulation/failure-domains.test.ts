@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { coreIn } from '../../src/membership/core-switch.ts'
 import { statusText } from '../../src/process/operator/views.ts'
 import { runUntil, runUntilStable, SHARDED, send } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -54,16 +53,12 @@ function servesAllKeys(mesh: DataMesh): boolean {
 
 const strategy = (name: string): Directives => ({ 'split-brain-strategy': name })
 
-/** The Raft core needs only a majority of the voters, which are on different hosts. */
-const WITHOUT_MAJORITY =
-  coreIn(process.env) === 'raft' ? /survives .* its 3 hosts/ : /loss of host x: .* keep-majority would stop/
-
 /** The domain `x` fails. It is of the first kind in the layout. */
 const CASES: readonly (readonly [title: string, Layout, prediction: RegExp, Directives?])[] = [
   ['three hosts in one zone', { host: 'xxxbbbccc', zone: 'zzzzzzzzz' }, /survives .* its 3 hosts/],
   ['two hosts', { host: 'xxxy' }, /loss of host x: keys would lose their quorum/],
-  ['a host with most nodes', { host: 'xxxxbc' }, WITHOUT_MAJORITY],
-  ['half of the nodes, with the lowest address', { host: 'xxbc' }, WITHOUT_MAJORITY],
+  ['a host with most nodes', { host: 'xxxxbc' }, /survives .* its 3 hosts/],
+  ['half of the nodes, with the lowest address', { host: 'xxbc' }, /survives .* its 3 hosts/],
   ['half of the nodes, without the lowest address', { host: 'abxx' }, /survives .* its 3 hosts/],
   ['the host of the oldest node', { host: 'xxbbc' }, /host x: .* keep-oldest/, strategy('keep-oldest')],
   [
@@ -78,9 +73,18 @@ const CASES: readonly (readonly [title: string, Layout, prediction: RegExp, Dire
   ['a host whose data center goes down with it', { host: 'xbcd', dc: 'ppqr' }, /survives .* its 4 hosts/],
 ]
 
+/** Each shard keeps its majority, but users and settings need a majority of all nodes that have data. */
+const LOSE_HALF_OF_THE_NODES = [
+  'a host with most nodes',
+  'half of the nodes, with the lowest address',
+  'half of the nodes, without the lowest address',
+]
+
 for (const placement of ['single-primary', 'sharded'])
-  for (const [title, layout, prediction, directives] of CASES)
+  for (const [title, layout, usual, directives] of CASES)
     test(`status predicts the outcome: ${title}, ${placement}`, () => {
+      const losesSettings = placement === 'sharded' && LOSE_HALF_OF_THE_NODES.includes(title)
+      const prediction = losesSettings ? /too few nodes would remain to change users/ : usual
       const mesh = meshOf(layout, { placement, ...directives })
       const overview = status(mesh, 0)
       assert.equal(overview.state, 'ok')
@@ -88,7 +92,11 @@ for (const placement of ['single-primary', 'sharded'])
       const { survivesLoss, text } = overview.faultTolerance.find((item) => prediction.test(item.text))!
       assert.equal(warningsOf(mesh, 0, 'topology').includes(text), !survivesLoss)
       loseX(mesh, Object.values(layout)[0])
-      assert.equal(servesAllKeys(mesh), survivesLoss)
+      assert.equal(servesAllKeys(mesh), survivesLoss || losesSettings)
+      if (!losesSettings) return
+      // The prediction is cautious: half of the nodes may remove the others if they have the lowest address.
+      const reply = send(mesh, mesh.nodes.indexOf(mesh.up[0]), 'ACL SETUSER ada')
+      assert.equal(reply === 'OK', mesh.isUp(0), reply)
     })
 
 test('a host with most nodes takes no data with it, although the others wait for it', () => {

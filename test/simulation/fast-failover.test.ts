@@ -135,17 +135,16 @@ test('the timeout between data centers follows cross-dc-acceptable-pause, up to 
   assertBetween(detector().timeoutMs, 900, 920)
 })
 
-test('timeouts grow with the round-trip time, and distant replicas still sustain the read lease', () => {
+test('timeouts grow with the round-trip time, and distant replicas still sustain the read lease', (t) => {
   const { at, detector, faults, keepWriting, key, mesh, nodeAt, primary, replica, timeoutCounts } = setUp()
   for (const number of mesh.nodes.keys()) faults.delay(number, 80)
   keepWriting(8000)
   assertBetween(detector().timeoutMs, 550, 650)
   assertBetween(nodeAt(replica).pool.context.slowestRoundTripMs, 150, 250)
   const client = at(primary)
-  const { counters } = nodeAt(primary).replication.readIndex
-  const { replies } = counters
+  const rounds = t.mock.method(nodeAt(primary).core.host.replies, 'addRead')
   for (let i = 0; i < 100; i++, mesh.world.runFor(30)) client.call(`GET ${key}`)
-  assert.equal(counters.replies, replies)
+  assert.equal(rounds.mock.callCount(), 0)
   assert.deepEqual(timeoutCounts(), [0, 0, 0])
 })
 
@@ -164,15 +163,14 @@ test('after one false alarm, a primary may stall twice as long for ten minutes',
   assertBetween(detector().timeoutMs, 400, 450)
 })
 
-test('the first read after an idle period waits for votes, and later ones do not', () => {
+test('the first read after an idle period waits for a quorum, and later ones do not', (t) => {
   const { at, becomeIdle, key, mesh, nodeAt, primary } = setUp()
   becomeIdle()
   mesh.world.runFor(1000)
-  const { counters } = nodeAt(primary).replication.readIndex
-  const { replies } = counters
+  const rounds = t.mock.method(nodeAt(primary).core.host.replies, 'addRead')
   const client = at(primary)
   for (let i = 0; i < 10; i++, mesh.world.runFor(700)) assert.equal(client.call(`GET ${key}`), '"old"')
-  assert.equal(counters.replies, replies + 1)
+  assert.equal(rounds.mock.callCount(), 1)
 })
 
 /** Has the primary replaced without its knowledge, then reads from it. */
@@ -215,21 +213,20 @@ test('the lease follows the failover-timeout of the replicas, not that of the pr
 })
 
 test('a replaced primary that reconnects gets no lease under its old term', () => {
-  const servesOldTerm = (without?: Rule): boolean => {
-    const scenario = setUp(undefined, without)
-    const { faults, mesh, nodeAt, primary } = scenario
-    const { node, pool, roles } = nodeAt(primary)
-    const oldTerm = node.space.terms[0]
-    const { linksReady } = pool.context.counters
-    faults.freeze(primary)
-    mesh.world.runFor(800)
-    writeNewValue(scenario)
-    faults.heal()
-    runUntil(mesh, 'a new link', () => pool.context.counters.linksReady > linksReady, 0.1)
-    return roles.roles[0] === SERVING && node.space.terms[0] === oldTerm
+  const scenario = setUp()
+  const { faults, mesh, nodeAt, primary } = scenario
+  const { core, roles, routing } = nodeAt(primary)
+  const oldTerm = core.replica.termOf(0)
+  faults.freeze(primary)
+  mesh.world.runFor(800)
+  writeNewValue(scenario)
+  faults.heal()
+  const hasSteppedDown = (): boolean => {
+    routing.lease.check()
+    assert.ok(roles.roles[0] !== SERVING || routing.lease.needsVotes(0))
+    return core.replica.termOf(0) > oldTerm
   }
-  assert.equal(servesOldTerm(), false)
-  assert.equal(servesOldTerm('reconnects-need-an-election'), true)
+  runUntil(mesh, 'it learns of the new term', hasSteppedDown, 0.05)
 })
 
 test('a replica that is cut off together with the primary loses its lease before the others elect a new one', () => {

@@ -1,16 +1,17 @@
 /*
  * Tests that an abandoned write never overwrites a later one, wherever its frame was delayed (docs/internals/fencing.md).
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { PERMIT_WINDOW_MS } from '../../src/routing/forwarding/fencing.ts'
 import type { VerbSpec } from '../../src/transport/verbs.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { connect, createClientFixture, type Directives } from './client-fixture.ts'
-import { runData } from './data.ts'
 import { isPrimary, keyAt, runUntil, runUntilStable, withoutRelays } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { EdgeNodes } from './edge-nodes.ts'
+import { failOver } from './failover-helpers.ts'
 import { FENCING_RULES } from './fencing-rules.ts'
 
 type Client = ReturnType<typeof connect>
@@ -39,11 +40,15 @@ function startEdge(mesh: DataMesh, without?: Rule) {
   return edges.nodes[0]!
 }
 
-/** Waits until the client learns that the outcome of its write is unknown, and returns how long that took. */
-function awaitUnknownOutcome(mesh: DataMesh, client: Client): number {
+function awaitUnknownOutcome(mesh: DataMesh, client: Client): void {
+  awaitOutcome(mesh, client)
+  if (!client.state.isClosed) assert.match(client.take(), /^-TIMEOUT /)
+}
+
+/** Waits until the client has a reply or is disconnected, and returns how long that took. */
+function awaitOutcome(mesh: DataMesh, client: Client): number {
   const startMs = mesh.world.nowMs
   runUntil(mesh, 'the outcome is reported', () => client.state.isClosed || client.replies.length > 0, 1)
-  if (!client.state.isClosed) assert.match(client.take(), /^-TIMEOUT /)
   return mesh.world.nowMs - startMs
 }
 
@@ -81,10 +86,8 @@ for (const [name, directives] of Object.entries(CONFIGURATIONS)) {
       const client = at(coordinator)
       mesh.world.pause(mesh.addresses[primary]!)
       client.send(`SET ${key} old`)
-      assert.ok(
-        awaitUnknownOutcome(mesh, client) < 2700,
-        'the new term fences the write before its deadline does',
-      )
+      assert.ok(awaitOutcome(mesh, client) < 2700, 'the new term fences the write before its deadline does')
+      assert.equal(client.take(), '+OK')
       assert.doesNotMatch(at(coordinator).call(later), /^-/)
       mesh.world.runFor(frozenMs)
       mesh.world.resume(mesh.addresses[primary]!)
@@ -101,7 +104,7 @@ for (const [name, directives] of Object.entries(CONFIGURATIONS)) {
     mesh.world.runFor(10)
     mesh.crash(primary, false)
     const killedMs = mesh.world.nowMs
-    awaitUnknownOutcome(mesh, client)
+    assert.match(client.take(), /^-TRYAGAIN /)
     assert.equal(at(replica).call(`SET ${key} new`), '+OK')
     assert.ok(
       mesh.world.nowMs - killedMs < 500,
@@ -111,42 +114,21 @@ for (const [name, directives] of Object.entries(CONFIGURATIONS)) {
   })
 
   test(`DEL of an absent key supersedes a write that only a deposed primary has (${name})`, () => {
-    const valuesAfter = (without?: Rule): string[] => {
-      const { at, key, mesh, primary, replica } = setUp(directives, without)
-      const [second, third] = [`{${key}}2`, `{${key}}3`]
-      const client = at(primary)
-      at(replica).call(`SET ${third} v`)
-      mesh.isolate(mesh.addresses[primary]!, true)
-      client.send(`SET ${key} orphan`)
-      client.send(`SET ${second} orphan`)
-      for (const _ of [key, second]) assert.match(client.take(), /^-TIMEOUT /)
-      assert.equal(at(replica).call(`DEL ${key}`), ':0')
-      assert.equal(at(replica).call(`DEL ${second} ${third}`), ':1')
-      mesh.isolate(mesh.addresses[primary]!, false)
-      settle(mesh)
-      return [key, second].map((one) => readAtQuorum(at(replica), one))
-    }
-    assert.deepEqual(valuesAfter(), ['(nil)', '(nil)'])
-    if (name === 'single-primary')
-      assert.deepEqual(valuesAfter('orphans-are-superseded'), ['"orphan"', '"orphan"'])
+    const { at, key, mesh, primary, replica } = setUp(directives)
+    const [second, third] = [`{${key}}2`, `{${key}}3`]
+    const client = at(primary)
+    at(replica).call(`SET ${third} v`)
+    mesh.isolate(mesh.addresses[primary]!, true)
+    client.send(`SET ${key} orphan`)
+    client.send(`SET ${second} orphan`)
+    for (const _ of [key, second]) assert.match(client.take(), /^-TIMEOUT /)
+    assert.equal(at(replica).call(`DEL ${key}`), ':0')
+    assert.equal(at(replica).call(`DEL ${second} ${third}`), ':1')
+    mesh.isolate(mesh.addresses[primary]!, false)
+    settle(mesh)
+    for (const one of [key, second]) assert.equal(readAtQuorum(at(replica), one), '(nil)')
   })
 }
-
-test('DEL of an absent key leaves a tombstone only until all owners have been compared after a failover', () => {
-  const { at, mesh, primary, replica } = setUp()
-  const tombstonesAfter = (request: string): number => {
-    at(replica).call(request)
-    return mesh.nodes[replica]!.mesh.tombstones.count
-  }
-  at(replica).call('SET k v')
-  assert.equal(tombstonesAfter('DEL a'), 0)
-  mesh.crash(primary, false)
-  mesh.world.runFor(1000)
-  assert.equal(tombstonesAfter('DEL a'), 1)
-  mesh.start(primary)
-  mesh.world.runFor(200_000)
-  assert.equal(tombstonesAfter('DEL b'), 1)
-})
 
 test('a write delayed in the network expires before its isolated coordinator reports an unknown outcome', () => {
   const valueAfter = (without?: Rule): string => {
@@ -184,11 +166,12 @@ test('a new term fences a delayed write, even if the monotonic clock of the prim
     withoutRelays(mesh)
     mesh.world.cut(edge.address, address)
     client.send(`SET ${key} old`)
-    awaitUnknownOutcome(mesh, client)
+    assert.equal(client.take(), '+OK')
     at(replica).call(`SET ${key} new`)
     mesh.world.processAt(address).suspendedMs += mesh.world.nowMs - suspendedAtMs
     mesh.world.resume(address)
-    runUntil(mesh, 'the primary serves again', () => mesh.isStable, 10)
+    runUntil(mesh, 'the node is back', () => mesh.isStable, 10)
+    assert.equal(failOver(mesh, primary, primary), 'OK')
     mesh.wires.setRejecting(edge.address, address, true)
     mesh.world.mend(edge.address, address)
     settle(mesh)
@@ -208,7 +191,8 @@ test('after a link was reset, the same primary confirms the fence on the next li
   mesh.wires.resetConnections(from, to, false)
   mesh.world.runFor(10)
   mesh.world.resume(to)
-  assert.ok(awaitUnknownOutcome(mesh, client) < PERMIT_WINDOW_MS - 500)
+  assert.ok(awaitOutcome(mesh, client) < PERMIT_WINDOW_MS - 500)
+  assert.equal(client.take(), '+OK')
   assert.equal(mesh.nodes[replica]!.mesh.routing.requests.fencing.counters.byLink, 1)
 })
 
@@ -256,9 +240,8 @@ test("a deferred write from an abandoned frame is not run by its client's later 
     Buffer.concat([`GETSET ${long} y`, `SET ${key} old`].map((line) => encodeRequest(line.split(' ')))),
   )
   assert.match(client.take(), /^-TIMEOUT /)
-  // The Raft core finds that the second write has not run, and sends it again.
-  assert.match(client.take(), mesh.core === 'raft' ? /^\+OK$/ : /^-TIMEOUT /)
-  if (mesh.core === 'legacy') assert.equal(mesh.nodes[primary]!.mesh.routing.requests.backlog.count, 1)
+  // The coordinator finds that the second write has not run, and sends it again.
+  assert.equal(client.take(), '+OK')
   at(primary).call(`SET ${key} new`)
   client.call(`GET ${long}`)
   settle(mesh)
@@ -292,15 +275,9 @@ test('after a pause, a data node drops the unread writes of clients that have hu
 
 test('a flush that waits in the socket of a frozen replica removes no later write', () => {
   const { at, key, mesh, other, primary } = setUp()
-  const { pool } = mesh.nodes[primary]!.mesh
-  const request = pool.request.bind(pool)
-  pool.request = (id, verb, ...rest) => {
-    if (verb.name === 'flush' && !mesh.isPaused(other)) mesh.world.pause(mesh.addresses[other]!)
-    request(id, verb, ...rest)
-  }
+  mesh.world.pause(mesh.addresses[other]!)
   const client = at(primary)
   assert.equal(client.call('FLUSHALL'), '+OK')
-  pool.request = request
   client.call(`SET ${key} new`)
   mesh.world.runFor(10)
   mesh.world.resume(mesh.addresses[other]!)
@@ -338,16 +315,4 @@ test('a delivered element is not put back when a firewall refuses connections bu
   mesh.wires.setRejecting(from, to, false)
   settle(mesh)
   assert.equal(at(primary).call(`LLEN ${key}`), ':0')
-})
-
-test('without fencing, random freezes make a seed fail', () => {
-  const failsAt = (seed: number): boolean =>
-    runData({
-      seed,
-      size: 3,
-      chaosMs: 15_000,
-      kinds: ['freeze'],
-      without: 'late-writes-are-fenced',
-    }).violations.length > 0
-  assert.ok(Array.from({ length: 40 }, (_, seed) => seed + 1).some(failsAt))
 })

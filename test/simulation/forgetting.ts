@@ -44,7 +44,6 @@ class DeletedKeys implements Workload {
   readonly clients: Workload['clients']
   readonly firstRequests: readonly Request[]
   readonly lastRequests: readonly Request[]
-  readonly purgesTombstones = true
   readonly check = checkHistory
   readonly #keys: readonly string[]
   readonly #capsTombstones: boolean

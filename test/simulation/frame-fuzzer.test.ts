@@ -5,7 +5,6 @@
  */
 
 import assert from 'node:assert/strict'
-import type { CoreName } from '../../src/membership/core-switch.ts'
 import { HeaderCodec, headerLengthBytes } from '../../src/transport/frame.ts'
 import { Link } from '../../src/transport/link.ts'
 import { headerIn } from '../support/frame-header.ts'
@@ -63,11 +62,11 @@ function mutateFrame(frame: Buffer, random: Prng): Buffer {
   return Buffer.concat([Buffer.from([header.length >> 8, header.length & 255]), header, body])
 }
 
-function fuzz(seed: number, core: CoreName): void {
+function fuzz(seed: number): void {
   const random = new Prng(seed)
   const placement = drawPlacement(seed)
   const bank = new Bank({ isSinglePrimary: placement !== 'sharded', hasSmallFrames: false })
-  const shape = { seed, core, size: 3 + (seed % 2), replicationFactor: 3, areDatagramsBlocked: false }
+  const shape = { seed, size: 3 + (seed % 2), replicationFactor: 3, areDatagramsBlocked: false }
   const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...bank.directives, placement }) })
   const { addresses, wires, world } = mesh
   assert.ok(world.runUntil(() => mesh.isStable, 60_000, 250))
@@ -99,7 +98,4 @@ function fuzz(seed: number, core: CoreName): void {
   assert.ok(changedCount > 20, `only ${changedCount} frames were changed`)
 }
 
-for (const core of ['legacy', 'raft'] as const)
-  seeded(`no peer frame makes a node throw (${core} core)`, firstSeeds(sized(3, 200)), (seed) =>
-    fuzz(seed, core),
-  )
+seeded('no peer frame makes a node throw', firstSeeds(sized(3, 200)), fuzz)

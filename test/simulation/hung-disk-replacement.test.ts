@@ -35,8 +35,6 @@ for (const placement of ['single-primary', 'sharded']) {
     fixture.mesh.abandon(lost)
     fixture.runFor(5000)
     fixture.assertServes(rest, REPLACED_MS)
-    for (const number of rest)
-      assert.ok(!fixture.mesh.nodes[number]!.mesh.diskMajority?.history.needsCheckpoint)
     fixture.losePower()
     fixture.recover()
     fixture.start([victim, ...rest])
@@ -52,10 +50,6 @@ for (const placement of ['single-primary', 'sharded']) {
     runUntil(mesh, 'the edge node has the placement', () => edges.areStable)
     assert.deepEqual(fixture.call('DEL deleted', 'SELECT 1', 'FLUSHDB'), [':1', '+OK', '+OK'])
     fixture.runFor(60_000)
-    if (mesh.core === 'legacy') {
-      assert.equal(mesh.nodes[victim]!.mesh.replication.migrating.counters.queries, 0)
-      assert.ok(mesh.nodes[fixture.primary]!.mesh.replication.orphans.mayExist)
-    }
 
     fixture.recover()
     fixture.assertServes(fixture.numbers, 10_000)

@@ -1,12 +1,11 @@
 /*
- * Tests restarts and drains while an owner's disk hangs. That owner stays a member, but replies to no recovery query.
+ * Tests restarts and drains while an owner's disk hangs. That owner stays a member, but acknowledges nothing.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ELSEWHERE } from '../../src/replication/ownership/slot-roles.ts'
 import { BadDiskFixture } from './bad-disk-fixture.ts'
-import { runUntil } from './data-helpers.ts'
-import type { DataNode } from './data-node.ts'
+import { ignoreMessages, runUntil } from './data-helpers.ts'
 import { post, status } from './operator.ts'
 
 for (const [placement, count] of [
@@ -71,67 +70,44 @@ for (const placement of ['single-primary', 'sharded'])
     assert.match(forceLeave('n1'), /is handing over its keys/)
     assert.match(forceLeave('n3'), /NO_QUORUM/)
     fixture.assertServes([0, 3], 5000)
-    assert.equal(fixture.mesh.nodes[1]!.mesh.members.decommission.state, 'gone')
+    const { decommission } = fixture.mesh.nodes[1]!.mesh.members
+    // Shards are split and moved in turns.
+    if (placement === 'sharded') fixture.assertServes([0, 3], 10_000)
+    assert.equal(decommission.state, 'gone')
     fixture.assertNothingLost()
   })
 
-/** Makes the node ignore replies about the slots of which it is a replica, so that it cannot begin to copy them. */
-function delayCopying({ mesh: { replication, roles } }: DataNode, isDelayed: () => boolean): void {
-  const { recovery } = replication
-  const prepare = recovery.prepare.bind(recovery)
-  recovery.prepare = (query, reply, done) => {
-    for (const [index, slot] of query.slots.entries())
-      if (isDelayed() && roles.roles[slot] === ELSEWHERE) reply.flags[index] = 0
-    prepare(query, reply, done)
-  }
-}
-
-/** Drains n1 beside the hung disk of n2, and kills it once the primaries serve under the new owners. */
-function interruptHandover(placement: string, prepare = (_node: DataNode): void => {}): BadDiskFixture {
+/** Drains n1 beside the hung disk of n2, and kills it before n3 has its copy. */
+function interruptHandover(placement: string): BadDiskFixture {
   const { fixture, forceLeave } = besideHungDisk(4, placement)
   const { mesh } = fixture
-  const drainedId = mesh.nodes[1]!.mesh.settings.id
-  const survivors = [mesh.nodes[0]!, mesh.nodes[3]!]
-  survivors.forEach(prepare)
-  for (const node of survivors) delayCopying(node, () => mesh.isUp(1))
+  const isMissing = (): boolean => [0, 3].some((number) => mesh.nodes[number]!.mesh.core.missingCount > 0)
+  const resumers = [0, 3].map((number) =>
+    ignoreMessages(mesh.nodes[number]!, ({ type }) => type === 'sync' || (type === 'append' && isMissing())),
+  )
   assert.match(forceLeave('n1'), /is handing over its keys/)
-  const hasTakenOver = ({ mesh: { roles } }: DataNode): boolean =>
-    !roles.table.members.includes(drainedId) && roles.recoveringSlot === -1
-  runUntil(mesh, 'the primaries serve', () => survivors.every(hasTakenOver), 1)
+  fixture.runFor(1000)
   mesh.abandon(1)
-  assert.ok(survivors.some((node) => node.mesh.replication.recovery.missingCount > 0))
+  assert.ok(isMissing())
+  for (const resume of resumers) resume()
   return fixture
 }
 
 for (const placement of ['single-primary', 'sharded'])
-  test(`beside a hung disk, a new owner catches up without the drained node (${placement})`, () => {
+  test(`if a node dies while it is drained beside a hung disk, the mesh reports that disk and waits for it (${placement})`, () => {
     const fixture = interruptHandover(placement)
-    fixture.runFor(3000)
-    fixture.assertServes([0, 3], 2000)
-    for (const number of [0, 3]) {
-      const { readiness, replication } = fixture.mesh.nodes[number]!.mesh
-      assert.equal(replication.recovery.missingCount, 0)
-      assert.ok(readiness.isSteady)
-    }
+    const healths = () => [0, 3].map((number) => fixture.mesh.nodes[number]!.mesh.readiness.health)
+    fixture.runFor(6000)
+    const { state, summary } = status(fixture.mesh, 0)
+    assert.equal(state, 'down')
+    assert.match(summary, /The disk of n2 does not complete/)
+    if (placement === 'single-primary')
+      for (const { isServing, problem } of healths())
+        assert.deepEqual([isServing, problem?.cause], [false, 'disk'])
+
+    fixture.recover()
+    runUntil(fixture.mesh, 'the nodes are ready', () => healths().every(({ isReady }) => isReady))
+    fixture.runFor(5000)
+    fixture.assertServes([0, 3], 1000)
     fixture.assertNothingLost()
   })
-
-test('health names a new owner that the quorum needs, but that cannot acknowledge writes', () => {
-  // As if the primary had been elected without the new owner.
-  const fixture = interruptHandover('single-primary', ({ mesh }) => {
-    mesh.replication.past.noteVote = () => {}
-  })
-  const healths = () => [0, 3].map((number) => fixture.mesh.nodes[number]!.mesh.readiness.health)
-  fixture.runFor(6000)
-  for (const { isReady, isServing, problem } of healths()) {
-    assert.deepEqual([isReady, isServing], [false, false])
-    assert.match(problem!.text, /The disk of n2 does not complete .* n3 cannot acknowledge writes/)
-  }
-  assert.equal(status(fixture.mesh, 0).state, 'down')
-  assert.match(fixture.at(0).call('SET key 1'), /^-/)
-
-  fixture.recover()
-  runUntil(fixture.mesh, 'the nodes are ready', () => healths().every(({ isReady }) => isReady))
-  fixture.assertServes([0, 3], 1000)
-  fixture.assertNothingLost()
-})

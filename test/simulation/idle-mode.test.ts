@@ -56,10 +56,10 @@ for (const [args, atLeastMs, atMostMs] of [
   })
 }
 
-/** The state that the first request of a turn finds. */
-function serves({ mesh }: DataNode, slot: number): boolean {
-  mesh.roles.checkQuorums(mesh.clock.monotonicMs())
-  return mesh.roles.roles[slot] === SERVING && !mesh.roles.isQuorumLost(slot)
+/** Whether the first read of a turn would be served without asking another node. */
+function serves({ mesh: { roles, routing } }: DataNode, slot: number): boolean {
+  routing.lease.check()
+  return roles.roles[slot] === SERVING && !roles.isQuorumLost(slot) && !routing.lease.needsVotes(slot)
 }
 
 test('an idle node that is cut off stops serving before another node serves its slots', () => {
@@ -74,7 +74,7 @@ test('an idle node that is cut off stops serving before another node serves its 
       world.runFor(25)
       for (let slot = 0; slot < cut.mesh.roles.roles.length; slot += SLOT_STEP) {
         const isTaken =
-          others.some((other) => serves(other, slot)) &&
+          others.some(({ mesh }) => mesh.roles.roles[slot] === SERVING) &&
           cut.mesh.roles.primaryId(slot) === cut.mesh.settings.id
         areTakenOver ||= isTaken
         assert.ok(!isTaken || !serves(cut, slot), `seed ${seed}: two nodes serve slot ${slot} after ${ms} ms`)

@@ -1,4 +1,3 @@
-/* Tests moves of the primary that coincide with a second fault. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
@@ -64,23 +63,32 @@ test('a forced failover away from a frozen, isolated primary leaves it no stale 
   assert.match(reader.call('GET k'), /^-/)
 })
 
-for (const fault of ['frozen', 'cut off from its successor']) {
-  test(`an automatic move leaves no stale read at a primary that is ${fault}`, () => {
-    const { at, faults, mesh, other, primary, replica, writeFor } = createFixture()
-    withoutRelays(mesh)
-    mesh.nodes[other]!.mesh.detection.timeoutMs = () => 1600
-    const [reader, writer] = [at(primary), at(replica)]
-    writeFor(400)
-    if (fault === 'frozen') {
-      faults.isolate(primary)
-      faults.freeze(primary)
-    } else faults.reject(primary, replica)
-    const { failover, roles } = mesh.nodes[replica]!.mesh
-    mesh.world.runFor(100)
-    failover.takeOver({ reason: 'stalled', streak: 1, isForced: true }, () => {})
-    runUntil(mesh, 'the successor serves', () => roles.roles[0] === SERVING, 1)
-    assert.equal(writer.call('SET k new'), '+OK')
-    mesh.world.resume(mesh.addresses[primary]!)
-    assert.notEqual(reader.call('GET k'), '"old"')
-  })
-}
+test('an automatic move leaves no stale read at a primary that is frozen', () => {
+  const { at, faults, mesh, other, primary, replica, writeFor } = createFixture()
+  withoutRelays(mesh)
+  mesh.nodes[other]!.mesh.detection.timeoutMs = () => 1600
+  const [reader, writer] = [at(primary), at(replica)]
+  writeFor(400)
+  faults.isolate(primary)
+  faults.freeze(primary)
+  const { failover, roles } = mesh.nodes[replica]!.mesh
+  mesh.world.runFor(100)
+  failover.takeOver({ reason: 'stalled', streak: 1, isForced: true }, () => {})
+  runUntil(mesh, 'the successor serves', () => roles.roles[0] === SERVING, 1)
+  assert.equal(writer.call('SET k new'), '+OK')
+  mesh.world.resume(mesh.addresses[primary]!)
+  assert.notEqual(reader.call('GET k'), '"old"')
+})
+
+test('a replica that is cut off from the primary cannot take over while the other replica follows it', () => {
+  const { at, faults, mesh, other, primary, replica, writeFor } = createFixture()
+  withoutRelays(mesh)
+  faults.reject(primary, replica)
+  mesh.world.runFor(100)
+  mesh.nodes[replica]!.mesh.failover.takeOver({ reason: 'stalled', streak: 1, isForced: true }, () => {})
+  writeFor(10_000)
+  assert.equal(primaryOf(mesh), primary)
+  assert.equal(at(other).call('SET k new'), '+OK')
+  assert.equal(at(primary).call('GET k'), '"new"')
+  assert.match(at(replica).call('GET k'), /^-CLUSTERDOWN/)
+})

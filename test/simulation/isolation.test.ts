@@ -1,8 +1,6 @@
 /*
- * Tests the isolation workload itself: it must be quiet without faults, and find the known defects of replication.
- *
- * Each search fixes the features and faults that a defect needs, with which most seeds find it. Once a defect is fixed,
- * its search fails, and should become a test that those seeds have no violation.
+ * Tests the isolation workload itself, which must be quiet without faults, and runs the features and faults with which it
+ * has found defects.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -13,16 +11,12 @@ import type { DataNode } from './data-node.ts'
 import { formatFailure } from './data-report.ts'
 import { LIMITS } from './isolation/limits.ts'
 import { drawSwarm, FEATURES, type Feature, formatSwarm, parseSwarm, type Swarm } from './isolation/swarm.ts'
-import type { Anomaly } from './isolation/transaction.ts'
 import { type IsolationReport, runIsolation } from './isolation/workload.ts'
 
 const THREE_NODES = { size: 3, placement: 'single-primary', isPersistent: false } as const
-const SEARCHED_SEEDS = firstSeeds(16)
 
 function runWithoutFaults(features: readonly Feature[], options: Partial<RunOptions> = {}): IsolationReport {
-  // At the tombstone limit, repair does not end (docs/known-issues.md).
-  const limits = LIMITS.filter((limit) => limit !== 'tombstones')
-  const swarm = { features, faults: [], limits, edgeCount: 1, chaosMs: 20_000 }
+  const swarm = { features, faults: [], limits: LIMITS, edgeCount: 1, chaosMs: 20_000 }
   const report = runIsolation({ seed: Number(process.env.SEED ?? 1), ...THREE_NODES, ...options }, swarm)
   if (report.violations.length > 0) assert.fail(formatFailure(report))
   return report
@@ -37,18 +31,15 @@ function assertHasReplies({ history }: IsolationReport, ...patterns: RegExp[]): 
     )
 }
 
-function search(swarm: Partial<Swarm>, isFound: (report: IsolationReport) => boolean): void {
+function assertNoViolation(swarm: Partial<Swarm>): void {
   const fixed: Partial<Swarm> = { faults: ['alone'], pacing: 'spaced', limits: [], edgeCount: 0, ...swarm }
-  const isAnyFound = SEARCHED_SEEDS.some((seed) => isFound(runIsolation({ seed, ...THREE_NODES }, fixed)))
-  assert.ok(isAnyFound, `none of ${SEARCHED_SEEDS.length} seeds finds it`)
+  for (const seed of firstSeeds(2)) {
+    const report = runIsolation({ seed, ...THREE_NODES }, fixed)
+    if (report.violations.length > 0) assert.fail(formatFailure(report))
+  }
 }
 
-function involves({ transactions }: Anomaly, request: RegExp): boolean {
-  return transactions.some(({ description }) => request.test(description))
-}
-
-// Through a replica, WATCH misses that a key is created and then flushed or swapped (docs/known-issues.md).
-test('without faults, no feature causes a violation, as long as WATCH meets no flush or swap', () => {
+test('without faults, no feature causes a violation', () => {
   const nodes: DataNode[] = []
   const watching = runWithoutFaults(
     FEATURES.filter((feature) => feature !== 'flush' && feature !== 'swap'),
@@ -63,7 +54,7 @@ test('without faults, no feature causes a violation, as long as WATCH meets no f
     /1 large read/,
   )
   assert.ok(nodes.some(({ node }) => node.space.stats.evicted > 0))
-  const flushing = runWithoutFaults(FEATURES.filter((feature) => feature !== 'watch'))
+  const flushing = runWithoutFaults(FEATURES)
   assertHasReplies(flushing, /FLUSH(DB|ALL).* -> \[?\+OK/, /SWAPDB.* -> \[?\+OK/)
 })
 
@@ -71,19 +62,12 @@ test('without faults, a sharded mesh has no violation', () => {
   runWithoutFaults(FEATURES, { placement: 'sharded', size: 4 })
 })
 
-test('it finds that a guarded script which timed out takes effect although its guard no longer holds', () => {
-  search({ features: ['scripts'] }, ({ anomalies }) =>
-    anomalies.some(
-      (anomaly) => anomaly.kind === 'write skew' && involves(anomaly, /return unless .* -> -TIMEOUT/),
-    ),
-  )
+test('a guarded script that timed out takes no effect once its guard is false', () => {
+  assertNoViolation({ features: ['scripts'] })
 })
 
-test('it finds that a SWAPDB which timed out moves writes that were acknowledged later', () => {
-  const kinds = ['lost write', 'unexplained element']
-  search({ features: ['swap'] }, ({ anomalies }) =>
-    anomalies.some((anomaly) => kinds.includes(anomaly.kind) && involves(anomaly, /SWAPDB 1 2 -> -TIMEOUT/)),
-  )
+test('a SWAPDB that timed out moves no write that was acknowledged later', () => {
+  assertNoViolation({ features: ['swap'] })
 })
 
 // A regression test for routing/forwarding/turn-barriers.ts.
@@ -104,10 +88,8 @@ test('at level ONE, no refused script is applied, and none runs twice', () => {
   }
 })
 
-test('it finds that repair does not end at the tombstone limit', () => {
-  search({ features: ['delete'], limits: ['tombstones'] }, ({ violations }) =>
-    violations.some((violation) => violation.startsWith('repair does not end')),
-  )
+test('repair ends at the tombstone limit', () => {
+  assertNoViolation({ features: ['delete'], limits: ['tombstones'] })
 })
 
 test('the options that a report prints fix the same choices, and fixing one choice changes no other', () => {

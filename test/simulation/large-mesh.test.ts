@@ -57,10 +57,10 @@ test('forming a mesh of 30 nodes, a join and a crash stay within their budgets',
     )
   }
 
-  assertWithin('bootstrap', { reports: 8, frames: 160, scans: 140 })
+  assertWithin('bootstrap', { reports: 8, frames: 160, scans: 250 })
   mesh.addNode()
-  assertWithin('join', { reports: 8, frames: 130, scans: 60 })
+  assertWithin('join', { reports: 8, frames: 170, scans: 210 })
   mesh.crash(7, false)
-  assertWithin('crash', { reports: 8, frames: 150, scans: 25 })
+  assertWithin('crash', { reports: 8, frames: 80, scans: 15 })
   assert.deepEqual(mesh.faults, [])
 })

@@ -17,8 +17,7 @@ function loneNode(placement: string): DataMesh {
     runUntil(mesh, `n${number} is removed`, () => ownerCountAt(mesh, 0) === 3 - number)
     mesh.world.runFor(5000)
   }
-  const isRaftPrimary = mesh.core === 'raft' && placement === 'single-primary'
-  assert.equal(send(mesh, 0, 'SET k alone'), isRaftPrimary ? '-NOREPLICAS' : '-CLUSTERDOWN')
+  assert.equal(send(mesh, 0, 'SET k alone'), placement === 'single-primary' ? '-NOREPLICAS' : '-CLUSTERDOWN')
   return mesh
 }
 
@@ -74,7 +73,7 @@ test('the last node does not resume serving merely because a removed node appear
   const { mayHold } = peerStatuses
   peerStatuses.mayHold = (peerId) => peerId === id || mayHold.call(peerStatuses, peerId)
   mesh.world.runFor(20_000)
-  assert.equal(send(mesh, 0, 'SET k alone'), '-CLUSTERDOWN')
+  assert.equal(send(mesh, 0, 'SET k alone'), '-NOREPLICAS')
 })
 
 test('a node serves alone when its last peer leaves gracefully', () => {
@@ -85,20 +84,4 @@ test('a node serves alone when its last peer leaves gracefully', () => {
     assert.equal(send(mesh, 0, 'INCR k'), String(number))
     runUntil(mesh, `n${number} has gone`, () => !mesh.isUp(number))
   }
-})
-
-test('a former owner keeps a slot with a tail until the owners have recovered it, because a push does not include the tail', (t) => {
-  const mesh = threeNodes({ placement: 'single-primary' })
-  assert.equal(send(mesh, 0, 'SET k confirmed'), 'OK')
-  const { atomic, replication } = mesh.nodes[2]!.mesh
-  const { stateOf } = atomic
-  t.mock.method(atomic, 'stateOf', (slot: number) => stateOf.call(atomic, slot) | 1)
-  const recovering = t.mock.method(mesh.nodes[0]!.mesh.replication.past, 'forgetSlot', () => {})
-  mesh.leave(2, 60_000)
-  mesh.world.runFor(5000)
-  assert.equal(replication.migrating.counters.keysDropped, 0)
-  assert.ok(mesh.isUp(2))
-  recovering.mock.restore()
-  mesh.nodes[0]!.mesh.roles.recoverAll()
-  runUntil(mesh, 'the handover is complete', () => replication.migrating.pendingCount === 0)
 })

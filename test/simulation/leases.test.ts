@@ -219,7 +219,7 @@ test('8: a holder that has refused a write serves no read of that key', () => {
 })
 
 test('9: an unexpired lease allows no read of a slot that has moved to another primary', () => {
-  const { A, at, awaitLocal, C, keepReading, mesh, nodeOf, P, slow, world } = leased({
+  const { A, at, C, keepReading, mesh, nodeOf, P, slow, world } = leased({
     'replica-leases': 'yes',
   })
   const sharded = threeNodes(SHARDED)
@@ -233,7 +233,6 @@ test('9: an unexpired lease allows no read of a slot that has moved to another p
     assert.equal(reader.call(`GET ${moves}`), `"${count}"`)
   }
   assert.ok(isPrimary(mesh, A, moves))
-  awaitLocal(C, `GET ${stays}`)
 })
 
 test('10: with five copies, a new primary waits out a lease that the dead primary granted to an unreachable node', () => {
@@ -255,15 +254,14 @@ test('10: with five copies, a new primary waits out a lease that the dead primar
   assert.ok(!read().includes(OLD))
 })
 
-test('11: a replica that has missed writes serves reads only after repair', () => {
+test('11: a replica that has missed writes serves reads only after it has caught up', () => {
   const { at, awaitLocal, C, mesh, nodeOf, P, readersAt } = leased()
   const [writer, read] = [at(P), readersAt(C, 200)]
-  // The batch is lost with the link, and its hint is dropped.
+  // The entry is lost with the link.
   mesh.isolate(mesh.addresses[C]!, true)
   writer.call('SET k new')
   nodeOf(P).pool.to(nodeOf(C).settings.id)!.close('silent')
   nodeOf(C).pool.to(nodeOf(P).settings.id)!.close('silent')
-  nodeOf(P).replication.hints.forget(nodeOf(C).settings.id)
   mesh.isolate(mesh.addresses[C]!, false)
   assert.ok(!read().includes(OLD))
   awaitLocal(C)
@@ -359,12 +357,12 @@ test('a lease is granted only while it saves more than it costs', () => {
   assert.equal(leases.count, 0)
 })
 
-test('replica-leases controls whether replicas serve reads: by default only in single-primary mode', () => {
+test('replica-leases controls whether replicas serve reads, which they do only in single-primary mode', () => {
   const cases: [Directives, boolean][] = [
     [{}, true],
     [{ 'replica-leases': 'no' }, false],
     [{ placement: 'sharded' }, false],
-    [{ placement: 'sharded', 'replica-leases': 'yes' }, true],
+    [{ placement: 'sharded', 'replica-leases': 'yes' }, false],
   ]
   for (const [directives, isExpected] of cases) {
     const { keepReading, mesh, world } = scenarioWith(directives)

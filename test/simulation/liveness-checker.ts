@@ -139,8 +139,8 @@ export class LivenessChecker {
   }
 
   #termSumAt(number: number): number {
-    const claims = this.#mesh.nodes[number]?.mesh.core.claims
-    return this.#slotsOf(number).reduce((sum, slot) => sum + claims!.termOf(slot), 0)
+    const replica = this.#mesh.nodes[number]?.mesh.core.replica
+    return this.#slotsOf(number).reduce((sum, slot) => sum + replica!.termOf(slot), 0)
   }
 
   #noteFailures(results: readonly ProbeResult[]): void {
@@ -157,10 +157,10 @@ export class LivenessChecker {
 
   /** Describes the slot as each node sees it. */
   #viewsOf(slot: number): string {
-    const views = this.#mesh.up.map(({ mesh: { core, eventLog, legacy, members, roles }, name }) => {
+    const views = this.#mesh.up.map(({ mesh: { core, eventLog, members, roles }, name }) => {
       const names = (ids: readonly string[]): string => ids.map((id) => eventLog.names.of(id)).join()
-      const owners = `owners ${names(roles.ownersOf(slot))} past ${names(legacy?.past.of(slot) ?? [])}`
-      const primary = `primary ${names([roles.primaryId(slot) ?? ''])} term ${core.claims.termOf(slot)}`
+      const owners = `owners ${names(roles.ownersOf(slot))}`
+      const primary = `primary ${names([roles.primaryId(slot) ?? ''])} term ${core.replica.termOf(slot)}`
       const copy = core.isComplete(slot) ? 'complete' : 'incomplete'
       return `${name} ${owners} ${primary} role ${roles.roles[slot]} ${copy} reaches ${names(members.reachableIds)}`
     })

@@ -3,7 +3,7 @@
  *
  * The rule: a healthy node serves each slot for which it, a majority of the members and a quorum of healthy owners
  * reach each other over two-way links, through at most three healthy relays. Such a set of nodes is called a core here.
- * On the Raft core, a connected majority of the voters must serve even if most members are gone.
+ * A connected majority of the voters must also serve, even if most members are gone.
  *
  * Links and health come from the fault injector, never from the nodes. Members and owners change during a run, and are
  * read from the nodes with these precautions:
@@ -14,8 +14,8 @@
  *   are in the core.
  */
 import type { StateMember } from '../../gossip/index.ts'
+import { compareStamps } from '../../src/replication/raft/descriptor.ts'
 import { hexIdOf } from '../../src/session/hex-id.ts'
-import { compareStamps } from '../../src/shard/descriptor.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 
@@ -101,8 +101,7 @@ export class LivenessOracle {
   }
 
   #hasRecovered(number: number, slot: number): boolean {
-    const { core, legacy } = this.#nodeAt(number)
-    return core.isComplete(slot) && !legacy?.past.areNeeded(slot)
+    return this.#nodeAt(number).core.isComplete(slot)
   }
 
   #hasQuorum(core: NodeSet, owners: NodeSet, slot: number): boolean {
@@ -113,7 +112,7 @@ export class LivenessOracle {
   /** The whole voters of the newest configuration in one of these sets, if they are a majority of the voters. */
   #voterQuorumIn(sets: readonly NodeSet[], slot: number): NodeSet {
     if (sets.length === 0) return 0
-    const stateAt = (number: number) => this.#mesh.nodes[number]?.mesh.raft?.host.shards.at(slot)?.state
+    const stateAt = (number: number) => this.#mesh.nodes[number]?.mesh.core.host.shards.at(slot)?.state
     const [newest] = [...this.#mesh.nodes.keys()]
       .flatMap((number) => stateAt(number)?.descriptor ?? [])
       .sort((a, b) => b.epoch - a.epoch || compareStamps(b.configuration, a.configuration))

@@ -1,9 +1,9 @@
 /*
  * Scripted cases that the liveness simulation (liveness.ts) has found, and a check that it detects an outage.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { RunOptions } from './data.ts'
 import {
   isPrimary,
@@ -18,6 +18,7 @@ import {
 } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { formatFailure } from './data-report.ts'
+import { failOver } from './failover-helpers.ts'
 import { CONNECTED_GRAPHS, type FaultScript, runScript } from './liveness.ts'
 import { PermanentFaults } from './permanent-faults.ts'
 
@@ -80,7 +81,7 @@ test('a node of a sharded mesh that keeps stalling stops taking its slots back',
 })
 
 test('a node of a sharded mesh is not a primary while its round trips take 600 ms', () => {
-  const mesh = threeNodes({ ...SHARDED, 'failover-timeout': '2000' })
+  const mesh = threeNodes(SHARDED)
   const key = keyAt(mesh, 0)
   const faults = new PermanentFaults(mesh)
   faults.delay(0, 300)
@@ -93,8 +94,7 @@ test('a node of a sharded mesh is not a primary while its round trips take 600 m
   assert.equal(send(mesh, 1, `SET ${key} new`), 'OK')
   faults.heal()
   runUntilStable(mesh)
-  if (mesh.core === 'raft') runUntil(mesh, 'the role returns', () => isPrimary(mesh, 0, key))
-  assert.ok(isPrimary(mesh, 0, key))
+  runUntil(mesh, 'the role returns', () => isPrimary(mesh, 0, key))
   assert.equal(send(mesh, 0, `GET ${key}`), 'new')
 })
 
@@ -131,11 +131,15 @@ test('a node of a sharded mesh is not a primary while two of its four links are 
   assertOnlyLastNodeIsDemoted(mesh)
 })
 
-test('a node of a sharded mesh is not a primary while it cannot copy its slots over one slow link', () => {
+test('a sharded mesh serves while a restarted node copies its slots over one slow link', () => {
   const mesh = shardedMesh(5)
+  const keys = [1, 4].map((number) => keyAt(mesh, number))
+  mesh.crash(4, false)
+  mesh.start(4)
   new PermanentFaults(mesh).delay(4, 850, [1])
-  mesh.nodes[4]!.mesh.replication.recovery.forgetAll()
-  assertOnlyLastNodeIsDemoted(mesh)
+  mesh.world.runFor(10_000)
+  for (let round = 1; round <= 20; round++, mesh.world.runFor(500))
+    for (const key of keys) assert.equal(send(mesh, 0, `INCR ${key}`), String(round))
 })
 
 test('a node of a sharded mesh waits twice as long for its rank after each relapse, up to a limit', () => {
@@ -164,14 +168,14 @@ test('a flapping replica causes no elections while the other replica is relayed'
 
 test('the return of a slow replica causes no election at a primary whose lease has lapsed', () => {
   const mesh = threeNodes(SHARDED)
-  const { peerStatuses, pool, replication, routing } = mesh.nodes[0]!.mesh
+  const { peerStatuses, pool, core, routing } = mesh.nodes[0]!.mesh
   const slowId = mesh.nodes[2]!.mesh.settings.id
   const faults = new PermanentFaults(mesh)
   faults.throttle(2, 2500, 200)
   runUntil(mesh, 'the replica reports that it is slow', () => peerStatuses.isSlow(slowId))
   faults.heal()
   mesh.world.runFor(3000)
-  const recoveredCount = replication.recovery.counters.recovered
+  const { electionCount } = core
   // A primary that is throttled itself renews its lease too late.
   pool.renewGrace = () => {}
   pool.discardGrace()
@@ -183,11 +187,11 @@ test('the return of a slow replica causes no election at a primary whose lease h
     mesh.world.step()
   }
   mesh.world.runFor(1000)
-  assert.equal(replication.recovery.counters.recovered, recoveredCount)
+  assert.equal(core.electionCount, electionCount)
   assert.equal(send(mesh, 0, `SET ${keyAt(mesh, 0)} new`), 'OK')
 })
 
-test('a primary that learns of a higher term does not wait for a busy newcomer to yield', () => {
+test('an election does not wait for a busy newcomer', () => {
   const mesh = threeNodes()
   mesh.crash(2, false)
   runUntil(mesh, 'the node is removed', () => mesh.up.every((node) => node.mesh.members.agreed.size === 2))
@@ -195,12 +199,10 @@ test('a primary that learns of a higher term does not wait for a busy newcomer t
   assert.equal(send(mesh, 0, 'SET k old'), 'OK')
   mesh.start(2)
   while (ownerCountAt(mesh, 0) < 3) mesh.world.step()
-  // On an overloaded machine, the newcomer reports a high term from its disk, and then gets no CPU time.
+  // On an overloaded machine, the newcomer gets no CPU time.
   new PermanentFaults(mesh).block(2)
   mesh.world.runFor(2000)
-  const { claims } = mesh.nodes[1]!.mesh.replication
-  for (let slot = 0; slot < SLOT_COUNT; slot++) claims.learn(slot, claims.termOf(slot) + 50)
-  mesh.world.runFor(1000)
+  assert.equal(failOver(mesh, 1, 1), 'OK')
   assert.equal(send(mesh, 0, 'SET k new'), 'OK')
   assert.equal(send(mesh, 1, 'GET k'), 'new')
 })

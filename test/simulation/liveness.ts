@@ -4,7 +4,6 @@
  *
  *   form mesh -> a few permanent faults -> served? terms stable? nobody removed? health true? -> heal -> data.ts
  */
-import { coreIn } from '../../src/membership/core-switch.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { LivenessChecker } from './liveness-checker.ts'
@@ -42,7 +41,6 @@ export type FaultScript = (faults: LivenessFaults, runFor: (durationMs: number) 
 export function runLiveness(options: RunOptions, kindNames?: readonly string[]): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const size = [3, 3, 4, 5, 5, 5][rng.below(6)]!
-  const isRaftCore = coreIn(process.env) === 'raft'
   const kinds = drawKinds(rng, options.size ?? size, kindNames)
   const isPersistent = options.isPersistent ?? (kinds.includes('disk') || undefined)
   return runScript({ size, ...options, isPersistent }, SERVE_WITHIN_MS, (faults, runFor) => {
@@ -50,8 +48,7 @@ export function runLiveness(options: RunOptions, kindNames?: readonly string[]):
       runFor(rng.between(0, at === 0 ? WARM_UP_MS : GAPS_MS_MAX[rng.below(GAPS_MS_MAX.length)]!))
       faults.inject(kind)
     }
-    // The legacy core needs most members, so nothing could be checked there.
-    if (isRaftCore && kindNames === undefined && rng.chance(MOST_MEMBERS_DIE_SHARE)) faults.killAllButQuorum()
+    if (kindNames === undefined && rng.chance(MOST_MEMBERS_DIE_SHARE)) faults.killAllButQuorum()
   })
 }
 

@@ -35,7 +35,6 @@ function operation(
     mayBeFromOwnCopy: false,
     mayBeSharded: false,
     mayExpireLate: false,
-    mayBeRecommitted: false,
     ...overrides,
   }
 }
@@ -75,17 +74,6 @@ test('replies and messages order different keys only in single-primary mode', ()
   assert.deepEqual(violatedRules([...writes, '30 y GET b 1', '40 y GET a 0']), ['node order across keys'])
   assert.deepEqual(violatedRules([...writes, '40 y GET a 0'], [message]), ['node order across keys'])
   assert.deepEqual(violatedRules([...writes, '30 y GET b 1', operation('40 y GET a 0', SHARDED)]), [])
-})
-
-test('the message of a write that commits only in a later term reveals just the earlier writes', () => {
-  const message = { announcement: '20 x INCR b 1', node: 'y', atMs: 30 }
-  const rulesFor = (mayBeRecommitted: boolean, read: string): string[] => {
-    const write = operation(message.announcement, { mayBeRecommitted, returnedMs: 90 })
-    return violatedRules(['10 x INCR a 1', write, read], [message])
-  }
-  assert.deepEqual(rulesFor(false, '40 y GET b 0'), ['node order'])
-  assert.deepEqual(rulesFor(true, '40 y GET b 0'), [])
-  assert.deepEqual(rulesFor(true, '40 y GET a 0'), ['node order across keys'])
 })
 
 test('partial transactions and expired values are violations', () => {

@@ -43,7 +43,7 @@ const DRAIN_TIMEOUT_MS = 5000
 const RESUME_MS = 20_000
 /** Nodes that kept running must first agree to remove the missing ones, and each restart delays that decision. */
 const RESUME_WITH_SURVIVORS_MS = 45_000
-/** Until its links time out, a Raft primary that kept running looks as if it had resumed. */
+/** Until its links time out, a primary that kept running looks as if it had resumed. */
 const LINKS_TIME_OUT_MS = 3000
 const SETTLE_MS = 90_000
 /** Time by which tombstones are purged under SHORT_RETENTION. */
@@ -113,16 +113,12 @@ class LostMachines {
     return [...this.#mesh.addresses.keys()].filter((number) => this.#mesh.isUp(number))
   }
 
-  /** Whether every running node is a ready member, and every slot has a serving primary. The Raft core needs no member list. */
+  /** Whether every slot has a primary that accepts writes. That needs no member list. */
   get #hasResumed(): boolean {
     const nodes = this.#mesh.up.map(({ mesh }) => mesh)
-    if (this.#mesh.core === 'raft')
-      return nodes[0]!.roles.roles.every((_, slot) =>
-        nodes.some(({ roles }) => roles.roles[slot] === SERVING && !roles.isWritePaused(slot)),
-      )
-    if (!nodes.every(({ isReady, members, roles }) => isReady && members.isUp && !roles.hasQuorumLoss))
-      return false
-    return nodes[0]!.roles.roles.every((_, slot) => nodes.some(({ roles }) => roles.roles[slot] === SERVING))
+    return nodes[0]!.roles.roles.every((_, slot) =>
+      nodes.some(({ roles }) => roles.roles[slot] === SERVING && !roles.isWritePaused(slot)),
+    )
   }
 
   #pick<Item>(...items: Item[]): Item {
@@ -297,7 +293,7 @@ class LostMachines {
       yield rng.between(1, this.#pick(50, 50, 50, 1500, 1500, 14_000))
       this.#start([number])
     }
-    if (mesh.core === 'raft' && survivors.length > 0) yield LINKS_TIME_OUT_MS
+    if (survivors.length > 0) yield LINKS_TIME_OUT_MS
     yield* this.#check(expectation, survivors.length > 0 ? RESUME_WITH_SURVIVORS_MS : RESUME_MS)
   }
 

@@ -54,14 +54,14 @@ for (const staysFull of [false, true])
     }
   })
 
-test('a SWAPDB that was lost on open circuits still reaches all nodes', (t) => {
+test('a SWAPDB reaches all nodes although their circuits are open', (t) => {
   const mesh = threeNodes()
   const primary = mesh.up.findIndex(({ node }) => node.state.mesh.explainSlot(0).isServedHere)
-  const openCircuits = t.mock.method(Breaker.prototype, 'tryAcquire', () => false)
-  send(mesh, primary, 'SWAPDB 0 1')
-  const firstDatabases = () => mesh.up.map(({ node }) => node.space.databaseMap[0])
-  assert.deepEqual(firstDatabases().sort(), [0, 0, 1])
-  openCircuits.mock.restore()
-  mesh.world.runFor(2000)
-  assert.deepEqual(firstDatabases(), [1, 1, 1])
+  t.mock.method(Breaker.prototype, 'tryAcquire', () => false)
+  assert.equal(send(mesh, primary, 'SWAPDB 0 1'), 'OK')
+  mesh.world.runFor(200)
+  assert.deepEqual(
+    mesh.up.map(({ node }) => node.space.databaseMap[0]),
+    [1, 1, 1],
+  )
 })

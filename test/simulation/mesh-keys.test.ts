@@ -81,25 +81,16 @@ test('busy notices reach a node with an edge key', () => {
   assert.ok(edge.mesh.busy.isBusy(data.mesh.settings.id))
 })
 
-test('a catalog or database order version far ahead of the clock is refused', () => {
+test('a catalog version far ahead of the clock is refused', () => {
   const mesh = threeNodes()
   const [sender, receiver] = [mesh.up[0]!, mesh.up[1]!]
-  const order = Buffer.from([...Array(16).keys()].reverse())
   const kinds: string[] = []
-  for (const [verb, body] of [
-    [verbs.libraries, Buffer.alloc(0)],
-    [verbs.databaseOrder, order],
-  ] as const)
-    sender.mesh.pool.request<VerbSpec>(
-      receiver.mesh.settings.id,
-      verb,
-      [2 ** 53 - 1],
-      body,
-      1000,
-      ({ kind }) => kinds.push(kind),
-    )
+  const { id } = receiver.mesh.settings
+  sender.mesh.pool.request<VerbSpec>(id, verbs.libraries, [2 ** 53 - 1], Buffer.alloc(0), 1000, ({ kind }) =>
+    kinds.push(kind),
+  )
   mesh.world.runFor(500)
-  assert.deepEqual(kinds, ['failed', 'failed'])
+  assert.deepEqual(kinds, ['failed'])
   assert.deepEqual(
     [call(mesh, sender, 'FUNCTION', 'LOAD', LIBRARY), call(mesh, receiver, 'FCALL', 'seven', '0')],
     ['lib', '7'],
@@ -160,8 +151,8 @@ test('a link compresses each large value separately in requests, replies, replic
 })
 
 test('a fragment of a consensus message is not compressed, because a value in it could pose as a message', () => {
-  const mesh = threeNodes({ placement: 'single-primary', 'link-compression': 'all' }, 'raft')
-  const primary = mesh.up.find((node) => node.mesh.raft!.host.shards.sole!.primary !== null)!
+  const mesh = threeNodes({ placement: 'single-primary', 'link-compression': 'all' })
+  const primary = mesh.up.find((node) => node.mesh.core.host.shards.sole!.primary !== null)!
   const inFrames = primary.mesh.pool.context.identity.compression!.inFrames as Map<VerbSpec, FindValues>
   const findValues = inFrames.get(verbs.shard)!
   const counts = { whole: 0, fragment: 0 }

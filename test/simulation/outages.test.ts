@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
-import { isPrimary, replyOf, runUntilStable, SHARDED, threeNodes } from './data-helpers.ts'
+import { replyOf, runUntil, threeNodes } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
+import { primaryOf, stallFailover } from './failover-helpers.ts'
 import type { Operation } from './history.ts'
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `k${i}`)
@@ -31,25 +31,15 @@ function repliesWithin(mesh: DataMesh, limitMs: number, number: number, keys: re
 
 for (const [where, number] of [
   ['at its primary', 1],
-  ['through another node', 0],
+  ['through another node', 2],
 ] as const)
-  test(`a pipeline for slots that do not recover is refused within one timeout, ${where}`, (t) => {
-    const mesh = threeNodes(SHARDED)
-    const { replication, roles, routing } = mesh.nodes[1]!.mesh
-    const keys = KEYS.filter((key) => isPrimary(mesh, 1, key))
-    const slots = Array.from({ length: SLOT_COUNT }, (_, slot) => slot).filter(
-      (slot) => roles.roles[slot] === 1,
-    )
-    const held = t.mock.method(replication.recovery, 'onRecovering', () => {})
-    roles.recoverAll()
-    assert.deepEqual(repliesWithin(mesh, 3500, number, keys), ['-CLUSTERDOWN'])
-    held.mock.restore()
-    replication.recovery.onRecovering(slots)
-    runUntilStable(mesh)
-    // Requests wait again in the next outage.
-    t.mock.method(replication.recovery, 'onRecovering', () => {})
-    roles.recoverAll()
-    assert.deepEqual([repliesWithin(mesh, 1000, number, keys), routing.parking.count], [['no reply'], 1])
+  test(`a pipeline for a primary that cannot begin to serve is refused within one timeout, ${where}`, () => {
+    const mesh = threeNodes()
+    const resume = stallFailover(mesh, 0, 1)
+    assert.deepEqual(repliesWithin(mesh, 3500, number, KEYS), ['-CLUSTERDOWN'])
+    resume()
+    runUntil(mesh, 'a primary serves', () => primaryOf(mesh) !== -1)
+    assert.deepEqual(repliesWithin(mesh, 1000, number, KEYS), ['nil'])
   })
 
 test('a node that has found no mesh refuses a pipeline within one timeout', () => {

@@ -47,8 +47,6 @@ test('a restarted node owns no slots while the mesh still lists its former proce
   assert.equal(ownerCountAt(mesh, 2), 2)
 })
 
-// Guards src/replication/recovery/leadership-transfer.ts: the old primary finishes its writes before the new one claims
-// the slot.
 test('in-flight writes commit when a returning node takes its slot back', () => {
   const mesh = threeNodes(SHARDED)
   const key = keyAt(mesh, 0)

@@ -2,15 +2,15 @@
  * Tests `placement auto` on full nodes: when the mesh switches to sharded mode, what keeps it in single-primary mode,
  * and faults at chosen steps of a switch.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { phaseOf } from '../../src/placement/epoch.ts'
+import { FIRST_SHARDED_EPOCH } from '../../src/placement/epoch.ts'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
-import { verbs } from '../../src/transport/verbs.ts'
 import { show } from '../support/reply.ts'
 import { connect } from './client-fixture.ts'
 import { DataClient, transactionOf } from './data-client.ts'
-import { ownerCountAt, repeat, runUntil, runUntilStable, send } from './data-helpers.ts'
+import { ignoreMessages, ownerCountAt, repeat, runUntil, runUntilStable, send } from './data-helpers.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 import { status, warningsOf } from './operator.ts'
 
@@ -248,73 +248,35 @@ test('switching back to single-primary mode reports the memory shortfall, and su
   assert.deepEqual([placementAt(mesh, 0).mode, ownerCountAt(mesh, 0)], ['single-primary', 3])
 })
 
-test('the last node of a sharded mesh switches to single-primary mode alone, although its slots have different terms', () => {
+test('the last node of a sharded mesh switches to single-primary mode alone', () => {
   const mesh = meshOf(2, { placement: 'sharded' }, { replicationFactor: 1 })
   mesh.leave(1, 60_000)
   runUntil(mesh, 'the node has left', () => !mesh.isUp(1))
   runUntilStable(mesh)
-  const { claims } = mesh.up[0]!.mesh.replication
-  claims.learn(7, claims.termOf(7) + 5)
   switchTo(mesh, 'SINGLE-PRIMARY')
   assert.equal(say(mesh, 0, transactionOf(['SET a 1', 'GET a'])), '[+OK, "1"]')
 })
 
-test('the switch moves no key, and then the standbys get their share one by one', () => {
+test('a switch gives each standby its share', () => {
   const mesh = meshOf(6)
-  const ownerCounts = new Set<number>()
   assert.equal(say(mesh, 5, 'MESH PLACEMENT SHARDED'), '+OK')
-  const look = (): boolean => {
-    if (!mesh.nodes[5]!.mesh.roles.isSinglePrimary) ownerCounts.add(ownerCountAt(mesh, 5))
-    return placementAt(mesh, 5).phase === 'sharded'
-  }
-  runUntil(mesh, 'the mesh has sharded', look, 1)
-  assert.deepEqual([...ownerCounts], [3, 4, 5, 6])
+  runUntil(mesh, 'the mesh has sharded', () => placementAt(mesh, 5).phase === 'sharded', 1)
+  runUntilStable(mesh)
+  assert.ok(mesh.up.every(({ mesh: { roles } }) => roles.roles.includes(SERVING) && !roles.ownsAll))
 })
 
-test('a successor that lags gets the latest writes without a comparison of all keys, and older ones with it', () => {
-  for (const hasLaterWrite of [false, true]) {
-    const mesh = meshOf(3)
-    const at = (rank: number): number =>
-      mesh.nodes.findIndex((node) => node!.mesh.roles.rankOf(0, node!.mesh.settings.id) === rank)
-    const [primary, successor] = [at(0), at(1)]
-    const { handlers } = mesh.nodes[at(2)]!.mesh
-    const { hints } = mesh.nodes[primary]!.mesh.replication
-    say(mesh, primary, 'MSET {a}1 old {a}2 old b old')
-    mesh.world.runFor(100)
-    hints.limits.isOn = false
-    const lagging = mesh.nodes[successor]!.mesh.replica
-    const { onEffects } = lagging
-    lagging.onEffects = () => ({ applied: 0, waiting: 0, refusals: [] })
-    say(mesh, primary, 'SET {a}1 new', 'DEL b')
-    mesh.world.runFor(10)
-    lagging.onEffects = onEffects
-    if (hasLaterWrite) mesh.nodes[successor]!.node.space.hlc.observe(mesh.nodes[primary]!.node.space.hlc.last)
-    const { handlerOf } = handlers
-    let listCount = 0
-    handlers.handlerOf = (verb) => {
-      if (verb === verbs.versions.number) listCount++
-      return handlerOf.call(handlers, verb)
-    }
-    mesh.crash(primary, false)
-    assert.equal(say(mesh, successor, 'MGET {a}1 {a}2 b'), '["new", "old", (nil)]')
-    assert.equal(listCount > 0, hasLaterWrite)
-  }
-})
-
-test('the successor of a leaving primary claims all slots once, and evaluates the replies once for all of them', (t) => {
+test('the successor of a leaving primary is elected once, and compares no key', () => {
   const mesh = meshOf(3)
   say(mesh, 0, 'SET a 1')
   const primary = primaryOf(mesh)
-  const successor = mesh.nodes.find((node) => node!.mesh.roles.rankOf(0, node!.mesh.settings.id) === 1)!
-  const { counters } = successor.mesh.replication.recovery
-  const judged = t.mock.method(successor.mesh.replication.past, 'haveReplied')
-  const promised = t.mock.method(successor.mesh.replication.claims, 'promise')
-  const { retries } = counters
+  const { replica } = mesh.nodes[replicaOf(mesh)]!.mesh.core
+  const term = replica.termOf(0)
   mesh.leave(primary, 60_000)
-  runUntil(mesh, 'another primary', () => ![-1, primary].includes(primaryOf(mesh)), 1)
-  assert.equal(counters.retries, retries)
-  assert.equal(promised.mock.callCount(), 0)
-  assert.ok(judged.mock.callCount() <= 2, `${judged.mock.callCount()} judgements`)
+  runUntil(mesh, 'the primary has left', () => !mesh.isUp(primary))
+  assert.deepEqual(
+    [replica.termOf(0), mesh.nodes[primaryOf(mesh)]!.mesh.core.host.counters.keysCompared],
+    [term + 1, 0],
+  )
 })
 
 const DIRECTIONS = [
@@ -326,7 +288,7 @@ for (const { from, keys, to } of DIRECTIONS) {
   const write = (value: string): string[] => transactionOf(keys.map((key) => `SET ${key} ${value}`))
   const read = `MGET ${keys.join(' ')}`
 
-  test(`a tail from before the switch is invalid, although the switch wrote nothing: ${from} to ${to}`, () => {
+  test(`an uncommitted transaction from before the switch is rolled back: ${from} to ${to}`, () => {
     const mesh = meshOf(3, { placement: from })
     say(mesh, 0, write('old'))
     const slot = mesh.up[0]!.node.space.groups.slotOf(Buffer.from(keys[0]), 0, keys[0].length)
@@ -345,39 +307,31 @@ for (const { from, keys, to } of DIRECTIONS) {
   })
 
   for (const copies of [3, 5]) {
-    test(`a switch completes if the primary dies after any frame: ${from} to ${to}, ${copies} copies`, () => {
+    test(`a switch completes if the primary dies after any message: ${from} to ${to}, ${copies} copies`, () => {
       const mesh = meshOf(copies, { placement: from }, { replicationFactor: copies })
-      const counted = new Set<number>([verbs.epoch.number, verbs.digests.number, verbs.seal.number])
-      let [left, victim] = [0, -1]
-      mesh.onStart = ({ mesh: { handlers, replication } }) => {
-        const { handlerOf } = handlers
-        handlers.handlerOf = (verb) => {
-          const isSwitching = replication.placementSwitch.isSealed || verb === verbs.epoch.number
-          if (victim >= 0 && isSwitching && counted.has(verb) && --left === 0)
-            mesh.isolate(mesh.addresses[victim]!, true)
-          return handlerOf.call(handlers, verb)
-        }
+      const sealedNumber = (): number =>
+        mesh.nodes.findIndex((node) =>
+          node!.mesh.core.host.shards.led.some(({ state }) => state.seal !== null),
+        )
+      mesh.onStart = (node) => {
+        node.mesh.core.host.directory.desired.limits.quietMs = 1000
       }
       mesh.up.forEach(mesh.onStart)
-      for (let frames = 1; left <= 0; frames++) {
-        say(mesh, 0, write(`v${frames}`))
+      // The seal, its acknowledgments, and the first messages about the new shards.
+      for (let count = 0; count <= 3 * (copies - 1); count++) {
+        say(mesh, 0, write(`v${count}`))
         for (const node of mesh.up) node.mesh.placementController.setMode(to)
-        const isSealed = (number: number): boolean =>
-          mesh.nodes[number]!.mesh.replication.placementSwitch.isSealed
-        runUntil(mesh, 'the seal', () => [...mesh.nodes.keys()].some(isSealed), 0.1)
-        ;[left, victim] = [frames, [...mesh.nodes.keys()].find(isSealed)!]
-        mesh.world.runFor(50)
-        const number = victim
-        victim = -1
-        mesh.crash(number, false)
-        mesh.isolate(mesh.addresses[number]!, false)
-        mesh.start(number)
+        runUntil(mesh, 'the seal', () => sealedNumber() !== -1, 0.1)
+        const victim = sealedNumber()
+        let left = count
+        const resumers = mesh.up.map((node) => ignoreMessages(node, () => left-- <= 0))
+        runUntil(mesh, 'the messages', () => left <= 0, 0.05)
+        mesh.crash(victim, false)
+        for (const resume of resumers) resume()
+        mesh.start(victim)
         runUntilStable(mesh)
-        assert.deepEqual(
-          new Set(mesh.up.map((node) => phaseOf(node.mesh.replication.placementSwitch.epoch))),
-          new Set([to]),
-        )
-        assert.equal(say(mesh, number, read), `["v${frames}", "v${frames}"]`)
+        assert.deepEqual(phasesOf(mesh), [to])
+        assert.equal(say(mesh, victim, read), `["v${count}", "v${count}"]`)
         mesh.nodes[0]!.mesh.placementController.setMode(from)
         mesh.world.runFor(100)
         runUntilStable(mesh)
@@ -432,7 +386,7 @@ test('an auto mesh stays sharded during a restart, and while a failed or forgott
   mesh.terminate(0, () => mesh.start(0))
   mesh.world.runFor(30_000)
   assert.deepEqual(phasesOf(mesh), ['sharded'])
-  assert.equal(mesh.up[0]!.mesh.replication.placementSwitch.epoch.number, 2)
+  assert.equal(mesh.up[0]!.mesh.core.modeSwitch.epoch, FIRST_SHARDED_EPOCH)
   const { id } = mesh.nodes[3]!.mesh.settings
   mesh.crash(3, false)
   runUntil(mesh, 'the node is removed', () => mesh.up.every((node) => node.mesh.members.agreed.size === 3))

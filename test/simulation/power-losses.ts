@@ -155,7 +155,7 @@ export class PowerLosses {
     })
   }
 
-  /** Crashes all nodes in the middle of a snapshot, manifest update, startup or cold-start recovery. */
+  /** Crashes all nodes in the middle of a snapshot, manifest update, startup or election. */
   #crashAtDiskStep(number: number): void {
     const disk = this.#mesh.disks[number]!
     let left = 1 + this.#rng.below(40)
@@ -200,17 +200,12 @@ export function isFullyRecovered({ disks, isStable, up }: DataMesh): boolean {
   return isStable && isStored && disks.every(({ isImpaired, syncMsMax }) => !isImpaired && syncMsMax <= 3)
 }
 
-/**
- * Periodically forgets running nodes that block cold-start recovery. Its rule 4 also waits for a node that joined just
- * before the power loss and has stored nothing.
- */
+/** Periodically forgets the lost disks of running nodes, for which the mesh would otherwise wait. */
 export function acceptEmptyDisks(all: DataMesh, logEvent: LogEvent): void {
   all.world.at(all.world.nowMs + OPERATOR_MS, () => {
     const { up } = all
     acceptEmptyDisks(all, logEvent)
-    const awaited = new Set(
-      up.flatMap(({ mesh }) => mesh.coldStart?.awaited.map(({ id }) => id) ?? mesh.core.lostDiskIds),
-    )
+    const awaited = new Set(up.flatMap(({ mesh }) => mesh.core.lostDiskIds))
     for (const { mesh, name } of up.filter((node) => awaited.has(node.mesh.settings.id))) {
       logEvent(`forget the empty disk of ${name}`)
       for (const other of up) if (other.mesh !== mesh) other.mesh.members.forget(mesh.settings.id)
@@ -220,7 +215,7 @@ export function acceptEmptyDisks(all: DataMesh, logEvent: LogEvent): void {
 
 /**
  * Random damage may amount to an undetectable restore. Together with a missing node, that is outside the guarantees
- * (docs/internals/disk-majority.md), so the disk no longer counts toward a majority after a restart. lost-machines.ts
+ * (docs/internals/consensus.md), so the disk no longer counts toward a majority after a restart. lost-machines.ts
  * covers detectable damage, including truncated logs.
  */
 export function excludeFromMajorities(mesh: DataMesh, number: number): void {

@@ -11,7 +11,7 @@ import { PermanentFaults } from './permanent-faults.ts'
 const ISOLATION_MS = 6000
 
 function highestTermAt(mesh: DataMesh, number: number): number {
-  return mesh.nodes[number]!.mesh.core.claims.termOf(0)
+  return mesh.nodes[number]!.mesh.core.replica.termOf(0)
 }
 
 test('a replica that was isolated returns without an election', () => {
@@ -22,7 +22,7 @@ test('a replica that was isolated returns without an election', () => {
   const faults = new PermanentFaults(mesh)
   faults.isolate(replica)
   mesh.world.runFor(ISOLATION_MS)
-  assert.ok(isPrimary(mesh, replica, 'k'), 'the replica is a candidate')
+  assert.equal(mesh.nodes[replica]!.mesh.roles.primaryId(0), undefined)
   faults.heal()
   runUntilStable(mesh)
   assert.equal(send(mesh, replica, 'SET k v'), 'OK')

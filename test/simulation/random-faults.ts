@@ -509,9 +509,7 @@ export class RandomFaults {
   }
 }
 
-/** The Raft core seals single shards, while it splits or merges them. */
-function isSwitching({ core, raft }: MeshNode): boolean {
-  return (
-    core.placementSwitch.isSealed || raft?.host.shards.led.some(({ state }) => state.seal !== null) === true
-  )
+/** A shard is sealed while it is split or merged. */
+function isSwitching({ core }: MeshNode): boolean {
+  return core.host.shards.led.some(({ state }) => state.seal !== null)
 }

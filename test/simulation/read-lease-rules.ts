@@ -1,5 +1,5 @@
 /*
- * Mutations that each disable one rule of src/replication/leases/read-lease.ts on a node. fast-failover.test.ts shows
+ * Mutations that each disable one rule of src/replication/host/reads/primary-lease.ts on a node. fast-failover.test.ts shows
  * that the rules are needed.
  */
 import type { DataNode } from './data-node.ts'
@@ -7,9 +7,6 @@ import type { DataNode } from './data-node.ts'
 export const READ_LEASE_RULES = {
   'reads-need-a-lease'({ mesh }) {
     mesh.routing.lease.needsVotes = () => false
-  },
-  'reconnects-need-an-election'({ mesh }) {
-    mesh.routing.lease.onReconnected = () => {}
   },
   'suspensions-end-the-lease'({ mesh }) {
     mesh.pool.discardGrace = () => {}

@@ -1,10 +1,9 @@
 /*
- * Read levels in combination with READONLY and pipelines, and what operators see of a read that rewrites its key.
+ * Read levels in combination with READONLY and pipelines, and what operators see of a write in flight.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { lookUpOwners } from '../../src/mesh/management/key-owners.ts'
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { createClientFixture } from './client-fixture.ts'
 import { runUntil } from './data-helpers.ts'
@@ -30,18 +29,15 @@ test('a read level above ONE overrides READONLY, even in a pipeline', () => {
 })
 
 test('a write still in flight to the replicas is not reported as missing there', () => {
-  const { at, mesh, primary } = createClientFixture(() => ({ 'read-consistency': 'quorum' }))
-  at(primary).call('SET visits 1')
-  mesh.crash(primary, false)
-  mesh.start(primary)
-  runUntil(mesh, 'a new primary serves', () => mesh.isStable)
-  const successor = mesh.nodes.findIndex((node) => node!.mesh.roles.roles[0] === SERVING)
-  const { replication } = mesh.nodes[successor]!.mesh
+  const { at, mesh, primary, replica } = createClientFixture()
+  const client = at(primary)
+  client.call('SET visits 1')
   // A replica reads its own copy immediately, and queries the primary over the network.
-  const { management } = mesh.nodes[(successor + 1) % 3]!.mesh
-  // The first QUORUM read after a failover rewrites the key under the new term.
-  at(successor).send('GET visits')
-  runUntil(mesh, 'the key is rewritten', () => replication.readIndex.counters.renewed > 0, 0.05)
+  const { management } = mesh.nodes[replica]!.mesh
+  const { batches } = mesh.nodes[primary]!.mesh.core
+  const { lastSent } = batches
+  client.send('INCR visits')
+  runUntil(mesh, 'the write is sent', () => batches.lastSent > lastSent, 0.05)
   let summary: string | undefined
   lookUpOwners(management, Buffer.from('visits'), 0, (found) => (summary = found.summary))
   runUntil(mesh, 'the owners have replied', () => summary !== undefined, 5)

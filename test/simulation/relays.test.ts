@@ -1,11 +1,13 @@
 /*
  * Meshes with broken links that never heal by themselves. Every node must keep serving through relays.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { connect } from './client-fixture.ts'
 import { isPrimary, runUntil, runUntilStable, SHARDED, send, withoutRelays } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
+import { failOver } from './failover-helpers.ts'
 import type { PermanentFaults } from './permanent-faults.ts'
 import { RelayFixture } from './relay-fixture.ts'
 
@@ -32,8 +34,7 @@ for (const [name, size, inject] of FAULTS) {
     fixture.startClients(200)
     inject(faults)
     mesh.world.runFor(DETOUR_MS)
-    const terms = () =>
-      mesh.up.map((node) => node.mesh.legacy?.claims.highestTerm ?? node.mesh.core.claims.termOf(0))
+    const terms = () => mesh.up.map((node) => node.mesh.core.replica.termOf(0))
     const before = terms()
     // Long enough for the split-brain resolver to remove a node.
     fixture.assertServes(() => mesh.world.runFor(size === 5 ? 20_000 : 3000))
@@ -116,6 +117,7 @@ for (const [role, number] of Object.entries({ 'the far end': 0, 'a relay': 3 }))
     fixture.startClients()
     fixture.awaitRelay(0, 1)
     mesh.world.runFor(1000)
+    assert.equal(failOver(mesh, 0, 0), 'OK')
     const linkToPrimary = () => mesh.nodes[1]!.mesh.pool.upLink(mesh.nodes[0]!.mesh.settings.id)?.serial
     const before = linkToPrimary()
     faults.block(number)

@@ -1,11 +1,12 @@
 /*
- * Checks that a node on the Raft core loads exactly the keys and the position that it had when it wrote its last record.
+ * Checks that a node loads exactly the keys and the position that it had when it wrote its last record.
  *
  * Without this, a sync or anti-entropy would usually repair a wrong replay before any client could see it.
  */
-import { pointsOf } from '../../src/shard/store.ts'
-import type { ShardHost } from '../../src/shard-host/shard-host.ts'
-import { ALL_SLOTS } from '../../src/shard-host/shard-map.ts'
+
+import type { ShardHost } from '../../src/replication/host/shard-host.ts'
+import { ALL_SLOTS } from '../../src/replication/host/shard-map.ts'
+import { pointsOf } from '../../src/replication/raft/store.ts'
 import type { DataNode } from './data-node.ts'
 
 export class ReplayOracle {
@@ -14,8 +15,8 @@ export class ReplayOracle {
 
   /** Call before the node loads its disk. */
   watch({ faults, mesh, name }: DataNode): void {
-    if (mesh.raft === undefined || mesh.disk === undefined) return
-    const { host } = mesh.raft
+    if (mesh.disk === undefined) return
+    const { host } = mesh.core
     const { log, manifest } = mesh.disk.disk
     // Two simulations with the same seed draw the same salts.
     const recordName = (lsn: number): string =>

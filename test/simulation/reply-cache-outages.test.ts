@@ -127,7 +127,7 @@ for (const request of ['FLUSHALL', 'SWAPDB 0 1']) {
     atEdge.warm()
     for (const node of mesh.up) if (node !== replica) mesh.crash(mesh.nodes.indexOf(node), false)
     world.runFor(2000)
-    assert.match(fixture.connect(edge).call(request), /^-NOREPLICAS/)
+    assert.match(fixture.connect(edge).call(request), /^-CLUSTERDOWN/)
     assert.equal(atEdge.probe('GET k'), 'hit')
   })
 }

@@ -74,6 +74,5 @@ test('the time of a request includes its wait for a new primary', () => {
   const operations = request(mesh, 'GET', 8000)
   const { count, longestMs } = waitedFor(mesh, 'GET')
   assert.equal(count, operations.length)
-  const failoverMsMin = mesh.nodes[2]!.mesh.raft === undefined ? 500 : 400
-  assert.ok(longestMs > failoverMsMin, `${longestMs} ms`)
+  assert.ok(longestMs > 400, `${longestMs} ms`)
 })

@@ -134,15 +134,12 @@ for (const areDatagramsBlocked of [false, true]) {
   }
 }
 
-test('a second mesh without writes joins the older one automatically and discards its own terms', () => {
+test('a second mesh without writes joins the older one automatically', () => {
   const mesh = deployed('grown')
   const mend = restartCutOff(mesh, 0)
   runUntil(mesh, 'a second mesh', () => stateAt(mesh, 0).health.isReady)
-  const { claims } = mesh.nodes[0]!.mesh.replication
-  claims.learn(0, 1000)
   mend()
   runUntilStable(mesh)
-  assert.ok(claims.termOf(0) < 1000)
   assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
 })
 
@@ -331,12 +328,15 @@ test('health is yellow for a full node, unequal limits, or a setting that differ
   )
 })
 
-test('a node stops immediately if it is shut down just after abandoning its mesh', () => {
+test('a voter that is shut down just after abandoning its mesh tries to hand over, and stops at the timeout', () => {
   const mesh = deployed('readme')
   const { members, membership } = mesh.nodes[2]!.mesh
   mesh.isolate(mesh.addresses[2]!, true)
   runUntil(mesh, 'the node has given up', () => membership.generation.isOver)
   members.decommission.begin(20_000)
+  mesh.world.runFor(19_000)
+  assert.equal(membership.isRunning, true)
+  mesh.world.runFor(2500)
   assert.equal(membership.isRunning, false)
 })
 

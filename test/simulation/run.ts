@@ -5,7 +5,7 @@
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
  *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--edges 4 [--balancer]] [--brief] [--json] [--workers 2] [--slots 1024]
  *                       [--placement auto|single-primary|sharded] [--appendonly yes|no]    by default both are drawn from the seed
- *                       [--core raft] [--any-shape]    also draws 1 or 2 copies, and 7 to 12 nodes
+ *                       [--any-shape]    also draws 1 or 2 copies, and 7 to 12 nodes
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
  *   npm run sim -- power|lost-machine [--without RULE] [the options of data]
@@ -20,7 +20,6 @@
 
 import { execFileSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
-import { CORE_VARIABLE } from '../../src/membership/core-switch.ts'
 import { runBank, runSwitchingBank } from './bank.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { formatFailure, formatRun, formatSummary, runToJson, summaryOf, TABLE_HEADER } from './data-report.ts'
@@ -190,7 +189,6 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       strategy: { type: 'string' },
       scenario: { type: 'string' },
       without: { type: 'string' },
-      core: { type: 'string' },
       log: { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       brief: { type: 'boolean', default: false },
@@ -205,7 +203,6 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
     },
   })
   const { copies, json, size, strategy } = values
-  if (values.core !== undefined) process.env[CORE_VARIABLE] = values.core
   // --from continues a long run where it stopped.
   const first = Number(values.from ?? values.seed)
   const runsCount = Number(values.seeds ?? values.runs)
@@ -325,7 +322,7 @@ else if (command === 'measure') {
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
       '                      [--scenario swizzle-clog] [--edges 4 [--balancer]] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
-      '                      [--placement auto|single-primary|sharded] [--appendonly yes|no] [--core raft]\n' +
+      '                      [--placement auto|single-primary|sharded] [--appendonly yes|no]\n' +
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
       'npm run sim -- power|lost-machine [--without RULE] [the options of data]\n' +
       'npm run sim -- liveness|graphs|local-reads|hosts --slots 32 [the options of data]\n' +

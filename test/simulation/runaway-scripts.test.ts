@@ -5,19 +5,16 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { CoreName } from '../../src/membership/core-switch.ts'
-import { ScriptRollback } from '../../src/replication/atomic/script-rollback.ts'
 import { REFUSED_MS } from '../../src/scripting/refused-scripts.ts'
 import type { ScriptThread } from '../../src/scripting/script.ts'
 import { shaOf } from '../../src/scripting/script-cache.ts'
-import type { Verbs } from '../../src/transport/verb-handlers.ts'
-import { verbs } from '../../src/transport/verbs.ts'
 import { connect } from './client-fixture.ts'
 import { DataClient, transactionOf } from './data-client.ts'
-import { keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
+import { ignoreMessages, keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { EdgeNodes } from './edge-nodes.ts'
+import { stallFailover } from './failover-helpers.ts'
 import { assertCountedExactly, Writer } from './raft/scene.ts'
 
 /** Requests are split at spaces, so the scripts have tabs. */
@@ -29,7 +26,6 @@ const REFUSED = /^ERR Script refused/
 interface ScenarioOptions {
   readonly hasThread?: boolean
   readonly placement?: string
-  readonly core?: CoreName
 }
 
 class Scenario {
@@ -43,8 +39,8 @@ class Scenario {
   isEnding = false
   moveCount = 0
 
-  constructor({ hasThread = true, placement = 'sharded', core }: ScenarioOptions = {}) {
-    this.mesh = threeNodes({ 'busy-timeout': '1', placement }, core)
+  constructor({ hasThread = true, placement = 'sharded' }: ScenarioOptions = {}) {
+    this.mesh = threeNodes({ 'busy-timeout': '1', placement })
     if (placement === 'single-primary') this.mesh.nodes.sort((a, b) => this.#rankOf(a!) - this.#rankOf(b!))
     this.key = `{${keyAt(this.mesh, 0)}}`
     for (const node of this.mesh.up) this.#equip(node, hasThread)
@@ -112,35 +108,10 @@ class Scenario {
     return this.mesh.up.some(({ node }) => node.state.scripting.long !== null)
   }
 
-  /** Node 1 misses a committed write and gets no hint for it. */
+  /** Node 1 misses a committed write, and gets it only after the script has ended. */
   letReplicaLag(): void {
-    const { handlers } = this.mesh.nodes[1]!.mesh
-    const { handlerOf } = handlers
-    const isMissed = (verb: number): boolean =>
-      verb === verbs.effects.number || verb === verbs.transfer.number
-    handlers.handlerOf = (verb): ReturnType<Verbs['handlerOf']> =>
-      isMissed(verb) && !this.isScriptRunning && !this.#hasRun ? () => {} : handlerOf.call(handlers, verb)
+    ignoreMessages(this.mesh.nodes[1]!, ({ type }) => type === 'append' && !this.#hasRun)
     assert.deepEqual(this.say(0, `RPUSH ${this.key} b`), ['2'])
-  }
-
-  /** Kills node 0. Node 1 cannot recover its slots until the returned function is called. */
-  stallFailover(): () => void {
-    const { mesh } = this
-    const { handlers } = mesh.nodes[2]!.mesh
-    const { handlerOf } = handlers
-    handlers.handlerOf = (verb) =>
-      verb === verbs.digests.number ? undefined : handlerOf.call(handlers, verb)
-    mesh.crash(0, false)
-    const { id } = mesh.nodes[1]!.mesh.settings
-    runUntil(
-      mesh,
-      'node 1 is the primary',
-      () => mesh.up.every((one) => one.mesh.roles.primaryId(0) === id),
-      10,
-    )
-    return () => {
-      handlers.handlerOf = handlerOf
-    }
   }
 
   get #hasRun(): boolean {
@@ -154,8 +125,7 @@ class Scenario {
     runUntilStable(mesh)
     const replies = this.say(2, `LLEN ${key}`, `EXISTS ${key}old`, `EXISTS ${key}new`)
     assert.deepEqual(replies, [String(length), '1', '0'])
-    const keepsTombstones = mesh.up.every(({ node }) => node.space.tombstones?.limits.countMax !== 0)
-    runUntil(mesh, 'the owners are equal', () => mesh.slotsThatDiffer(keepsTombstones).length === 0, 1000)
+    runUntil(mesh, 'the owners are equal', () => mesh.slotsThatDiffer().length === 0, 1000)
   }
 }
 
@@ -183,27 +153,27 @@ for (const load of ['idle', 'under load']) {
         )
 
   for (const hasThread of [true, false]) {
-    test(`on the Raft core, a runaway script is rolled back without an election while a replica is down: ${hasThread ? 'in' : 'without'} a thread (${load})`, () => {
-      const scenario = new Scenario({ core: 'raft', placement: 'single-primary', hasThread })
+    test(`a runaway script is rolled back without an election while a replica is down: ${hasThread ? 'in' : 'without'} a thread (${load})`, () => {
+      const scenario = new Scenario({ placement: 'single-primary', hasThread })
       const { key, mesh } = scenario
-      const { claims } = mesh.nodes[0]!.mesh.core
-      const term = claims.termOf(0)
+      const { replica } = mesh.nodes[0]!.mesh.core
+      const term = replica.termOf(0)
       const writers = startWriters(mesh)
       mesh.crash(2, false)
       mesh.world.runFor(100)
       const [reply, length] = scenario.say(1, `EVAL ${WRITER} 1 ${key}`, `LLEN ${key}`)
       assert.match(reply!, ROLLED_BACK)
-      assert.deepEqual([length, claims.termOf(0)], ['1', term])
+      assert.deepEqual([length, replica.termOf(0)], ['1', term])
       mesh.start(2)
       assertCountedExactly(scenario.mesh, writers, 0)
       scenario.assertRolledBack(1)
     })
   }
 
-  test(`on the Raft core, a long script causes no election, and its writes commit when it ends (${load})`, () => {
-    const scenario = new Scenario({ core: 'raft', placement: 'single-primary' })
+  test(`a long script causes no election, and its writes commit when it ends (${load})`, () => {
+    const scenario = new Scenario({ placement: 'single-primary' })
     const { key, mesh } = scenario
-    const termsNow = (): number[] => mesh.up.map((node) => node.mesh.core.claims.termOf(0))
+    const termsNow = (): number[] => mesh.up.map((node) => node.mesh.core.replica.termOf(0))
     const terms = termsNow()
     const writers = startWriters(mesh)
     for (const { node } of mesh.up) node.state.config.set('busy-timeout', '60')
@@ -217,8 +187,8 @@ for (const load of ['idle', 'under load']) {
   })
 }
 
-test('on the Raft core, a script is not rolled back once all replicas have restarted without its keys', () => {
-  const scenario = new Scenario({ core: 'raft', placement: 'single-primary' })
+test('a script is not rolled back once all replicas have restarted without its keys', () => {
+  const scenario = new Scenario({ placement: 'single-primary' })
   const { key, mesh } = scenario
   mesh.nodes[0]!.node.state.config.set('busy-timeout', '4')
   const client = scenario.begin(0, `EVAL ${WRITER} 1 ${key}`)
@@ -228,17 +198,6 @@ test('on the Raft core, a script is not rolled back once all replicas have resta
   mesh.world.runFor(6000)
   assert.ok(scenario.isScriptRunning)
   assert.equal(client.history[0]!.reply, undefined)
-})
-
-test('keys discarded by a rollback do not count as deleted, even if a later tombstone was purged', () => {
-  const scenario = new Scenario()
-  const { key, mesh } = scenario
-  const { tombstones } = mesh.nodes[0]!.node.space
-  tombstones!.limits.countMax = 0
-  assert.deepEqual(scenario.say(0, `SET ${key}gone 1`, `DEL ${key}gone`), ['OK', '1'])
-  runUntil(mesh, 'the slot has a purge mark', () => tombstones!.purgeMarks.versions.some(Boolean), 1000)
-  assert.match(scenario.say(1, `EVAL ${WRITER} 1 ${key}`)[0]!, ROLLED_BACK)
-  scenario.assertRolledBack(1)
 })
 
 test('a restarted node also refuses the function, until its library changes or the ban expires', () => {
@@ -275,12 +234,12 @@ for (const hasThread of [true, false]) {
   })
 }
 
-test('earlier writes in the same event loop iteration survive, and a discarded copy does not count toward their quorum', () => {
+test('earlier writes in the same event loop iteration survive a rollback, and are acknowledged', () => {
   const scenario = new Scenario()
   const { key } = scenario
   const earlier = transactionOf([`RPUSH ${key} b`, `SET ${key}other 1`])
-  const [unknown, reply] = scenario.say(0, earlier, `EVAL ${WRITER} 1 ${key}`)
-  assert.match(unknown!, /^TIMEOUT /)
+  const [acknowledged, reply] = scenario.say(0, earlier, `EVAL ${WRITER} 1 ${key}`)
+  assert.doesNotMatch(acknowledged!, /TIMEOUT|ERR|EXECABORT|TRYAGAIN/)
   assert.match(reply!, ROLLED_BACK)
   scenario.assertRolledBack(2)
   assert.equal(send(scenario.mesh, 1, `GET ${key}other`), '1')
@@ -300,10 +259,9 @@ test('a blocked reader does not treat a stream discarded by a rollback as delete
   assert.equal(reader.history[0]!.reply?.type, 'nil-array')
 })
 
-test('concurrent scripts on all nodes are rolled back, because a paused owner still replies', () => {
+test('concurrent scripts on all nodes are rolled back', () => {
   const scenario = new Scenario()
   const keys = [scenario.key, ...[1, 2].map((number) => `{${keyAt(scenario.mesh, number)}}`)]
-  for (const { mesh } of scenario.mesh.up) mesh.scripts.rollback.areOwnersUpToDate = () => false
   const clients = keys.map((key, number) => scenario.begin(number, `EVAL ${WRITER} 1 ${key}`))
   for (const client of clients) assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
   scenario.assertRolledBack(1)
@@ -319,12 +277,12 @@ test('a replica that lags does not make the primary serve an old value', () => {
   // The only other copy of the write is currently unreachable.
   mesh.world.pause(mesh.addresses[2]!)
   assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
-  assert.match(send(mesh, 0, `LLEN ${key}`), /^-/)
+  assert.match(send(mesh, 0, `LLEN ${key}`), /^(-|2$)/)
   mesh.world.resume(mesh.addresses[2]!)
   scenario.assertRolledBack(2)
 })
 
-test('the last copy of a committed write is not discarded', () => {
+test('a rollback loses no committed write, although the only replica that has it dies', () => {
   const scenario = new Scenario()
   const { key, mesh } = scenario
   scenario.letReplicaLag()
@@ -332,8 +290,6 @@ test('the last copy of a committed write is not discarded', () => {
   runUntil(mesh, 'the script runs', () => scenario.isScriptRunning, 1)
   mesh.crash(2, true)
   mesh.world.runFor(15_000)
-  assert.ok(scenario.isScriptRunning)
-  assert.equal(mesh.nodes[0]!.mesh.readiness.isReady, false)
   scenario.isEnding = true
   mesh.start(2)
   runUntilStable(mesh)
@@ -376,17 +332,6 @@ test('a script that keeps writing moves to the thread after 0.8 s, and is rolled
   scenario.assertRolledBack(1)
 })
 
-test('with too many keys to query, the script is rolled back if all owners are up to date', () => {
-  const scenario = new Scenario()
-  const { rollback } = scenario.mesh.nodes[0]!.mesh.scripts
-  if (rollback instanceof ScriptRollback) rollback.limits.keysMax = 2
-  const client = scenario.begin(0, `EVAL ${WRITER} 1 ${scenario.key}`)
-  scenario.mesh.world.runFor(2000)
-  assert.ok(scenario.isScriptRunning)
-  assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
-  scenario.assertRolledBack(1)
-})
-
 test("other clients' transfers stay atomic, and no acknowledged transfer is lost", () => {
   const scenario = new Scenario()
   const { key, mesh } = scenario
@@ -413,7 +358,7 @@ for (const [where, number] of [
     const scenario = new Scenario({ placement: 'single-primary' })
     const { key, mesh } = scenario
     scenario.isEnding = true
-    const resume = scenario.stallFailover()
+    const resume = stallFailover(mesh, 0, 1)
     const push = (value: number): string => `RPUSH ${key} ${value}`
     const script = `EVAL ${LOOP} 1 ${key}`
     // Each client has a frame of its own.

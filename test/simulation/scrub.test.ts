@@ -243,7 +243,7 @@ for (const placement of ['single-primary', 'sharded'])
       ])
     })
 
-test('different encodings, idle times and early expiry raise no alarm', () => {
+test('different encodings and idle times raise no alarm', () => {
   const small = {
     'hash-max-listpack-entries': '0',
     'zset-max-listpack-entries': '0',
@@ -256,9 +256,7 @@ test('different encodings, idle times and early expiry raise no alarm', () => {
       ...[small, large, {}][(first + number) % 3],
     }))
     writeCases(scenario)
-    scenario.call('GET string', 'XREADGROUP GROUP b two STREAMS pending 0', 'SET brief v PX 4000')
-    const { space } = scenario.replicasOf('brief')[0]!.node
-    space.removeUnstamped(space.peek(0, Buffer.from('brief'), 0, 5), 'expired')
+    scenario.call('GET string', 'XREADGROUP GROUP b two STREAMS pending 0')
     const { counts, mismatches } = scenario.deepRepair(scenario.primaryOf('string'))
     assert.deepEqual([counts.equal, counts.skipped, mismatches], [KEYS.length, 0, []])
   }

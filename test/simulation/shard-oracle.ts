@@ -1,14 +1,14 @@
 /*
- * Looks inside the Raft core of a simulated node.
+ * Looks inside the shards of a simulated node.
  */
 import type { MeshNode } from '../../src/mesh/node.ts'
-import { type Member, nodeOf } from '../../src/shard/member.ts'
-import type { Shard } from '../../src/shard/shard.ts'
-import { DesiredShards } from '../../src/shard-host/desired-shards.ts'
+import { DesiredShards } from '../../src/replication/host/members/desired-shards.ts'
+import { type Member, nodeOf } from '../../src/replication/raft/member.ts'
+import type { Shard } from '../../src/replication/raft/shard.ts'
 
 /** Shards need not have been merged, except for single-primary mode. */
 export function areShardsSettled(mesh: MeshNode): boolean {
-  const { host, droppingCount } = mesh.raft!
+  const { host, droppingCount } = mesh.core
   const { all } = host.shards
   const mustMerge =
     all.length > 1 && DesiredShards.of(mesh.placement).slotSets.length === 1 && !isMergeBlocked(mesh)
@@ -17,24 +17,22 @@ export function areShardsSettled(mesh: MeshNode): boolean {
 
 /** A merge needs every voter. */
 export function isMergeBlocked(mesh: MeshNode): boolean {
-  const shards = mesh.raft?.host.shards.all ?? []
+  const shards = mesh.core.host.shards.all
   return shards.length > 1 && shards.some((shard) => absentVotersOf(mesh, shard).length > 0)
 }
 
 /** A voter with a disk stays while it is away, unless another node can replace it. */
-function absentVotersOf({ members, raft }: MeshNode, { state }: Shard): Member[] {
+function absentVotersOf({ members, core }: MeshNode, { state }: Shard): Member[] {
   return state.configuration.voters.filter(
     (voter) =>
-      raft!.host.directory.mayReturn(voter) &&
-      !state.isReachable(voter) &&
-      !members.agreed.has(nodeOf(voter)),
+      core.host.directory.mayReturn(voter) && !state.isReachable(voter) && !members.agreed.has(nodeOf(voter)),
   )
 }
 
 /** Whether the voters are the desired owners, and the primary has nothing left to do about its members or its role. */
 function isSettled(mesh: MeshNode, shard: Shard): boolean {
-  const { members, placement, raft, roles } = mesh
-  const { directory } = raft!.host
+  const { members, placement, core, roles } = mesh
+  const { directory } = core.host
   const { slots } = shard.descriptor
   const { isCommitted, learners, voters } = shard.state.configuration
   const absent = absentVotersOf(mesh, shard)
@@ -54,10 +52,9 @@ function isSettled(mesh: MeshNode, shard: Shard): boolean {
   )
 }
 
-/** What the core survives, but only a bug can cause in a simulation. */
-export function shardFaultsOf({ raft }: MeshNode): string[] {
-  if (raft === undefined) return []
-  const { counters, links, writer } = raft.host
+/** What a node survives, but only a bug can cause in a simulation. */
+export function shardFaultsOf({ core }: MeshNode): string[] {
+  const { counters, links, writer } = core.host
   const counts = {
     'writes were executed without a log': writer.counters.strayWrites,
     'entries did not fit the copy': counters.entriesNotApplied,
@@ -68,18 +65,18 @@ export function shardFaultsOf({ raft }: MeshNode): string[] {
 
 export function describeShards(mesh: MeshNode): string {
   const readiness = `${mesh.isReady ? 'ready' : 'not ready'} of ${mesh.placement.members.length}`
-  const shards = mesh.raft!.host.shards.all.map((shard) => describeShard(mesh, shard))
+  const shards = mesh.core.host.shards.all.map((shard) => describeShard(mesh, shard))
   return shards.length > 1
     ? [readiness, ...shards].join('\n    ')
     : `${readiness} ${shards[0] ?? 'without a shard'}`
 }
 
-function describeShard({ eventLog, raft, roles }: MeshNode, shard: Shard): string {
+function describeShard({ eventLog, core, roles }: MeshNode, shard: Shard): string {
   const { configuration, damage, descriptor, isWhole, log, term } = shard.state
   const namesOf = (members: typeof configuration.voters): string =>
     members
       .map(
-        (member) => eventLog.names.of(nodeOf(member)) + (raft!.host.directory.isGone(member) ? '(gone)' : ''),
+        (member) => eventLog.names.of(nodeOf(member)) + (core.host.directory.isGone(member) ? '(gone)' : ''),
       )
       .join()
   return [

@@ -172,19 +172,16 @@ function isServing(mesh: DataMesh, number: number): boolean {
 }
 
 test('pipelines keep their order, and wait less than 300 ms, when the primary is killed', () => {
-  // The number of unknown outcomes depends on what is in flight at the kill, and so on the seed.
-  const hasBothOutcomes = [2, 3, 5, 6, 7].some((seed) => {
+  // What is in flight at the kill depends on the seed.
+  for (const seed of [2, 3, 5]) {
     const scenario = fourNodes(seed)
-    const { mesh, primary, successor } = scenario
+    const { mesh, primary, replica, successor } = scenario
     const kill = (): void => mesh.crash(primary, false)
-    const { closedCount, longestMs } = pushAround(scenario, kill, () => isServing(mesh, successor))
+    const isOver = (): boolean => isServing(mesh, successor) || isServing(mesh, replica)
+    const { closedCount, longestMs } = pushAround(scenario, kill, isOver)
     assert.ok(longestMs < 300, `${longestMs} ms`)
-    return closedCount === 1 || closedCount === 2
-  })
-  assert.ok(
-    hasBothOutcomes,
-    'an unknown outcome closes one connection, while the writes of another are retried',
-  )
+    assert.equal(closedCount, 0)
+  }
 })
 
 /**
@@ -220,7 +217,7 @@ test('writes that a killed primary never read run once on its successor, in orde
     assert.deepEqual(client.take(6), [':1', '"1"', '+OK', '+QUEUED', '+QUEUED', '[:2, :1]'])
 })
 
-test('a write is not retried if only another replica knows that the killed primary ran it', () => {
+test('a write gets its reply, and is not repeated, if only another replica knows that the killed primary ran it', () => {
   const scenario = fourNodes()
   const { mesh, primary, replica } = scenario
   const [other, client] = clientsOfOthers(scenario) as [Client, Client]
@@ -232,27 +229,31 @@ test('a write is not retried if only another replica knows that the killed prima
   mesh.wires.dropUnsent(mesh.world.processAt(from))
   mesh.world.mend(from, to)
   mesh.crash(primary, false)
-  assert.deepEqual([client.take(1), other.say('GET n')], [[], ['"1"']])
+  assert.deepEqual([client.take(1), other.say('GET n')], [[':1'], ['"1"']])
 })
 
-test('scripts, messages and large writes are not retried, nor are the writes that follow them', () => {
-  const long = ['SET', 'long', 'x'.repeat(2 ** 20)]
-  for (const first of [['EVAL', 'return redis.call("incr", "n")', '0'], 'PUBLISH channel m', long]) {
-    const scenario = fourNodes()
-    const [other, client] = clientsOfOthers(scenario) as [Client, Client]
-    killAround(scenario.mesh, scenario.primary, () => client.send(first, 'INCR n'))
-    assert.deepEqual(client.take(2), [])
-    scenario.mesh.world.runFor(1000)
-    assert.deepEqual(other.say('EXISTS n long'), [':0'])
-  }
+test('a message that was sent to a killed primary closes the connection, because its outcome is unknown', () => {
+  const scenario = fourNodes()
+  const [, client] = clientsOfOthers(scenario) as [Client, Client]
+  killAround(scenario.mesh, scenario.primary, () => client.send('PUBLISH channel m'))
+  assert.deepEqual([client.take(1), client.isClosed], [[], true])
 })
 
-test('a write is not retried while a member cannot report what it received from the killed primary', () => {
+test('a large write that was sent to a killed primary is refused, and has no effect', () => {
+  const scenario = fourNodes()
+  const [other, client] = clientsOfOthers(scenario) as [Client, Client]
+  killAround(scenario.mesh, scenario.primary, () => client.send(['SET', 'long', 'x'.repeat(2 ** 20)]))
+  assert.match(client.take(1)[0]!, /^-TRYAGAIN/)
+  scenario.mesh.world.runFor(1000)
+  assert.deepEqual(other.say('EXISTS long'), [':0'])
+})
+
+test('a write that was sent to a killed primary runs once, although a standby is frozen', () => {
   const scenario = fourNodes()
   const [, client] = clientsOfOthers(scenario) as [Client, Client]
   freeze(scenario.mesh, scenario.standby, 1000)
   killAround(scenario.mesh, scenario.primary, () => client.send('INCR n'))
-  assert.deepEqual(client.take(1), [])
+  assert.deepEqual(client.take(1), [':1'])
 })
 
 test('pipelines keep their order when the primary hands over and leaves', () => {
@@ -370,13 +371,18 @@ test('elements are restored only up to a byte limit', () => {
   assert.deepEqual([undelivered.counters.refused, undelivered.byteCount], [1, 0])
 })
 
-test('the only owner of a slot keeps tombstones, so that a former owner brings no deleted key back', () => {
-  const mesh = new DataMesh({ seed: 1, size: 1, replicationFactor: 1, areDatagramsBlocked: false })
+test('with one copy, a former owner brings no deleted key back', () => {
+  const mesh = new DataMesh({
+    seed: 1,
+    size: 1,
+    replicationFactor: 1,
+    areDatagramsBlocked: false,
+    directivesOf: () => ({ placement: 'sharded' }),
+  })
   runUntilStable(mesh)
   const client = new Client(mesh, 0)
   const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`)
   client.say(...keys.map((key) => `SET ${key} old`))
-  Object.assign(mesh.nodes[0]!.mesh.replication.migrating.limits, { backoffMsMin: 2000 })
   const { roles } = mesh.nodes[mesh.addNode()]!.mesh
   runUntil(
     mesh,

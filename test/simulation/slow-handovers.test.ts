@@ -1,6 +1,6 @@
 /*
  * The old primary stalls while its slot is handed over. When it resumes, it first runs the request buffered in its
- * socket. Guards src/replication/recovery/leadership-transfer.ts.
+ * socket.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -9,7 +9,7 @@ import { connect, createClientFixture } from './client-fixture.ts'
 import { isPrimary, repeat, replyOf, runUntil, runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 
-/** Longer than TAKE_OVER_MS, but shorter than the `failover-timeout` of these tests. */
+/** Shorter than the `failover-timeout` of these tests. With the default, the primary would be replaced instead. */
 const STALL_MS = 1000
 const BUSY_MS = 5000
 const NOTICE_MS = 200

@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { INSUFFICIENT_CAPACITY_MESSAGE } from '../../src/replication/rebalance/import-capacity.ts'
 import { DataClient } from './data-client.ts'
 import { runUntil, runUntilStable, send } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -34,17 +33,14 @@ function fill(mesh: DataMesh, prefix: string): void {
 }
 
 for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{k}' })) {
-  test(`a node too small for its share reports this up front, stops fetching, and is not ready: ${where}`, () => {
+  test(`a node too small for its share reports this once, stops fetching, and is not ready: ${where}`, () => {
     const warnings: string[] = []
-    let keysAtWarning = -1
     let maxmemory = '0'
     const mesh: DataMesh = new DataMesh({
       ...{ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false },
       directivesOf: () => ({ maxmemory }),
       onLine: (_, line) => {
-        if (!line.includes(INSUFFICIENT_CAPACITY_MESSAGE)) return
-        warnings.push(line)
-        keysAtWarning = mesh.nodes[2]!.node.space.keyCount[0]!
+        if (line.includes('this node cannot hold its share of the keys')) warnings.push(line)
       },
     })
     runUntilStable(mesh)
@@ -58,8 +54,6 @@ for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{
     // The memory ceiling plus the frames that were in flight.
     assert.ok(node.space.usedBytes() < 1.25 * MAXMEMORY + MB, `${node.space.usedBytes()} bytes`)
     assert.deepEqual([small.isReady, warnings.length, core.missingBytes > 0], [false, 1, true])
-    // Only the legacy core knows the size of the copy in advance.
-    if (mesh.core === 'legacy') assert.equal(keysAtWarning, 0)
     assert.match(warnings[0]!, /maxmemory\D+2097152.*(needed|used)\D+\d{7}/)
     assert.match(status(mesh, 0).summary, /n2 cannot hold its share of the keys/)
     assert.equal(send(mesh, 0, `STRLEN ${prefix}1`), String(VALUE.length))

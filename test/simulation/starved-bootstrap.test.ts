@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { CoreName } from '../../src/membership/core-switch.ts'
 import { Prng } from '../support/prng.ts'
 import { sized } from '../support/thorough.ts'
 import { connect } from './client-fixture.ts'
@@ -43,11 +42,10 @@ function startWriter(mesh: DataMesh, number: number, history: Operation[]): Data
 }
 
 /** Returns how many meshes were bootstrapped. */
-function runStarvedStart(seed: number, core: CoreName): number {
+function runStarvedStart(seed: number): number {
   let bootstrapCount = 0
   const mesh = new DataMesh({
     seed,
-    core,
     size: 3,
     replicationFactor: 3,
     areDatagramsBlocked: false,
@@ -74,13 +72,12 @@ function runStarvedStart(seed: number, core: CoreName): number {
   return bootstrapCount
 }
 
-for (const core of ['legacy', 'raft'] as const)
-  test(`nodes that start under CPU starvation form one mesh and lose no acknowledged write (${core} core)`, async (context) => {
-    let competingCount = 0
-    for (let seed = 1; seed <= sized(20, 300); seed++)
-      await context.test(`seed ${seed}`, () => {
-        if (runStarvedStart(seed, core) > 1) competingCount++
-      })
-    context.diagnostic(`${competingCount} starts bootstrapped more than one mesh`)
-    assert.ok(competingCount > 0, 'no seed bootstrapped two meshes')
-  })
+test('nodes that start under CPU starvation form one mesh and lose no acknowledged write', async (context) => {
+  let competingCount = 0
+  for (let seed = 1; seed <= sized(20, 300); seed++)
+    await context.test(`seed ${seed}`, () => {
+      if (runStarvedStart(seed) > 1) competingCount++
+    })
+  context.diagnostic(`${competingCount} starts bootstrapped more than one mesh`)
+  assert.ok(competingCount > 0, 'no seed bootstrapped two meshes')
+})

@@ -1,6 +1,7 @@
 /*
  * Tests disabling and re-enabling hinted handoff, repair and rebalancing.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
@@ -8,6 +9,7 @@ import { DataClient } from './data-client.ts'
 import { SHARDED } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
+import { fixLimits } from './raft/scene.ts'
 
 const KEYS = 300
 
@@ -50,13 +52,17 @@ function set(mesh: DataMesh, name: string, text: string): void {
 
 test('with hinted-handoff disabled, an unreachable owner gets no hints, and its slots are compared when it returns', () => {
   const mesh = stableMesh({ 'evict-timeout': '600000', 'hinted-handoff': 'no', 'repair-interval': '0' })
+  const { host } = mesh.nodes[0]!.mesh.core
+  fixLimits(host, { logBytes: 2000 })
   mesh.world.partition([mesh.addresses[2]!])
   mesh.world.runFor(15_000)
   request(mesh, 'SET', 'missed')
-  assert.ok(mesh.up.every(({ mesh: node }) => node.replication.hints.count === 0))
+  const { syncsByMerkleTree } = host.counters
+  assert.equal(host.shards.sole!.state.log.hints.count, 0)
   mesh.world.heal()
   awaits(mesh, () => mesh.slotsThatDiffer().length === 0, 60_000)
   assert.equal(mesh.nodes[2]!.node.space.keyCount[0], KEYS)
+  assert.ok(host.counters.syncsByMerkleTree > syncsByMerkleTree)
 })
 
 test('with repair disabled, an owner does not regain lost keys until repair is enabled', () => {

@@ -12,11 +12,11 @@ function warningsOf(lines: readonly string[]): string[] {
   return lines.filter((line) => line.includes('has a different value for'))
 }
 
-test("nodes with different values of tombstones-min-age log each other's names once", () => {
+test("nodes with different values of cross-dc-connections log each other's names once", () => {
   const lines = new Map<string, string[]>()
   const mesh = new DataMesh({
     ...{ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false },
-    directivesOf: (number) => (number === 1 ? { 'tombstones-min-age': '600000' } : {}),
+    directivesOf: (number) => (number === 1 ? { 'cross-dc-connections': '3' } : {}),
     onLine: (node, line) => lines.set(node, [...(lines.get(node) ?? []), line]),
   })
   assert.ok(
@@ -26,7 +26,7 @@ test("nodes with different values of tombstones-min-age log each other's names o
   mesh.world.runFor(60_000)
   const [ofN0, ofN1, ofN2] = ['n0', 'n1', 'n2'].map((name) => warningsOf(lines.get(name)!))
   assert.equal(ofN0!.length, 1, ofN0!.join('\n'))
-  assert.match(ofN0![0]!, /n1 has a different value for tombstones-min-age/)
+  assert.match(ofN0![0]!, /n1 has a different value for cross-dc-connections/)
   assert.equal(ofN1!.length, 2)
   assert.equal(ofN2!.length, 1)
 })

@@ -259,7 +259,6 @@ test('data nodes check every request of a link with an edge key against its user
     ['FLUSHALL'],
     ['MESH-ENTRIES', 'b'],
     ['MESH-STORE', 'b', 'any', ''],
-    ['MESH-TAKE', 'a', 'any', 'b', 'x'],
     ['MESH-TRANSACTION', bytes('DEL', 'b')],
     ['MESH-AS', 'default', '~* &* +@all', bytes('GET', 'b')],
   ])
@@ -300,7 +299,7 @@ test('data nodes check every request of a link with an edge key against its user
     runUntil(mesh, 'the outcome', () => isTaken !== undefined)
     assert.equal(isTaken, false, verb.name)
   }
-  for (const verb of [verbs.users, verbs.flush, verbs.databaseOrder, verbs.outcome, verbs.clientName])
+  for (const verb of [verbs.users, verbs.shard, verbs.shardIdentify, verbs.outcome, verbs.clientName])
     assert.equal(isOpenToEdgeKeys(verb), false, verb.name)
 })
 

@@ -25,8 +25,6 @@ export interface Workload {
   readonly firstRequests: readonly Request[]
   /** Sent to every node once the mesh is stable again. */
   readonly lastRequests: readonly Request[]
-  /** Owners purge tombstones independently, so only their live entries must converge. */
-  readonly purgesTombstones?: boolean
   /** Called when fault injection begins. */
   watch?(mesh: DataMesh, edgeAddresses: readonly string[], addClient: AddClient): void
   onFaultsHealed?(mesh: DataMesh): void

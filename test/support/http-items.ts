@@ -9,22 +9,19 @@ import {
   bytesJson,
   type GetRequest,
   type Item,
+  type ItemRequest,
   isCount,
   isJson,
   type Json,
-  type RemoveRequest,
   readBytes,
   readCount,
   type SetRequest,
-  type Stamp,
 } from '../../src/http/item-json.ts'
 import { isProblem, outcomeUnknown, overloaded, type Problem, problem } from '../../src/http/problem.ts'
 import type { Level } from '../../src/session/consistency-level.ts'
 
-/** `current` is the key's version after a replica write: the given one or a newer one. Undefined for client requests. */
 export interface Stored {
   readonly kind: 'stored'
-  readonly current: Stamp | undefined
 }
 
 export interface Found {
@@ -35,7 +32,6 @@ export interface Found {
 export interface Removed {
   readonly kind: 'removed'
   readonly count: number
-  readonly current: Stamp | undefined
 }
 
 export interface HttpItemsOptions {
@@ -78,7 +74,7 @@ export class HttpItems {
     this.#request('GET', path, undefined, (json) => done(isProblem(json) ? json : foundOf(json)))
   }
 
-  remove(request: RemoveRequest, done: (outcome: Removed | Problem) => void): void {
+  remove(request: ItemRequest, done: (outcome: Removed | Problem) => void): void {
     const path = `/internal/del?${removeQuery(request)}`
     this.#request('DELETE', path, undefined, (json) => done(isProblem(json) ? json : removedOf(json)))
   }
@@ -148,14 +144,13 @@ function parsed(text: string): unknown {
 }
 
 export function setJson(request: SetRequest): Json {
-  const { database, expiresAtMs, level, stamp, ttlMs } = request
+  const { database, expiresAtMs, level, ttlMs } = request
   return {
     ...bytesJson('key', request.key),
     ...bytesJson('value', request.value),
     ...(ttlMs === 0 ? {} : { expiration_ms: ttlMs }),
     ...(expiresAtMs === 0 ? {} : { expires_at: expiresAtMs }),
     ...(level === undefined ? {} : { consistency: level }),
-    ...(stamp === undefined ? {} : { replicate: false, version: stamp.version, term: stamp.term }),
     database,
   }
 }
@@ -164,9 +159,8 @@ export function getQuery({ database, isOwnCopyEnough, key, level }: GetRequest):
   return `key=${percentEncoded(key)}&database=${database}${levelQuery(level)}&local=${isOwnCopyEnough}`
 }
 
-export function removeQuery({ database, key, level, stamp }: RemoveRequest): string {
-  const stamped = stamp === undefined ? '' : `&replicate=false&version=${stamp.version}&term=${stamp.term}`
-  return `key=${percentEncoded(key)}&database=${database}${levelQuery(level)}${stamped}`
+export function removeQuery({ database, key, level }: ItemRequest): string {
+  return `key=${percentEncoded(key)}&database=${database}${levelQuery(level)}`
 }
 
 export function problemOf(status: number, json: unknown): Problem {
@@ -175,12 +169,12 @@ export function problemOf(status: number, json: unknown): Problem {
 }
 
 export function storedOf(json: unknown): Stored | Problem {
-  return isJson(json) ? { kind: 'stored', current: stampIn(json) } : BAD_RESPONSE
+  return isJson(json) ? { kind: 'stored' } : BAD_RESPONSE
 }
 
 export function removedOf(json: unknown): Removed | Problem {
   if (!isJson(json) || typeof json.removed !== 'number') return BAD_RESPONSE
-  return { kind: 'removed', count: json.removed, current: stampIn(json) }
+  return { kind: 'removed', count: json.removed }
 }
 
 export function foundOf(json: unknown): Found | Problem {
@@ -189,18 +183,14 @@ export function foundOf(json: unknown): Found | Problem {
   const { item } = json
   if (!isJson(item)) return BAD_RESPONSE
   const value = readBytes(item, 'value')
-  const current = stampIn(item)
+  const { term, version } = item
   const expiresAtMs = readCount(item, 'expires_at')
-  if (isProblem(value) || isProblem(expiresAtMs) || current === undefined) return BAD_RESPONSE
-  return { kind: 'found', item: { value, expiresAtMs, ...current } }
+  if (isProblem(value) || isProblem(expiresAtMs) || !isCount(version) || !isCount(term)) return BAD_RESPONSE
+  return { kind: 'found', item: { value, expiresAtMs, version, term } }
 }
 
 function levelQuery(level: Level | undefined): string {
   return level === undefined ? '' : `&consistency=${level}`
-}
-
-function stampIn({ term, version }: Json): Stamp | undefined {
-  return isCount(version) && isCount(term) ? { version, term } : undefined
 }
 
 function percentEncoded(bytes: Uint8Array): string {

@@ -21,11 +21,6 @@ export const BROKER_FLAGS: readonly string[] = ['--virtual-nodes', '0']
 /** The bound is long, so that a lost invalidation shows as a wrong reply. */
 export const CACHING_EDGE_FLAGS: readonly string[] = [...BROKER_FLAGS, '--max-staleness', '60000']
 export const SHARDED_FLAGS: readonly string[] = ['--placement', 'sharded']
-/**
- * For tests that are not about failover and assume that no primary moves. A shared machine can stall one process for
- * longer than the default timeout, and its peers would be right to replace it.
- */
-export const STABLE_FLAGS: readonly string[] = ['--failover-timeout', '2000']
 /** A mesh with no more nodes than its replication factor defaults to single-primary mode. */
 export const PLACEMENT_FLAGS = { 'single-primary': [], sharded: SHARDED_FLAGS } as const
 export type Placement = keyof typeof PLACEMENT_FLAGS

@@ -15,7 +15,6 @@ import {
   type MeshMember,
   MeshProcesses,
   SHARDED_FLAGS,
-  STABLE_FLAGS,
   until,
 } from './mesh-processes.ts'
 import type { Reply } from './reply.ts'
@@ -55,7 +54,7 @@ export function startDefaultSubject(flags: readonly string[] = []): Promise<Subj
 
 /** Starts a mesh with the default placement, with clients connecting to an edge node that has a reply cache. */
 export async function startCachingSubject(flags: readonly string[]): Promise<Subject> {
-  const mesh = await MeshProcesses.start(NODES + 1, [...STABLE_FLAGS, ...flags], [CACHING_EDGE_FLAGS])
+  const mesh = await MeshProcesses.start(NODES + 1, flags, [CACHING_EDGE_FLAGS])
   return subjectOf(mesh, 1, async (member) => {
     // Reads on a control connection are barriers, so they must bypass the cache.
     const control = await member.connect()
@@ -70,7 +69,7 @@ async function startSubjectWith(
   primaryCount = NODES - brokerCount,
 ): Promise<Subject> {
   const brokers = new Array<readonly string[]>(brokerCount).fill(BROKER_FLAGS)
-  const mesh = await MeshProcesses.start(NODES, [...STABLE_FLAGS, ...flags], brokers)
+  const mesh = await MeshProcesses.start(NODES, flags, brokers)
   return subjectOf(mesh, primaryCount)
 }
 

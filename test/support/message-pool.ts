@@ -1,5 +1,5 @@
 /*
- * A link pool for protocol tests. It passes whole messages instead of bytes, so that a test can delay or drop them by
+ * A link pool for routing tests. It passes whole messages instead of bytes, so that a test can delay or drop them by
  * verb. Like a real link, it validates fields, carries fencing tokens and fails pending requests when it closes.
  */
 import assert from 'node:assert/strict'
@@ -20,11 +20,14 @@ import {
 import { Pool, type PoolOptions } from '../../src/transport/pool.ts'
 import type { VerbSpec } from '../../src/transport/verbs.ts'
 
+/** For how long the reply to a ping promises that the peer will not time the link out. */
+const GRACE_MS = 1000
+
 export interface MessageNetwork {
   /** Undefined if the node is down. */
   poolOf(id: string): MessagePool | undefined
   /** Calls `arrive` later, or never. `verb` is undefined for replies and fencing tokens. */
-  transmit(from: string, to: string, verb: VerbSpec | undefined, arrive: () => void): void
+  transmit(from: string, to: string, verb: VerbSpec | 'ping' | undefined, arrive: () => void): void
   after(delayMs: number, run: () => void): void
 }
 
@@ -69,9 +72,20 @@ export class MessagePool extends Pool {
     else link.request(verb, fields, body, deadlineMs, callback, ...range)
   }
 
-  /** These links have no failure detectors. */
-  override graceUntilMs(): number {
-    return Number.POSITIVE_INFINITY
+  override upLink(id: string): Link | undefined {
+    return this.to(id)
+  }
+
+  override distanceMs(): number {
+    return 0
+  }
+
+  override graceUntilMs(id: string): number {
+    return this.#links.get(id)?.graceUntilMs ?? Number.NEGATIVE_INFINITY
+  }
+
+  override renewGrace(id: string): void {
+    this.#links.get(id)?.ping()
   }
 
   override isUp(id: string): boolean {
@@ -101,6 +115,9 @@ class MessageLink implements PeerChannel {
   readonly peer: PeerIdentity
   readonly fencing = new LinkFencing()
   readonly queuedBytes = 0
+  readonly isUsable = true
+  readonly hasDeferredClose = false
+  graceUntilMs = Number.NEGATIVE_INFINITY
   readonly #pending = new Map<number, { verb: VerbSpec; callback: Callback }>()
   #lastCorrelation = 0
   #isClosed = false
@@ -118,6 +135,15 @@ class MessageLink implements PeerChannel {
     return true
   }
 
+  forceSend(verb: VerbSpec, fields: readonly unknown[], body: Buffer, length: number): void {
+    this.send(verb, fields, body, 0, length)
+  }
+
+  ping(): void {
+    const untilMs = this.pool.ports.monotonicMs() + GRACE_MS
+    this.transmit('ping', () => this.remote.transmit(undefined, () => (this.graceUntilMs = untilMs)))
+  }
+
   request(
     verb: VerbSpec,
     fields: readonly unknown[],
@@ -129,7 +155,8 @@ class MessageLink implements PeerChannel {
   ): void {
     const correlation = ++this.#lastCorrelation
     this.#pending.set(correlation, { verb, callback })
-    this.pool.network.after(deadlineMs, () => this.#complete(correlation, failure('deadline')))
+    if (Number.isFinite(deadlineMs))
+      this.pool.network.after(deadlineMs, () => this.#complete(correlation, failure('deadline')))
     this.#send(correlation, verb, fields, body.subarray(start, end))
   }
 
@@ -161,7 +188,7 @@ class MessageLink implements PeerChannel {
     this.#pending.clear()
   }
 
-  transmit(verb: VerbSpec | undefined, arrive: () => void): void {
+  transmit(verb: VerbSpec | 'ping' | undefined, arrive: () => void): void {
     const { context, network, ports, selfId } = this.pool
     const { fencingGeneration } = context
     const sentMs = ports.monotonicMs()

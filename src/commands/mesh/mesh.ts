@@ -369,7 +369,7 @@ function repair(call: Call): void {
   const isAll = args.count === 2 || args.is(2, 'ALL')
   const slot = isAll ? -1 : call.integer(2)
   if (!isAll && !(slot >= 0 && slot < SLOT_COUNT)) return reply.error(NOT_A_SLOT)
-  const comparisons = node.mesh.repair(slot)
+  const comparisons = node.mesh.repair()
   if (comparisons === 0) return reply.error(NO_OWNERS)
   reply.map(2)
   reply.bulkText('slots')
@@ -417,7 +417,7 @@ const repairCommand: Command = {
   since: '0.1.0',
   complexity: 'O(N) where N is the number of nodes; the comparisons run in the background',
   syntax: '[ALL|slot|STATUS]',
-  summary: 'Starts anti-entropy repair with the other nodes that store the same keys, or returns its status',
+  summary: 'Starts anti-entropy repair of the shards that this node leads, or returns its status',
 }
 
 const itemCommand: Command = {

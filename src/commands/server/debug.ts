@@ -78,9 +78,8 @@ interface Subcommand {
 const UINT32_RANGE = 0x100000000
 
 /**
- * DEBUG LOSE: drops a percentage of this node's keys to simulate missed writes. It leaves no tombstones and notifies no
- * other owner, so that tests can observe repair. Purge marks are disabled, or the missing keys would be treated as
- * deleted.
+ * DEBUG LOSE: drops a percentage of this node's keys to simulate a damaged copy. It logs nothing and notifies no other owner, so
+ * that tests can observe repair.
  */
 function lose({ args, node, reply, space }: Call): void {
   const percent = Number(args.text(2))
@@ -90,7 +89,6 @@ function lose({ args, node, reply, space }: Call): void {
     space.index.each(slot, (_hash, ref) => {
       if ((node.ports.random32() >>> 0) * 100 < percent * UINT32_RANGE) victims.push(ref)
     })
-  space.tombstones?.purgeMarks.disable()
   for (const ref of victims) space.forgetEntry(ref)
   reply.integer(victims.length)
 }

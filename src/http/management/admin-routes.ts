@@ -39,7 +39,6 @@ import {
   type ValueOf,
   withAliases,
 } from '../../mesh/management/schema.ts'
-import type { MeshNode } from '../../mesh/node.ts'
 import { REPLICATION_MAX } from '../../placement/ring.ts'
 import type { NamedNode } from '../../session/mesh-interface.ts'
 import { BUSY, badRequest, outcomeUnknown, type Problem, problem } from '../problem.ts'
@@ -93,18 +92,6 @@ const leave = operation('POST', '/cluster/leave', 'admin', {
   },
 })
 
-/** Describes what `forget` may lose while the mesh is waiting for the node. */
-function possibleLossWithout(name: string, missingNodesCount: number, mesh: MeshNode): string {
-  const { coldStart, diskMajority, members } = mesh
-  if (coldStart?.hasMajority)
-    return `A majority of the disks is intact, so nothing will be lost. The mesh is about to resume without ${name}, even without this command.`
-  if (coldStart?.isActive && missingNodesCount === 1 && members.replicationFactor > 1)
-    return `If all nodes stopped at the same time and their disks are intact, nothing will be lost. If ${name} ran longer than the others, the writes from that period may be lost.`
-  const loss = `Writes that only ${name} and other absent or wiped nodes had acknowledged will be lost. Such keys may have an older value, or reappear after deletion.`
-  if (!diskMajority?.history.current) return loss
-  return `If a majority of the nodes is running with intact disks, the mesh resumes by itself within about 20 s and loses nothing. Use this command only if it does not. ${loss}`
-}
-
 const forget = operation('POST', '/cluster/forget', 'admin', {
   summary: 'The whole mesh stops waiting for a node that will not return',
   input: object({ node: text('Name or id.') }, { dryRun: flag('Only report what may be lost.') }),
@@ -119,7 +106,7 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
       const isEmpty = missingNodes.find(isNamed)?.isEmpty === true
       if (!isEmpty && listed !== undefined && listed.state !== 'unreachable' && listed.state !== 'lost')
         return done(problem(409, 'UNSAFE', `${name} is still responding: stop it with hypercache drain`))
-      const loss = possibleLossWithout(name, missingNodes.length, mesh)
+      const loss = `Writes that only ${name} and other absent or wiped nodes had acknowledged will be lost. Such keys may have an older value, or reappear after deletion.`
       const partitionWarning = isEmpty
         ? ''
         : ` Make sure that ${name} is powered off. If it is only cut off, both sides of the partition may accept writes, and those of one side are lost when they reconnect.`

@@ -15,7 +15,6 @@ import {
   text,
   type ValueOf,
 } from '../../mesh/management/schema.ts'
-import { LEAF_LEVEL, MerkleTree, nodeCount } from '../../replication/anti-entropy/merkle-tree.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
@@ -23,6 +22,7 @@ import type { Json } from '../item-json.ts'
 import { encodeBytes } from '../json-bytes.ts'
 import { requiredAccess } from '../rest/command-batch.ts'
 import { unknownNode } from './admin-routes.ts'
+import { LEVEL_MAX, MerkleTree, nodeCount } from './merkle-tree.ts'
 import { type DescribedRoute, operation } from './operation.ts'
 
 const HASH_RANGE = 2 ** 32
@@ -139,7 +139,7 @@ const tombstones = operation('GET', '/dist/tombstones', 'read', {
     minAgeSeconds: count('tombstones-min-age'),
     added: count('Since startup, as are the next three fields.'),
     superseded: count('The key was written again.'),
-    collected: count('Purged after all owners had seen them.'),
+    collected: count('Purged because of their age.'),
     dropped: count('Purged early because the limit was reached.'),
   }),
   run: ({ mesh, node }, _input, done) =>
@@ -157,7 +157,7 @@ const merkle = operation('GET', '/internal/merkle', 'read', {
     {},
     {
       peer: text('Name or id: only the slots that both nodes own. Default: all slots.'),
-      level: between(0, LEAF_LEVEL - 1, '1, 32 or 1024 hashes. Default: 1.'),
+      level: between(0, LEVEL_MAX, '1, 32 or 1024 hashes. Default: 1.'),
     },
   ),
   output: object({

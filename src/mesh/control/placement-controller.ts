@@ -1,7 +1,6 @@
 /**
- * Decides when the mesh switches between single-primary mode and sharded mode. placement-switch.ts performs the switch
- * by sealing the current epoch, which stops requests under the old placement, and starting the next. On the Raft core,
- * shard-host/mode-switch.ts only changes the desired placement.
+ * Decides when the mesh switches between single-primary mode and sharded mode. mode-switch.ts performs the switch, which
+ * only changes the desired placement.
  *
  * The mode is a mesh-wide setting, taken from the bootstrapping node's configuration or from the latest operator
  * command. With `auto`, a mesh starts in single-primary mode and shards once it has more data nodes than its
@@ -9,10 +8,6 @@
  * primary. Detections are stored in a mesh-wide setting too, so every later primary sees them. Only the primary of all
  * slots starts a switch. The mesh returns to single-primary mode when graceful departures leave no more data nodes than
  * the replication factor (expected-nodes.ts).
- *
- * On the legacy core, the switch itself moves no keys, because the ring initially contains only the previous owners. Standbys (data nodes
- * without slots) are then added one at a time, like joining nodes. If they were all added at once, many slots would
- * have to be copied before they could be served, and requests would stall for seconds.
  */
 
 import type { MeshState } from '../../../gossip/index.ts'
@@ -25,13 +20,14 @@ import {
   encodeExpectedNodes,
   updateExpectedNodes,
 } from '../../membership/expected-nodes.ts'
-import { BOOTSTRAP_MODE, CONSOLIDATION_EPOCH, MODE, RING_SIZE } from '../../membership/members.ts'
+import { BOOTSTRAP_MODE, CONSOLIDATION_EPOCH, MODE } from '../../membership/members.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { weightOf } from '../../membership/settings.ts'
-import { phaseOf } from '../../placement/epoch.ts'
+import { isShardedEpoch } from '../../placement/epoch.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { type Example, PlacementGuard } from '../../routing/placement-guard.ts'
 import type { NamedNode, PlacementStatus } from '../../session/mesh-interface.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { type Management, outputOf, type Replies } from '../management/management.ts'
 
 export interface PlacementDeps
@@ -81,7 +77,6 @@ export class PlacementController {
   #expected: { readonly state: MeshState; readonly nodes: ExpectedNodes } | undefined
   #scaledDownMs: number | undefined
   #queriedMs = Number.NEGATIVE_INFINITY
-  #preparedSize = -1
   #logged = ''
 
   constructor(deps: PlacementDeps) {
@@ -94,7 +89,6 @@ export class PlacementController {
 
   get status(): PlacementStatus {
     const { clock, eventLog, members, roles } = this.#deps
-    const phase = phaseOf(members.epoch)
     const mode = members.placementMode
     const primaryId = roles.isSinglePrimary ? roles.primaryId(0) : undefined
     const standbyIds = this.#dataNodeIds.filter(
@@ -103,20 +97,19 @@ export class PlacementController {
     const dueMs = this.#shardingDueMs
     return {
       mode,
-      phase:
-        phase !== 'sharded'
-          ? phase
-          : members.targetPlacement === 'single-primary'
-            ? 'switching-to-single-primary'
-            : members.ringSize > 0
-              ? 'switching-to-sharded'
-              : phase,
+      phase: this.#phase,
       primary: primaryId === undefined ? null : eventLog.names.of(primaryId),
       standbys: standbyIds.map((id) => eventLog.names.of(id)).sort(),
       shardingInMs: dueMs === undefined ? null : Math.max(0, Math.round(dueMs - clock.monotonicMs())),
       requests: (this.#detections?.examples ?? []).map((example) => example.join(' ')),
       lastRequestAtMs: this.#detections?.lastMs ?? 0,
     }
+  }
+
+  get #phase(): PlacementStatus['phase'] {
+    const { members } = this.#deps
+    if (!isShardedEpoch(members.epoch)) return 'single-primary'
+    return members.targetPlacement === 'single-primary' ? 'switching-to-single-primary' : 'sharded'
   }
 
   /**
@@ -171,7 +164,7 @@ export class PlacementController {
   /** Called when the mesh-wide settings first become known, and when they change. */
   onSettings(): void {
     const { core, members } = this.#deps
-    core.placementSwitch.onSettings(parsePlacementMode(members.setting(BOOTSTRAP_MODE)))
+    core.modeSwitch.onSettings(parsePlacementMode(members.setting(BOOTSTRAP_MODE)))
     this.#updateGuard()
   }
 
@@ -182,7 +175,6 @@ export class PlacementController {
 
   onTick(nowMs: number): void {
     const { core, members, membership, roles, settings } = this.#deps
-    const { placementSwitch } = core
     if (settings.isEdge || !members.isUp) return
     if (this.#pendingExample !== undefined) this.#record(this.#pendingExample, nowMs)
     this.#updateGuard()
@@ -190,19 +182,14 @@ export class PlacementController {
     const isOutgrown = roles.isSinglePrimary && this.#dataNodeIds.length > members.targetFactor
     this.#outgrownSinceMs = isOutgrown ? (this.#outgrownSinceMs ?? nowMs) : undefined
     this.#log()
-    const phase = phaseOf(members.epoch)
+    const isSharded = isShardedEpoch(members.epoch)
     const mode = members.targetPlacement
     const isLeader = membership.generation.agreement.leaderId === settings.id
-    if (isLeader && phase === 'single-primary' && isOutgrown && placementSwitch.growsRingInSteps)
-      this.#setRingSize(members.targetFactor)
-    if (isLeader && phase === 'sharded' && mode === 'auto') this.#consolidateIfScaledDown(nowMs)
+    if (isLeader && isSharded && mode === 'auto') this.#consolidateIfScaledDown(nowMs)
     else this.#scaledDownMs = this.#expected = undefined
-    const isGrowing = phase === 'sharded' && mode !== 'single-primary' && members.ringSize > 0
-    if (isGrowing || this.#shardingDueMs !== undefined) this.#prepareRings(nowMs)
-    if (isGrowing && isLeader) this.#growRing(nowMs)
-    if (phase === 'sharded' && mode === 'single-primary') this.#sealIfConsolidated(nowMs)
+    if (isSharded && mode === 'single-primary') this.#switchIfConsolidated(nowMs)
     const isDue = mode === 'sharded' || nowMs >= (this.#shardingDueMs ?? Number.POSITIVE_INFINITY)
-    if (phase === 'single-primary' && isDue && this.#maySeal) placementSwitch.begin()
+    if (!isSharded && isDue && this.#maySwitch) core.modeSwitch.begin()
   }
 
   /** Waits for `shard-after`, because a node without persistence also leaves gracefully when it is only restarting. */
@@ -210,7 +197,7 @@ export class PlacementController {
     const { members, membership, node } = this.#deps
     const { agreement } = membership.generation
     const { state } = agreement
-    const epoch = members.epoch.number
+    const epoch = members.epoch
     if (this.#expected?.state !== state) {
       const stored = members.setting(EXPECTED_NODES)
       this.#expected = { state, nodes: updateExpectedNodes(stored, epoch, state) }
@@ -227,56 +214,22 @@ export class PlacementController {
   }
 
   /** Requires all members to be available, because the ring would otherwise assign slots to an unavailable one. */
-  get #maySeal(): boolean {
+  get #maySwitch(): boolean {
     const { members, peerStatuses, roles } = this.#deps
-    if (roles.roles[0] !== SERVING || roles.roles.some((role) => role !== SERVING)) return false
+    if (roles.countWithRole(SERVING) < SLOT_COUNT) return false
     return [...members.agreed.values()].every(
       ({ id, status }) => status !== 'up' || peerStatuses.mayBePrimary(id),
     )
   }
 
-  /** Sealing blocks requests, so it is delayed until the owners have all slots. */
-  #sealIfConsolidated(nowMs: number): void {
+  /** Clients may rely on single-primary mode as soon as it is reported, so the owners must have all slots by then. */
+  #switchIfConsolidated(nowMs: number): void {
     const { core, members, roles } = this.#deps
-    if (!this.#maySeal) return
+    if (!this.#maySwitch) return
     this.#ifOwnersRecovered(nowMs, () => {
       const isWanted = members.targetPlacement === 'single-primary' && !roles.isSinglePrimary
-      if (isWanted && this.#maySeal) core.placementSwitch.begin()
+      if (isWanted && this.#maySwitch) core.modeSwitch.begin()
     })
-  }
-
-  /** 0 means that the ring includes all members. */
-  get #nextRingSize(): number {
-    const { agreed, ringSize } = this.#deps.members
-    return ringSize + 1 < agreed.size ? ringSize + 1 : 0
-  }
-
-  /**
-   * Precomputes the rings, but only while roles are stable: right after a change, requests depend on every node's
-   * progress.
-   */
-  #prepareRings(nowMs: number): void {
-    const { members, roles } = this.#deps
-    if (roles.isInTransition || members.ringSize === 0 || members.ringSize === this.#preparedSize) return
-    this.#preparedSize = members.ringSize
-    // The other nodes are computing the same rings about now. Delay the next step until they are done.
-    this.#queriedMs = nowMs
-    members.prepareRing(members.ringSize)
-    members.prepareRing(this.#nextRingSize)
-  }
-
-  #growRing(nowMs: number): void {
-    const { core, members, node, roles } = this.#deps
-    const [size, next] = [members.ringSize, this.#nextRingSize]
-    // Clients would wait while all nodes compute the next ring.
-    if (roles.isInTransition && node.statistics.isServing) return
-    if (core.hasRecovered)
-      this.#ifOwnersRecovered(nowMs, () => members.ringSize === size && this.#setRingSize(next))
-  }
-
-  #setRingSize(size: number): void {
-    const { members, membership } = this.#deps
-    if (members.ringSize !== size) membership.generation.agreement.set(RING_SIZE, String(size))
   }
 
   /**
@@ -353,15 +306,13 @@ export class PlacementController {
 
   /** Logs when the placement changes, and when the plan for the standby nodes changes. */
   #log(): void {
-    const { core, eventLog, members, roles } = this.#deps
-    const { epoch } = members
-    const isSealed = core.placementSwitch.isSealed
+    const { eventLog, members, roles } = this.#deps
     const standbyPlan =
       this.#outgrownSinceMs &&
       `${members.placementMode} ${this.#shardingDueMs !== undefined} ${!this.#detections}`
-    const step = `${epoch.term} ${!roles.isSinglePrimary && members.ringSize > 0} `
+    const step = `${members.epoch} `
     const state = step + standbyPlan
-    if (isSealed || state === this.#logged || !members.isReady || roles.primaryId(0) === undefined) return
+    if (state === this.#logged || !members.isReady || roles.primaryId(0) === undefined) return
     const hasSwitched = this.#logged !== '' && !this.#logged.startsWith(step)
     this.#logged = state
     if (!hasSwitched && !standbyPlan) return

@@ -13,7 +13,6 @@
  */
 
 import { meshIdText } from '../../../gossip/index.ts'
-import type { ColdStartRecovery } from '../../disk/cold-start-recovery.ts'
 import { formatList } from '../../log/operator-log.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
@@ -38,7 +37,6 @@ export interface ReadinessDeps
     | { mustWait(solePrimaryId: string | undefined): boolean; readonly silentSeeds: readonly string[] }
     | undefined
   readonly eventLog: MeshEventLog
-  readonly coldStart: Pick<ColdStartRecovery, 'awaited' | 'hasReplied' | 'refusal'> | undefined
   readonly disk: { readonly failover: { readonly isBreakingLinks: boolean } } | undefined
   readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
 
@@ -137,12 +135,7 @@ export class MeshReadiness {
     if (node.scripting.long?.isOverdue) return problems.overdueScript(name)
     if (!members.isUp) return problems.notJoined(name)
     if (this.#slots.isServing) return problems.badDisks(this.#deps, [selfId]) ?? problems.catchingUp(name)
-    return problems.slotProblem(
-      this.#deps,
-      this.reports,
-      this.#slots.unavailableSlot,
-      this.#isServedElsewhere,
-    )
+    return problems.slotProblem(this.#deps, this.#slots.unavailableSlot, this.#isServedElsewhere)
   }
 
   /** True if each slot has a primary and enough reachable owners to commit a write. */
@@ -165,14 +158,6 @@ export class MeshReadiness {
     const { agreement } = membership.generation
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
     if (membership.detachment !== undefined) return []
-    const { coldStart } = this.#deps
-    const formerOwners = coldStart?.awaited ?? []
-    if (formerOwners.length > 0)
-      return formerOwners.map(({ id, name }) => ({
-        id,
-        name,
-        ...(coldStart!.hasReplied(id) && { isEmpty: true }),
-      }))
     if (core.lostDiskIds.length > 0) return core.lostDiskIds.map((id) => ({ ...named(id), isEmpty: true }))
     if (edge === undefined && !agreement.isMember) {
       const { members: absent } = membership.awaited
@@ -241,7 +226,7 @@ export class MeshReadiness {
     this.#deps.expediteTick()
   }
 
-  /** On the Raft core with persistence. Requests are parked at first, because the other nodes may be about to start. */
+  /** Applies only with persistence. Requests are parked at first, because the other nodes may be about to start. */
   get #missingDataRefusal(): string | undefined {
     const { clock, core, disk, eventLog } = this.#deps
     if (disk === undefined || this.#knowsOwners) return undefined
@@ -250,7 +235,7 @@ export class MeshReadiness {
     return names.length === 0 ? undefined : waitingForData(formatList(names.sort()))
   }
 
-  /** On the Raft core, a shard without a majority must not keep a node that has just started from serving the other shards. */
+  /** A shard without a majority must not keep a node that has just started from serving the other shards. */
   get #servesSomeShards(): boolean {
     const { clock, roles } = this.#deps
     const hasWaited = clock.monotonicMs() - this.#firstTickMs >= WAIT_WARNING_DELAY_MS
@@ -258,7 +243,7 @@ export class MeshReadiness {
   }
 
   #updateRouter(): void {
-    const { edge, members, otherMeshes, roles, coldStart, routing } = this.#deps
+    const { edge, members, otherMeshes, roles, routing } = this.#deps
     const { router } = routing
     const wasClosed = router.isClosed
     this.#knowsOwners ||= edge === undefined ? areAllServed(roles) || this.#servesSomeShards : members.isReady
@@ -268,7 +253,7 @@ export class MeshReadiness {
     router.refusal =
       (detachment && DETACHED[detachment]) ??
       otherMeshes.refusal ??
-      (coldStart === undefined ? this.#missingDataRefusal : coldStart.refusal) ??
+      this.#missingDataRefusal ??
       this.#deps.core.refusal
     const isLinking = edge?.mustWait(roles.isSinglePrimary ? roles.primaryId(0) : undefined) === true
     router.isClosed = !this.#knowsOwners || isLinking || router.refusal !== undefined
@@ -289,8 +274,8 @@ export class MeshReadiness {
 
   #report(): void {
     this.#evaluate()
-    const { availableCount, blockedSlots, primarySlots } = this.#servedSlots
-    this.reports.publish({ availableCount, blockedSlots, primarySlots, isReady: this.isReady })
+    const { availableCount, primarySlots } = this.#servedSlots
+    this.reports.publish({ availableCount, primarySlots, isReady: this.isReady })
   }
 
   #evaluate(): void {
@@ -313,7 +298,7 @@ export class MeshReadiness {
     this.#hasReportedSinceTick = false
     this.#lastServingMs ??= nowMs
     const isCutOff = !this.isServing && this.#isServedElsewhere
-    // On the Raft core, a node that gossip has removed goes on serving if it reaches most voters.
+    // A node that gossip has removed goes on serving if it reaches most voters.
     const isTakingPart = (members.isUp && members.isReady) || (members.isDowned && this.isServing)
     if (isTakingPart && !this.#slots.isStalled && !isCutOff) {
       this.#lastServingMs = nowMs

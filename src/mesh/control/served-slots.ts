@@ -6,9 +6,8 @@
  * requests does not help: an idle node has none, and a node that a load balancer has removed would never recover.
  *
  * THE RULES.
- *   1. A primary serves a slot if it has recovered the slot and can commit on a quorum. It reports these slots on each
- *      of its links (service-reports.ts). A replica does not count if it reports that it is BLOCKED: it withholds its
- *      acknowledgments until more owners reply to its recovery (replication/ownership/claims.ts).
+ *   1. A primary serves a slot if it can commit writes to it. It reports these slots on each of its links
+ *      (service-reports.ts).
  *   2. A slot is available through this node if the primary to which it would route a request serves the slot.
  *   3. This node does not serve if no slot is available. If only some are, it does not serve if its clients would do
  *      better elsewhere: a peer reports more, or most members are unreachable. Otherwise every node returns the same
@@ -24,7 +23,6 @@
 import type { MeshServices } from '../../membership/services.ts'
 import { majorityMargin } from '../../placement/majority.ts'
 import { RECOVERING } from '../../replication/ownership/slot-roles.ts'
-import type { SlotRecovery } from '../../replication/recovery/slot-recovery.ts'
 import type { DiskStatus } from '../../session/disk.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { addSlots, BITMAP_BYTES, hasSlot } from '../../store/index/slot-bitmap.ts'
@@ -35,14 +33,10 @@ import type { ServiceReports } from './service-reports.ts'
 export interface ServedSlotsDeps
   extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'roles' | 'selfId'> {
   readonly routing: Pick<MeshRouting, 'router'>
-  /** Only the legacy core recovers slots one by one, and has blocked replicas. */
-  readonly recovery: SlotRecovery | undefined
 }
 
 /** Longer than a failover, and shorter than the three seconds for which a request waits for a primary. */
 const GRACE_MS = 2000
-/** A recovery that has finished no slot for this long is not making progress. */
-const PROGRESS_MS = 1000
 
 export class ServedSlots {
   isServing = false
@@ -54,8 +48,6 @@ export class ServedSlots {
   unavailableSlot = 0
   /** A bitmap of the slots of rule 1. It is replaced rather than modified. */
   primarySlots = EMPTY_BODY
-  /** Likewise for the slots in which this node is a blocked replica. */
-  blockedSlots = EMPTY_BODY
   /** True if this node has failed to serve some of its primary slots for the whole grace period. */
   isStalled = false
   /** False while `availableCount` may still be rising. */
@@ -66,15 +58,12 @@ export class ServedSlots {
   readonly #partialOutage = new GracePeriod()
   readonly #stall = new GracePeriod()
   readonly #unchangedAvailability = new GracePeriod()
-  readonly #progress = { recovered: 0, atMs: Number.NEGATIVE_INFINITY }
   /** The sum of the change counters of the roles and the reports at the last update. */
   #changeCount = -1
   /** The inputs and results of the last scan. An outage can last long, and most updates in it change nothing. */
   readonly #inputs = new ChangeDetector()
   #servesOwnSlots = false
   #failedCount = 0
-  /** The number of failed recovery attempts at the last scan for blocked slots. */
-  #retryCount = 0
 
   constructor(deps: ServedSlotsDeps, reports: ServiceReports) {
     this.#deps = deps
@@ -98,10 +87,7 @@ export class ServedSlots {
 
   /** Like `quorumMargin`, but counts only the owners that can acknowledge writes to the slot. */
   #commitMargin(slot: number): number {
-    const { roles } = this.#deps
-    const isBlocked = (id: string): boolean =>
-      id !== roles.primaryId(slot) && this.#reports.isBlocked(id, slot)
-    return majorityMargin(roles.ownersOf(slot), (id) => this.#isWritable(id) && !isBlocked(id))
+    return majorityMargin(this.#deps.roles.ownersOf(slot), (id) => this.#isWritable(id))
   }
 
   #isWritable(id: string): boolean {
@@ -118,8 +104,7 @@ export class ServedSlots {
   }
 
   update(): void {
-    const { clock, recovery, roles, routing } = this.#deps
-    this.#scanBlockedSlots()
+    const { clock, roles, routing } = this.#deps
     const changeCount = roles.counters.updates + this.#reports.changeCount
     const isSteady =
       !routing.router.isClosed &&
@@ -130,12 +115,8 @@ export class ServedSlots {
     this.#changeCount = changeCount
     // The deadlines of waiting requests use this clock too.
     const nowMs = clock.pausableMs()
-    if (recovery !== undefined && recovery.counters.recovered !== this.#progress.recovered) {
-      this.#progress.recovered = recovery.counters.recovered
-      this.#progress.atMs = nowMs
-    }
     const previousCount = this.availableCount
-    this.#scanIfChanged(nowMs)
+    this.#scanIfChanged()
     const failedCount = this.#failedCount
     const missingCount = SLOT_COUNT - this.availableCount
     this.isStalled = this.#stall.hasExpired(!this.#servesOwnSlots, nowMs)
@@ -150,42 +131,20 @@ export class ServedSlots {
     this.#partialOutage.expire()
   }
 
-  /** One blocked slot counts for its whole range, because acknowledgments are cumulative. */
-  #scanBlockedSlots(): void {
-    const { recovery, roles } = this.#deps
-    if (recovery === undefined) return
-    if (recovery.counters.retries === this.#retryCount && this.blockedSlots.length === 0) return
-    this.#retryCount = recovery.counters.retries
-    let bitmap: Buffer | undefined
-    roles.lists.forEachRange((start, end, list) => {
-      // While all owners are present, the next attempt will succeed.
-      if (roles.lists.all[list]!.every((id) => this.#isWritable(id))) return
-      let slot = start
-      while (slot < end && !recovery.isBlocked(slot)) slot++
-      if (slot === end) return
-      bitmap ??= Buffer.alloc(BITMAP_BYTES)
-      addSlots(bitmap, start, end)
-    })
-    this.blockedSlots = bitmap ?? EMPTY_BODY
-  }
-
-  #scanIfChanged(nowMs: number): void {
+  #scanIfChanged(): void {
     const { peerStatuses, roles, routing } = this.#deps
-    // In sharded mode, a slot that a request waits for is recovered ahead of the others.
-    const recoversOnDemand = !roles.isSinglePrimary && nowMs - this.#progress.atMs < PROGRESS_MS
     const inputs = this.#inputs
     inputs.begin()
     inputs.add(roles.version)
     inputs.add(this.#reports.changeCount)
     inputs.add(routing.router.isClosed)
     inputs.add(routing.router.refusal)
-    inputs.add(recoversOnDemand)
     for (const id of roles.table.members) {
       inputs.add(peerStatuses.mayHold(id))
       inputs.add(this.#storesWrites(id))
     }
     if (!inputs.hasChanged) return
-    this.#servesOwnSlots = this.#scanPrimarySlots(recoversOnDemand)
+    this.#servesOwnSlots = this.#scanPrimarySlots()
     this.#failedCount = this.#scanAvailableSlots()
   }
 
@@ -200,14 +159,13 @@ export class ServedSlots {
   }
 
   /** Rule 1. Returns true if this node serves all slots of which it is the primary. */
-  #scanPrimarySlots(recoversOnDemand: boolean): boolean {
+  #scanPrimarySlots(): boolean {
     const { roles, routing, selfId } = this.#deps
-    const mayBeRecovering = !recoversOnDemand && roles.recoveringSlot !== -1
     let bitmap: Buffer | undefined
     let servesAll = true
     roles.lists.forEachRange((start, end) => {
       if (roles.primaryId(start) !== selfId) return
-      const isRecovering = mayBeRecovering && roles.roles.subarray(start, end).includes(RECOVERING)
+      const isRecovering = roles.roles[start] === RECOVERING
       const hasQuorum =
         this.#commitMargin(start) >= 0 && !roles.isQuorumLost(start) && !roles.lacksWriteQuorum(start)
       if (isRecovering || !hasQuorum || routing.router.refusal !== undefined) {

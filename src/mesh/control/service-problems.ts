@@ -8,7 +8,6 @@ import { majorityOf } from '../../placement/majority.ts'
 import type { ServiceProblem } from '../../session/mesh-interface.ts'
 import { diskProblem } from '../management/disk-problems.ts'
 import { storesWrites } from './served-slots.ts'
-import type { ServiceReports } from './service-reports.ts'
 
 interface ProblemDeps extends Pick<MeshServices, 'peerStatuses' | 'pool' | 'roles' | 'selfId' | 'settings'> {
   readonly eventLog: Pick<MeshEventLog, 'names'>
@@ -70,12 +69,7 @@ export function badDisks(
 }
 
 /** Explains why requests for a slot fail on this node. `isServedElsewhere` means that they succeed on a peer. */
-export function slotProblem(
-  deps: ProblemDeps,
-  reports: ServiceReports,
-  slot: number,
-  isServedElsewhere: boolean,
-): ServiceProblem {
+export function slotProblem(deps: ProblemDeps, slot: number, isServedElsewhere: boolean): ServiceProblem {
   const { eventLog, peerStatuses, pool, roles, selfId, settings } = deps
   const namesOf = (ids: readonly string[]): string =>
     formatList(ids.map((id) => eventLog.names.of(id)).sort())
@@ -98,11 +92,6 @@ export function slotProblem(
   const problem = badDisks(deps, unwritable) ?? noPrimary(deps, slot)
   const sentences = [problem.text]
   if (unlinked.length > 0) sentences.push(`${noLink}.`)
-  const blocked = owners.filter((id) => reports.isBlocked(id, slot))
-  if (blocked.length > 0)
-    sentences.push(
-      `${namesOf(blocked)} cannot acknowledge writes without first catching up from more owners.`,
-    )
   return { ...problem, text: sentences.join(' ') }
 }
 

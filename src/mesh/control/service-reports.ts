@@ -7,21 +7,18 @@
  */
 import type { MeshServices } from '../../membership/services.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { BITMAP_BYTES, hasSlot } from '../../store/index/slot-bitmap.ts'
 import type { Link } from '../../transport/link.ts'
 import { verbs } from '../../transport/verbs.ts'
 
 export interface ServiceReport {
   /** A bitmap of the slots that the node serves as their primary. */
   readonly primarySlots: Buffer
-  /** A bitmap of the slots for which the node is a replica that cannot acknowledge writes. */
-  readonly blockedSlots: Buffer
   /** The number of slots for which its clients' requests succeed, locally or by forwarding. */
   readonly availableCount: number
   readonly isReady: boolean
 }
 
-export type ServiceReportsDeps = Pick<MeshServices, 'handlers' | 'isEdge' | 'pool' | 'selfId' | 'wake'>
+export type ServiceReportsDeps = Pick<MeshServices, 'handlers' | 'isEdge' | 'pool' | 'wake'>
 
 export class ServiceReports {
   /** Increases whenever a peer's report arrives or is dropped. */
@@ -36,9 +33,8 @@ export class ServiceReports {
     this.#deps = deps
     deps.handlers.bind('service-report', (from, { body, fields: [availableCount, isReady] }) => {
       if (availableCount > SLOT_COUNT || !this.#sentOn.has(from.peer.id)) return
-      const primarySlots = Buffer.from(body.subarray(0, BITMAP_BYTES))
-      const blockedSlots = Buffer.from(body.subarray(BITMAP_BYTES))
-      this.#received.set(from.peer.id, { primarySlots, blockedSlots, availableCount, isReady })
+      const primarySlots = Buffer.from(body)
+      this.#received.set(from.peer.id, { primarySlots, availableCount, isReady })
       this.changeCount++
       onReport()
     })
@@ -46,12 +42,6 @@ export class ServiceReports {
 
   of(peerId: string): ServiceReport | undefined {
     return this.#received.get(peerId)
-  }
-
-  /** Whether this owner, which may be the local node, reports that it cannot acknowledge writes to the slot. */
-  isBlocked(id: string, slot: number): boolean {
-    const report = id === this.#deps.selfId ? this.#own : this.of(id)
-    return hasSlot(report?.blockedSlots, slot)
   }
 
   /** The largest number of slots that are available through any linked peer. */
@@ -82,27 +72,16 @@ export class ServiceReports {
   #send(peerId: string): void {
     this.#sentOn.set(peerId, undefined)
     if (this.#own === undefined) return
-    const { availableCount, isReady } = this.#own
+    const { availableCount, isReady, primarySlots } = this.#own
     const link = this.#deps.pool.to(peerId)
-    if (!link?.send(verbs.serviceReport, [availableCount, isReady], encodeBitmaps(this.#own))) return
+    if (!link?.send(verbs.serviceReport, [availableCount, isReady], primarySlots)) return
     this.#sentOn.set(peerId, link)
     this.#deps.wake()
   }
 }
 
-function encodeBitmaps({ blockedSlots, primarySlots }: ServiceReport): Buffer {
-  if (blockedSlots.length === 0) return primarySlots
-  const body = Buffer.alloc(2 * BITMAP_BYTES)
-  primarySlots.copy(body)
-  blockedSlots.copy(body, BITMAP_BYTES)
-  return body
-}
-
 function areEqual(a: ServiceReport, b: ServiceReport): boolean {
   return (
-    a.availableCount === b.availableCount &&
-    a.isReady === b.isReady &&
-    a.primarySlots.equals(b.primarySlots) &&
-    a.blockedSlots.equals(b.blockedSlots)
+    a.availableCount === b.availableCount && a.isReady === b.isReady && a.primarySlots.equals(b.primarySlots)
   )
 }

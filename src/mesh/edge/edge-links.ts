@@ -8,16 +8,14 @@
 import { edgesChanged } from '../../log/edge-messages.ts'
 import { encodeMembers } from '../../membership/member-list.ts'
 import type { MeshServices } from '../../membership/services.ts'
-import type { DatabaseOrder } from '../../routing/scatter/flush-and-swap.ts'
+import { INITIAL_ORDER } from '../../replication/host/store/database-order.ts'
 import type { BusyNotice } from '../../transport/busy-notice.ts'
 import { hasCapacityFor } from '../../transport/frame.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 
-export interface EdgeLinksDeps extends Pick<MeshServices, 'members' | 'node'> {
-  readonly databaseOrder: DatabaseOrder
-}
+export type EdgeLinksDeps = Pick<MeshServices, 'clock' | 'members' | 'node' | 'space'>
 
 /** Minimum interval between log lines, because edge nodes may connect and disconnect constantly. */
 const LOG_INTERVAL_MS = 10_000
@@ -26,6 +24,8 @@ export class EdgeLinks {
   /** Limits on queued message bytes, per edge node and in total. Large messages may use up to twice the total. */
   readonly limits = { messageBytesEach: 32 * 2 ** 20, messageBytes: 256 * 2 ** 20 }
   readonly #deps: EdgeLinksDeps
+  /** The SWAPDB mapping, and when it last changed here. An edge node follows the data node with the latest change. */
+  #databaseOrder = { bytes: Buffer.from(INITIAL_ORDER), version: 0 }
   readonly #links = new Map<string, Link>()
   /** Links that do not have the current member list yet. */
   readonly #staleLinks = new Set<Link>()
@@ -70,21 +70,16 @@ export class EdgeLinks {
     this.#unlogged.gone++
   }
 
-  /**
-   * Sends the member list if it has changed. Also called when the SWAPDB mapping (`databaseOrder`) changes, which edge
-   * nodes must know before the next reply that contains an entry.
-   */
+  /** Sends the member list if it has changed. */
   onMembers(): void {
     if (this.count === 0) return this.#staleLinks.clear()
-    const { databaseOrder, members } = this.#deps
-    const epoch = members.epoch.number
+    const { members } = this.#deps
     const fields: VerbFields<'members'> = [
       members.replicationFactor,
-      databaseOrder.version,
-      databaseOrder.bytes(),
-      epoch,
+      this.#databaseOrder.version,
+      this.#databaseOrder.bytes,
+      members.epoch,
       members.targetPlacement,
-      members.ringSize,
       members.preferredId,
     ]
     const list = encodeMembers(members.listMembers())
@@ -103,7 +98,19 @@ export class EdgeLinks {
     this.#staleLinks.clear()
   }
 
+  #followDatabaseOrder(): void {
+    const { clock, space } = this.#deps
+    const { bytes, version } = this.#databaseOrder
+    if (bytes.equals(space.databaseMap)) return
+    this.#databaseOrder = {
+      bytes: Buffer.from(space.databaseMap),
+      version: space.hlc.next(clock.wallMs(), version),
+    }
+    this.onMembers()
+  }
+
   onTick(nowMs: number): void {
+    this.#followDatabaseOrder()
     if (this.#staleLinks.size > 0 || (this.count > 0 && this.#haveMembersChanged)) this.onMembers()
     const { connected, gone } = this.#unlogged
     if (connected + gone === 0 || nowMs - this.#loggedMs < LOG_INTERVAL_MS) return

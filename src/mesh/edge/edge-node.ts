@@ -8,11 +8,13 @@
  * A write on a dead link has an unknown outcome. So requests are parked briefly while a link is being dialed, and after
  * a process freeze until each link has replied to a ping or been replaced.
  */
+
 import type { Address } from '../../../gossip/index.ts'
 import * as messages from '../../log/edge-messages.ts'
 import type { OperatorLog } from '../../log/operator-log.ts'
 import { bestOf, decodeMemberList, type MemberList } from '../../membership/member-list.ts'
 import type { MeshServices } from '../../membership/services.ts'
+import { isDatabaseOrder } from '../../replication/host/store/database-order.ts'
 import { PAUSE_MS } from '../../replication/ownership/failover-timing.ts'
 import type { MemberLiveness } from '../../replication/ownership/slot-roles.ts'
 import { backoffMs } from '../../transport/backoff.ts'
@@ -27,7 +29,7 @@ export interface EdgeCallbacks extends OperatorLog {
   onMemberListed(id: string): void
   /** The mesh has removed an unreachable member. */
   onMemberRemoved(id: string): void
-  /** On the Raft core: the linked node that says that it is the primary, and reaches most voters. */
+  /** The linked node that says that it is the primary, and reaches most voters. */
   announcedPrimaryId(): string | undefined
 }
 
@@ -45,8 +47,6 @@ const LINK_ROUND_TRIPS = 4
 const PING_TIMEOUT_MS = 500
 /** After a freeze this long, the data nodes have closed the links, so wait only long enough to read buffered input. */
 const [LONG_FREEZE_MS, READ_GRACE_MS] = [5000, 10]
-/** A link is stalled once the reply to its ping is this much later than the round-trip time suggests. */
-const STALLED_MS = 100
 
 export class EdgeNode implements MemberLiveness {
   seeds: readonly Address[] = []
@@ -77,9 +77,10 @@ export class EdgeNode implements MemberLiveness {
     this.#lastRunMs = deps.clock.monotonicMs()
     this.#lastRunWallMs = deps.clock.wallMs()
     deps.handlers.bind('members', (from, { body, correlation, fields }) => {
-      const [replicationFactor, orderVersion, order, epoch, placementMode, ringSize, preferredId] = fields
-      const list = decodeMemberList({ replicationFactor, epoch, placementMode, ringSize, preferredId }, body)
-      if (list === undefined) return from.fail(correlation, 'malformed member list')
+      const [replicationFactor, orderVersion, order, epoch, placementMode, preferredId] = fields
+      const list = decodeMemberList({ replicationFactor, epoch, placementMode, preferredId }, body)
+      if (list === undefined || !isDatabaseOrder(order))
+        return from.fail(correlation, 'malformed member list')
       from.reply(correlation, [])
       this.#lists.set(from.peer.id, { ...list, orderVersion, order })
       this.refresh()
@@ -255,7 +256,7 @@ export class EdgeNode implements MemberLiveness {
     const responsiveLists: MemberList[] = []
     for (const [id, list] of this.#lists) {
       const link = this.#deps.pool.upLink(id)
-      if (link !== undefined && isStalled(link, nowMs)) stalled.push(link)
+      if (link?.isStalled(nowMs)) stalled.push(link)
       else responsiveLists.push(list)
     }
     if (stalled.length === 0) return
@@ -316,9 +317,4 @@ export class EdgeNode implements MemberLiveness {
 /** In a partition, the side with most voters has the primary, and need not be the side with most members. */
 function bestWithMember(lists: readonly MemberList[], id: string | undefined): MemberList | undefined {
   return bestOf(lists.filter(({ members }) => id !== undefined && members.get(id)?.mayHold))
-}
-
-function isStalled({ lastReceivedAtMs, pings, roundTrip }: Link, nowMs: number): boolean {
-  const silentMs = nowMs - Math.max(pings.sentMs, lastReceivedAtMs)
-  return pings.isInFlight && silentMs > roundTrip.timeoutMs + STALLED_MS
 }

@@ -112,7 +112,7 @@ export class AutomaticFailover {
       failover.takeOver({ reason: 'unstable', streak: 0, isForced: true }, () => {})
   }
 
-  /** On the Raft core, the node with the best log is elected whatever its priority, and then hands over. */
+  /** The node with the best log is elected whatever its priority, and then hands over. */
   #isOutranked(failedId: string): boolean {
     const { failover, roles, selfId } = this.#deps
     return roles.table.members.some(
@@ -123,7 +123,7 @@ export class AutomaticFailover {
 
   #check(primaryId: string, nowMs: number): void {
     const { core, failover, roles, selfId } = this.#deps
-    const isEligible = roles.mayBePrimary(selfId) && core.hasCopies
+    const isEligible = roles.mayBePrimary(selfId) && core.hasRecovered
     this.#isWatching = isEligible && this.#problemOf(primaryId, 0) !== undefined
     const isMeasured = this.#isWatching && this.#times.hasRecentReport(primaryId, nowMs)
     const problem = isMeasured ? this.#problemOf(primaryId, this.#times.noiseMs) : undefined

@@ -1,28 +1,26 @@
 /**
  * Moves the primary role between running owners in single-primary mode.
  *
- * Problem: the primary is the first eligible owner in rank order, and the ranks follow from age and replica-priority.
- * Both also select the owners, so changing them would move all data. The mesh-wide setting `preferred-primary` therefore
- * ranks one owner first without being part of the placement. Like liveness, it only decides which owner starts an
- * election. Terms and quorums keep writes safe while nodes disagree about it.
+ * Problem: a primary keeps its role until it fails, and the ranks of the owners follow from age and replica-priority. Both
+ * also select the owners, so changing them would move all data. The mesh-wide setting `preferred-primary` therefore ranks one
+ * owner first without being part of the placement. It only tells the primary to whom it should transfer its role. Raft keeps
+ * writes safe while nodes disagree about it.
  *
  * Rules:
  * 1. Only the target writes the setting. Other nodes pass the request on, so a frozen node is never made the primary.
  *    A request ends with the link on which it arrived, or that node would run it when it thaws.
  * 2. The target first needs recent replies from a quorum of owners. A setting written on the minority side of a partition
  *    would take effect when the partition heals, long after the request has failed.
- * 3. Unless the failover is forced, the target waits until the primary serves and has no hints for it, so that clients
- *    do not wait for a long recovery. A primary that does not reply or serve cannot veto its replacement.
- * 4. The target sends the new setting to all members over its links, ahead of its yield request. With gossip alone, the
- *    old primary could reply to that request and keep serving, and the election would fail its writes.
- * 5. The other owners vote only once the old primary's read lease has ended (lease-revocation.ts).
+ * 3. Unless the failover is forced, the target waits until the primary serves and replicates to it, so that clients do not
+ *    wait while it catches up.
+ * 4. The target sends the new setting to all members over its links, which is faster than gossip.
  *
  * Example: A is the primary, and an operator asks C for a failover to B.
  *   C -> B      failover
  *   B -> A, C   failover-check. A serves and B has missed nothing.
- *   B -> A, C   preferred-primary = B. Both forward new requests to B, which parks them.
- *   B -> A      yield. A replies once its writes in flight have committed (leadership-transfer.ts).
- *   B           wins the election, runs the parked requests and replies to C.
+ *   B -> A, C   preferred-primary = B
+ *   A -> B      take-over, once B has all entries. A parks new writes meanwhile.
+ *   B           wins the election, and replies to C.
  */
 import { newPreferredPrimary, FAILOVER_REFUSALS as REFUSALS } from '../../log/failover-messages.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
@@ -125,9 +123,7 @@ export class Failover {
     timeoutMsMax = CATCH_UP_TIMEOUT_MS,
   ): void {
     const timeoutMs = Math.min(timeoutMsMax, CATCH_UP_TIMEOUT_MS)
-    const { core, peers, selfId, wake } = this.#deps
-    // Automatic takeovers remain possible, because nothing is served until some primary finishes the switch.
-    if (core.placementSwitch.isSealed) return done({ refusal: this.#meshRefusal ?? REFUSALS.sharded })
+    const { peers, selfId, wake } = this.#deps
     const id = targetId ?? this.candidateIds[0]
     if (id === undefined) return done({ refusal: this.#meshRefusal ?? REFUSALS.noReplica })
     const finish = (refusal?: string): void => done(refusal ? { refusal } : { primaryId: id })
@@ -230,9 +226,7 @@ export class Failover {
       return done(primary?.isBehind ? REFUSALS.behind(name) : REFUSALS.timeoutTooShort(name, timeoutMs))
 
     const isPrimaryReady = primary?.isServing ? !primary.isBehind : isOverdue || this.#isServing
-    // Recovery skips the yield request if it follows this node's last claim too closely.
-    const mayClaim = nowMs - this.changedMs > core.moveIntervalMs
-    if (hasQuorum && mayClaim && (isForced || isPrimaryReady)) return this.#preferSelf(takeover)
+    if (hasQuorum && (isForced || isPrimaryReady)) return this.#preferSelf(takeover)
     for (const id of roles.peersOf(0)) this.#check(id, takeover)
     clock.after(POLL_INTERVAL_MS, () => this.#prepare(takeover))
   }
@@ -259,7 +253,7 @@ export class Failover {
     this.#deps.wake()
   }
 
-  /** Applies rule 4. The yield request follows at the end of this event loop iteration. */
+  /** Applies rule 4. */
   #preferSelf(takeover: Takeover): void {
     const { members, membership, selfId } = this.#deps
     const { agreement } = membership.generation

@@ -160,7 +160,7 @@ export class Agent implements AgentMethods {
 
   repair({ slot = -1 }: InputOf<'repair'>): OutputOf<'repair'> {
     const isOwner = slot === -1 || this.#mesh?.roles.owns(slot) === true
-    return { comparisons: isOwner ? this.#node.mesh.repair(slot) : 0 }
+    return { comparisons: isOwner ? this.#node.mesh.repair() : 0 }
   }
 
   scrub({ slot = -1 }: InputOf<'scrub'>): OutputOf<'scrub'> {

@@ -3,7 +3,7 @@
  */
 import type { Buffer } from 'node:buffer'
 import { formatList } from '../../log/operator-log.ts'
-import { supersedes } from '../../store/conflict-rule.ts'
+import { supersedes } from '../../store/effects/replay-rule.ts'
 import { type Management, outputOf } from './management.ts'
 import type { KeyCopy, KeyOwners } from './reports.ts'
 

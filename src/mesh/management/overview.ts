@@ -156,7 +156,7 @@ function stateOf(
   const nodeState = outputOf(report)?.state
   if (nodeState === 'draining' || nodeState === 'left') return nodeState
   const isLost = health === 'failed' || health === 'suspect'
-  // A voter of the Raft core keeps its slots while gossip readmits it.
+  // A voter keeps its slots while gossip readmits it.
   if (status === 'down' && nodeState !== undefined && totalSlots > 0) return 'joining'
   if (status === 'down' || (nodeState === undefined && isLost && status !== 'exiting')) return 'unreachable'
   if (status in STATE_OF_STATUS) return STATE_OF_STATUS[status]!

@@ -2,8 +2,7 @@
  * Schemas of the node and mesh reports used by the web page, the CLI and API clients. Nodes of different versions
  * exchange them, so new fields must be optional.
  */
-import { PLACEMENT_MODES } from '../../config/placement-mode.ts'
-import { PHASES } from '../../placement/epoch.ts'
+import { PLACEMENT_MODES, PLACEMENT_PHASES } from '../../config/placement-mode.ts'
 import { DISK_CONDITIONS } from '../../session/disk.ts'
 import { DOMAIN_KINDS, PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
 import { CACHE_FIELDS, EDGE_NODES } from './cache-reports.ts'
@@ -167,7 +166,7 @@ const NODE_OVERVIEW = object({
 
 const PLACEMENT = object({
   mode: oneOf(PLACEMENT_MODES, 'The value configured at bootstrap, or the last one set by an operator.'),
-  phase: oneOf(PHASES, 'The current mode, or the switch that is in progress.'),
+  phase: oneOf(PLACEMENT_PHASES, 'The current mode, or the switch that is in progress.'),
   primary: orNull(text(), 'The primary of all keys.'),
   standbys: listOf(text(), 'Data nodes without keys.'),
   shardingInMs: orNull(count(), 'null: no automatic switch to sharded mode is scheduled.'),

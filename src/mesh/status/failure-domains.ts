@@ -3,11 +3,10 @@
  *
  * Spreading the copies is not enough, because split-brain strategies count nodes. With 16, 4 and 4 nodes on three hosts,
  * every slot keeps its quorum when the first host fails, but `keep-majority` then downs the eight survivors. The
- * prediction therefore runs the configured strategy itself. On the Raft core, voters keep serving under the default
- * strategy (`RaftCore.refusal`).
+ * prediction therefore runs the configured strategy itself. Voters keep serving under the default
+ * strategy (`MeshReplication.refusal`).
  */
 import { downedAfterCrash, type SplitBrainSettings, type StateMember } from '../../../gossip/index.ts'
-import type { CoreName } from '../../membership/core-switch.ts'
 import { locationsOf, type MemberLocation } from '../../membership/locations.ts'
 import { hasMajority, majorityOf } from '../../placement/majority.ts'
 import type { Placement } from '../../placement/placement.ts'
@@ -28,9 +27,8 @@ export function failureDomainsOf(
   members: readonly StateMember[],
   placement: Placement,
   splitBrain: SplitBrainSettings,
-  core: CoreName,
 ): FailureDomain[] {
-  const doDownedNodesServe = core === 'raft' && splitBrain.strategy === 'keep-majority'
+  const doDownedNodesServe = splitBrain.strategy === 'keep-majority'
   const locations = locationsOf(members)
   return DOMAIN_KINDS.flatMap((kind) => {
     const names = locations.map(NAME_OF[kind])

@@ -4,7 +4,6 @@
  *
  * Every entry has a limit. Growable state that is missing here is a bug.
  */
-import type { CoreName } from '../../membership/core-switch.ts'
 import type { Catalog } from '../../scripting/catalog.ts'
 import { REFUSED_COUNT_MAX } from '../../scripting/refused-scripts.ts'
 import { EVICTABLE_COUNT_MAX } from '../../scripting/script-cache.ts'
@@ -17,8 +16,6 @@ type Reading = readonly [used: number, max: number, exceeded: number]
 
 interface LimitDefinition {
   readonly name: string
-  /** Set if only one of the replication cores has this limit. */
-  readonly core?: CoreName
   /** What happens beyond the limit. */
   readonly whenExceeded: string
   read(mesh: MeshNode): Reading
@@ -207,26 +204,9 @@ const LIMITS: readonly LimitDefinition[] = [
     },
   },
   {
-    name: 'uncommitted-keys',
-    core: 'legacy',
-    whenExceeded:
-      'the keys of a transaction or script are repaired one by one: if its primary fails at that moment, it may be partially applied',
-    read: ({ atomic: { tails } }) => [tails.keyCount, tails.limits.keysMax, tails.counters.givenUp],
-  },
-  {
-    name: 'waiting-batch-bytes',
-    core: 'legacy',
-    whenExceeded: 'further writes are dropped, and their primary stores hints for them',
-    read: ({ atomic: { incoming } }) => [
-      incoming.waitingBytes,
-      incoming.limits.waitingBytesMax,
-      incoming.counters.lost,
-    ],
-  },
-  {
     name: 'link-output-bytes',
     whenExceeded:
-      'replicated writes are stored as hints, Pub/Sub messages are dropped, and requests fail with -TRYAGAIN',
+      'log entries are sent later, Pub/Sub messages are dropped, and requests fail with -TRYAGAIN',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
       return [
@@ -310,88 +290,14 @@ const LIMITS: readonly LimitDefinition[] = [
     ],
   },
   {
-    name: 'unconfirmed-bytes-per-peer',
-    core: 'legacy',
-    whenExceeded: 'further writes for that replica are stored as hints',
-    read: ({ batches }) => [
-      batches.unconfirmedBytes,
-      batches.limits.unconfirmedBytesMax,
-      batches.counters.overflowed,
-    ],
-  },
-  {
-    name: 'hints',
-    core: 'legacy',
-    whenExceeded: 'further hints are dropped; anti-entropy repairs the node when it returns',
-    read: ({ replication: { hints } }) => [hints.count, hints.limits.countMax, hints.counters.hintedDropped],
-  },
-  {
-    name: 'hint-bytes',
-    core: 'legacy',
-    whenExceeded: 'further hints are dropped; anti-entropy repairs the node when it returns',
-    read: ({ replication: { hints } }) => [hints.bytes, hints.limits.bytesMax, hints.counters.hintedDropped],
-  },
-  {
-    name: 'pulls',
-    core: 'legacy',
-    whenExceeded: 'the replica refuses the write, and the primary stores a hint',
-    read: ({ replica: { pulls } }) => [pulls.size, pulls.limits.pullsMax, pulls.counters.refused],
-  },
-  {
-    name: 'effects-waiting-for-pulls',
-    core: 'legacy',
-    whenExceeded: 'the replica refuses the write, and the primary stores a hint',
-    read: ({ replica: { pulls } }) => [pulls.waitCount, pulls.limits.waitsMax, pulls.counters.refused],
-  },
-  {
-    name: 'replies-waiting-for-read-index',
-    core: 'legacy',
-    whenExceeded: 'further quorum reads and no-op writes fail with -TRYAGAIN',
-    read: ({ replication: { readIndex } }) => [
-      readIndex.waiting,
-      readIndex.limits.waitingMax,
-      readIndex.counters.overflowed,
-    ],
-  },
-  {
-    name: 'keys-in-doubt',
-    core: 'legacy',
-    whenExceeded: 'the write fails with -TIMEOUT, and its outcome is unknown',
-    read: ({ replication: { uncommitted: unconfirmed } }) => [
-      unconfirmed.size,
-      unconfirmed.limits.keysMax,
-      unconfirmed.counters.dropped,
-    ],
-  },
-  {
-    name: 'repair-queue',
-    core: 'legacy',
-    whenExceeded: 'the repair is left to the next anti-entropy run',
-    read: ({ replication: { repairs } }) => [
-      repairs.queuedCount,
-      repairs.limits.queuedMax,
-      repairs.counters.pushesDropped,
-    ],
-  },
-  {
     name: 'log-bytes',
-    core: 'raft',
     whenExceeded: 'the oldest committed entries are replaced by hints; if there are none, writes wait',
-    read: ({ raft }) => [
-      raft!.host.shards.logBytes,
-      raft!.host.limits.logBytes,
-      raft!.host.counters.hintsQueued,
-    ],
+    read: ({ core: { host } }) => [host.shards.logBytes, host.limits.logBytes, host.counters.hintsQueued],
   },
   {
     name: 'hint-bytes',
-    core: 'raft',
     whenExceeded: 'all hints are dropped; a Merkle descent repairs the node when it returns',
-    read: ({ raft }) => [
-      raft!.host.shards.hintBytes,
-      raft!.host.limits.hintBytes,
-      raft!.host.counters.hintsDropped,
-    ],
+    read: ({ core: { host } }) => [host.shards.hintBytes, host.limits.hintBytes, host.counters.hintsDropped],
   },
   {
     name: 'scrub-unresolved',
@@ -444,10 +350,8 @@ const LIMITS: readonly LimitDefinition[] = [
 ]
 
 export function limitsOf(mesh: MeshNode): readonly ResourceLimit[] {
-  return LIMITS.filter(({ core }) => (core ?? mesh.settings.core) === mesh.settings.core).map(
-    ({ whenExceeded, name, read }) => {
-      const [used, max, exceeded] = read(mesh)
-      return { name, used, max, exceeded, whenExceeded }
-    },
-  )
+  return LIMITS.map(({ whenExceeded, name, read }) => {
+    const [used, max, exceeded] = read(mesh)
+    return { name, used, max, exceeded, whenExceeded }
+  })
 }

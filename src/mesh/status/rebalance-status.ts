@@ -9,7 +9,6 @@ import {
 } from '../../replication/ownership/slot-roles.ts'
 import type { Decommission } from '../../replication/rebalance/decommission.ts'
 import type { RebalanceStatus, SlotState } from '../../session/mesh-interface.ts'
-import type { MeshReplication } from '../replication.ts'
 
 export function slotStateOf(roles: SlotRoles, core: ReplicationCore, slot: number): SlotState {
   const role = roles.roles[slot]!
@@ -22,7 +21,7 @@ export function slotStateOf(roles: SlotRoles, core: ReplicationCore, slot: numbe
 }
 
 export function rebalanceStatusOf(
-  { core, legacy }: { readonly core: ReplicationCore; readonly legacy: MeshReplication | undefined },
+  core: ReplicationCore,
   decommission: Decommission,
   nameOf: (id: string) => string,
 ): RebalanceStatus {
@@ -46,35 +45,11 @@ export function rebalanceStatusOf(
       ['bytes-per-second', progress.bytesPerSecond],
       ['elapsed-ms', progress.elapsedMs],
       ['eta-ms', progress.etaMs],
-      ...(legacy === undefined
-        ? ([
-            ['slots-migrating', migratingCount],
-            ['slots-dropping', droppingCount],
-          ] as const)
-        : queueStats(legacy)),
+      ['slots-migrating', migratingCount],
+      ['slots-dropping', droppingCount],
     ],
     ranges: rebalance.ranges().map(({ first, from, last, slotsDone, state }) => {
       return { first, last, state, slotsDone, from: from.map(nameOf) }
     }),
   }
-}
-
-function queueStats({ importing, migrating, recovery }: MeshReplication): [name: string, value: number][] {
-  const { counters } = importing
-  return [
-    ['queued', importing.queuedCount],
-    ['in-flight', importing.inFlightCount],
-    ['succeeded', counters.succeeded],
-    ['failed', counters.failed],
-    ['retries', recovery.counters.retries],
-    ['dropped', counters.dropped],
-    ['rate-limit', importing.throttle.tokensPerSecond],
-    ['throttled-ms', Math.round(importing.throttle.waitedMs)],
-    ['yielded-ms', Math.round(importing.yieldedMs)],
-    ['slots-migrating', migrating.pendingCount],
-    ['slots-dropping', migrating.droppingCount],
-    ['slots-dropped', migrating.counters.dropped],
-    ['keys-dropped', migrating.counters.keysDropped],
-    ['migration-retries', migrating.counters.retries],
-  ]
 }

@@ -4,13 +4,11 @@
  */
 
 import { metrics } from '../../metrics/mesh-metrics.ts'
-import { isUniform } from '../../replication/ownership/columns.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { MeshInterface, Stat, StatMetric } from '../../session/mesh-interface.ts'
-import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { MeshNode } from '../node.ts'
 import { replyCacheStats } from './cache-status.ts'
-import { raftStats } from './raft-stats.ts'
+import { replicationStats } from './replication-stats.ts'
 
 export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] {
   const { edge, edgeLinks, members, peerStatuses, readiness, roles, settings } = mesh
@@ -32,19 +30,18 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ['mesh_epoch', status.epoch, metrics.membership_epoch],
     ['mesh_fingerprint', status.fingerprint],
     ['mesh_replication_factor', members.replicationFactor, metrics.replication_factor],
-    ['mesh_slots_serving', countSlotsWithRole(roles.roles, SERVING), metrics.slots, 'serving'],
+    ['mesh_slots_serving', roles.countWithRole(SERVING), metrics.slots, 'serving'],
     ['mesh_slots_recovering', status.slotsSuspect, metrics.slots, 'recovering'],
-    ...(mesh.raft === undefined ? writeStats(mesh) : raftStats(mesh.raft, mesh.routing.requests.resolver!)),
+    ['mesh_slots_unavailable', status.slotsFailed, metrics.slots, 'unavailable'],
+    ...replicationStats(mesh.core, mesh.routing.requests.resolver),
     [
       'mesh_possible_loss_time',
       Math.floor(mesh.members.possibleLossMs / 1000),
       metrics.possible_loss_timestamp_seconds,
     ],
-    ['mesh_promised', promisesOf(mesh)],
     ...failureStats(mesh),
     ...failoverStats(mesh),
     ...rebalanceStats(mesh),
-    ...(mesh.raft === undefined ? [...transferStats(mesh), ...repairStats(mesh)] : []),
     ...requestStats(mesh),
     ...replyCacheStats(mesh),
     ...tombstoneStats(mesh),
@@ -63,27 +60,6 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ['loop_lag_ms_max', Math.round(pressure.lagMsMax)],
     ['loop_late_cycles', pressure.counters.lateCycles],
     ['background_throttled_cycles', pressure.counters.throttledCycles],
-  ]
-}
-
-function writeStats(mesh: MeshNode): Stat[] {
-  const { atomic, batches, replica } = mesh
-  const { dropped, leftOpen, opened, overwritten, renewed } = mesh.replication.uncommitted.counters
-  return [
-    ['mesh_batches_sent', batches.counters.batches, metrics.batches_sent_total],
-    ['mesh_batches_unconfirmed', batches.counters.expired, metrics.batches_unconfirmed_total, 'expired'],
-    ['mesh_effects_applied', replica.counters.applied, metrics.effects_applied_total],
-    ['mesh_effects_gaps', replica.counters.gaps, metrics.effects_gaps_total],
-    ...statsByReason('mesh_effects_refused', replica.counters.refused, metrics.effects_refused_total),
-
-    ['mesh_batches_refused', batches.counters.refusals, metrics.batches_unconfirmed_total, 'refused'],
-    ['mesh_batches_missed', batches.counters.missed, metrics.batches_unconfirmed_total, 'missed'],
-    ['mesh_batches_waited', atomic.incoming.counters.waited],
-    ['mesh_tails_adopted', atomic.tails.counters.adopted],
-    ['mesh_tails_rolled_back', atomic.tails.counters.rolledBack],
-    ['mesh_doubts_opened', opened],
-    ['mesh_doubts_confirmed', renewed, metrics.doubts_total, 'confirmed'],
-    ['mesh_doubts_left_open', leftOpen + overwritten + dropped, metrics.doubts_total, 'open'],
   ]
 }
 
@@ -128,31 +104,6 @@ function rebalanceStats({ core }: MeshNode): Stat[] {
   ]
 }
 
-function transferStats({ replication }: MeshNode): Stat[] {
-  const { ownerReplies, contents, importing, migrating, recovery, transfers } = replication
-  const { bytesPulled, keysPulled, keysPushed } = replication.exchange.counters
-  const [throttledMs, yieldedMs] = [Math.round(importing.throttle.waitedMs), Math.round(importing.yieldedMs)]
-  const oversized =
-    contents.counters.oversized + ownerReplies.counters.oversized + transfers.counters.oversized
-  return [
-    ['mesh_rebalance_keys_in', keysPulled, metrics.rebalance_keys_total, 'in'],
-    ['mesh_rebalance_bytes_in', bytesPulled, metrics.rebalance_bytes_total, 'in'],
-    ['mesh_rebalance_keys_pushed', keysPushed, metrics.rebalance_keys_total, 'pushed'],
-    ['mesh_rebalance_keys_out', contents.counters.entries, metrics.rebalance_keys_total, 'out'],
-    ['mesh_rebalance_bytes_out', contents.counters.bytes, metrics.rebalance_bytes_total, 'out'],
-    ['mesh_rebalance_succeeded', importing.counters.succeeded, metrics.rebalance_slots_total, 'succeeded'],
-    ['mesh_rebalance_failed', importing.counters.failed, metrics.rebalance_slots_total, 'failed'],
-    ['mesh_rebalance_retries', recovery.counters.retries, metrics.rebalance_slots_total, 'retried'],
-    ['mesh_rebalance_dropped', importing.counters.dropped, metrics.rebalance_slots_total, 'dropped'],
-    ['mesh_rebalance_throttled_ms', throttledMs, metrics.rebalance_waited_milliseconds_total, 'throttle'],
-    ['mesh_rebalance_yielded_ms', yieldedMs, metrics.rebalance_waited_milliseconds_total, 'clients'],
-    ['mesh_slots_recovered', recovery.counters.recovered],
-    ['mesh_slots_dropped', migrating.counters.dropped],
-    ['mesh_keys_dropped', migrating.counters.keysDropped],
-    ['mesh_entries_oversized', oversized, metrics.entries_oversized_total],
-  ]
-}
-
 function requestStats({ core, eviction, forwards, pool, pubsub, routing }: MeshNode): Stat[] {
   const { held, leases } = core
   const { counters: messages } = pubsub.relay
@@ -190,37 +141,6 @@ function requestStats({ core, eviction, forwards, pool, pubsub, routing }: MeshN
   ]
 }
 
-function repairStats({ replication }: MeshNode): Stat[] {
-  const { hintedDropped, hintedExpired, hintedQueued, hintedReplayed } = replication.hints.counters
-  const { compared, repaired } = replication.readRepair.counters
-  const { antiEntropy, zombieCheck } = replication.repair
-  const { counters } = antiEntropy
-  return [
-    ['mesh_hints_queued', hintedQueued, metrics.hints_total, 'queued'],
-    ['mesh_hints_replayed', hintedReplayed, metrics.hints_total, 'replayed'],
-    ['mesh_hints_expired', hintedExpired, metrics.hints_total, 'expired'],
-    ['mesh_hints_dropped', hintedDropped, metrics.hints_total, 'dropped'],
-    ['mesh_read_repairs_compared', compared, metrics.read_repairs_total, 'compared'],
-    ['mesh_read_repairs_repaired', repaired, metrics.read_repairs_total, 'repaired'],
-    ['mesh_repair_cycles', counters.cycles],
-    ['mesh_repair_cycles_clean', counters.clean, metrics.repair_cycles_total, 'clean'],
-    ['mesh_repair_cycles_transient', counters.transient, metrics.repair_cycles_total, 'transient'],
-    ['mesh_repair_cycles_dirty', counters.dirty, metrics.repair_cycles_total, 'dirty'],
-    ['mesh_repair_cycles_failed', counters.failed, metrics.repair_cycles_total, 'failed'],
-    ['mesh_repair_slots_compared', counters.slotsCompared],
-    ['mesh_repair_slots_differing', counters.slotsDiffering],
-    ['mesh_repair_keys_listed', counters.keysListed],
-    ['mesh_repair_keys_pulled', counters.keysPulled, metrics.repair_keys_total, 'in'],
-    ['mesh_repair_keys_pushed', counters.keysPushed, metrics.repair_keys_total, 'out'],
-    ['mesh_repair_bytes', counters.bytes, metrics.repair_bytes_total],
-    ['mesh_repair_last_ms', counters.lastMs, metrics.repair_last_seconds],
-    ['mesh_late_asked', zombieCheck.counters.queried],
-    ['mesh_late_confirmed', zombieCheck.counters.confirmed],
-    ['mesh_late_removed', zombieCheck.counters.removed],
-    ['mesh_late_undecided', zombieCheck.counters.undecided],
-  ]
-}
-
 function tombstoneStats({ tombstones }: MeshNode): Stat[] {
   return [
     ['mesh_tombstones', tombstones.count, metrics.tombstones],
@@ -255,24 +175,4 @@ function scrubStats({ core: { scrub } }: MeshNode): Stat[] {
 
 function statsByReason(name: string, counts: Readonly<Record<string, number>>, metric: StatMetric): Stat[] {
   return Object.entries(counts).map(([reason, count]) => [`${name}_${reason}`, count, metric, reason])
-}
-
-/** For each primary, the number of slots for which this node has accepted its election, as `name=slots`. */
-function promisesOf({ core, eventLog, legacy }: MeshNode): string {
-  const counts = new Map<string, number>()
-  const { claims } = core
-  // Clients call INFO on connect, and a loop over all slots takes milliseconds until V8 optimizes it.
-  const step = (legacy?.claims.haveOneHolder ?? true) ? SLOT_COUNT : 1
-  for (let slot = 0; slot < SLOT_COUNT; slot += step) {
-    const primaryId = claims.holderOf(slot)
-    if (primaryId !== '') counts.set(primaryId, (counts.get(primaryId) ?? 0) + step)
-  }
-  return [...counts].map(([id, slots]) => `${eventLog.names.of(id)}=${slots}`).join(',')
-}
-
-export function countSlotsWithRole(roles: Uint8Array, role: number): number {
-  if (isUniform(roles)) return roles[0] === role ? SLOT_COUNT : 0
-  let total = 0
-  for (let slot = 0; slot < SLOT_COUNT; slot++) if (roles[slot] === role) total++
-  return total
 }

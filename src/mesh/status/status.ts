@@ -40,7 +40,7 @@ import type { MeshNode as MeshNodeMachine } from '../node.ts'
 import { failureDomainsOf } from './failure-domains.ts'
 import { limitsOf } from './limits.ts'
 import { rebalanceStatusOf, slotStateOf } from './rebalance-status.ts'
-import { countSlotsWithRole, statsOf } from './stats.ts'
+import { statsOf } from './stats.ts'
 
 const NOT_A_MEMBER = 'an edge node is not a member of the mesh'
 
@@ -84,7 +84,7 @@ export class MeshStatus implements MeshInterface {
     const { members, placement, settings } = this.#mesh
     // An edge node does not know the split-brain strategy of the members.
     if (settings.isEdge || !members.isUp) return []
-    return failureDomainsOf([...this.#members()], placement, settings.membership.splitBrain, settings.core)
+    return failureDomainsOf([...this.#members()], placement, settings.membership.splitBrain)
   }
 
   get slotsServed(): number {
@@ -92,7 +92,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   get slotsSuspect(): number {
-    return Math.min(countSlotsWithRole(this.#mesh.roles.roles, RECOVERING), SLOT_COUNT - this.slotsFailed)
+    return Math.min(this.#mesh.roles.countWithRole(RECOVERING), SLOT_COUNT - this.slotsFailed)
   }
 
   get slotsFailed(): number {
@@ -156,9 +156,9 @@ export class MeshStatus implements MeshInterface {
   }
 
   explainSlot(slot: number): SlotStatus {
-    const { members, raft, roles } = this.#mesh
-    // On the Raft core, an elected primary keeps its role whatever its rank.
-    const firstId = raft === undefined ? members.preferredId : roles.primaryId(slot)
+    const { roles } = this.#mesh
+    // An elected primary keeps its role whatever its rank.
+    const firstId = roles.primaryId(slot)
     const ranked = roles.ownersOf(slot).toSorted((a, b) => Number(b === firstId) - Number(a === firstId))
     const owners = ranked.map((id) => ({ id, name: this.#nameOf(id), health: this.#healthOf(id) }))
     const primaryId = roles.primaryId(slot)
@@ -178,15 +178,15 @@ export class MeshStatus implements MeshInterface {
 
   rebalanceStatus(): RebalanceStatus {
     const { decommission } = this.#mesh.members
-    return rebalanceStatusOf(this.#mesh, decommission, (id) => this.#nameOf(id))
+    return rebalanceStatusOf(this.#mesh.core, decommission, (id) => this.#nameOf(id))
   }
 
   hints(): ReturnType<MeshInterface['hints']> {
     return this.#mesh.core.hints()
   }
 
-  repair(slot: number): number {
-    return this.#mesh.core.repair.enqueue(slot)
+  repair(): number {
+    return this.#mesh.core.repair.enqueue()
   }
 
   repairState(): RepairState {

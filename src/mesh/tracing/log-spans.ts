@@ -5,10 +5,10 @@
  * While tracing is on, effects are routed through this object so that it can see which entry a request writes to.
  */
 import { peersForMajority } from '../../placement/majority.ts'
-import type { Append } from '../../shard/messages.ts'
-import type { Primary } from '../../shard/primary/primary.ts'
-import type { Shard } from '../../shard/shard.ts'
-import type { ShardHost } from '../../shard-host/shard-host.ts'
+import type { ShardHost } from '../../replication/host/shard-host.ts'
+import type { Append } from '../../replication/raft/messages.ts'
+import type { Primary } from '../../replication/raft/primary/primary.ts'
+import type { Shard } from '../../replication/raft/shard.ts'
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import type { EffectRoute } from '../../store/effects/effect-log.ts'
 import type { Span, Spans } from '../../tracing/spans.ts'

@@ -2,9 +2,9 @@
  * Tracing spans for the syncs of a primary. `HintReplay` compares the keys that a member has missed, and `MerkleSync` descends
  * the Merkle tree. The consensus core knows nothing of tracing, so the spans follow its state.
  */
-import { nodeOf } from '../../shard/member.ts'
-import type { Progress } from '../../shard/primary/progress.ts'
-import type { SyncSender } from '../../shard/sync/sync-sender.ts'
+import { nodeOf } from '../../replication/raft/member.ts'
+import type { Progress } from '../../replication/raft/primary/progress.ts'
+import type { SyncSender } from '../../replication/raft/sync/sync-sender.ts'
 import type { Span, Spans } from '../../tracing/spans.ts'
 
 const NAMES = { 'changed-keys': 'HintReplay', 'merkle-tree': 'MerkleSync' }

@@ -38,17 +38,28 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshContext, StableWrites } from '../ownership/context.ts'
-import { LEASE_MS, PRESENCE_MS, TRANSITION_MS } from '../ownership/failover-timing.ts'
+import { LEASE_MS, TRANSITION_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
-import type { Batches, LeaseHolders } from '../writes/batches.ts'
+import type { LeaseHolders } from '../ports.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 import { databaseOrderOf, type LeaseReply, REFUSED, usesLeases } from './lease-protocol.ts'
 
 export interface GrantedLeasesDeps extends MeshContext {
-  readonly batches: Pick<Batches, 'flush' | 'holders' | 'lastNumber' | 'lastSent' | 'lastTo' | 'remindNow'>
+  readonly batches: {
+    /** Set while there are holders. */
+    holders: LeaseHolders | null
+    /** The number of the open batch, or else of the last one sent. */
+    readonly lastNumber: number
+    readonly lastSent: number
+    flush(): void
+    /** The last batch that the peer must acknowledge. */
+    lastTo(peerId: string): number
+    /** Asks the peer to acknowledge without its usual delay. */
+    remindNow(peerId: string): void
+  }
   /** Whether the replica cannot acknowledge new writes yet. */
   isBehind?(peerId: string): boolean
-  /** Whether this primary could be replaced before a lease granted now expires (leases/read-lease.ts). */
+  /** Whether this primary could be replaced before a lease granted now expires (primary-lease.ts). */
   mayBeReplaced(): boolean
 }
 
@@ -378,8 +389,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
       !this.#deps.isBehind?.(peerId) &&
       roles.groups.some(({ peerIds }) => peerIds.includes(peerId))
     const isPrimary = roles.isSinglePrimary ? roles.roles[0] === SERVING : roles.roles.includes(SERVING)
-    const hasQuorumContact = roles.hasSeenQuorums(nowMs - (PRESENCE_MS - 2 * LEASE_MS))
-    return isReplica && isPrimary && hasQuorumContact && !this.#holders.some(({ isRevoked }) => isRevoked)
+    return isReplica && isPrimary && !roles.hasQuorumLoss && !this.#holders.some(({ isRevoked }) => isRevoked)
   }
 
   #grantOf(peerId: string): Grant {

@@ -3,7 +3,7 @@
  * this node, and renewed after a third of its duration. A slot is read locally if:
  *
  * - the lease from its primary is valid, and this node has not voted for another primary since
- * - the copy is consistent: it matched the primary's digest and has missed nothing since (consistent-copies.ts)
+ * - the copy is complete, and has every batch that the primary has reported
  * - its last batch of writes is stable: every lease holder has acknowledged it
  *
  * Only the primary evicts, based on its own LRU/LFU metadata, so keys read here are reported to it.
@@ -14,19 +14,16 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type FrameOf, type OutcomeOf } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { ConsistentCopies } from '../atomic/consistent-copies.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { LEASE_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import { KeyNames } from '../peer-port.ts'
-import type { ReceivedWrites, Terms } from '../ports.ts'
+import type { ReplicaState } from '../ports.ts'
 import { databaseOrderOf, type LeaseRequest, usesLeases } from './lease-protocol.ts'
 
 export interface HeldLeasesDeps extends MeshContext {
   readonly pool: Pick<Pool, 'send'>
-  readonly claims: Terms
-  readonly replica: ReceivedWrites
-  readonly copies: Pick<ConsistentCopies, 'compareEach' | 'forget' | 'hasSlot'>
+  readonly replica: ReplicaState
 }
 
 const VALID_MS = LEASE_MS * CLOCK_RATE_MIN
@@ -35,7 +32,6 @@ const RENEW_MS = LEASE_MS / 3
 const READS_MIN = 4
 /** Backoff after a refused renewal. */
 const REFUSAL_BACKOFF_MS = 1000
-const COMPARE_MS = 250
 const DEADLINE_MS = 1500
 /** Round-trip time assumed before the first request. */
 const UNKNOWN_ROUND_TRIP_MS = 1000
@@ -62,7 +58,6 @@ export class HeldLease {
   readsSinceMs = 0
   isRequested = false
   renewAtMs = 0
-  compareAtMs = 0
   roundTripMs = UNKNOWN_ROUND_TRIP_MS
   /** Encoded names (peer-port.ts) of keys read locally and not yet reported to the primary. */
   readonly touched = new ByteWriter()
@@ -103,7 +98,7 @@ export class HeldLeases {
     { nowMs: wallMs }: { readonly nowMs: number },
     isFirstKey: boolean,
   ): HeldLease | undefined {
-    const { claims, copies, replica, roles } = this.#deps
+    const { replica, roles } = this.#deps
     const primaryId = roles.primaryId(slot)!
     const lease = this.#find(primaryId) ?? this.#open(primaryId)
     // A wall clock step in either direction invalidates the expiry margin.
@@ -111,13 +106,8 @@ export class HeldLeases {
     const isStable = replica.batchOf[slot]! <= lease.stable && lease.unknownUpTo <= lease.stable
     if (isFirstKey && (isStable || !isValid)) lease.reads++
     if (nowMs >= lease.renewAtMs && !lease.isRequested) this.#request(lease, nowMs)
-    if (!isValid) return undefined
-    if (copies.hasSlot(slot) && claims.holderOf(slot) === primaryId) return isStable ? lease : undefined
-    if (nowMs >= lease.compareAtMs) {
-      lease.compareAtMs = nowMs + COMPARE_MS
-      copies.compareEach(primaryId)
-    }
-    return undefined
+    if (!isValid || !isStable || replica.holderOf(slot) !== primaryId) return undefined
+    return replica.isReadable(slot) && !this.lacksBatch(slot) ? lease : undefined
   }
 
   /** Whether the slot's primary has reported a batch that has still not arrived. */
@@ -145,7 +135,6 @@ export class HeldLeases {
     if (stable > lease.stable) lease.stable = stable
     if (last <= lease.missing || last <= this.#deps.replica.receivedUpTo(primaryId)) return
     lease.missing = last
-    this.#deps.copies.forget()
   }
 
   /** Drops the lease from this primary, or all leases if none is given. In-flight grants are then ignored. */
@@ -212,15 +201,12 @@ export class HeldLeases {
 
   /** Resets per-slot state, because the batch numbers in `batchOf` may come from another primary. */
   #beginGeneration(lease: HeldLease, generation: number, last: number): void {
-    const { copies, replica, roles } = this.#deps
+    const { replica, roles } = this.#deps
     lease.generation = generation
-    lease.stable = lease.compareAtMs = 0
+    lease.stable = 0
     lease.unknownUpTo = Math.max(last, replica.receivedUpTo(lease.primaryId))
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (roles.primaryId(slot) !== lease.primaryId) continue
-      replica.batchOf[slot] = 0
-      copies.forget(slot)
-    }
+    for (let slot = 0; slot < SLOT_COUNT; slot++)
+      if (roles.primaryId(slot) === lease.primaryId) replica.batchOf[slot] = 0
   }
 
   #sendTouched(primaryId: string, touched: ByteWriter): void {

@@ -8,9 +8,6 @@ import type { EffectLog } from '../../store/effects/effect-log.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import type { PeerPort } from '../peer-port.ts'
-import type { Claims } from './claims.ts'
-import type { CompleteSlots } from './complete-slots.ts'
-import type { PastOwners } from './past-owners.ts'
 import type { SlotRoles } from './slot-roles.ts'
 
 /** While replicas hold leases, no write may be exposed until they have it (leases/granted-leases.ts). */
@@ -43,23 +40,4 @@ export interface MeshContext {
   isServing(): boolean
   /** Schedules a flush at the end of this event loop iteration. */
   wake(): void
-}
-
-/** Adds the ownership and election state shared by the replication components. */
-export interface OwnerContext extends MeshContext {
-  readonly claims: Claims
-  readonly past: PastOwners
-  readonly completeSlots: CompleteSlots
-  /**
-   * Accepts the sender of replicated writes as the slot's primary in this term. Returns false if a higher term is
-   * known.
-   */
-  admitEffects(slot: number, senderId: string, term: number): boolean
-  /**
-   * Records that some node was primary under this term, deposing any primary with a lower one. Returns false if the
-   * term is implausibly high.
-   */
-  noteTerm(slot: number, term: number): boolean
-  /** Stops serving slots that another owner has claimed. This node reclaims them if it remains their primary. */
-  onPreempted(slots: readonly number[]): void
 }

@@ -2,24 +2,17 @@
  * This node's role for each slot, stored as one byte per slot for the hot path.
  *
  *   ELSEWHERE    another node is the primary: forward
- *   SERVING      this node is the primary and has recovered the slot: run
- *   RECOVERING   this node is the primary but may have missed writes: recover first
- *   NO_PRIMARY    no owner can be primary: refuse
+ *   SERVING      this node is the primary: run
+ *   RECOVERING   this node is about to be the primary, or has paused as such: wait
+ *   NO_PRIMARY   no primary is known: refuse
  *
- * The primary is the first owner in rank order that is considered alive and ready (Dynamo 4.6 has no primary; here it
- * serializes writes). A new primary starts out recovering. A primary serves only while it is in contact with a quorum
- * of owners. That is checked before serving each connection's requests, so a stalled process notices before it replies.
- *
- * In single-primary mode, a preferred primary ranks before all other owners (mesh/failover/failover.ts). In sharded
- * mode, slow owners rank after the others (mesh/failover/slow-owner.ts).
+ * The shards decide all of this (role-tracker.ts). The *owners* of a slot are the voters of its shard.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { peersForMajority } from '../../placement/majority.ts'
-import type { SlotSet } from '../../shard/slot-set.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { RESUME_GRACE_MS } from '../../transport/pausable-clock.ts'
-import { isUniform } from './columns.ts'
-import { PRESENCE_INTERVAL_MS, TRANSITION_MS } from './failover-timing.ts'
+import type { SlotSet } from '../raft/slot-set.ts'
+import { TRANSITION_MS } from './failover-timing.ts'
 import { type Group, NO_MEMBER, NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
 export const ELSEWHERE = 0
@@ -34,27 +27,11 @@ export interface MemberLiveness {
   mayBePrimary(id: string): boolean
   /** Alive, though perhaps not ready: the node stores what it is sent. */
   mayHold(id: string): boolean
-  /** The node is the primary only of slots for which no faster owner can be. */
-  isSlow?(id: string): boolean
   /** The node stores nothing for now, because its disk is bad (disk/disk-failover.ts). */
   isWithdrawn?(id: string): boolean
-  /**
-   * The node is still primary of its slots, but unreachable from here. Only edge (forwarding-only) nodes distinguish
-   * this from a failure.
-   */
-  isUnreachable?(id: string): boolean
-  /** Monotonic time at which the node was last seen. */
-  lastSeenMs(id: string): number
 }
 
-export interface RoleEvents {
-  /** These slots need recovery before they are served. The listener also handles the commands waiting on them. */
-  onRecovering(slots: readonly number[]): void
-  /** This node is no longer the primary of these slots. */
-  onLost(slots: readonly number[]): void
-}
-
-/** What the consensus of a shard has decided for its slots (shard-host/role-tracker.ts). */
+/** What the consensus of a shard has decided for its slots (replication/host/roles/role-tracker.ts). */
 export interface ShardRole {
   /** Empty if the shard of these slots is not known. */
   readonly id: string
@@ -80,7 +57,7 @@ export class SlotRoles {
   /** Member index of each slot's primary, or NO_MEMBER. */
   readonly primaries = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
   readonly groupOf = new Uint16Array(SLOT_COUNT)
-  /** Empty on the legacy core. */
+  /** Empty until the first call of `follow`. */
   shards: readonly ShardRole[] = []
   readonly #shardOf = new Uint16Array(SLOT_COUNT)
   readonly #isOwned = new Uint8Array(SLOT_COUNT)
@@ -97,7 +74,7 @@ export class SlotRoles {
    * Single-primary mode (`placement single-primary`): a transaction may use any slots, so the primary serves all of them or
    * none.
    */
-  isSinglePrimary: boolean
+  isSinglePrimary = true
   /** Increases whenever an owner, a primary, a role or the reachability of a quorum changes. */
   version = 0
   groups: readonly Group[] = []
@@ -107,39 +84,21 @@ export class SlotRoles {
   preferred = -1
   /** Whether this node owns every slot, as it does when the node count does not exceed the replication factor. */
   ownsAll = false
-  /** Whether some group has no reachable quorum. If so, each command must check its own group. */
+  /** Whether some shard has no reachable quorum. If so, each command must check its own shard. */
   hasQuorumLoss = false
+  /** A slot with the role RECOVERING, or -1. */
+  recoveringSlot = -1
   /** Whether the writes of some shard must wait. */
   hasWritePause = false
   /** A node recently joined, left or became unreachable, so slots may soon change primary. */
   isInTransition = false
   #topologyChangedMs = Number.NEGATIVE_INFINITY
-  /** No slot below this one is recovering. */
-  #recoveringFrom = 0
-  #quorumLost = new Uint8Array(0)
-  /** By member index, as of the last update. */
-  #mayBePrimary: readonly boolean[] = []
-  #isFastCandidate: readonly boolean[] = []
-  #isUnreachable: readonly boolean[] = []
-  #checkedMs = Number.NEGATIVE_INFINITY
   readonly #selfId: string
   readonly #liveness: MemberLiveness
-  readonly #events: RoleEvents
-  readonly #presenceMs: () => number
 
-  /** `presenceMs` is the suspicion timeout: how long an owner counts as reachable after it was last seen. */
-  constructor(
-    selfId: string,
-    liveness: MemberLiveness,
-    events: RoleEvents,
-    presenceMs: () => number,
-    isSinglePrimary = false,
-  ) {
-    this.isSinglePrimary = isSinglePrimary
+  constructor(selfId: string, liveness: MemberLiveness) {
     this.#selfId = selfId
     this.#liveness = liveness
-    this.#events = events
-    this.#presenceMs = presenceMs
   }
 
   /** Whether this node shares ownership of any slot with another node. */
@@ -147,67 +106,12 @@ export class SlotRoles {
     return this.groups.some(({ peerIds }) => peerIds.length > 0)
   }
 
-  /**
-   * Recomputes roles after a change in placement, in preference or in which nodes can be primary. `preferredId` requires
-   * that all slots have the same owners, and has no effect unless it is one of them.
-   */
-  update(table: OwnersTable, nowMs: number, preferredId = ''): void {
-    this.counters.updates++
-    // With new owners, each slot must be recovered again: the old owners' replies say nothing about the new ones.
-    const hasNewOwners = table !== this.table
-    if (hasNewOwners) this.#adopt(table)
-    const { members } = table
-    const mayBePrimary = members.map((id) => this.#liveness.mayBePrimary(id))
-    this.#checkedMs = Number.NEGATIVE_INFINITY
-    const isUnreachable = members.map((id) => this.#liveness.isUnreachable?.(id) === true)
-    const isFastCandidate = members.map((id) => this.#isFastAndEligible(id))
-    const isSame = (_id: string, member: number): boolean =>
-      mayBePrimary[member] === this.#mayBePrimary[member] &&
-      isFastCandidate[member] === this.#isFastCandidate[member] &&
-      isUnreachable[member] === this.#isUnreachable[member]
-    const preferred = members.indexOf(preferredId)
-    if (!hasNewOwners && preferred === this.preferred && members.every(isSame))
-      return this.checkQuorums(nowMs)
-    this.version++
-    this.preferred = preferred
-    const isPreferredEligible = preferred !== -1 && isFastCandidate[preferred]
-    this.#isUnreachable = isUnreachable
-    this.#mayBePrimary = mayBePrimary
-    this.#isFastCandidate = isFastCandidate
-    this.onTopologyChange(nowMs)
-    const self = members.indexOf(this.#selfId)
-    let recovering: number[] = []
-    const lost: number[] = []
-    const { primaries, roles } = this
-    const wasPrimary = roles.includes(SERVING) || roles.includes(RECOVERING)
-    this.lists.forEachRange((start, end) => {
-      const first = isPreferredEligible ? preferred : this.#firstCandidate(start)
-      const primary = first === NO_MEMBER || isUnreachable[first] ? NO_MEMBER : first
-      if (!hasNewOwners && primary === primaries[start]) return
-      this.counters.changes++
-      primaries.fill(primary, start, end)
-      if (primary === self && end - start === SLOT_COUNT) recovering = Array.from(roles.keys())
-      else if (primary === self) for (let slot = start; slot < end; slot++) recovering.push(slot)
-      else if (wasPrimary) {
-        for (let slot = start; slot < end; slot++)
-          if (roles[slot] === SERVING || roles[slot] === RECOVERING) lost.push(slot)
-      }
-      roles.fill(primary === self ? RECOVERING : primary === NO_MEMBER ? NO_PRIMARY : ELSEWHERE, start, end)
-    })
-    this.#recoveringFrom = 0
-    this.counters.primariesGained += recovering.length
-    this.counters.primariesLost += lost.length
-    this.checkQuorums(nowMs)
-    if (lost.length > 0) this.#events.onLost(lost)
-    if (recovering.length > 0) this.#events.onRecovering(recovering)
-  }
-
   /** Whether some requests must not run although their slot is SERVING. */
   get isRestricted(): boolean {
     return this.hasQuorumLoss || this.hasWritePause
   }
 
-  /** Sets the roles from the state of the shards. The Raft core calls this instead of `update`, and notifies the listeners itself. */
+  /** Sets the roles from the state of the shards. */
   follow(table: OwnersTable, shards: readonly ShardRole[], nowMs: number): void {
     for (const shard of shards) this.#noteChange(shard, nowMs)
     this.counters.updates++
@@ -220,7 +124,7 @@ export class SlotRoles {
       slots.fill(this.primaries, primary === -1 ? NO_MEMBER : primary)
       slots.fill(this.roles, primary === -1 ? NO_PRIMARY : role)
     }
-    this.#recoveringFrom = shards.some(({ role }) => role === RECOVERING) ? 0 : SLOT_COUNT
+    this.recoveringSlot = shards.find(({ role }) => role === RECOVERING)?.slots.first ?? -1
     this.hasQuorumLoss = shards.some(({ isQuorumLost }) => isQuorumLost)
     this.hasWritePause = shards.some(({ isWritePaused }) => isWritePaused)
   }
@@ -246,7 +150,7 @@ export class SlotRoles {
     return this.#shardOf[slot]!
   }
 
-  /** Undefined on the legacy core. */
+  /** Undefined until the first call of `follow`. */
   shardAt(slot: number): ShardRole | undefined {
     return this.shards.length === 0 ? undefined : this.shards[this.#shardOf[slot]!]
   }
@@ -269,55 +173,6 @@ export class SlotRoles {
     this.isInTransition = nowMs - this.#topologyChangedMs < TRANSITION_MS
   }
 
-  #isFastAndEligible(id: string): boolean {
-    return this.#liveness.mayBePrimary(id) && !this.#liveness.isSlow?.(id)
-  }
-
-  #firstCandidate(slot: number): number {
-    const { copies, owners } = this.table
-    const fast = firstPrimary(owners, slot * copies, copies, this.#isFastCandidate)
-    return fast === NO_MEMBER ? firstPrimary(owners, slot * copies, copies, this.#mayBePrimary) : fast
-  }
-
-  /** Checks that a quorum of owners is still reachable. Called before serving a connection's requests. */
-  checkQuorums(nowMs: number): void {
-    if (nowMs - this.#checkedMs >= PRESENCE_INTERVAL_MS) this.#updateQuorumState(nowMs)
-  }
-
-  #updateQuorumState(nowMs: number): void {
-    this.#checkedMs = nowMs
-    const oldestMs = nowMs - this.#presenceMs()
-    const recovered = new Set<number>()
-    let hasQuorumLoss = false
-    for (let group = 0; group < this.groups.length; group++) {
-      const isQuorumLost = !this.#hasSeenQuorum(this.groups[group]!, oldestMs)
-      if (isQuorumLost && this.#quorumLost[group] === 0) {
-        this.counters.lapses++
-        this.onTopologyChange(nowMs)
-      }
-      if (!isQuorumLost && this.#quorumLost[group] === 1) recovered.add(group)
-      if (isQuorumLost !== (this.#quorumLost[group] === 1)) this.version++
-      this.#quorumLost[group] = isQuorumLost ? 1 : 0
-      hasQuorumLoss ||= isQuorumLost
-    }
-    this.hasQuorumLoss = hasQuorumLoss
-    this.counters.quorumsRegained += recovered.size
-    this.checkTransition(nowMs)
-    // The unreachable owners may have followed another primary in the meantime.
-    if (recovered.size > 0) this.recoverGroups(recovered)
-  }
-
-  /** Whether a quorum of the owners of every owned slot has been seen since `oldestMs`. */
-  hasSeenQuorums(oldestMs: number): boolean {
-    return !this.hasQuorumLoss && this.groups.every((group) => this.#hasSeenQuorum(group, oldestMs))
-  }
-
-  #hasSeenQuorum({ acksForQuorum, peerIds }: Group, oldestMs: number): boolean {
-    let seen = 0
-    for (const id of peerIds) if (this.#isWritable(id) && this.#liveness.lastSeenMs(id) >= oldestMs) seen++
-    return seen >= acksForQuorum
-  }
-
   /** Called when a node joins, leaves or becomes unreachable. */
   onTopologyChange(nowMs: number): void {
     this.#topologyChangedMs = nowMs
@@ -330,11 +185,6 @@ export class SlotRoles {
     this.isInTransition = false
   }
 
-  /** After a process stall, delays the next check so that pending input is read before any peer is considered silent. */
-  onPause(nowMs: number): void {
-    this.#checkedMs = nowMs + RESUME_GRACE_MS
-  }
-
   /** Does any node serve the slot, as far as this node knows? */
   isServed(slot: number): boolean {
     const role = this.roles[slot]
@@ -342,7 +192,7 @@ export class SlotRoles {
   }
 
   isQuorumLost(slot: number): boolean {
-    return this.shardAt(slot)?.isQuorumLost ?? this.#quorumLost[this.groupOf[slot]!] === 1
+    return this.shardAt(slot)?.isQuorumLost === true
   }
 
   /** Can each of the slot's other owners be written to now? */
@@ -364,76 +214,21 @@ export class SlotRoles {
     return this.#liveness.mayBePrimary(id)
   }
 
-  /** Is one of the slot's other owners alive but not yet caught up? */
-  hasCatchingUpOwner(slot: number): boolean {
-    const peerIds = this.ownersOf(slot)
-    return peerIds.some(
-      (id) => id !== this.#selfId && this.#isWritable(id) && !this.#liveness.mayBePrimary(id),
-    )
-  }
-
-  /** A slot that this node is still recovering, or -1. Cheap enough to call per request. */
-  get recoveringSlot(): number {
-    if (this.#recoveringFrom === SLOT_COUNT) return -1
-    if (this.roles[this.#recoveringFrom] === RECOVERING) return this.#recoveringFrom
-    const slot = this.roles.indexOf(RECOVERING, this.#recoveringFrom)
-    this.#recoveringFrom = slot === -1 ? SLOT_COUNT : slot
-    return slot
-  }
-
-  noteRecovered(slot: number): void {
-    if (this.roles[slot] !== RECOVERING) return
-    if (this.primaryId(slot) !== this.#selfId) assertionFailed('Only the primary serves a slot.', { slot })
-    if (!this.owns(slot)) assertionFailed('A primary owns its slot.', { slot })
-    if (slot < this.#recoveringFrom) assertionFailed('The search finds every recovering slot.', { slot })
-    this.roles[slot] = SERVING
-    this.version++
-    this.counters.recoveries++
-  }
-
-  /** The slots must be distinct. */
-  noteEachRecovered(slots: readonly number[]): void {
-    const areUniform = slots.length === SLOT_COUNT && isUniform(this.roles) && isUniform(this.primaries)
-    for (const slot of areUniform ? [0] : slots) this.noteRecovered(slot)
-    if (areUniform) this.roles.fill(this.roles[0]!)
-  }
-
-  /** Recovers all replicated slots, which may have had another primary while this node was disconnected or stalled. */
-  recoverAll(): void {
-    this.#recoverWhere((slot) => this.peersOf(slot).length > 0)
-  }
-
-  /** Like `recoverAll`, for the slots of these indexes into `groups`. */
-  recoverGroups(groups: ReadonlySet<number>): void {
-    this.#recoverWhere((slot) => groups.has(this.groupOf[slot]!))
-  }
-
-  /** Recovers the slot again: an owner refused this node's writes, or voted in a higher term. */
-  demote(slot: number): void {
-    if (this.roles[slot] === SERVING) this.demoteEach([slot])
-  }
-
-  /** Bulk version of `demote`. */
-  demoteEach(slots: readonly number[]): void {
-    const isServing = (slot: number): boolean => this.roles[slot] === SERVING
-    const served = (this.isSinglePrimary && slots.some(isServing) ? [...this.roles.keys()] : slots).filter(
-      isServing,
-    )
-    for (const slot of served) this.roles[slot] = RECOVERING
-    this.version++
-    this.#recoveringFrom = 0
-    if (served.length > 0) this.#events.onRecovering(served)
-  }
-
-  #recoverWhere(isAffected: (slot: number) => boolean): void {
-    const slots: number[] = []
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if (isAffected(slot)) slots.push(slot)
-    this.demoteEach(slots)
-  }
-
   primaryId(slot: number): string | undefined {
     const primary = this.primaries[slot]!
     return primary === NO_MEMBER ? undefined : this.table.members[primary]
+  }
+
+  /** The number of slots that this node stores. */
+  get ownedCount(): number {
+    return this.#isOwned.reduce((sum, isOwned) => sum + isOwned, 0)
+  }
+
+  countWithRole(role: number): number {
+    return this.shards.reduce(
+      (sum, { slots }) => sum + (this.roles[slots.first] === role ? slots.size : 0),
+      0,
+    )
   }
 
   owns(slot: number): boolean {
@@ -458,29 +253,6 @@ export class SlotRoles {
       if (owner !== NO_MEMBER && members[owner] === id) return rank
     }
     return -1
-  }
-
-  /**
-   * Whether this sender's replicated writes to the slot may be applied. False while a higher-ranked owner is considered
-   * able to be primary, so two primaries can never both reach a quorum.
-   */
-  acceptsFrom(slot: number, senderId: string): boolean {
-    const { members, copies, owners } = this.table
-    if (this.preferred !== -1 && !this.#liveness.isSlow?.(members[this.preferred]!)) {
-      const preferredId = members[this.preferred]!
-      if (preferredId === senderId) return true
-      if (this.#liveness.mayBePrimary(preferredId)) return false
-    }
-    const isSenderSlow = this.#liveness.isSlow?.(senderId) === true
-    if (isSenderSlow && this.ownersOf(slot).some((id) => this.#isFastAndEligible(id))) return false
-    for (let rank = 0; rank < copies; rank++) {
-      const owner = owners[slot * copies + rank]!
-      if (owner === NO_MEMBER) return false
-      const id = members[owner]!
-      if (id === senderId) return true
-      if (isSenderSlow ? this.#liveness.mayBePrimary(id) : this.#isFastAndEligible(id)) return false
-    }
-    return false
   }
 
   /** Groups slots by their other owners; slots that this node does not own are in a group without peers. */
@@ -509,19 +281,5 @@ export class SlotRoles {
     })
     this.ownsAll = !isOwned.includes(false)
     this.groups = groups
-    this.#quorumLost = new Uint8Array(groups.length)
   }
-}
-
-function firstPrimary(
-  owners: Uint16Array,
-  at: number,
-  copies: number,
-  mayBePrimary: readonly boolean[],
-): number {
-  for (let rank = 0; rank < copies; rank++) {
-    const owner = owners[at + rank]!
-    if (owner !== NO_MEMBER && mayBePrimary[owner]) return owner
-  }
-  return NO_MEMBER
 }

@@ -7,7 +7,7 @@
  * A reset (CLUSTER RESET) has no timeout, and the node is `staying` again once it rejoins.
  *
  * The other nodes stop waiting for the data of a node that leaves, so a persistent node first records its departure
- * (disk/majority-rule.ts). If its disk cannot do that, it quits, and the mesh removes it as a failed node.
+ * (disk/raft-disk.ts). If its disk cannot do that, it quits, and the mesh removes it as a failed node.
  */
 import type { Clock } from '../../scheduling/clock.ts'
 

@@ -4,11 +4,14 @@
  */
 import type { Plan, PlanRange } from '../../placement/plan.ts'
 import type { Span } from '../../tracing/spans.ts'
-import type { CompleteSlots } from '../ownership/complete-slots.ts'
 import type { MeshContext } from '../ownership/context.ts'
 
 export interface RebalanceDeps extends Pick<MeshContext, 'clock' | 'node' | 'selfId'> {
-  readonly completeSlots: Pick<CompleteSlots, 'areComplete' | 'isComplete'>
+  readonly completeSlots: {
+    isComplete(slot: number): boolean
+    /** The range is inclusive. */
+    areComplete(first: number, last: number): boolean
+  }
   /** What this node has received from other copies so far. */
   received(): { readonly keys: number; readonly bytes: number }
 }

@@ -13,11 +13,11 @@ import { verbs } from '../../transport/verbs.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import { type SlottedKey, writeKeyName } from '../peer-port.ts'
-import type { Batches } from '../writes/batches.ts'
+import type { PendingWrites } from '../ports.ts'
 import { findEntry } from './scrub-protocol.ts'
 
 export interface ScrubContext extends MeshContext {
-  readonly batches: Pick<Batches, 'flush' | 'forgetTouched'>
+  readonly batches: Pick<PendingWrites, 'flush' | 'forgetTouched'>
 }
 
 /** Remaining quota for backups of replaced values in one run of `hypercache repair --deep`. */
@@ -135,11 +135,8 @@ export class ScrubRepair {
 
   /** Runs `change` as one command for which no client waits. */
   #write(change: () => void): void {
-    const { batches, effects, space } = this.#context
-    const [countBefore, versionBefore] = [effects.count, space.hlc.last]
     change()
-    effects.endCommand(countBefore, versionBefore)
-    batches.forgetTouched()
+    this.#context.batches.forgetTouched()
   }
 }
 

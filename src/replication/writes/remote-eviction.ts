@@ -34,20 +34,13 @@ interface EvictionDebt {
   retryAtMs: number
 }
 
-/** How the replication core treats a replica that is low on memory. */
-export interface ReplicaPolicy {
-  /** False while this node neither evicts nor receives the deletions of its primary. */
-  sharesEvictions(): boolean
-  /** Whether replicas apply every write, whatever their memory. The primary must then keep itself from outgrowing them. */
-  acceptsAllWrites(): boolean
-}
-
 export class MeshEviction implements RemoteEvictor {
   readonly counters = { requested: 0 }
   pendingBytes = 0
   readonly #eviction: Eviction
   readonly #deps: MeshContext
-  readonly #policy: ReplicaPolicy
+  /** Whether this node's lack of memory may cause evictions elsewhere. */
+  readonly #sharesEvictions: () => boolean
   readonly #debts = new Map<string, EvictionDebt>()
   /** Peers that have reported being full. The value is true if their disk is full. */
   readonly #full = new Map<string, boolean>()
@@ -59,15 +52,15 @@ export class MeshEviction implements RemoteEvictor {
   #isFull = false
   #isDiskFull = false
 
-  constructor(eviction: Eviction, deps: MeshContext, policy: ReplicaPolicy) {
-    this.#policy = policy
+  constructor(eviction: Eviction, deps: MeshContext, sharesEvictions: () => boolean) {
+    this.#sharesEvictions = sharesEvictions
     this.#eviction = eviction
     this.#deps = deps
     deps.handlers.bind('evict', (from, { correlation, fields }) => {
       const [bytes] = fields
       const slots = this.#slotsSharedWith(from.peer.id)
       const freedBytes = eviction.evictFor(slots, bytes)
-      if (policy.acceptsAllWrites()) eviction.limitGrowth(freedBytes)
+      eviction.limitGrowth(freedBytes)
       from.reply(correlation, [freedBytes])
     })
     deps.handlers.bind('out-of-space', (from, { correlation, fields }) => {
@@ -83,7 +76,7 @@ export class MeshEviction implements RemoteEvictor {
   request(slot: number, bytes: number): boolean {
     const id = this.#deps.roles.primaryId(slot)
     // A withdrawn node receives no deletions, so it would keep asking until the primary is empty.
-    if (id === undefined || this.#deps.node.disk?.isWithdrawn || !this.#policy.sharesEvictions()) return false
+    if (id === undefined || this.#deps.node.disk?.isWithdrawn || !this.#sharesEvictions()) return false
     const debt = this.#debtOf(id)
     if (this.#deps.clock.monotonicMs() < debt.retryAtMs) return false
     debt.dueBytes += bytes
@@ -143,7 +136,7 @@ export class MeshEviction implements RemoteEvictor {
   /** Called at the end of each event loop iteration. */
   flush(): void {
     const eviction = this.#eviction
-    const isOver = eviction.isOverLimit() && this.#policy.sharesEvictions()
+    const isOver = eviction.isOverLimit() && this.#sharesEvictions()
     this.#setFull(isOver && !eviction.reclaimMemory())
     if (this.pendingBytes === 0) return
     for (const [id, debt] of this.#debts) {

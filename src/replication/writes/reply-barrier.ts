@@ -2,8 +2,8 @@
  * Holds back the replies to a run of pipelined requests until enough owners have their writes and their reads are
  * confirmed as current.
  *
- * The requests may write to several owner groups, so a barrier can wait for multiple batches as well as ReadIndex
- * confirmations (read-index.ts). It notifies its `BarrierOwner` once, when nothing is outstanding.
+ * The requests may write to several shards, so a barrier can wait for multiple batches as well as ReadIndex
+ * confirmations (read-rounds.ts). It notifies its `BarrierOwner` once, when nothing is outstanding.
  *
  * A forwarded frame carries writes from many clients, possibly at different consistency levels. Writes at level ALL
  * therefore use a nested barrier: a quorum never releases them, and their failure never fails the others.
@@ -31,8 +31,6 @@ export class Barrier {
   hasRefusedReads = false
   /** If false, the owner only needs to learn of failures, so peers may delay their acks. */
   isAwaited = true
-  /** Deadline for retrying uncommitted writes (uncommitted-writes.ts). */
-  deadlineMs: number | undefined = undefined
   readonly #owner: BarrierOwner
   #forAll: Barrier | null = null
   #waitingFor = 0
@@ -51,7 +49,6 @@ export class Barrier {
     if (this.#waitingFor !== 0 || this.#hasFailures)
       assertionFailed('Only a committed barrier may be reused.')
     this.isAwaited = true
-    this.deadlineMs = undefined
     this.#forAll = null
     this.#isSealed = this.#mayHaveEffect = false
   }

@@ -40,7 +40,6 @@ export class BlockingRequests {
       ...deps,
       writer,
       served: this.served,
-      isRefusing: (peerId) => this.undelivered.isRefusing(peerId),
     })
     this.#deps = deps
     this.#keys = new RequestKeys(deps.call)

@@ -14,7 +14,7 @@
  * Otherwise a crash of this node could leave it with the pop applied but the element undelivered, and a job queue would
  * lose that job.
  *
- * On the Raft core, a pop is logged with a receipt, from which any later primary can tell its outcome (forwarding/resolver.ts).
+ * A pop is logged with a receipt, from which any later primary can tell its outcome (forwarding/resolver.ts).
  *
  * While too many replies are unacknowledged, waits neither start nor wake (wait-replies.ts).
  */
@@ -284,7 +284,7 @@ export class LocalWaits {
   onTick(nowMs: number): void {
     const { receipts } = this.#deps
     const last = this.#report
-    if (receipts === undefined || this.#byPeer.size === 0) return
+    if (this.#byPeer.size === 0) return
     const isOutdated = last.marks.some(({ index, shardId }) => receipts.isOutdated(shardId, index))
     if (nowMs < last.atMs + REPORT_INTERVAL_MS && !isOutdated) return
     this.#report = { marks: receipts.ownMarks, atMs: nowMs, isIncomplete: false }

@@ -13,13 +13,9 @@
  * pop with the other replica. Such a wait is in doubt, and its client stays blocked, even past its timeout, until one
  * of these happens:
  *
- * - A new link is up: `cancel-waits` fetches the reply or confirms that nothing was popped.
- * - The primary was killed: once a quorum confirms its successor, the request moves there unless a pop was announced.
- * - An unresponsive primary is replaced: it may have popped, so the outcome is reported as unknown.
+ * - A new link is up: `cancel-waits` fetches the reply.
+ * - The primary has been replaced, or has no reply to fetch: the log says whether there was a pop (forwarding/resolver.ts).
  * - WAIT_MS_MAX elapses: the outcome is reported as unknown.
- *
- * The Raft core needs no such evidence. Once the primary has been replaced, or has no reply to fetch, the log says whether there
- * was a pop (forwarding/resolver.ts).
  */
 import type { Args } from '../../../resp/index.ts'
 import { readFloat, readInteger } from '../../commands/arguments.ts'
@@ -44,7 +40,6 @@ import {
   UNREACHABLE,
 } from '../forwarding/refusals.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import type { Resolver } from '../forwarding/resolver.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isNotPrimary } from '../forwarding/signals.ts'
 import { parseRequest } from '../forwarding/sub-request-sender.ts'
@@ -54,7 +49,6 @@ import { EVERY_WAIT, type LocalWaits } from './local-waits.ts'
 export interface RemoteWaitsDeps extends RoutingDeps {
   readonly writer: RequestWriter
   readonly served: LocalWaits
-  isRefusing(peerId: string): boolean
 }
 
 interface Wait {
@@ -95,8 +89,6 @@ interface Wait {
 
 const DEADLINE_MS = 4000
 const RETRY_DELAY_MS = 50
-/** A failover can be confirmed before this node has redialed the killed primary and learned that it is dead. */
-const REFUSAL_POLLS_MAX = 10
 const TRIES_MAX = 100
 /** A wait fails if no node accepts it within this time. */
 const WAIT_MS_MAX = 10_000
@@ -255,7 +247,7 @@ export class RemoteWaits {
     wait.peerId = peerId
     wait.isServed = false
     wait.doubt = 'none'
-    this.#deps.resolver?.markCommit(wait.mark, first!)
+    this.#deps.resolver.markCommit(wait.mark, first!)
     this.#byId.set(waitId, wait)
     if (peerId !== selfId) {
       const { deadlineMs, generation } = this.#deps.fences.issue(peerId)
@@ -286,12 +278,11 @@ export class RemoteWaits {
     if (!wait.mayPop) return this.#onRefused(wait)
     if (wait.doubt === 'probing' || wait.doubt === 'resolving') return
     wait.doubt = 'probing'
-    const { clock, fences, resolver } = this.#deps
+    const { clock, fences } = this.#deps
     const { waitId, peerId, slots } = wait
     fences.whenReachedOrReplaced(peerId, clock.monotonicMs() + WAIT_MS_MAX, slots, (reason) => {
       if (this.#byId.get(waitId) !== wait || wait.doubt === 'resolving') return
-      if (reason === 'byTerm' && resolver !== undefined) return this.#resolve(resolver, wait)
-      if (reason === 'byTerm') return this.#onPrimaryReplaced(waitId)
+      if (reason === 'byTerm') return this.#resolve(wait)
       if (reason === 'byDeadline') return this.#onUnknownOutcome(wait)
       wait.doubt = 'fetching'
       this.#sendCancel(peerId, waitId)
@@ -299,7 +290,8 @@ export class RemoteWaits {
   }
 
   /** The wait's node must be unable to serve it any more. */
-  #resolve(resolver: Resolver, wait: Wait): void {
+  #resolve(wait: Wait): void {
+    const { resolver } = this.#deps
     if (wait.doubt === 'resolving') return
     wait.doubt = 'resolving'
     const { waitId } = wait
@@ -321,15 +313,6 @@ export class RemoteWaits {
         this.#reply(wait, Buffer.from(receipt.reply))
       }
     })
-  }
-
-  #onPrimaryReplaced(waitId: number, polls = 0): void {
-    const { clock, isRefusing } = this.#deps
-    const wait = this.#byId.get(waitId)
-    if (wait === undefined) return
-    if (isRefusing(wait.peerId)) this.#onRefused(wait)
-    else if (polls === REFUSAL_POLLS_MAX) this.#onUnknownOutcome(wait)
-    else clock.after(RETRY_DELAY_MS, () => this.#onPrimaryReplaced(waitId, polls + 1))
   }
 
   /** Handles a wait that the primary did not accept or no longer holds. */
@@ -363,9 +346,7 @@ export class RemoteWaits {
       else wait.isServed = wait.isWrite
       return
     }
-    const { resolver } = this.#deps
-    if (resolver !== undefined && wait.doubt !== 'none' && (hasNoResult(reply) || UNCOMMITTED.equals(reply)))
-      return this.#resolve(resolver, wait)
+    if (wait.doubt !== 'none' && (hasNoResult(reply) || UNCOMMITTED.equals(reply))) return this.#resolve(wait)
     this.#unregister(wait)
     // Each failover starts a new series of retries, or a few in a row would add up to WAIT_MS_MAX.
     if (isNotPrimary(reply) && peerId !== wait.formerPrimaryId) {
@@ -384,7 +365,7 @@ export class RemoteWaits {
   #onForgotten(peerId: string): void {
     for (const wait of [...this.#byId.values()]) {
       if (wait.peerId !== peerId) continue
-      if (wait.mayPop && wait.doubt === 'none' && this.#deps.resolver !== undefined) wait.doubt = 'fetching'
+      if (wait.mayPop && wait.doubt === 'none') wait.doubt = 'fetching'
       this.#sendCancel(peerId, wait.waitId)
     }
   }

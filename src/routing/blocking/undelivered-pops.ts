@@ -102,11 +102,6 @@ export class UndeliveredPops {
     return pop?.reply
   }
 
-  /** Has the peer refused a connection in the last few seconds, as the port of a killed process does? */
-  isRefusing(peerId: string): boolean {
-    return this.#refusing.has(peerId)
-  }
-
   onRefused(peerId: string): void {
     if (this.#refusing.has(peerId)) return
     this.#refusing.set(peerId, this.#deps.clock.monotonicMs())
@@ -157,12 +152,11 @@ export class UndeliveredPops {
   }
 
   #putBack(peerId: string): void {
-    const { groups, resolver, roles, selfId } = this.#deps
+    const { groups, roles, selfId } = this.#deps
     for (const pop of this.#take(peerId).reverse()) {
       const args = inverseOf(pop)!
       // Before it died, the coordinator may have found the reply in the log of the next primary.
-      if (resolver !== undefined && roles.primaryId(groups.slotOf(args[1], 0, args[1].length)) !== selfId)
-        continue
+      if (roles.primaryId(groups.slotOf(args[1], 0, args[1].length)) !== selfId) continue
       this.#discard(peerId, pop.waitId)
       sendSubRequest(this.#deps, pop.caller, true, args[1], args, () => {})
     }

@@ -60,12 +60,11 @@ export function fetchSources(
   request: MultiStepRequest,
   sources: readonly Buffer[],
   onFetched: (error: Buffer | undefined, entries: readonly Buffer[]) => void,
-  name = SOURCES,
 ): void {
   const names = new Set(sources.map((key) => key.toString('latin1')))
   const keys = [...names].map((name) => Buffer.from(name, 'latin1'))
   const { database, clientFlags } = request
-  fetchAllEntries(deps, { name, keys, database, clientFlags }, request, (error, entries) => {
+  fetchAllEntries(deps, { name: SOURCES, keys, database, clientFlags }, request, (error, entries) => {
     onFetched(
       error !== undefined && isUnknownOutcome(error) ? errorReply(UNCOMMITTED_SOURCE) : error,
       entries,

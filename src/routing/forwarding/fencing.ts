@@ -31,9 +31,7 @@
  * The deadline needs no communication, so it works for an isolated coordinator. The other two keep failover fast, and
  * the term also protects against a suspended virtual machine, whose monotonic clock stands still.
  *
- * A write that has already started, or starts under the deposed term, is ordered before every later write by its term
- * and version. That requires the later write to leave a version even if it changes nothing: see
- * replication/reads/orphaned-writes.ts.
+ * A write that has already started precedes every later write in the log, or never commits.
  *
  * EXAMPLE. A is the primary in generation 4, and C forwards `SET k old`.
  *   C -> A   the frame, with generation 4. A is frozen, so the frame waits in its socket.
@@ -44,8 +42,8 @@
  */
 
 import type { MeshContext } from '../../replication/ownership/context.ts'
-import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
-import type { ReadIndex } from '../../replication/reads/read-index.ts'
+import { SERVING } from '../../replication/ownership/slot-roles.ts'
+import type { ReadConfirmations } from '../../replication/ports.ts'
 import { CLOCK_RATE_MIN } from '../../scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -82,7 +80,7 @@ type FenceCallback = (reason: FenceReason) => void
 
 export interface FencingDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
   readonly pool: Pick<Pool, 'announceFencingToken' | 'context' | 'isUp' | 'linkCountTo' | 'request' | 'to'>
-  readonly readIndex: Pick<ReadIndex, 'confirm'>
+  readonly readIndex: Pick<ReadConfirmations, 'confirm'>
 }
 
 /** One attempt to fence the writes that were sent to a peer before the attempt began. */
@@ -101,8 +99,6 @@ interface Probe {
 
 export class Fencing {
   readonly counters = { byDeadline: 0, byLink: 0, byTerm: 0 }
-  /** Recovering slots that a probe waits for. They are recovered first, like those of parked requests. */
-  readonly awaitedSlots = new Set<number>()
   readonly #deps: FencingDeps
   /** For each slot, the generation that began with its last recovery. */
   readonly #recoveredIn = new Float64Array(SLOT_COUNT)
@@ -124,8 +120,6 @@ export class Fencing {
   onTick(nowMs: number): void {
     if (nowMs < this.#tokenDueMs) return
     this.#tokenDueMs = nowMs + TOKEN_INTERVAL_MS
-    // Probes that are still waiting will add their slots again.
-    this.awaitedSlots.clear()
     this.#deps.pool.context.fencingTokenSerial++
   }
 
@@ -135,7 +129,6 @@ export class Fencing {
     this.#lastRecoveredIn = generation
     if (slots.length === SLOT_COUNT) this.#recoveredIn.fill(generation)
     else for (const slot of slots) this.#recoveredIn[slot] = generation
-    if (this.awaitedSlots.size > 0) for (const slot of slots) this.awaitedSlots.delete(slot)
     this.#deps.pool.announceFencingToken()
   }
 
@@ -308,11 +301,7 @@ export class Fencing {
     if (slots.length === 0 && !roles.isSinglePrimary) return callback(false)
     // In single-primary mode, one election covers all slots, so confirming one slot confirms them all.
     const checked = slots.length === 0 ? [0] : slots
-    if (checked.some((slot) => roles.roles[slot] !== SERVING)) {
-      if (slots.length <= FEW_SLOTS_MAX)
-        for (const slot of slots) if (roles.roles[slot] === RECOVERING) this.awaitedSlots.add(slot)
-      return callback(false)
-    }
+    if (checked.some((slot) => roles.roles[slot] !== SERVING)) return callback(false)
     readIndex.confirm(
       checked.filter((slot) => roles.peersOf(slot).length > 0),
       callback,

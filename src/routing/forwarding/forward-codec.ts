@@ -25,11 +25,9 @@ const IS_READ = 128
 const IS_FAILOVER = 64
 /** Header flag: the first in a group of retries that one client sends to this node (client-order.ts). */
 const IS_FIRST_RETRY = 32
-/** Header flag: the write is retried on the next primary if it was not replicated to any node (in-doubt-frames.ts). */
-export const IS_REPEATABLE = 16
 /**
  * Header flag: the coordinator recognizes the receiver as the slot's elected primary, which counts as a ReadIndex
- * confirmation (read-index.ts).
+ * confirmation (read-rounds.ts).
  */
 export const HAS_VOTE = 256
 /** Header flag: the coordinator wants to cache the reply (reply-cache/fill-trailer.ts). */
@@ -135,21 +133,6 @@ export function databaseOf(head: number): number {
 
 export function isRead(head: number): boolean {
   return (head & IS_READ) !== 0
-}
-
-export function isRepeatable(head: number): boolean {
-  return (head & IS_REPEATABLE) !== 0
-}
-
-/** Whether any request in the frame is repeatable. The frame must be well-formed. */
-export function hasRepeatable(body: Buffer, start: number, end: number): boolean {
-  for (
-    let at = rawRequestsOffset(body, start, end) - HEAD_BYTES;
-    at >= start + PREFIX_BYTES;
-    at -= HEAD_BYTES
-  )
-    if (isRepeatable(body[at]!)) return true
-  return false
 }
 
 export function hasFailedOver(head: number): boolean {

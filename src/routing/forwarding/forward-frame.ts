@@ -2,9 +2,10 @@
  * Data structures for a forward frame: the requests sent to one node in one event loop iteration, kept until all have
  * replies.
  */
+
+import { SlotSet } from '../../replication/raft/slot-set.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import type { Session, SessionConnection, SessionTracer } from '../../session/session.ts'
-import { SlotSet } from '../../shard/slot-set.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Span } from '../../tracing/spans.ts'
 import type { Traceparent } from '../../tracing/traceparent.ts'
@@ -16,10 +17,10 @@ export interface Tries {
   readonly sinceMs?: number
   /** The primary, if any, that stopped responding while it may have been running the request. */
   readonly unresponsiveId: string | undefined
-  /** The primary that crashed before this write was replicated to any other node (in-doubt-frames.ts). */
-  readonly crashedId?: string
   /** The primary that has lost this write once, as a later one has established (resolver.ts). */
   readonly lostById?: string
+  /** This process was suspended while the request was in flight. Its client may have given up, and written the key again. */
+  readonly wasSuspended?: true
   /** How often a primary has refused the write because its permit was no longer valid (fencing.ts). */
   readonly fencedCount?: number
   /** The `order` of the first attempt. Set only on retries. */
@@ -65,7 +66,7 @@ export interface ForwardItem {
   isOneSlot: boolean
   /** The request is unlikely to crash a process (see commands/resend-budget.ts) and publishes no message. */
   isPlain: boolean
-  /** On the Raft core, whatever the request changes or publishes is in its log entry. Without a receipt, it has had no effect. */
+  /** Whatever the request changes or publishes is in its log entry. Without a receipt, it has had no effect. */
   isFullyLogged: boolean
   /** The receiver wants to cache the reply. Only the first attempt is a fill, because a retry may go to another node. */
   isFill: boolean

@@ -15,7 +15,7 @@ import type { Executor } from '../../commands/execute.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
-import type { ReadConfirmations, ReceivedWrites, Terms } from '../../replication/ports.ts'
+import type { ReadConfirmations, ReplicaState } from '../../replication/ports.ts'
 import { dropFirst } from '../../scheduling/reused-lists.ts'
 import type { ScriptCache } from '../../scripting/script-cache.ts'
 import type { RequestRouter } from '../../session/request-router.ts'
@@ -39,7 +39,6 @@ import { Fencing, type IssuedPermit } from './fencing.ts'
 import {
   EARLY_BYTES,
   frameNumberOf,
-  hasRepeatable,
   idOfClient,
   lastAcceptedOf,
   parseEarlyPrefix,
@@ -54,7 +53,6 @@ import {
   type RespondForwarded,
 } from './forwarded-requests.ts'
 import { FrameOrder } from './frame-order.ts'
-import { InDoubtFrames } from './in-doubt-frames.ts'
 import { ReplyBacklog } from './reply-backlog.ts'
 import { type ForwardOutcome, fetchDepthFor } from './reply-fetcher.ts'
 import { type ReceiptLog, Resolver } from './resolver.ts'
@@ -67,15 +65,12 @@ export interface ProtocolDeps extends MeshContext {
   readonly pool: Pool
   readonly executor: Executor
   readonly dispatch: Dispatch
-  readonly replica: ReceivedWrites
-  readonly claims: Terms
+  readonly replica: ReplicaState
   readonly readIndex: ReadConfirmations
-  /** Undefined on the legacy core, which has no log. */
-  readonly receipts?: ReceiptLog | undefined
+  readonly receipts: ReceiptLog
   readonly leases: GrantedLeases
   readonly held: HeldLeases
   readonly tracer: ForwardTracer | null
-  memberIds(): Iterable<string>
   /** Calls `run` after the current event loop iteration, once no long-running script is active. */
   soon(run: () => void): void
 }
@@ -113,9 +108,8 @@ export class ForwardProtocol {
   readonly backlog: ReplyBacklog
   readonly host: ForwardedHost
   readonly refused: RefusedClients
-  readonly inDoubt: InDoubtFrames
   readonly fencing: Fencing
-  readonly resolver: Resolver | undefined
+  readonly resolver: Resolver
   readonly #deps: ProtocolDeps
   readonly #listeners: RequestListeners
   readonly #early: EarlyReplies
@@ -150,11 +144,9 @@ export class ForwardProtocol {
     this.#early = new EarlyReplies(clock.wallMs())
     this.#order = new FrameOrder((peerId) => pool.isUp(peerId))
     this.refused = new RefusedClients(roles, clock.pausableMs)
-    this.inDoubt = new InDoubtFrames(deps)
     this.fencing = new Fencing(deps)
-    this.resolver =
-      deps.receipts && new Resolver({ ...deps, receipts: deps.receipts, onResolved: listeners.onResolved })
-    this.forwards = this.#makeForwards(deps, this.inDoubt, this.fencing)
+    this.resolver = new Resolver({ ...deps, onResolved: listeners.onResolved })
+    this.forwards = this.#makeForwards(deps, this.fencing)
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES, new SlabPool(SLABS_MAX, SMALL_SLAB_BYTES)),
       leases,
@@ -187,20 +179,17 @@ export class ForwardProtocol {
     this.#bind(deps.handlers)
   }
 
-  #makeForwards(deps: ProtocolDeps, inDoubt: InDoubtFrames, fences: Fencing): Forwards {
-    const { claims, node, pool, roles, selfId } = deps
+  #makeForwards(deps: ProtocolDeps, fences: Fencing): Forwards {
+    const { node, pool, replica, roles, selfId } = deps
     return new Forwards({
       ...deps,
-      inDoubt,
       fences,
       resolver: this.resolver,
       pausableMs: deps.clock.pausableMs,
-      // In sharded mode, every node would have to broadcast which frames it has accepted from every other node.
-      mayRepeat: () => this.resolver === undefined && roles.isSinglePrimary && !pool.context.identity.isEdge,
       votesFor: (peerId, slot) =>
         roles.isSinglePrimary && roles.ownsAll
-          ? claims.allSlotsTermOf(peerId) !== 0
-          : roles.owns(slot) && claims.isInformed(slot) && claims.holderOf(slot) === peerId,
+          ? replica.followsInAllSlots(peerId)
+          : roles.owns(slot) && replica.holderOf(slot) === peerId,
       request: (peerId, previous, body, length, callback, permit) => {
         if (peerId === selfId) this.#runLocally(body, length, callback)
         else this.#request(peerId, previous, body, length, callback, permit)
@@ -300,11 +289,7 @@ export class ForwardProtocol {
       const { generation, id } = from.peer
       if (rawRequestsOffset(bytes, start, end) < 0) return from.fail(correlation, MALFORMED_FRAME, true)
       const number = frameNumberOf(bytes, start)
-      if (this.#order.tryAccept(id, generation, previousFrame, number)) {
-        if (!from.peer.isEdge && hasRepeatable(bytes, start, end))
-          this.#deps.pool.context.recordAcceptedFrame(id, generation, number)
-        return this.#onForward(from, arrival)
-      }
+      if (this.#order.tryAccept(id, generation, previousFrame, number)) return this.#onForward(from, arrival)
       this.#outOfOrder.clear()
       writeOutOfOrder(this.#order.lastOf(id, generation), this.#outOfOrder)
       from.reply(correlation, NO_LEASE, this.#outOfOrder.bytes, 0, this.#outOfOrder.length)

@@ -13,8 +13,7 @@
  *
  * Requests are resumed in the middle of other work, such as a slot recovery. A script must not move to the worker
  * thread at that point, because the other work would continue and see its partial writes. Scripts are therefore
- * postponed to the end of the event loop iteration, and all later requests queue behind them. A flush holds requests in
- * the same queue (flush-holds.ts).
+ * postponed to the end of the event loop iteration, and all later requests queue behind them.
  */
 import type { Args } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
@@ -61,8 +60,6 @@ export class Parking {
   /** Schedules `releasePostponed` for the end of the event loop iteration. */
   readonly #onPostponed: () => void
   #hasPostponed = false
-  /** `ending` lasts from `endHold` until the postponed requests run. */
-  #holdStage: 'off' | 'on' | 'ending' = 'off'
   /** The most recently resumed postponed session. The rest of its frame runs ahead of the other sessions. */
   #first: Session | null = null
   readonly #bySession = new Map<Session, Parked>()
@@ -171,22 +168,6 @@ export class Parking {
     return true
   }
 
-  /** Postpones all requests that access keys, until `endHold`. */
-  hold(): void {
-    this.#holdStage = 'on'
-    this.#hasPostponed = true
-    this.#first = null
-  }
-
-  get isHoldEnding(): boolean {
-    return this.#holdStage === 'ending'
-  }
-
-  endHold(): void {
-    this.#holdStage = 'ending'
-    this.#onPostponed()
-  }
-
   /** Whether the session's next request must be parked as POSTPONED. */
   wouldOvertake(session: Session): boolean {
     return this.#hasPostponed && session !== this.#first
@@ -197,11 +178,7 @@ export class Parking {
    * script, `pause` delays the rest until it ends.
    */
   releasePostponed(pause: Pause): void {
-    if (this.#holdStage === 'on') return
-    this.#holdStage = 'off'
     for (const session of this.#postponedSessions()) {
-      // One of these requests may be another flush.
-      if (this.#holdStage !== 'off') break
       if (pause.holds('request')) return pause.run('request', () => this.releasePostponed(pause))
       this.#first = session
       session.maySuspend = true
@@ -210,7 +187,7 @@ export class Parking {
       // After a long script, the rest of its frame may still park.
       pause.run('request', () => this.#dequeueUnlessParked(session))
     }
-    this.#hasPostponed = this.#holdStage !== 'off'
+    this.#hasPostponed = false
     this.#first = null
   }
 

@@ -36,6 +36,7 @@ export function recoveryActionOf(
   const wouldReorder = isOrdered && resolution.hasLaterWrite(client, frame.number, at)
   if (!isWrite) return wouldReorder ? 'refuse' : 'unresolved'
   if (!isFullyLogged) return 'unresolved'
+  if (tries.wasSuspended) return 'refuse'
   const mayHaveCrashedTwo = (tries.lostById ?? frame.peerId) !== frame.peerId
   return wouldReorder || mayHaveCrashedTwo || end - start > RETRY_BYTES_MAX ? 'refuse' : 'resend'
 }

@@ -48,7 +48,6 @@ export const TOO_MANY_WAITING = 'TRYAGAIN too many requests are waiting for slot
 export const OVERLOADED =
   'TRYAGAIN too many requests are waiting for the primary of the slot: nothing was run'
 export const OVERLOADED_REPLY = errorReply(OVERLOADED)
-export const FLUSH_LATE = errorReply('TRYAGAIN the flush has waited too long: nothing was run')
 /** The command may have read an outdated value, and has changed nothing. */
 export const STALE = errorReply('TRYAGAIN the slot moved to another primary: nothing was changed')
 

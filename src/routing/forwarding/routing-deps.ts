@@ -7,12 +7,7 @@ import type { Call } from '../../commands/call.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
-import type {
-  PendingWrites,
-  ReadableCopies,
-  ReadConfirmations,
-  ReceivedWrites,
-} from '../../replication/ports.ts'
+import type { PendingWrites, ReadConfirmations, ReplicaState } from '../../replication/ports.ts'
 import type { Session } from '../../session/session.ts'
 import type { Forwards } from '../forwarding.ts'
 import type { Fencing } from './fencing.ts'
@@ -25,13 +20,11 @@ export interface RoutingDeps extends MeshContext {
   readonly call: Call
   readonly dispatch: Dispatch
   readonly batches: PendingWrites
-  readonly replica: ReceivedWrites
+  readonly replica: ReplicaState
   readonly readIndex: ReadConfirmations
-  /** Both are undefined on the legacy core, which has no log. */
-  readonly receipts?: ReceiptLog | undefined
-  readonly resolver?: Resolver | undefined
+  readonly receipts: ReceiptLog
+  readonly resolver: Resolver
   readonly leases: GrantedLeases
-  readonly copies: ReadableCopies
   readonly forwards: Forwards
   readonly fences: Fencing
   readonly parking: Parking
@@ -42,12 +35,8 @@ export interface RoutingDeps extends MeshContext {
   run(session: Session, args: Args): void
   /** Calls `run` after the current event loop iteration. */
   soon(run: () => void): void
-  /** All reachable peers that may hold data. */
-  reachablePeers(): readonly string[]
   /** The relay next to the peer, if the link to it was relayed and is down. */
   formerRelayTo(peerId: string): string | undefined
-  /** Called after SWAPDB has changed the mapping from logical to physical databases. */
-  onDatabasesSwapped(): void
   /** Called before a client gets the reply to a flush or swap that another node ran on its behalf. */
   onDatabasesChanged(): void
   /** Called before a client gets the result of a request that was blocked at this peer. */

@@ -1,5 +1,5 @@
 /**
- * Splits a request whose keys span several nodes into one sub-request per node, or on the Raft core, per shard.
+ * Splits a request whose keys span several nodes into one sub-request per shard.
  *
  *   MGET a b c d  ->  node 1: MGET a c   ->  [1, 3] \
  *                     node 2: MGET b d   ->  [2, 4] /  [1, 2, 3, 4]

@@ -1,6 +1,6 @@
 /**
  * Holds back the replies to locally executed requests until a quorum has committed their writes or confirmed that this
- * node is still the primary for their reads (read-index.ts). All such replies in one turn share a barrier.
+ * node is still the primary for their reads (read-rounds.ts). All such replies in one turn share a barrier.
  */
 
 import { type Args, ObjectPool } from '../../../resp/index.ts'
@@ -69,7 +69,7 @@ export class TurnBarriers {
     const keys = this.#keys
     keys.read(spec, args)
     this.#unchanged = keys.count === 0 ? null : args
-    if (spec.crossNode === 'all-nodes' && readIndex.confirmsAllReplies) this.#noteServedShards(reliesOnLease)
+    if (spec.crossNode === 'all-nodes') this.#noteServedShards(reliesOnLease)
     if (reliesOnLease) {
       for (let i = 0; i < keys.count; i++)
         if (lease.needsVotes(keys.slots[i]!)) readIndex.noteSlot(keys.slots[i]!)
@@ -78,15 +78,7 @@ export class TurnBarriers {
     const database = space.databaseMap[session.database]!
     for (let i = 0; i < keys.count; i++) {
       const at = keys.positions[i]!
-      readIndex.note(
-        database,
-        args.bytes,
-        args.starts[at]!,
-        args.ends[at]!,
-        keys.slots[i]!,
-        level === 'all',
-        isWrite,
-      )
+      readIndex.note(database, args.bytes, args.starts[at]!, args.ends[at]!, keys.slots[i]!, level === 'all')
     }
   }
 
@@ -119,7 +111,7 @@ export class TurnBarriers {
     const { connection } = session
     const forwarded = connection instanceof Forwarded ? connection : undefined
     const wantsAll = session.writeLevel === 'all'
-    if (forwarded !== undefined && batches.hasTouched && receipts?.writer)
+    if (forwarded !== undefined && batches.hasTouched && receipts.writer)
       forwarded.addReceipt(receipts.writer, length)
     // A request that has changed data must never wait as a read, because a failed read is refused and repeated. So if a
     // script or transaction at level ONE has read above that level, its commit confirms those reads.

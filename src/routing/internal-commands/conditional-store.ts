@@ -1,10 +1,8 @@
 /**
- * Implements the internal commands with which another node writes a key whose primary is this node. `store` sets the
- * key to an entry built by the other node, or removes it. `take` moves another key's value to the key without
- * transferring it: all owners of the destination also own the source, and move the value locally.
+ * Implements the internal command with which another node writes a key whose primary is this node. It sets the key to an
+ * entry built by the other node, or removes it.
  *
  *   store   key condition entry {class event}*           -> the new version token, or nil if the condition fails
- *   take    key condition source version {class event}*  -> likewise, or 0 if the source version differs here
  *
  * The condition is `any`, `absent`, or the version token that the key must have (`KeyState.token`). The write is like
  * any other: it is committed by a quorum, emits keyspace events, and wakes clients blocked on the key.
@@ -20,10 +18,8 @@ import { ByteReader } from '../../store/byte-writer.ts'
 import { STRING_HEAD_BYTES } from '../../store/effects/effect-log.ts'
 import { readEntry } from '../../store/entry-codec.ts'
 import { KeyState } from '../../store/key-state.ts'
-import { tombstoneMovedEntry } from '../../store/moved-entry.ts'
 
 export const STORE = 'MESH-STORE'
-export const TAKE = 'MESH-TAKE'
 export const ANY = 'any'
 export const ABSENT = 'absent'
 /** Passed instead of a condition: the entry is a HyperLogLog to be merged into the key's value. */
@@ -33,9 +29,6 @@ const KEY = 1
 const CONDITION = 2
 const ENTRY = 3
 const EVENTS = 4
-const SOURCE = 3
-const SOURCE_TOKEN = 4
-const TAKE_EVENTS = 5
 const MALFORMED_ENTRY = 'ERR malformed entry'
 
 export class ConditionalStore {
@@ -59,35 +52,10 @@ export class ConditionalStore {
     const database = this.#call.space.databaseMap[session.database]!
     this.#loadKeyState(database, args)
     if (args.text(CONDITION) === MERGE) return this.#merge(session, database, args)
-    if (!this.#meetsCondition(args.text(CONDITION), isRemoval)) return writer.nil()
+    if (!this.#meetsCondition(args.text(CONDITION))) return writer.nil()
     const { length } = writer
     const isDone = isRemoval ? this.#remove(database, args) : this.#put(database, args)
     if (!isDone) return writer.error(MALFORMED_ENTRY)
-    this.#loadKeyState(database, args)
-    writer.bulkText(this.#keyState.token)
-    this.#dispatch.onWritten(session, length)
-  }
-
-  /** Has the same precondition as `store`. The value is neither copied nor sent. */
-  take(session: Session, args: Args): void {
-    const { effects, space } = this.#call
-    const { writer } = session
-    const { bytes } = args
-    const database = space.databaseMap[session.database]!
-    const [start, end] = [args.starts[SOURCE]!, args.ends[SOURCE]!]
-    this.#keyState.load(database, bytes, start, end)
-    const { ref: source, term, version } = this.#keyState
-    if (source === 0 || this.#keyState.token !== args.text(SOURCE_TOKEN)) return writer.integer(0)
-    this.#loadKeyState(database, args)
-    if (this.#keyState.ref === source) return writer.error(MALFORMED_ENTRY)
-    if (!this.#meetsCondition(args.text(CONDITION), false)) return writer.nil()
-    const { length } = writer
-    if (this.#keyState.ref !== 0) space.remove(this.#keyState.ref)
-    const created = space.transfer(source, database, bytes, args.starts[KEY]!, args.ends[KEY]!)
-    tombstoneMovedEntry(space, source, bytes, start, end)
-    space.changed(created)
-    effects.take(created, { database, key: bytes, start, end, version, term, isCopy: false })
-    this.#notifyEach(database, args, TAKE_EVENTS)
     this.#loadKeyState(database, args)
     writer.bulkText(this.#keyState.token)
     this.#dispatch.onWritten(session, length)
@@ -107,22 +75,16 @@ export class ConditionalStore {
     this.#keyState.load(database, args.bytes, args.starts[KEY]!, args.ends[KEY]!)
   }
 
-  /** After `take`, the source key is a tombstone with its old version: its removal is still allowed. */
-  #meetsCondition(condition: string, isRemoval: boolean): boolean {
+  #meetsCondition(condition: string): boolean {
     if (condition === ANY) return true
-    const { presence, term, version } = this.#keyState
-    if (condition === ABSENT) return presence !== 'entry'
-    const isTaken = isRemoval && presence === 'tombstone' && condition === `entry ${version} ${term}`
-    return isTaken || this.#keyState.token === condition
+    return condition === ABSENT ? this.#keyState.presence !== 'entry' : this.#keyState.token === condition
   }
 
   #remove(database: number, args: Args): true {
     const { effects, space } = this.#call
-    const { presence, ref } = this.#keyState
+    const { ref } = this.#keyState
     const [key, start, end] = [args.bytes, args.starts[KEY]!, args.ends[KEY]!]
-    if (presence === 'nothing') return true
-    if (presence === 'tombstone') effects.renewRemoval(database, key, start, end)
-    else {
+    if (ref !== 0) {
       space.remove(ref)
       effects.remove(database, key, start, end)
     }

@@ -5,8 +5,7 @@
  *   versions      key [key ...]                     -> one version token per key
  *   entries       key [key ...]                     -> each entry in replication format, or empty if missing
  *   sources       key [key ...]                     -> like entries, once this node's earlier writes have committed
- *   moving        key                               -> like sources, but only the version token of a large value
- *   store, take   (conditional-store.ts)            -> sets the key to a given entry, or to another key's value
+ *   store         (conditional-store.ts)            -> sets the key to a given entry
  *   shard         (shard-requests.ts)               -> the reply to DBSIZE, FLUSHALL or a similar command, for one shard
  *   transaction   {database key version}* requests  -> the EXEC reply
  *
@@ -22,18 +21,16 @@ import type { CommandSpec } from '../../commands/command-spec.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import { RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { ServingLease } from '../../replication/ports.ts'
-import { writeLiveEntry } from '../../replication/writes/entry-transfer.ts'
-import { waitOf } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import type { Resume } from '../../session/clients.ts'
 import type { Session } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import { TAKE_THRESHOLD_BYTES } from '../../store/effects/effect-log.ts'
+import { writeLiveEntry } from '../../store/effects/full-entries.ts'
 import { TYPE_STREAM } from '../../store/entry.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { streamOf } from '../../store/streams/stream.ts'
-import { Forwarded, writePermitOf } from '../forwarding/forwarded-requests.ts'
+import { writePermitOf } from '../forwarding/forwarded-requests.ts'
 import { POSTPONED, tryAwaitWriteQuorum } from '../forwarding/parking.ts'
 import {
   allNodesError,
@@ -49,14 +46,13 @@ import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isSignalError, refuseOrSignal } from '../forwarding/signals.ts'
 import { findCrossSlotPattern, isSinglePrimary } from '../forwarding/slot-rule.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
-import { ConditionalStore, STORE, TAKE } from './conditional-store.ts'
+import { ConditionalStore, STORE } from './conditional-store.ts'
 import { FETCHED_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
 import { IN_SHARD, runInShard } from './shard-requests.ts'
 
 export const VERSIONS = 'MESH-VERSIONS'
 export const ENTRIES = 'MESH-ENTRIES'
 export const SOURCES = 'MESH-SOURCES'
-export const MOVING = 'MESH-MOVING'
 export const TRANSACTION = 'MESH-TRANSACTION'
 
 const PREFIX = 'MESH-'
@@ -64,8 +60,6 @@ const DASH = 45
 const MULTI = Args.from('MULTI')
 const EXEC = Args.from('EXEC')
 const ARGS_PER_WATCH = 3
-/** The version token of a key with neither an entry nor a tombstone. */
-const UNKNOWN_KEY_TOKEN = 'none 0 0'
 
 const READ_ANY_TYPE = ['GET', 'HGETALL', 'LRANGE 0 -1', 'SMEMBERS', 'ZRANGE 0 -1', 'XRANGE - +']
 const REPLACE = ['DEL', 'SET value']
@@ -78,10 +72,7 @@ const EQUIVALENTS = (
     [VERSIONS, ['WATCH'], 1, Number.POSITIVE_INFINITY],
     [ENTRIES, READ_ANY_TYPE, 1, Number.POSITIVE_INFINITY],
     [SOURCES, READ_ANY_TYPE, 1, Number.POSITIVE_INFINITY],
-    [MOVING, READ_ANY_TYPE, 1, Number.POSITIVE_INFINITY],
     [STORE, REPLACE, 1, 1],
-    [TAKE, REPLACE, 1, 1],
-    [TAKE, [...READ_ANY_TYPE, 'DEL'], 3, 3],
     [TRANSACTION, ['MULTI', 'EXEC'], 0, 0],
   ] as const
 ).map(
@@ -89,7 +80,7 @@ const EQUIVALENTS = (
     [name, requests.map((request) => request.split(' ')), first, last] as const,
 )
 
-/** Detects changes that a key's version does not show (shard-host/watch-history.ts). */
+/** Detects changes that a key's version does not show (replication/host/reads/watch-history.ts). */
 export interface WatchTokens {
   /** Returns the token for a WATCH of a key that has this version token now. */
   extend(versionToken: string, slot: number): string
@@ -98,8 +89,7 @@ export interface WatchTokens {
 
 export interface InternalCommandsDeps extends RoutingDeps {
   lease(): Pick<ServingLease, 'hasLapsed' | 'needsVotes'>
-  /** Undefined on the legacy core. */
-  readonly watchTokens?: WatchTokens | undefined
+  readonly watchTokens: WatchTokens
 }
 
 export class InternalCommands {
@@ -137,11 +127,9 @@ export class InternalCommands {
     const writes = this.#writes
     if (args.is(0, VERSIONS)) this.#replyWithKeys(session, args, false)
     else if (args.is(0, ENTRIES)) this.#replyToRead(session, args)
-    else if (args.is(0, SOURCES)) this.#replyAfterCommit(session, args, false)
-    else if (args.is(0, MOVING)) this.#replyAfterCommit(session, args, true)
+    else if (args.is(0, SOURCES)) this.#replyAfterCommit(session, args)
     else if (args.is(0, STORE) && args.count > 3)
       this.#write(session, args, () => writes.store(session, args))
-    else if (args.is(0, TAKE) && args.count > 4) this.#write(session, args, () => this.#take(session, args))
     else if (args.is(0, TRANSACTION)) this.#runTransaction(session, args)
     else if (args.is(0, IN_SHARD))
       runInShard(this.#deps, session, args, (slots, isWrite) =>
@@ -237,10 +225,7 @@ export class InternalCommands {
   /** Whether the key has changed since it had this version token. `database` is a logical index. */
   isTouched(database: number, key: Buffer, token: string): boolean {
     const now = this.#watchToken(database, key, 0, key.length)
-    const { watchTokens } = this.#deps
-    if (watchTokens !== undefined) return watchTokens.isTouched(database, key, token, now)
-    // A key that was missing and still is has not changed, even if its tombstone was purged meanwhile.
-    return now !== token && !(token.startsWith('none') && now === UNKNOWN_KEY_TOKEN)
+    return this.#deps.watchTokens.isTouched(database, key, token, now)
   }
 
   /** As in Redis, consumer group activity on a watched stream does not abort a transaction. */
@@ -265,7 +250,7 @@ export class InternalCommands {
     if (!this.#replyWithKeys(session, args, true)) return
     if (session.readLevel === 'one') {
       const lease = this.#deps.lease()
-      const isLeaseNeeded = readIndex.confirmsAllReplies && lease.hasLapsed && !settings.allowsStaleReads
+      const isLeaseNeeded = lease.hasLapsed && !settings.allowsStaleReads
       if (isLeaseNeeded && lease.needsVotes(this.#slotOfFirstKey(args)))
         this.#confirmTerm(session, args, length)
       return
@@ -283,20 +268,17 @@ export class InternalCommands {
    * Replies only after pending writes have committed, because the result may be stored on nodes that do not have those
    * writes.
    */
-  #replyAfterCommit(session: Session, args: Args, isMoving: boolean): void {
-    const { batches, readIndex } = this.#deps
-    const { connection } = session
+  #replyAfterCommit(session: Session, args: Args): void {
+    const { batches } = this.#deps
     const { length } = session.writer
-    if (!this.#replyWithKeys(session, args, true, isMoving ? TAKE_THRESHOLD_BYTES : undefined)) return
-    if (isMoving) batches.expedite()
+    if (!this.#replyWithKeys(session, args, true)) return
     batches.flush()
-    if (readIndex.confirmsAllReplies) this.#confirmTerm(session, args, length)
-    else if (connection instanceof Forwarded) batches.joinWaiting(connection.barrierFor(waitOf(false, true)))
+    this.#confirmTerm(session, args, length)
   }
 
   /**
    * Holds the reply, which begins at `length`, until this node is confirmed as the primary, and all that it has read is committed.
-   * Only for the Raft core, where all keys of an admitted request are in one shard.
+   * All keys of an admitted request are in one shard.
    */
   #confirmTerm(session: Session, args: Args, length: number): void {
     this.#deps.readIndex.noteSlot(this.#slotOfFirstKey(args))
@@ -315,31 +297,13 @@ export class InternalCommands {
     if (blocker !== undefined) return void refuseOrSignal(session, blocker)
     const { length } = session.writer
     // A write that changes nothing, for example because its condition fails, has still read the key.
-    if (readIndex.confirmsAllReplies && session.writeLevel !== 'one') readIndex.noteSlot(slot)
+    if (session.writeLevel !== 'one') readIndex.noteSlot(slot)
     write()
     if (readIndex.hasNoted) dispatch.onWritten(session, length)
   }
 
-  /**
-   * Replicates without delay. The source key is removed once a quorum has this write, so an owner that receives it
-   * later would have to fetch the whole value. The Raft core never takes a value from another shard.
-   */
-  #take(session: Session, args: Args): void {
-    if (this.#deps.roles.shards.length > 0) return session.writer.integer(0)
-    this.#deps.batches.expedite()
-    this.#writes.take(session, args)
-  }
-
-  /**
-   * Returns false if the request was refused or parked. For entries of `longBytes` or more, only the version token is
-   * sent.
-   */
-  #replyWithKeys(
-    session: Session,
-    args: Args,
-    wantsEntries: boolean,
-    longBytes = Number.POSITIVE_INFINITY,
-  ): boolean {
+  /** Returns false if the request was refused or parked. */
+  #replyWithKeys(session: Session, args: Args, wantsEntries: boolean): boolean {
     const slots: number[] = []
     for (let i = 1; i < args.count; i++)
       slots.push(this.#deps.space.groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!))
@@ -354,8 +318,8 @@ export class InternalCommands {
     for (let i = 1; i < args.count; i++) {
       if (!wantsEntries) {
         const token = this.#watchToken(session.database, args.bytes, args.starts[i]!, args.ends[i]!)
-        writer.bulkText(this.#deps.watchTokens?.extend(token, slots[i - 1]!) ?? token)
-      } else if ((bytes += this.#writeEntry(session, args, i, longBytes)) > FETCHED_BYTES_MAX) {
+        writer.bulkText(this.#deps.watchTokens.extend(token, slots[i - 1]!))
+      } else if ((bytes += this.#writeEntry(session, args, i)) > FETCHED_BYTES_MAX) {
         // The coordinator would refuse this too, but only after both nodes had buffered all entries.
         writer.truncate(start)
         return refuseOrSignal(session, TOO_LARGE)
@@ -365,15 +329,11 @@ export class InternalCommands {
   }
 
   /** This read is on behalf of a client, so it counts as a hit or a miss. Returns the length of the entry. */
-  #writeEntry(session: Session, args: Args, i: number, longBytes: number): number {
+  #writeEntry(session: Session, args: Args, i: number): number {
     const { space } = this.#deps
     const database = space.databaseMap[session.database]!
     const [start, end] = [args.starts[i]!, args.ends[i]!]
     const ref = space.lookupRead(database, args.bytes, start, end)
-    if (ref !== 0 && space.entries.bytesOf(ref) >= longBytes) {
-      session.writer.bulkText(this.#versionToken(session.database, args.bytes, start, end))
-      return 0
-    }
     this.#entry.clear()
     if (ref !== 0) writeLiveEntry(space, ref, this.#entry)
     session.writer.bulk(this.#entry.bytes, 0, this.#entry.length)

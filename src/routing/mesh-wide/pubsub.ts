@@ -49,8 +49,7 @@ export interface MeshPubsubDeps
       onSent: (isAccepted: boolean) => void,
     ): void
   }
-  /** Undefined on the legacy core. */
-  readonly log: MessageLog | undefined
+  readonly log: MessageLog
   readonly routing: { readonly replyCache: { onDataFrom(peerId: string): void } }
   readonly edge: { readonly relayId: string | undefined } | undefined
 }
@@ -110,8 +109,7 @@ export class MeshPubsub {
   }
 
   onLinkUp(link: Link): void {
-    for (const position of this.#deps.log?.positions ?? [])
-      link.send(verbs.publish, [0], startFrameOf(position))
+    for (const position of this.#deps.log.positions) link.send(verbs.publish, [0], startFrameOf(position))
   }
 
   /** Called when the peers have changed. Without peers, publishing needs no relay and is as cheap as on a standalone node. */

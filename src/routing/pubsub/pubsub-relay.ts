@@ -9,7 +9,7 @@
  * unresponsive node with a full link are counted as dropped. Responsive nodes apply backpressure to publishers
  * (message-queues.ts).
  *
- * Messages from the log of the Raft core may arrive twice (shard-host/pending-messages.ts). Their frames begin with a position,
+ * Messages from the log may arrive twice (replication/host/writes/pending-messages.ts). Their frames begin with a position,
  * which has the form of a message: its channel is the shard ID, and its payload is f64 index | u32 number of the frame in that entry.
  */
 

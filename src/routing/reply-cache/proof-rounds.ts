@@ -6,13 +6,13 @@
  */
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
-import type { ReadIndex } from '../../replication/reads/read-index.ts'
+import type { ReadConfirmations } from '../../replication/ports.ts'
 
 /** In sharded mode, a round costs CPU time for each slot. A pause in proportion limits its share. */
 const SLOTS_PER_PAUSE_MS = 100
 
 export interface ProofRoundsDeps extends Pick<MeshContext, 'clock' | 'roles'> {
-  readonly readIndex: Pick<ReadIndex, 'confirm'>
+  readonly readIndex: Pick<ReadConfirmations, 'confirm'>
 }
 
 type Callback = (isConfirmed: boolean) => void

@@ -1,7 +1,6 @@
 /**
- * Implements the mesh-wide reads DBSIZE, KEYS, RANDOMKEY and SCAN. Each primary replies for its own slots once they are
- * all recovered, so a count during a failover is late rather than wrong. On the Raft core, each shard replies
- * by itself (internal-commands/shard-requests.ts).
+ * Implements the mesh-wide reads DBSIZE, KEYS, RANDOMKEY and SCAN. Each shard replies by itself
+ * (internal-commands/shard-requests.ts), so a count during a failover is late rather than wrong.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
@@ -81,8 +80,7 @@ export class AllNodes {
     const slot = roles.recoveringSlot
     if (slot >= 0) return this.#park(session, args, slot)
     // The coordinator has expected this node to be elected. An empty result would pass for the whole keyspace.
-    if ((roles.isSinglePrimary || roles.shards.length > 0) && roles.roles[0] !== SERVING)
-      return refuseOrSignal(session, NOT_PRIMARY)
+    if (roles.roles[0] !== SERVING) return refuseOrSignal(session, NOT_PRIMARY)
     return !roles.hasQuorumLoss || settings.allowsStaleReads || refuseOrSignal(session, DOWN)
   }
 

@@ -1,5 +1,5 @@
 /**
- * Implements FLUSHDB and FLUSHALL in sharded mode on the Raft core: each shard logs a flush of its own slots.
+ * Implements FLUSHDB and FLUSHALL in sharded mode: each shard logs a flush of its own slots.
  *
  * As in Redis Cluster, the flush is not atomic across shards. But it removes the keys of each slot at exactly one point in time,
  * so a shard that was split meanwhile is flushed through its children. One that was merged with a shard that has already been
@@ -7,7 +7,7 @@
  */
 import { WRITE } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
-import { SlotSet } from '../../shard/slot-set.ts'
+import { SlotSet } from '../../replication/raft/slot-set.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { errorAmong, OK } from '../forwarding/merge-replies.ts'

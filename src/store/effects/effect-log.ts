@@ -63,14 +63,10 @@ export interface Origin {
 
 export class EffectLog {
   isOn = false
-  /** Whether FLUSH and DATABASE_ORDER effects can be replicated. If not, such commands must change key by key. */
-  recordsDatabaseChanges = false
   route: EffectRoute | null = null
   out = new ByteWriter()
   /** Effects recorded since start. Comparing it before and after a command shows whether the handler recorded any. */
   count = 0
-  /** Called for each command with several effects. Their versions are those after `versionBefore`. */
-  onMultipleEffects: ((versionBefore: number) => void) | null = null
   readonly #space: Keyspace
   readonly #head = new EffectHeader()
   /** `recordedBytes` minus the length of `out`. */
@@ -86,11 +82,6 @@ export class EffectLog {
    */
   get recordedBytes(): number {
     return this.#recordedOffset + this.out.length
-  }
-
-  /** A command, transaction or script has ended. The arguments are `count` and the clock's last version at its start. */
-  endCommand(countBefore: number, versionBefore: number): void {
-    if (this.count - countBefore > 1) this.onMultipleEffects?.(versionBefore)
   }
 
   /** Records the request itself as the effect. */
@@ -198,14 +189,6 @@ export class EffectLog {
     this.expire(ref)
   }
 
-  /** Like `renew`, for a key that was removed, has expired or has never existed. */
-  renewRemoval(database: number, key: Uint8Array, start: number, end: number): void {
-    if (!this.isOn) return
-    const expiredMs = this.#space.tombstones!.renew(this.#space, database, key, start, end)
-    if (expiredMs === 0) this.remove(database, key, start, end)
-    else this.#recordWithTime(EFFECT_REMOVE, database, key, start, end, expiredMs)
-  }
-
   /** Call after `space.remove`, with a copy of the key's bytes. */
   remove(database: number, key: Uint8Array, start: number, end: number): void {
     if (!this.isOn) return
@@ -235,7 +218,7 @@ export class EffectLog {
   }
 
   #recordDatabaseChange(verb: number, argument: Uint8Array, slot: number): void {
-    if (!this.isOn || !this.recordsDatabaseChanges) return
+    if (!this.isOn) return
     const { hlc, nowMs, terms } = this.#space
     if (this.route !== null) this.#setWriter(this.route.writerFor(slot))
     this.count++

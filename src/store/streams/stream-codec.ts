@@ -183,14 +183,6 @@ export function areValidEdits({ bytes, count, ends, starts }: Args): boolean {
 }
 
 /**
- * True if the EDIT effect appends an entry. Other edits must be accepted even when memory is full, so consumers can
- * drain a stream.
- */
-export function addsEntry({ bytes, starts }: Args): boolean {
-  return bytes[starts[1]!] === EDIT.append
-}
-
-/**
  * Applies an EDIT effect to the key's entry (`ref` is 0 if there is none) and stamps the change. Returns false if the
  * local value differs from the primary's. It then keeps its old version, so a full copy will replace it.
  */

@@ -1,5 +1,5 @@
 /** Verbs that operate the mesh: membership, failover, health, catalogs, backups and cold starts. */
-import { isBytes, isCount, isFlag, isId, isName, isOneOf, isU32 } from '../../../gossip/index.ts'
+import { isBytes, isCount, isFlag, isId, isName, isU32 } from '../../../gossip/index.ts'
 import { bodyBytesMax, longBodyBytesMax } from '../frame.ts'
 import { empty, isText, notice, tuple } from '../verb-spec.ts'
 
@@ -43,14 +43,6 @@ export const controlVerbs = {
     fields: [],
     bodyBytesMax: 0,
     reply: { fields: tuple<[isServing: boolean, isBehind: boolean]>(isFlag, isFlag), bodyBytesMax: 0 },
-  },
-  /** Ends the receiver's read lease in favor of a preferred primary (mesh/failover/lease-revocation.ts). */
-  stepDown: {
-    number: 123,
-    name: 'step-down',
-    fields: tuple<[successorId: string]>(isId),
-    bodyBytesMax: 0,
-    reply: { fields: tuple<[isServing: boolean]>(isFlag), bodyBytesMax: 0 },
   },
   /** Measures a round trip between two owners, and carries their estimates (mesh/failover/commit-times.ts). */
   commitTime: {
@@ -104,35 +96,6 @@ export const controlVerbs = {
     fields: tuple<[id: number]>(isU32),
   },
   /**
-   * Cold-start recovery (disk/cold-start-recovery.ts). Body: names of the missing nodes, once the sender is refusing requests
-   * because of them. Reply: whether the receiver knows of a mesh, and its persisted membership record as JSON.
-   */
-  coldStart: {
-    number: 103,
-    name: 'cold-start',
-    fields: [],
-    bodyBytesMax: 1024,
-    reply: { fields: tuple<[stage: ColdStartStage]>(isOneOf(...COLD_START_STAGES)), bodyBytesMax },
-  },
-  /** Asks whether the receiver has durably recovered its slots under this configuration (disk/history-checkpoints.ts). */
-  hasRecovered: {
-    number: 107,
-    name: 'has-recovered',
-    waitsForDisk: true,
-    fields: tuple<[configurationHash: number]>(isCount),
-    bodyBytesMax: 0,
-    reply: { fields: tuple<[hasRecovered: boolean]>(isFlag), bodyBytesMax: 0 },
-  },
-  /** disk/disk-majority.ts. Reply: the receiver's highest term before this configuration. Body: its owner history. */
-  ownerHistory: {
-    number: 108,
-    name: 'owner-history',
-    waitsForDisk: true,
-    fields: tuple<[configurationHash: number]>(isCount),
-    bodyBytesMax: 0,
-    reply: { fields: tuple<[priorTerm: number]>(isU32), bodyBytesMax },
-  },
-  /**
    * clocks/clock-reports.ts: the sender's wall time, its mesh time (0: unknown), and how far the receiver's wall clock is ahead of
    * its own. Body: the slots for which it is the acting primary.
    */
@@ -146,18 +109,6 @@ export const controlVerbs = {
   },
   scripts: { ...catalog, number: 70, name: 'scripts', isForEdgeKeys: true },
   libraries: { ...catalog, number: 71, name: 'libraries', isForEdgeKeys: true },
-  /**
-   * Asks whether the receiver holds the keys in the body (script-rollback.ts). The confirmation is a separate verb,
-   * because the sender is paused and ordinary replies are deferred during a pause.
-   */
-  holdsKeys: {
-    ...notice,
-    number: 74,
-    name: 'holds-keys',
-    fields: tuple<[queryId: number]>(isCount),
-    bodyBytesMax,
-  },
-  keysHeld: { ...notice, number: 75, name: 'keys-held', fields: tuple<[queryId: number]>(isCount) },
   /** Membership update for an edge node. Body: the members. */
   members: {
     number: 90,
@@ -169,10 +120,9 @@ export const controlVerbs = {
         order: Uint8Array,
         epoch: number,
         placementMode: string,
-        ringSize: number,
         preferredId: string,
       ]
-    >(isU32, isCount, isBytes(16), isU32, isName(16), isU32, isText(256)),
+    >(isU32, isCount, isBytes(16), isU32, isName(16), isText(256)),
     bodyBytesMax,
     reply: empty,
   },
@@ -194,7 +144,7 @@ export const controlVerbs = {
     fields: [],
     reply: { fields: [], bodyBytesMax: 2 ** 20 },
   },
-  /** What the sender serves (control/service-reports.ts). Body: bitmaps of its primary and its blocked slots. */
+  /** What the sender serves (control/service-reports.ts). Body: a bitmap of its primary slots. */
   serviceReport: {
     number: 83,
     name: 'service-report',

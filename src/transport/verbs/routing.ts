@@ -83,26 +83,6 @@ export const routingVerbs = {
     bodyBytesMax: 0,
     reply: values,
   },
-  /**
-   * Reports the last frame with retryable writes that the sender accepted (in-doubt-frames.ts). Fields: coordinator's
-   * generation, frame number. Body: coordinator's ID.
-   */
-  frameAccepted: {
-    ...notice,
-    number: 60,
-    name: 'frame-accepted',
-    isRoutine: true,
-    fields: tuple<[generation: number, frameNumber: number]>(isCount, isU32),
-    bodyBytesMax: 256,
-  },
-  /** Asks for the last of the sender's frames that a dead primary accepted. Reply: the frame number, or 0 if unknown. */
-  lastAccepted: {
-    number: 61,
-    name: 'last-accepted',
-    fields: tuple<[primaryId: string, generation: number]>(isId, isCount),
-    bodyBytesMax: 0,
-    reply: { fields: tuple<[frameNumber: number]>(isU32), bodyBytesMax: 0 },
-  },
   /** WAIT, sent to a primary (replica-waits.ts). Reply: how many replicas have the primary's writes. */
   countReplicas: {
     number: 58,
@@ -175,50 +155,6 @@ export const routingVerbs = {
     fields: tuple<[count: number]>(isU32),
     bodyBytesMax: longBodyBytesMax,
     reply: undefined,
-  },
-  /**
-   * Flushes a database. Fields: 1-based physical database number (0 = all), version to delete up to (0 = everything
-   * currently present), and a write permit for the latter case (fencing.ts). Reply: the version up to which the
-   * receiver deleted.
-   */
-  flush: {
-    number: 32,
-    name: 'flush',
-    waitsForDisk: true,
-    isPausable: true,
-    fields: tuple<[number: number, version: number, permitGeneration: number, permitDeadlineMs: number]>(
-      isU32,
-      isCount,
-      isCount,
-      isCount,
-    ),
-    bodyBytesMax: 0,
-    reply: { fields: tuple<[version: number]>(isCount), bodyBytesMax: 0 },
-  },
-  /** The logical-to-physical database mapping, one byte per database. Field: version of the mapping. */
-  databaseOrder: {
-    number: 33,
-    name: 'database-order',
-    waitsForDisk: true,
-    isMetadata: true,
-    isPausable: true,
-    fields: tuple<[version: number]>(isCount),
-    bodyBytesMax: 16,
-    reply: empty,
-  },
-  /**
-   * The receiver replies once all of its earlier writes have committed or no longer can. Field: 1 to hold requests for
-   * the sender's flush (flush-holds.ts), 0 to end any such hold.
-   */
-  drain: {
-    number: 34,
-    name: 'drain',
-    isForEdgeKeys: true,
-    kind: 'request',
-    isPausable: true,
-    fields: tuple<[holds: number]>(isU32),
-    bodyBytesMax: 0,
-    reply: empty,
   },
   /** The receiver replies once all earlier messages have been delivered to its subscribers. */
   delivered: {

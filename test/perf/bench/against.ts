@@ -137,7 +137,7 @@ async function* measureMeshLoads({ isWanted, rounds, theirs }: Task): AsyncGener
   }
 }
 
-/** The default mesh at the default levels. With `MESH_CORE=raft`, an older checkout provides the legacy core. */
+/** The default mesh at the default levels. */
 async function* measureDefaultMeshLoads({ isWanted, rounds, theirs }: Task): AsyncGenerator<Measurement> {
   const wanted = PIPELINES.flatMap((pipeline) =>
     (['SET', 'GET'] as const).flatMap((command) =>

@@ -9,7 +9,6 @@ import { randomBytes } from 'node:crypto'
 import { startServer } from '../../../resp/index.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { Log } from '../../../src/log/log.ts'
-import { coreIn } from '../../../src/membership/core-switch.ts'
 import { meshSettings } from '../../../src/membership/settings.ts'
 import { MeshNode } from '../../../src/mesh/node.ts'
 import { MeshStatus } from '../../../src/mesh/status/status.ts'
@@ -53,7 +52,7 @@ function makeNode(port: number, name: string): MeshNode {
     generateId(),
   )
   node.state.port = port
-  const settings = meshSettings(config, node.state.runId, port, HOST, [HOST], '', coreIn(process.env))
+  const settings = meshSettings(config, node.state.runId, port, HOST, [HOST])
   const address = `${HOST}:${settings.busPort}`
   const mesh = new MeshNode(node, settings, {
     monotonicMs: () => performance.now(),

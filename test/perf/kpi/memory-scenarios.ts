@@ -3,7 +3,7 @@
  * cycles and reads the RSS after each cycle.
  *
  * Values of different sizes are interleaved, so surviving values are scattered among freed ones. RSS may be up to twice
- * the data size plus a fixed allowance. In a mesh, tombstones count as data: they last for hours, and
+ * the data size plus a fixed allowance. In a mesh, tombstones count as data, because
  * `allocator_allocated` includes them.
  */
 import { setTimeout as pause } from 'node:timers/promises'

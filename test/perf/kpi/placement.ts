@@ -188,18 +188,18 @@ async function secondNode(cache: Cache): Promise<KpiResult> {
 /** The primary evicts while clients on all nodes rewrite evicted keys and another client adds new keys. */
 async function full(cache: Cache): Promise<KpiResult> {
   const { mesh, task } = cache
-  const recovered = async (): Promise<number> =>
-    (await statPerNode(mesh, 'mesh_slots_recovered')).reduce((sum, count) => sum + count)
+  const electionCount = async (): Promise<number> =>
+    (await statPerNode(mesh, 'mesh_elections_won')).reduce((sum, count) => sum + count)
   const keyCount = keyCountOf(task.isQuick)
-  const before = await recovered()
+  const before = await electionCount()
   const waitMs = await cache.waitDuring(mesh.members, () =>
     loadKeys(mesh.at(1).port, keyCount, VALUE_BYTES, 'new:'),
   )
-  const claimed = (await recovered()) - before
+  const elections = (await electionCount()) - before
   const { failed, wrongNils: misses } = cache
   return {
-    values: { failed, 'slots claimed': claimed, misses, 'wait, ms': waitMs },
-    holds: failed + claimed === 0 && misses > 0,
+    values: { failed, elections, misses, 'wait, ms': waitMs },
+    holds: failed + elections === 0 && misses > 0,
   }
 }
 
@@ -278,7 +278,7 @@ export const rows: readonly Kpi[] = [
   {
     name: 'full-mesh',
     question: 'Errors and elections at maxmemory while 1 M new keys evict the old ones',
-    target: '0 failed, 0 claimed',
+    target: '0 failed, 0 elections',
     placements: ['single-primary'],
     measure: (task) => {
       const maxmemory = String(keyCountOf(task.isQuick) * 160)

@@ -1,18 +1,13 @@
 /**
  * Anti-entropy KPIs: the cost of a cycle when the owners are in sync, and the time to repair owners that have diverged.
  *
- * Two compiled nodes both own every key. One drops a fraction of its keys without tombstones (DEBUG LOSE). MESH REPAIR
+ * Two compiled nodes both own every key. The replica silently drops a fraction of its keys (DEBUG LOSE). MESH REPAIR
  * is then timed and repeated until a cycle finds no difference. DEBUG DIGEST on both nodes verifies the result
  * independently.
  */
+import { readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
-import {
-  type MeshMember,
-  type MeshProcesses,
-  parseStats,
-  SHARDED_FLAGS,
-  withMesh,
-} from '../../support/mesh-processes.ts'
+import { type MeshMember, type MeshProcesses, parseStats, withMesh } from '../../support/mesh-processes.ts'
 import { show } from '../../support/reply.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
 import { loadKeys } from '../bench/load.ts'
@@ -32,18 +27,17 @@ const FLAGS = ['--enable-debug-command', 'local', '--repair-interval', '0']
 const DEADLINE_MS = 120_000
 const POLL_INTERVAL_MS = 10
 
-type Counters = Readonly<Record<'cycles' | 'clean' | 'pulled' | 'pushed' | 'listed' | 'bytes', number>>
+type Counters = Readonly<Record<'cycles' | 'clean' | 'sent' | 'listed' | 'bytes', number>>
 
 async function countersOf(client: RespSocket): Promise<Counters> {
   const stats = parseStats(await client.call('MESH', 'INFO'))
-  const read = (name: string): number => Number(stats.get(`mesh_repair_${name}`))
+  const read = (name: string): number => Number(stats.get(`mesh_${name}`))
   return {
-    cycles: read('cycles'),
-    clean: read('cycles_clean'),
-    pulled: read('keys_pulled'),
-    pushed: read('keys_pushed'),
-    listed: read('keys_listed'),
-    bytes: read('bytes'),
+    cycles: read('repair_cycles'),
+    clean: read('repair_cycles_clean'),
+    sent: read('rebalance_keys_out'),
+    listed: read('sync_keys_compared'),
+    bytes: read('rebalance_bytes_out'),
   }
 }
 
@@ -88,16 +82,23 @@ async function cpuMs(mesh: MeshProcesses): Promise<number> {
   return seconds * 1000
 }
 
-/** Calls `run` with two in-sync nodes and a client connected to the first. */
+/** All bytes that the nodes have written to sockets, including their replies to clients. */
+function writtenBytes({ members }: MeshProcesses): number {
+  const files = members.map(({ server }) => readFileSync(`/proc/${server.pid}/io`, 'latin1'))
+  return files.reduce((sum, text) => sum + Number(/^wchar: (\d+)/m.exec(text)![1]), 0)
+}
+
+/** Calls `run` with two in-sync nodes and a client connected to the primary. */
 async function withEqualOwners(
   { isQuick, log }: Task,
   run: (mesh: MeshProcesses, client: RespSocket, keys: number) => Promise<KpiResult>,
 ): Promise<KpiResult> {
   const keys = isQuick ? KEYS_QUICK : KEYS
   const results: KpiResult[] = []
-  await withMesh(2, [...SHARDED_FLAGS, ...FLAGS], async (mesh) => {
-    await loadKeys(mesh.at(0).port, keys, VALUE_BYTES)
-    const client = await mesh.at(0).connect()
+  await withMesh(2, FLAGS, async (mesh) => {
+    const [primary] = await mesh.primaryAndReplicas()
+    await loadKeys(primary.port, keys, VALUE_BYTES)
+    const client = await primary.connect()
     await untilClean(client)
     log(`${String((await client.call('DBSIZE')).value)} keys at both`)
     results.push(await run(mesh, client, keys))
@@ -109,14 +110,15 @@ async function withEqualOwners(
 function diverged(task: Task): Promise<KpiResult> {
   return withEqualOwners(task, async (mesh, client, keys) => {
     const before = await countersOf(client)
-    const loser = await mesh.at(1).connect()
+    const [, replica] = await mesh.primaryAndReplicas()
+    const loser = await replica.connect()
     const lost = Number((await loser.call('DEBUG', 'LOSE', String(LOST_PERCENT))).value)
     loser.destroy()
     const startMs = performance.now()
     const after = await untilClean(client)
     const seconds = (performance.now() - startMs) / 1000
     const areEqual = (await digestOf(mesh.at(0))) === (await digestOf(mesh.at(1)))
-    const sent = after.pulled + after.pushed - before.pulled - before.pushed
+    const sent = after.sent - before.sent
     const ratio = sent / lost
     return {
       values: {
@@ -137,17 +139,18 @@ function clean(task: Task): Promise<KpiResult> {
     const before = await countersOf(client)
     // MESH INFO costs more than a cycle, so do not poll during the measurement. The baseline is an equal period without
     // cycles.
-    const meanMsOf = async (...args: string[]): Promise<number> => {
-      const startMs = await cpuMs(mesh)
+    const meanCostOf = async (...args: string[]): Promise<{ ms: number; bytes: number }> => {
+      const [startMs, startBytes] = [await cpuMs(mesh), writtenBytes(mesh)]
       for (let cycle = 0; cycle < CLEAN_CYCLES; cycle++) {
         await client.call(...args)
         await pause(CYCLE_MS)
       }
-      return ((await cpuMs(mesh)) - startMs) / CLEAN_CYCLES
+      const bytes = (writtenBytes(mesh) - startBytes) / CLEAN_CYCLES
+      return { ms: ((await cpuMs(mesh)) - startMs) / CLEAN_CYCLES, bytes }
     }
-    const cycleMs = (await meanMsOf('MESH', 'REPAIR')) - (await meanMsOf('PING'))
+    const [busy, idle] = [await meanCostOf('MESH', 'REPAIR'), await meanCostOf('PING')]
+    const [cycleMs, bytes] = [busy.ms - idle.ms, Math.max(0, busy.bytes - idle.bytes)]
     const after = await countersOf(client)
-    const bytes = (after.bytes - before.bytes) / CLEAN_CYCLES
     const areClean = after.clean - before.clean === CLEAN_CYCLES
     return {
       values: { 'CPU time of both owners, ms': Math.max(0, cycleMs), 'bytes on the wire': bytes },
@@ -163,14 +166,14 @@ export const rows: readonly Kpi[] = [
     name: 'repair-diverged',
     question: 'Repair time with 1 % of 1 M keys diverged; keys transferred per diverged key',
     target: '< 30 s (the sync interval); <= 1.2',
-    placements: ['sharded'],
+    placements: ['single-primary'],
     measure: diverged,
   },
   {
     name: 'repair-clean',
     question: 'Cost of an anti-entropy cycle between two identical replicas with 1 M keys',
     target: '< 5 ms CPU, < 1 KiB on the wire',
-    placements: ['sharded'],
+    placements: ['single-primary'],
     measure: clean,
   },
 ]

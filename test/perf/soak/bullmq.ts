@@ -1,7 +1,7 @@
 /*
  * Soak test that runs BullMQ 5 and 6 on three nodes while each node in turn is killed and restarted empty.
  *
- *   npm run soak:bullmq -- [--minutes 10] [--placement sharded] [--core raft] [--rate 60] [--logs]
+ *   npm run soak:bullmq -- [--minutes 10] [--placement sharded] [--rate 60] [--logs]
  *
  * The rate is in jobs per second. `--logs` prints the node logs. Exits with 1 if a job shows one of the anomalies in
  * job-ledger.ts, or if too few jobs were acknowledged.
@@ -19,7 +19,6 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { Redis } from 'ioredis'
-import { CORE_VARIABLE } from '../../../src/membership/core-switch.ts'
 import { eventually } from '../../support/eventually.ts'
 import { type MeshMember, MeshProcesses } from '../../support/mesh-processes.ts'
 import { addressOf, range } from '../../system/libraries/flow.ts'
@@ -44,7 +43,6 @@ const { values: flags } = parseArgs({
   options: {
     minutes: { type: 'string', default: '10' },
     placement: { type: 'string', default: 'auto' },
-    core: { type: 'string' },
     rate: { type: 'string', default: '60' },
     'primary-kills': { type: 'string', default: '0' },
     blackouts: { type: 'string', default: '0' },
@@ -53,7 +51,6 @@ const { values: flags } = parseArgs({
 })
 assert.ok(Number(flags.minutes) > 0 && Number(flags.rate) > 0, '--minutes and --rate take positive numbers')
 process.env.HYPERCACHE_NODE ??= 'dist'
-if (flags.core !== undefined) process.env[CORE_VARIABLE] = flags.core
 
 const hasDisks = Number(flags.blackouts) > 0
 /** Each blackout may stall a job once more, and by default BullMQ fails a job at its second stall without running it. */

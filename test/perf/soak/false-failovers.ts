@@ -12,7 +12,6 @@
 import { spawn } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { type MeshMember, MeshProcesses, parseStats } from '../../support/mesh-processes.ts'
 import { Prng, seedOfRun } from '../../support/prng.ts'
 import { Namespaces } from '../../system/namespaces/namespaces.ts'
@@ -61,10 +60,10 @@ async function sumOf(field: string, members: readonly MeshMember[]): Promise<num
 
 async function soak(mesh: MeshProcesses, seed: number, rate: number, disturb: () => Promise<unknown>) {
   const [primary, ...replicas] = await mesh.primaryAndReplicas()
-  // The winner of an election recovers every slot, so the counters miss no failover, however brief.
+  // The counters miss no failover, however brief.
   const readCounters = async () => ({
-    failovers: (await sumOf('mesh_slots_recovered', replicas)) / SLOT_COUNT,
-    reelections: (await sumOf('mesh_slots_recovered', [primary])) / SLOT_COUNT,
+    failovers: await sumOf('mesh_elections_won', replicas),
+    reelections: await sumOf('mesh_elections_won', [primary]),
     linkTimeouts: await sumOf('mesh_links_timed_out', mesh.members),
   })
   const before = await readCounters()

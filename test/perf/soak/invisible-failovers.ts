@@ -1,5 +1,5 @@
 /*
- * A long run of test/system/process/invisible-failovers.ts: npm run test:long -- raft-failovers
+ * A long run of test/system/process/invisible-failovers.ts: npm run test:long -- invisible-failovers
  */
 import { parseArgs } from 'node:util'
 import { assertFailoversAreInvisible } from '../../system/process/invisible-failovers.ts'

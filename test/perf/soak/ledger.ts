@@ -18,7 +18,7 @@ const LATE_MS = 1000
 /** After this time a write with an unknown outcome has taken effect or never will. */
 const IN_DOUBT_MS = 15_000
 const IN_DOUBT_KEYS_MAX = 20_000
-/** TTL used to clean up a retired key. DEL would leave a tombstone that may be kept for hours; expiry does not. */
+/** TTL used to clean up a retired key. */
 const CLEANUP_TTL_MS = 1000
 /** The `index` of a key that is no longer in use. */
 const RETIRED = -1

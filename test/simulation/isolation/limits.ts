@@ -2,8 +2,8 @@
  * Small limits, which a run of a few thousand requests can reach.
  */
 
-import type { Limits } from '../../../src/shard/limits.ts'
-import type { ShardHost } from '../../../src/shard-host/shard-host.ts'
+import type { ShardHost } from '../../../src/replication/host/shard-host.ts'
+import type { Limits } from '../../../src/replication/raft/limits.ts'
 import type { DataNode } from '../data-node.ts'
 import { fixLimits } from '../raft/scene.ts'
 
@@ -11,7 +11,6 @@ export const LIMITS = ['tombstones', 'hint-count', 'hint-age', 'transfer-rate', 
 export type Limit = (typeof LIMITS)[number]
 
 const DIRECTIVES: Partial<Record<Limit, Readonly<Record<string, string>>>> = {
-  'hint-count': { 'hints-max-count-per-node': '8' },
   'hint-age': { 'hints-max-age': '1' },
   'transfer-rate': { 'rebalance-rate': '256kb', 'rebalance-concurrency': '1' },
   tombstones: { 'tombstones-min-age': '60', 'hints-max-age': '30' },
@@ -28,16 +27,7 @@ export function shrinkInternalLimits(
   valueBytesMax: number,
 ): void {
   if (limits.includes('tombstones')) mesh.tombstones.limits.countMax = 16
-  if (mesh.raft !== undefined) return shrinkShardLimits(mesh.raft.host, limits, valueBytesMax)
-  const { contents, ownerReplies, transfers, writes } = mesh.replication
-  // A window that overflowed without any fault would keep repair busy forever.
-  if (limits.includes('window')) writes.batches.limits.unconfirmedBytesMax = 4000 + 4 * valueBytesMax
-  if (limits.includes('frames')) {
-    // One key per frame, so that a fault can interrupt a transfer between any two keys.
-    transfers.limits.frameBytes = 1
-    ownerReplies.limits.entriesBytes = 1
-    contents.limits.frameBytes = 1
-  }
+  shrinkShardLimits(mesh.core.host, limits, valueBytesMax)
 }
 
 function shrinkShardLimits(host: ShardHost, limits: readonly Limit[], valueBytesMax: number): void {

@@ -7,16 +7,15 @@ import type { DataMesh } from '../data-mesh.ts'
 import { LocalConnection } from '../local-reads/connection.ts'
 
 /** The fields of MESH INFO that count data which is sent outside of normal replication. */
-const SHARED_COUNTERS = [
+const COUNTERS = [
   'mesh_hints_replayed',
   'mesh_repair_keys_pushed',
   'mesh_rebalance_keys_in',
   'mesh_rebalance_keys_out',
+  'mesh_sync_keys_compared',
+  'mesh_syncs_completed',
+  'mesh_syncs_failed',
 ]
-const COUNTERS = {
-  legacy: [...SHARED_COUNTERS, 'mesh_repair_keys_pulled', 'mesh_rebalance_keys_pushed'],
-  raft: [...SHARED_COUNTERS, 'mesh_sync_keys_compared', 'mesh_syncs_completed', 'mesh_syncs_failed'],
-}
 
 export const REPAIR_INTERVAL_SECONDS = 3
 /** Spans two rounds of anti-entropy, and the deadline of a transfer. */
@@ -49,7 +48,7 @@ function readCounters(mesh: DataMesh): Map<string, number> {
   const counters = new Map<string, number>()
   for (const { address, name } of mesh.up) {
     const fields = meshInfoAt(mesh, address)
-    for (const counter of COUNTERS[mesh.core]) {
+    for (const counter of COUNTERS) {
       const at = fields.findIndex(({ value }) => value === counter)
       if (at === -1) throw new Error(`MESH INFO at ${name} has no ${counter}`)
       counters.set(`${counter} at ${name}`, Number(fields[at + 1]!.value))

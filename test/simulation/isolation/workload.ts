@@ -95,7 +95,6 @@ class Isolation implements Workload {
   readonly clients = []
   readonly firstRequests: readonly Request[]
   readonly lastRequests = []
-  readonly purgesTombstones = true
   anomalies: readonly Anomaly[] = []
   /** Grows whenever a fault begins or ends. */
   faultLog: readonly string[] = []

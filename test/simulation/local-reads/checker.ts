@@ -24,8 +24,6 @@ export interface CheckedOperation extends Operation {
   mayBeSharded: boolean
   /** A primary has recently had a wrong clock, and the primary's clock decides when keys expire. */
   mayExpireLate: boolean
-  /** The write may have missed its quorum, and been invisible even to quorum reads until it was replicated again. */
-  mayBeRecommitted: boolean
 }
 
 /** A client of `node` received a write's announcement, as a message or by popping it. */
@@ -151,9 +149,7 @@ class Checker {
     }
     for (const { atMs, cause, isReply, node } of events.sort((a, b) => a.atMs - b.atMs)) {
       const observer = this.#observer(node)
-      if (cause.mayBeRecommitted && atMs < cause.returnedMs)
-        observer.horizonMs.raise(atMs, cause.invokedMs, cause)
-      else this.#show(observer, atMs, cause, isReply && cause.isWrite)
+      this.#show(observer, atMs, cause, isReply && cause.isWrite)
       if (!isReply) continue
       for (const [key, version] of versionsIn(cause)) this.#seen.of(key).raise(atMs, version, cause)
     }

@@ -25,8 +25,6 @@ export class Recorder {
   readonly #lastPrimaryMs: number[][] = []
   #lastShardedMs = NEVER
   #lastSlowClockMs = NEVER
-  #lastRecommitMs = NEVER
-  readonly #recommitCounts: number[] = []
 
   constructor(mesh: DataMesh, boundMs: number) {
     this.#mesh = mesh
@@ -53,7 +51,6 @@ export class Recorder {
       mayBeFromOwnCopy: false,
       mayBeSharded: false,
       mayExpireLate: false,
-      mayBeRecommitted: false,
     }
     this.history.push(operation)
     return operation
@@ -67,7 +64,6 @@ export class Recorder {
     const wasPrimaryOf = (key: string): boolean => lastPrimaryMs![TAGS.indexOf(tagOf(key))]! >= invokedMs
     operation.mayBeFromOwnCopy = !isOrdered && lastPrimaryMs !== undefined && request.keys.some(wasPrimaryOf)
     operation.mayBeSharded = this.#lastShardedMs >= invokedMs - this.#boundMs
-    operation.mayBeRecommitted = this.#lastRecommitMs >= invokedMs
     operation.mayExpireLate = this.#lastSlowClockMs >= invokedMs - Math.max(this.#boundMs, TTL_MS_MAX)
   }
 
@@ -78,9 +74,6 @@ export class Recorder {
       const node = nodes[number]
       if (node === undefined) continue
       const { isSinglePrimary, roles } = node.mesh.roles
-      const renewed = node.mesh.legacy?.uncommitted.counters.renewed ?? 0
-      if (renewed > (this.#recommitCounts[number] ?? 0)) this.#lastRecommitMs = nowMs
-      this.#recommitCounts[number] = renewed
       this.#lastPrimaryMs[number] ??= SLOTS.map(() => NEVER)
       for (let at = 0; at < SLOTS.length; at++) {
         if (roles[SLOTS[at]!] !== SERVING) continue

@@ -1,16 +1,17 @@
 /*
- * A persistent mesh on the Raft core. ../disk.test.ts and the tests of bad disks run on this core too (`raft-disks` in the gate).
+ * What a persistent member keeps across a restart. ../disk.test.ts covers the files, and ../bad-disks.test.ts slow and full disks.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { ORDER_KEY } from '../../../src/replication/host/store/database-order.ts'
 import { isHandoffTarget } from '../../../src/session/client-handoff.ts'
-import { ORDER_KEY } from '../../../src/shard-host/store/database-order.ts'
+import { hashBytes } from '../../../src/store/xxhash.ts'
 import type { DiskImage } from '../../support/simulated-disk.ts'
 import type { Directives } from '../client-fixture.ts'
 import { keyAt, runUntilStable } from '../data-helpers.ts'
 import { BUS_PORT } from '../data-node.ts'
 import { DiskFixture } from '../disk-fixture.ts'
-import { failOver } from '../failover-helpers.ts'
 import { status } from '../operator.ts'
 import { PermanentFaults } from '../permanent-faults.ts'
 import { Scene, type SceneOptions, testIdleAndLoaded } from './scene.ts'
@@ -22,7 +23,7 @@ function withDisks(directives: Directives = {}, options: SceneOptions = {}): Sce
 const EVERYSEC = { appendfsync: 'everysec' }
 
 function memberAt(scene: Scene, number: number): string {
-  return scene.nodeAt(number).mesh.raft!.host.links.self
+  return scene.nodeAt(number).mesh.core.host.links.self
 }
 
 function keysReceivedBy(scene: Scene): number {
@@ -42,7 +43,7 @@ function shutDown(scene: Scene, number: number): void {
   const { core, disk, members, settings } = scene.nodeAt(number).mesh
   let isFinished = false
   members.resign()
-  scene.runUntil('another node is the primary', () => ![settings.id, ''].includes(core.claims.holderOf(0)))
+  scene.runUntil('another node is the primary', () => ![settings.id, ''].includes(core.replica.holderOf(0)))
   scene.runFor(20)
   disk!.disk.finish(() => (isFinished = true))
   scene.runUntil('the log is synced', () => isFinished)
@@ -282,37 +283,21 @@ test('an entry that moves a large value out of a database and then flushes it is
   assert.equal(scene.call(0, 'STRLEN large'), `:${value.length}`)
 })
 
-test('a directory of the legacy core is refused and left intact, with the commands that migrate it', () => {
-  const legacy = new DiskFixture({ size: 1, core: 'legacy' })
-  legacy.call('SET a 1')
-  legacy.losePower()
-  const { image } = legacy.mesh.disks[0]!
+test('a directory of 0.2.0 is refused and left intact, with the commands that migrate it', () => {
   const { mesh } = new Scene(withDisks({}, { size: 1 }))
   mesh.crash(0, true)
+  const image = new Map(mesh.disks[0]!.image)
+  const manifest = Buffer.from(`hypercache 3 ${hashBytes(Buffer.from('{}'), 3)}\n{}\n`)
+  for (const name of image.keys()) if (name.startsWith('manifest')) image.set(name, manifest)
   mesh.disks[0]!.image = image
   assert.throws(() => mesh.start(0), /have format 3, .*hypercache export.*hypercache import/)
   assert.deepEqual(mesh.disks[0]!.image, image)
 })
 
-test('a snapshot ends although its node stops being the primary in the middle of the tombstones', () => {
-  const scene = new Scene(withDisks())
-  const [primary, replica] = scene.roles
-  const { space, state } = scene.nodeAt(primary).node
-  const names = Array.from({ length: 500 }, (_, number) => `{slot}${number + 1}`)
-  scene.fill('{slot}', names.length)
-  scene.call(primary, ['DEL', ...names])
-  const walk = test.mock.method(space.tombstones!, 'walk')
-  scene.mesh.disks[primary]!.syncMsMax = 20
-  scene.nodeAt(primary).save()
-  scene.runUntil('the scan is among the tombstones', () => walk.mock.calls.some(({ result }) => result !== 0))
-  assert.equal(failOver(scene.mesh, primary, replica), 'OK')
-  scene.runUntil('the snapshot is written', () => state.disk!.stats.saves === 1)
-})
-
 test('the disk of a damaged replica gets only the part of an entry that its memory got', () => {
   const scene = new Scene(withDisks())
   const [primary, replica] = scene.roles
-  const { counters, store } = scene.nodeAt(replica).mesh.raft!.host
+  const { counters, store } = scene.nodeAt(replica).mesh.core.host
   scene.call(primary, 'RPUSH list a')
   scene.runFor(100)
   store.remove('\0list')
@@ -334,7 +319,7 @@ test('a swap of databases that is undone within the same record stays undone', (
   scene.runFor(20)
   scene.call(primary, 'SWAPDB 0 1')
   scene.runFor(20)
-  scene.nodeAt(replica).mesh.raft!.host.store.remove(ORDER_KEY)
+  scene.nodeAt(replica).mesh.core.host.store.remove(ORDER_KEY)
   disk.recover()
   scene.runFor(50)
   scene.restart(replica)
@@ -363,7 +348,7 @@ test('a primary that awaits a second copy still does so after a restart', () => 
   start(scene, [replica])
   scene.runUntil(
     'the primary is the only voter',
-    () => scene.nodeAt(primary).mesh.raft!.host.shards.sole?.state.configuration.voters.length === 1,
+    () => scene.nodeAt(primary).mesh.core.host.shards.sole?.state.configuration.voters.length === 1,
   )
   losePower(scene, [replica])
   scene.runFor(60_000)
@@ -425,7 +410,7 @@ test('a switch to sharded mode ends without a missing voter, although a power lo
   scene.mesh.abandon(2)
   scene.runFor(30_000)
   // The epoch of single-primary mode, as if the stored settings were older than the stored shards.
-  membership.generation.agreement.set('placement-epoch', String(members.epoch.number + 2))
+  membership.generation.agreement.set('placement-epoch', String(members.epoch + 1))
   assert.equal(placementController.status.phase, 'single-primary')
   scene.runUntil('it is sharded', () => placementController.status.phase === 'sharded')
 })
@@ -473,7 +458,7 @@ for (const [change, check, expected] of [
   ['ACL SETUSER ada on >secret', 'AUTH ada secret', '+OK'],
 ] as const)
   test(`a single node acknowledges ${change} only once it is on its disk`, () => {
-    const fixture = new DiskFixture({ core: 'raft', size: 1 })
+    const fixture = new DiskFixture({ size: 1 })
     assert.deepEqual(fixture.call(change), ['+OK'])
     fixture.restart()
     assert.deepEqual(fixture.call(check), [expected])
@@ -578,7 +563,7 @@ test('a node that has left and rejoined is not taken as gone, although one that 
   const [outdated, rejoined, ...others] = scene.roles.sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))
   const id = idOf(rejoined)
   const departures = (): boolean[] =>
-    scene.mesh.up.map(({ mesh }) => mesh.raft!.host.directory.hasDeparted(id))
+    scene.mesh.up.map(({ mesh }) => mesh.core.host.directory.hasDeparted(id))
   scene.drain(rejoined)
   scene.runFor(5000)
   assert.deepEqual(departures(), [true, true, true, true])
@@ -640,7 +625,7 @@ test('a node reports once that the shards of a peer contradict its own', () => {
   const [primary, replica] = scene.roles
   const { descriptor } = scene.shardAt(primary)
   const rival = { ...descriptor, id: 'f'.repeat(16) }
-  const { links, outbox } = scene.nodeAt(replica).mesh.raft!.host
+  const { links, outbox } = scene.nodeAt(replica).mesh.core.host
   for (let repeat = 0; repeat < 2; repeat++) {
     const to = links.memberAt(scene.nodeAt(primary).mesh.settings.id)!
     outbox.send(to, { type: 'descriptors', descriptors: [rival], isReplyWanted: false })

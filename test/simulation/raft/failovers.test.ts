@@ -161,7 +161,7 @@ test('a node that was expected to win an election, but has lost, does not report
   const { addresses, world } = scene.mesh
   const [, successorId] = scene
     .nodeAt(standby!)
-    .mesh.raft!.host.directory.desiredOwners(scene.shardAt(standby!).descriptor)
+    .mesh.core.host.directory.desiredOwners(scene.shardAt(standby!).descriptor)
   const lagging = scene.roles.find((number) => scene.nodeAt(number).mesh.settings.id === successorId)!
   const client = scene.connect(standby!)
   world.cut(addresses[primary]!, addresses[lagging]!)
@@ -343,7 +343,7 @@ test('a primary does not spin while a write waits for a lease holder that gets n
   })
   scene.mesh.world.pause(scene.mesh.addresses[replica]!)
   // The link stays up, but the core sends nothing until the replica has identified itself again.
-  scene.nodeAt(primary).mesh.raft!.host.links.onLinkUp(scene.nodeAt(replica).mesh.settings.id)
+  scene.nodeAt(primary).mesh.core.host.links.onLinkUp(scene.nodeAt(replica).mesh.settings.id)
   scene.runFor(2)
   assert.equal(writer.call('SET key value'), '+OK')
 })

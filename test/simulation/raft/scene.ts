@@ -1,11 +1,11 @@
 /*
- * A simulated mesh on the Raft core with the default configuration, and clients that check what it acknowledges.
+ * A simulated mesh with the default configuration, and clients that check what it acknowledges.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Counters } from '../../../src/shard/counters.ts'
-import type { Shard } from '../../../src/shard/shard.ts'
-import type { ShardHost } from '../../../src/shard-host/shard-host.ts'
+import type { ShardHost } from '../../../src/replication/host/shard-host.ts'
+import type { Counters } from '../../../src/replication/raft/counters.ts'
+import type { Shard } from '../../../src/replication/raft/shard.ts'
 import { connect, type Directives } from '../client-fixture.ts'
 import { runUntil, runUntilStable } from '../data-helpers.ts'
 import { DataMesh, type DataMeshOptions } from '../data-mesh.ts'
@@ -34,12 +34,11 @@ export class Scene {
     this.isLoaded = isLoaded
     this.mesh = new DataMesh({
       seed: Number(process.env.SEED ?? 1),
-      core: 'raft',
       size: 3,
       replicationFactor: 3,
       areDatagramsBlocked: false,
       directivesOf: () => directives,
-      onNode: ({ mesh }) => fixLimits(mesh.raft!.host, limits),
+      onNode: ({ mesh }) => fixLimits(mesh.core.host, limits),
       onLine: (_node, line) => this.logLines.push(line),
       ...options,
     })
@@ -70,11 +69,11 @@ export class Scene {
   }
 
   shardAt(number: number): Shard {
-    return this.nodeAt(number).mesh.raft!.host.shards.sole!
+    return this.nodeAt(number).mesh.core.host.shards.sole!
   }
 
   countersAt(number: number): Counters {
-    return this.nodeAt(number).mesh.raft!.host.counters
+    return this.nodeAt(number).mesh.core.host.counters
   }
 
   /** A field of MESH INFO. */

@@ -1,11 +1,11 @@
 /*
- * Sharded mode on the Raft core, with all 16,384 slots and the default timings.
+ * Sharded mode, with all 16,384 slots and the default timings.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { GROUP_ROLE, roleValue } from '../../../src/config/roles.ts'
-import { nodeOf } from '../../../src/shard/member.ts'
-import type { Shard } from '../../../src/shard/shard.ts'
+import { nodeOf } from '../../../src/replication/raft/member.ts'
+import type { Shard } from '../../../src/replication/raft/shard.ts'
 import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import type { Directives } from '../client-fixture.ts'
 import { keyAt, runUntilStable, SHARDED, withoutRelays } from '../data-helpers.ts'
@@ -21,14 +21,14 @@ function shardedScene(size: number, directives: Directives = {}, options: SceneO
 }
 
 function hostAt(scene: Scene, number: number) {
-  return scene.nodeAt(number).mesh.raft!.host
+  return scene.nodeAt(number).mesh.core.host
 }
 
 function awaitMerges(scene: Scene): void {
   runUntilStable(scene.mesh)
   const isMerged = (): boolean =>
     scene.mesh.up.every(({ mesh }) => {
-      const { directory, shards } = mesh.raft!.host
+      const { directory, shards } = mesh.core.host
       return shards.all.length === directory.desired.slotSets.length
     })
   assert.ok(scene.mesh.world.runUntil(isMerged, 180_000, 500), 'the shards are merged')
@@ -84,7 +84,7 @@ function groupOf(scene: Scene, number: number): string | undefined {
 function switchTo(scene: Scene, mode: 'sharded' | 'single-primary'): void {
   assert.ok(scene.nodeAt(0).mesh.placementController.setMode(mode))
   scene.runUntil(`the mesh is ${mode}`, () =>
-    scene.mesh.up.every(({ mesh }) => (mesh.raft!.host.shards.sole === undefined) === (mode === 'sharded')),
+    scene.mesh.up.every(({ mesh }) => (mesh.core.host.shards.sole === undefined) === (mode === 'sharded')),
   )
   runUntilStable(scene.mesh)
 }
@@ -106,7 +106,7 @@ test('five nodes split two against three, and a sixth joins: no acknowledged inc
   partition(scene, minority, 'mend')
   runUntilStable(scene.mesh)
   scene.assertNothingLost(joined)
-  assert.ok(scene.mesh.up.every(({ mesh }) => mesh.raft!.host.counters.forcedElectionsWon === 0))
+  assert.ok(scene.mesh.up.every(({ mesh }) => mesh.core.host.counters.forcedElectionsWon === 0))
   assert.ok(!scene.hasReportedLoss)
 })
 
@@ -173,7 +173,7 @@ test('a node joins while another is dead: the copies are restored, and every key
   for (const key of keys(12)) scene.startWriter(1, key)
   scene.mesh.crash(0, false)
   const joined = scene.mesh.addNode()
-  const running = (): string[] => scene.mesh.up.map(({ mesh }) => mesh.raft!.host.links.self)
+  const running = (): string[] => scene.mesh.up.map(({ mesh }) => mesh.core.host.links.self)
   scene.runUntil('every shard has three running voters', () =>
     hostAt(scene, 1).shards.all.every(
       ({ state }) => state.configuration.voters.filter((voter) => running().includes(voter)).length === 3,
@@ -191,7 +191,7 @@ for (const [name, directives] of [
     const scene = new Scene({ size: 5, directives: { placement: 'single-primary', ...directives } })
     for (const [at, key] of keys(10).entries()) scene.startWriter(at % 5, key)
     switchTo(scene, 'sharded')
-    assert.ok(scene.mesh.up.every(({ mesh }) => mesh.raft!.host.shards.led.length > 0))
+    assert.ok(scene.mesh.up.every(({ mesh }) => mesh.core.host.shards.led.length > 0))
     switchTo(scene, 'single-primary')
     assert.deepEqual(
       scene.writers.flatMap(({ errors }) => errors),
@@ -341,7 +341,7 @@ test('a read is not sent again if a later write of its pipeline has an unknown o
   const client = scene.connect(0)
   assert.equal(client.call(`SET ${key} old`), '+OK')
   // As if the logs had been trimmed.
-  for (const { mesh } of scene.mesh.up) mesh.raft!.receipts.after = () => undefined
+  for (const { mesh } of scene.mesh.up) mesh.core.receipts.after = () => undefined
   scene.mesh.world.cut(scene.mesh.addresses[primary!]!, scene.mesh.addresses[0]!)
   client.write(Buffer.from(`GET ${key}\r\nSET ${key} new\r\n`))
   scene.runFor(20)

@@ -4,7 +4,6 @@
  * The full run has every job outside of the long tier, which takes too long for each commit. The gate therefore has a
  * fixed set of jobs, plus one share of the others. The share rotates with the commit.
  */
-import { PASSES_ON_RAFT } from '../raft-suite/known-failures.ts'
 import { git } from '../repository.ts'
 import { DURATIONS } from './durations.ts'
 import { basePathOf, type Job, jobsOf, NODE_WITH_TSX } from './jobs.ts'
@@ -58,19 +57,6 @@ export function fullRunJobs(): Job[] {
       'test/unit/resp/server.test.ts',
       'test/system/process/three-nodes.test.ts',
     ]),
-    testsWith('raft-conformance', 'MESH_CORE=raft', ['test/system/conformance/single-primary.test.ts']),
-    testsWith('raft-sharded-conformance', 'MESH_CORE=raft', ['test/system/conformance/mesh.test.ts']),
-    testsWith('raft-small-node', 'MESH_CORE=raft', ['test/simulation/small-node.test.ts']),
-    testsWith(
-      'raft-disks',
-      'MESH_CORE=raft',
-      [
-        'test/simulation/disk.test.ts',
-        'test/simulation/disk-majority.test.ts',
-        'test/system/process/disk.test.ts',
-      ],
-      [`--test-name-pattern=${PASSES_ON_RAFT}`],
-    ),
     commandJob('bench', 'exclusive', [
       ...NODE_WITH_TSX,
       'test/perf/bench/run.ts',
@@ -123,19 +109,13 @@ export function stagesOf(jobs: readonly Job[]): Job[][] {
 }
 
 /** Runs test files with one more environment variable. */
-function testsWith(
-  name: string,
-  variable: string,
-  files: readonly string[],
-  flags: readonly string[] = [],
-): Job {
+function testsWith(name: string, variable: string, files: readonly string[]): Job {
   return commandJob(name, 'foreground', [
     'env',
     variable,
     ...NODE_WITH_TSX,
     '--test',
     '--test-reporter=spec',
-    ...flags,
     ...files,
   ])
 }

@@ -7,7 +7,6 @@
 import { createHash, randomInt, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { parseJson } from '../../../src/disk/json-validation.ts'
 import { filesBelow, git, ROOT, readText } from '../repository.ts'
 import { DURATIONS_FILE, type Duration } from './durations.ts'
 
@@ -84,7 +83,7 @@ export class Journal {
   static resume(file: string, inputs: Inputs): Journal | string {
     if (!existsSync(file))
       return 'Cannot resume: no earlier run had these arguments. Repeat them, or omit --resume.'
-    const state = parseJson(readFileSync(file, 'utf8')) as State | undefined
+    const state = parseState(readFileSync(file, 'utf8'))
     if (!state?.inputs || !state.passes)
       return `Cannot resume: ${file} is damaged. Omit --resume to start over.`
     const changed = Object.keys({ ...state.inputs, ...inputs }).filter(
@@ -113,5 +112,13 @@ export class Journal {
     const temporary = `${this.#file}.${process.pid}`
     writeFileSync(temporary, JSON.stringify(this.#state), { flush: true })
     renameSync(temporary, this.#file)
+  }
+}
+
+function parseState(text: string): State | undefined {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
   }
 }

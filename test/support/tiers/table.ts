@@ -42,33 +42,25 @@ const FEW_SLOTS = 1024
 const FEWEST_SLOTS = 256
 
 const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: number, seedsLong: number])[] = [
-  ['data', 'data', 30, 1500],
-  ['bank', 'bank', 6, 300],
-  ['switches', 'switches', 6, 300],
+  ['data', 'data', 30, 1900],
+  ['bank', 'bank', 6, 400],
+  ['switches', 'switches', 6, 500],
   ['scenarios', 'data --scenario all', 6, 150],
   ['changes', `data --chaos 30 --kinds ${MEMBERSHIP_FAULTS}`, 4, 60],
   ['busy', `data --kinds ${BUSY_FAULTS}`, 6, 100],
   ['operator', 'data --operator --chaos 40', 10, 200],
   ['forgetting', 'forgetting', 2, 60],
-  ['leases', 'leases', 20, 400],
+  ['leases', 'leases', 20, 500],
   ['tracking', 'tracking', 10, 200],
   ['edges', 'data --edges 4', 4, 60],
   ['balancer', 'data --edges 2 --balancer --slots 32', 2, 60],
-  ['power', 'power', 8, 200],
-  ['liveness', 'liveness --slots 32', 8, 200],
+  ['power', 'power --slots 32', 16, 400],
+  ['liveness', 'liveness --any-shape --slots 32', 16, 400],
   ['graphs', 'graphs --slots 32', 4, 244],
-  ['lost-machine', 'lost-machine', 8, 200],
-  ['local-reads', 'local-reads --slots 32', 16, 300],
+  ['lost-machine', 'lost-machine --slots 32', 16, 400],
+  ['local-reads', 'local-reads --slots 32', 16, 400],
   ['hosts', 'hosts --slots 32', 2, 60],
-  ['raft-isolation', 'isolation --core raft --any-shape --slots 32', 4, 200],
-  ['raft-liveness', 'liveness --core raft --any-shape --slots 32', 8, 200],
-  ['raft-data', 'data --core raft --slots 32', 10, 400],
-  ['raft-bank', 'bank --core raft --slots 32', 4, 100],
-  ['raft-switches', 'switches --core raft --slots 32', 4, 200],
-  ['raft-leases', 'leases --core raft --slots 32', 6, 100],
-  ['raft-local-reads', 'local-reads --core raft --slots 32', 6, 100],
-  ['raft-power', 'power --core raft --slots 32', 8, 200],
-  ['raft-lost-machine', 'lost-machine --core raft --slots 32', 8, 200],
+  ['isolation', 'isolation --any-shape --slots 32', 4, 200],
 ]
 
 /** These KPIs target speeds and slopes at full size, so a quick run cannot evaluate them. */
@@ -97,7 +89,7 @@ function simulations(firstSeed: number, isLong: boolean): Scripts {
     from += count
   }
   const shardSeeds = isLong ? sized(3000, 9000) : 100
-  scripts.shard = `test/unit/shard/fuzz-many.ts --from ${from} --seeds ${shardSeeds}`.split(' ')
+  scripts.shard = `test/unit/raft/fuzz-many.ts --from ${from} --seeds ${shardSeeds}`.split(' ')
   return scripts
 }
 
@@ -120,7 +112,6 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
         'disk-bytes': ['test/perf/soak/disk-bytes.ts'],
       }),
       ...simulations(randomSeed, true),
-      'raft-suite': ['test/support/raft-suite/run.ts'],
       rules: ['test/simulation/many.ts', 'rules', '--slots', '32'],
       kpi: [
         'test/perf/kpi/run.ts',
@@ -142,8 +133,8 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       ],
       'soak:loss': ['test/perf/soak/false-failovers.ts', '--mode=loss', `--minutes=${sized(1, 20)}`],
       'soak:bullmq': ['test/perf/soak/bullmq.ts', `--minutes=${sized(3, 10)}`],
-      'raft-bullmq': ['test/perf/soak/bullmq.ts', '--core=raft', '--primary-kills=20'],
-      'raft-failovers': ['test/perf/soak/invisible-failovers.ts', '--kills=50', '--freezes=20'],
+      'bullmq-failovers': ['test/perf/soak/bullmq.ts', '--primary-kills=20'],
+      'invisible-failovers': ['test/perf/soak/invisible-failovers.ts', '--kills=50', '--freezes=20'],
       blackouts: ['test/perf/soak/bullmq.ts', `--blackouts=${sized(10, 100)}`],
     }),
   },
@@ -166,7 +157,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/unit/resp/',
       'test/unit/scripting/',
       'test/unit/session/',
-      'test/unit/shard/',
+      'test/unit/raft/',
       'test/perf/soak/',
       'test/unit/stats/',
       'test/unit/store/',
@@ -223,7 +214,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
   {
     tier: 'system',
     mode: 'tsx',
-    paths: ['test/perf/kpi/', 'test/unit/shard/mutants.test.ts', 'test/system/conformance/coverage.test.ts'],
+    paths: ['test/perf/kpi/', 'test/unit/raft/mutants.test.ts', 'test/system/conformance/coverage.test.ts'],
   },
   // These need Spin, and only compute.
   { tier: 'system', mode: 'tsx', isBackground: true, paths: ['test/models/'] },
@@ -239,10 +230,6 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/unit/log/simulated-meshes.test.ts',
       'test/unit/node/active-expiry.test.ts',
       'test/unit/placement/ring.test.ts',
-      'test/unit/replication/hand-off.test.ts',
-      'test/unit/replication/schedule.test.ts',
-      'test/unit/replication/slot-recovery.test.ts',
-      'test/unit/replication/takeover.test.ts',
       'test/simulation/atomic-writes.test.ts',
       'test/simulation/long-links.test.ts',
       'test/simulation/owner-changes.test.ts',

@@ -7,15 +7,10 @@ import { unpack } from 'msgpackr'
 import { type ClientOptions, createClient } from '../../../src/client/index.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
-import { MeshProcesses, SHARDED_FLAGS, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses, SHARDED_FLAGS } from '../../support/mesh-processes.ts'
 import { clientOf, keysOf, total } from './clients.ts'
 
-const mesh = await MeshProcesses.start(3, [
-  ...SHARDED_FLAGS,
-  ...STABLE_FLAGS,
-  '--key-groups',
-  'cart:* presets',
-])
+const mesh = await MeshProcesses.start(3, [...SHARDED_FLAGS, '--key-groups', 'cart:* presets'])
 const seed = mesh.at(0)
 const FORWARDED = 'mesh_requests_forwarded:'
 after(() => mesh.kill())

@@ -6,11 +6,11 @@ import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
 import { UNREAD_BYTES_MAX } from '../../../src/session/tracking.ts'
 import { eventually } from '../../support/eventually.ts'
-import { MeshProcesses, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { clientOf, keysOf } from './clients.ts'
 import { Relay } from './relay.ts'
 
-const mesh = await MeshProcesses.start(3, STABLE_FLAGS)
+const mesh = await MeshProcesses.start(3)
 after(() => mesh.kill())
 
 test('a key is read once, until any client changes it', async (t) => {

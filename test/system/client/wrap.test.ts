@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
 import { eventually } from '../../support/eventually.ts'
-import { MeshProcesses, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { clientOf } from './clients.ts'
 import { Relay } from './relay.ts'
 
-const mesh = await MeshProcesses.start(3, STABLE_FLAGS)
+const mesh = await MeshProcesses.start(3)
 const seed = mesh.at(0)
 after(() => mesh.kill())
 

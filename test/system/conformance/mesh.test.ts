@@ -7,7 +7,6 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { coreIn } from '../../../src/membership/core-switch.ts'
 import { type Subject, startBrokeredSubject, startShardedSubject } from '../../support/mesh-subject.ts'
 import { hasRealRedis, startRealCluster } from '../../support/real-redis.ts'
 import { conformance } from './runner.ts'
@@ -89,9 +88,9 @@ const WITHOUT_COPIES = /WATCH notices what a woken client took/
 const NODE_SPECIFIC_CASES =
   /INFO, NODES, SLOTS|the mode is|KEYSINSLOT|still lies|FAILOVER and RESET|in a transaction/
 
-/** The Raft core refuses SWAPDB in sharded mode, as Redis Cluster does. */
+/** SWAPDB is refused in sharded mode, as in Redis Cluster. */
 function isSupported({ run }: Case): boolean {
-  return coreIn(process.env) === 'legacy' || !JSON.stringify(run).includes('SWAPDB')
+  return !JSON.stringify(run).includes('SWAPDB')
 }
 
 function casesOf(families: Readonly<Record<string, readonly Case[]>>): Case[] {

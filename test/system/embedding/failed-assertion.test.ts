@@ -13,13 +13,10 @@ import { Membership } from '../../../gossip/index.ts'
 import { connect } from '../../../resp/index.ts'
 import { AssertionFailure, assertionFailed } from '../../../src/assertion.ts'
 import { type EmbeddedNode, startMesh } from '../../../src/index.ts'
-import { type CoreName, coreIn } from '../../../src/membership/core-switch.ts'
 import { MeshNode } from '../../../src/mesh/node.ts'
-import { Batches } from '../../../src/replication/writes/batches.ts'
-import { Replica } from '../../../src/replication/writes/replica.ts'
+import { ShardHost } from '../../../src/replication/host/shard-host.ts'
+import { Shard } from '../../../src/replication/raft/shard.ts'
 import { Router } from '../../../src/routing/router.ts'
-import { Shard } from '../../../src/shard/shard.ts'
-import { ShardHost } from '../../../src/shard-host/shard-host.ts'
 import { eventually } from '../../support/eventually.ts'
 import { byRank } from './ranks.ts'
 
@@ -39,19 +36,6 @@ const wait: Trigger = async () => {}
 /** The method fails once, at the node that calls it first. The trigger is sent to the primary. */
 type Entry = readonly [where: string, prototype: object, method: string, trigger: Trigger]
 
-const CORE_ENTRIES: Readonly<Record<CoreName, readonly Entry[]>> = {
-  legacy: [
-    ['the frame of a peer', Replica.prototype, 'onEffects', write],
-    ['the end of a round', Batches.prototype, 'flush', write],
-    ['a timer', Batches.prototype, 'onTick', wait],
-  ],
-  raft: [
-    ['the frame of a peer', Shard.prototype, 'step', write],
-    ['the end of a round', ShardHost.prototype, 'flush', write],
-    ['a timer', ShardHost.prototype, 'onTick', wait],
-  ],
-}
-
 const ENTRIES: readonly Entry[] = [
   ['the request of a client', Router.prototype, 'onWritten', write],
   [
@@ -60,7 +44,9 @@ const ENTRIES: readonly Entry[] = [
     'onWritten',
     (node) => fetch(`${node.httpUrl}/set/key/new`, { method: 'POST' }),
   ],
-  ...CORE_ENTRIES[coreIn(process.env)],
+  ['the frame of a peer', Shard.prototype, 'step', write],
+  ['the end of a round', ShardHost.prototype, 'flush', write],
+  ['a timer', ShardHost.prototype, 'onTick', wait],
   ['a datagram', MeshNode.prototype, 'onDatagram', wait],
 ]
 
@@ -111,16 +97,16 @@ test('on assertion failure, the process logs the invariant and its state, and ex
   const source = (path: string): string =>
     JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).href)
   const program = `
-    const { Claims } = await import(${source('replication/ownership/claims.ts')})
+    const { assertionFailed } = await import(${source('assertion.ts')})
     const { MeshReadiness } = await import(${source('mesh/control/readiness.ts')})
     const { freePorts } = await import(${source('embedding/free-ports.ts')})
     const { runNode } = await import(${source('process/run-node.ts')})
-    MeshReadiness.prototype.onTick = () => new Claims(() => {}).promise(5, 'a', 0)
+    MeshReadiness.prototype.onTick = () => assertionFailed('The test wants this.', { slot: 5 })
     const [port, bus] = await freePorts(2)
     await runNode(['--bind=127.0.0.1', '--http=no', '--port=' + port, '--bus-port=' + bus])`
   const cwd = fileURLToPath(new URL('../../../', import.meta.url))
   const argv = ['--import', 'tsx', '--input-type=module', '--eval', program]
   const { status, stderr, stdout } = spawnSync(process.execPath, argv, { cwd, encoding: 'utf8' })
   assert.equal(status, 70, stdout + stderr)
-  assert.match(stdout, /node-failed.*A new promise has a higher term.*slot\\":5/)
+  assert.match(stdout, /node-failed.*The test wants this.*slot\\":5/)
 })

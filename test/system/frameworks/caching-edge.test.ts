@@ -4,14 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { CACHING_EDGE_FLAGS, cacheHitsOf, STABLE_FLAGS, withMesh } from '../../support/mesh-processes.ts'
+import { CACHING_EDGE_FLAGS, cacheHitsOf, withMesh } from '../../support/mesh-processes.ts'
 import { bullmq } from '../libraries/bullmq.ts'
 import { sharedSessions } from '../libraries/express-session.ts'
 import { FlowFixture } from '../libraries/flow.ts'
 import { CELERY, DJANGO, Program, skipReason } from './frameworks.ts'
 
 test('frameworks work through a caching edge node', (context) =>
-  withMesh(3, STABLE_FLAGS, async (mesh) => {
+  withMesh(3, [], async (mesh) => {
     const edge = await mesh.add(CACHING_EDGE_FLAGS)
     await mesh.formed(4)
     const { crossSlotFlows, flows } = bullmq('bullmq')

@@ -14,7 +14,7 @@ const REQUEST = { database: 0, level: undefined } as const
 
 function set(items: HttpItems, request: Partial<SetRequest>): Promise<unknown> {
   const whole = { ...REQUEST, key: Buffer.from('k'), value: Buffer.from('v'), ttlMs: 0, expiresAtMs: 0 }
-  return new Promise((resolve) => items.set({ ...whole, stamp: undefined, ...request }, resolve))
+  return new Promise((resolve) => items.set({ ...whole, ...request }, resolve))
 }
 
 function get(items: HttpItems, request: Partial<GetRequest> = {}): Promise<Record<string, unknown>> {
@@ -47,18 +47,15 @@ test('a key can be set, read with version and expiry, and removed over HTTP', ()
     })
   }))
 
-test('a standalone node serves binary keys and refuses replica writes', () =>
+test('a standalone node serves binary keys', () =>
   withHarness({}, {}, async (harness) => {
     const items = new HttpItems({ host: '127.0.0.1', port: harness.http.port })
     const key = Buffer.from([255, 0, 37])
-    assert.deepEqual(await set(items, { key }), { kind: 'stored', current: undefined })
+    assert.deepEqual(await set(items, { key }), { kind: 'stored' })
     assert.deepEqual(((await get(items, { key })).item as { value: Buffer }).value, Buffer.from('v'))
-    const remove = () =>
-      new Promise((resolve) => items.remove({ ...REQUEST, key, stamp: undefined }, resolve))
-    assert.deepEqual(await remove(), { kind: 'removed', count: 1, current: undefined })
-    assert.deepEqual(await remove(), { kind: 'removed', count: 0, current: undefined })
-    const copy = await set(items, { stamp: { version: 5, term: 1 } })
-    assert.equal((copy as { code?: string }).code, 'NO_MESH')
+    const remove = () => new Promise((resolve) => items.remove({ ...REQUEST, key }, resolve))
+    assert.deepEqual(await remove(), { kind: 'removed', count: 1 })
+    assert.deepEqual(await remove(), { kind: 'removed', count: 0 })
     assert.equal((await get(items, { database: 15 })).kind, 'found')
     items.close()
   }))

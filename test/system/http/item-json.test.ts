@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { GetRequest, RemoveRequest, SetRequest } from '../../../src/http/item-json.ts'
+import type { GetRequest, ItemRequest, SetRequest } from '../../../src/http/item-json.ts'
 import { itemJson, readGet, readRemove, readSet } from '../../../src/http/item-json.ts'
 import { decodeBytes, encodeBytes, readQuery } from '../../../src/http/json-bytes.ts'
 import { foundOf, getQuery, removeQuery, setJson } from '../../support/http-items.ts'
@@ -18,15 +18,9 @@ function errorOf(outcome: unknown): string {
 
 test('a set request with arbitrary bytes round-trips through JSON', () => {
   const requests: SetRequest[] = [
-    { ...COMMON, value: BINARY, ttlMs: 50, expiresAtMs: 0, stamp: undefined },
-    { ...COMMON, value: Buffer.from('grüße'), ttlMs: 0, expiresAtMs: 1.8e12, stamp: undefined },
-    {
-      ...COMMON,
-      value: Buffer.alloc(0),
-      ttlMs: 0,
-      expiresAtMs: 0,
-      stamp: { version: 2 ** 50, term: 2 ** 32 - 1 },
-    },
+    { ...COMMON, value: BINARY, ttlMs: 50, expiresAtMs: 0 },
+    { ...COMMON, value: Buffer.from('grüße'), ttlMs: 0, expiresAtMs: 1.8e12 },
+    { ...COMMON, value: Buffer.alloc(0), ttlMs: 0, expiresAtMs: 0 },
   ]
   for (const request of requests)
     assert.deepEqual(readSet(JSON.parse(JSON.stringify(setJson(request)))), request)
@@ -34,7 +28,7 @@ test('a set request with arbitrary bytes round-trips through JSON', () => {
 
 test('get and delete requests round-trip through a query string', () => {
   const get: GetRequest = { ...COMMON, isOwnCopyEnough: true }
-  const remove: RemoveRequest = { ...COMMON, level: undefined, stamp: { version: 7, term: 0 } }
+  const remove: ItemRequest = { ...COMMON, level: undefined }
   assert.deepEqual(readGet(readQuery(getQuery(get))!), get)
   assert.deepEqual(readRemove(readQuery(removeQuery(remove))!), remove)
 })
@@ -75,11 +69,7 @@ test('a request with an unknown, repeated or invalid field is refused with a rea
     [{ key: '\ud800', value: 'v' }, /key is not utf8/],
     [{ key: 'k', value: 'v', consistency: 'some' }, /one, quorum or all/],
     [{ key: 'k', value: 'v', database: 16 }, /at most 15/],
-    [{ key: 'k', value: 'v', version: 5, term: 1 }, /unless replicate is false/],
-    [{ key: 'k', value: 'v', replicate: false }, /needs its version and term/],
-    [{ key: 'k', value: 'v', replicate: false, version: 0, term: 1 }, /needs its version/],
-    [{ key: 'k', value: 'v', replicate: false, version: 1, term: 1, expiration_ms: 1 }, /needs expires_at/],
-    [{ key: 'k', value: 'v', replicate: 'no' }, /true or false/],
+    [{ key: 'k', value: 'v', version: 5 }, /unknown field 'version'/],
   ]
   for (const [json, why] of wrong) assert.match(errorOf(readSet(json)), why, JSON.stringify(json))
   assert.match(errorOf(readGet(new Map([['kee', 'k']]))), /unknown field/)

@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import test, { after, type TestContext } from 'node:test'
 import { BasicClientSideCache, createClient } from 'redis'
 import { eventually } from '../../support/eventually.ts'
-import { MeshProcesses, STABLE_FLAGS, until } from '../../support/mesh-processes.ts'
+import { MeshProcesses, until } from '../../support/mesh-processes.ts'
 import { primariesOf } from '../process/primaries.ts'
 
-const mesh = await MeshProcesses.start(3, STABLE_FLAGS)
+const mesh = await MeshProcesses.start(3)
 after(() => mesh.kill())
 const [name] = await primariesOf(mesh.at(0), ['k'])
 const primary = mesh.members.find((member) => member.name === name)!

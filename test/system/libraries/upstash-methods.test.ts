@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
 import { Redis } from '@upstash/redis'
-import { MeshProcesses, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { primariesOf } from '../process/primaries.ts'
 
-const mesh = await MeshProcesses.start(3, STABLE_FLAGS)
+const mesh = await MeshProcesses.start(3)
 after(() => mesh.kill())
 const [primary] = await primariesOf(mesh.at(0), ['k'])
 const url = `http://127.0.0.1:${mesh.members.find(({ name }) => name !== primary)!.port + 2000}`

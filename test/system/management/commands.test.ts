@@ -12,12 +12,12 @@ import { createProgram } from '../../../src/process/command-table.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { filesBelow } from '../../support/repository.ts'
-import { disableSlowNodeDemotion } from '../embedding/fixed-ranks.ts'
 import { preferCurrentBuild } from '../process/current-build.ts'
 import { Launched } from '../process/launched.ts'
 import {
   agreed,
   callApi,
+  divided,
   fill,
   get,
   hypercache,
@@ -30,23 +30,27 @@ import {
   until,
 } from './operator.ts'
 
-disableSlowNodeDemotion()
 preferCurrentBuild()
 
 test('status, members, explain and repair inspect and repair a mesh', async () => {
-  await using mesh = await startMesh({ placement: 'sharded', httpItems: true, repair: false, ...NO_EVICTION })
+  await using mesh = await startMesh({
+    placement: 'sharded',
+    enableDebugCommand: 'yes',
+    repair: false,
+    ...NO_EVICTION,
+  })
   const [a, b, c] = mesh.nodes
   await send(
     a,
     ['SET', '--kä', 'v'].map((word) => Buffer.from(word).toString('latin1')),
   )
   const { term, version } = (await agreed(a, '--kä')).owners[0]!.copy!
-  // Each pause of this process degrades the mesh until its slots are recovered.
-  const status = await until(
+  // A new mesh serves before its primary has divided the slots, and each pause of this process degrades it.
+  const expectedStatus = /is ok\. 3 nodes.*\n1 key,[\s\S]*^node-3 +serving +primary +5\d{3} +16384 +1 /m
+  await until(
     () => hypercache(a, 'status'),
-    ({ code }) => code === 0,
+    ({ code, out }) => code === 0 && expectedStatus.test(out),
   )
-  assert.match(status.out, /is ok\. 3 nodes.*\n1 key,[\s\S]*^node-3 +serving +primary +5\d{3} +16384 +1 /m)
   assert.match(
     (await hypercache(a, 'members')).out,
     new RegExp(`^node-2 +up +online +127.0.0.1:${b.port} `, 'm'),
@@ -56,21 +60,16 @@ test('status, members, explain and repair inspect and repair a mesh', async () =
     new RegExp(`primary +string +${term} +${version} `),
   )
 
-  // A minute-old write that only one owner has.
-  await callApi(b, 'POST /internal/set', {
-    key: '{--kä}2',
-    value: 'v',
-    replicate: false,
-    term,
-    version: version - 2 ** 28,
-  })
-  const behind = await hypercache(a, 'explain {--kä}2')
+  const [, replica] = (await agreed(a, '--kä')).owners.map(({ name }) => name)
+  assert.deepEqual(await send(mesh.nodes.find(({ name }) => name === replica)!, ['DEBUG', 'LOSE', '100']), [
+    '1',
+  ])
+  const behind = await hypercache(a, 'explain -- --kä')
   assert.equal(behind.code, 1)
-  assert.match(behind.out, /The last write has not reached node-[13] and node-[13]/)
-  assert.equal(JSON.parse((await hypercache(a, 'repair --slot 0 --json')).out).keysRepaired, 0)
+  assert.match(behind.out, new RegExp(`The last write has not reached ${replica}`))
   const repair = await hypercache(a, 'repair')
-  assert.match(repair.out, /^Repair is complete: 6 comparisons, [2-9] keys sent/)
-  assert.deepEqual([repair.code, (await hypercache(a, 'explain {--kä}2')).code], [0, 0])
+  assert.match(repair.out, /^Repair is complete: 6 comparisons, 1 key sent/)
+  assert.deepEqual([repair.code, (await hypercache(a, 'explain -- --kä')).code], [0, 0])
 
   await c.kill()
   await overviewWhen(a, ({ nodes }) => nodes[2]!.state === 'unreachable')
@@ -122,6 +121,7 @@ test('a drained node that keeps running closes the connections of its clients, a
 test('drain shows progress, and fails if the handover times out', async () => {
   await using mesh = await startMesh({ nodes: 3, placement: 'sharded', replicationFactor: 2 })
   const [a, b] = mesh.nodes
+  await divided(a)
   await fill(a, 2000)
   await callApi(a, 'POST /cluster/rebalance', { paused: true })
   const draining = hypercache(a, 'drain node-2 --force --handover-timeout 3')
@@ -140,6 +140,7 @@ test('drain fails if the node dies during handover, and events do not report a g
     const find = ({ events }: Overview) => events.find(({ text }) => args.test(text))?.text
     return find(await overviewWhen(a, (overview) => find(overview) !== undefined))!
   }
+  await divided(a)
   await fill(a, 2000)
   await eventWith(/joined/)
   await callApi(a, 'POST /cluster/rebalance', { paused: true })

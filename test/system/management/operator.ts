@@ -126,6 +126,16 @@ export function settled(node: Target, count: number): Promise<Overview> {
   )
 }
 
+/** A new sharded mesh serves before its first primary has divided the slots. This waits until each node has its share. */
+export function divided(node: Target): Promise<Overview> {
+  return overviewWhen(node, ({ nodes }) =>
+    nodes.every(
+      ({ primarySlots, stats }) =>
+        primarySlots > 0 && stats?.slotsImporting === 0 && stats.slotsMigrating === 0,
+    ),
+  )
+}
+
 export function agreed(node: Target, key: string): Promise<KeyOwners> {
   return until<KeyOwners>(
     () => get(node, `/cluster/owners/${key}`),

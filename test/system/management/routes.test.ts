@@ -6,11 +6,11 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { type EmbeddedNode, startMesh, startNode } from '../../../src/index.ts'
 import { eventually } from '../../support/eventually.ts'
-import { disableSlowNodeDemotion } from '../embedding/fixed-ranks.ts'
 import {
   agreed,
   type Checked,
   callApi,
+  divided,
   eventsOf,
   fill,
   get,
@@ -20,8 +20,6 @@ import {
   settled,
   until,
 } from './operator.ts'
-
-disableSlowNodeDemotion()
 
 async function pagesOf(node: EmbeddedNode, query: string): Promise<string[][]> {
   const pages: string[][] = []
@@ -50,6 +48,7 @@ test('a mesh is ok as soon as all nodes are serving, before gossip has propagate
 test('one node reports for a whole mesh', async (context) => {
   await using mesh = await startMesh({ nodes: 4, placement: 'sharded', maxmemory: '64mb', ...NO_EVICTION })
   const [a, b, , d] = mesh.nodes
+  await divided(a)
   await fill(b, 300)
 
   await context.test('the overview has the slots, keys, memory and latency of each node', async () => {
@@ -100,12 +99,14 @@ test('one node reports for a whole mesh', async (context) => {
     },
   )
 
-  await context.test('a removed key leaves a tombstone at each owner', async () => {
-    await send(a, ['DEL', 'key:0'])
-    for (const { copy, name } of (await agreed(a, 'key:0')).owners) {
-      assert.equal(copy!.state, 'deleted')
-      assert.equal((await get(mesh.nodes.find((node) => node.name === name)!, '/dist/tombstones')).count, 1)
-    }
+  await context.test('a removed key leaves a tombstone at its primary only', async () => {
+    await send(a, ['CONFIG', 'SET', 'tombstones-min-age', '3600'], ['DEL', 'key:0'])
+    const { owners, summary } = await agreed(a, 'key:0')
+    const counts = owners.map(async ({ name }) => {
+      return (await get(mesh.nodes.find((node) => node.name === name)!, '/dist/tombstones')).count
+    })
+    assert.deepEqual(await Promise.all(counts), [1, 0, 0])
+    assert.match(summary, /deleted|does not exist/)
   })
 
   await context.test('two nodes have the same Merkle tree over the slots that they share', async () => {

@@ -6,10 +6,7 @@ import test from 'node:test'
 import { startMesh, startNode } from '../../../src/index.ts'
 import { LISTED_MAX, PREFIXES_MAX, prefixOf } from '../../../src/mesh/management/key-sizes.ts'
 import type { Top } from '../../../src/mesh/management/reports.ts'
-import { disableSlowNodeDemotion } from '../embedding/fixed-ranks.ts'
 import { type Checked, fill, get, hypercache, send, until } from './operator.ts'
-
-disableSlowNodeDemotion()
 
 const isComplete = ({ keyCount, keysVisited }: Top): boolean => keysVisited === keyCount
 

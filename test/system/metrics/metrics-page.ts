@@ -17,7 +17,9 @@ diagnosis, see the [web UI](web-ui.md), [tracing](tracing.md) and [Troubleshooti
 The alerts and metrics on this page use these terms:
 
 - The **owners** of a key are the nodes of the mesh (cluster) that store it: one primary and its replicas.
-- A **hint** records a write that an unreachable owner missed, so that it can be delivered later.
+- A **shard** is a set of hash slots with one primary and one log of writes.
+- A **sync** brings a replica up to date if the log cannot, by sending the keys that differ.
+- A **hint** is the name of a key that changed while a replica was away. With hints, a sync compares only those keys.
 - The **scrub** is a background scan that compares the values of all copies to detect corruption.
 - A **lease** lets a replica serve reads locally for a short time.
 - A **data node** is any node that is not an [edge node](edge-nodes.md).

@@ -8,7 +8,7 @@ import { Registry } from 'prom-client'
 import { meshMetrics } from '../../../src/metrics/mesh-metrics.ts'
 import { METRIC_PREFIX } from '../../../src/metrics/metric.ts'
 import { diskMetrics, nodeMetrics } from '../../../src/metrics/node-metrics.ts'
-import { MeshProcesses, parseStats, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses, parseStats } from '../../support/mesh-processes.ts'
 import { withHarness } from '../http/http-harness.ts'
 import { metricsPage } from './metrics-page.ts'
 
@@ -67,7 +67,7 @@ test('a node has fewer than two thousand series even after every command was cal
   }))
 
 test('every mesh metric has a sample that matches MESH INFO', async () => {
-  const mesh = await MeshProcesses.start(3, STABLE_FLAGS)
+  const mesh = await MeshProcesses.start(3)
   try {
     const client = await mesh.at(0).connect()
     const stats = parseStats(await client.call('MESH', 'INFO'))

@@ -8,7 +8,6 @@ import { startAgedMesh } from '../../perf/aged/aged-cache.ts'
 import { call, fieldOf } from '../../perf/aged/fill.ts'
 import { LIST_KEY } from '../../perf/aged/profile.ts'
 import { eventually } from '../../support/eventually.ts'
-import { STABLE_FLAGS } from '../../support/mesh-processes.ts'
 
 const PROFILE = {
   keys: 20_000,
@@ -25,7 +24,7 @@ const FREEZE_MS = 600
 test('an aged mesh', async (t) => {
   // All keys of so small a cache have the same age, so allkeys-lru could evict the list.
   const aged = await startAgedMesh(PROFILE, {
-    flags: [...STABLE_FLAGS, '--maxmemory-policy', 'volatile-lru'],
+    flags: ['--maxmemory-policy', 'volatile-lru'],
   })
   t.after(() => aged.stop())
   const mesh = aged.deployment

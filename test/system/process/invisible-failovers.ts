@@ -1,5 +1,5 @@
 /*
- * Kills and freezes the primary of a mesh on the Raft core, and checks that the clients of the other nodes notice nothing.
+ * Kills and freezes the primary of a mesh, and checks that the clients of the other nodes notice nothing.
  *
  * ioredis at a replica and at an edge node, and @upstash/redis at the edge node, run with their default options. Each loop counts
  * in a key of its own, so every reply shows at once whether a write was lost or repeated.
@@ -9,7 +9,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis as UpstashRedis } from '@upstash/redis'
 import { Redis } from 'ioredis'
 import { HTTP_OFFSET } from '../../../src/config/ports.ts'
-import { CORE_VARIABLE } from '../../../src/membership/core-switch.ts'
 import { eventually } from '../../support/eventually.ts'
 import { BROKER_FLAGS, type MeshMember, MeshProcesses } from '../../support/mesh-processes.ts'
 
@@ -177,7 +176,7 @@ async function injectFault(mesh: MeshProcesses, load: Load, isFreeze: boolean): 
 }
 
 export async function assertFailoversAreInvisible(kills: number, freezes: number): Promise<FailoverCounts> {
-  const mesh = await MeshProcesses.start(4, [], NODE_FLAGS, { [CORE_VARIABLE]: 'raft' })
+  const mesh = await MeshProcesses.start(4, [], NODE_FLAGS)
   const load = new Load()
   try {
     const survivors = [mesh.at(2), mesh.at(3)]

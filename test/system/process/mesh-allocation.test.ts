@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { type MeshMember, MeshProcesses, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { type MeshMember, MeshProcesses } from '../../support/mesh-processes.ts'
 import { encodeRequest } from '../../support/reply.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
 
@@ -57,7 +57,7 @@ async function bytesOfTurn(
 test('GET and SET allocate no objects on any node, whichever node coordinates them', {
   timeout: 180_000,
 }, async (t) => {
-  const mesh = await MeshProcesses.start(3, STABLE_FLAGS, [], {
+  const mesh = await MeshProcesses.start(3, [], [], {
     NODE_OPTIONS: `--require "${COUNTER}"`,
   })
   t.after(() => mesh.kill())

@@ -15,7 +15,6 @@ import {
   type MeshMember,
   type MeshProcesses,
   SHARDED_FLAGS,
-  STABLE_FLAGS,
   until,
   withMesh,
 } from '../../support/mesh-processes.ts'
@@ -129,7 +128,7 @@ async function clientsOfAllKindsWait({ members }: MeshProcesses): Promise<void> 
 }
 
 test('clients can block at any node on keys of any other', { timeout: 90_000 }, async (context) => {
-  await withMesh(3, [...SHARDED_FLAGS, ...STABLE_FLAGS], async (mesh) => {
+  await withMesh(3, SHARDED_FLAGS, async (mesh) => {
     await context.test(
       'waiter, primary and pusher are at three nodes, and the first waiter is served first',
       () => threeNodesTakePart(mesh),
@@ -211,7 +210,7 @@ test('a stream, its consumer group and its blocked readers survive killing every
   })
 })
 
-test('clients blocked on a frozen primary are disconnected, and it pops nothing after resuming', {
+test('clients blocked on a frozen primary are served by the next one, and it pops nothing after resuming', {
   timeout: 90_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
@@ -220,15 +219,13 @@ test('clients blocked on a frozen primary are disconnected, and it pops nothing 
     const waiting = await begin(entry, key, 'BLPOP', key, '0')
     const brief = await begin(entry, key, 'BLPOP', `{${key}}none`, '1')
     actor.freeze()
-    // This is indistinguishable from a partitioned primary, which may have popped an element.
-    for (const one of [waiting, brief]) assert.equal(show(await one.next(PATIENT_MS)), '(closed)')
-    const reconnected = await begin(entry, key, 'BLPOP', key, '0')
+    assert.equal(show(await brief.next(PATIENT_MS)), '(nil-array)')
     await push(pusher, key, 'one', 'two')
-    assert.equal(show(await reconnected.next(PATIENT_MS)), `["${key}", "one"]`)
+    assert.equal(show(await waiting.next(PATIENT_MS)), `["${key}", "one"]`)
     actor.thaw()
     await mesh.formed(3)
     const client = await pusher.connect()
     assert.equal(show(await client.call('LRANGE', key, '0', '-1')), '["two"]')
-    for (const one of [waiting, brief, reconnected, client]) one.destroy()
+    for (const one of [waiting, brief, client]) one.destroy()
   })
 })

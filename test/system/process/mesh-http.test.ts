@@ -1,7 +1,6 @@
 /*
  * Tests the JSON item API on a mesh of real processes. Any node serves any key at the requested consistency level,
- * including while a node is down and after it returns. Copies are accepted by version, and invalid requests are
- * harmless.
+ * including while a node is down and after it returns. Invalid requests are harmless.
  */
 import assert from 'node:assert/strict'
 import net from 'node:net'
@@ -12,7 +11,6 @@ import type { Level } from '../../../src/session/consistency-level.ts'
 import { eventually } from '../../support/eventually.ts'
 import { type Found, HttpItems, type Removed, type Stored } from '../../support/http-items.ts'
 import { type MeshMember, type MeshProcesses, withMesh } from '../../support/mesh-processes.ts'
-import { show } from '../../support/reply.ts'
 
 const TOKEN = 'the-token-of-this-mesh'
 const KEYS = Array.from({ length: 30 }, (_, i) => Buffer.from([0xff, i]))
@@ -26,7 +24,7 @@ class Caller {
   }
 
   set(key: Buffer, value: string, more: Partial<SetRequest> = {}): Promise<Stored | Problem> {
-    const none = { database: 0, level: undefined, ttlMs: 0, expiresAtMs: 0, stamp: undefined }
+    const none = { database: 0, level: undefined, ttlMs: 0, expiresAtMs: 0 }
     return new Promise((resolve) =>
       this.#items.set({ ...none, key, value: Buffer.from(value), ...more }, resolve),
     )
@@ -38,9 +36,7 @@ class Caller {
   }
 
   remove(key: Buffer): Promise<Removed | Problem> {
-    return new Promise((resolve) =>
-      this.#items.remove({ key, database: 0, level: undefined, stamp: undefined }, resolve),
-    )
+    return new Promise((resolve) => this.#items.remove({ key, database: 0, level: undefined }, resolve))
   }
 
   async item(key: Buffer, more: Partial<GetRequest> = {}): Promise<Item | undefined> {
@@ -53,7 +49,7 @@ class Caller {
   }
 }
 
-const STORED: Stored = { kind: 'stored', current: undefined }
+const STORED: Stored = { kind: 'stored' }
 
 async function anyNodeAnswersAtEveryLevel(callers: readonly Caller[]): Promise<void> {
   for (const level of ['one', 'quorum', 'all'] as Level[]) {
@@ -64,26 +60,6 @@ async function anyNodeAnswersAtEveryLevel(callers: readonly Caller[]): Promise<v
       assert.ok(item!.expiresAtMs > Date.now())
     }
   }
-}
-
-async function copiesAreTakenByVersion(mesh: MeshProcesses, callers: readonly Caller[]): Promise<void> {
-  const key = KEYS[0]!
-  const { version, term } = (await callers[0]!.item(key))!
-  for (const caller of callers) {
-    const older = await caller.set(key, 'older', { stamp: { version: version - 1, term } })
-    assert.deepEqual(older, { kind: 'stored', current: { version, term } })
-    const newer = { version: version + 5, term }
-    assert.deepEqual(await caller.set(key, 'newer', { stamp: newer }), { kind: 'stored', current: newer })
-    assert.equal(String((await caller.item(key, { isOwnCopyEnough: true }))?.value), 'newer')
-    for (const forged of [
-      { version: 2 ** 52, term },
-      { version: version + 9, term: term + 1000 },
-    ])
-      assert.equal(((await caller.set(key, 'x', { stamp: forged })) as Problem).code, 'VERSION_REFUSED')
-  }
-  const client = await mesh.at(1).connect()
-  assert.equal(show(await client.call('GET', key)), '"newer"')
-  client.destroy()
 }
 
 /** Malformed requests, and requests that are not allowed. */
@@ -117,7 +93,7 @@ async function aDeadNodeIsMissedByNobody(mesh: MeshProcesses, callers: readonly 
     const outcome = await near.set(KEYS[1]!, 'x', { level: 'all' })
     return outcome.kind === 'problem' && outcome.code === 'NOT_DONE'
   })
-  assert.deepEqual(await near.remove(KEYS[1]!), { kind: 'removed', count: 1, current: undefined })
+  assert.deepEqual(await near.remove(KEYS[1]!), { kind: 'removed', count: 1 })
   await mesh.restart(mesh.at(2))
   await mesh.formed(3)
   for (const [i, key] of KEYS.entries()) {
@@ -133,7 +109,6 @@ test('keys can be read and written as JSON at any node of a mesh', { timeout: 24
   withMesh(3, ['--http-items', 'yes', '--http-token', TOKEN], async (mesh) => {
     const callers = mesh.members.map((member) => new Caller(member))
     await anyNodeAnswersAtEveryLevel(callers)
-    await copiesAreTakenByVersion(mesh, callers)
     await assertBadRequestsAreHarmless(mesh.at(0))
     await aDeadNodeIsMissedByNobody(mesh, callers)
     for (const caller of callers) caller.close()

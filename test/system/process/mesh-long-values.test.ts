@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import net from 'node:net'
 import test from 'node:test'
-import { MeshProcesses, STABLE_FLAGS, until } from '../../support/mesh-processes.ts'
+import { MeshProcesses, until } from '../../support/mesh-processes.ts'
 import { encodeRequest } from '../../support/reply.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
 
@@ -57,7 +57,7 @@ async function written(client: RespSocket, key: string, value: Buffer): Promise<
 test('a value longer than an ordinary frame is replicated, read at any node, extended, and recovered', {
   timeout: 150_000,
 }, async () => {
-  const mesh = await MeshProcesses.start(3, [...STABLE_FLAGS, ...FLAGS])
+  const mesh = await MeshProcesses.start(3, FLAGS)
   try {
     const value = longValue()
     const clients = await Promise.all(mesh.members.map((member) => member.connect()))

@@ -11,7 +11,6 @@ import {
   type MeshProcesses,
   parseStats,
   SHARDED_FLAGS,
-  STABLE_FLAGS,
   until,
   withMesh,
 } from '../../support/mesh-processes.ts'
@@ -265,7 +264,7 @@ async function membersAreSeen(mesh: MeshProcesses): Promise<void> {
 test('a message published at any of three nodes reaches subscribers at every node', {
   timeout: 150_000,
 }, async (context) => {
-  await withMesh(3, [...SHARDED_FLAGS, ...STABLE_FLAGS], async (mesh) => {
+  await withMesh(3, SHARDED_FLAGS, async (mesh) => {
     await context.test('PUBLISH: once, in order, by channel and by pattern', () =>
       everyListenerHearsEveryPublisher(mesh),
     )

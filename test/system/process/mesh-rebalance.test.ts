@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { eventually } from '../../support/eventually.ts'
 import {
   type MeshMember,
   type MeshProcesses,
@@ -89,6 +90,14 @@ async function underLoad(
   for (const member of mesh.running) assert.deepEqual(await missingAt(member), [], member.name)
 }
 
+/** The number of keys that the node stores, as a primary or a replica. */
+async function storedCount(member: MeshMember): Promise<number> {
+  const client = await member.connect()
+  const { value } = await client.call('INFO', 'keyspace')
+  client.destroy()
+  return Number(/^db0:keys=(\d+)/m.exec(String(value))?.[1] ?? 0)
+}
+
 async function handedOver(member: MeshMember): Promise<void> {
   await until(member, ['MESH', 'INFO'], (reply) => parseStats(reply).get('mesh_slots_migrating') === '0')
 }
@@ -121,16 +130,22 @@ test('a fourth node joins under load: no request is refused, no key is missing, 
       const stats = parseStats(reply)
       return stats.get('state') === 'idle' && stats.get('slots-planned') === stats.get('slots-done')
     })
-    let dropped = 0
     for (const member of first) {
       await handedOver(member)
       await until(member, ['MESH', 'SLOTS'], (reply) => parseStats(reply).get('migrating') === '0')
-      const client = await member.connect()
-      dropped += Number(parseStats(await client.call('MESH', 'INFO')).get('mesh_keys_dropped'))
-      client.destroy()
     }
-    // A quarter of all copies was moved.
-    assert.ok(dropped > KEYS * 0.6 && dropped < KEYS * 0.9, `${dropped}`)
+    let counts: number[] = []
+    await eventually(
+      () => `three copies of each key: ${counts}`,
+      async () => {
+        counts = await Promise.all(mesh.members.map(storedCount))
+        return counts.reduce((sum, count) => sum + count) === 3 * KEYS
+      },
+    )
+    assert.ok(
+      counts[3]! > KEYS * 0.6 && counts[3]! < KEYS * 0.9,
+      `the new node has a quarter of all copies: ${counts}`,
+    )
   })
 })
 

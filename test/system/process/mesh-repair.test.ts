@@ -6,11 +6,11 @@ import test from 'node:test'
 import { eventually } from '../../support/eventually.ts'
 import { type MeshProcesses, parseStats, withMesh } from '../../support/mesh-processes.ts'
 import { show } from '../../support/reply.ts'
+import type { RespSocket } from '../../support/resp-socket.ts'
 
 const KEYS = 20_000
 const PIPELINE = 500
 const LOST_PERCENT = 1
-const REST_MS = 250
 const WHOLE_MS = 60_000
 
 async function digests(mesh: MeshProcesses): Promise<Set<string>> {
@@ -34,21 +34,8 @@ async function isStable(mesh: MeshProcesses): Promise<boolean> {
   return (await digests(mesh)).size === 1
 }
 
-/** Keys that repair has sent, and all keys that owners received, including those fetched during slot recovery. */
-async function transferred(mesh: MeshProcesses): Promise<{ repaired: number; arrived: number }> {
-  const sums = { repaired: 0, arrived: 0 }
-  for (const member of mesh.members) {
-    const client = await member.connect()
-    const stats = parseStats(await client.call('MESH', 'INFO'))
-    const pushed = Number(stats.get('mesh_repair_keys_pushed'))
-    sums.repaired += Number(stats.get('mesh_repair_keys_pulled')) + pushed
-    // Counts all pulls, including repair pulls, and pushes from a primary that reclaims a slot, which can happen on a
-    // busy machine.
-    sums.arrived += Number(stats.get('mesh_rebalance_keys_in')) + pushed
-    sums.arrived += Number(stats.get('mesh_rebalance_keys_pushed'))
-    client.destroy()
-  }
-  return sums
+async function statOf(client: RespSocket, name: string): Promise<number> {
+  return Number(parseStats(await client.call('MESH', 'INFO')).get(name))
 }
 
 test(
@@ -66,31 +53,18 @@ test(
       }
       // Slots that are still migrating would restore the lost keys in another way.
       await eventually('all owners hold the same, and nothing moves', () => isStable(mesh), WHOLE_MS)
-      const before = await transferred(mesh)
       const loser = await replica.connect()
+      const before = await statOf(loser, 'mesh_rebalance_keys_in')
       const lost = Number((await loser.call('DEBUG', 'LOSE', String(LOST_PERCENT))).value)
       assert.ok(lost > KEYS * 0.005 && lost < KEYS * 0.02, `${lost} lost`)
       assert.ok((await digests(mesh)).size > 1)
       assert.match(show(await client.call('MESH', 'REPAIR')), /"comparisons", :2/)
-      // Writes of the last two seconds are not compared, so this repeats until all owners are equal.
-      await eventually(
-        'repair makes them equal',
-        async () => {
-          await client.call('MESH', 'REPAIR', 'ALL')
-          await new Promise((resolve) => setTimeout(resolve, REST_MS))
-          return (await digests(mesh)).size === 1
-        },
-        WHOLE_MS,
-      )
-      const after = await transferred(mesh)
-      const sent = after.repaired - before.repaired
-      const arrived = after.arrived - before.arrived
-      assert.ok(
-        arrived >= lost && sent <= lost * 1.2,
-        `${sent} keys sent, ${arrived} arrived for ${lost} lost`,
-      )
+      await eventually('repair makes them equal', async () => (await digests(mesh)).size === 1, WHOLE_MS)
+      const arrived = (await statOf(loser, 'mesh_rebalance_keys_in')) - before
+      assert.ok(arrived >= lost && arrived <= lost * 1.2, `${arrived} keys arrived for ${lost} lost`)
+      await eventually('the run has ended', async () => (await statOf(client, 'mesh_repair_cycles')) > 0)
       const status = show(await client.call('MESH', 'REPAIR', 'STATUS'), 3000)
-      assert.match(status, /"slots-differing", :[1-9]/)
+      assert.match(status, /"dirty", :1,/)
       assert.match(status, /"cycles-by-ms", /)
       loser.destroy()
       client.destroy()

@@ -17,7 +17,6 @@ import {
   knownNodes,
   type MeshProcesses,
   SHARDED_FLAGS,
-  STABLE_FLAGS,
   until,
   withMesh,
 } from '../../support/mesh-processes.ts'
@@ -157,7 +156,7 @@ function hangsUp(port: number, bytes: Buffer): Promise<void> {
 test('three nodes with one seed form a mesh, and each serves all keys', {
   timeout: 60_000,
 }, async (context) => {
-  await withMesh(3, [...SHARDED_FLAGS, ...STABLE_FLAGS], async (mesh) => {
+  await withMesh(3, SHARDED_FLAGS, async (mesh) => {
     await context.test('SET, GET, INCR and DEL at any node', () => anyNodeAnswers(mesh, 'n'))
     await context.test('consistency levels can be set per connection', () => levelsCanBeChosen(mesh))
     if (hasRealRedis()) {

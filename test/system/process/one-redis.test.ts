@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import test, { after, before } from 'node:test'
 import { HTTP_OFFSET } from '../../../src/config/ports.ts'
-import { type MeshMember, MeshProcesses, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { type MeshMember, MeshProcesses } from '../../support/mesh-processes.ts'
 import { encodeRequest } from '../../support/reply.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
 import { sized } from '../../support/thorough.ts'
@@ -23,7 +23,7 @@ let entries: MeshMember[]
 
 before(async () => {
   const flags = ['--shard-after', '86400', '--busy-reply-threshold', '10']
-  mesh = await MeshProcesses.start(3, [...STABLE_FLAGS, ...flags])
+  mesh = await MeshProcesses.start(3, flags)
   await mesh.add()
   await mesh.formed(4)
   const [primary] = await primariesOf(mesh.at(0), ['k'])

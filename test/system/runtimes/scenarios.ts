@@ -47,7 +47,11 @@ async function killDemo(t: TestContext, cli: readonly string[]): Promise<void> {
   const edge = launch(t, cli, ['edge', '--port', `${port + 3}`, '--seeds', seeds])
   await untilLogged(edge, /ready to accept/)
   assert.ok((await read(await edge.connect(port + 3), 'large')) === LARGE_VALUE)
-  assert.match(await outputOf(launch(t, cli, ['status', '--port', `${port + 1}`])), /node-3/)
+  // The restarted node accepts clients before gossip has admitted it again, and the mesh is degraded until then.
+  await eventually('the status is ok', async () => {
+    const status = launch(t, cli, ['status', '--port', `${port + 1}`])
+    return (await status.exited) === 0 && status.stdout.includes('node-3')
+  })
   assert.doesNotMatch(mesh.stdout, /busy notices are off|unexpected error|uncaught exception/)
 
   mesh.signal('SIGTERM')

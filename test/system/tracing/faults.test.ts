@@ -64,15 +64,17 @@ function moved(name: string) {
 test('HintReplay shows the keys that an absent replica has missed, and ReplicaFanout the missing acknowledgement', () => {
   const mesh = stableMesh()
   const key = keyAt(mesh, 0)
-  mesh.crash(2, false)
+  // The writes must not fit the log, or the replica would get them as ordinary entries.
+  mesh.up[0]!.mesh.core.host.limits.logBytes = 1
+  mesh.isolate(mesh.addresses[2]!, true)
+  mesh.world.runFor(3000)
   const trace = new Trace()
   send(mesh, writes(5, key), trace)
-  mesh.start(2)
+  mesh.world.runFor(1000)
+  mesh.isolate(mesh.addresses[2]!, false)
   settle(mesh)
-  // An attempt while the replica is unreachable has a span of its own, and is repeated.
-  const replays = moved('HintReplay').filter((span) => span['error.type'] !== 'no_reply')
   assert.deepEqual(
-    replays.map((span) => [span['mesh.node'], span['mesh.keys'], span['error.type']]),
+    moved('HintReplay').map((span) => [span['mesh.node'], span['mesh.keys'], span['error.type']]),
     [['n0', 5, undefined]],
   )
   const { attributes } = trace.spans.find(({ name }) => name === 'ReplicaFanout')!
@@ -81,17 +83,15 @@ test('HintReplay shows the keys that an absent replica has missed, and ReplicaFa
 
 test('MerkleSync shows the keys that a comparison has repaired', () => {
   const mesh = stableMesh(() => ({ 'repair-interval': '3600' }))
-  mesh.up[0]!.node.effects.isOn = false
-  send(mesh, writes(5, keyAt(mesh, 0)))
-  mesh.world.runFor(10_000)
-  mesh.up[0]!.mesh.replication.repair.antiEntropy.enqueue(-1)
+  const tag = keyAt(mesh, 0)
+  send(mesh, writes(20, tag))
+  settle(mesh)
+  for (let i = 0; i < 5; i++) mesh.up[1]!.mesh.core.host.store.remove(`\0{${tag}}${i}`)
+  mesh.up[0]!.mesh.core.repair.enqueue()
   settle(mesh)
   assert.deepEqual(
-    moved('MerkleSync').map((span) => [span['mesh.slots_differing'], span['mesh.keys']]),
-    [
-      [1, 5],
-      [1, 5],
-    ],
+    moved('MerkleSync').map((span) => [span['mesh.node'], span['mesh.keys'], span['error.type']]),
+    [['n0', 5, undefined]],
   )
 })
 
@@ -101,23 +101,25 @@ test('Rebalance shows the slots and keys that a new node has fetched', () => {
     mesh,
     Array.from({ length: 100 }, (_, i) => `SET k${i} v`),
   )
-  const { replication, roles } = mesh.nodes[mesh.addNode()]!.mesh
+  const { core, roles } = mesh.nodes[mesh.addNode()]!.mesh
   settle(mesh)
   const slotCount = roles.roles.filter((_, slot) => roles.owns(slot)).length
   const spans = moved('Rebalance').filter((span) => span['mesh.node'] === 'n3')
   assert.deepEqual(
-    spans.map((span) => [span['mesh.slots'], span['mesh.keys']]),
-    [[slotCount, replication.exchangeCounters.keysPulled]],
+    spans.map((span) => span['mesh.slots']),
+    [slotCount],
   )
+  // A sync may begin before the new node learns of the placement, which starts the span.
+  const keyCount = Number(spans[0]!['mesh.keys'])
+  assert.ok(keyCount > 0 && keyCount <= core.keysReceived, `${keyCount} keys`)
 })
 
 test('at a node that is cut off, the spans end with the errors that the client gets', () => {
-  const mesh = stableMesh(() => SHARDED)
+  const mesh = stableMesh(() => ({ ...SHARDED, 'read-consistency': 'quorum' }))
   const [here, there] = [keyAt(mesh, 0), keyAt(mesh, 1)]
   const [early, late] = [new Trace(), new Trace()]
   mesh.world.partition(mesh.addresses.slice(1))
   const requests = [`SET ${here} 1`, `STRLEN ${here}`, `INCR ${here}`, `APPEND ${there} v`]
-  // An idle primary has no read lease, so the read needs a quorum too.
   assert.deepEqual(send(mesh, requests, early), ['-TIMEOUT', '-TRYAGAIN', '-TIMEOUT', '-TIMEOUT'])
   assert.deepEqual(send(mesh, [`SET ${here} v`], late), ['-NOREPLICAS'])
   assert.equal(mesh.up[0]!.node.state.statistics.errors.get('NOREPLICAS'), 1, 'the dashboard shows refusals')

@@ -11,10 +11,7 @@ import { startMesh, startNode } from '../../../src/index.ts'
 import { eventually } from '../../support/eventually.ts'
 import { parseStats } from '../../support/mesh-processes.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
-import { disableSlowNodeDemotion } from '../embedding/fixed-ranks.ts'
 import { recorded, Trace } from './recorded-spans.ts'
-
-disableSlowNodeDemotion()
 
 const lines: string[] = []
 const options = {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test, { after, beforeEach } from 'node:test'
 import { ReplyError } from '../../../resp/index.ts'
-import { MeshProcesses, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { hasServer } from '../../support/real-redis.ts'
 import { run } from '../process/redis-tool.ts'
 import {
@@ -21,7 +21,7 @@ import {
   textOf,
 } from './servers.ts'
 
-const mesh = await MeshProcesses.start(3, STABLE_FLAGS)
+const mesh = await MeshProcesses.start(3)
 const replica = (await mesh.byRank())[1]!
 const ours = await clientOf({ after }, replica)
 const OPTIONS = { skip: !hasServer('redis-7') }

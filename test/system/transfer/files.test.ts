@@ -6,7 +6,7 @@ import test, { after, beforeEach } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { FOOTER_BYTES } from '../../../src/rdb/rdb-bytes.ts'
 import { RdbFileWriter } from '../../../src/rdb/rdb-file.ts'
-import { MeshProcesses, SHARDED_FLAGS, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses, SHARDED_FLAGS } from '../../support/mesh-processes.ts'
 import { hasServer } from '../../support/real-redis.ts'
 import {
   addMixedKeys,
@@ -24,7 +24,7 @@ import {
   textOf,
 } from './servers.ts'
 
-const mesh = await MeshProcesses.start(3, [...SHARDED_FLAGS, ...STABLE_FLAGS])
+const mesh = await MeshProcesses.start(3, SHARDED_FLAGS)
 const node = mesh.at(1)
 const ours = await clientOf({ after }, node)
 const OPTIONS = { skip: !hasServer('redis-7') }

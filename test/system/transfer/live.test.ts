@@ -11,7 +11,7 @@ import type { Client } from '../../../resp/index.ts'
 import { Spool } from '../../../src/process/transfer/spool.ts'
 import { ChildServer } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
-import { MeshProcesses, STABLE_FLAGS } from '../../support/mesh-processes.ts'
+import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { hasServer, programOf, type ServerKind } from '../../support/real-redis.ts'
 import { Launched } from '../process/launched.ts'
 import { moveQueue } from './moved-queue.ts'
@@ -32,7 +32,7 @@ import {
   waitForOutput,
 } from './servers.ts'
 
-const mesh = await MeshProcesses.start(3, STABLE_FLAGS)
+const mesh = await MeshProcesses.start(3)
 const node = (await mesh.byRank())[2]!
 const ours = await clientOf({ after }, node)
 const OPTIONS = { skip: !hasServer('redis-7') }

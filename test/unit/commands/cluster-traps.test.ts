@@ -10,6 +10,7 @@ import { SlotRoles } from '../../../src/replication/ownership/slot-roles.ts'
 import { SlotRanges } from '../../../src/routing/slot-ranges.ts'
 import type { SlotRange } from '../../../src/session/mesh-interface.ts'
 import type { Reply } from '../../support/reply.ts'
+import { shardRole } from '../../support/shard-roles.ts'
 import { Harness, idOf, member, meshOf } from './mesh-double.ts'
 
 const SLOTS = 16384
@@ -29,16 +30,17 @@ test('CLUSTER SLOTS covers every slot, for any node count, replication factor an
     const ids = Array.from({ length: count }, (_, i) => `n${String(i).padStart(2, '0')}`)
     const members = ids.map((id) => ({ id, weight: 1, zone: '', dc: '' }))
     for (const replicationFactor of [1, 3]) {
-      const gone = new Set<string>()
-      const belief = { mayBePrimary: (id: string) => !gone.has(id), mayHold: () => true, lastSeenMs: () => 0 }
-      const roles = new SlotRoles(ids[0]!, belief, { onRecovering() {}, onLost() {} }, () => 3000)
+      const roles = new SlotRoles(ids[0]!, { mayBePrimary: () => true, mayHold: () => true })
       const placement = placementOf(members, { replicationFactor })
-      roles.update(placement, 0)
       const ranges = new SlotRanges(roles)
-      assert.equal(covered(ranges.of(ids)), SLOTS)
-      for (const id of ids.slice(0, Math.ceil(count / 2))) gone.add(id)
-      roles.update(placement, 1)
-      assert.equal(covered(ranges.of(ids)), SLOTS, 'slots without anybody to act keep their owners')
+      for (const runningIds of [ids, ids.slice(Math.ceil(count / 2))]) {
+        const shards = placement.ranges().map(({ end, owners, start }) => {
+          const primaryId = owners.map((at) => placement.members[at]!).find((id) => runningIds.includes(id))
+          return shardRole(start, end + 1, primaryId)
+        })
+        roles.follow(placement, shards, 0)
+        assert.equal(covered(ranges.of(ids)), SLOTS, 'slots without a primary keep their owners')
+      }
     }
   }
   // The original bug: slots are divided into equal segments, leaving the remainder without an owner.

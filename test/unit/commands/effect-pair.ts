@@ -62,7 +62,7 @@ export class EffectPair {
     return reply
   }
 
-  /** Runs a request on the second node as well (for commands that every node runs itself); returns the raw reply. */
+  /** Runs a request on the second node as well (for flushes and swaps); returns the raw reply. */
   runOnB(...args: (string | Buffer | number)[]): string {
     this.#sessionB.database = this.session.database
     this.b.executor.beginTurn(this.nowMs)

@@ -8,7 +8,7 @@ import { GRAMMAR, REDIS_8_GRAMMAR, VALKEY_GRAMMAR } from '../../system/fuzz/gram
 import { compile, type Template } from '../../system/fuzz/template.ts'
 import { dump, EffectPair } from './effect-pair.ts'
 
-const RUN_BY_EVERY_NODE = /^(flushall|flushdb|swapdb)$/i
+const FLUSH_OR_SWAP = /^(flushall|flushdb|swapdb)$/i
 const REQUESTS = 4000
 /** Requests the fuzzer grammar omits: those that store random results or set short TTLs. */
 const MORE = [
@@ -90,12 +90,16 @@ for (const hasSmallLimits of [false, true]) {
     const context = (): string => `SEED=${seed}\n${recent.slice(-8).join('\n')}`
     for (let i = 0; i < REQUESTS; i++) {
       const argv = bytesOf(draw(random))
-      const isForAll = RUN_BY_EVERY_NODE.test(String(argv[0]))
-      if (isForAll && pair.session.transaction !== null) continue
+      const isFlushOrSwap = FLUSH_OR_SWAP.test(String(argv[0]))
+      if (isFlushOrSwap && pair.session.transaction !== null) continue
       recent.push(argv.map((word) => JSON.stringify(word.toString('latin1' as never))).join(' '))
       pair.nowMs += random.below(4)
       pair.run(...argv)
-      if (isForAll) pair.runOnB(...argv)
+      // The effect of a flush or swap is applied by the shard's store, and not by `Replay`.
+      if (isFlushOrSwap) {
+        pair.takeEffects()
+        pair.runOnB(...argv)
+      }
       const outcomes = pair.replay(pair.takeEffects())
       assert.ok(
         outcomes.every((outcome) => outcome === 'applied'),

@@ -110,14 +110,6 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
     'postponed pops keep their order, and those of disconnected clients pop nothing',
   ],
   'undelivered-pop-bytes': ['simulation/single-primary', 'elements are restored only up to a byte limit'],
-  'uncommitted-keys': [
-    'simulation/atomic-writes',
-    'over the uncommitted key limit a partial transfer can persist, and the invariant checks detect it',
-  ],
-  'waiting-batch-bytes': [
-    'simulation/atomic-writes',
-    'writes still commit when a tail is too large for a frame or too many batches are pending',
-  ],
   'link-output-bytes': ['unit/transport/link', 'output for a peer that does not read is limited'],
   'message-bytes-per-peer': [
     'unit/routing/message-queues',
@@ -134,33 +126,9 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
     'relayed links are limited per origin and in total, and non-members get only half',
   ],
   'non-member-links': ['unit/transport/pool', 'the numbers of unknown nodes and of links are limited'],
-  'unconfirmed-bytes-per-peer': [
-    'unit/replication/batches',
-    'a replica that acks nothing gets hints instead of more data',
-  ],
-  hints: ['unit/replication/hinted-handoff', 'hints over the global limits are also dropped'],
-  'hint-bytes': ['unit/replication/hinted-handoff', 'hints over the global limits are also dropped'],
-  pulls: [
-    'unit/replication/replica',
-    'above its limits the replica refuses effects, or reports whole batches as lost',
-  ],
-  'effects-waiting-for-pulls': [
-    'unit/replication/replica',
-    'above its limits the replica refuses effects, or reports whole batches as lost',
-  ],
-  'replies-waiting-for-read-index': [
-    'unit/routing/read-index',
-    'replies over the limit are refused immediately, and their commands are rerun when capacity is available',
-  ],
-  'keys-in-doubt': [
-    'unit/replication/uncommitted-writes',
-    'over the key limit, the outcome is immediately unknown',
-  ],
+  'log-bytes': ['unit/raft/replication', 'uncommitted entries are never trimmed, and cause backpressure'],
+  'hint-bytes': ['unit/raft/log', 'hints name the keys of trimmed entries, until a flush or their limit'],
   'scrub-unresolved': ['simulation/scrub', 'the keys that are remembered, listed and saved are limited'],
-  'repair-queue': [
-    'unit/replication/slot-recovery',
-    'the push queue is bounded, and a rejected push succeeds when retried',
-  ],
   tombstones: [
     'unit/store/tombstones',
     'above the limit of count or bytes the oldest tombstones are purged and counted',
@@ -362,27 +330,6 @@ const OTHERS: readonly (readonly [
     'extra buffers are garbage-collected',
     'unit/resp/large-buffers',
     'the pool has a limit on the number of buffers',
-  ],
-  [
-    'keys pending read repair',
-    4096,
-    'repair is deferred to the next read',
-    'unit/replication/read-repair',
-    'keys above the limit are repaired at the next read',
-  ],
-  [
-    'hints per node',
-    1_000_000,
-    'dropped; anti-entropy repairs the node when it returns',
-    'unit/replication/hinted-handoff',
-    'hints over the per-owner limits are dropped and counted, and a repair replaces them',
-  ],
-  [
-    'unapplied writes that a replica reports individually to one primary',
-    1024,
-    'reported as larger ranges, never omitted',
-    'unit/replication/replica',
-    'acknowledgment exceptions over the limit are merged into larger ranges, never omitted',
   ],
   [
     'pending incoming requests per peer',

@@ -26,11 +26,6 @@ const REFUSED: readonly (readonly [flags: string, error: RegExp])[] = [
   ['--forget-after 30 --maxmemory-policy allkeys-lru --appendonly yes', /forget-after: .* only for a cache/],
   ['--evict-timeout 6999', /by at least 2000 ms/],
   ['--cross-dc-heartbeat-interval 10000', /cross-dc-acceptable-pause \(10000 ms\) must be longer/],
-  ['--hints-max-age 14400', /tombstones-min-age \(14400 s\) must be longer than hints-max-age \(14400 s\)/],
-  [
-    '--repair-interval 20000',
-    /tombstones-min-age \(14400 s\) must be longer than repair-interval \(20000 s\)/,
-  ],
   ['--split-brain-quorum-size 2', /split-brain-quorum-size: applies to static-quorum, not to keep-majority/],
   ['--split-brain-strategy none --split-brain-role data', /split-brain-role: applies to .*, not to none/],
   [
@@ -63,16 +58,15 @@ test('conflicting directives are refused at startup, with an error that names bo
 
 test('CONFIG SET refuses a value that contradicts another directive, and changes nothing', () => {
   const { config } = load()
-  const refusal = config.setMany(['hints-max-count', '5000', 'hints-max-age', '20000'])
+  const refusal = config.setMany(['hints-max-count', '5000', 'cross-dc-heartbeat-interval', '20000'])
   assert.match(
     refusal ?? 'accepted',
-    /^CONFIG SET failed .*tombstones-min-age .* must be longer than hints-max-age/,
+    /^CONFIG SET failed .*cross-dc-acceptable-pause .* must be longer than cross-dc-heartbeat-interval/,
   )
-  assert.equal(config.number('hints-max-age'), 10_800)
-  assert.equal(config.number('hints-max-count'), 3_000_000)
+  assert.equal(config.number('cross-dc-heartbeat-interval'), 3000)
   assert.equal(config.source('hints-max-count'), 'default')
-  assert.equal(config.setMany(['hints-max-age', '7200']), undefined)
-  assert.equal(config.number('hints-max-age'), 7200)
+  assert.equal(config.setMany(['cross-dc-heartbeat-interval', '7200']), undefined)
+  assert.equal(config.number('cross-dc-heartbeat-interval'), 7200)
 })
 
 test('configured timeouts are passed to gossip', () => {

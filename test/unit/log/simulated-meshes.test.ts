@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { SERVING } from '../../../src/replication/ownership/slot-roles.ts'
 import { IDLE_CYCLE_MS } from '../../../src/scheduling/idle-mode.ts'
 import { DataMesh } from '../../simulation/data-mesh.ts'
 
@@ -23,6 +24,11 @@ class Night {
     }
     this.mesh = new DataMesh({ seed: 1, size, replicationFactor: 3, areDatagramsBlocked: false, onLine })
     this.calm()
+  }
+
+  /** The number of the node that is the primary. */
+  get primary(): number {
+    return this.mesh.nodes.findIndex((node) => node?.mesh.roles.roles[0] === SERVING)
   }
 
   pass(ms: number): void {
@@ -62,7 +68,7 @@ test('a starting mesh logs its nodes, and nothing more afterwards', () => {
   assert.deepEqual(night.read(), {})
 })
 
-test('a killed, partitioned or frozen node, or a lost majority, produces at most three lines per node', () => {
+test('a killed, partitioned or frozen node, or a lost majority, produces only a few lines per node', () => {
   const night = new Night(3)
   const { mesh } = night
   const { addresses, world } = mesh
@@ -83,8 +89,9 @@ test('a killed, partitioned or frozen node, or a lost majority, produces at most
   night.pass(STABLE_MS)
   world.heal()
   night.calm()
+  const successor = night.primary
   const cutOff = [
-    'n0 does not respond: failing over to n1',
+    `n0 does not respond: failing over to n${successor}`,
     'n0 was removed from the mesh after _ s without a response, as decided by n1: 2 nodes remain',
     'n0 is back after _ s',
   ]
@@ -98,22 +105,27 @@ test('a killed, partitioned or frozen node, or a lost majority, produces at most
     n2: cutOff,
   })
 
-  world.pause(addresses[1]!)
+  world.pause(addresses[successor]!)
   night.pass(5000)
-  world.resume(addresses[1]!)
+  world.resume(addresses[successor]!)
   night.calm()
-  const frozen = ['n1 does not respond: failing over to n2', 'n1 is back after _ s']
+  const frozen = [
+    `n${successor} does not respond: failing over to n${night.primary}`,
+    `n${successor} is back after _ s`,
+  ]
   const stoodStill = 'this node was paused for _ s: its process was stopped, or got no CPU time'
-  assert.deepEqual(night.read(), { n0: frozen, n1: [stoodStill], n2: frozen })
+  assert.deepEqual(night.read(), { n0: frozen, n1: frozen, n2: frozen, [`n${successor}`]: [stoodStill] })
 
   for (const number of [0, 1]) mesh.crash(number, false)
-  night.pass(10_000)
+  night.pass(20_000)
   for (const number of [0, 1]) mesh.start(number)
   night.calm()
   assert.deepEqual(night.read().n2, [
     'n0 and n1 do not respond: 2 of 3 nodes are gone, no reads or writes until at least one returns',
     waitingFor('n0', 'n1'),
-    'n0 and n1 are back after _ s: all keys can be read and written again',
+    'most copies of the data are gone, so the mesh continues from the best remaining one, on n2: acknowledged writes may have been lost',
+    'this node is serving again after _ s',
+    'n0 and n1 are back after _ s',
   ])
   assert.deepEqual(mesh.faults, [])
 })

@@ -1,165 +1,203 @@
-// Tests slot roles, which are derived from the nodes eligible to be primary. Each change is reported once.
-
+/*
+ * Tests the table from which the router reads this node's role in each slot.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { NO_MEMBER } from '../../../src/replication/ownership/owners-table.ts'
+import { uniformPlacement } from '../../../src/placement/single-primary.ts'
+import { TRANSITION_MS } from '../../../src/replication/ownership/failover-timing.ts'
+import { NO_MEMBER, type OwnersTable } from '../../../src/replication/ownership/owners-table.ts'
 import {
   ELSEWHERE,
+  mayWrite,
   NO_PRIMARY,
   RECOVERING,
   SERVING,
+  type ShardRole,
   SlotRoles,
 } from '../../../src/replication/ownership/slot-roles.ts'
-import { roundRobinOwners } from '../../support/round-robin-owners.ts'
+import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
+import { shardRole } from '../../support/shard-roles.ts'
 
-const SLOTS = 16384
+const QUARTER = SLOT_COUNT / 4
+/** The first slot of each shard. */
+const [FIRST, SECOND, THIRD, FOURTH] = [0, QUARTER, 2 * QUARTER, 3 * QUARTER]
+const OWNERS = ['abc', 'bca', 'bcd', 'dab']
+const TABLE = tableOf(OWNERS)
 
-function house(self: string, members = ['a', 'b', 'c']) {
-  const unable = new Set<string>()
-  const gone = new Set<string>()
-  const lastSeenMs = new Map<string, number>()
-  const recovering: number[] = []
-  const lost: number[] = []
-  const roles = new SlotRoles(
-    self,
-    {
-      mayBePrimary: (id) => !unable.has(id) && !gone.has(id),
-      mayHold: (id) => !gone.has(id),
-      lastSeenMs: (id) => lastSeenMs.get(id) ?? 0,
-    },
-    { onRecovering: (slots) => void recovering.push(...slots), onLost: (slots) => void lost.push(...slots) },
-    () => 3000,
-  )
-  const table = roundRobinOwners(members)
-  const update = (nowMs = 0) => {
-    recovering.length = 0
-    lost.length = 0
-    roles.update(table, nowMs)
+function tableOf(owners: readonly string[]): OwnersTable {
+  const members = [...'abcd']
+  const table = new Uint16Array(SLOT_COUNT * 3)
+  for (let slot = 0; slot < SLOT_COUNT; slot++) {
+    const numbers = [...owners[Math.floor(slot / QUARTER)]!].map((id) => members.indexOf(id))
+    table.set(numbers, slot * 3)
   }
-  return { roles, unable, gone, lastSeenMs, recovering, lost, update, table }
+  return { members, copies: 3, owners: table }
 }
 
-test('the first ready owner is the primary, and starts in recovery', () => {
-  const { roles, recovering, update } = house('a')
-  update()
-  assert.equal(roles.roles[0], RECOVERING)
-  assert.equal(roles.roles[1], ELSEWHERE)
-  assert.equal(roles.primaryId(1), 'b')
-  assert.equal(recovering.length, Math.ceil(SLOTS / 3))
-  roles.noteRecovered(0)
-  assert.equal(roles.roles[0], SERVING)
-})
-
-test('when the first owner fails the next one takes over, recovers the slot, and hands it back later', () => {
-  const { roles, unable, lost, recovering, update } = house('b')
-  update()
-  for (const slot of recovering) roles.noteRecovered(slot)
-  unable.add('a')
-  update()
-  assert.equal(roles.roles[0], RECOVERING)
-  assert.equal(roles.roles[1], SERVING)
-  assert.ok(recovering.every((slot) => slot % 3 === 0))
-  unable.delete('a')
-  update()
-  assert.equal(roles.roles[0], ELSEWHERE)
-  assert.ok(lost.length > 0 && lost.every((slot) => slot % 3 === 0))
-})
-
-test('a slot without a ready owner has no primary', () => {
-  const { roles, unable, update } = house('a')
-  for (const id of ['a', 'b', 'c']) unable.add(id)
-  update()
-  assert.equal(roles.roles[0], NO_PRIMARY)
-  assert.equal(roles.primaries[0], NO_MEMBER)
-})
-
-test('effects are accepted only from the primary, as this node sees it', () => {
-  const { roles, unable, update } = house('c')
-  update()
-  assert.ok(roles.acceptsFrom(0, 'a'))
-  assert.ok(!roles.acceptsFrom(0, 'b'))
-  assert.ok(!roles.acceptsFrom(0, 'stranger'))
-  unable.add('a')
-  update()
-  assert.ok(roles.acceptsFrom(0, 'b'))
-  assert.ok(roles.acceptsFrom(0, 'a'), 'the owner that is ranked first is never outranked')
-})
-
-test('a primary detects that it cannot reach a quorum before it serves', () => {
-  const { roles, lastSeenMs, update } = house('a')
-  lastSeenMs.set('b', 1000)
-  update(1000)
-  assert.equal(roles.hasQuorumLoss, false)
-  roles.checkQuorums(3900)
-  assert.equal(roles.hasQuorumLoss, false)
-  roles.checkQuorums(4100)
-  assert.equal(roles.hasQuorumLoss, true)
-  assert.ok(roles.isQuorumLost(0))
-  lastSeenMs.set('c', 4150)
-  roles.checkQuorums(4300)
-  assert.equal(roles.hasQuorumLoss, false)
-})
-
-test('a primary that loses its quorum serves only stale reads, and must catch up before it serves normally again', () => {
-  const { roles, lastSeenMs, recovering, update } = house('a')
-  lastSeenMs.set('b', 1000)
-  update(1000)
-  for (const slot of recovering.splice(0)) roles.noteRecovered(slot)
-  roles.checkQuorums(4100)
-  assert.equal(
-    roles.roles[0],
-    SERVING,
-    'a primary that has lost its quorum still serves clients that allow stale reads',
+/** As node a sees them: each shard is led by its first owner, except for the changes. */
+function shardsWith(changes: Record<number, Partial<ShardRole>> = {}): ShardRole[] {
+  return OWNERS.map(([primaryId], at) =>
+    shardRole(at * QUARTER, (at + 1) * QUARTER, primaryId, {
+      role: primaryId === 'a' ? SERVING : ELSEWHERE,
+      ...changes[at * QUARTER],
+    }),
   )
-  lastSeenMs.set('c', 5000)
-  roles.checkQuorums(5000)
-  assert.equal(roles.roles[0], RECOVERING)
-  assert.equal(recovering.length, Math.ceil(SLOTS / 3))
-  assert.equal(roles.hasQuorumLoss, false)
+}
+
+function setup() {
+  const [dead, withdrawn] = [new Set<string>(), new Set<string>()]
+  const isAlive = (id: string): boolean => !dead.has(id)
+  const roles = new SlotRoles('a', {
+    mayBePrimary: isAlive,
+    mayHold: isAlive,
+    isWithdrawn: (id) => withdrawn.has(id),
+  })
+  const follow = (changes?: Record<number, Partial<ShardRole>>, nowMs = 0): void =>
+    roles.follow(TABLE, shardsWith(changes), nowMs)
+  return { dead, follow, roles, withdrawn }
+}
+
+const LEADERLESS = { primaryId: undefined, role: NO_PRIMARY }
+
+test('a node that knows no shards owns and serves nothing', () => {
+  const { roles } = setup()
+  assert.deepEqual([roles.roles[0], roles.primaryId(0), roles.shardAt(0)], [NO_PRIMARY, undefined, undefined])
+  assert.deepEqual([roles.ownedCount, roles.countWithRole(SERVING), roles.isServed(0)], [0, 0, false])
 })
 
-test('an owner that is not ready stores effects, and so counts for a write quorum', () => {
-  const { roles, unable, lastSeenMs, update } = house('a')
-  unable.add('b')
-  unable.add('c')
-  lastSeenMs.set('b', 10)
-  update(10)
-  assert.equal(roles.hasQuorumLoss, false)
-  assert.ok(roles.hasAll(0))
+test('every slot gets the role and the primary of its shard', () => {
+  const { follow, roles } = setup()
+  follow({ [SECOND]: { primaryId: 'a', role: RECOVERING }, [FOURTH]: LEADERLESS })
+  const expected = [
+    [SERVING, 'a', true],
+    [RECOVERING, 'a', false],
+    [ELSEWHERE, 'b', true],
+    [NO_PRIMARY, undefined, false],
+  ]
+  for (const [at, row] of expected.entries()) {
+    for (const slot of [at * QUARTER, (at + 1) * QUARTER - 1]) {
+      assert.deepEqual([roles.roles[slot], roles.primaryId(slot), roles.isServed(slot)], row)
+      assert.equal(roles.shardIndexAt(slot), at)
+    }
+  }
+  assert.equal(roles.recoveringSlot, SECOND)
+  follow()
+  assert.equal(roles.recoveringSlot, -1)
+})
+
+test('a primary that is not in the table of owners counts as none', () => {
+  const { follow, roles } = setup()
+  follow({ [THIRD]: { primaryId: 'stranger' } })
+  assert.deepEqual([roles.roles[THIRD], roles.primaries[THIRD]], [NO_PRIMARY, NO_MEMBER])
+  assert.deepEqual([roles.countWithRole(NO_PRIMARY), roles.countWithRole(ELSEWHERE)], [QUARTER, 2 * QUARTER])
+})
+
+test('slots are counted by role, and by whether this node stores them', () => {
+  const { follow, roles } = setup()
+  const counts = () => [SERVING, RECOVERING, ELSEWHERE].map((role) => roles.countWithRole(role) / QUARTER)
+  follow()
+  assert.deepEqual(counts(), [1, 0, 3])
+  assert.deepEqual([roles.ownedCount, roles.ownsAll], [3 * QUARTER, false])
+  assert.deepEqual([roles.owns(THIRD - 1), roles.owns(THIRD)], [true, false])
+  follow({ [SECOND]: { primaryId: 'a', role: SERVING }, [FOURTH]: { primaryId: 'a', role: RECOVERING } })
+  assert.deepEqual(counts(), [2, 1, 1])
+  roles.follow(tableOf(['abc', 'bca', 'bca', 'dab']), shardsWith(), 0)
+  assert.deepEqual([roles.ownedCount, roles.ownsAll], [SLOT_COUNT, true])
+})
+
+test('one command may use two slots only if they are in the same shard', () => {
+  const { follow, roles } = setup()
+  follow()
+  assert.equal(roles.primaryId(SECOND), roles.primaryId(THIRD))
+  assert.deepEqual([roles.areTogether(SECOND, THIRD - 1), roles.areTogether(SECOND, THIRD)], [true, false])
+})
+
+test('a lost quorum or a pause of writes restricts only its own shard', () => {
+  for (const obstacle of [{ isQuorumLost: true }, { isWritePaused: true }]) {
+    const { follow, roles } = setup()
+    const own = { [SECOND]: { primaryId: 'a', role: SERVING } }
+    follow({ ...own, [FIRST]: obstacle })
+    assert.equal(roles.isRestricted, true)
+    assert.deepEqual([roles.isServed(FIRST), roles.isServed(SECOND)], [false, true])
+    assert.deepEqual(roles.shards.map(mayWrite), [false, true, false, false])
+    follow(own)
+    assert.deepEqual([roles.isRestricted, roles.isServed(FIRST)], [false, true])
+  }
+})
+
+test('level ALL needs every owner to be alive, to have a usable disk, and to be replicating', () => {
+  const { dead, follow, roles, withdrawn } = setup()
+  follow()
+  assert.equal(roles.hasAll(FIRST), true)
+  for (const unavailable of [dead, withdrawn]) {
+    unavailable.add('c')
+    assert.deepEqual([roles.hasAll(FIRST), roles.hasAll(FOURTH)], [false, true])
+    unavailable.clear()
+  }
+  follow({ [FIRST]: { lacksVoter: true } })
+  assert.equal(roles.hasAll(FIRST), false)
+})
+
+test('requests wait for a while after a primary has changed, but not again when the election has failed', () => {
+  const { follow, roles } = setup()
+  const isInTransitionAt = (nowMs: number): boolean => {
+    roles.checkTransition(nowMs)
+    return roles.isInTransition
+  }
+  follow()
+  follow({}, 10_000)
+  assert.equal(isInTransitionAt(10_000), false, 'nothing has changed')
+  follow({ [THIRD]: { primaryId: 'c' } }, 20_000)
+  assert.equal(isInTransitionAt(20_000 + TRANSITION_MS - 1), true)
+  follow({ [THIRD]: LEADERLESS }, 20_000 + TRANSITION_MS)
+  assert.equal(isInTransitionAt(20_000 + TRANSITION_MS), false)
+  follow({ [THIRD]: LEADERLESS, [FIRST]: { isQuorumLost: true } }, 30_000)
+  assert.equal(isInTransitionAt(30_000), true)
+  roles.onWaitTimeout()
+  assert.equal(isInTransitionAt(30_000), false)
+})
+
+test('changes of the primary and of the quorum are counted once', () => {
+  const { follow, roles } = setup()
+  follow()
+  const before = { ...roles.counters }
+  for (const changes of [
+    { [FIRST]: { isQuorumLost: true } },
+    {},
+    { [FIRST]: { primaryId: 'b', role: ELSEWHERE } },
+    { [FIRST]: { role: RECOVERING } },
+    {},
+  ]) {
+    follow(changes)
+    follow(changes)
+  }
+  assert.deepEqual(roles.counters, {
+    updates: before.updates + 10,
+    changes: before.changes + 2,
+    primariesGained: 2 * QUARTER,
+    primariesLost: QUARTER,
+    lapses: 1,
+    quorumsRegained: 1,
+    recoveries: 2,
+  })
 })
 
 test('slots with the same other owners share a group, whatever their order', () => {
-  const { roles, update } = house('a')
-  update()
-  assert.equal(roles.groups.length, 1)
-  assert.deepEqual([...roles.groups[0]!.peerIds].sort(), ['b', 'c'])
-  assert.equal(roles.groups[0]!.acksForQuorum, 1)
+  const { follow, roles } = setup()
+  follow()
+  assert.equal(roles.peersOf(FIRST), roles.peersOf(SECOND))
+  assert.deepEqual(
+    [FIRST, THIRD, FOURTH].map((slot) => roles.peersOf(slot).join('')),
+    ['bc', '', 'bd'],
+  )
+  assert.deepEqual([roles.rankOf(SECOND, 'a'), roles.rankOf(THIRD, 'a')], [2, -1])
 })
 
 test('a quorum is two of two owners, three of four and three of five', () => {
-  for (const [members, acks] of [
-    [['a', 'b'], 1],
-    [['a', 'b', 'c', 'd'], 2],
-    [['a', 'b', 'c', 'd', 'e'], 2],
-  ] as const) {
-    const { roles, update } = house('a', [...members])
-    update()
-    assert.equal(roles.groups[0]!.acksForQuorum, acks)
-  }
-})
-
-test('a node that does not know the owners yet assumes it may have been out of the mesh', () => {
-  const { roles, recovering } = house('a')
-  roles.recoverAll()
-  assert.deepEqual(recovering, [])
-})
-
-test('the primary of all slots serves exactly those that it has recovered', () => {
-  const { roles, recovering, update } = house('a', ['a'])
-  update()
-  roles.noteEachRecovered(recovering.slice(1))
-  assert.deepEqual([roles.roles[0], roles.roles.lastIndexOf(RECOVERING)], [RECOVERING, 0])
-  roles.demoteEach([...recovering])
-  roles.noteEachRecovered([...roles.roles.keys()])
-  assert.ok(roles.roles.every((role) => role === SERVING))
+  const quorums = ['ab', 'abcd', 'abcde'].map((ids) => {
+    const { roles } = setup()
+    roles.follow(uniformPlacement([...ids]), [shardRole(0, SLOT_COUNT, 'a', { role: SERVING })], 0)
+    return 1 + roles.groups[roles.groupOf[0]!]!.acksForQuorum
+  })
+  assert.deepEqual(quorums, [2, 3, 3])
 })

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import type { HarnessClient } from './harness-client.ts'
 import { MeshHarness } from './mesh-harness.ts'
 
@@ -138,10 +137,9 @@ test('DBSIZE waits for a node that is recovering, instead of omitting its keys',
   harness.kill(1)
   const client = harness.nodes[0]!.client()
   client.send('DBSIZE')
-  harness.settle(() => true)
+  harness.advance(500)
   assert.equal(client.read(), '')
-  for (const number of [0, 2])
-    harness.nodes[number]!.recoverSlots(Array.from({ length: SLOT_COUNT }, (_, at) => at))
+  harness.endRecovery()
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), `:${COUNT}\r\n`)
 })

@@ -5,9 +5,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
-import { roundRobinOwners } from '../../support/round-robin-owners.ts'
 import type { HarnessClient } from './harness-client.ts'
-import { keyOf, MeshHarness } from './mesh-harness.ts'
+import { keyOf, MeshHarness, slotOfKey } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key')) as [string, string, string]
 const POPPED = (key: string, value: string): string =>
@@ -144,10 +143,9 @@ test('a new primary serves its own clients that are blocked on its keys', () => 
 test('blocked clients of a primary follow their keys to the next primary', () => {
   const harness = new MeshHarness(3)
   const waiting = begin(harness, 1, `BLPOP ${B} 0`)
-  const brief = begin(harness, 1, `BLPOP ${B} 4`)
+  const brief = begin(harness, 1, `BLPOP ${B} 10`)
   const remote = begin(harness, 0, `BLPOP ${B} 0`)
-  harness.table = roundRobinOwners(['node-2', 'node-0', 'node-1'], 3)
-  harness.update()
+  harness.place([2, 0, 1])
   assert.deepEqual(after(harness, brief), ['*-1\r\n'])
   harness.nodes[2]!.client().request(`RPUSH ${B} x y`)
   const replies = after(harness, waiting, remote)
@@ -172,10 +170,10 @@ test('a blocked client gets an element that arrived while its node recovered the
   const harness = new MeshHarness(3)
   const clients = [1, 0].map((number) => begin(harness, number, `BLPOP ${B} 0`))
   harness.isRecoveryHeld = true
-  harness.nodes[1]!.roles.recoverAll()
+  harness.nodes[1]!.standFor(slotOfKey(B))
   harness.settle(() => harness.nodes[1]!.parking.count === 2)
-  harness.isRecoveryHeld = false
-  harness.nodes[1]!.recoverSlots([...Array(SLOT_COUNT).keys()])
+  assert.equal(harness.nodes[1]!.parking.count, 2)
+  harness.endRecovery()
   assert.equal(harness.nodes[1]!.client().request(`RPUSH ${B} x y`), ':2\r\n')
   assert.deepEqual(after(harness, ...clients).sort(), [POPPED(B, 'x'), POPPED(B, 'y')])
 })
@@ -185,14 +183,7 @@ const FIRST_ENTRY = /^\*1\r\n\*2\r\n.*\r\n\*1\r\n\*2\r\n\$3\r\n2-0\r\n/s
 const MOVES: readonly (readonly [what: string, entries: number[], move: (harness: MeshHarness) => void])[] = [
   ['its primary fails', [0, 2], (harness) => harness.kill(1)],
   ['its link closes', [0], (harness) => harness.relink(0, 1)],
-  [
-    'its slot moves',
-    [0, 1, 2],
-    (harness) => {
-      harness.table = roundRobinOwners(['node-0', 'node-2', 'node-1'], 3)
-      harness.update()
-    },
-  ],
+  ['its slot moves', [0, 1, 2], (harness) => harness.place([0, 2, 1])],
 ]
 
 for (const [what, entries, move] of MOVES) {
@@ -286,7 +277,9 @@ test('waits on a node that dies without closing its link move to the next primar
   harness.settle(() => harness.nowMs > startMs + 3000)
   harness.alive.delete('node-1')
   harness.nodes[0]!.waits.undelivered.onRefused('node-1')
-  harness.update()
+  // Only the shards learn of the failure.
+  for (const number of [0, 2]) harness.nodes[number]!.core.onLinkDown('node-1')
+  harness.awaitPrimaries()
   harness.nodes[2]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(harness, waiting), [POPPED(B, 'x')])
 })
@@ -316,7 +309,7 @@ test('a node that never recovers does not block its clients forever', () => {
   const startMs = harness.nowMs
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
   harness.isRecoveryHeld = true
-  harness.nodes[1]!.roles.recoverAll()
+  harness.nodes[1]!.standFor(slotOfKey(B))
   assert.match(after(harness, waiting)[0]!, /^-CLUSTERDOWN /)
   assert.ok(harness.nowMs - startMs >= 10_000, 'it is tried for a while')
 })
@@ -339,7 +332,6 @@ test('a slot without a primary does not block its clients forever', () => {
   const harness = new MeshHarness(3)
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
   for (const number of [1, 2]) harness.kill(number)
-  harness.nodes[0]!.roles.primaries.fill(0xffff)
   // Without a quorum the old primary cannot be fenced, so the outcome is unknown.
   assert.match(after(harness, waiting)[0]!, /^-TIMEOUT /)
 })

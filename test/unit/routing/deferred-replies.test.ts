@@ -6,7 +6,8 @@ import test from 'node:test'
 import { dropIdleLarge, emptyLargePool } from '../../../resp/index.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
 import type { HarnessClient } from './harness-client.ts'
-import { type HarnessNode, keyOf, MeshHarness } from './mesh-harness.ts'
+import type { HarnessNode } from './harness-node.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const LONG = 'x'.repeat(1000)
 
@@ -102,7 +103,7 @@ test('after a client has disconnected, its deferred reads do not run and its wri
   requireNothingLeft(near, far)
 })
 
-test('deferred requests are kept for five minutes: then writes without a permit fail, and reads run only if they are still fetched', () => {
+test('deferred requests are kept for five minutes: then writes without a permit fail, and the reads behind them are refused', () => {
   const { far, mesh, near } = setup()
   const [client, other] = [near.client(), near.client()]
   client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
@@ -118,14 +119,16 @@ test('deferred requests are kept for five minutes: then writes without a permit 
   assert.equal(other.request(`GET ${SMALL}`), '$1\r\n1\r\n', 'no write runs without a permit')
   client.unsentBytes = 0
   const replies = client.request('PING')
-  assert.equal(replies.split(LONG).length - 1, 30)
+  assert.equal(replies.split(LONG).length - 1, 2)
+  // The log has been trimmed by now, so it cannot show that the writes have not run.
+  assert.equal(replies.split('-TRYAGAIN ').length - 1, 28)
   assert.ok(replies.endsWith('+PONG\r\n'))
   assert.equal(replies.split('-TIMEOUT ').length - 1, 29)
   requireNothingLeft(near, far)
 })
 
 testAtBothDistances(
-  'when a node with deferred replies fails, reads are retried and the outcome of writes is unknown',
+  'when a node with deferred replies fails, reads are retried and so are writes that have not run',
   ({ far, near }) => {
     const client = near.client()
     client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
@@ -134,8 +137,8 @@ testAtBothDistances(
     near.client().request('PING')
     far.backlog.forget(near.id)
     client.unsentBytes = 0
-    const open = '-TIMEOUT no reply from the primary of the slot: the write may or may not have been run\r\n'
-    assert.equal(client.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(5)}${open}+PONG\r\n`)
+    assert.equal(client.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(5)}:1\r\n+PONG\r\n`)
+    assert.equal(client.request(`GET ${SMALL}`), '$1\r\n1\r\n')
     requireNothingLeft(near, far)
   },
 )
@@ -218,7 +221,7 @@ testAtBothDistances(
     near.client().request(`SET ${BIG} ${HUGE}`)
     far.dropsFramesTo.add(near.id)
     // Otherwise the coordinator would vote with its request.
-    near.claims.isInformed = () => false
+    near.core.replica.holderOf = () => ''
     for (let i = 0; i < 30; i++) {
       const client = near.client()
       client.session.readLevel = 'quorum'
@@ -237,7 +240,7 @@ testAtBothDistances(
     far.backlog.limits.heldBytes = 25_000
     far.dropsFramesTo.add(near.id)
     // Otherwise the coordinator would vote with its request.
-    near.claims.isInformed = () => false
+    near.core.replica.holderOf = () => ''
     emptyLargePool()
     const client = near.client()
     client.session.readLevel = 'quorum'

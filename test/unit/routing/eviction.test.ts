@@ -4,19 +4,16 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { slotOf } from '../../../src/store/index/hash-slot.ts'
-import { type HarnessNode, MeshHarness } from './mesh-harness.ts'
+import type { HarnessNode } from './harness-node.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const VALUE = 'v'.repeat(500)
 const OK = '+OK\r\n'
 const OUT_OF_MEMORY = /^-OOM command not allowed/
 
-/** The first hash tag whose slot belongs to this node. Slots are assigned round-robin. */
+/** A hash tag whose primary is this node. */
 function tagOf(node: number): string {
-  for (let i = 0; ; i++) {
-    const tag = Buffer.from(`t${i}`)
-    if (slotOf(tag, 0, tag.length) % 3 === node) return `{t${i}}`
-  }
+  return `{${keyOf(node, 't')}}`
 }
 
 function limit(node: HarnessNode, policy: string, bytes: number): void {

@@ -5,8 +5,10 @@ import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
 
-function filled(): MeshHarness {
-  const harness = new MeshHarness(3)
+const SINGLE_PRIMARY = { isSinglePrimary: true }
+
+function filled(mode = { isSinglePrimary: false }): MeshHarness {
+  const harness = new MeshHarness(3, 3, mode)
   const client = harness.nodes[0]!.client()
   client.request(`MSET ${A} 1 ${B} 2 ${C} 3`, 'SELECT 1', `MSET ${A} 1 ${B} 2`)
   return harness
@@ -58,8 +60,6 @@ test('a flush by a node whose clock is behind removes all old keys and no new on
   client.request(`MSET ${A} 1 ${B} 2 ${C} 3`)
   assert.equal(client.request('FLUSHALL', `SET ${C} 4`), '+OK\r\n+OK\r\n')
   for (const node of harness.nodes) assert.equal(node.keyCount, 1)
-  const marks = harness.nodes.map((node) => node.node.space.tombstones!.flushVersion[0])
-  assert.equal(new Set(marks).size, 1, 'all know of the same flush')
 })
 
 test('a flush is refused without effect while too few owners are reachable', () => {
@@ -71,30 +71,28 @@ test('a flush is refused without effect while too few owners are reachable', () 
   assert.equal(harness.nodes[0]!.keyCount, 5)
 })
 
-test('a flush is refused without effect if too few nodes reply to its drain', () => {
-  const harness = filled()
-  harness.nodes[0]!.dropsFramesTo.add('node-1')
-  harness.nodes[0]!.dropsFramesTo.add('node-2')
-  assert.match(harness.nodes[0]!.client().request('FLUSHALL'), /^-NOREPLICAS /)
-  assert.equal(harness.nodes[0]!.keyCount, 5)
-})
-
 test('the outcome of a flush is unknown if too few nodes acknowledge it in time', () => {
-  const coordinator = filled().nodes[0]!
-  const { space } = coordinator.node
-  const clear = space.clear.bind(space)
-  space.clear = (database) => {
-    coordinator.dropsFramesTo.add('node-1').add('node-2')
-    clear(database)
+  for (const mode of [undefined, SINGLE_PRIMARY]) {
+    const coordinator = filled(mode).nodes[0]!
+    coordinator.dropsEntriesTo.add('node-1').add('node-2')
+    const client = coordinator.client()
+    const reply = client.request('FLUSHALL')
+    assert.ok(reply.startsWith('-TIMEOUT ') || (reply === '' && !client.isConnected), reply)
   }
-  assert.match(coordinator.client().request('FLUSHALL'), /^-TIMEOUT /)
 })
 
 test('a flush succeeds with a majority when one node does not reply', () => {
-  const harness = filled()
+  const harness = filled(SINGLE_PRIMARY)
   harness.nodes[0]!.dropsFramesTo.add('node-1')
   assert.equal(harness.nodes[0]!.client().request('FLUSHALL'), '+OK\r\n')
   assert.equal(harness.nodes[2]!.keyCount, 0)
+})
+
+test('in sharded mode, a flush waits for the election of a failed primary', () => {
+  const harness = filled()
+  harness.kill(1)
+  assert.equal(harness.nodes[0]!.client().request('FLUSHALL'), '+OK\r\n')
+  assert.deepEqual([harness.nodes[0]!.keyCount, harness.nodes[2]!.keyCount], [0, 0])
 })
 
 test('a flush of a watched key fails the transaction, whichever node started the flush', () => {
@@ -107,7 +105,7 @@ test('a flush of a watched key fails the transaction, whichever node started the
 
 test('SWAPDB swaps the databases of all nodes, whichever node gets the request', () => {
   for (const number of [0, 1, 2]) {
-    const harness = filled()
+    const harness = filled(SINGLE_PRIMARY)
     const client = harness.nodes[number]!.client()
     assert.equal(client.request('SWAPDB 0 1', 'DBSIZE', 'SELECT 1', 'DBSIZE'), '+OK\r\n:2\r\n+OK\r\n:3\r\n')
     const orders = harness.nodes.map((node) => node.node.space.databaseMap.join())
@@ -116,8 +114,16 @@ test('SWAPDB swaps the databases of all nodes, whichever node gets the request',
   }
 })
 
+test('in sharded mode, SWAPDB is refused and swaps nothing', () => {
+  const client = filled().nodes[1]!.client()
+  assert.match(
+    client.request('SWAPDB 0 1', 'DBSIZE'),
+    /^-ERR SWAPDB is not allowed in cluster mode.*\r\n:3\r\n$/,
+  )
+})
+
 test("invalid indexes are refused with Redis' errors", () => {
-  const harness = filled()
+  const harness = filled(SINGLE_PRIMARY)
   const client = harness.nodes[1]!.client()
   assert.equal(client.request('SWAPDB 0 16'), '-ERR DB index is out of range\r\n')
   assert.equal(client.request('SWAPDB x 1'), '-ERR invalid first DB index\r\n')
@@ -125,28 +131,22 @@ test("invalid indexes are refused with Redis' errors", () => {
 })
 
 test('a node that was unreachable learns the order of the databases when its link is up again', () => {
-  const harness = filled()
-  harness.alive.delete('node-2')
-  harness.update()
+  const harness = filled(SINGLE_PRIMARY)
+  harness.isolate(2)
   assert.equal(harness.nodes[0]!.client().request('SWAPDB 0 5', 'SWAPDB 5 1'), '+OK\r\n+OK\r\n')
-  harness.alive.add('node-2')
-  harness.update()
-  harness.nodes[0]!.scatterGather.databases.onLinkUp('node-2')
-  harness.settle(() => true)
+  harness.rejoin(2)
+  harness.advance(500)
   assert.deepEqual(harness.nodes[2]!.node.space.databaseMap, harness.nodes[0]!.node.space.databaseMap)
 })
 
 test('a node that learns the order of the databases during a flush empties the right one', () => {
-  const harness = new MeshHarness(3)
+  const harness = new MeshHarness(3, 3, SINGLE_PRIMARY)
   harness.nodes[0]!.client().request('SET zero v', 'SELECT 1', 'SET one v')
-  harness.kill(2)
+  harness.isolate(2)
   assert.equal(harness.nodes[0]!.client().request('SWAPDB 0 1'), '+OK\r\n')
-  harness.alive.add('node-2')
-  harness.update()
+  harness.rejoin(2)
   const client = harness.nodes[2]!.client()
   client.send('FLUSHDB')
-  // Its links are up: messages of the peers arrive before their replies.
-  harness.nodes[0]!.scatterGather.databases.onLinkUp('node-2')
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), '+OK\r\n')
   assert.equal(

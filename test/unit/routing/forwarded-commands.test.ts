@@ -10,9 +10,10 @@ import type { CommandSpec } from '../../../src/commands/command-spec.ts'
 import { requestBody } from '../../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded } from '../../../src/routing/forwarding/forwarded-requests.ts'
 import { RequestWriter } from '../../../src/routing/forwarding/request-writer.ts'
-import { STORE, TAKE } from '../../../src/routing/internal-commands/conditional-store.ts'
-import { TRANSACTION, VERSIONS } from '../../../src/routing/internal-commands/internal-commands.ts'
-import { type HarnessNode, keyOf, MeshHarness } from './mesh-harness.ts'
+import { STORE } from '../../../src/routing/internal-commands/conditional-store.ts'
+import { TRANSACTION } from '../../../src/routing/internal-commands/internal-commands.ts'
+import type { HarnessNode } from './harness-node.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const NOT_FOR_PEERS = '-ERR this command is only for clients of this node, not for other nodes\r\n'
 const KEY = keyOf(0, 'key')
@@ -27,6 +28,7 @@ function forward(harnessNode: HarnessNode, args: readonly string[]): string {
   })
     .begin('stranger', body)
     .run()
+  harnessNode.flush()
   return reply
 }
 
@@ -97,8 +99,7 @@ test('internal commands that no coordinator sends are refused, and change nothin
     const queue = Buffer.concat([rawOf(args), rawOf(['INCR', KEY])])
     assert.match(forward(node, [TRANSACTION, queue.toString('latin1')]), /^-EXECABORT /)
   }
-  for (const name of [STORE, TAKE]) assert.match(forward(node, [name, KEY, 'any']), /^-ERR unknown command/)
-  const version = forward(node, [VERSIONS, KEY]).split('\r\n')[2]!
-  assert.equal(forward(node, [TAKE, KEY, 'any', KEY, version]), '-ERR malformed entry\r\n')
+  assert.match(forward(node, [STORE, KEY, 'any']), /^-ERR unknown command/)
+  assert.equal(forward(node, [STORE, KEY, 'any', 'not an entry']), '-ERR malformed entry\r\n')
   assert.equal(forward(node, ['GET', KEY]), '$1\r\n1\r\n')
 })

@@ -7,9 +7,10 @@ import type { SlotRoles } from '../../../src/replication/ownership/slot-roles.ts
 import { RefusedClients } from '../../../src/routing/forwarding/client-order.ts'
 import { Frame, newItem } from '../../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../../src/routing/forwarding/reply-fetcher.ts'
+import { Resolution } from '../../../src/routing/forwarding/resolver.ts'
 import { type ForwardPorts, Forwards } from '../../../src/routing/forwarding.ts'
 import { recordAllocations } from '../../support/buffer-allocations.ts'
-import { COORDINATOR_PORTS } from './forward-ports.ts'
+import { COORDINATOR_PORTS, resolverWith } from './forward-ports.ts'
 
 const SHED: ForwardOutcome = { kind: 'failed', mayHaveRun: false, isOverloaded: true }
 
@@ -55,7 +56,11 @@ function harness(ports: Partial<ForwardPorts> = {}) {
   }
   const send = (words: string, isWrite = true): void => {
     const args = Args.from(...words.split(' '))
-    forwards.forward('p', args, newItem({ receiver, slot: 1, isPlain: true, isWrite, clientFlags: 1 << 7 }))
+    forwards.forward(
+      'p',
+      args,
+      newItem({ receiver, slot: 1, isPlain: true, isFullyLogged: true, isWrite, clientFlags: 1 << 7 }),
+    )
   }
   const wait = (): number => {
     let longestMs = 0
@@ -249,29 +254,34 @@ test('the memory of completed requests is reused', () => {
   assert.deepEqual([made, replies.length], [[], 101])
 })
 
-test('an in-doubt write that no node has seen is retried on at most one other node, never on its original primary', () => {
-  for (const [nextId, peerIds] of [
-    ['q', ['p', 'q']],
-    ['p', ['p']],
-  ] as const) {
-    const { forwards, primary, replies, requests, send, wait } = harness({
-      mayRepeat: () => true,
-      inDoubt: { isDeciding: () => false, decide: (_id, done) => done(0) },
-    })
-    send('SET k v1')
+test('a write that is not in the log is sent again, but not after it was lost with a second primary', () => {
+  const { forwards, primary, replies, requests, send, wait } = harness({
+    resolver: resolverWith(new Resolution([])),
+  })
+  send('SET k v1')
+  for (const [at, nextId] of ['q', 'r', 's'].entries()) {
+    forwards.flush()
     primary.id = nextId
-    for (let at = 0; at < 3; at++) {
-      forwards.flush()
-      requests[at]?.callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
-      wait()
-      primary.id = 'r'
-    }
-    assert.deepEqual(
-      requests.map(({ peerId }) => peerId),
-      peerIds,
-    )
-    assert.match(replies.join(), /^-TIMEOUT[^,]*$/)
+    requests[at]?.callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
+    wait()
   }
+  assert.deepEqual(
+    requests.map(({ peerId }) => peerId),
+    ['p', 'q'],
+  )
+  assert.match(replies.join(), /^-TRYAGAIN [^,]*$/)
+})
+
+test('a write is not sent again if no primary can tell whether it has run', () => {
+  const { forwards, primary, replies, requests, send, wait } = harness()
+  send('SET k v1')
+  forwards.flush()
+  primary.id = 'q'
+  requests[0]!.callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
+  wait()
+  forwards.flush()
+  assert.equal(requests.length, 1)
+  assert.match(replies.join(), /^-TIMEOUT [^,]*$/)
 })
 
 test('a finished frame releases its large buffer for the next large frame and keeps its own buffer', () => {

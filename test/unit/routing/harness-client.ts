@@ -4,7 +4,8 @@
 import { Args, ReplyWriter, SlabPool } from '../../../resp/index.ts'
 import { PendingReplies } from '../../../resp/pending-replies.ts'
 import { Session, type SessionConnection } from '../../../src/session/session.ts'
-import type { HarnessNode, MeshHarness } from './mesh-harness.ts'
+import type { HarnessNode } from './harness-node.ts'
+import type { MeshHarness } from './mesh-harness.ts'
 
 /** Delivers replies in request order, and queues requests while the client is blocked. */
 export class HarnessClient implements SessionConnection {

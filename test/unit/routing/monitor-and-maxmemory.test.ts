@@ -45,8 +45,7 @@ test('MONITOR shows no refused requests, and parked requests only once', () => {
   harness.kill(0)
   client.send(`GET ${A}`)
   assert.deepEqual(shown(), [], 'it waits')
-  const primaries = harness.nodes[1]!.roles.primaries
-  harness.nodes[1]!.recoverSlots([...primaries.keys()])
+  harness.endRecovery()
   client.request('DBSIZE')
   assert.deepEqual(shown(), [`GET ${A}`, 'DBSIZE'])
 })

@@ -125,16 +125,11 @@ test('RENAME moves the latest value if it changes meanwhile', () => {
 const LONG = Array.from({ length: 600 }, (_, i) => `member-${i}-${'x'.repeat(90)}`)
 
 /** Runs before each request with this name that a node receives. */
-function onRequests(
-  harness: MeshHarness,
-  number: number,
-  name: string,
-  run: (words: string[]) => void,
-): void {
+function onRequests(harness: MeshHarness, number: number, name: string, run: () => void): void {
   const { host } = harness.nodes[number]!.routing.requests
   const { onRequest } = host
   host.onRequest = (session, args) => {
-    if (args.is(0, name)) run(Array.from({ length: args.count }, (_, i) => args.text(i)))
+    if (args.is(0, name)) run()
     onRequest(session, args)
   }
 }
@@ -157,7 +152,7 @@ test('RENAME has an unknown outcome if it has written the new key and its second
   assert.equal(client.request(`GET ${B}`), '$3\r\nold\r\n')
 })
 
-test('RENAME of a large value runs locally on each owner, without sending the value', () => {
+test('RENAME moves a large value of any type, with its time to live', () => {
   for (const [command, count] of [
     ['SADD', 'SCARD'],
     ['ZADD', 'ZCARD'],
@@ -167,40 +162,14 @@ test('RENAME of a large value runs locally on each owner, without sending the va
     const client = harness.nodes[0]!.client()
     const words = command === 'ZADD' ? LONG.map((member, i) => `${i} ${member}`) : LONG
     client.request(`${command} ${B} ${words.join(' ')}`, `EXPIRE ${B} 50`, `SET ${C} old`)
-    let longest = 0
-    for (const number of [0, 1, 2])
-      for (const name of ['MESH-STORE', 'MESH-TAKE'])
-        onRequests(harness, number, name, (sent) => (longest = Math.max(longest, sent.join().length)))
     assert.equal(
       client.request(`RENAME ${B} ${C}`, `${count} ${C}`, `TTL ${C}`),
       `+OK\r\n:${LONG.length}\r\n:50\r\n`,
     )
-    assert.ok(longest < 200)
     onEveryNode(harness, client, C, ':1\r\n')
     onEveryNode(harness, client, B, ':0\r\n')
-    const sums = harness.nodes.map(({ node }) => node.space.tombstones!.sums.join())
-    assert.equal(new Set(sums).size, 1, 'all know of the same removal')
-    assert.equal(
-      harness.nodes.reduce((sum, { replica }) => sum + replica.counters.gaps, 0),
-      0,
-    )
     assert.equal(client.request(`RENAMENX ${C} ${B}`, `${count} ${B}`), `:1\r\n:${LONG.length}\r\n`)
   }
-})
-
-test('a large value need not be sent to an owner that learns of the new key slightly late', () => {
-  const harness = new MeshHarness(3)
-  const client = harness.nodes[0]!.client()
-  const [, target, third] = harness.nodes
-  const transmit = harness.transmit.bind(harness)
-  harness.transmit = (from, to, verb, arrive) => {
-    if (from === target!.id && to === third!.id && verb?.name === 'effects') harness.after(3, arrive)
-    else transmit(from, to, verb, arrive)
-  }
-  client.request(`SADD ${A} ${LONG.join(' ')}`)
-  assert.equal(client.request(`RENAME ${A} ${B}`, `SCARD ${B}`), `+OK\r\n:${LONG.length}\r\n`)
-  harness.settle(() => third!.node.space.keyCount[0] === 1)
-  assert.equal(third!.replica.counters.gaps, 0)
 })
 
 test('RENAME of a large value moves the latest value if it changes meanwhile', () => {
@@ -209,7 +178,7 @@ test('RENAME of a large value moves the latest value if it changes meanwhile', (
     const client = harness.nodes[2]!.client()
     client.request(`SADD ${A} ${LONG.join(' ')}`)
     let isDone = false
-    onRequests(harness, 1, 'MESH-TAKE', () => {
+    onRequests(harness, 1, 'MESH-STORE', () => {
       if (!isDone) runConcurrently(harness, 0, 'SADD', A, 'new')
       isDone = true
     })
@@ -226,18 +195,6 @@ test('RENAMENX of a large value keeps an existing destination', () => {
   assert.equal(
     client.request(`RENAMENX ${A} ${B}`, `GET ${B}`, `SCARD ${A}`),
     `:0\r\n$5\r\nthere\r\n:${LONG.length}\r\n`,
-  )
-})
-
-test("a large value is sent to the new key's primary if that node lacks it", () => {
-  const harness = new MeshHarness(3)
-  const client = harness.nodes[0]!.client()
-  harness.nodes[0]!.dropsEffectsTo.add('node-1')
-  client.request(`SADD ${A} ${LONG.join(' ')}`)
-  harness.nodes[0]!.dropsEffectsTo.clear()
-  assert.equal(
-    client.request(`RENAME ${A} ${B}`, `SCARD ${B}`, `EXISTS ${A}`),
-    `+OK\r\n:${LONG.length}\r\n:0\r\n`,
   )
 })
 

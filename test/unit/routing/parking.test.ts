@@ -113,41 +113,6 @@ test('a request is not resumed when an earlier one has closed its session or has
   assert.deepEqual(run, [0, 2])
 })
 
-test('a request whose slot recovers during a hold runs after the hold, ahead of later requests', () => {
-  const [early, late] = [someone(), someone()]
-  const run: string[] = []
-  const parking = createParking((session) => void run.push(session === early ? 'early' : 'late'))
-  parking.park(early, Args.from('GET', 'k'), 1)
-  parking.hold()
-  parking.park(late, Args.from('GET', 'k'), POSTPONED)
-  parking.release(new Set([1]))
-  parking.releasePostponed(new Pause())
-  assert.deepEqual([run, parking.wouldOvertake(late)], [[], true])
-  parking.endHold()
-  parking.releasePostponed(new Pause())
-  assert.deepEqual([run, parking.wouldOvertake(late)], [['early', 'late'], false])
-})
-
-test('requests keep their order if a second hold begins while they are being resumed', () => {
-  const [early, flush, late] = [someone(), someone(), someone()]
-  const run: string[] = []
-  let isRecovering = true
-  const parking = createParking((session, args) => {
-    if (session === flush) parking.hold()
-    else if (isRecovering) parking.park(session, args, 1)
-    else run.push(session === early ? 'early' : 'late')
-  })
-  parking.hold()
-  for (const session of [early, flush, late]) parking.park(session, Args.from('GET', 'k'), POSTPONED)
-  parking.endHold()
-  parking.releasePostponed(new Pause())
-  isRecovering = false
-  parking.release(new Set([1]))
-  parking.endHold()
-  parking.releasePostponed(new Pause())
-  assert.deepEqual(run, ['early', 'late'])
-})
-
 for (const parksAgain of ['before', 'after']) {
   test(`a frame that parks again ${parksAgain} a long script stays ahead of later frames`, () => {
     const [early, script, late] = [someone(), someone(), someone()]

@@ -1,13 +1,13 @@
 /*
- * After a long-running command, a primary resumes immediately but holds its replies until a quorum has voted for it.
- * After a process pause, it recovers its slots again.
+ * The lease of a primary lapses during a stall. The primary then holds the replies to reads until a quorum has confirmed its term.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { RECOVERING, SERVING } from '../../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../../src/replication/ownership/slot-roles.ts'
 import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import type { HarnessClient } from './harness-client.ts'
-import { type HarnessNode, MeshHarness } from './mesh-harness.ts'
+import type { HarnessNode } from './harness-node.ts'
+import { MeshHarness } from './mesh-harness.ts'
 
 const KEY = 'key'
 const SLOT = slotOf(Buffer.from(KEY), 0, KEY.length)
@@ -39,44 +39,35 @@ test('after a long stall, a primary serves reads once the other owners have vote
   assert.equal(client.read(), '', 'not before they have')
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), '$3\r\nold\r\n')
-  const { rounds } = primary.readIndex.counters
-  assert.equal(client.request(`GET ${KEY}`), '$3\r\nold\r\n')
-  assert.equal(primary.readIndex.counters.rounds, rounds, 'from then on it needs no votes')
-})
-
-test('a primary that was replaced during a stall recovers the slot before it serves reads', () => {
-  const { client, others, primary, harness } = scenario(true)
-  harness.isRecoveryHeld = true
-  for (const owner of others) owner.claims.learn(SLOT, 99)
-  harness.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
-  harness.settle(() => client.hasReply)
-  assert.doesNotMatch(client.read(), /old/)
-  assert.equal(primary.roles.roles[SLOT], RECOVERING)
+  assert.equal(client.read(), '$3\r\nold\r\n', 'from then on it needs no votes')
 })
 
-test('a primary whose process was paused recovers its slots before it serves reads', () => {
+for (const [pause, sendsBusyNotices] of [
+  ['a stall', true],
+  ['a pause of its process', false],
+] as const) {
+  test(`a primary that was replaced during ${pause} does not return the old value`, () => {
+    const { client, others, primary, harness } = scenario(sendsBusyNotices)
+    const number = harness.nodes.indexOf(primary)
+    harness.isolate(number)
+    assert.equal(others[0]!.client().request(`SET ${KEY} new`), '+OK\r\n')
+    harness.advance(PAUSE_MS)
+    client.send(`GET ${KEY}`)
+    assert.equal(client.read(), '')
+    harness.rejoin(number)
+    harness.settle(() => client.hasReply)
+    assert.equal(client.read(), '$3\r\nnew\r\n')
+  })
+}
+
+test('after a pause of its process, a primary drains its sockets before it runs a request', () => {
   const { client, primary, harness } = scenario(false)
-  harness.isRecoveryHeld = true
   harness.nowMs += PAUSE_MS
-  client.send(`GET ${KEY}`)
-  assert.equal(primary.roles.roles[SLOT], RECOVERING)
-  assert.equal(client.read(), '')
-})
-
-test('a primary that is paused while requesting votes needs none after its recovery', () => {
-  const { client, primary, harness } = scenario(true)
-  harness.nowMs += PAUSE_MS
-  client.send('PING')
-  primary.sendsBusyNotices = false
-  harness.nowMs += PAUSE_MS
-  client.send('PING')
-  harness.settle(() => primary.roles.roles[SLOT] === SERVING)
-  client.read()
-  assert.equal(client.request(`GET ${KEY}`), '$3\r\nold\r\n')
-  const { replies } = primary.readIndex.counters
-  assert.equal(client.request(`GET ${KEY}`), '$3\r\nold\r\n')
-  assert.equal(primary.readIndex.counters.replies, replies)
+  client.send(`SET ${KEY} abandoned`)
+  assert.equal(primary.parking.count, 1)
+  client.disconnect()
+  assert.equal(primary.client().request(`GET ${KEY}`), '$3\r\nold\r\n')
 })
 
 test('after a long stall, a replica serves a READONLY client without votes', () => {

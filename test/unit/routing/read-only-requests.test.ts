@@ -1,5 +1,5 @@
 /*
- * Tests read-only invocations of commands that can write. They never end with an unknown outcome.
+ * Tests read-only invocations of commands that can write. They are simply sent again if their reply is lost.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -11,14 +11,18 @@ const OTHER = `{${LIST}}other`
 const DEAF_MS = 5000
 
 /** The primary of the keys does not reply at first. */
-function requestWithUnresponsivePrimary(...requests: string[]): string {
+function requestWithUnresponsivePrimary(...requests: string[]): { reply: string; resolvedCount: number } {
   const harness = new MeshHarness(3)
   const node = harness.nodes[0]!
+  const { core, node: primary } = harness.nodes[1]!
+  // A transaction is sent again only if it could be rolled back.
+  primary.state.scripting.peers = { rollback: core.createRollback() } as typeof primary.state.scripting.peers
   const client = node.client()
   client.request(`RPUSH ${LIST} 2 1`, `SET ${TEXT} a`)
   node.dropsFramesTo.add('node-1')
   harness.after(DEAF_MS, () => node.dropsFramesTo.clear())
-  return client.request(...requests)
+  const reply = client.request(...requests)
+  return { reply, resolvedCount: node.routing.requests.resolver.counters.resent }
 }
 
 for (const [request, reply] of [
@@ -28,25 +32,24 @@ for (const [request, reply] of [
   [`BITFIELD ${TEXT} GET u8 0 GET u4 0`, '*2\r\n:97\r\n:6\r\n'],
 ] as const) {
   test(`read-only ${request.split(' ')[0]} is retried if no reply arrives: ${request}`, () => {
-    assert.equal(requestWithUnresponsivePrimary(request), reply)
-    assert.match(
-      requestWithUnresponsivePrimary('MULTI', request, 'EXEC'),
-      new RegExp(`QUEUED\r\n\\*1\r\n${reply.replaceAll(/[$*]/g, '\\$&')}$`),
-    )
+    assert.deepEqual(requestWithUnresponsivePrimary(request), { reply, resolvedCount: 0 })
+    assert.deepEqual(requestWithUnresponsivePrimary('MULTI', request, 'EXEC'), {
+      reply: `+OK\r\n+QUEUED\r\n*1\r\n${reply}`,
+      resolvedCount: 0,
+    })
   })
 }
 
-test('the same commands are not retried if they write', () => {
-  for (const request of [
-    `SORT ${LIST} STORE ${OTHER}`,
-    `GETEX ${TEXT} PERSIST`,
-    `BITFIELD ${TEXT} GET u8 0 OVERFLOW SAT INCRBY u8 0 1`,
-  ]) {
-    assert.match(
-      requestWithUnresponsivePrimary(request),
-      /^-TIMEOUT .* the write may or may not have been run\r\n$/,
-      request,
-    )
-    assert.match(requestWithUnresponsivePrimary('MULTI', request, 'EXEC'), /-TIMEOUT [^\r]*\r\n$/, request)
+test('if the same commands write, they are retried only once the log has shown that they did not run', () => {
+  for (const [request, reply] of [
+    [`SORT ${LIST} STORE ${OTHER}`, ':2\r\n'],
+    [`GETEX ${TEXT} PERSIST`, '$1\r\na\r\n'],
+    [`BITFIELD ${TEXT} GET u8 0 OVERFLOW SAT INCRBY u8 0 1`, '*2\r\n:97\r\n:98\r\n'],
+  ] as const) {
+    assert.deepEqual(requestWithUnresponsivePrimary(request), { reply, resolvedCount: 1 })
+    assert.deepEqual(requestWithUnresponsivePrimary('MULTI', request, 'EXEC'), {
+      reply: `+OK\r\n+QUEUED\r\n*1\r\n${reply}`,
+      resolvedCount: 1,
+    })
   }
 })

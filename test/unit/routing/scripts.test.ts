@@ -81,6 +81,6 @@ test('without its write quorum a script is refused before it starts, unless it c
 
 test('the reply of a script that has written waits for the quorum', () => {
   const harness = new MeshHarness(3)
-  for (const peer of ['node-0', 'node-2']) harness.nodes[1]!.dropsEffectsTo.add(peer)
+  for (const peer of ['node-0', 'node-2']) harness.nodes[1]!.dropsEntriesTo.add(peer)
   assert.match(harness.nodes[1]!.client().request(`EVAL ${CALL} 1 ${B} incr ${B}`), /^-TIMEOUT /)
 })

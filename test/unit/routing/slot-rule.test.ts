@@ -3,10 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SLOT_COUNT, slotOf } from '../../../src/store/index/hash-slot.ts'
+import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
-const ALL_SLOTS = Array.from({ length: SLOT_COUNT }, (_, slot) => slot)
 const MAIL_SLOT = slotOf(Buffer.from('bull:mail'), 0, 9)
 
 function singlePrimaryHarness(): MeshHarness {
@@ -56,8 +55,7 @@ for (const [when, make, a, b] of [
   })
 }
 
-test('in single-primary mode, a request waits until the new primary has recovered every slot it touches', () => {
-  const last = slotOf(Buffer.from('w:x'), 0, 3)
+test('in single-primary mode, a request waits until the new primary has committed an entry of its term', () => {
   for (const [lines, ending] of [
     [['RENAME w:x b', 'GET b'], '$1\r\n7\r\n'],
     [['MGET a w:x'], '$1\r\n7\r\n'],
@@ -72,11 +70,10 @@ test('in single-primary mode, a request waits until the new primary has recovere
       client.request('SET w:x 7', 'RPUSH list x')
       harness.isRecoveryHeld = true
       harness.kill(0)
-      harness.nodes[1]!.recoverSlots(ALL_SLOTS.filter((slot) => slot !== last))
       client.send(...lines)
-      harness.settle(() => true)
+      harness.advance(500)
       assert.equal(client.hasReply, false, lines.join())
-      harness.nodes[1]!.recoverSlots([last])
+      harness.endRecovery()
       harness.settle(() => client.hasReply)
       assert.equal(client.read().slice(-ending.length), ending, lines.join())
       assert.equal(harness.nodes[entry]!.scatterGather.counters.bySlot, 0)
@@ -94,7 +91,7 @@ test('in single-primary mode, a flush in a transaction reaches all owners', () =
   assert.deepEqual(keyCounts(), [0, 0, 0, 0])
 })
 
-test('SWAPDB in a transaction moves the keys on all owners, or none if their total size is too large', () => {
+test('SWAPDB in a transaction moves the keys on all owners, whatever their size', () => {
   const harness = singlePrimaryHarness()
   const client = harness.nodes[3]!.client()
   client.request('MSET a 1 b 2', 'SELECT 1', 'RPUSH a x', 'MULTI', 'SWAPDB 0 1', 'SET c 3', 'EXEC')
@@ -106,16 +103,22 @@ test('SWAPDB in a transaction moves the keys on all owners, or none if their tot
   }
   assertSwapped()
   client.request(`SETRANGE long ${2 ** 25} x`)
-  assert.match(client.request('MULTI', 'SWAPDB 0 1', 'EXEC'), /-ERR too many keys to swap/)
+  assert.equal(
+    client.request('MULTI', 'SWAPDB 1 2', 'SWAPDB 2 1', 'EXEC').endsWith('*2\r\n+OK\r\n+OK\r\n'),
+    true,
+  )
   assertSwapped()
 })
 
-test('a flush in a transaction removes nothing if the total size of the key names is too large', () => {
-  const [primary] = singlePrimaryHarness().nodes
-  const client = primary!.client()
-  for (let i = 0; i < 33; i++) client.request(`SET ${'k'.repeat(2 ** 20)}${i} 1`)
-  assert.match(client.request('MULTI', 'FLUSHALL', 'EXEC'), /-ERR too many keys to flush/)
-  assert.equal(primary!.keyCount, 33)
+test('a flush in a transaction is replicated without the names of the keys', () => {
+  const harness = singlePrimaryHarness()
+  const primary = harness.nodes[0]!
+  const client = primary.client()
+  for (let i = 0; i < 30; i++) client.request(`SET ${'k'.repeat(1000)}${i} 1`)
+  const { bytes } = primary.core.batches.counters
+  assert.equal(client.request('MULTI', 'FLUSHALL', 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n')
+  assert.ok(primary.core.batches.counters.bytes - bytes < 1000)
+  for (const { keyCount } of harness.nodes) assert.equal(keyCount, 0)
 })
 
 test('CLUSTER and MESH EXPLAIN report the slot of the key group', () => {

@@ -1,8 +1,7 @@
 /* Requests over keys of several nodes: split, run at the primaries, and merged into one reply. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
-import { keyOf, MeshHarness } from './mesh-harness.ts'
+import { keyOf, MeshHarness, slotOfKey } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
 
@@ -55,15 +54,14 @@ test('a parked part makes the client wait, and no later request overtakes it', (
   const harness = new MeshHarness(3)
   harness.isRecoveryHeld = true
   const node = harness.nodes[0]!
-  const slot = [...node.roles.roles.keys()].find((at) => at % 3 === 0)!
   const client = node.client()
   client.request(`MSET ${A} 1 ${B} 1`)
-  for (let at = slot; at < SLOT_COUNT; at += 3) node.roles.demote(at)
+  node.standFor(slotOfKey(A!))
   client.send(`MGET ${A} ${B}`, `SET ${B} 2`)
   assert.equal(client.read(), '')
   harness.settle(() => true)
   assert.equal(client.hasReply, false)
-  node.recoverSlots(Array.from({ length: SLOT_COUNT }, (_, at) => at))
+  harness.endRecovery()
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), '*2\r\n$1\r\n1\r\n$1\r\n1\r\n+OK\r\n')
 })
@@ -112,7 +110,8 @@ test('with too few owners a request over several nodes is refused', () => {
   harness.kill(2)
   const client = harness.nodes[0]!.client()
   harness.nowMs += 1000
-  assert.match(client.request(`MSET ${A} a ${B} b`), /^-NOREPLICAS /)
+  assert.match(client.request(`MSET ${A} a ${B} b`), /^-CLUSTERDOWN /)
+  assert.equal(harness.nodes[0]!.keyCount, 0)
   assert.match(client.request(`MGET ${A} ${B}`), /^-CLUSTERDOWN /)
 })
 

@@ -7,9 +7,7 @@ import { Args } from '../../../resp/index.ts'
 import { Parking } from '../../../src/routing/forwarding/parking.ts'
 import { createInternalSession } from '../../../src/session/internal-session.ts'
 import { ReplyPlaceholder } from '../../../src/session/reply-placeholder.ts'
-import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
-import { roundRobinOwners } from '../../support/round-robin-owners.ts'
-import { keyOf, MeshHarness } from './mesh-harness.ts'
+import { keyOf, MeshHarness, slotOfKey } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
 const B2 = `{${B}}other`
@@ -191,24 +189,24 @@ test('a transaction follows its slots to their new primary', () => {
   const harness = new MeshHarness(3)
   const client = harness.nodes[0]!.client()
   client.request(`SET ${B} 1`)
+  harness.nodes[2]!.standFor(slotOfKey(B!))
+  assert.equal(harness.nodes[0]!.roles.primaryId(slotOfKey(B!)), 'node-1')
   client.send('MULTI', `INCR ${B}`, 'EXEC')
-  harness.table = roundRobinOwners(['node-0', 'node-2', 'node-1'], 3)
-  harness.update()
   harness.settle(() => client.hasReply)
+  assert.equal(harness.nodes[0]!.roles.primaryId(slotOfKey(B!)), 'node-2')
   assert.equal(client.read(), '+OK\r\n+QUEUED\r\n*1\r\n:2\r\n')
 })
 
 test('a transaction waits until its slot has recovered', () => {
   const harness = new MeshHarness(3)
   const client = harness.nodes[0]!.client()
-  client.request(`WATCH ${B}`)
+  client.request(`SET ${B} 0`, `WATCH ${B}`)
   harness.isRecoveryHeld = true
-  const all = Array.from({ length: SLOT_COUNT }, (_, at) => at)
-  for (const slot of all) harness.nodes[1]!.roles.demote(slot)
+  harness.nodes[1]!.standFor(slotOfKey(B!))
   client.send('MULTI', `INCR ${B}`, `INCR ${B}`, 'EXEC')
   harness.settle(() => true)
   assert.equal(client.hasReply, false)
-  harness.nodes[1]!.recoverSlots(all)
+  harness.endRecovery()
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), '+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:2\r\n')
 })

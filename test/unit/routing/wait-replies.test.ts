@@ -4,7 +4,8 @@ import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
 import { verbs } from '../../../src/transport/verbs.ts'
 import type { HarnessClient } from './harness-client.ts'
-import { type HarnessNode, keyOf, MeshHarness } from './mesh-harness.ts'
+import type { HarnessNode } from './harness-node.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const KEY = keyOf(1, 'key', 2)
 const VALUE = 'x'.repeat(1000)

@@ -72,12 +72,10 @@ test('the fast path does nothing if the key or its slot needs the normal path', 
   const held = freshSpace()
   held.changed(held.create(3, TYPE_SET, name, 0, 4, 0))
   const removed = freshSpace()
-  removed.tombstones!.addTombstone(3, name, 0, 4, VERSION - 1, 1, NOW_MS)
-  const flushed = freshSpace()
-  flushed.tombstones!.onFlush(3, VERSION)
+  removed.remove(removed.setString(3, name, 0, 4, value, 0, 1, false))
   const watched = freshSpace()
   watched.watcherCount = 1
-  for (const space of [held, removed, flushed, watched]) {
+  for (const space of [held, removed, watched]) {
     const before = [space.changes, space.keyCount[3], ...space.digest.sums]
     assert.equal(bear(space, 'name', value), false)
     assert.deepEqual([space.changes, space.keyCount[3], ...space.digest.sums], before)

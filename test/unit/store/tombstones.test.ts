@@ -1,15 +1,15 @@
+/*
+ * Tests the record of removed keys, by which WATCH notices that a missing key has existed in between.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { wallMsOf } from '../../../src/store/hybrid-logical-clock.ts'
-import { hashSecret, SLOT_COUNT, slotOf } from '../../../src/store/index/hash-slot.ts'
+import { hashSecret, slotOf } from '../../../src/store/index/hash-slot.ts'
 import { KeyState } from '../../../src/store/key-state.ts'
 import { Keyspace } from '../../../src/store/keyspace.ts'
 import { Tombstones } from '../../../src/store/tombstones.ts'
 import { Prng } from '../../support/prng.ts'
 
 const NOW = 1_800_000_000_000
-const TTL_MS = 60_000
-const ALWAYS = (): boolean => true
 
 class Store {
   readonly space: Keyspace
@@ -36,9 +36,11 @@ class Store {
     this.space.remove(this.space.peek(database, bytes, 0, bytes.length))
   }
 
-  addTombstone(key: string, version: number, term = 9, database = 0): void {
-    const bytes = Buffer.from(key, 'latin1')
-    this.tombstones.addTombstone(database, bytes, 0, bytes.length, version, term, wallMsOf(version))
+  /** Creates and removes the key, and returns the version of the removal. */
+  bury(key: string, database = 0): number {
+    this.set(key, database)
+    this.remove(key, database)
+    return this.space.newVersion
   }
 
   /** Returns "version term", or an empty string. */
@@ -50,72 +52,50 @@ class Store {
   }
 }
 
-test('a single node keeps no tombstones', () => {
-  const { space } = new Store()
-  space.tombstones = null
-  const key = Buffer.from('k')
-  space.remove(space.setString(0, key, 0, 1, key, 0, 1, false))
-  space.clear(-1)
-  assert.equal(space.tombstones, null)
-})
+function slotOfKey(key: string): number {
+  return slotOf(Buffer.from(key), 0, key.length)
+}
 
-test('removals and evictions leave tombstones with their new version, expiries leave none', () => {
+test('removals and evictions leave tombstones with their new version', () => {
   const store = new Store()
   const { space } = store
-  for (const key of ['removed', 'evicted', 'expired']) store.set(key)
+  for (const key of ['removed', 'evicted']) store.set(key)
   store.remove('removed')
   assert.equal(store.find('removed'), `${space.newVersion} 7`)
   space.evict(space.peek(0, Buffer.from('evicted'), 0, 7))
   assert.equal(store.find('evicted'), `${space.newVersion} 7`)
-  space.removeUnstamped(space.peek(0, Buffer.from('expired'), 0, 7), 'expired')
-  assert.equal(store.find('expired'), '')
-  assert.equal(store.tombstones.count, 2)
+  assert.deepEqual([store.tombstones.count, store.find('removed', 1)], [2, ''])
 })
 
-test('in a mesh, an expired entry leaves a tombstone with the version of the entry', () => {
+test('an expired entry leaves a tombstone with the version of the entry', () => {
   const store = new Store()
-  const { space, tombstones } = store
-  tombstones.keepsExpired = true
+  const { space } = store
   const ref = store.set('k')
   space.setExpiry(ref, NOW + 10)
   const version = space.entries.versionOf(ref)
   space.nowMs = NOW + 10
   assert.equal(space.peek(0, Buffer.from('k'), 0, 1), 0)
   assert.equal(store.find('k'), `${version} 7`)
-  assert.equal(tombstones.removedMsOf(tombstones.find(0, Buffer.from('k'), 0, 1)), NOW + 10)
 })
 
-test('the tombstone of an expired entry is purged after half a minute, because no owner needs it longer', () => {
+test('an entry that was installed without tombstones replaces the old one when it is removed', () => {
   const store = new Store()
   const { space, tombstones } = store
-  tombstones.keepsExpired = true
-  space.setExpiry(store.set('expired'), NOW + 10)
-  store.set('removed')
-  store.remove('removed')
-  space.nowMs = NOW + 10
-  assert.equal(space.peek(0, Buffer.from('expired'), 0, 7), 0)
-  assert.equal(tombstones.collect(NOW + 20_000, TTL_MS, 1e9, ALWAYS), 0)
-  assert.equal(tombstones.collect(NOW + 40_000, TTL_MS, 1e9, ALWAYS), 1)
-  assert.equal(store.find('expired'), '')
-  assert.notEqual(store.find('removed'), '')
-})
-
-test('a replayed removal leaves a tombstone with the version and term of the primary', () => {
-  const store = new Store()
+  store.bury('k')
+  space.tombstones = null
   store.set('k')
-  store.space.forcedVersion = store.space.newVersion + 5
-  store.space.forcedTerm = 99
+  space.tombstones = tombstones
   store.remove('k')
-  assert.equal(store.find('k'), `${store.space.forcedVersion} 99`)
+  assert.deepEqual([store.find('k'), tombstones.count], [`${space.newVersion} 7`, 1])
 })
 
 test('an entry that is undone before it has a version leaves no tombstone, and keeps an existing one', () => {
   const store = new Store()
-  store.addTombstone('k', 1000)
+  const removed = store.bury('k')
   const made = store.space.create(0, 0, Buffer.from('k'), 0, 1, 0)
-  assert.equal(store.find('k'), '1000 9')
+  assert.equal(store.find('k'), `${removed} 7`)
   store.space.remove(made)
-  assert.equal(store.find('k'), '1000 9')
+  assert.equal(store.find('k'), `${removed} 7`)
   assert.equal(store.tombstones.count, 1)
 })
 
@@ -148,7 +128,6 @@ test('a write after a removal at another node is newer once the clock has observ
   const removed = elsewhere.space.newVersion
   const store = new Store()
   store.space.hlc.observe(removed)
-  store.addTombstone('k', removed)
   store.set('k')
   assert.ok(store.space.newVersion > removed)
   const ignorant = new Store()
@@ -156,53 +135,36 @@ test('a write after a removal at another node is newer once the clock has observ
   assert.ok(ignorant.space.newVersion < removed, 'without observing it would not be')
 })
 
-test('a newer tombstone replaces an older one, and never the reverse', () => {
-  const store = new Store()
-  store.addTombstone('k', 1000, 9)
-  store.addTombstone('k', 1001, 8)
-  store.addTombstone('k', 999, 9)
-  assert.equal(store.find('k'), '1000 9')
-  store.addTombstone('k', 1001, 9)
-  store.addTombstone('k', 999, 10)
-  assert.equal(store.find('k'), '999 10')
-  assert.equal(store.tombstones.count, 1)
-})
-
 test('above the limit of count or bytes the oldest tombstones are purged and counted', () => {
   const store = new Store()
   const { tombstones } = store
+  const has = (key: string): boolean => store.find(key) !== ''
   tombstones.limits.countMax = 10
-  for (let i = 1; i <= 15; i++) store.addTombstone(`k${i}`, i)
-  assert.equal(tombstones.count, 10)
-  assert.equal(tombstones.counters.dropped, 5)
-  for (let i = 1; i <= 15; i++) assert.equal(store.find(`k${i}`), i <= 5 ? '' : `${i} 9`)
-  store.addTombstone('k6', 16)
-  store.addTombstone('k16', 17)
-  assert.equal(store.find('k6'), '16 9', 'a removal made known again is among the newest')
-  assert.equal(store.find('k7'), '')
+  for (let i = 1; i <= 15; i++) store.bury(`k${i}`)
+  assert.deepEqual([tombstones.count, tombstones.counters.dropped], [10, 5])
+  for (let i = 1; i <= 15; i++) assert.equal(has(`k${i}`), i > 5)
+  store.bury('k6')
+  store.bury('k16')
+  assert.deepEqual([has('k6'), has('k7')], [true, false], 'a key that is removed again is among the newest')
   tombstones.limits.bytesMax = 100_000
-  store.addTombstone('x'.repeat(60_000), 18)
-  store.addTombstone('y'.repeat(60_000), 19)
-  assert.equal(store.find('x'.repeat(60_000)), '')
-  assert.equal(store.find('y'.repeat(60_000)), '19 9')
+  const long = ['x', 'y'].map((letter) => letter.repeat(60_000))
+  for (const key of long) store.bury(key)
+  assert.deepEqual(long.map(has), [false, true])
   assert.ok(tombstones.usedBytes() <= 100_000)
 })
 
-test('a tombstone is purged only when it is old enough and every owner of its slot knows it', () => {
+test('a tombstone is purged only when it is old enough', () => {
   const store = new Store()
   const { space, tombstones } = store
-  for (const key of ['a', 'b']) {
-    store.set(key)
-    store.remove(key)
-  }
-  const slot = slotOf(Buffer.from('a'), 0, 1)
-  const onlyA = (other: number): boolean => other === slot
-  assert.equal(tombstones.collect(NOW + TTL_MS - 1, TTL_MS, 1e9, ALWAYS), 0)
-  assert.equal(tombstones.collect(NOW + TTL_MS + 20_000, TTL_MS, 1e9, onlyA), 1)
-  assert.deepEqual([store.find('a'), store.find('b') === ''], ['', false])
-  assert.equal(tombstones.collect(NOW + TTL_MS + 40_000, TTL_MS, 1e9, ALWAYS), 1)
-  assert.equal(tombstones.count, 0)
-  assert.equal(space.index.countOf(slot), 0)
+  store.bury('a')
+  space.nowMs = NOW + 1000
+  store.bury('b')
+  tombstones.collect(NOW - 1, 1e9)
+  assert.equal(tombstones.count, 2)
+  tombstones.collect(NOW + 999, 1e9)
+  assert.deepEqual([store.find('a'), tombstones.count], ['', 1])
+  tombstones.collect(NOW + 1000, 1e9)
+  assert.deepEqual([tombstones.count, tombstones.counters.collected], [0, 2])
 })
 
 test('purging stops when its time budget runs out and resumes later, despite changes in between', () => {
@@ -210,11 +172,11 @@ test('purging stops when its time budget runs out and resumes later, despite cha
   const { tombstones } = store
   const random = new Prng(4)
   const count = 5000
-  for (let i = 1; i <= count; i++) store.addTombstone(`k${i}`, i)
+  for (let i = 1; i <= count; i++) store.bury(`k${i}`)
   let calls = 0
   let born = 0
   for (; tombstones.count > 0 && calls < 1000; calls++) {
-    tombstones.collect(NOW + calls * 20_000, TTL_MS, 3, ALWAYS)
+    tombstones.collect(NOW + 1000, 3)
     // Keys are written again wherever the purge may have stopped.
     for (let i = 0; i < 3; i++) {
       const key = `k${1 + random.below(count)}`
@@ -227,67 +189,26 @@ test('purging stops when its time budget runs out and resumes later, despite cha
   assert.equal(tombstones.counters.collected + born, count)
 })
 
-test('purging checks all tombstones only at intervals', () => {
+test('the tombstones of one slot, or all of them, can be dropped without being reported as purged', () => {
   const store = new Store()
-  store.addTombstone('k', 1)
-  let requestCount = 0
-  const never = (): boolean => {
-    requestCount++
-    return false
-  }
-  for (let ms = 0; ms < 60_000; ms += 100) store.tombstones.collect(NOW + ms, TTL_MS, 1e9, never)
-  assert.ok(requestCount <= 6, `asked ${requestCount} times`)
-  store.tombstones.collect(NOW - 3_600_000, TTL_MS, 1e9, never)
-  assert.ok(requestCount <= 7, 'nor does a clock that goes back stop it')
-  assert.equal(store.tombstones.collect(NOW - 3_500_000, TTL_MS, 1e9, ALWAYS), 1)
-})
-
-test('a flush removes every key up to its version, and none after it', () => {
-  const store = new Store()
-  const { space, tombstones } = store
-  const keyState = new KeyState(space)
-  store.set('a')
-  store.remove('a')
-  store.set('b')
-  const before = space.hlc.last
-  space.clear(-1)
-  assert.equal(tombstones.count, 0)
-  const flushed = tombstones.flushVersion[0]!
-  assert.ok(flushed > before)
-  for (const key of ['a', 'b', 'never seen']) {
-    keyState.load(0, Buffer.from(key), 0, key.length)
-    assert.deepEqual([keyState.presence, keyState.flushed], ['nothing', flushed])
-    assert.deepEqual([keyState.isOlderThan(flushed, 99), keyState.isOlderThan(flushed + 1, 0)], [false, true])
-  }
-  store.set('b')
-  assert.ok(space.newVersion > flushed)
-  store.addTombstone('late', before)
-  assert.equal(tombstones.count, 0, 'the mark says it already')
-})
-
-test('a flush of one database keeps the tombstones of the others', () => {
-  const store = new Store()
-  const { space, tombstones } = store
-  for (const database of [2, 3]) {
-    store.set('k', database)
-    store.remove('k', database)
-  }
-  const kept = store.find('k', 3)
-  space.clear(2)
-  assert.equal(tombstones.flushVersion[3], 0)
-  assert.ok(tombstones.flushVersion[2]! > 0)
-  assert.equal(store.find('k', 3), kept)
-  // Tombstones covered by the flush are removed immediately, regardless of their age and of which owners have them.
-  assert.equal(
-    tombstones.collect(NOW, TTL_MS, 1e9, () => false),
-    1,
+  const { tombstones } = store
+  tombstones.onPurged = () => assert.fail('nothing is purged')
+  for (const key of ['{a}1', '{b}1', '{a}2']) store.bury(key)
+  assert.equal(tombstones.countIn(slotOfKey('a')), 2)
+  tombstones.dropSlot(slotOfKey('a'))
+  assert.deepEqual([store.find('{a}1'), store.find('{a}2'), tombstones.count], ['', '', 1])
+  tombstones.clear()
+  assert.deepEqual(
+    [store.find('{b}1'), tombstones.countIn(slotOfKey('b')), tombstones.usedBytes()],
+    ['', 0, 0],
   )
-  assert.deepEqual([store.find('k', 2), store.find('k', 3)], ['', kept])
+  const version = store.bury('{b}1')
+  assert.equal(store.find('{b}1'), `${version} 7`)
 })
 
-test('a random sequence of removals, writes and scans agrees with a Map, and all memory is freed', () => {
+test('a random sequence of removals and writes agrees with a Map, and all memory is freed', () => {
   const store = new Store(6)
-  const { space, tombstones } = store
+  const { tombstones } = store
   const random = new Prng(7)
   const keys = Array.from({ length: 300 }, (_, i) => {
     const length = random.pick([1, 5, 20, 100, 9000])
@@ -301,90 +222,49 @@ test('a random sequence of removals, writes and scans agrees with a Map, and all
     if (random.chance(0.5)) {
       store.set(key, database)
       model.delete(name)
-    } else if (space.peek(database, Buffer.from(key, 'latin1'), 0, key.length) !== 0) {
-      store.remove(key, database)
-      model.set(name, `${space.newVersion} 7`)
-    } else {
-      const version = space.hlc.next(NOW, 0)
-      store.addTombstone(key, version, 9, database)
-      model.set(name, `${version} 9`)
-    }
+    } else model.set(name, `${store.bury(key, database)} 7`)
     if (step % 100 === 0) assert.equal(tombstones.count, model.size)
   }
   for (const key of keys)
     for (const database of [0, 1])
       assert.equal(store.find(key, database), model.get(`${database}${key}`) ?? '')
-  const listed: string[] = []
-  const walked: number[] = []
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    tombstones.each(slot, (ref) => {
-      const start = tombstones.entries.keyStart(ref)
-      const key = tombstones.entries
-        .keyBuffer(ref)
-        .toString('latin1', start, start + tombstones.entries.keyLength(ref))
-      listed.push(`${tombstones.entries.databaseOf(ref)}${key}`)
-      assert.equal(tombstones.slotOfRef(ref), slot)
-    })
-    for (let hash = tombstones.walk(slot, 0, 1, walked); hash !== 0; )
-      hash = tombstones.walk(slot, hash, 1, walked)
-  }
-  assert.deepEqual(listed.sort(), [...model.keys()].sort())
-  assert.equal(walked.length, model.size)
   for (const key of keys) for (const database of [0, 1]) store.set(key, database)
   assert.deepEqual([tombstones.count, tombstones.usedBytes()], [0, 0])
 })
 
-test('the digest of a slot includes its tombstones, except those of expired and flushed keys', () => {
-  const store = new Store()
-  const { space, tombstones } = store
-  tombstones.keepsExpired = true
-  const slot = slotOf(Buffer.from('{s}a'), 0, 4)
-  const sumOf = (): number => tombstones.sums[slot]!
-  for (const key of ['{s}a', '{s}b']) store.set(key)
-  store.remove('{s}a')
-  const ofA = sumOf()
-  assert.notEqual(ofA, 0)
-  store.remove('{s}b')
-  assert.notEqual(sumOf(), ofA)
-  store.set('{s}b')
-  assert.equal(sumOf(), ofA, 'a key that is back is no removal')
-  space.setExpiry(store.set('{s}c'), NOW + 5)
-  space.nowMs = NOW + 10
-  const key = Buffer.from('{s}c')
-  space.peek(0, key, 0, key.length)
-  assert.equal(tombstones.count, 2)
-  assert.equal(sumOf(), ofA, 'each owner sees for itself what expires')
-  store.set('{s}d', 3)
-  store.remove('{s}d', 3)
-  assert.notEqual(sumOf(), ofA)
-  space.clear(3)
-  assert.equal(sumOf(), ofA, 'the mark says as much')
-  store.addTombstone('{s}a', space.hlc.next(NOW, 0))
-  assert.notEqual(sumOf(), ofA, 'a newer removal of the same key')
-  space.clear(-1)
-  assert.equal(sumOf(), 0)
-  assert.equal(tombstones.count, 0)
-})
-
-test('the highest version of purged tombstones is remembered, whatever the reason of the purge', () => {
+test('the slot and version of each purged tombstone are reported, whatever the reason of the purge', () => {
   const store = new Store()
   const { tombstones } = store
-  store.set('a')
-  store.remove('a')
-  const [version] = store.find('a').split(' ').map(Number)
-  assert.equal(
-    tombstones.collect(NOW + TTL_MS + 1, TTL_MS, 1e9, () => false),
-    0,
-  )
-  assert.equal(tombstones.purgedUpTo, 0)
-  assert.equal(tombstones.collect(NOW + TTL_MS + 20_000, TTL_MS, 1e9, ALWAYS), 1)
-  assert.equal(tombstones.purgedUpTo, version)
+  const purged: number[][] = []
+  tombstones.onPurged = (slot, version) => void purged.push([slot, version])
+  const old = store.bury('a')
+  store.bury('rewritten')
+  store.set('rewritten')
+  tombstones.collect(NOW + 1000, 1e9)
   tombstones.limits.countMax = 1
-  for (const key of ['b', 'c']) {
-    store.set(key)
-    store.remove(key)
+  const dropped = store.bury('b')
+  store.bury('c')
+  assert.deepEqual(purged, [
+    [slotOfKey('a'), old],
+    [slotOfKey('b'), dropped],
+  ])
+})
+
+test('the token of a key changes with each write and removal, and with the term', () => {
+  const store = new Store()
+  const { space } = store
+  const state = new KeyState(space)
+  const load = (database = 0) => {
+    state.load(database, Buffer.from('k'), 0, 1)
+    return [state.presence, state.ref, state.token]
   }
-  assert.deepEqual([tombstones.count, tombstones.counters.dropped], [1, 1])
-  const [ofC] = store.find('c').split(' ').map(Number)
-  assert.ok(tombstones.purgedUpTo > version! && tombstones.purgedUpTo < ofC!)
+  assert.deepEqual(load(), ['nothing', 0, 'none 0 0'])
+  const ref = store.set('k')
+  assert.deepEqual(load(), ['entry', ref, `entry ${space.newVersion} 7`])
+  assert.deepEqual(load(1), ['nothing', 0, 'none 0 0'])
+  space.terms.fill(8)
+  store.remove('k')
+  assert.deepEqual(load(), ['tombstone', 0, `none ${space.newVersion} 8`])
+  space.tombstones = null
+  assert.deepEqual(load(), ['nothing', 0, 'none 0 0'])
 })

@@ -4,7 +4,6 @@
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
-import type { PeerChannel } from '../../../src/transport/link-ports.ts'
 import { supersedes } from '../../../src/transport/peer.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
 import { sized } from '../../support/thorough.ts'
@@ -22,15 +21,12 @@ class Choices extends Clock {
 
 const messagesCount = 6
 const FENCING_GENERATION = 7
-const STATE_VERBS = ['epoch', 'frame-accepted'] as const
 
 class Side {
   readonly node: MeshNode
   readonly peerId: string
   readonly got: number[] = []
   readonly answers: string[] = []
-  /** The per-link state that has arrived, on any link. */
-  readonly receivedState: { verb: string; from: PeerChannel }[] = []
   sentCount = 0
 
   constructor(node: MeshNode, peerId: string, clock: Choices) {
@@ -38,9 +34,6 @@ class Side {
     this.peerId = peerId
     node.pool.context.fencingGeneration = FENCING_GENERATION
     node.pool.context.fencingTokenSerial++
-    node.pool.context.epoch = { number: 1, term: 1 }
-    node.pool.context.recordAcceptedFrame('c', 1, 1)
-    for (const verb of STATE_VERBS) node.verbs.bind(verb, (from) => this.receivedState.push({ verb, from }))
     node.verbs.bind('publish', (_from, { fields }) => this.got.push(fields[0] as number))
     node.verbs.bind('forward', (from, { correlation, body }) => {
       const text = Buffer.from(body)
@@ -93,12 +86,9 @@ function play(choose: (count: number) => number): void {
   }
   for (const side of sides) side.say()
   while (clock.pending.length > 0) clock.pending.shift()!()
-  for (const { node, peerId, receivedState } of sides) {
+  for (const { node, peerId } of sides) {
     const link = node.pool.to(peerId)!
     assert.equal(link.fencing.peerGeneration, FENCING_GENERATION, 'the surviving link has a fencing token')
-    const received = receivedState.filter(({ from }) => from === link).map(({ verb }) => verb)
-    for (const verb of STATE_VERBS)
-      assert.ok(received.includes(verb), `${verb} arrives on the surviving link`)
   }
 }
 

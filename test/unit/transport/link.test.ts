@@ -110,24 +110,22 @@ test('a request fails at its deadline, and a later reply is only counted', () =>
   assert.equal(a.pool.context.counters.requestsFailed.deadline, 1)
 })
 
-test('a request for full entries does not time out while the clock is paused for a busy peer', () => {
+test('a pausable request does not time out while the clock is paused for a busy peer', () => {
   const world = new TransportHarness()
   let pausableMs = 0
   const a = world.node('a', { pausableMs: () => pausableMs })
   const b = world.node('b')
   world.connectAll()
   const expired: string[] = []
-  for (const name of ['stream', 'read', 'digests'] as const) {
-    b.verbs.bind(name, () => {})
-    a.pool.request('b', verbs[name], name === 'stream' ? [1, 0, false] : [1], body, 100, () =>
-      expired.push(name),
-    )
+  for (const verb of [verbs.scrubValue, verbs.scrubDigests]) {
+    b.verbs.bind(verb.name, () => {})
+    a.pool.request('b', verb, [], body, 100, () => expired.push(verb.name))
   }
   world.run(1000)
-  assert.deepEqual(expired, ['digests'])
+  assert.deepEqual(expired, ['scrub-digests'])
   pausableMs = 200
   world.run(100)
-  assert.deepEqual(expired, ['digests', 'stream', 'read'])
+  assert.deepEqual(expired, ['scrub-digests', 'scrub-value'])
 })
 
 test('when the link closes, every pending request fails once', () => {
@@ -337,7 +335,7 @@ test('garbage after the handshake only closes the link', () => {
   for (let seed = 1; seed <= 150; seed++) {
     const world = new TransportHarness(undefined, seed)
     const node = world.node('a')
-    for (const name of ['publish', 'effects', 'gossip'] as const) node.verbs.bind(name, () => {})
+    for (const name of ['publish', 'shard', 'gossip'] as const) node.verbs.bind(name, () => {})
     node.verbs.bind('forward', (from, { correlation }) => from.reply(correlation, [0, 0]))
     const unknownPeer = new RawPeer(world, 'a')
     world.run(5)

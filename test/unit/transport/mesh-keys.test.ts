@@ -59,10 +59,10 @@ test('a link with an edge key is closed on any message type not allowed for edge
     verbs.manage,
     verbs.directives,
     verbs.gossip,
-    verbs.effects,
-    verbs.transfer,
-    verbs.stream,
-    verbs.read,
+    verbs.shard,
+    verbs.shardCheck,
+    verbs.shardIdentify,
+    verbs.scrubValue,
   ])
     assert.ok(closed.includes(row), row.name)
   for (const row of closed) {

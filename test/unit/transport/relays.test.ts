@@ -79,12 +79,12 @@ test('frames arrive once and in order while both ends return to the direct path'
     const { harness, node, open, via } = network('ab bc', undefined, seed)
     const received = { a: [] as number[], c: [] as number[] }
     for (const id of ['a', 'c'] as const)
-      node(id).verbs.bind('keys-held', (_from, { fields }) => void received[id].push(fields[0]))
+      node(id).verbs.bind('publish', (_from, { fields }) => void received[id].push(fields[0]))
     open.add('ac')
     const sent = Array.from({ length: 200 }, (_, number) => number)
     for (const number of sent) {
-      node('a').pool.send('c', verbs.keysHeld, [number])
-      node('c').pool.send('a', verbs.keysHeld, [number])
+      node('a').pool.send('c', verbs.publish, [number])
+      node('c').pool.send('a', verbs.publish, [number])
       harness.run(3)
     }
     harness.run(100)
@@ -98,12 +98,12 @@ test('if the relay dies during the return, a lost frame is always reported as a 
     const { harness, node, open, via } = network('ab bc', undefined, seed)
     const { events, verbs: handlers } = node('c')
     let [sentCount, expected, hasSilentGap] = [0, 0, false]
-    handlers.bind('keys-held', (_from, { fields }) => {
+    handlers.bind('publish', (_from, { fields }) => {
       hasSilentGap ||= fields[0] !== expected++ && !events.some((event) => event.startsWith('down a'))
     })
     const sendFor = (ms: number): void => {
       for (let left = ms; left > 0; left--) {
-        node('a').pool.send('c', verbs.keysHeld, [sentCount++])
+        node('a').pool.send('c', verbs.publish, [sentCount++])
         harness.run(1)
       }
     }

@@ -33,7 +33,10 @@ export function showList(parent, template, items, show = fill) {
   for (const [index, item] of items.entries()) {
     const child = children.get(item.id) ?? create()
     child.dataset.id = item.id
-    if (parent.children[index] !== child) parent.insertBefore(child, parent.children[index] ?? null)
+    // An element loses the focus when it is moved, so the others move instead.
+    if (child.contains(document.activeElement))
+      while (parent.children[index] !== child) parent.append(parent.children[index])
+    else if (parent.children[index] !== child) parent.insertBefore(child, parent.children[index] ?? null)
     show(child, item)
   }
 }

@@ -6,7 +6,7 @@
  * and have three times the capacity of one by construction.
  */
 import { eventually } from '../../../support/eventually.ts'
-import { parseStats, STABLE_FLAGS } from '../../../support/mesh-processes.ts'
+import { parseStats } from '../../../support/mesh-processes.ts'
 import { RespSocket } from '../../../support/resp-socket.ts'
 import { type LoadShape, lanesOf, type SlotMap, slotMapOf } from '../lanes.ts'
 import { formatRatio, formatTable } from '../latency/results.ts'
@@ -86,7 +86,7 @@ async function deploy(meshCount: number, nodeCount: number): Promise<Deployment>
   const meshes: Side[] = []
   const maps = new Map<number, SlotMap>()
   while (meshes.length < meshCount) {
-    const mesh = await startShardedMesh(STABLE_FLAGS, [], OUR_PROGRAM, nodeCount)
+    const mesh = await startShardedMesh([], [], OUR_PROGRAM, nodeCount)
     meshes.push(mesh)
     await loadKeys(mesh.ports[0]!, KEY_SPACE, VALUE_BYTES)
     await awaitSteadyShards(mesh)
@@ -96,14 +96,11 @@ async function deploy(meshCount: number, nodeCount: number): Promise<Deployment>
   return { side: combine(meshes), maps }
 }
 
-/**
- * The joins leave more shards than nodes, which are moved to their primaries, and merged after a quiet minute. The legacy core has no
- * shards.
- */
+/** The joins leave more shards than nodes, which are moved to their primaries, and merged after a quiet minute. */
 async function awaitSteadyShards({ ports }: Side): Promise<void> {
   const client = await RespSocket.connect(ports[0]!)
   const isSteady = async (): Promise<boolean> => {
-    const shardCount = Number(parseStats(await client.call('MESH', 'INFO')).get('mesh_shards') ?? 0)
+    const shardCount = Number(parseStats(await client.call('MESH', 'INFO')).get('mesh_shards'))
     return shardCount <= ports.length && new Set(await slotMapOf(ports[0]!)).size === ports.length
   }
   await eventually('each node leads one shard', isSteady, MERGE_DEADLINE_MS).finally(() => client.destroy())

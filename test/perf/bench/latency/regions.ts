@@ -13,7 +13,6 @@ import {
   MeshProcesses,
   type NodeLocation,
   parseStats,
-  STABLE_FLAGS,
   until,
 } from '../../../support/mesh-processes.ts'
 import { Namespaces } from '../../../system/namespaces/namespaces.ts'
@@ -53,7 +52,7 @@ export async function startMesh(
   flags: readonly string[],
   edgeFlags: readonly string[],
 ): Promise<MeshProcesses> {
-  const allFlags = [...OPEN_FLAGS, ...STABLE_FLAGS, ...SECRET, '--http-token', HTTP_TOKEN, ...flags]
+  const allFlags = [...OPEN_FLAGS, ...SECRET, '--http-token', HTTP_TOKEN, ...flags]
   const mesh = await MeshProcesses.start(DATA_NODES, allFlags, [], MALLOC_ENVIRONMENT, (at) =>
     network.place(at),
   )

@@ -1,0 +1,51 @@
+/**
+ * Presents the voters of the shards as the table of owners that routing, CLUSTER replies and the status use.
+ */
+import type { Placement } from '../../../placement/placement.ts'
+import { uniformPlacement } from '../../../placement/single-primary.ts'
+import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
+import { NO_MEMBER, type OwnersTable } from '../../ownership/owners-table.ts'
+import type { SlotSet } from '../../raft/slot-set.ts'
+import { DesiredShards } from '../members/desired-shards.ts'
+
+interface ShardVoters {
+  readonly slots: SlotSet
+  /** Empty if they are not known. */
+  readonly voterIds: readonly string[]
+}
+
+/** The voters are in the order of the desired owners. Returns `current` if that has the right nodes for a sole shard. */
+export function voterTableOf(
+  shards: readonly ShardVoters[],
+  desired: Placement,
+  current: OwnersTable | undefined,
+): OwnersTable {
+  if (shards.length > 1) return shardedTableOf(shards, DesiredShards.of(desired))
+  const { voterIds } = shards[0]!
+  if (voterIds.length === 0) return desired
+  const hasTheseOwners = (table: OwnersTable | undefined): boolean =>
+    String(table?.members) === String(voterIds.toSorted()) && table!.rangeEnds === undefined
+  const isUniform = DesiredShards.of(desired).slotSets.length === 1
+  return [isUniform ? desired : undefined, current].find(hasTheseOwners) ?? uniformPlacement(voterIds)
+}
+
+function shardedTableOf(shards: readonly ShardVoters[], desired: DesiredShards): OwnersTable {
+  const lists = shards.map(({ slots, voterIds }) => {
+    const ranked = desired.ownersAt(slots.first)
+    if (voterIds.length === 0) return ranked
+    return [...new Set([...ranked.filter((id) => voterIds.includes(id)), ...voterIds])]
+  })
+  const members = [...new Set(lists.flat())].sort()
+  const copies = Math.max(...lists.map(({ length }) => length))
+  const owners = new Uint16Array(SLOT_COUNT * copies).fill(NO_MEMBER)
+  const rangeEnds: number[] = []
+  for (const [at, { slots }] of shards.entries()) {
+    const row = lists[at]!.map((id) => members.indexOf(id))
+    for (const { start, end } of slots.ranges) {
+      rangeEnds.push(end)
+      for (let slot = start; slot < end; slot++)
+        for (let rank = 0; rank < row.length; rank++) owners[slot * copies + rank] = row[rank]!
+    }
+  }
+  return { members, copies, owners, rangeEnds: rangeEnds.sort((a, b) => a - b) }
+}

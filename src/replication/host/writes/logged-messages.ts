@@ -1,0 +1,55 @@
+/**
+ * Passes each pub/sub message to the log of the right shard (pending-messages.ts).
+ */
+import type { MessageLog, MessagePosition } from '../../../routing/pubsub/pubsub-relay.ts'
+import type { ByteWriter } from '../../../store/byte-writer.ts'
+import type { OpenBatch } from './open-batch.ts'
+
+export interface BatchSource {
+  readonly batches: readonly OpenBatch[]
+  readonly requestBatch: OpenBatch | undefined
+  readonly soleBatch: OpenBatch | undefined
+  touch(batch: OpenBatch): void
+}
+
+export class LoggedMessages implements MessageLog {
+  onReady: MessageLog['onReady'] = () => {}
+  readonly #writer: BatchSource
+  readonly #wake: () => void
+  /** The batch of the last logged message, which unlogged ones must not overtake. */
+  #last: OpenBatch | undefined
+
+  constructor(writer: BatchSource, wake: () => void) {
+    this.#writer = writer
+    this.#wake = wake
+  }
+
+  get positions(): MessagePosition[] {
+    return this.#writer.batches.flatMap(({ messages }) => messages.position ?? [])
+  }
+
+  hasRoomFor(bytes: number): boolean {
+    return this.#writer.requestBatch?.messages.hasRoomFor(bytes) !== false
+  }
+
+  writerFor(isLogged: boolean, bytes: number): ByteWriter | null {
+    const own = isLogged ? this.#writer.requestBatch : undefined
+    const batch = own ?? this.#writer.soleBatch ?? this.#last
+    const out = batch?.messages.writerFor(own !== undefined, bytes) ?? null
+    if (own?.messages.isPublishing) {
+      this.#last = own
+      this.#writer.touch(own)
+      this.#wake()
+    }
+    return out
+  }
+
+  discardRequest(): void {
+    this.#writer.requestBatch?.messages.discardRequest()
+  }
+
+  /** The shard of this batch has been retired. */
+  forget(batch: OpenBatch): void {
+    if (this.#last === batch) this.#last = undefined
+  }
+}

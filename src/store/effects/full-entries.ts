@@ -1,0 +1,64 @@
+/**
+ * Encodes a whole entry, or the removal of a key, as a PUT or REMOVE effect without a base version (effect-log.ts). Syncs,
+ * snapshots and the write-ahead log use these to store the state of a key, rather than a change of it.
+ */
+import type { ByteWriter } from '../byte-writer.ts'
+import type { Entries } from '../entries.ts'
+import { writeEntry } from '../entry-codec.ts'
+import type { Keyspace } from '../keyspace.ts'
+import { EFFECT_PUT, EFFECT_REMOVE, EffectHeader } from './effect-header.ts'
+import { writePlainPut } from './effect-log.ts'
+
+export function writeLiveEntry(space: Keyspace, ref: number, out: ByteWriter): void {
+  const entries = space.entries
+  // The base stays 0, because a full entry has no base version.
+  header.version = entries.versionOf(ref)
+  header.term = entries.termOf(ref)
+  if (writePlainPut(space.arena, ref, header, out)) return
+  const start = entries.keyStart(ref)
+  writeHeader(EFFECT_PUT, entries.databaseOf(ref), 2, entries.versionOf(ref), entries.termOf(ref), out)
+  out.sized(entries.keyBuffer(ref), start, start + entries.keyLength(ref))
+  const lengthOffset = out.beginSized()
+  writeEntry(space, ref, out)
+  out.endSized(lengthOffset)
+}
+
+/** Writes a removal for an entry's key, at its current version. */
+export function writeRemovalOf(entries: Entries, ref: number, out: ByteWriter): void {
+  const start = entries.keyStart(ref)
+  const end = start + entries.keyLength(ref)
+  const [version, term] = [entries.versionOf(ref), entries.termOf(ref)]
+  writeRemoval(entries.databaseOf(ref), entries.keyBuffer(ref), start, end, version, term, out)
+}
+
+export function writeRemoval(
+  database: number,
+  key: Uint8Array,
+  start: number,
+  end: number,
+  version: number,
+  term: number,
+  out: ByteWriter,
+): void {
+  writeHeader(EFFECT_REMOVE, database, 1, version, term, out)
+  out.sized(key, start, end)
+}
+
+const header = new EffectHeader()
+
+function writeHeader(
+  verb: number,
+  database: number,
+  count: number,
+  version: number,
+  term: number,
+  out: ByteWriter,
+): void {
+  // The base stays 0, because this effect has no base version.
+  header.verb = verb
+  header.database = database
+  header.argumentCount = count
+  header.version = version
+  header.term = term
+  header.write(out)
+}

@@ -1,0 +1,170 @@
+/*
+ * Checks that a cluster makes progress once the faults of the fuzzer (fuzzer.ts) have stopped, in three phases:
+ *
+ *   1. Only some nodes are healed. Every shard that has a majority among them must commit, under load.
+ *   2. All nodes are healed. Every voter must become whole, under load.
+ *   3. The load ends. The cluster must reach the plan, fall silent, and free its logs.
+ */
+import assert from 'node:assert/strict'
+import { hasMajority } from '../../../src/placement/majority.ts'
+import { compareStamps } from '../../../src/replication/raft/descriptor.ts'
+import type { NodeId } from '../../../src/replication/raft/member.ts'
+import type { Shard } from '../../../src/replication/raft/shard.ts'
+import { TIMINGS } from '../../../src/replication/raft/timings.ts'
+import type { Prng } from '../../support/prng.ts'
+import { ALL_SLOT_NUMBERS, type Write } from './invariants.ts'
+import type { ToyCluster } from './toy-cluster.ts'
+
+const PROGRESS_MS_MAX = 60_000
+/** For a transfer that keeps advancing, which can take minutes through the smallest window at the longest latency. */
+const TRANSFER_MS_MAX = 10 * PROGRESS_MS_MAX
+const BACKLOG_ENTRIES_MIN = 20
+
+export interface CheckedRun {
+  readonly cluster: ToyCluster
+  readonly prng: Prng
+  /** The nodes that have not departed for good, whether they are running or not. */
+  readonly liveIds: readonly NodeId[]
+  readonly hasGarbledLinks: boolean
+  readonly messageCount: number
+  /** The most frames that any one sync has had answered. */
+  longestSyncFrames: number
+  readonly trace: ((line: string) => void) | undefined
+  start(id: NodeId): void
+  /** Sends the reads and writes of one tick. */
+  load(): void
+}
+
+export class ProgressChecks {
+  readonly #run: CheckedRun
+
+  constructor(run: CheckedRun) {
+    this.#run = run
+  }
+
+  checkAll(): void {
+    const { cluster, prng } = this.#run
+    this.#checkProgressOf([...cluster.nodes.keys()].filter(() => prng.chance(0.7)))
+    this.#checkRecovery()
+    this.#checkSilence()
+  }
+
+  /** New links among these nodes end the effects of stalled and garbled ones. */
+  #reconnect(ids: readonly NodeId[]): void {
+    const { cluster } = this.#run
+    for (const id of ids) {
+      cluster.resume(id)
+      if (this.#run.hasGarbledLinks) cluster.cut(id, ids.join(''))
+    }
+    cluster.heal(ids.join(''))
+    // The links of some seeds carry a fraction of the load, so their syncs end only if writers may be slowed without limit.
+    cluster.limits = {
+      ...cluster.limits,
+      syncBufferBytesMax: Number.POSITIVE_INFINITY,
+      throttleMsMax: Number.POSITIVE_INFINITY,
+    }
+  }
+
+  /** I7: a connected majority commits although the other nodes stay away. */
+  #checkProgressOf(ids: readonly NodeId[]): void {
+    const { cluster } = this.#run
+    this.#run.trace?.(`${cluster.nowMs} HEAL ONLY ${ids}`)
+    for (const id of cluster.nodeIds) if (!ids.includes(id)) cluster.cut(id)
+    // The transport would report these links as closed by now.
+    for (const channel of cluster.network.channels) channel.isHeld = null
+    this.#reconnect(ids)
+    // The others may be reachable through single links, which must not keep the majority from committing.
+    const running = [...cluster.nodes.keys()]
+    for (const id of running.filter((other) => !ids.includes(other) && this.#run.prng.chance(0.5)))
+      this.#reconnect([id, this.#run.prng.pick(running)])
+    const members = ids.map((id) => cluster.node(id).self)
+    const probes = new Map<number, Write | null>()
+    const isServedOrExcused = (slot: number): boolean => {
+      if (probes.get(slot)?.outcome === 'committed') return true
+      const shards = ids.map((id) => cluster.node(id).shardOf(slot)).filter((shard) => shard !== undefined)
+      const newest = shards
+        .map(({ descriptor }) => descriptor)
+        .sort((a, b) => a.epoch - b.epoch || compareStamps(a.configuration, b.configuration))
+        .at(-1)
+      if (newest === undefined || newest.configuration.awaitsSecondCopy) return true
+      return !hasMajority(newest.configuration.voters, (voter) => members.includes(voter))
+    }
+    const probe = (): void => {
+      for (const slot of ALL_SLOT_NUMBERS) {
+        const last = probes.get(slot)
+        if (last?.outcome === 'committed' || (last?.outcome === 'pending' && last.shard.primary?.isClaiming))
+          continue
+        for (const id of running.filter((other) => !cluster.node(other).isFrozen))
+          probes.set(
+            slot,
+            cluster.tryWrite(id, [['add', `0:${slot}:k0`, 1]], slot) ?? probes.get(slot) ?? null,
+          )
+      }
+      this.#run.load()
+    }
+    this.#runWhileSyncsAdvance(`${ids} commit`, () => ALL_SLOT_NUMBERS.every(isServedOrExcused), probe)
+  }
+
+  #runWhileSyncsAdvance(what: string, isDone: () => boolean, beforeTick: () => void): void {
+    const { cluster } = this.#run
+    this.#run.longestSyncFrames = 0
+    // A sync that keeps starting over sets no new record, so it does not count as progress.
+    let record = { frames: 0, atMs: cluster.nowMs }
+    cluster.runUntil(what, isDone, TRANSFER_MS_MAX, () => {
+      const frames = this.#run.longestSyncFrames
+      if (frames > record.frames) record = { frames, atMs: cluster.nowMs }
+      if (cluster.nowMs >= record.atMs + PROGRESS_MS_MAX)
+        assert.fail(`I7: no sync advances, while waiting until ${what}\n${cluster.describe()}`)
+      beforeTick()
+    })
+  }
+
+  #checkRecovery(): void {
+    const { cluster } = this.#run
+    this.#run.trace?.(`${cluster.nowMs} HEAL ALL`)
+    for (const id of this.#run.liveIds) if (!cluster.nodes.has(id)) this.#run.start(id)
+    this.#reconnect(this.#run.liveIds)
+    const isRestored = (slot: number): boolean =>
+      [...cluster.nodes.values()].some((node) => {
+        const { primary, state } = node.shardOf(slot) ?? {}
+        return (
+          primary?.readObstacle === null &&
+          state!.configuration.voters.every((voter) => primary.isReplicating(voter))
+        )
+      })
+    const unrestored = new Set(ALL_SLOT_NUMBERS)
+    const step = (): void => {
+      for (const slot of unrestored) if (isRestored(slot)) unrestored.delete(slot)
+      this.#run.load()
+    }
+    this.#runWhileSyncsAdvance('all voters are whole', () => unrestored.size === 0, step)
+    this.#drainBacklog()
+    cluster.converge(PROGRESS_MS_MAX)
+  }
+
+  #drainBacklog(): void {
+    const { cluster } = this.#run
+    const shards = (): Shard[] => [...cluster.nodes.values()].flatMap(({ table }) => [...table.shards])
+    const isBacklogged = ({ primary, state }: Shard): boolean =>
+      primary !== null && state.log.lastIndex - primary.replicatedIndex > BACKLOG_ENTRIES_MIN
+    cluster.runUntil('the backlog is replicated', () => !shards().some(isBacklogged), TRANSFER_MS_MAX)
+  }
+
+  #checkSilence(): void {
+    const { cluster } = this.#run
+    // A vote that was still in flight may depose the primary once more.
+    cluster.runFor(1000)
+    cluster.converge(PROGRESS_MS_MAX)
+    cluster.runFor(1000)
+    const messageCount = this.#run.messageCount
+    // Nothing is due during this time, so few ticks are enough.
+    for (let step = 0; step < 30; step++) {
+      cluster.nowMs += TIMINGS.retentionMs / 10
+      cluster.tick()
+    }
+    assert.equal(this.#run.messageCount, messageCount, `an idle cluster is not silent\n${cluster.describe()}`)
+    for (const { table } of cluster.nodes.values())
+      for (const { state } of table.shards)
+        assert.equal(state.log.bytes + state.log.hints.bytes, 0, 'a log was not freed')
+  }
+}

@@ -1,0 +1,176 @@
+/*
+ * One process of a toy cluster: the consensus core, a toy store, and what gossip would tell it.
+ */
+import { createCounters } from '../../../src/replication/raft/counters.ts'
+import type { Descriptor } from '../../../src/replication/raft/descriptor.ts'
+import type { Host, Membership } from '../../../src/replication/raft/host.ts'
+import type { Limits } from '../../../src/replication/raft/limits.ts'
+import { type Member, memberOf, type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
+import type { Message } from '../../../src/replication/raft/messages.ts'
+import type { Shard } from '../../../src/replication/raft/shard.ts'
+import { ShardTable } from '../../../src/replication/raft/shard-table.ts'
+import type { SlotSet } from '../../../src/replication/raft/slot-set.ts'
+import { logOf } from '../../../src/replication/raft/stored-shard.ts'
+import { type DiskImage, ToyDisk } from './toy-disk.ts'
+import { ToyStore } from './toy-store.ts'
+
+/** What the operator and the placement want. Each process has its own, possibly outdated, version. */
+export interface Plan {
+  readonly shards: readonly { readonly slots: SlotSet; readonly owners: readonly NodeId[] }[]
+  readonly departed: readonly NodeId[]
+  readonly needsSecondCopy: boolean
+  readonly withdrawn?: readonly NodeId[]
+  /** The nodes whose disks the operator has given up. By default, all. */
+  readonly acceptedLosses?: readonly NodeId[]
+}
+
+export interface World {
+  readonly nowMs: number
+  readonly limits: Limits
+  readonly hasDisks: boolean
+  /** Every node that has ever joined. */
+  readonly nodeIds: readonly NodeId[]
+  random(): number
+  send(from: ToyNode, to: Member, message: Message): void
+}
+
+export const RESTART_GRACE_MS = 2000
+
+export class ToyNode implements Host, Membership {
+  readonly id: NodeId
+  /** The storage ID counts the members that the node has been. */
+  readonly self: Member
+  readonly store: ToyStore
+  readonly disk: ToyDisk | null
+  readonly gone: Set<Member>
+  readonly membership: Membership = this
+  readonly counters = createCounters()
+  readonly table: ShardTable
+  plan: Plan
+  isFrozen = false
+  readonly #world: World
+  readonly #links = new Map<NodeId, Member>()
+  readonly #latestStarts = new Map<NodeId, number>()
+
+  constructor(world: World, id: NodeId, start: number, plan: Plan, image?: DiskImage) {
+    this.#world = world
+    this.id = id
+    this.self = memberOf(id, `${start}`)
+    this.plan = plan
+    this.#latestStarts.set(id, start)
+    this.store = image?.store.clone() ?? new ToyStore()
+    this.gone = new Set(image?.gone)
+    this.disk = world.hasDisks ? new ToyDisk(this, image) : null
+    this.table = new ShardTable(this)
+    const shards = image?.shards.map((shard) => ({ ...shard, log: logOf(this, shard.tail) }))
+    this.table.restore(shards ?? [], RESTART_GRACE_MS)
+  }
+
+  get limits(): Limits {
+    return this.#world.limits
+  }
+
+  shardOf(slot: number): Shard | undefined {
+    for (const shard of this.table.shards) if (shard.descriptor.slots.has(slot)) return shard
+    return undefined
+  }
+
+  onLinkUp(member: Member): void {
+    this.#links.set(nodeOf(member), member)
+    this.markPredecessorsGone(member)
+    this.table.onLinkUp(member)
+  }
+
+  onLinkDown(member: Member): void {
+    this.#links.delete(nodeOf(member))
+    this.table.onLinkDown(member)
+  }
+
+  monotonicMs(): number {
+    return this.#world.nowMs
+  }
+
+  wallMs(): number {
+    return this.#world.nowMs
+  }
+
+  random(): number {
+    return this.#world.random()
+  }
+
+  linkedMember(nodeId: NodeId): Member | undefined {
+    return this.#links.get(nodeId)
+  }
+
+  isLinked(member: Member): boolean {
+    return this.#links.get(nodeOf(member)) === member
+  }
+
+  send(to: Member, message: Message): void {
+    if (this.isLinked(to)) this.#world.send(this, to, message)
+  }
+
+  dataNodes(): NodeId[] {
+    return this.#world.nodeIds.filter((id) => !this.hasDeparted(id))
+  }
+
+  desiredShards(): SlotSet[] {
+    return this.plan.shards.map(({ slots }) => slots)
+  }
+
+  mayMerge(): boolean {
+    return true
+  }
+
+  desiredOwners({ slots: { first } }: Descriptor): readonly NodeId[] {
+    return this.plan.shards.find(({ slots }) => slots.has(first))!.owners
+  }
+
+  hasDeparted(nodeId: NodeId): boolean {
+    return this.plan.departed.includes(nodeId)
+  }
+
+  isGone(member: Member): boolean {
+    const nodeId = nodeOf(member)
+    return (
+      this.gone.has(member) ||
+      this.hasDeparted(nodeId) ||
+      startOf(member) < (this.#latestStarts.get(nodeId) ?? 0)
+    )
+  }
+
+  markGone(member: Member): void {
+    this.gone.add(member)
+  }
+
+  markPredecessorsGone(member: Member): void {
+    this.#latestStarts.set(
+      nodeOf(member),
+      Math.max(startOf(member), this.#latestStarts.get(nodeOf(member)) ?? 0),
+    )
+  }
+
+  needsSecondCopy(): boolean {
+    return this.plan.needsSecondCopy
+  }
+
+  hasDisk(): boolean {
+    return this.#world.hasDisks
+  }
+
+  mayReturn(): boolean {
+    return this.#world.hasDisks
+  }
+
+  isWithdrawn(nodeId: NodeId): boolean {
+    return this.plan.withdrawn?.includes(nodeId) === true
+  }
+
+  acceptsLossOf(nodeId: NodeId): boolean {
+    return this.plan.acceptedLosses?.includes(nodeId) ?? true
+  }
+}
+
+export function startOf(member: Member): number {
+  return Number(member.slice(member.lastIndexOf('/') + 1))
+}

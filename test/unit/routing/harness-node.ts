@@ -1,0 +1,373 @@
+/*
+ * A node of the mesh harness. It wires up routing and replication as src/mesh/node.ts does, with a fixed list of members in place
+ * of gossip.
+ */
+import assert from 'node:assert/strict'
+import { Args } from '../../../resp/index.ts'
+import { Config } from '../../../src/config/index.ts'
+import { Log } from '../../../src/log/log.ts'
+import type { MeshMembers } from '../../../src/membership/members.ts'
+import { CoreEvents, type CoreObservers } from '../../../src/mesh/core-events.ts'
+import { MeshReplication } from '../../../src/mesh/replication.ts'
+import { MeshRouting } from '../../../src/mesh/routing.ts'
+import { Node } from '../../../src/node/node.ts'
+import { FIRST_EPOCH, FIRST_SHARDED_EPOCH } from '../../../src/placement/epoch.ts'
+import { loadEngine } from '../../../src/process/lua.ts'
+import type { MeshContext } from '../../../src/replication/ownership/context.ts'
+import { SlotRoles } from '../../../src/replication/ownership/slot-roles.ts'
+import type { Message } from '../../../src/replication/raft/messages.ts'
+import type { Shard } from '../../../src/replication/raft/shard.ts'
+import { MeshEviction } from '../../../src/replication/writes/remote-eviction.ts'
+import { PubsubRelay } from '../../../src/routing/pubsub/pubsub-relay.ts'
+import { SubscriberCounts } from '../../../src/routing/pubsub/subscriber-counts.ts'
+import type { MeshClock } from '../../../src/scheduling/clock.ts'
+import { createInternalSession } from '../../../src/session/internal-session.ts'
+import type { NodePorts } from '../../../src/session/node-state.ts'
+import type { Session } from '../../../src/session/session.ts'
+import { Tombstones } from '../../../src/store/tombstones.ts'
+import { Verbs } from '../../../src/transport/verb-handlers.ts'
+import { MessagePool } from '../../support/message-pool.ts'
+import { Prng } from '../../support/prng.ts'
+import { identityOf, openPoolOptions } from '../transport/transport-harness.ts'
+import { HarnessClient } from './harness-client.ts'
+import type { MeshHarness } from './mesh-harness.ts'
+
+export class HarnessNode {
+  readonly id: string
+  readonly node: Node
+  readonly clock: MeshClock
+  readonly roles: SlotRoles
+  readonly pool: MessagePool
+  readonly eviction: MeshEviction
+  readonly core: MeshReplication
+  readonly routing: MeshRouting
+  readonly relay: PubsubRelay
+  readonly counts: SubscriberCounts
+  /** The offset of this node's wall clock. */
+  skewMs = 0
+  /** Simulates a background thread that sends busy notices while the node is paused. */
+  sendsBusyNotices = false
+  needsFlush = false
+  /** Frames sent to these nodes are dropped, so requests to them time out. Replies and acks still arrive. */
+  readonly dropsFramesTo = new Set<string>()
+  /** Log entries sent to these nodes are dropped; other frames still arrive. */
+  readonly dropsEntriesTo = new Set<string>()
+  readonly #harness: MeshHarness
+  /** The acks that were sent to this node while `isRecoveryHeld` was set, for each shard that it has yet to serve. */
+  readonly #heldAcks = new Map<Shard, (() => void)[]>()
+  #onMembershipEvent: (event: { type: string }) => void = () => {}
+
+  constructor(harness: MeshHarness, id: string, seed: number) {
+    this.#harness = harness
+    this.id = id
+    const random = new Prng(seed)
+    const monotonicMs = () => harness.nowMs
+    const clock: MeshClock = (this.clock = {
+      monotonicMs,
+      pausableMs: monotonicMs,
+      wallMs: () => harness.nowMs + this.skewMs,
+      after: (delayMs, run) => harness.after(delayMs, run),
+    })
+    const node = (this.node = makeNode(clock, random))
+    const isAlive = (peerId: string): boolean => harness.alive.has(peerId)
+    const roles = (this.roles = new SlotRoles(id, { mayBePrimary: isAlive, mayHold: isAlive }))
+    const pool = (this.pool = this.#makePool(random))
+    const members = this.#makeMembers()
+    const context: MeshContext = {
+      selfId: id,
+      isEdge: false,
+      node: node.state,
+      space: node.space,
+      effects: node.effects,
+      roles,
+      peers: pool,
+      handlers: pool.context.verbs,
+      clock,
+      fingerprint: () => harness.placement.fingerprint,
+      isPeerAlive: isAlive,
+      isServing: () => false,
+      wake: this.wake,
+    }
+    const deps = { ...context, members, pool }
+    this.eviction = new MeshEviction(node.eviction, context, () => this.core.localCopies.sharesEvictions)
+    const events = new CoreEvents(this.#makeObservers(members))
+    const core = (this.core = new MeshReplication(
+      {
+        ...deps,
+        busAddress: id,
+        eviction: node.eviction,
+        replay: node.replay,
+        tombstones: new Tombstones(node.space, () => monotonicMs() * 1000),
+      },
+      // A single node keeps its log and its router, so that tests can compare it with a mesh.
+      { ...events.listeners(), needsLog: () => true },
+    ))
+    const { batches, held, leases, readIndex, receipts, replica, watchHistory } = core
+    this.routing = new MeshRouting({
+      ...deps,
+      ...{ batches, held, leases, readIndex, receipts, replica },
+      dispatch: node.dispatch,
+      executor: node.executor,
+      eviction: this.eviction,
+      evictionSettings: node.eviction.settings,
+      watchTokens: watchHistory,
+      createLease: (ports) => core.createLease(ports),
+      soon: (run) => harness.deliver(run),
+      wasReportedBusy: () => this.sendsBusyNotices,
+    })
+    this.relay = this.#makeRelay()
+    this.counts = new SubscriberCounts({ ...context, after: clock.after, relayId: () => undefined })
+    core.attach()
+    events.updateRouting()
+    node.eviction.remote = this.eviction
+    node.state.relay = harness.ids.length === 1 ? null : this.relay
+    this.#filterShardMessages()
+  }
+
+  get backlog() {
+    return this.routing.requests.backlog
+  }
+
+  get forwards() {
+    return this.routing.requests.forwards
+  }
+
+  get parking() {
+    return this.routing.parking
+  }
+
+  get scatterGather() {
+    return this.routing.scatterGather
+  }
+
+  get waits() {
+    return this.routing.waits
+  }
+
+  get router() {
+    return this.routing.router
+  }
+
+  get isAlive(): boolean {
+    return this.#harness.alive.has(this.id)
+  }
+
+  /** Number of keys stored on this node, as primary or replica. */
+  get keyCount(): number {
+    return this.node.space.keyCount.reduce((sum, count) => sum + count, 0)
+  }
+
+  client(): HarnessClient {
+    return new HarnessClient(this.#harness, this)
+  }
+
+  configure(directive: string, value: string | number): void {
+    const session = createInternalSession()
+    this.node.dispatch.onRequest(session, Args.from('CONFIG', 'SET', directive, String(value)))
+    assert.equal(session.writer.detach().toString('latin1'), '+OK\r\n')
+  }
+
+  /** Makes this node create the mesh's first shard. */
+  found(): void {
+    this.#onMembershipEvent({ type: 'mesh_changed' })
+    this.core.onMembers()
+  }
+
+  /** Makes this node stand for a new term in the shard of this slot, as the target of a transfer does. */
+  standFor(slot: number): void {
+    const { host } = this.core
+    host.writer.propose()
+    host.shards.at(slot)!.takeOver()
+    this.core.onMembers()
+    this.flush()
+  }
+
+  releaseAcks(): void {
+    for (const send of [...this.#heldAcks.values()].flat()) send()
+    this.#heldAcks.clear()
+  }
+
+  onLinkUp(peerId: string): void {
+    const link = this.pool.to(peerId)!
+    this.routing.replyCache.onLinkUp(peerId)
+    this.core.onLinkUp(link)
+    this.counts.onLinkUp(peerId, false)
+    this.core.onMembers()
+    this.routing.lease.onReconnected(peerId, false, () => false)
+    this.eviction.onLinkUp(peerId)
+    this.waits.onLinkUp(peerId, link.peer.generation)
+  }
+
+  onLinkDown(peerId: string): void {
+    this.pool.disconnect(peerId)
+    this.roles.onTopologyChange(this.#harness.nowMs)
+    this.core.onLinkDown(peerId)
+    this.core.leases.onLinkDown(peerId)
+    this.core.held.end(peerId)
+    this.eviction.onPeerGone(peerId)
+    this.backlog.forget(peerId)
+    this.waits.onLinkDown(peerId)
+    this.core.onMembers()
+    this.routing.lease.onDisconnected()
+  }
+
+  readonly wake = (): void => {
+    this.needsFlush = true
+  }
+
+  flush(): void {
+    const { core, routing } = this
+    this.needsFlush = false
+    this.counts.flush()
+    routing.replyCache.flush()
+    this.forwards.flush()
+    this.eviction.flush()
+    core.flush()
+    core.leases.flush()
+    routing.requests.flush()
+    this.waits.served.flush()
+    this.relay.flush()
+    core.leases.flushDeferred()
+    core.host.outbox.flush()
+    this.pool.flush()
+  }
+
+  tick(): void {
+    this.routing.onTick(this.#harness.nowMs)
+    this.core.onTick(this.#harness.nowMs, 1)
+    this.flush()
+  }
+
+  turn(session: Session, args: Args): void {
+    const { host } = this.routing.requests
+    host.onTurnStart()
+    session.maySuspend = true
+    this.node.dispatch.onRequest(session, args)
+    session.maySuspend = false
+    host.onTurnEnd(session)
+    this.router.onTurnEnd(session)
+    this.wake()
+  }
+
+  #filterShardMessages(): void {
+    const { links } = this.core.host
+    const send = links.send.bind(links)
+    links.send = (peer, message, envelope) => {
+      const body = message.type === 'shard' ? message.body : undefined
+      if (body?.type === 'ack') {
+        const held = this.#harness.node(peer.nodeId).#heldAcksFor(message)
+        const copy = { ...envelope }
+        if (held !== undefined) return void held.push(() => send(peer, message, copy))
+      } else if (this.dropsFramesTo.has(peer.nodeId)) return
+      if (body?.type === 'append' && body.entries.length > 0 && this.dropsEntriesTo.has(peer.nodeId)) return
+      send(peer, message, envelope)
+    }
+  }
+
+  #heldAcksFor(message: Message): (() => void)[] | undefined {
+    const shard =
+      message.type === 'shard' ? this.core.host.table.shardWithId(message.header.shardId) : undefined
+    if (shard === undefined) return undefined
+    const isNew = shard.primary !== null && shard.state.commit.term < shard.state.term
+    if (this.#harness.isRecoveryHeld && isNew && !this.#heldAcks.has(shard)) this.#heldAcks.set(shard, [])
+    return this.#heldAcks.get(shard)
+  }
+
+  #makePool(random: Prng): MessagePool {
+    const unused = () => assert.fail('a message pool opens no connections')
+    const options = {
+      ...openPoolOptions(this.clock.pausableMs),
+      identity: { ...identityOf(this.id), generation: 0 },
+      ports: { ...this.clock, random: () => random.bits() / 2 ** 32, randomBytes: unused },
+      wires: { dial: unused },
+      events: { onLinkUp: unused, onLinkDown: unused, onUnreachable: unused },
+      verbs: new Verbs(),
+      log: this.node.state.log,
+      wake: this.wake,
+      onFault: (error: unknown) => assert.fail(error as Error),
+    }
+    return new MessagePool(options, this.#harness)
+  }
+
+  /** Gossip admits every node at the start, and never removes one. */
+  #makeMembers(): MeshMembers {
+    const harness = this.#harness
+    const agreed = new Map(harness.ids.map((id) => [id, { id, address: id, roles: [], status: 'up' }]))
+    const isAlive = (id: string): boolean => harness.alive.has(id)
+    const selfId = this.id
+    const members = {
+      agreed,
+      isUp: true,
+      isReady: true,
+      hasOthers: agreed.size > 1,
+      epoch: harness.isSinglePrimary ? FIRST_EPOCH : FIRST_SHARDED_EPOCH,
+      replicationFactor: harness.copies,
+      preferredId: '',
+      get placement() {
+        return harness.placement
+      },
+      get reachableIds() {
+        return [...harness.alive].filter((id) => id !== selfId)
+      },
+      clientAddressOf: (id: string) => `${id}:6379`,
+      lastHeartbeatMs: () => 0,
+      notePossibleLoss() {},
+      peerStatuses: {
+        get: (id: string) => ({ isAlive: isAlive(id) }),
+        mayBePrimary: isAlive,
+        isSlow: () => false,
+        isWithdrawn: () => false,
+      },
+      membership: {
+        identity: { stage: 'member' },
+        heartbeats: { periodOf: () => 1000 },
+        events: { subscribe: (listener: () => void) => (this.#onMembershipEvent = listener) },
+        generation: { agreement: { formerMembers: [], state: { members: agreed, removals: new Map() } } },
+      },
+    }
+    return members as unknown as MeshMembers
+  }
+
+  /** The components that the harness leaves out ignore every event. */
+  #makeObservers(members: MeshMembers): CoreObservers {
+    const ignoring = new Proxy({}, { get: () => () => {} })
+    const absent = ['changedKeys', 'meshTime', 'readiness', 'replicaWaits'].map((name) => [name, ignoring])
+    const eventLog = { names: { of: String }, onMembersChanged() {}, report() {} }
+    return Object.assign(Object.create(this), Object.fromEntries(absent), { eventLog, members })
+  }
+
+  #makeRelay(): PubsubRelay {
+    const harness = this.#harness
+    return new PubsubRelay(this.node.state, {
+      leases: this.core.leases,
+      log: this.core.batches.messages,
+      toEdges: () => {},
+      requestAck: (peer, callback) => {
+        if (!this.dropsFramesTo.has(peer)) harness.deliver(() => callback('heard'))
+      },
+      peers: () => [...harness.alive].filter((peer) => peer !== this.id),
+      send: (peer, { bytes: body, count, length }) => {
+        if (this.dropsFramesTo.has(peer)) return false
+        const copy = Buffer.from(body.subarray(0, length))
+        if (count > 0) harness.messageFrames++
+        harness.deliver(() => harness.node(peer).relay.onMessages(count, copy, 0, length))
+        return true
+      },
+      wake: this.wake,
+    })
+  }
+}
+
+function makeNode({ monotonicMs, wallMs }: MeshClock, random: Prng): Node {
+  const ports = {
+    wallMs,
+    monotonicUs: () => monotonicMs() * 1000,
+    readProcess: () => ({ externalBytes: 0 }),
+    random32: () => random.bits(),
+    secret32: () => random.bits(),
+    every: () => {},
+    lua: { engine: loadEngine, thread: null },
+  }
+  const log = new Log({ sink: () => {}, nowMs: wallMs })
+  return new Node(new Config(), log, ports as unknown as NodePorts, '0'.repeat(40))
+}
