@@ -22,6 +22,7 @@ import {
   EFFECT_PUT,
   EFFECT_REMOVE,
   EFFECT_RUN,
+  EFFECT_SLICE,
   EFFECT_TAKE,
   EffectHeader,
   keyArgumentOf,
@@ -34,6 +35,7 @@ import type { Journal } from '../store/journal.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { KeyspaceObserver } from '../store/keyspace-observer.ts'
 import { applyPlain } from '../store/plain-string.ts'
+import { applySlice, PARTIAL_TERM } from '../store/slices/slice-effect.ts'
 import { applyEdits, areValidEdits } from '../store/streams/stream-codec.ts'
 import { STRING_FLAGS, writeString } from '../store/strings/string.ts'
 import { Call } from './call.ts'
@@ -231,6 +233,8 @@ export class Replay {
     if (verb === EFFECT_EDIT) return areValidEdits(args) ? verb : 0
     if (verb === EFFECT_RUN) return count >= 2 ? verb : 0
     if (verb === EFFECT_PUT || verb === EFFECT_EXPIRE) return count === 2 ? verb : 0
+    if (verb === EFFECT_SLICE)
+      return count === 2 && (header.base === 0 || header.baseTerm === PARTIAL_TERM) ? verb : 0
     if (verb === EFFECT_TAKE) return count === 3 && this.#args.length(2) === ORIGIN_BYTES ? verb : 0
     return verb === EFFECT_REMOVE && count === 1 ? verb : 0
   }
@@ -243,6 +247,7 @@ export class Replay {
     const { entries } = this.#space
     const version = ref === 0 ? 0 : entries.versionOf(ref)
     const term = ref === 0 ? 0 : entries.termOf(ref)
+    if (verb === EFFECT_SLICE) return this.#slice(ref, version, term)
     const incoming = INCOMING[verb]!
     const decision = decide(
       incoming,
@@ -265,6 +270,22 @@ export class Replay {
     else if (this.version !== version || this.term !== term) this.#space.remove(ref)
     else if (entries.expiryOf(ref) !== 0) this.#space.removeUnstamped(ref, 'expired')
     return 'applied'
+  }
+
+  /**
+   * Partial versions have no order, so replay-rule.ts does not apply. A slice that does not fit counts as a gap, because a fuzzy
+   * snapshot may hold a partial value from a later sync than the log's slice. That sync's first slice then follows.
+   */
+  #slice(ref: number, version: number, term: number): ReplayOutcome {
+    const { bytes, ends, starts } = this.#args
+    const { database, keyEnd, keyStart } = this
+    const { base, baseTerm } = this.#header
+    const isFirst = base === 0
+    if (!isFirst && (version !== base || term !== baseTerm)) return this.#refuse('gap')
+    if (isFirst && ref !== 0) this.#space.forgetEntry(ref)
+    const isLast = this.term !== PARTIAL_TERM
+    const slice = { database, bytes, keyStart, keyEnd, start: starts[1]!, end: ends[1]!, isLast }
+    return applySlice(this.#space, isFirst ? 0 : ref, slice) ? 'applied' : this.#refuse('gap')
   }
 
   get #keepsSource(): boolean {

@@ -114,7 +114,7 @@ function registerLog({ config, memory }: NodeState, { host }: MeshReplication): 
   )
   memory.register(
     'replication',
-    () => host.shards.logBytes + host.store.slabPool.bytes,
+    () => host.shards.logBytes + host.shards.transferBytes + host.store.slabPool.bytes,
     (bytes) => {
       // The other half is for a sync that must be buffered.
       limits.logBytes = Math.min(defaults.logBytes, Math.floor(bytes / 2))

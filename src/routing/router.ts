@@ -3,6 +3,7 @@
  *
  *   this node is the primary, slot recovered     -> run locally
  *   this node is the primary, slot recovering    -> park until the slot is recovered
+ *   a write to a key that a sync is encoding     -> park until that is done (encoding-waits.ts)
  *   another node is the primary                  -> forward (or -MOVED, if redirects are enabled)
  *   a read on a replica that holds a lease       -> run locally (lease-reads.ts)
  *   a read whose reply is cached                 -> reply immediately (reply-cache/)
@@ -26,6 +27,7 @@ import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
 import { acceptsStaleReads, type Session } from '../session/session.ts'
 import type { WaitCheck } from '../session/waiters.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
+import { EncodingWaits } from './forwarding/encoding-waits.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
 import { Forwarded, writePermitOf } from './forwarding/forwarded-requests.ts'
 import { LeaseReads, type LeaseReadsDeps } from './forwarding/lease-reads.ts'
@@ -41,6 +43,7 @@ import {
   crossSlot,
   DOWN,
   FENCED,
+  KEY_BUSY,
   NOT_PRIMARY,
   NOT_RETRIED,
   NOT_SERVED,
@@ -94,6 +97,7 @@ export class Router implements RequestRouter {
   readonly #cache: ReplyCache
   readonly #barriers: TurnBarriers
   readonly #scripts: ScriptRouting
+  readonly #encodingWaits: EncodingWaits
   /** The client whose request is being resumed, now that its earlier ones have their replies. */
   #caughtUp: Session | null = null
   #effectBytesAtTurnStart = 0
@@ -104,6 +108,7 @@ export class Router implements RequestRouter {
     this.#keys = new RequestKeys(deps.call)
     this.#barriers = new TurnBarriers(deps)
     this.#scripts = new ScriptRouting(deps)
+    this.#encodingWaits = new EncodingWaits(deps)
     this.leaseReads = new LeaseReads(deps)
     this.settings = deps.settings
   }
@@ -147,6 +152,8 @@ export class Router implements RequestRouter {
     const { parking } = this.#deps
     if (parking.wouldOvertake(session) && (needsOwners(spec) || isPublishCommand(spec)))
       return this.#postpone(session, args)
+    if (this.#deps.space.encoders.open.size > 0 && !this.#admitDuringEncoding(session, spec, args))
+      return false
     if (this.settings.policy !== null) this.#applyPolicy(this.settings.policy, session, spec, args)
     const { first, last } = spec.keys
     if (first !== 0 && first === last && spec.findKeys === undefined) {
@@ -163,6 +170,14 @@ export class Router implements RequestRouter {
       this.#admitKeys(session, spec, args) &&
       (spec.script === undefined || !parking.tryPostpone(session, args))
     )
+  }
+
+  /** Parking a forwarded request would delay the other clients in its frame, so its coordinator sends it again instead. */
+  #admitDuringEncoding(session: Session, spec: CommandSpec, args: Args): boolean {
+    const slot = this.#encodingWaits.awaitedSlotOf(session, spec, args)
+    if (slot === undefined) return true
+    const isForwarded = session.connection instanceof Forwarded
+    return isForwarded ? this.#refuseAndDiscard(session, KEY_BUSY) : this.#park(session, args, slot)
   }
 
   /** Precedes the checks for links and primaries, because hits continue while the primary is unreachable. */

@@ -213,6 +213,13 @@ export class Entries {
     return true
   }
 
+  /** Lengthens an out-of-line value into its spare capacity, however much of that stays unused. False if there is too little. */
+  tryExtend(ref: number, length: number): boolean {
+    const fits = this.storageOf(ref) === E.STORAGE_OUT_OF_LINE && length <= this.valueBuffer(ref).length
+    if (fits) this.outOfLine.setLength(this.#lengthWord(ref), length)
+    return fits
+  }
+
   /** True if the cell may be an entry. Cells inside large collections may look like one: only the index can tell. */
   mayBeEntry(ref: number): boolean {
     const capacity = this.arena.capacityOf(ref)

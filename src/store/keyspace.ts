@@ -24,6 +24,7 @@ import type { Journal } from './journal.ts'
 import type { DatabaseObserver, KeyspaceObserver, RemoveReason } from './keyspace-observer.ts'
 import { Arena, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 import { NO_EXPIRY, overwritePlain } from './plain-string.ts'
+import { SliceEncoders } from './slices/slice-encoders.ts'
 import { SlotDigest } from './slot-digest.ts'
 import type { SnapshotHooks } from './snapshot-hooks.ts'
 import type { Tombstones } from './tombstones.ts'
@@ -55,6 +56,8 @@ export class Keyspace {
   /** Logical database (SELECT) -> physical database (stored in entries). SWAPDB changes only this. */
   readonly databaseMap = Uint8Array.from({ length: DATABASE_COUNT }, (_, database) => database)
   readonly limits: EncodingLimits = defaultEncodingLimits()
+  /** The large values that syncs are reading, and that should not be changed meanwhile. */
+  readonly encoders = new SliceEncoders()
   observer: KeyspaceObserver | null = null
   databaseObserver: DatabaseObserver | null = null
   /** Called for changes that produce no effect, either to one slot or (without `slot`) to whole databases. */

@@ -15,6 +15,7 @@ import { EVENT_EXPIRED } from '../../config/keyspace-events.ts'
 import { largeTableOf } from '../../store/collections/large-table.ts'
 import type { ExpiryTarget } from '../../store/eviction/expiry.ts'
 import { firstFieldExpiry } from '../../store/hashes/field-expiry.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_HASH } from '../call.ts'
 import type { CommandSpec } from '../command-spec.ts'
 import { isServed } from '../keys/served-slots.ts'
@@ -61,10 +62,17 @@ export function expiringFields(call: Call): ExpiryTarget {
       // The cycle follows the primary's clock, which may be ahead of this node's.
       if (!space.isPast(space.fieldExpiryBoundOf(ref))) return false
       if (!isPrimaryOf(call, ref)) return !space.isPast(largeTableOf(space, ref).expiries!.scanEarliest())
+      if (isBeingEncoded(space, ref)) return false
       removeExpiredFields(call, ref, RANGES_PER_STEP)
       return true
     },
   }
+}
+
+/** A hash whose fields keep expiring would otherwise interrupt every attempt of a sync to send it. */
+function isBeingEncoded({ encoders, entries }: Keyspace, ref: number): boolean {
+  const start = entries.keyStart(ref)
+  return encoders.mustWait(entries.keyBuffer(ref), start, start + entries.keyLength(ref), true)
 }
 
 function isPrimaryOf({ node, space }: Call, ref: number): boolean {

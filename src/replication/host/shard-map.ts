@@ -49,6 +49,11 @@ export class ShardMap {
     return this.all.reduce((sum, { state }) => sum + state.log.bytes, 0)
   }
 
+  /** The memory for the large values that syncs are sending. */
+  get transferBytes(): number {
+    return this.followers.reduce((sum, { sync }) => sum + (sync?.heldBytes ?? 0), 0)
+  }
+
   get hintBytes(): number {
     return this.all.reduce((sum, { state }) => sum + state.log.hints.bytes, 0)
   }

@@ -100,7 +100,11 @@ export function inheritCopy(host: Host, { origin, slots }: Descriptor, retired: 
     if (origin.kind === 'forced') {
       // The new shard may reuse later terms, of which its voters never heard, so such positions would be ambiguous.
       if (parent?.isIntact && parent.log.last.term < origin.term) return { log: parent.log, isWhole: true }
-      if (origin.winner === host.self) return wholeCopyAtBase(host, origin.term)
+      if (origin.winner === host.self) {
+        // An interrupted sync may have left a part of a large value, which no client has ever written.
+        host.store.removePartialValues(slots)
+        return wholeCopyAtBase(host, origin.term)
+      }
     } else if (parent?.isIntact && parent.log.contains(origin.seal)) {
       // Every voter had the source's `freeze` before the `merge` was appended. A learner may have joined the target later.
       const hasAllSlots = origin.kind === 'split' || parent.configuration.voters.includes(host.self)

@@ -9,7 +9,7 @@ import type { LogBase } from './log/log.ts'
 import type { Position } from './log/position.ts'
 import type { Member } from './member.ts'
 import type { Range } from './slot-set.ts'
-import type { Chunk, Image, Key, KeyVersion } from './store.ts'
+import type { Chunk, Image, Key, KeyVersion, Payload } from './store.ts'
 
 /** Raft's AppendEntries. Without entries, it probes the member's position or confirms the term for a read. */
 export interface Append {
@@ -97,6 +97,13 @@ export type SyncFrame =
   | { readonly kind: 'images'; readonly images: readonly Image[] }
   /** Keys in ranges that the member has reported as empty. */
   | { readonly kind: 'chunk'; readonly chunk: Chunk }
+  /** Effects that build one large value (sync/large-transfer.ts). Only after the last of these frames is the key current. */
+  | {
+      readonly kind: 'slices'
+      readonly key: Key
+      readonly batches: readonly Payload[]
+      readonly isLast: boolean
+    }
   | { readonly kind: 'end'; readonly digests: readonly RangeDigest[] }
 
 export interface Sync {

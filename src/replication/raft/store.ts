@@ -66,6 +66,21 @@ export interface Chunk {
   readonly keyCount: number
 }
 
+/**
+ * One version of a large value, as batches of one effect each. The first has no base. All but the last leave a *partial* value,
+ * with a version that no complete one has, on which the next is based.
+ */
+export interface Slices {
+  /** Whether the last slice has been taken. */
+  readonly isDone: boolean
+  /** Of the slices that were encoded ahead. The store does that by itself if a write is waiting for the key. */
+  readonly heldBytes: number
+  /** Returns null if the key changed before its last slice was encoded. */
+  take(): Payload | null
+  encodeAhead(sliceCount: number): void
+  close(): void
+}
+
 export interface Summary {
   /** A checksum of the names and versions. */
   readonly digest: number
@@ -82,11 +97,16 @@ export interface Store {
   applyBatch(bytes: Payload, slots: SlotSet): boolean
   /** The effects of a batch, in order. They stay valid as long as its bytes do. */
   effectsOf(bytes: Payload): Iterable<Effect>
-  /** Applies one result of `effectsOf`, whose base the caller has checked. */
-  applyEffect(effect: Effect, slots: SlotSet): void
+  /** Copies some results of `effectsOf` into a batch. */
+  encodeBatch(effects: readonly Effect[]): Payload
+  /** Applies one result of `effectsOf`, whose base the caller has checked. Returns false if it is malformed or does not fit. */
+  applyEffect(effect: Effect, slots: SlotSet): boolean
   versionOf(key: Key): Version
   imageOf(key: Key): Image
   install(image: Image): void
+  /** Slices of about `bytesMax` each. Null if the value is small enough for an image. */
+  slicesOf(key: Key, bytesMax: number): Slices | null
+  removePartialValues(slots: SlotSet): void
   /** Encodes the keys in these ranges. Those that do not fit into about `bytesMax` are only named. */
   chunkOf(points: readonly Range[], bytesMax: number): { chunk: Chunk; omittedKeys: Key[] }
   /** The store must have none of the chunk's keys, except in versions from the same history. */

@@ -146,8 +146,8 @@ export class ClientOrder {
 interface Refusal {
   readonly gainCount: number
   /**
-   * This node is the primary, and has rejected a write's deadline or fencing token. Any later request of the client
-   * could overtake it.
+   * This node is the primary, and has rejected a write's deadline or fencing token, or a request whose key is being
+   * copied. Any later request of the client could overtake it.
    */
   readonly isFenced: boolean
   readonly untilMs: number

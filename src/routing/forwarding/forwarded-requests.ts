@@ -49,7 +49,15 @@ import {
 } from './forward-codec.ts'
 import { NOTHING } from './merge-replies.ts'
 import { type FrameOrigin, type ReceiptWriter, UNKNOWN_FRAME } from './receipts.ts'
-import { DISCARDED, FENCED, FENCED_REPLY, NOT_PRIMARY, STALE, UNCOMMITTED } from './refusals.ts'
+import {
+  DISCARDED,
+  FENCED,
+  FENCED_REPLY,
+  KEY_BUSY_REPLY,
+  NOT_PRIMARY,
+  STALE,
+  UNCOMMITTED,
+} from './refusals.ts'
 import { isNotPrimary, markSignal, refuseOrSignal } from './signals.ts'
 import { LOCAL_PERMIT, type WritePermit } from './write-permit.ts'
 
@@ -480,7 +488,9 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     markSignal(replies, start)
     this.#hasEscaped = true
     if (!isNotPrimary(replies, start)) return
-    const isFenced = replies.subarray(start + 1, start + FENCED_REPLY.length).equals(FENCED_REPLY.subarray(1))
+    const isFenced = [FENCED_REPLY, KEY_BUSY_REPLY].some((reply) =>
+      replies.subarray(start + 1, start + reply.length).equals(reply.subarray(1)),
+    )
     this.refused?.add(this.remoteAddress, clientOf(clientFlagsAt(this.#heads, this.#ends.length)), isFenced)
   }
 

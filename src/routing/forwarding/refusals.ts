@@ -79,6 +79,9 @@ export const NOT_PRIMARY = 'NOTPRIMARY this node is not the primary of the slot'
 /** Between nodes only: the write's permit is no longer valid (fencing.ts), and nothing was run. */
 export const FENCED = 'NOTPRIMARY the permit of this write is no longer valid'
 export const FENCED_REPLY = errorReply(FENCED)
+/** Between nodes only: the request must wait for its key (encoding-waits.ts), and nothing was run. */
+export const KEY_BUSY = 'NOTPRIMARY a key of this request is being copied'
+export const KEY_BUSY_REPLY = errorReply(KEY_BUSY)
 
 /** The errors of a node that cannot serve, and has therefore neither read nor written a key. */
 const OUTAGE_ERRORS: readonly string[] = [DOWN, NOT_SERVED, TOO_FEW_OWNERS, TOO_MANY_WAITING]

@@ -5,15 +5,15 @@
  * signal's leading dash is replaced with a byte that cannot start a RESP reply.
  */
 import type { Session } from '../../session/session.ts'
-import { FENCED, isOutageError, NOT_PRIMARY } from './refusals.ts'
+import { FENCED, isOutageError, KEY_BUSY, NOT_PRIMARY } from './refusals.ts'
 
 const SIGNAL = 0
 const MINUS = 45
 const NOT_PRIMARY_CODE = 'NOTPRIMARY '
 
-/** Is this one of the two -NOTPRIMARY errors, which only a coordinator may see? */
+/** Is this one of the -NOTPRIMARY errors, which only a coordinator may see? */
 export function isSignalError(error: string): boolean {
-  return error === NOT_PRIMARY || error === FENCED
+  return error === NOT_PRIMARY || error === FENCED || error === KEY_BUSY
 }
 
 /**

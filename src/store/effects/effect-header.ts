@@ -15,6 +15,8 @@ export const EFFECT_EDIT = 6
 /** These two change whole databases. Only the log of a shard has them, and Replay does not apply them. */
 export const EFFECT_FLUSH = 7
 export const EFFECT_DATABASE_ORDER = 8
+/** Only syncs and the write-ahead log have this one (slices/slice-effect.ts). */
+export const EFFECT_SLICE = 9
 export const EFFECT_HEADER_BYTES = 30
 
 const COUNT_AT = 2

@@ -12,6 +12,7 @@
  *   EDIT    changes to a stream (key, then edits in stream-edits.ts format)
  *   FLUSH   empties a physical database (one byte, -1 for all)
  *   DATABASE_ORDER   sets the physical database of each logical one (SWAPDB)
+ *   SLICE   a part of a large value (slices/slice-effect.ts); no command records it
  *
  * While the log is off (no replicas and no disk), nothing is recorded. If a route is set, each effect goes to the
  * writer for its key's slot.

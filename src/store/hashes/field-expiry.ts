@@ -10,6 +10,11 @@ import { largeTableOf } from '../collections/large-table.ts'
 import { FLAG_FIELD_EXPIRY } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
 
+/** Validates a time that comes from a peer or a file. */
+export function isFieldExpiry(expiryMs: number): boolean {
+  return expiryMs >= 0 && expiryMs <= 2 ** 63
+}
+
 /** True if a field has, or has had, an expiry. */
 export function hasFieldExpiry(space: Keyspace, ref: number): boolean {
   return (space.entries.flagsOf(ref) & FLAG_FIELD_EXPIRY) !== 0

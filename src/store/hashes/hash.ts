@@ -29,7 +29,7 @@ import type { ValueType } from '../collections/value-type.ts'
 import { TYPE_HASH } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
 import type { Span } from '../span.ts'
-import { allowFieldExpiry, hasFieldExpiry } from './field-expiry.ts'
+import { allowFieldExpiry, hasFieldExpiry, isFieldExpiry } from './field-expiry.ts'
 
 /** Above this size a table is faster, whatever the configured limits allow. */
 const PACKED_BYTES_MAX = 1 << 20
@@ -195,7 +195,7 @@ function hasFields(input: ByteReader, count: number, isExpiring: boolean): boole
     const expiryMs = input.f64()
     input.sized()
     input.sized()
-    if (input.isBroken || !(expiryMs >= 0 && expiryMs <= 2 ** 63)) return false
+    if (input.isBroken || !isFieldExpiry(expiryMs)) return false
   }
   input.position = position
   return true

@@ -4,7 +4,7 @@
  * stream. No input can produce a stream that commands cannot read.
  */
 import { Args } from '../../../resp/index.ts'
-import { ByteReader } from '../byte-writer.ts'
+import { ByteReader, type ByteWriter } from '../byte-writer.ts'
 import type { ValueType } from '../collections/value-type.ts'
 import { TYPE_STREAM } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
@@ -21,7 +21,7 @@ import {
 } from './consumer-group.ts'
 import { Stream, storeStream, streamOf } from './stream.ts'
 import { EDIT, EditWriter } from './stream-edits.ts'
-import { LOWEST_ID, StreamId } from './stream-id.ts'
+import { StreamId } from './stream-id.ts'
 
 /** Operands of the current edit, plus the group and consumer selected by earlier edits. */
 class Edit {
@@ -158,7 +158,7 @@ function readName(input: ByteReader): boolean {
 }
 
 /** Parses all edits and applies them unless `stream` is null. Returns false at the first failure. */
-function runEdits(stream: Stream | null, bytes: Buffer, start: number, end: number): boolean {
+export function runEdits(stream: Stream | null, bytes: Buffer, start: number, end: number): boolean {
   const input = new ByteReader(bytes, start, end)
   select(null, null)
   while (!input.isAtEnd) {
@@ -205,14 +205,56 @@ export function applyEdits(
 }
 
 function writeGroup(edits: EditWriter, group: ConsumerGroup): void {
-  const id = new StreamId()
   edits.group(group)
-  for (const consumer of byName(group.consumers)) {
-    edits.consumer(consumer)
-    edits.activeTime(consumer.activeMs)
-    for (let has = consumer.pending.seek(LOWEST_ID); has; has = consumer.pending.next()) {
-      group.pending.seek(consumer.pending.readId(id))
-      edits.assign(id, group.pending.get(DELIVERED_MS), group.pending.get(DELIVERY_COUNT))
+  for (const consumer of byName(group.consumers))
+    writeConsumer(edits, group, consumer, new StreamId(), Number.POSITIVE_INFINITY)
+}
+
+/** Includes up to `countMax` pending entries from `id` on. Returns true if there are more, and leaves `id` at the next. */
+function writeConsumer(
+  edits: EditWriter,
+  group: ConsumerGroup,
+  consumer: Consumer,
+  id: StreamId,
+  countMax: number,
+): boolean {
+  edits.consumer(consumer)
+  edits.activeTime(consumer.activeMs)
+  let count = 0
+  for (let has = consumer.pending.seek(id); has; has = consumer.pending.next()) {
+    consumer.pending.readId(id)
+    if (count++ === countMax) return true
+    group.pending.seek(id)
+    edits.assign(id, group.pending.get(DELIVERED_MS), group.pending.get(DELIVERY_COUNT))
+  }
+  return false
+}
+
+/** Pending entries in one step of `writeInSteps`. */
+const PENDING_PER_STEP = 64
+
+/**
+ * Writes the edits that build the stream, and yields the number of entries after each few. Every step selects its own group and
+ * consumer, so the steps can be applied separately. The stream may be read in between, but not changed.
+ */
+export function* writeInSteps(stream: Stream, out: ByteWriter): Generator<number> {
+  const edits = new EditWriter(out)
+  for (let index = 0; index < stream.nodes.count; index++) {
+    const node = stream.nodes.at(index)
+    edits.node(node)
+    yield node.liveCount + node.deletedCount
+  }
+  edits.counters(stream)
+  for (const group of stream.groups.values()) {
+    edits.group(group)
+    yield 1
+    for (const consumer of group.consumers.values()) {
+      const from = new StreamId()
+      for (let hasMore = true; hasMore; ) {
+        edits.group(group)
+        hasMore = writeConsumer(edits, group, consumer, from, PENDING_PER_STEP)
+        yield Math.min(consumer.pending.size + 1, PENDING_PER_STEP)
+      }
     }
   }
 }

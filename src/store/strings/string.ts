@@ -10,7 +10,7 @@ import { FLAG_RAW, TYPE_STRING } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
 
 /** Offsets into a string stay within int32, whatever proto-max-bulk-len says. */
-const STRING_BYTES_MAX = 2 ** 31 - 1
+export const STRING_BYTES_MAX = 2 ** 31 - 1
 
 /** Set on strings that Redis never encodes as `int` even if they look like one: the results of INCRBYFLOAT. */
 export const FLAG_TEXT = 1 << 3

@@ -11,6 +11,7 @@ import {
   EFFECT_PUT,
   EFFECT_REMOVE,
   EFFECT_RUN,
+  EFFECT_SLICE,
   EFFECT_TAKE,
   EffectHeader,
   keyArgumentOf,
@@ -56,12 +57,7 @@ export function readEffect(input: ByteReader): EncodedEffect | undefined {
   header.read(input.view, position)
   const { argumentCount, database, term, verb, version: timestamp } = header
   const keyAt = keyArgumentOf(verb)
-  if (
-    verb < EFFECT_RUN ||
-    verb > EFFECT_DATABASE_ORDER ||
-    database >= DATABASE_COUNT ||
-    argumentCount <= keyAt
-  )
+  if (verb < EFFECT_RUN || verb > EFFECT_SLICE || database >= DATABASE_COUNT || argumentCount <= keyAt)
     return undefined
   for (let at = 0; at <= keyAt; at++) input.sized()
   const { start: keyStart, stop: keyEnd } = input
@@ -69,13 +65,14 @@ export function readEffect(input: ByteReader): EncodedEffect | undefined {
   if (input.isBroken) return undefined
 
   const bytes = new Span(input.bytes, position, input.position - position)
-  if (verb >= EFFECT_FLUSH)
+  if (verb === EFFECT_FLUSH || verb === EFFECT_DATABASE_ORDER)
     return argumentCount === 1 ? describeDatabaseChange(verb, bytes, timestamp) : undefined
   const key = nameOf(database, input.bytes, keyStart, keyEnd)
   if (verb === EFFECT_REMOVE) return { kind: 'key', key, version: ABSENT, base: null, bytes, timestamp }
+  const isFirstSlice = verb === EFFECT_SLICE && header.base === 0
   let base: KeyVersion | null = null
   if (verb === EFFECT_TAKE) base = readOrigin(new ByteReader(input.bytes, keyEnd, input.position))
-  else if (verb !== EFFECT_PUT)
+  else if (verb !== EFFECT_PUT && !isFirstSlice)
     base = { key, version: header.base === 0 ? ABSENT : { term: header.baseTerm, timestamp: header.base } }
   return { kind: 'key', key, version: { term, timestamp }, base, bytes, timestamp }
 }

@@ -17,6 +17,9 @@ import type { Eviction } from '../../../store/eviction/eviction.ts'
 import { isPossibleVersion } from '../../../store/hybrid-logical-clock.ts'
 import { type HashSecret, SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../../store/keyspace.ts'
+import { canSlice } from '../../../store/slices/slice-codec.ts'
+import { removePartialValues } from '../../../store/slices/slice-effect.ts'
+import { SliceEncoder } from '../../../store/slices/slice-encoder.ts'
 import { nameOf } from '../../peer-port.ts'
 import type { Range, SlotSet } from '../../raft/slot-set.ts'
 import {
@@ -27,6 +30,7 @@ import {
   isSameVersion,
   type Key,
   type Payload,
+  type Slices,
   type Store,
   type Summary,
   type Version,
@@ -144,10 +148,18 @@ export class KeyspaceStore implements Store {
     return effectsIn(batch.bytes, batch.start, effectsEndOf(batch))
   }
 
-  applyEffect(effect: Effect, slots: SlotSet): void {
+  encodeBatch(effects: readonly Effect[]): Payload {
+    const out = this.#scratch
+    out.length = 0
+    for (const { bytes: span } of effects as EncodedEffect[]) out.raw(span.bytes, span.start, span.end)
+    finishBatch(out)
+    return this.#takeScratch()
+  }
+
+  applyEffect(effect: Effect, slots: SlotSet): boolean {
     const encoded = effect as EncodedEffect
-    if (encoded.kind === 'flush') this.#applyDatabaseChange(encoded, slots)
-    else this.#overwrite(encoded.key, encoded.bytes, encoded.base?.key !== encoded.key)
+    if (encoded.kind === 'flush') return this.#applyDatabaseChange(encoded, slots)
+    return this.#overwrite(encoded.key, encoded.bytes, encoded.base?.key !== encoded.key)
   }
 
   versionOf(key: Key): Version {
@@ -170,6 +182,20 @@ export class KeyspaceStore implements Store {
     else if (key === ORDER_KEY) writeDatabaseChange(EFFECT_DATABASE_ORDER, space.databaseMap, 1, 0, out)
     else writeRemoval(key.charCodeAt(0), Buffer.from(key, 'latin1'), 1, key.length, 1, 0, out)
     return { key, version, bytes: this.#takeScratch() }
+  }
+
+  slicesOf(key: Key, bytesMax: number): Slices | null {
+    const space = this.#space
+    const ref = key === ORDER_KEY ? 0 : this.#find(key)
+    if (ref === 0 || space.entries.bytesOf(ref) <= bytesMax || !canSlice(space, ref)) return null
+    return new SliceEncoder(space, ref, bytesMax, (out) => {
+      finishBatch(out)
+      return this.#slabs.copy(out.bytes, 0, out.length)
+    })
+  }
+
+  removePartialValues(slots: SlotSet): void {
+    removePartialValues(this.#space, slots)
   }
 
   install({ bytes, key, version }: Image): void {
@@ -290,24 +316,27 @@ export class KeyspaceStore implements Store {
     return replay.applyRead(nowMs) === 'applied'
   }
 
-  /**
-   * A failure needs no handling here, because the digests at the end of the sync reveal it. `isReplaced` means that the effect
-   * does not read the key's present value.
-   */
-  #overwrite(key: Key, effect: Span, isReplaced: boolean): void {
-    if (key === ORDER_KEY) return applyOrder(this.#deps.node, argumentOf(effect))
+  /** Returns false if the effect is malformed or does not fit. `isReplaced` means that it does not read the key's present value. */
+  #overwrite(key: Key, effect: Span, isReplaced: boolean): boolean {
+    if (key === ORDER_KEY) {
+      applyOrder(this.#deps.node, argumentOf(effect))
+      return true
+    }
     const { replay, wallMs } = this.#deps
-    if (!replay.read(new ByteReader(effect.bytes, effect.start, effect.end))) return
+    if (!replay.read(new ByteReader(effect.bytes, effect.start, effect.end))) return false
+    let isApplied = this.#applyRead(wallMs())
     // Replay refuses to go back to an older version, but that is what a rollback does.
-    if (!this.#applyRead(wallMs()) && isReplaced) {
+    if (!isApplied && isReplaced) {
       this.remove(key)
-      this.#applyRead(wallMs())
+      isApplied = this.#applyRead(wallMs())
     }
     replay.release()
+    return isApplied
   }
 
+  /** Returns false for any other effect, such as a slice, which no entry may have. */
   #applyDatabaseChange(effect: EncodedEffect | undefined, slots: SlotSet): boolean {
-    if (effect === undefined) return false
+    if (effect === undefined || (effect.kind === 'key' && effect.key !== ORDER_KEY)) return false
     if (effect.kind === 'flush') this.#flush(flushedDatabaseOf(effect.bytes), slots)
     else applyOrder(this.#deps.node, argumentOf(effect.bytes))
     return true

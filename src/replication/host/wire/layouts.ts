@@ -5,6 +5,7 @@
 import { ByteReader } from '../../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../../store/entry.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
+import { PARTIAL_TERM } from '../../../store/slices/slice-effect.ts'
 import type { Configuration, Descriptor, Origin } from '../../raft/descriptor.ts'
 import type { Entry, Seal } from '../../raft/log/entry.ts'
 import type { History } from '../../raft/log/history.ts'
@@ -52,7 +53,7 @@ import {
 
 export const MEMBERS_MAX = 1024
 /** Far more than any mesh reaches, and small enough that the next term still fits its field. */
-export const TERM_MAX = 2 ** 31
+export const TERM_MAX = PARTIAL_TERM
 
 export const member = checked<string, Member>(text, (name) => /^[!-~]{1,128}\/[0-9a-f]{1,16}$/.test(name))
 const members = checked(list(member), (all) => all.length <= MEMBERS_MAX && new Set(all).size === all.length)
@@ -137,7 +138,7 @@ const image: Codec<Image> = {
   read(input) {
     input.sized()
     const effect = readEffect(new ByteReader(input.bytes, input.start, input.stop))
-    if (effect?.kind !== 'key' || effect.base !== null) reject(input)
+    if (effect?.kind !== 'key' || effect.base !== null || effect.version.term === PARTIAL_TERM) reject(input)
     return effect as Image
   },
 }
@@ -200,6 +201,7 @@ const syncFrame = union<SyncFrame, 'kind'>('kind', {
   images: { images: list(image) },
   chunk: { chunk: record<Chunk>({ bytes: batch, keyCount: u32 }) },
   end: { digests },
+  slices: { key, batches: list(batch), isLast: flag },
 })
 
 const needs = record<Needs>({

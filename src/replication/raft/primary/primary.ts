@@ -326,7 +326,10 @@ export class Primary implements Appender, MemberHealth {
 
   stop(): void {
     this.isClaiming = false
-    for (const member of this.#followers.keys()) this.#state.send(member, { type: 'withdraw' })
+    for (const { member, sync } of this.#followers.values()) {
+      sync?.close()
+      this.#state.send(member, { type: 'withdraw' })
+    }
   }
 
   #restore(): void {

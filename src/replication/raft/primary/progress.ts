@@ -303,6 +303,7 @@ export class Progress {
     this.mode = mode
     this.#staleSequence = this.#sentSequence
     this.#inFlight.clear()
+    this.#sync?.close()
     this.#sync = null
   }
 }

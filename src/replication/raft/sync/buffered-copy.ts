@@ -11,6 +11,7 @@ import {
   isInRange,
   isSameVersion,
   type Key,
+  type Payload,
   type Store,
   slotAt,
   type Version,
@@ -69,12 +70,28 @@ export class BufferedCopy {
   }
 
   applyEffect(effect: Effect): void {
-    const change = (): void => this.#store.applyEffect(effect, this.#slots)
+    const change = (): void => void this.#store.applyEffect(effect, this.#slots)
     if (effect.kind === 'key') return this.#change(effect.key, effect.version, change)
     if (this.#changes === null) return change()
     this.#changes.push(change)
     this.#flushes.push(effect)
     for (const key of this.#versions.keys()) if (effect.removes(key)) this.#versions.set(key, ABSENT)
+  }
+
+  /** Applies a batch of a `slices` frame. Returns false unless all of its effects continue the value of this key. */
+  extend(key: Key, batch: Payload): boolean {
+    if (this.isBuffering) this.bytes += batch.length
+    let hasEffects = false
+    for (const effect of this.#store.effectsOf(batch)) {
+      if (effect.kind !== 'key' || effect.key !== key) return false
+      const { base } = effect
+      if (base !== null && (base.key !== key || !isSameVersion(this.versionOf(key), base.version)))
+        return false
+      if (this.isBuffering) this.applyEffect(effect)
+      else if (!this.#store.applyEffect(effect, this.#slots)) return false
+      hasEffects = true
+    }
+    return hasEffects
   }
 
   install(image: Image): void {

@@ -27,6 +27,7 @@ import {
   isSameVersion,
   type Key,
   type KeyVersion,
+  type Payload,
 } from '../store.ts'
 import { BufferedCopy } from './buffered-copy.ts'
 import { emptySlotsOf } from './merkle-tree.ts'
@@ -97,6 +98,8 @@ export class SyncReceiver {
         return this.#onImages(frame.images)
       case 'chunk':
         return this.#onChunk(frame.chunk)
+      case 'slices':
+        return this.#onSlices(frame.key, frame.batches, frame.isLast)
       case 'end':
         return this.#onEnd(frame.digests, needs)
     }
@@ -175,6 +178,19 @@ export class SyncReceiver {
     this.#copy.installChunk(chunk)
     counters.keysReceived += chunk.keyCount
     counters.bytesReceived += chunk.bytes.length
+    return undefined
+  }
+
+  #onSlices(key: Key, batches: readonly Payload[], isLast: boolean): 'aborted' | undefined {
+    const { counters, store } = this.#state.host
+    if (store.isFull) return this.#abortForMemory()
+    for (const batch of batches) {
+      if (!this.#copy.extend(key, batch)) return 'aborted'
+      counters.bytesReceived += batch.length
+    }
+    if (!isLast) return undefined
+    this.#missingKeys.delete(key)
+    counters.keysReceived++
     return undefined
   }
 

@@ -16,6 +16,7 @@
  *      image. This includes the target of a RENAME, which could otherwise carry an uncopied key behind the scan.
  *   6. The member is whole when it processes `end` with no key missing.
  *   7. Every frame is answered. A new link resumes with the first unanswered frame; a new term ends the sync.
+ *   8. A value that is larger than a message is sent in slices, one such value at a time (large-transfer.ts).
  *
  * sync-receiver.ts decides when the member may touch its copy.
  *
@@ -34,8 +35,9 @@ import type { Member } from '../member.ts'
 import type { Needs, RangeDigest, SyncFrame, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Range } from '../slot-set.ts'
-import { type Image, type Key, type KeyVersion, pointsOf } from '../store.ts'
+import { type Image, type Key, type KeyVersion, pointsOf, type Slices } from '../store.ts'
 import { TIMINGS } from '../timings.ts'
+import { LargeTransfer } from './large-transfer.ts'
 import { childrenOf, isLeaf } from './merkle-tree.ts'
 import type { MovePacing } from './move-pacing.ts'
 
@@ -47,6 +49,12 @@ const LAG_WINDOWS_MAX = 3
 const PAUSE_WRITERS_AT_FRAMES = 128
 /** Not every sync may pause writers, so the missing keys need a limit of their own. */
 const RESTART_AT_FRAMES = 512
+/** Not every change of a large value waits for its encoding. After this many transfers in a row have failed, it is done in one step. */
+const ENCODE_AT_ONCE_AT_FAILURES = 2
+/** Even so, writes that keep renaming the value make every transfer fail. After this many, they are paused. */
+const PAUSE_WRITERS_AT_FAILURES = 4
+/** The backlog of a transfer, as a multiple of the log's limit, at which writers are paused and at which the sync starts again. */
+const [PAUSE_WRITERS_AT_BACKLOG, RESTART_AT_BACKLOG] = [0.5, 2]
 
 export class SyncSender {
   /** The last entry in the stream. */
@@ -79,6 +87,9 @@ export class SyncSender {
   readonly #imagesInStream = new Map<Key, number>()
   /** Entries keep these current, so a range that the member has earlier reported as empty need not send them again. */
   readonly #sentLargeKeys = new Set<Key>()
+  #transfer: LargeTransfer | null = null
+  /** Since the last one that succeeded. */
+  #failedTransfers = 0
 
   /** With `isDamaged`, any key may differ, whatever the logs say. */
   constructor(state: ShardState, member: Member, session: number, isDamaged: boolean) {
@@ -97,6 +108,8 @@ export class SyncSender {
     const { host, log } = this.#state
     return (
       this.#failedEnds >= FAILED_ENDS_MAX ||
+      (this.#transfer !== null && this.#failedTransfers >= PAUSE_WRITERS_AT_FAILURES) ||
+      this.#backlogBytes > PAUSE_WRITERS_AT_BACKLOG * host.limits.logBytes ||
       this.#keysToSend.size > PAUSE_WRITERS_AT_FRAMES * host.limits.keysPerMessage ||
       log.bytesAfter(this.answeredIndex) > LAG_WINDOWS_MAX * windowBytesOf(host.limits)
     )
@@ -106,9 +119,19 @@ export class SyncSender {
   get isOverrun(): boolean {
     const { host, log } = this.#state
     if (this.answeredIndex < log.baseIndex) return true
+    if (this.#backlogBytes > RESTART_AT_BACKLOG * host.limits.logBytes) return true
     // If nothing commits without this member, another attempt would stream the same entries, and fail in the same way.
     if (log.commitIndex === this.#startIndex) return false
     return this.#keysToSend.size - this.#ownKeyCount > RESTART_AT_FRAMES * host.limits.keysPerMessage
+  }
+
+  get #backlogBytes(): number {
+    return this.#transfer?.backlogBytes ?? 0
+  }
+
+  /** The memory for a large value. The frames in flight are bounded by the window. */
+  get heldBytes(): number {
+    return this.#transfer?.heldBytes ?? 0
   }
 
   get isAnswered(): boolean {
@@ -130,19 +153,23 @@ export class SyncSender {
     if (frame.kind === 'begin') this.#chooseMethod(needs)
     else if (frame.kind === 'entries') this.answeredIndex = frame.entries.at(-1)!.index
     else if (frame.kind === 'end') this.#failedEnds++
-    else if (frame.kind === 'images') {
-      for (const { key } of frame.images)
-        if (this.#imagesInStream.get(key) === number) this.#imagesInStream.delete(key)
-    }
+    for (const key of keysCompletedBy(frame))
+      if (this.#imagesInStream.get(key) === number) this.#imagesInStream.delete(key)
     // The member decides how long these lists are, and spreading a long one would overflow the stack.
     for (const range of needs.differingRanges) this.#differingRanges.push(range)
     if (frame.kind !== 'begin') for (const range of needs.emptyRanges) this.#rangesToSend.push(range)
     for (const key of needs.missingKeys) {
       // A large key that is being written would otherwise be sent once for each report.
-      if (this.#imagesInStream.has(key)) continue
+      if (this.#imagesInStream.has(key) || key === this.#transfer?.key) continue
       this.#sentLargeKeys.delete(key)
       this.#keysToSend.set(key, true)
     }
+  }
+
+  /** Must be called when the sync ends, so that no write waits for its sake. */
+  close(): void {
+    this.#transfer?.close()
+    this.#transfer = null
   }
 
   resend(): void {
@@ -207,10 +234,11 @@ export class SyncSender {
     for (; dataCount < inFlightMessages && !this.#isWaiting; dataCount++) {
       const frame = pacing === null ? this.#nextDataFrame() : this.#nextPacedFrame(pacing)
       if (frame === null) break
-      this.#appendEntries(Number.POSITIVE_INFINITY)
+      // Other frames describe the store, which is at the end of the log.
+      if (frame.kind !== 'slices') this.#appendEntries(Number.POSITIVE_INFINITY)
       frames.push(frame)
-      if (frame.kind !== 'images') continue
-      for (const { key } of frame.images) this.#imagesInStream.set(key, this.#answeredCount + frames.length)
+      for (const key of keysCompletedBy(frame))
+        this.#imagesInStream.set(key, this.#answeredCount + frames.length)
     }
     if (!this.#isWaiting) this.#appendEntries(inFlightMessages)
   }
@@ -227,6 +255,9 @@ export class SyncSender {
       const entries = log.slice(this.lastIndex + 1, host.limits.messageBytes)
       this.#unanswered.push({ kind: 'entries', entries })
       this.lastIndex += entries.length
+      if (this.#transfer === null) continue
+      for (const entry of entries) this.#transfer.onEntry(entry)
+      this.#endTransferIfOver()
     }
   }
 
@@ -240,7 +271,13 @@ export class SyncSender {
   }
 
   #nextDataFrame(): SyncFrame | null {
-    return this.#nextImages() ?? this.#nextChunk() ?? this.#nextChangedKeys() ?? this.#nextOfDescent()
+    return (
+      this.#nextSlices() ??
+      this.#nextImages() ??
+      this.#nextChunk() ??
+      this.#nextChangedKeys() ??
+      this.#nextOfDescent()
+    )
   }
 
   #nextChangedKeys(): SyncFrame | null {
@@ -310,14 +347,46 @@ export class SyncSender {
     while (this.#keysToSend.size > 0) {
       const key = this.#keysToSend.nextToEvict()
       this.#keysToSend.delete(key)
+      const slices = store.slicesOf(key, limits.messageBytes)
+      if (slices !== null) {
+        this.#beginTransfer(key, slices)
+        break
+      }
       const image = store.imageOf(key)
       images.push(image)
       if (image.bytes.length >= limits.messageBytes) this.#sentLargeKeys.add(key)
       bytes += key.length + image.bytes.length
       if (bytes >= limits.messageBytes || images.length === limits.keysPerMessage) break
     }
+    if (images.length === 0) return this.#nextSlices()
     this.#countSent(images.length, bytes)
     return { kind: 'images', images }
+  }
+
+  #beginTransfer(key: Key, slices: Slices): void {
+    this.#appendEntries(Number.POSITIVE_INFINITY)
+    if (this.#failedTransfers >= ENCODE_AT_ONCE_AT_FAILURES) slices.encodeAhead(Number.POSITIVE_INFINITY)
+    this.#transfer = new LargeTransfer(this.#state.host.store, key, slices)
+  }
+
+  #nextSlices(): SyncFrame | null {
+    // The transfer decodes the entries that it passes, so they are added in step with the slices, and not all at once.
+    if (this.#transfer !== null) this.#appendEntries(this.#unanswered.length + 1)
+    const frame = this.#transfer?.nextFrame(this.#state.host.limits) ?? null
+    this.#endTransferIfOver()
+    if (frame === null) return null
+    const bytes = frame.batches.reduce((sum, { length }) => sum + length, 0)
+    this.#countSent(frame.isLast ? 1 : 0, bytes)
+    return frame
+  }
+
+  #endTransferIfOver(): void {
+    if (this.#transfer === null || this.#transfer.state === 'sending') return
+    const { key, state } = this.#transfer
+    this.close()
+    this.#failedTransfers = state === 'sent' ? 0 : this.#failedTransfers + 1
+    if (state === 'sent') this.#sentLargeKeys.add(key)
+    else if (state === 'interrupted') this.#keysToSend.set(key, true)
   }
 
   #countSent(keyCount: number, bytes: number): void {
@@ -338,4 +407,10 @@ export class SyncSender {
   #digestsOf(ranges: readonly Range[]): RangeDigest[] {
     return ranges.map((range) => ({ range, digest: this.#state.host.store.summarize(range).digest }))
   }
+}
+
+/** The keys that the member has in their current version after this frame, whatever it had before. */
+function keysCompletedBy(frame: SyncFrame): Key[] {
+  if (frame.kind === 'images') return frame.images.map(({ key }) => key)
+  return frame.kind === 'slices' && frame.isLast ? [frame.key] : []
 }
