@@ -365,6 +365,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/system/process/bad-disk-long.test.ts',
       'test/system/process/fresh-meshes.test.ts',
       'test/system/process/frozen-primary-long.test.ts',
+      'test/system/process/large-values-long.test.ts',
       'test/system/process/mesh-absence.test.ts',
       'test/system/process/mesh-busy.test.ts',
       'test/system/process/mesh-churn.test.ts',

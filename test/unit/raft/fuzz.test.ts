@@ -13,7 +13,16 @@ seeded('the invariants hold under random faults, and the cluster recovers', firs
 )
 
 test('these seeds reach every part of the protocol', { skip: process.env.SEED !== undefined }, () => {
-  const events = ['split', 'freeze', 'merge', 'take-over', 'forced vote', 'ordinary vote', 'sync whole']
+  const events = [
+    'split',
+    'freeze',
+    'merge',
+    'take-over',
+    'forced vote',
+    'ordinary vote',
+    'sync whole',
+    'last slice',
+  ]
   assert.deepEqual(
     events.filter((event) => !coverage.has(event)),
     [],

@@ -17,7 +17,7 @@ import { type CheckedRun, ProgressChecks } from './progress-checks.ts'
 import { type Images, type Restart, TICK_MS, ToyCluster } from './toy-cluster.ts'
 import type { Delivery } from './toy-network.ts'
 import type { Plan } from './toy-node.ts'
-import type { Command } from './toy-store.ts'
+import { type Command, slotOf } from './toy-store.ts'
 import { describeMessage } from './transcript.ts'
 
 const NODE_IDS = 'ABCDEFG'
@@ -129,6 +129,7 @@ class FuzzRun implements CheckedRun {
       owners: nodes.slice(0, this.#copyCount),
       limits: randomLimits(prng, seed),
       hasDisks: SEEDS_WITH_DISKS.includes(seed % 10),
+      sliceCountOf: (key) => (seed % 3 === 0 && key.endsWith(':k0') ? 1 + 2 * slotOf(key) : 0),
     })
     const latencyMsMax = prng.pick([5, 15, 40, 100])
     const distantId = prng.chance(0.15) ? prng.pick([...nodes]) : null
@@ -326,6 +327,9 @@ class FuzzRun implements CheckedRun {
       else if (choice < 85) commands.push(['copy', key, other])
       else commands.push(['copy', key, other], ['delete', other])
     }
+    // Like a request that declares its keys, and so waits until they are encoded.
+    for (const slices of this.cluster.node(id).store.openSlices)
+      if (prng.chance(0.5)) slices.encodeAhead(Number.POSITIVE_INFINITY)
     const coordinator = prng.pick(state.configuration.voters)
     return this.cluster.tryWrite(
       id,
@@ -367,6 +371,7 @@ function rareEventOf(message: Message): string | null {
   const { body } = message
   if (body.type === 'append') return body.entries.find(({ kind }) => kind !== 'batch')?.kind ?? null
   if (body.type === 'vote-request') return body.isPreVote ? null : `${body.kind} vote`
+  if (body.type === 'sync' && body.frame.kind === 'slices') return body.frame.isLast ? 'last slice' : null
   if (body.type === 'sync')
     return body.frame.kind === 'begin' || body.frame.kind === 'end' ? `sync ${body.frame.kind}` : null
   if (body.type === 'sync-reply') return typeof body.result === 'string' ? `sync ${body.result}` : null

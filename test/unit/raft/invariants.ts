@@ -229,6 +229,7 @@ export class Invariants {
     const slots = slotNumbersOf(descriptor.slots)
     for (const slot of slots) {
       const isLegal = this.#legalStates.has(`${slot} ${node.store.checksumOf(slot)}`)
+      assert.ok(!node.store.hasPartialValue(slot), `I3: slot ${slot} of ${node.self} has a part of a value`)
       assert.ok(isLegal, `I3: slot ${slot} of ${node.self} is not the result of any history`)
     }
     const name = `${descriptor.id} ${log.last.term}:${log.last.index}`

@@ -450,4 +450,66 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [['epochs.ts', 'Math.floor(host.wallMs())', '0']],
     test: ['disks', 'a backup from a forced election that all disks have forgotten'],
   },
+  {
+    name: 'a transfer without a backlog',
+    edits: [['sync/large-transfer.ts', 'if (effects.length === 0) return', 'return']],
+    test: ['large-values', 'a value that is being written is sent once'],
+  },
+  {
+    name: 'a missing report restarts a transfer',
+    edits: [['sync/sync-sender.ts', ' || key === this.#transfer?.key', '']],
+    test: ['large-values', 'a value that is being written is sent once'],
+  },
+  {
+    name: 'a transfer outlives its value',
+    edits: [['sync/large-transfer.ts', "this.state = 'replaced'", 'continue']],
+    test: ['large-values', 'a transfer ends if'],
+  },
+  {
+    name: 'an interrupted transfer is forgotten',
+    edits: [['sync/sync-sender.ts', "else if (state === 'interrupted') this.#keysToSend.set(key, true)", '']],
+    test: ['large-values', 'a value that keeps changing'],
+  },
+  {
+    name: 'a value is never encoded at once',
+    edits: [
+      ['sync/sync-sender.ts', 'ENCODE_AT_ONCE_AT_FAILURES = 2', 'ENCODE_AT_ONCE_AT_FAILURES = Infinity'],
+    ],
+    test: ['large-values', 'a value that keeps changing'],
+  },
+  {
+    name: 'renames never pause writers',
+    edits: [['sync/sync-sender.ts', 'PAUSE_WRITERS_AT_FAILURES = 4', 'PAUSE_WRITERS_AT_FAILURES = Infinity']],
+    test: ['large-values', 'a sync ends although two large values'],
+  },
+  {
+    name: 'a backlog never pauses writers',
+    edits: [['sync/sync-sender.ts', '= [0.5, 2]', '= [Infinity, 2]']],
+    test: ['large-values', 'a long backlog pauses'],
+  },
+  {
+    name: 'a backlog without a limit',
+    edits: [['sync/sync-sender.ts', '= [0.5, 2]', '= [0.5, Infinity]']],
+    test: ['large-values', 'a move starts again'],
+  },
+  {
+    name: 'slices without a base check',
+    edits: [['sync/buffered-copy.ts', ' || !isSameVersion(this.versionOf(key), base.version)', '']],
+    test: ['large-values', 'a slice that does not continue'],
+  },
+  {
+    name: 'a forced election keeps partial values',
+    edits: [['epochs.ts', 'host.store.removePartialValues(slots)', '']],
+    test: ['large-values', 'a forced election drops a partial value'],
+  },
+  {
+    name: 'a deposed primary keeps encoding',
+    edits: [['primary/primary.ts', 'sync?.close()', '']],
+    test: ['large-values', 'no write waits for a sync that has ended'],
+  },
+  {
+    name: 'a failed sync keeps encoding',
+    edits: [['primary/progress.ts', 'this.#sync?.close()', '']],
+    test: ['large-values', 'no write waits for a sync that has ended'],
+  },
 ]

@@ -13,7 +13,7 @@ import { historyKeyOf, Invariants, lastWriteIn, type Read, slotNumbersOf, type W
 import type { DiskImage } from './toy-disk.ts'
 import { pairOf, ToyNetwork } from './toy-network.ts'
 import { type Plan, startOf, ToyNode, type World } from './toy-node.ts'
-import { type Command, SLOT_COUNT, slotOf } from './toy-store.ts'
+import { type Command, SLOT_COUNT, type SliceCounts, slotOf } from './toy-store.ts'
 import { describeShard } from './transcript.ts'
 
 export const TICK_MS = 10
@@ -44,6 +44,7 @@ export interface ClusterOptions {
   readonly limits?: Partial<Limits>
   readonly seed?: number
   readonly hasDisks?: boolean
+  readonly sliceCountOf?: SliceCounts
 }
 
 /** The last two keep what is on the node's disk. */
@@ -61,6 +62,7 @@ export class ToyCluster implements World {
   /** The latest plan, which a process gets when it starts. */
   plan: Plan
   readonly hasDisks: boolean
+  readonly sliceCountOf: SliceCounts
   /** The disks of the nodes that have stopped. */
   readonly images: Images = new Map()
   readonly nodeIds: NodeId[] = []
@@ -74,8 +76,16 @@ export class ToyCluster implements World {
   /** Older disks make terms repeat, so only the time tells their versions from the forgotten ones. */
   #timeBase = 0
 
-  constructor({ hasDisks = false, limits, nodes = 'ABC', owners = nodes, seed = 1 }: ClusterOptions = {}) {
+  constructor({
+    hasDisks = false,
+    limits,
+    nodes = 'ABC',
+    owners = nodes,
+    seed = 1,
+    sliceCountOf = () => 0,
+  }: ClusterOptions = {}) {
     this.hasDisks = hasDisks
+    this.sliceCountOf = sliceCountOf
     this.prng = new Prng(seed)
     this.limits = { ...ROOMY_LIMITS, ...limits }
     this.plan = {

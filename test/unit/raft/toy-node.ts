@@ -12,7 +12,7 @@ import { ShardTable } from '../../../src/replication/raft/shard-table.ts'
 import type { SlotSet } from '../../../src/replication/raft/slot-set.ts'
 import { logOf } from '../../../src/replication/raft/stored-shard.ts'
 import { type DiskImage, ToyDisk } from './toy-disk.ts'
-import { ToyStore } from './toy-store.ts'
+import { type SliceCounts, ToyStore } from './toy-store.ts'
 
 /** What the operator and the placement want. Each process has its own, possibly outdated, version. */
 export interface Plan {
@@ -28,6 +28,7 @@ export interface World {
   readonly nowMs: number
   readonly limits: Limits
   readonly hasDisks: boolean
+  readonly sliceCountOf: SliceCounts
   /** Every node that has ever joined. */
   readonly nodeIds: readonly NodeId[]
   random(): number
@@ -59,6 +60,7 @@ export class ToyNode implements Host, Membership {
     this.plan = plan
     this.#latestStarts.set(id, start)
     this.store = image?.store.clone() ?? new ToyStore()
+    this.store.sliceCountOf = world.sliceCountOf
     this.gone = new Set(image?.gone)
     this.disk = world.hasDisks ? new ToyDisk(this, image) : null
     this.table = new ShardTable(this)

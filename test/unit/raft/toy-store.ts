@@ -3,6 +3,8 @@
  *
  * `add` and `copy` compute the new value from what this store has, without checking any version. A sync that applies an effect
  * to the wrong base therefore produces a wrong value under the right version, which only a comparison of the values reveals.
+ *
+ * A *large* value is sent as a sum of several slices, so a slice that is lost or repeated gives a wrong value too.
  */
 import { type Range, SlotSet } from '../../../src/replication/raft/slot-set.ts'
 import {
@@ -11,10 +13,12 @@ import {
   type Effect,
   type Image,
   isInRange,
+  isSameVersion,
   type Key,
   type Payload,
   type PayloadStorage,
   POINTS_PER_SLOT,
+  type Slices,
   type Store,
   type Summary,
   type Version,
@@ -44,17 +48,82 @@ export function slotOf(key: Key): number {
 }
 
 const CLEARED_KEYS_MAX = 4
+const PARTIAL_TERM = 2 ** 31 - 1
+
+/** Into how many slices the value of a key is split. 0 if it is small. */
+export type SliceCounts = (key: Key) => number
+
+class ToySlices implements Slices {
+  isOpen = true
+  readonly #key: Key
+  readonly #store: ToyStore
+  readonly #version: Version
+  readonly #operations: Operation[]
+  #takenCount = 0
+
+  constructor(store: ToyStore, key: Key, count: number) {
+    this.#key = key
+    this.#store = store
+    this.#version = store.versionOf(key)
+    const versionAfter = (done: number): Version =>
+      done === count ? this.#version : { term: PARTIAL_TERM, timestamp: done }
+    this.#operations = Array.from({ length: count }, (_, at) =>
+      at === 0
+        ? [['set', key, store.get(key)! - count + 1], versionAfter(1), ABSENT]
+        : [['add', key, 1], versionAfter(at + 1), versionAfter(at)],
+    )
+  }
+
+  get isDone(): boolean {
+    return this.#takenCount === this.#operations.length
+  }
+
+  get heldBytes(): number {
+    return 0
+  }
+
+  take(): Payload | null {
+    if (this.isOpen && !this.#isUnchanged) return null
+    const slice = encode([this.#operations[this.#takenCount++]])
+    if (this.isDone) this.close()
+    return slice
+  }
+
+  /** Encodes all the rest. */
+  encodeAhead(): void {
+    if (this.#isUnchanged) this.close()
+  }
+
+  close(): void {
+    this.isOpen = false
+  }
+
+  get #isUnchanged(): boolean {
+    return isSameVersion(this.#store.versionOf(this.#key), this.#version)
+  }
+}
 
 export class ToyStore implements Store {
   readonly databaseOrder = 0
   /** Counts changes, so that a checker can skip a store that has none. */
   changeCount = 0
   isFull = false
+  sliceCountOf: SliceCounts = () => 0
+  #slices: ToySlices[] = []
   readonly #slots = Array.from({ length: SLOT_COUNT }, () => new Map<Key, Value>())
   readonly #checksums: (number | undefined)[] = []
 
   get(key: Key): number | undefined {
     return this.#slots[slotOf(key)]!.get(key)?.value
+  }
+
+  /** The values that are being encoded. */
+  get openSlices(): Slices[] {
+    return this.#slices.filter(({ isOpen }) => isOpen)
+  }
+
+  hasPartialValue(slot: number): boolean {
+    return [...this.#slots[slot]!.values()].some(({ version }) => version.term === PARTIAL_TERM)
   }
 
   clone(): ToyStore {
@@ -104,8 +173,13 @@ export class ToyStore implements Store {
     })
   }
 
-  applyEffect(effect: Effect, slots: SlotSet): void {
+  encodeBatch(effects: readonly Effect[]): Payload {
+    return encode(effects.map((effect) => (effect as Effect & { operation: Operation }).operation))
+  }
+
+  applyEffect(effect: Effect, slots: SlotSet): boolean {
     this.#apply((effect as Effect & { operation: Operation }).operation, slots)
+    return true
   }
 
   versionOf(key: Key): Version {
@@ -116,14 +190,27 @@ export class ToyStore implements Store {
     return { key, version: this.versionOf(key), bytes: encode(this.get(key) ?? null) }
   }
 
+  slicesOf(key: Key): Slices | null {
+    if (!this.#isLarge(key)) return null
+    const slices = new ToySlices(this, key, this.sliceCountOf(key))
+    this.#slices = [...this.#slices.filter(({ isOpen }) => isOpen), slices]
+    return slices
+  }
+
+  removePartialValues(slots: SlotSet): void {
+    for (const key of this.#keysOf(slots)) if (this.versionOf(key).term === PARTIAL_TERM) this.remove(key)
+  }
+
   install({ bytes, key, version }: Image): void {
     const value = decode<number | null>(bytes)
     this.#write(key, value === null ? undefined : { version, value })
   }
 
   chunkOf(points: readonly Range[], bytesMax: number): { chunk: Chunk; omittedKeys: Key[] } {
-    const keys = points.flatMap((range) => this.keysIn(range))
+    const all = points.flatMap((range) => this.keysIn(range))
+    const keys = all.filter((key) => !this.#isLarge(key))
     const omittedKeys = keys.splice(Math.floor(bytesMax / OPERATION_BYTES))
+    omittedKeys.push(...all.filter((key) => this.#isLarge(key)))
     const operations = keys.map(
       (key): Operation => [['set', key, this.get(key)!], this.versionOf(key), ABSENT],
     )
@@ -174,6 +261,10 @@ export class ToyStore implements Store {
       const previous = verb === 'add' ? (this.get(key) ?? 0) : 0
       this.#write(key, { version, value: verb === 'copy' ? (this.get(argument) ?? 0) : previous + argument })
     }
+  }
+
+  #isLarge(key: Key): boolean {
+    return this.sliceCountOf(key) > 0 && this.get(key) !== undefined
   }
 
   #keysOf(slots: SlotSet): Key[] {

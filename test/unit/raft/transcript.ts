@@ -80,6 +80,8 @@ function describeFrame(frame: SyncFrame): string {
       )
       return `images ${keysText(keys)}`
     }
+    case 'slices':
+      return words(`slices of ${keysText([frame.key])}`, frame.isLast && '(last)')
     case 'chunk':
       return `chunk of ${frame.chunk.keyCount} keys`
     default:

@@ -52,6 +52,7 @@ const FRAMES: SyncFrame[] = [
   { kind: 'images', images: [] },
   { kind: 'chunk', chunk: { bytes: EMPTY_BATCH, keyCount: 0 } },
   { kind: 'end', digests: [] },
+  { kind: 'slices', key: keys[0]!, batches: [EMPTY_BATCH, EMPTY_BATCH], isLast: true },
 ]
 
 const BODIES: Body[] = [
