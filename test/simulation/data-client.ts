@@ -11,6 +11,9 @@ import type { SimulatedWires } from '../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { CLIENTS_PORT } from './data-node.ts'
 import { type Operation, recordReply } from './history.ts'
+import { commandsOf, isWriteRequest } from './request.ts'
+
+export { transactionOf } from './request.ts'
 
 export type Level = 'one' | 'quorum' | 'all'
 
@@ -47,18 +50,6 @@ export interface ClientOptions {
   readonly onSend?: (operation: Operation) => void
 }
 
-const READS: ReadonlySet<string> = new Set([
-  'GET',
-  'HGET',
-  'SMEMBERS',
-  'LRANGE',
-  'XRANGE',
-  'LLEN',
-  'MGET',
-  'EVAL_RO',
-  'MULTI',
-  'EXEC',
-])
 const REQUEST_TIMEOUT_MS = 8000
 /** ioredis waits until TCP keepalive ends the connection. */
 const TIMEOUTS_MS = { ioredis: 30_000, 'redis-py': 3000 }
@@ -66,15 +57,6 @@ const CONNECT_TIMEOUT_MS = 1500
 const RECONNECT_MS = 60
 const PIPELINE_SHARE = 0.15
 const PIPELINE_MAX = 4
-
-/** Represents a transaction as one request whose elements are complete commands. Its reply is the EXEC reply. */
-export function transactionOf(commands: readonly string[]): string[] {
-  return ['MULTI', ...commands, 'EXEC']
-}
-
-function commandsOf(args: readonly string[]): readonly (readonly string[])[] {
-  return args[0] === 'MULTI' ? args.map((command) => command.split(' ')) : [args]
-}
 
 export class DataClient {
   readonly name: string
@@ -232,7 +214,7 @@ export class DataClient {
   }
 
   #begin(args: readonly string[]): Buffer {
-    const isWrite = commandsOf(args).some(([name]) => !READS.has(name!))
+    const isWrite = isWriteRequest(args)
     const operation: Operation = {
       client: this.name,
       args,

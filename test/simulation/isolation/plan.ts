@@ -1,7 +1,7 @@
 /*
  * A plan says what one request of the isolation workload does, and is sent as a command, a MULTI or a script.
  */
-import { transactionOf } from '../data-client.ts'
+import { transactionOf } from '../request.ts'
 import type { Request } from '../workload.ts'
 
 export type Step =
