@@ -1,0 +1,43 @@
+/*
+ * Short runs of the Jepsen-style test (test/jepsen): the default configuration passes, and the weak one is caught.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import test from 'node:test'
+import { runJepsen } from '../../jepsen/jepsen.ts'
+import { formatOptions, type Options, parseOptions } from '../../jepsen/options.ts'
+import { formatVerdict, hasPassed, type Verdict } from '../../jepsen/verdict.ts'
+
+const TIMEOUT = { timeout: 300_000 }
+
+/** The results are kept if `check` throws. */
+async function withRun(flags: string, check: (verdict: Verdict, report: string) => void): Promise<void> {
+  const directory = mkdtempSync(path.join(tmpdir(), 'hypercache-jepsen-'))
+  const options = parseOptions([...flags.split(' '), '--out', directory]) as Options
+  const verdict = await runJepsen(options)
+  check(verdict, `${formatOptions(options)}, results in ${directory}\n${formatVerdict(verdict)}`)
+  rmSync(directory, { recursive: true })
+}
+
+test('the default configuration has no anomaly under combined faults', TIMEOUT, () =>
+  withRun('--seconds 10', (verdict, report) => {
+    assert.ok(hasPassed(verdict), report)
+    const read = (name: string): string => readFileSync(path.join(verdict.options.outDirectory, name), 'utf8')
+    const lines = read('history.jsonl').trimEnd().split('\n')
+    const types = new Set(lines.map((line) => JSON.parse(line).type))
+    assert.deepEqual([...types].sort(), ['fault', 'transaction'])
+    assert.match(read('latency.svg'), /class="committed".* d="M/)
+    assert.match(read('node-1.log'), /ready to accept connections/i)
+    assert.match(read('verdict.txt'), /PASSED/)
+  }),
+)
+
+test('writes at level ONE and reads from replicas are reported as anomalies', TIMEOUT, () =>
+  // This seed begins with five seconds of latency, during which every replica is behind.
+  withRun('--seconds 6 --weak --seed 160', (verdict, report) => {
+    assert.ok(verdict.anomalies.length > 0, report)
+    assert.match(report, /FAILED: the history is not strictly serializable/)
+  }),
+)
