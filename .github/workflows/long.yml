@@ -20,7 +20,7 @@ jobs:
           leases, tracking, edges, balancer, local-reads, power, lost-machine, hosts, shard, liveness, graphs, rules, kpi, soak,
           isolation, bullmq-failovers, invisible-failovers,
           'soak:tls-disk', 'soak:sharded', 'soak:bullmq', blackouts,
-          'soak:saturation', 'soak:throttling', 'soak:loss']
+          'soak:saturation', 'soak:throttling', 'soak:loss', jepsen, 'jepsen:disk', 'jepsen:sharded', 'jepsen:sharded-disk']
     runs-on: ubuntu-latest
     container:
       image: node:24-bookworm

@@ -13,7 +13,6 @@ import type { MeshServices } from '../membership/services.ts'
 import type { ChangeKind } from '../replication/catalog-sync.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { errorReply, TOO_FEW_OWNERS, UNCOMMITTED } from '../routing/forwarding/refusals.ts'
-import { decodeNodeMeta } from '../routing/peer-status.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
 import { idOf, REFUSED_MS } from '../scripting/refused-scripts.ts'
 import type { Script } from '../scripting/script.ts'
@@ -66,7 +65,7 @@ export class MeshScripts implements ScriptPeers {
     })
     handlers.bind('running-script', (from, frame) => this.#onRunningScript(from, frame))
     handlers.bind('refused-script', (_from, { fields }) => refused.add(...fields))
-    this.rollback = deps.core.createRollback((peerId) => this.#isUpToDate(peerId))
+    this.rollback = deps.core.createRollback()
   }
 
   /**
@@ -84,14 +83,6 @@ export class MeshScripts implements ScriptPeers {
   #allows(peerId: string, command: string): boolean {
     const { node, requests } = this.#deps
     return node.users.may(requests.userOf(peerId), command)
-  }
-
-  /** Reads gossip directly, because peer statuses are not updated while a long script pauses the node. */
-  #isUpToDate(peerId: string): boolean {
-    const { core, membership } = this.#deps
-    const member = membership.generation.swim.get(peerId)
-    const isReady = member?.liveness === 'alive' && decodeNodeMeta(member.record.meta).isReady
-    return isReady && !core.isBehind(peerId)
   }
 
   refuse(script: Script): void {

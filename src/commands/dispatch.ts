@@ -268,9 +268,9 @@ export class Dispatch {
   /** Rejects a resent request, and returns true, if rule 4 or 5 of resend-budget.ts keeps it from starting. */
   #rejectIfUnsafeToResend(session: Session, spec: CommandSpec): boolean {
     if (spec.name === 'multi') return false
-    const { ports, scripting, space } = this.#node
+    const { ports, scripting } = this.#node
     const needsRollback = spec.script !== undefined || spec.name === 'exec'
-    const isReversible = !needsRollback || scripting.peers?.rollback.areOwnersUpToDate(space.hlc.last)
+    const isReversible = !needsRollback || scripting.peers?.rollback.isPossible
     if (isReversible && !this.#executor.resendAllowance.isSpent(ports.monotonicUs())) return false
     session.transaction = null
     session.writer.error(TOO_EXPENSIVE_TO_RESEND)

@@ -32,18 +32,14 @@ const SECTION = 68
 export const ENTRY = 69
 export const FLUSH_SLOT = 70
 
-/** The numbers are part of the stored format. `tails` holds the uncommitted writes of multi-key commands. */
+/** The numbers are part of the stored format. */
 const SECTION_NUMBERS = {
   databases: 1,
-  removals: 2,
   scripts: 3,
   libraries: 4,
   users: 5,
   directives: 6,
-  terms: 7,
-  tails: 8,
   expiries: 9,
-  owners: 10,
   member: 11,
   shards: 12,
 } as const

@@ -43,7 +43,7 @@ export interface BusyPort {
 export interface MeshBusyDeps
   extends Pick<
     MeshServices,
-    'clock' | 'handlers' | 'membership' | 'node' | 'peerStatuses' | 'pool' | 'settings'
+    'clock' | 'handlers' | 'membership' | 'node' | 'pauses' | 'peerStatuses' | 'pool' | 'settings'
   > {
   readonly datagrams: MeshDatagrams
   readonly pausableClock: PausableClock
@@ -69,6 +69,7 @@ export class MeshBusy {
     this.#isEdge = isEdge
     this.#notifier = notifier
     this.#deps = deps
+    deps.pauses.busyMs = () => Math.max(this.#awakeMs, this.#notifiedMs, this.#notifier.awakeMs())
     this.#after = after
     deps.node.pause.onStart = () => this.#notifySoon()
     deps.node.config.onChange('busy-timeout', () => this.onMembers())
@@ -113,7 +114,11 @@ export class MeshBusy {
     this.#after(NOTICE_INTERVAL_MS, () => {
       const { clock, datagrams, node, settings } = this.#deps
       this.#isNoticeDue = false
-      if (!node.pause.isOn || clock.monotonicMs() - this.#deps.pausableClock.tickDueMs > limitMs) return
+      if (
+        !node.pause.isOn ||
+        clock.monotonicMs() - (this.#deps.pauses.tickDueMs ?? Number.POSITIVE_INFINITY) > limitMs
+      )
+        return
       this.#notifiedMs += NOTICE_INTERVAL_MS
       const notice = encodeBusyNotice({
         id: settings.id,
@@ -123,11 +128,6 @@ export class MeshBusy {
       for (const { address } of skippedPeers) datagrams.send(address, notice)
       this.#notifySoon()
     })
-  }
-
-  /** Whether busy notices were sent for at least half of this pause. */
-  wasReportedBusy(pauseMs: number): boolean {
-    return Math.max(this.#awakeMs, this.#notifiedMs, this.#notifier.awakeMs()) >= pauseMs / 2
   }
 
   /** Whether the peer would receive notices if the event loop blocked now. */
@@ -145,11 +145,10 @@ export class MeshBusy {
   onTick(nowMs: number): void {
     this.#awakeMs = Math.max(this.#notifiedMs, this.#notifier.awakeMs())
     this.#notifiedMs = 0
-    this.#deps.pausableClock.onTick(nowMs, this.peers.isAnyBusy(nowMs))
+    this.#deps.pausableClock.onTick(nowMs, this.#deps.pauses.lateMs, this.peers.isAnyBusy(nowMs))
   }
 
   expectTick(dueMs: number): void {
-    this.#deps.pausableClock.tickDueMs = dueMs
     this.#notifier.beat(dueMs - this.#deps.clock.monotonicMs())
   }
 

@@ -12,12 +12,12 @@ import * as messages from '../log/member-texts.ts'
 import type { MessageLevel, OperatorLog } from '../log/operator-log.ts'
 import { placementMismatch } from '../log/placement-messages.ts'
 import { majorityOf } from '../placement/majority.ts'
-import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import type { OwnerLists } from '../replication/ownership/owners-table.ts'
 import { NO_PRIMARY, RECOVERING } from '../replication/ownership/slot-roles.ts'
+import type { PauseDetector } from '../scheduling/pause-detector.ts'
+import { PAUSE_MS } from '../scheduling/timings.ts'
 import type { MeshEvent } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import type { MeshBusy } from './busy.ts'
 import { NodeNames } from './node-names.ts'
 import type { MeshServices } from './services.ts'
 
@@ -26,7 +26,7 @@ export interface EventLogDeps
     MeshServices,
     'clock' | 'core' | 'members' | 'membership' | 'node' | 'peerStatuses' | 'roles' | 'settings'
   > {
-  readonly busy: MeshBusy
+  readonly pauses: PauseDetector
   /** True if the primaries report that they serve all slots. */
   areAllSlotsAvailable(): boolean
 }
@@ -109,11 +109,12 @@ export class MeshEventLog implements OperatorLog {
       this.report('warning', 'placement', placementMismatch('this node', own, mode))
   }
 
-  onLag(lagMs: number): void {
+  #reportPause(): void {
+    const lagMs = this.#deps.pauses.lateMs
     // A starting node is busy, and no client waits for it yet.
     if (lagMs < PAUSE_MS || !this.#deps.members.isReady) return
     const nowMs = this.#deps.clock.monotonicMs()
-    const isBusy = this.#deps.busy.wasReportedBusy(lagMs)
+    const isBusy = this.#deps.pauses.wasBusy(lagMs)
     if (isBusy && nowMs - this.#busyLoggedMs < BUSY_LOG_INTERVAL_MS) return
     if (isBusy) this.#busyLoggedMs = nowMs
     this.report(isBusy ? 'notice' : 'warning', 'stood-still', messages.stalled(lagMs, isBusy), {
@@ -128,6 +129,7 @@ export class MeshEventLog implements OperatorLog {
 
   onTick(nowMs: number): void {
     this.#dropped.onTick(() => this.dropCounts, nowMs)
+    this.#reportPause()
     this.#trackPrimary()
     const isDue =
       this.#hasChanges || (nowMs - this.#lastPollMs >= POLL_INTERVAL_MS && this.memberMessages.isWaiting)

@@ -6,8 +6,9 @@
  * stalled process cannot be distinguished from a dead one until it returns. If it returns quickly, its machine is
  * probably throttled or swapping and will stall again, so its timeout is doubled for a while.
  */
+import { LINK_SILENCE_MS } from '../scheduling/timings.ts'
 import type { MeshDatagrams } from '../transport/datagrams.ts'
-import { type DetectorPorts, TIMEOUT_MS_MAX } from '../transport/failure-detector.ts'
+import type { DetectorPorts } from '../transport/failure-detector.ts'
 import type { PeerIdentity } from '../transport/link-ports.ts'
 import { decodeProbe, encodeProbe } from '../transport/probe-datagram.ts'
 import type { MeshBusy } from './busy.ts'
@@ -110,7 +111,7 @@ export class FailureDetection implements DetectorPorts {
     const nowMs = clock.monotonicMs()
     if (nowMs - history.timedOutMs > FALSE_ALARM_MS) return
     history.timedOutMs = Number.NEGATIVE_INFINITY
-    history.raisedTimeoutMs = Math.min(TIMEOUT_MS_MAX, 2 * this.timeoutMs(id))
+    history.raisedTimeoutMs = Math.min(LINK_SILENCE_MS, 2 * this.timeoutMs(id))
     history.raisedUntilMs = nowMs + RAISED_FOR_MS
     node.log.notice('a node was briefly unresponsive: its failover timeout is raised for ten minutes', {
       node: peerStatuses.get(id)?.nodeMeta.name || id,

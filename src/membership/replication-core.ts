@@ -93,6 +93,5 @@ export interface ReplicationCore {
   onPreferred(nodeId: string): void
   /** Stops waiting for a node that has left or was forgotten. Returns false if nothing was waiting for it. */
   markDataLost(nodeId: string): boolean
-  /** `isUpToDate` tells whether a peer is alive and has missed no write, also while this node is paused. */
-  createRollback(isUpToDate: (peerId: string) => boolean): Rollback
+  createRollback(): Rollback
 }

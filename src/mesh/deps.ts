@@ -13,7 +13,9 @@ import type { Node } from '../node/node.ts'
 import { MeshTime } from '../replication/clocks/mesh-time.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { Clock, MeshClock } from '../scheduling/clock.ts'
+import { PauseDetector } from '../scheduling/pause-detector.ts'
 import { Tombstones } from '../store/tombstones.ts'
+import { Announcements } from '../transport/announcements.ts'
 import { PausableClock } from '../transport/pausable-clock.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
 import type { MeshReplication } from './replication.ts'
@@ -44,6 +46,7 @@ export function createBase(node: Node, settings: MeshSettings, ports: Clock & Pi
     handlers: new Verbs(),
     clock,
     pausableClock,
+    pauses: new PauseDetector(clock),
     meshTime: new MeshTime(clock, space.hlc),
     soon,
     tombstones,
@@ -52,11 +55,21 @@ export function createBase(node: Node, settings: MeshSettings, ports: Clock & Pi
 
 type ContextDeps = Pick<
   MeshServices,
-  'clock' | 'effects' | 'handlers' | 'members' | 'node' | 'pool' | 'roles' | 'settings' | 'space' | 'wake'
+  | 'clock'
+  | 'effects'
+  | 'handlers'
+  | 'members'
+  | 'node'
+  | 'pauses'
+  | 'pool'
+  | 'roles'
+  | 'settings'
+  | 'space'
+  | 'wake'
 >
 
 export function createContext(deps: ContextDeps): MeshContext {
-  const { clock, effects, handlers, members, node, pool, roles, settings, space, wake } = deps
+  const { clock, effects, handlers, members, node, pauses, pool, roles, settings, space, wake } = deps
   return {
     selfId: settings.id,
     isEdge: settings.isEdge,
@@ -66,7 +79,9 @@ export function createContext(deps: ContextDeps): MeshContext {
     roles,
     peers: pool,
     handlers,
+    announcements: new Announcements({ handlers, isEdge: settings.isEdge, pool, wake }),
     clock,
+    pauses,
     wake,
     fingerprint: () => members.placement.fingerprint,
     isPeerAlive: (peerId) =>

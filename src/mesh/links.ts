@@ -3,21 +3,19 @@
  * separate handlers.
  */
 
+import { assertionFailed } from '../assertion.ts'
 import type { MeshScripts } from '../catalogs/scripts.ts'
 import type { FailureDetection } from '../membership/failure-detection.ts'
 import type { MeshServices } from '../membership/services.ts'
-import type { ClockReports } from '../replication/clocks/clock-reports.ts'
-import type { MeshEviction } from '../replication/writes/remote-eviction.ts'
 import type { MeshObservers } from '../routing/mesh-wide/observers.ts'
 import type { MeshPubsub } from '../routing/mesh-wide/pubsub.ts'
-import { IDLE_PEER_TIMEOUT_MS } from '../scheduling/idle-mode.ts'
+import { IDLE_PEER_TIMEOUT_MS } from '../scheduling/timings.ts'
 import type { Zlib } from '../transport/compression.ts'
 import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { PoolOptions } from '../transport/pool.ts'
 import { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { MeshPorts } from '../transport/wires.ts'
-import type { MeshReadiness } from './control/readiness.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeNode } from './edge/edge-node.ts'
 import { edgePolicyOf } from './edge/edge-policy.ts'
@@ -39,21 +37,18 @@ interface PoolDeps
   readonly busAddress: string
 }
 
-interface EdgeLinkDeps extends Pick<MeshServices, 'clock' | 'peerStatuses'> {
+interface EdgeLinkDeps extends Pick<MeshServices, 'announcements' | 'clock' | 'peerStatuses'> {
   readonly observers: MeshObservers
   readonly core: MeshReplication
-  readonly readiness: Pick<MeshReadiness, 'reports'>
   readonly routing: MeshRouting
   readonly scripts: MeshScripts
 }
 
 interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'membership' | 'onMembers' | 'pool'> {
-  readonly clockReports: ClockReports
   readonly datagrams: MeshDatagrams
   readonly detection: FailureDetection
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
-  readonly eviction: MeshEviction
   readonly pubsub: MeshPubsub
 }
 
@@ -93,20 +88,34 @@ export function makePool(deps: PoolDeps, ports: PoolPorts): Pool {
 export function linkEvents(deps: LinkDeps): PoolEvents {
   const events = deps.edge === undefined ? dataNodeEvents(deps) : edgeNodeEvents(deps.edge, deps)
   const { replyCache } = deps.routing
+  // The components keep state for each linked peer, and would leak it or use it after its end.
+  const linkedIds = new Set<string>()
+  const expectLinked = (peerId: string, isLinked: boolean): void => {
+    if (linkedIds.has(peerId) !== isLinked)
+      assertionFailed('The link to a peer must come up and go down in turns.', { peerId, isLinked })
+  }
   return {
     ...events,
     onLinkUp: (peerId, link) => {
+      expectLinked(peerId, false)
+      linkedIds.add(peerId)
       replyCache.onLinkUp(peerId)
       deps.core.onLinkUp(link)
+      deps.announcements.onLinkUp(peerId)
       events.onLinkUp(peerId, link)
     },
     onLinkReplaced: (peerId, link) => {
+      expectLinked(peerId, true)
       replyCache.onLinkUp(peerId)
       deps.core.onLinkReplaced(link)
+      deps.announcements.onLinkUp(peerId)
       events.onLinkReplaced?.(peerId, link)
     },
     onLinkDown: (peerId, ...details) => {
+      expectLinked(peerId, true)
+      linkedIds.delete(peerId)
       deps.core.onLinkDown(peerId)
+      deps.announcements.onLinkDown(peerId)
       events.onLinkDown(peerId, ...details)
     },
   }
@@ -118,14 +127,12 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
     onLinkUp: (peerId, link) => {
       // The timeouts for the remaining links depend on the round-trip time.
       link.ping()
-      deps.readiness.reports.onLinkUp(peerId)
       peerStatuses.onLinkUp(peerId, clock.monotonicMs())
       scripts.onLinkUp(peerId)
       observers.onLinkUp(peerId, false)
       routing.waits.onLinkUp(peerId, link.peer.generation)
     },
     onLinkDown: (peerId) => {
-      deps.readiness.reports.onLinkDown(peerId)
       edge.onLinkDown(peerId)
       peerStatuses.onLinkDown(peerId, false)
       scripts.onLinkDown(peerId)
@@ -142,12 +149,8 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
 
 /** A data node's link handlers. Gossip and replication are never notified of edge node links. */
 function dataNodeEvents(deps: LinkDeps): PoolEvents {
-  const isRelayed = (id: string): boolean => deps.pool.upLink(id)?.isRelayed === true
   return {
     onLinkUp: (peerId, link) => {
-      deps.readiness.reports.onLinkUp(peerId)
-      deps.clockReports.onLinkUp(peerId)
-      deps.core.offsets.onLinkUp(peerId)
       // Scripts first: an edge node serves as soon as it has the member list.
       deps.scripts.onLinkUp(peerId, link.peer.isEdge)
       deps.observers.onLinkUp(peerId, link.peer.isEdge === true)
@@ -161,23 +164,18 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
       deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
       deps.onMembers(false)
-      deps.routing.lease.onReconnected(peerId, deps.peerStatuses.isSlow(peerId), isRelayed)
-      deps.eviction.onLinkUp(peerId)
+      deps.routing.lease.onReconnected()
       deps.routing.waits.onLinkUp(peerId, link.peer.generation)
     },
-    onLinkReplaced: (peerId, link) => {
+    onLinkReplaced: (_peerId, link) => {
       if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
       if (link.peer.isEdge) return deps.edgeLinks.onLinkReplaced(link)
       if (link.isRenewal) return
       // The peer may have seen the old link close, and dropped the state that it had received on it.
       deps.datagrams.onLinkUp(link)
-      deps.eviction.onLinkUp(peerId)
-      deps.routing.lease.onReconnected(peerId, deps.peerStatuses.isSlow(peerId), isRelayed)
+      deps.routing.lease.onReconnected()
     },
     onLinkDown: (peerId, isLost) => {
-      deps.readiness.reports.onLinkDown(peerId)
-      deps.clockReports.onLinkDown(peerId)
-      deps.core.offsets.onLinkDown(peerId)
       deps.observers.onLinkDown(peerId)
       if (deps.edgeLinks.has(peerId)) {
         deps.edgeLinks.onLinkDown(peerId)
@@ -190,7 +188,6 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       deps.peerStatuses.onLinkDown(peerId, isLost)
       deps.core.leases.onLinkDown(peerId)
       deps.core.held.end(peerId)
-      deps.eviction.onPeerGone(peerId)
       deps.routing.requests.backlog.forget(peerId)
       deps.routing.waits.onLinkDown(peerId)
       deps.scripts.onLinkDown(peerId)

@@ -46,14 +46,14 @@ import type { PeerStatuses } from '../routing/peer-status.ts'
 import { dueMs } from '../scheduling/background-steps.ts'
 import type { MeshClock } from '../scheduling/clock.ts'
 import { GroupCommit } from '../scheduling/group-commit.ts'
-import { IDLE_INTERVAL_MS, IDLE_PEER_TIMEOUT_MS } from '../scheduling/idle-mode.ts'
+import type { PauseDetector } from '../scheduling/pause-detector.ts'
+import { IDLE_INTERVAL_MS, IDLE_PEER_TIMEOUT_MS, TICK_MS } from '../scheduling/timings.ts'
 import { notifyBeforeFlush } from '../session/database-changes.ts'
 import { ALL_DATABASES } from '../store/entry.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { Zlib } from '../transport/compression.ts'
 import type { DatagramCallbacks } from '../transport/datagrams.ts'
 import { MeshDatagrams } from '../transport/datagrams.ts'
-import { TICK_MS } from '../transport/failure-detector.ts'
 import type { Link } from '../transport/link.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
@@ -142,11 +142,12 @@ export class MeshNode {
   readonly failover: Failover
 
   readonly clock: MeshClock
+  readonly pauses: PauseDetector
   readonly meshTime: MeshTime
   readonly clockReports: ClockReports
-  readonly handlers: Verbs
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
+  readonly #context: MeshContext
   readonly #automaticFailover: AutomaticFailover
   readonly #slowOwner: SlowOwner
   readonly #announcer: PrimaryAnnouncer
@@ -159,8 +160,6 @@ export class MeshNode {
   #usesLongTick = false
   #watchedMs = Number.NEGATIVE_INFINITY
   #nextTickMs = 0
-  /** Earliest time for which the next tick was scheduled. Any delay beyond it is local and must not count against peers. */
-  #earliestTickMs = Number.POSITIVE_INFINITY
 
   constructor(node: Node, settings: MeshSettings, ports: MeshNodePorts) {
     const base = { ...createBase(node, settings, ports), wake: this.wake, onMembers: this.onMembers }
@@ -169,7 +168,7 @@ export class MeshNode {
     this.soon = ports.soon
     this.busAddress = base.busAddress
     this.clock = base.clock
-    this.handlers = base.handlers
+    this.pauses = base.pauses
     this.meshTime = base.meshTime
     this.tombstones = base.tombstones
 
@@ -180,12 +179,12 @@ export class MeshNode {
     const view = { ...network, members, membership: members.membership, peerStatuses: members.peerStatuses }
     this.edge = settings.isEdge ? new EdgeNode({ ...view, ...this.#edgeCallbacks() }) : undefined
     this.roles = new SlotRoles(settings.id, this.edge ?? members.peerStatuses)
-    const context = createContext({ ...view, roles: this.roles })
+    const context = (this.#context = createContext({ ...view, roles: this.roles }))
     const sharesEvictions = (): boolean => this.core.localCopies.sharesEvictions
     const eviction = (this.eviction = new MeshEviction(node.eviction, context, sharesEvictions))
     const coreDeps = { ...view, ...context, eviction: node.eviction, replay: node.replay }
     const core = (this.core = new MeshReplication(coreDeps, this.#events.listeners()))
-    this.routing = this.#makeRouting(node, context, { core, edge: this.edge, eviction, members, pool })
+    this.routing = this.#makeRouting(node, context, { core, eviction, members, pool })
     const deps = { ...view, ...context, ...dataPathOf(core, this.routing), edge: this.edge, eviction }
 
     const edgeLinks = (this.edgeLinks = new EdgeLinks(deps))
@@ -203,7 +202,7 @@ export class MeshNode {
     this.changedKeys = new ChangedKeys({ ...deps, observers })
     this.#announcer = new PrimaryAnnouncer(deps)
 
-    const eventLog = (this.eventLog = new MeshEventLog({ ...deps, busy, ...this.#controlCallbacks() }))
+    const eventLog = (this.eventLog = new MeshEventLog({ ...deps, ...this.#controlCallbacks() }))
     const clockReports = (this.clockReports = new ClockReports({ ...deps, eventLog }))
     const relayedLinks = (this.relayedLinks = new RelayedLinks({ ...deps, eventLog }))
     const udpProbes = (this.udpProbes = new UdpProbes(deps))
@@ -216,10 +215,10 @@ export class MeshNode {
     this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })
     this.#automaticForget = new AutomaticForget({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
-    this.#slowOwner = new SlowOwner({ ...control, busy })
-    this.failover = new Failover({ ...control, busy })
+    this.#slowOwner = new SlowOwner(control)
+    this.failover = new Failover(control)
     this.#automaticFailover = new AutomaticFailover({ ...control, failover: this.failover })
-    this.#linkEvents = linkEvents({ ...control, detection, edgeLinks, observers, pubsub, readiness, scripts })
+    this.#linkEvents = linkEvents({ ...control, detection, edgeLinks, observers, pubsub, scripts })
     node.snapshotSource = new MeshSnapshots(deps)
     this.#attach()
   }
@@ -269,6 +268,10 @@ export class MeshNode {
     }
   }
 
+  get handlers(): Verbs {
+    return this.#context.handlers
+  }
+
   get membership(): Membership {
     return this.members.membership
   }
@@ -303,7 +306,6 @@ export class MeshNode {
     if (silentSeeds.length > 0) this.node.state.log.notice('discovering the nodes of the mesh', logFields)
     this.disk?.core.onStarted()
     this.#lastActiveMs = this.clock.monotonicMs()
-    this.pool.context.tickDueMs = this.#lastActiveMs
     this.#tick()
   }
 
@@ -321,7 +323,6 @@ export class MeshNode {
     if (this.node.state.pause.isOn) return this.pool.flush()
     if (this.node.state.idleMode.isOn) this.#checkIdleMode()
     this.pool.context.expectFlush()
-    this.clockReports.reportStep()
     this.disk?.flush()
     this.routing.replyCache.flush()
     this.forwards.flush()
@@ -349,10 +350,8 @@ export class MeshNode {
   #tick(): void {
     if (this.#isStopped) return
     const nowMs = this.clock.monotonicMs()
-    this.#earliestTickMs = Number.POSITIVE_INFINITY
+    this.pauses.onTick(nowMs)
     this.busy.onTick(nowMs)
-    // The node's own cycle runs too rarely in idle mode to notice every pause that causes a failover.
-    this.eventLog.onLag(nowMs - this.pool.context.tickDueMs)
     this.#slowOwner.onTick(nowMs)
     this.edge?.onTick(nowMs)
     this.edgeLinks.onTick(nowMs)
@@ -383,6 +382,7 @@ export class MeshNode {
     this.readiness.onTick(nowMs)
     this.sentinelClients.onTick(nowMs)
     this.#announcer.onTick(nowMs)
+    this.#context.announcements.onTick()
     this.flush()
     if (this.#hasActivity) this.#lastActiveMs = nowMs
     this.#workFrames = this.pool.context.counters.workFrames
@@ -404,10 +404,10 @@ export class MeshNode {
     this.#usesLongTick = isOn && !isWatched && !this.core.repair.isActive
     const tickMs = dueMs(nowMs, this.#usesLongTick ? IDLE_INTERVAL_MS : intervalMs)
     this.#nextTickMs = tickMs
-    this.#earliestTickMs = Math.min(this.#earliestTickMs, tickMs)
-    this.pool.context.tickDueMs = this.#earliestTickMs
+    const earliestMs = this.pauses.expectTick(tickMs)
+    this.pool.context.tickDueMs = earliestMs
     this.pool.context.isIdle = isOn
-    this.busy.expectTick(this.#earliestTickMs)
+    this.busy.expectTick(earliestMs)
     // Ignore the timer of a tick that was rescheduled.
     this.clock.after(tickMs - nowMs, () => tickMs === this.#nextTickMs && this.#tick())
   }
@@ -591,16 +591,15 @@ export class MeshNode {
   #makeRouting(
     node: Node,
     context: MeshContext,
-    components: Pick<MeshNode, 'core' | 'edge' | 'eviction' | 'members' | 'pool'>,
+    components: Pick<MeshNode, 'core' | 'eviction' | 'members' | 'pool'>,
   ): MeshRouting {
-    const { core, edge, eviction, members, pool } = components
+    const { core, eviction, members, pool } = components
     const { batches, held, leases, readIndex, receipts, replica, watchHistory } = core
     const { dispatch, executor, state } = node
     return new MeshRouting({
       ...context,
       batches,
       dispatch,
-      edge,
       eviction,
       executor,
       members,
@@ -611,10 +610,9 @@ export class MeshNode {
       held,
       receipts,
       watchTokens: watchHistory,
-      createLease: (ports) => core.createLease(ports),
+      lease: core.lease,
       evictionSettings: node.eviction.settings,
       soon: (run) => this.soon(() => state.pause.run('data', run)),
-      wasReportedBusy: (pauseMs) => this.busy.wasReportedBusy(pauseMs),
     })
   }
 }

@@ -30,7 +30,6 @@ import { ShardRollback } from '../replication/host/writes/script-rollback.ts'
 import { GrantedLeases } from '../replication/leases/granted-leases.ts'
 import { HeldLeases } from '../replication/leases/held-leases.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
-import type { LeasePorts } from '../replication/ports.ts'
 import type { ShardId } from '../replication/raft/descriptor.ts'
 import { nodeOf } from '../replication/raft/member.ts'
 import type { ShardMessage } from '../replication/raft/messages.ts'
@@ -81,6 +80,7 @@ export class MeshReplication implements ReplicationCore {
   readonly readIndex: ReadRounds
   readonly receipts: LoggedReceipts
   readonly watchHistory: WatchHistory
+  readonly lease: PrimaryLease
   readonly leases: GrantedLeases
   readonly held: HeldLeases
   readonly offsets: ReplicationOffsets
@@ -95,7 +95,6 @@ export class MeshReplication implements ReplicationCore {
   readonly #roleTracker: RoleTracker
   readonly #tracer: LogSpans | null
   readonly #syncSpans: SyncSpans | null
-  #lease: PrimaryLease | undefined
   #wasUnlogged = false
   #unconfirmedFailovers = 0
   /** The shards that this node had after the last step, and the last IDs that it had in its current mesh. */
@@ -126,12 +125,13 @@ export class MeshReplication implements ReplicationCore {
     this.readIndex = new ReadRounds({ ...deps, shards, linkedMember, replies: host.replies, writer: batches })
     this.receipts = new LoggedReceipts(host, this.#roleTracker)
     this.watchHistory = new WatchHistory(deps)
+    this.lease = new PrimaryLease({ ...deps, shards })
     this.leases = new GrantedLeases({
       ...deps,
       batches,
       // The batch numbers of a lease are the indexes of a single log.
       isBehind: (peerId) => shards.sole === undefined || this.isBehind(peerId),
-      mayBeReplaced: () => !this.#lease!.outlastsReplicaLease(),
+      mayBeReplaced: () => !this.lease.outlastsReplicaLease(),
     })
     this.held = new HeldLeases({ ...deps, replica: view })
     this.offsets = new ReplicationOffsets({
@@ -171,11 +171,6 @@ export class MeshReplication implements ReplicationCore {
       this.#endLeases()
       this.#listeners.onDatabasesChanged()
     }
-  }
-
-  createLease(ports: LeasePorts): PrimaryLease {
-    this.#lease = new PrimaryLease({ ...this.#deps, ...ports, shards: this.host.shards })
-    return this.#lease
   }
 
   createRollback(): Rollback {
@@ -507,7 +502,7 @@ export class MeshReplication implements ReplicationCore {
       beforeReceive: (nodeId, message, envelope) => this.#beforeReceive(nodeId, message, envelope),
       afterReceive: ({ nodeId }) => this.#afterReceive(nodeId),
       beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
-      onLinkChanged: () => this.#lease!.update(),
+      onLinkChanged: () => this.lease.update(),
       onConflictingHistory: (nodeId) => this.#listeners.onConflictingHistory(nodeId),
       needsLog: () => this.#listeners.needsLog(),
     }
@@ -534,7 +529,7 @@ export class MeshReplication implements ReplicationCore {
       onChanged: (hasPrimaryChanged, haveVotersChanged) => {
         if (hasPrimaryChanged || haveVotersChanged) this.#endLeases()
         if (!this.host.isUnlogged) this.#updateWatchHistory()
-        this.#lease!.update()
+        this.lease.update()
         this.#notices.announce()
         this.#listeners.onRolesChanged(hasPrimaryChanged)
       },

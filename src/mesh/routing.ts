@@ -1,12 +1,12 @@
 /**
  * Wires together the components that decide where requests run: the router, forwarding, parked and blocking requests,
- * and scatter-gather across nodes. `edge` is set only on an edge node.
+ * and scatter-gather across nodes.
  */
 import type { Args } from '../../resp/index.ts'
 import { policyRules } from '../config/index.ts'
 import type { MeshMembers } from '../membership/members.ts'
 import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
-import type { LeasePorts, ServingLease } from '../replication/ports.ts'
+import type { ServingLease } from '../replication/ports.ts'
 import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
 import type { RequestListeners } from '../routing/forwarding/forward-protocol.ts'
 import { ForwardProtocol, type ProtocolDeps } from '../routing/forwarding/forward-protocol.ts'
@@ -34,13 +34,12 @@ import { FrameContexts } from './tracing/frame-contexts.ts'
 
 export interface MeshRoutingDeps
   extends Omit<ProtocolDeps, 'tracer'>,
-    Pick<LeasePorts, 'edge' | 'wasReportedBusy'>,
     Pick<InternalCommandsDeps, 'watchTokens'>,
     Pick<RouterDeps, 'evictionSettings'>,
     Pick<RoutingDeps, 'batches' | 'readIndex'> {
   readonly members: MeshMembers
   readonly eviction: FullOwners
-  createLease(ports: LeasePorts): ServingLease
+  readonly lease: ServingLease
 }
 
 /** How long a node drains its sockets after a process pause before running the requests it read. */
@@ -104,6 +103,7 @@ export class MeshRouting {
   constructor(baseDeps: MeshRoutingDeps) {
     const { clock, executor, handlers, members, node, pool, roles } = baseDeps
     this.#roles = roles
+    this.lease = baseDeps.lease
     const tracer =
       node.spans && new ForwardSpans(node.spans, new FrameContexts(pool, handlers, verbs.forwardContexts))
     this.requests = new ForwardProtocol({ ...baseDeps, tracer }, this.#requestListeners())
@@ -137,21 +137,21 @@ export class MeshRouting {
       onWaitResult: (peerId: string) => this.replyCache.onDataFrom(peerId),
       formerRelayTo: (peerId: string) => pool.formerRelayTo(peerId),
     }
-    this.internal = new InternalCommands({ ...deps, lease: () => this.lease })
+    this.internal = new InternalCommands(deps)
     this.scatterGather = new ScatterGather(deps, this.internal)
     this.waits = new BlockingRequests(deps, {
       lastMs: (peerId) => members.lastHeartbeatMs(peerId),
       intervalMs: (peerId) => members.membership.heartbeats?.periodOf(peerId) ?? 0,
     })
-    this.lease = baseDeps.createLease({ ...deps, onProcessResumed: () => this.#holdClients(baseDeps) })
+    baseDeps.pauses.subscribe({ onResumed: () => this.#holdClients(baseDeps) })
     this.replyCache = new ReplyCache({
       ...this.scatterGather.subRequestDeps,
       pool,
       appliedCount: () => deps.replica.counters.applied,
     })
     this.cacheSubscribers = new CacheSubscribers(deps)
-    const { lease, replyCache, scatterGather, waits } = this
-    this.router = new Router({ ...deps, linkContext: pool.context, lease, replyCache, scatterGather, waits })
+    const { replyCache, scatterGather, waits } = this
+    this.router = new Router({ ...deps, linkContext: pool.context, replyCache, scatterGather, waits })
   }
 
   #requestListeners(): RequestListeners {

@@ -31,7 +31,7 @@ export function uniformPlacement(ranked: readonly string[]): Placement {
 }
 
 /** Returns the owners in rank order. `members` must be ordered oldest first. */
-export function singlePrimaryOwners(
+function singlePrimaryOwners(
   members: readonly PlacementMember[],
   replicationFactor: number,
 ): PlacementMember[] {

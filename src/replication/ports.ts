@@ -68,28 +68,15 @@ export interface ReplicaState {
 
 /** The primary's permission to serve reads at level ONE without a confirmation. */
 export interface ServingLease {
-  /** After a long pause, even writes without an effect need a confirmation. */
-  readonly isExpired: boolean
   readonly hasLapsed: boolean
   readonly lastCheckMs: number
   /** Called on each tick, and before the requests of a connection run. */
   check(): void
   needsVotes(slot: number): boolean
-  holdsAt(nowMs: number): boolean
   /** Whether the lease lasts longer than one that is granted to a replica now. */
   outlastsReplicaLease(): boolean
   onDisconnected(): void
-  onReconnected(peerId: string, isPeerSlow: boolean, isRelayed: (id: string) => boolean): void
-}
-
-/** What a lease needs from routing. */
-export interface LeasePorts {
-  /** True if the background thread sent keepalives to the peers during the pause. */
-  wasReportedBusy(pauseMs: number): boolean
-  /** Called when the whole process resumes after being suspended. */
-  onProcessResumed(): void
-  /** Set on an edge node, which has no slots and detects process pauses itself in this callback. */
-  readonly edge?: { onTurn(): void } | undefined
+  onReconnected(): void
 }
 
 /** The replicas that serve reads under a lease (leases/granted-leases.ts). */

@@ -17,6 +17,7 @@
 import { type Args, ObjectPool } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
 import { NO_SCRIPT } from '../commands/scripting/script-lookup.ts'
+import { PERMIT_WINDOW_MS } from '../scheduling/timings.ts'
 import type { Session, SessionConnection } from '../session/session.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
@@ -25,7 +26,7 @@ import { slowestBytesPerMs } from '../transport/frame.ts'
 import { Correlations, isAfter } from '../transport/pending-requests.ts'
 import { SequenceMap } from '../transport/sequence-map.ts'
 import { ClientOrder } from './forwarding/client-order.ts'
-import { ALL_SLOTS, type Fencing, type IssuedPermit, PERMIT_WINDOW_MS } from './forwarding/fencing.ts'
+import { ALL_SLOTS, type Fencing, type IssuedPermit } from './forwarding/fencing.ts'
 import { FlowControl } from './forwarding/flow-control.ts'
 import {
   clientFlagsOf,

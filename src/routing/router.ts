@@ -133,8 +133,7 @@ export class Router implements RequestRouter {
   }
 
   get confirmsReads(): boolean {
-    const { lease } = this.#deps
-    return lease.isExpired || lease.hasLapsed
+    return this.#deps.lease.hasLapsed
   }
 
   onUnchanged(session: Session, spec: CommandSpec, args: Args): void {

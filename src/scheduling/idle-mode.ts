@@ -4,12 +4,6 @@
  * heartbeat ends idle mode. Periodic tasks are notified when it ends, so it never delays them.
  */
 
-/** Interval at which an idle node checks its peers. */
-export const IDLE_INTERVAL_MS = 1000
-/** Interval of the node's own periodic work while idle. */
-export const IDLE_CYCLE_MS = 5000
-/** A peer seen within this time counts as alive. An idle node sends one heartbeat per second. */
-export const IDLE_PEER_TIMEOUT_MS = 1500
 /** Idle mode begins after this time without work. */
 const IDLE_AFTER_MS = 2000
 

@@ -33,8 +33,6 @@ export interface ScriptJob extends Pick<Script, 'kind' | 'name' | 'body'> {
 }
 
 export interface ScriptThreadEvents {
-  /** While this is true, only `onTick` is called. */
-  readonly isHeld: boolean
   /** Returns the reply, which is copied immediately. */
   onCall(kind: HostCall, args: Args): Buffer
   /** Called every few milliseconds. */

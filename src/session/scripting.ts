@@ -63,11 +63,9 @@ export interface PendingReply {
 export interface Rollback {
   /** The request's changes buffered for replication exceed the memory budget or the frame size limit. */
   readonly hasTooManyEffects: boolean
-  /** Enough owners have replied to `queryOwners` that they hold the keys. */
-  readonly areKeysHeld: boolean
-  queryOwners(after: number): void
-  areOwnersUpToDate(after: number): boolean
-  /** Requires either `areKeysHeld` with no writes since the query, or `areOwnersUpToDate`. */
+  /** Whether a replica has the keys as they were before the request. */
+  readonly isPossible: boolean
+  /** Requires `isPossible`. Undoes the writes with versions above `after`. */
   run(after: number): void
 }
 

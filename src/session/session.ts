@@ -167,7 +167,7 @@ export class Session {
   caller: Session | null = null
   /**
    * Whether the current request's script may move to a worker thread. False if the request was resumed in the middle of
-   * other work such as slot recovery, which would continue and see the script's partial writes.
+   * other work such as an election, which would continue and see the script's partial writes.
    */
   maySuspend = false
   /** Open MULTI, or null. */

@@ -32,7 +32,7 @@ import type { Tombstones } from './tombstones.ts'
 /** Size of the per-slot arrays: table heads (doubled for growth), digest, expiry count, bounds and cell, term. */
 const FIXED_BYTES = SLOT_COUNT * (2 * 16 + 8 + 4 + 2 * 8 + 4 + 4)
 
-/** In a mesh: the clock by which this node may remove the expired keys of a slot (clocks/clock-reports.ts). */
+/** In a mesh: the clock by which this node may remove the expired keys of a slot (primary-expiry.ts). */
 export interface ExpiryClock {
   /** Returns the wall time of the slot's acting primary, or -Infinity if there is none. `wallMs` is the local wall time. */
   timeIn(slot: number, wallMs: number, isCommand: boolean): number
@@ -176,7 +176,7 @@ export class Keyspace {
     return 0
   }
 
-  /** The time up to which keys of the slot may be removed as expired, or be reported to other nodes as expired. */
+  /** The time up to which keys of the slot may be removed as expired. */
   expiryTimeIn(slot: number): number {
     if (this.expiryClock === null) return this.nowMs
     return this.expiryClock.timeIn(slot, this.nowMs, this.running !== 'nothing')

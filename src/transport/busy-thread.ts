@@ -6,11 +6,12 @@
  * stopped or dead process sends none, because its threads stop with it. The thread wakes at most once per tick, and so
  * only once a second on an idle node.
  */
+
 import type { MessagePort, Worker } from 'node:worker_threads'
 import { splitAddress } from '../../gossip/index.ts'
 import { CAN_END_THREADS, RUNTIME } from '../runtime.ts'
+import { LINK_SILENCE_MS, TICK_MS } from '../scheduling/timings.ts'
 import { type BusyPlan, encodeBusyNotice, NOTICE_INTERVAL_MS } from './busy-notice.ts'
-import { TICK_MS, TIMEOUT_MS_MAX } from './failure-detector.ts'
 import { sealDatagram } from './sealed-datagram.ts'
 
 export interface BusyThreadSettings {
@@ -56,7 +57,7 @@ const TIMING = {
   busyAfterMs: 300,
   busyIntervalMs: NOTICE_INTERVAL_MS,
   /** After `busy-timeout`, the node still gets the full timeout of its links, for example to roll back a script. */
-  lingerMs: TIMEOUT_MS_MAX,
+  lingerMs: LINK_SILENCE_MS,
   /** If the thread oversleeps by this much, the whole process was paused. */
   pauseMs: 600,
 } as const

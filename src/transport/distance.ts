@@ -6,7 +6,7 @@
  */
 
 /** The base limits of flow control are sized for round trips up to this. */
-export const NEARBY_MS_MAX = 10
+const NEARBY_MS_MAX = 10
 /** A longer round trip indicates a fault rather than distance. */
 const DISTANCE_MS_MAX = 400
 /** The first replies of a process that has just started are slow. */

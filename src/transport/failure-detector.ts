@@ -25,6 +25,7 @@
  *   384 ms          A's read lease ends.
  *   400 ms          B closes the link. It can replace A as soon as a quorum of the owners has done the same.
  */
+import { LINK_SILENCE_MS, TICK_MS } from '../scheduling/timings.ts'
 import type { PeerIdentity } from './link-ports.ts'
 import type { RoundTrip } from './round-trip.ts'
 
@@ -41,13 +42,9 @@ export interface DetectorPorts {
   onTimeout(peer: PeerIdentity): void
 }
 
-/** The tick interval of an active node. */
-export const TICK_MS = 50
 export const PING_AFTER_MS = 100
 /** A link that is never silent is still pinged this often, to measure its round-trip time. */
 const PING_INTERVAL_MS = 250
-/** The link's own timeout takes over here. */
-export const TIMEOUT_MS_MAX = 2000
 /** How often a responsive peer is probed to check that UDP gets through, and how many checks it may miss. */
 const CHECK_INTERVAL_MS = 1000
 const MISSED_CHECKS_MAX = 2
@@ -78,14 +75,14 @@ export class FailureDetector {
 
   get timeoutMs(): number {
     const timeoutMs = this.#ports.timeoutMs(this.#peer.id) + this.#roundTrip.timeoutMs
-    return Math.min(TIMEOUT_MS_MAX, Math.floor(timeoutMs))
+    return Math.min(LINK_SILENCE_MS, Math.floor(timeoutMs))
   }
 
   get isArmed(): boolean {
     return (
       this.#hasWatchdog &&
       this.#missedChecks <= MISSED_CHECKS_MAX &&
-      this.timeoutMs < TIMEOUT_MS_MAX &&
+      this.timeoutMs < LINK_SILENCE_MS &&
       this.#ports.shouldWatch(this.#peer.id)
     )
   }

@@ -2,8 +2,9 @@
  * The pings of one link, of which one is in flight at a time. Each reply yields a sample of the round-trip time, and a
  * grace period in which the peer will not declare this node failed (failure-detector.ts).
  */
+
 import { CLOCK_RATE_MIN } from '../scheduling/clock.ts'
-import { TIMEOUT_MS_MAX } from './failure-detector.ts'
+import { LINK_SILENCE_MS } from '../scheduling/timings.ts'
 import { RoundTrip } from './round-trip.ts'
 
 const SAMPLE_INTERVAL_MS = 1000
@@ -34,7 +35,7 @@ export class LinkPings {
     this.isInFlight = false
     if (!this.#isTimed) return
     this.roundTrip.add(nowMs - this.sentMs)
-    this.graceUntilMs = this.sentMs + Math.min(graceMs, TIMEOUT_MS_MAX) * CLOCK_RATE_MIN
+    this.graceUntilMs = this.sentMs + Math.min(graceMs, LINK_SILENCE_MS) * CLOCK_RATE_MIN
   }
 
   /** Ignores the reply to the ping in flight. A long pause of either node says nothing about later round trips. */

@@ -2,8 +2,10 @@
  * Types at the boundary of a link: peer identity, incoming frames, request outcomes, limits and counters. Handlers and
  * callbacks receive each frame through a reused object, so only a frame's fields are allocated.
  */
+
 import { Buffer } from 'node:buffer'
 import type { MeshIdentity } from '../../gossip/index.ts'
+import { LINK_SILENCE_MS } from '../scheduling/timings.ts'
 import type { BreakerLimits } from './circuit-breaker.ts'
 import type { Compression } from './compression.ts'
 import { bodyBytesMax } from './frame.ts'
@@ -332,7 +334,7 @@ export function defaultLinkLimits(): LinkLimits {
     pingIdleMs: 300,
     idleNodePingMs: 500,
     keepalivePingMs: 10_000,
-    silenceMs: 2000,
+    silenceMs: LINK_SILENCE_MS,
     goodbyeTimeoutMs: 5000,
     removedKeyMs: 3000,
     tickGapMs: 500,

@@ -9,34 +9,29 @@
 /** A tick that is later than this was delayed by a pause of this process. */
 const GAP_MS = 250
 /** Grace period after such a pause, for reading the replies that have arrived. */
-export const RESUME_GRACE_MS = 250
+const RESUME_GRACE_MS = 250
 
 export class PausableClock {
-  /** When the next tick is due. */
-  tickDueMs = Number.NEGATIVE_INFINITY
   readonly #monotonicMs: () => number
   /** Total time the clock has been paused. */
   #totalPausedMs = 0
   /** The clock's reading while it is paused. */
   #frozenAtMs: number | undefined
   #pausedUntilMs = 0
-  #tickedMs: number
   #lastReadingMs: number
 
   constructor(monotonicMs: () => number) {
     this.#monotonicMs = monotonicMs
-    this.#tickedMs = monotonicMs()
-    this.#lastReadingMs = this.#tickedMs
+    this.#lastReadingMs = monotonicMs()
   }
 
   nowMs(): number {
     return this.#frozenAtMs ?? this.#monotonicMs() - this.#totalPausedMs
   }
 
-  onTick(nowMs: number, isAnyBusy: boolean): void {
-    const wasProcessPaused = nowMs - Math.max(this.#tickedMs, this.tickDueMs) > GAP_MS
-    this.#tickedMs = nowMs
-    if (wasProcessPaused) {
+  /** `lateMs` is the time since this tick was due. */
+  onTick(nowMs: number, lateMs: number, isAnyBusy: boolean): void {
+    if (lateMs > GAP_MS) {
       this.#frozenAtMs ??= Math.min(this.nowMs(), this.#lastReadingMs + GAP_MS)
       this.#pausedUntilMs = nowMs + RESUME_GRACE_MS
     } else if (isAnyBusy) {

@@ -48,7 +48,7 @@ export interface VerbSpec {
 export type Fields = readonly unknown[]
 
 type ChecksOf<Values extends Fields> = { readonly [At in keyof Values]: FieldCheck<Values[At]> }
-type ValuesOf<Checks extends readonly FieldCheck[]> = {
+export type ValuesOf<Checks extends readonly FieldCheck[]> = {
   readonly [At in keyof Checks]: Checks[At] extends FieldCheck<infer Value> ? Value : never
 }
 

@@ -13,12 +13,12 @@
 import { linkVerbs } from './link-verbs.ts'
 import { routeVerbs } from './relay/route.ts'
 import type { FieldsOf, ReplyFieldsOf, VerbSpec } from './verb-spec.ts'
-import { type ColdStartStage, controlVerbs } from './verbs/control.ts'
+import { controlVerbs } from './verbs/control.ts'
 import { replicationVerbs } from './verbs/replication.ts'
 import { routingVerbs } from './verbs/routing.ts'
 import { shardVerbs } from './verbs/shard.ts'
 
-export type { ColdStartStage, VerbSpec }
+export type { VerbSpec }
 
 /** Peer protocol version. Peers with a different version are refused. */
 export const PROTOCOL = 4

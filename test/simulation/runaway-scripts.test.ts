@@ -61,8 +61,7 @@ class Scenario {
         this.moveCount++
         isInterrupted = false
         const serve = (): void => {
-          if (isInterrupted || (this.isEnding && !events.isHeld))
-            return events.onEnd(Buffer.from('+ended\r\n'), false)
+          if (isInterrupted || this.isEnding) return events.onEnd(Buffer.from('+ended\r\n'), false)
           events.onTick()
           world.at(world.nowMs + 20, serve)
         }

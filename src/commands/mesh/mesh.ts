@@ -360,7 +360,7 @@ function item(call: Call): void {
 // src/replication/anti-entropy/.
 
 const NOT_A_SLOT = 'ERR Invalid or out of range slot'
-const NO_OWNERS = 'ERR there is no other owner to compare with'
+const NO_OWNERS = 'ERR this node is not a primary with replicas: send the command to the primary'
 
 function repair(call: Call): void {
   const { args, node, reply } = call

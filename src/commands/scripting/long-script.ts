@@ -30,18 +30,13 @@ import type { ScriptCalls } from './script-calls.ts'
 
 const KILLED = 'ERR Script killed by user with SCRIPT KILL...'
 const TIMED_OUT = "ERR Script killed: it ran longer than 'busy-timeout'"
-/**
- * How long the script is suspended (held) while the other owners are asked whether they have the keys needed for a
- * rollback. Long enough for gossip to suspect an owner that just died.
- */
-const QUERY_MS = 3000
-const QUERY_INTERVAL_MS = 10_000
+/** How often a script that cannot be rolled back is logged, and its refusal by the other nodes is renewed. */
+const OVERDUE_REPORT_INTERVAL_MS = 10_000
 
 export class LongScript implements RunningScript, ScriptThreadEvents {
   readonly script: Script
   readonly args: Args
   readonly busyError: string
-  isHeld = false
   isOverdue = false
   resume!: (writeReply: () => void) => void
   readonly #node: NodeState
@@ -56,7 +51,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
   #isReported = false
   #isRollingBack = false
   /** The script's elapsed time when the other owners were last queried. */
-  #queriedMs = Number.NEGATIVE_INFINITY
+  #overdueReportedMs = Number.NEGATIVE_INFINITY
 
   /** Takes over the executor's current command. */
   constructor(executor: Executor, calls: ScriptCalls, script: Script, startUs: number) {
@@ -151,20 +146,15 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
 
   #tryRollback(ms: number): void {
     const peers = this.#node.scripting.peers!
-    const { rollback } = peers
-    const versionBeforeRequest = this.#executor.call.versionBeforeRequest
+    const isReportDue = ms >= this.#overdueReportedMs + OVERDUE_REPORT_INTERVAL_MS
     this.isOverdue = true
-    if (!this.isHeld) {
-      if (ms < this.#queriedMs + QUERY_INTERVAL_MS) return
-      this.#queriedMs = ms
-      this.isHeld = true
+    if (isReportDue) {
+      this.#overdueReportedMs = ms
       peers.refuse(this.script)
-      rollback.queryOwners(versionBeforeRequest)
     }
-    if (!rollback.areKeysHeld && ms < this.#queriedMs + QUERY_MS) return
-    this.isHeld = false
-    this.#isRollingBack = rollback.areKeysHeld || rollback.areOwnersUpToDate(versionBeforeRequest)
+    this.#isRollingBack ||= peers.rollback.isPossible
     if (this.#isRollingBack) return this.#kill(ROLLED_BACK)
+    if (!isReportDue) return
     this.#node.log.warning(
       'a script has written data and is still running, and too few other owners are known to hold its keys for a rollback: bring them back, or stop this node with SHUTDOWN NOSAVE',
       { ...this.#fields, ms },
@@ -187,7 +177,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     this.#calls.replies.reset(true)
     this.resume(() => {
       const start = session.writer.mark()
-      // The script may have finished on its own while it was held.
+      // The script may have finished on its own before it was killed.
       if (this.#isRollingBack) session.writer.error(ROLLED_BACK)
       else if (isOverBudget) session.writer.error(ROLLED_BACK_OVER_BUDGET)
       else session.writer.raw(reply, 0, reply.length)

@@ -45,7 +45,7 @@ export function rollBackIfOverBudget(
   session: Session,
 ): boolean {
   if (!budget.isExceeded || !budget.hasWritten || !budget.isReversible) return false
-  if (node.scripting.peers?.rollback.areOwnersUpToDate(versionBeforeRequest) !== true) return false
+  if (node.scripting.peers?.rollback.isPossible !== true) return false
   undoWrites(node, versionBeforeRequest)
   node.log.warning(
     'a transaction or script exceeded request-memory-limit and was rolled back',

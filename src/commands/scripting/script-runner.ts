@@ -175,12 +175,11 @@ export class ScriptRunner implements ScriptHost {
     return nowUs - this.#startUs < limitUs && !peers?.rollback.hasTooManyEffects
   }
 
-  /** Uses local state only: replies from other owners cannot arrive while the script blocks the main thread. */
   #mayRollBack(nowUs: number): boolean {
     const rollback = this.#node.scripting.peers?.rollback
     if (rollback === undefined) return false
     const isOverdue = nowUs - this.#startUs >= 1000 * timeoutMsOf(this.#node) || rollback.hasTooManyEffects
-    return isOverdue && rollback.areOwnersUpToDate(this.#executor.call.versionBeforeRequest)
+    return isOverdue && rollback.isPossible
   }
 
   /** A script that declares its flags is checked before it starts. */

@@ -32,7 +32,7 @@ import { ServiceReports, type ServiceReportsDeps } from './service-reports.ts'
 export interface ReadinessDeps
   extends ServedSlotsDeps,
     ServiceReportsDeps,
-    Pick<MeshServices, 'core' | 'membership' | 'node' | 'settings'> {
+    Pick<MeshServices, 'core' | 'membership' | 'node' | 'pool' | 'settings'> {
   readonly edge:
     | { mustWait(solePrimaryId: string | undefined): boolean; readonly silentSeeds: readonly string[] }
     | undefined
@@ -297,10 +297,9 @@ export class MeshReadiness {
     this.#report()
     this.#hasReportedSinceTick = false
     this.#lastServingMs ??= nowMs
-    const isCutOff = !this.isServing && this.#isServedElsewhere
     // A node that gossip has removed goes on serving if it reaches most voters.
     const isTakingPart = (members.isUp && members.isReady) || (members.isDowned && this.isServing)
-    if (isTakingPart && !this.#slots.isStalled && !isCutOff) {
+    if (isTakingPart && !this.#slots.isStalled && this.isServing) {
       this.#lastServingMs = nowMs
       this.#lastWarning = ''
     } else if (nowMs - this.#lastServingMs >= WAIT_WARNING_DELAY_MS) this.#logWaitReason(nowMs)

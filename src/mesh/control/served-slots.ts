@@ -23,6 +23,7 @@
 import type { MeshServices } from '../../membership/services.ts'
 import { majorityMargin } from '../../placement/majority.ts'
 import { RECOVERING } from '../../replication/ownership/slot-roles.ts'
+import { HEALTH_GRACE_MS } from '../../scheduling/timings.ts'
 import type { DiskStatus } from '../../session/disk.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { addSlots, BITMAP_BYTES, hasSlot } from '../../store/index/slot-bitmap.ts'
@@ -34,9 +35,6 @@ export interface ServedSlotsDeps
   extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'roles' | 'selfId'> {
   readonly routing: Pick<MeshRouting, 'router'>
 }
-
-/** Longer than a failover, and shorter than the three seconds for which a request waits for a primary. */
-const GRACE_MS = 2000
 
 export class ServedSlots {
   isServing = false
@@ -235,7 +233,7 @@ class GracePeriod {
 
   hasExpired(holds: boolean, nowMs: number): boolean {
     this.#sinceMs = holds ? (this.#sinceMs ?? nowMs) : undefined
-    return this.#sinceMs !== undefined && nowMs - this.#sinceMs >= GRACE_MS
+    return this.#sinceMs !== undefined && nowMs - this.#sinceMs >= HEALTH_GRACE_MS
   }
 
   expire(): void {

@@ -15,7 +15,6 @@ import type { OperatorLog } from '../../log/operator-log.ts'
 import { bestOf, decodeMemberList, type MemberList } from '../../membership/member-list.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { isDatabaseOrder } from '../../replication/host/store/database-order.ts'
-import { PAUSE_MS } from '../../replication/ownership/failover-timing.ts'
 import type { MemberLiveness } from '../../replication/ownership/slot-roles.ts'
 import { backoffMs } from '../../transport/backoff.ts'
 import type { Link } from '../../transport/link.ts'
@@ -36,7 +35,7 @@ export interface EdgeCallbacks extends OperatorLog {
 export type EdgeDeps = EdgeCallbacks &
   Pick<
     MeshServices,
-    'clock' | 'handlers' | 'members' | 'node' | 'onMembers' | 'peerStatuses' | 'pool' | 'soon'
+    'pauses' | 'clock' | 'handlers' | 'members' | 'node' | 'onMembers' | 'peerStatuses' | 'pool' | 'soon'
   >
 
 /** How long requests wait for a link. After that only the keys of that node are refused. */
@@ -67,15 +66,12 @@ export class EdgeNode implements MemberLiveness {
   #isCutOff = false
   #discoveryAttempts = 0
   #nextDiscoveryMs = Number.NEGATIVE_INFINITY
-  #lastRunMs: number
-  #lastRunWallMs: number
   #resumedMs: number | undefined
 
   constructor(deps: EdgeDeps) {
     this.#deps = deps
     this.#seedDialer = new SeedDialer(deps.pool)
-    this.#lastRunMs = deps.clock.monotonicMs()
-    this.#lastRunWallMs = deps.clock.wallMs()
+    deps.pauses.subscribe({ onResumed: (pauseMs) => this.#onResumed(pauseMs) })
     deps.handlers.bind('members', (from, { body, correlation, fields }) => {
       const [replicationFactor, orderVersion, order, epoch, placementMode, preferredId] = fields
       const list = decodeMemberList({ replicationFactor, epoch, placementMode, preferredId }, body)
@@ -163,11 +159,6 @@ export class EdgeNode implements MemberLiveness {
     clock.after(pool.limits.backoff.firstMs, () => pool.to(id))
   }
 
-  /** Called before each batch of client requests, which may arrive before the first tick after a freeze. */
-  onTurn(): void {
-    if (this.#detectResume()) this.refresh()
-  }
-
   onTick(nowMs: number): void {
     this.refresh()
     this.#closeFailedLinks(nowMs)
@@ -175,8 +166,8 @@ export class EdgeNode implements MemberLiveness {
 
   /** Called at each tick, and when lists or links have changed. */
   refresh(): void {
+    this.#deps.pauses.check()
     const nowMs = this.#deps.clock.monotonicMs()
-    this.#detectResume()
     const [latest] = [...this.#lists.values()].sort((a, b) => b.orderVersion - a.orderVersion)
     if (latest !== undefined) this.#deps.onDatabaseOrder(latest.order)
     const best = this.#bestList
@@ -279,16 +270,10 @@ export class EdgeNode implements MemberLiveness {
     for (const { address } of this.#currentList?.members.values() ?? []) pool.linkToAddress(address)
   }
 
-  /** Detects resumption from a freeze. Also checks the wall clock, because the monotonic clock stops in a suspended VM. */
-  #detectResume(): boolean {
+  #onResumed(frozenMs: number): void {
     const { clock, pool } = this.#deps
-    const nowMs = clock.monotonicMs()
-    const wallMs = clock.wallMs()
-    const frozenMs = Math.max(nowMs - this.#lastRunMs, wallMs - this.#lastRunWallMs)
-    this.#lastRunMs = nowMs
-    this.#lastRunWallMs = wallMs
-    if (frozenMs <= PAUSE_MS || this.#currentList === undefined) return false
-    this.#resumedMs = nowMs
+    if (this.#currentList === undefined) return
+    this.#resumedMs = clock.monotonicMs()
     this.#awaited.clear()
     for (const id of this.#lists.keys()) {
       const link = pool.to(id)
@@ -298,7 +283,7 @@ export class EdgeNode implements MemberLiveness {
           frozenMs < LONG_FREEZE_MS ? PING_TIMEOUT_MS + link.roundTrip.timeoutMs : READ_GRACE_MS,
         )
     }
-    return true
+    this.refresh()
   }
 
   /** Pings the link rather than closing it immediately, because replies may have arrived during the freeze. */

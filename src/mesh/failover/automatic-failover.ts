@@ -5,11 +5,9 @@
  * A replica takes over (failover.ts) if the primary is:
  * - slow: for 5 s, its commit time (commit-times.ts) was more than twice the replica's, plus 20 ms, plus the replica's
  *   own worst scheduling delay. The last term keeps the role in place when all machines are throttled or contended.
- * - stalled: for 5 s, it did not serve or its writes did not commit, whatever the cause. This includes a placement
- *   switch that it cannot finish.
- * - unstable: the replica has replaced the same process for the second time in ten minutes. It then keeps the role. After
- *   a single failure the role returns, because the clients of the former primary are usually still connected to it.
- *   A replica that has no link to that process notices its return only by the higher term that the other owners report.
+ * - stalled: for 5 s, it did not serve or its writes did not commit, whatever the cause.
+ * - unstable: the replica has replaced the same process for the second time in ten minutes. It then becomes the preferred primary,
+ *   so that not even replica-priority brings the role back.
  *
  * Against flapping:
  * - The role never moves back merely because the former primary has recovered.
@@ -34,7 +32,7 @@ import type { CommitTimes } from './commit-times.ts'
 import { type Failover, SIGNIFICANT_DIFFERENCE_MS } from './failover.ts'
 
 export interface AutomaticFailoverDeps
-  extends Pick<MeshServices, 'core' | 'members' | 'node' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'> {
+  extends Pick<MeshServices, 'core' | 'members' | 'node' | 'pauses' | 'peerStatuses' | 'roles' | 'selfId'> {
   readonly eventLog: MeshEventLog
   readonly failover: Failover
 }
@@ -75,10 +73,9 @@ export class AutomaticFailover {
   }
 
   onTick(nowMs: number): void {
-    const { pool, roles, selfId } = this.#deps
+    const { pauses, roles, selfId } = this.#deps
     this.#times.onTick(nowMs, this.#isWatching)
-    if (this.#problemSinceMs !== undefined)
-      this.#problemSinceMs += Math.max(0, nowMs - pool.context.tickDueMs)
+    if (this.#problemSinceMs !== undefined) this.#problemSinceMs += pauses.lateMs
     const primaryId = roles.isSinglePrimary && roles.ownsAll ? roles.primaryId(0) : undefined
     if (primaryId !== this.#primaryId) {
       const hasFailed = this.#primaryId !== undefined && !roles.mayBePrimary(this.#primaryId)

@@ -16,7 +16,6 @@
  *
  * An idle mesh measures nothing.
  */
-import type { MeshBusy } from '../../membership/busy.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { peersForMajority } from '../../placement/majority.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
@@ -25,10 +24,18 @@ import { type VerbFields, verbs } from '../../transport/verbs.ts'
 export interface CommitTimesDeps
   extends Pick<
     MeshServices,
-    'batches' | 'clock' | 'core' | 'handlers' | 'isPeerAlive' | 'node' | 'peers' | 'roles' | 'selfId' | 'wake'
+    | 'batches'
+    | 'clock'
+    | 'core'
+    | 'handlers'
+    | 'isPeerAlive'
+    | 'node'
+    | 'pauses'
+    | 'peers'
+    | 'roles'
+    | 'selfId'
+    | 'wake'
   > {
-  readonly busy: MeshBusy
-
   /** How long a commit currently waits for this node's disk. */
   syncMs(): number
 }
@@ -161,10 +168,10 @@ export class CommitTimes {
   }
 
   #sampleProcess(dueMs: number): void {
-    const { busy, clock, core, node } = this.#deps
+    const { clock, core, node, pauses } = this.#deps
     const atMs = clock.monotonicMs()
     const lateMs = Math.max(0, atMs - dueMs)
-    const wasLongCommand = lateMs >= LONG_COMMAND_MS && busy.wasReportedBusy(lateMs)
+    const wasLongCommand = lateMs >= LONG_COMMAND_MS && pauses.wasBusy(lateMs)
     const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readCpuTime()
 
     this.#samples.push({

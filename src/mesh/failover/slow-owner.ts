@@ -22,14 +22,15 @@
  * Example: a CPU quota stops A for 2.5 s at a time. After the first two stops, B hands A's slots back. After the third,
  * A announces that it is slow, and B keeps them until the quota has been raised.
  */
-import type { MeshBusy } from '../../membership/busy.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { majorityOf } from '../../placement/majority.ts'
 
 export interface SlowOwnerDeps
-  extends Pick<MeshServices, 'core' | 'members' | 'node' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'> {
-  readonly busy: MeshBusy
+  extends Pick<
+    MeshServices,
+    'core' | 'members' | 'node' | 'pauses' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'
+  > {
   readonly eventLog: MeshEventLog
 }
 
@@ -65,11 +66,11 @@ export class SlowOwner {
   }
 
   onTick(nowMs: number): void {
-    const { busy, node, peerStatuses, pool, roles, selfId } = this.#deps
+    const { node, pauses, peerStatuses, roles, selfId } = this.#deps
     const isRanked = !roles.isSinglePrimary && roles.table.members.includes(selfId)
     const connectivity = isRanked ? this.#connectivity : 'fast'
-    const lateMs = nowMs - pool.context.tickDueMs
-    const hasPaused = isRanked && lateMs >= PAUSE_MS_MIN && !busy.wasReportedBusy(lateMs)
+    const { lateMs } = pauses
+    const hasPaused = isRanked && lateMs >= PAUSE_MS_MIN && !pauses.wasBusy(lateMs)
     if (hasPaused || (connectivity === 'lost' && !this.#wasLost)) this.#onOutage(nowMs)
     this.#wasLost = connectivity === 'lost'
     const hasSlowQuorum = isRanked && connectivity === 'fast' && this.#hasSlowQuorum

@@ -75,7 +75,7 @@ export class WorkerScriptThread implements ScriptThread {
 
   #serve(events: ScriptThreadEvents): void {
     if (this.#hasEnded) return
-    if (!events.isHeld && !this.#serveSlice(events)) return
+    if (!this.#serveSlice(events)) return
     events.onTick()
     this.#soon(() => this.#serve(events))
   }

@@ -7,10 +7,11 @@
  *   2. The core runs. It calls only the store and the outbox, never a client.
  *   3. The routing table is updated, and settled replies are released. Clients may continue from here.
  */
+
 import type { Replay } from '../../commands/replay.ts'
 import type { MeshMembers } from '../../membership/members.ts'
+import { LINK_SILENCE_MS } from '../../scheduling/timings.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
-import { TIMEOUT_MS_MAX } from '../../transport/failure-detector.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { createCounters } from '../raft/counters.ts'
@@ -264,7 +265,7 @@ export class ShardHost {
       send: (to, message) => outbox.send(to, message),
     }
     const table = new ShardTable(host)
-    table.restore(shards, TIMEOUT_MS_MAX)
+    table.restore(shards, LINK_SILENCE_MS)
     return table
   }
 

@@ -16,11 +16,9 @@
  *    not end a lease.
  * 4. If the primary changes keys without replicating the change or loses a slot, it revokes all leases. Nothing is
  *    stable until each holder has replied or its lease has expired. The next grant has a new generation, which makes
- *    the holder compare digests again.
- * 5. A new primary must not write while the old primary's leases are valid. A holder stops serving when it votes for
- *    another primary, and an old primary replies to an election request only after its leases end. That leaves leases
- *    between two nodes that are both unreachable. Where that is possible, the new primary waits for such a lease to
- *    expire (`onRecovered`).
+ *    the holder forget its batch numbers.
+ * 5. A new primary must not write while the old primary's leases are valid. So a primary grants a lease only if its own
+ *    outlasts it (primary-lease.ts), and transfers its role only once there are no holders.
  *
  * Example: P is the primary. A and C hold leases.
  *   client -> A -> P   SET k new, in batch 8.
@@ -32,13 +30,14 @@
  * A lease makes writes from other nodes' clients wait for one more node, so it is granted only if the forwarded reads
  * it saves outnumber those writes several times over.
  */
+
 import { assertionFailed } from '../../assertion.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
+import { LEASE_MS } from '../../scheduling/timings.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshContext, StableWrites } from '../ownership/context.ts'
-import { LEASE_MS, TRANSITION_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import type { LeaseHolders } from '../ports.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
@@ -117,14 +116,11 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   readonly #deferred: (() => void)[] = []
   #generation = 1
   #clockOffsetMs = 0
-  #linkLostMs: number
-  #ownersChangedMs = Number.NEGATIVE_INFINITY
   #isReleasing = false
 
   constructor(deps: GrantedLeasesDeps) {
     this.#deps = deps
     // This node may have granted leases before it restarted.
-    this.#linkLostMs = deps.clock.monotonicMs()
     deps.handlers.bind('lease', (from, frame) => this.#onRequest(from, frame))
   }
 
@@ -210,33 +206,12 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   }
 
   onLinkDown(peerId: string): void {
-    this.#linkLostMs = this.#deps.clock.monotonicMs()
     this.revoke(peerId)
-  }
-
-  onOwners(): void {
-    this.#ownersChangedMs = this.#deps.clock.monotonicMs()
-    this.revokeAll()
   }
 
   /** Called when the member is permanently removed. */
   forget(peerId: string): void {
     this.#grants.delete(peerId)
-  }
-
-  /**
-   * Applies rule 5 when this node starts serving slots. With three nodes, only one can be unreachable unless the owners
-   * just changed.
-   */
-  onRecovered(): void {
-    const { clock, roles } = this.#deps
-    const nowMs = clock.monotonicMs()
-    const { length } = roles.table.members
-    const mayHaveUnknownHolder = length > 3 || (length > 1 && nowMs - this.#ownersChangedMs < TRANSITION_MS)
-    if (!mayHaveUnknownHolder || nowMs >= this.#linkLostMs + LEASE_MS) return
-    const unknownHolder = this.#holderOf('') ?? new Grant('')
-    unknownHolder.isRevoked = true
-    this.#extend(unknownHolder, this.#linkLostMs + LEASE_MS)
   }
 
   /** Called after this event loop iteration's batches have been sent. */

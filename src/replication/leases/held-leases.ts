@@ -8,14 +8,15 @@
  *
  * Only the primary evicts, based on its own LRU/LFU metadata, so keys read here are reported to it.
  */
+
 import { CLOCK_RATE_MIN } from '../../scheduling/clock.ts'
+import { LEASE_MS } from '../../scheduling/timings.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type FrameOf, type OutcomeOf } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshContext } from '../ownership/context.ts'
-import { LEASE_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import { KeyNames } from '../peer-port.ts'
 import type { ReplicaState } from '../ports.ts'

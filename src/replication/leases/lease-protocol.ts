@@ -17,16 +17,15 @@ export type LeaseReply = ReplyFields<'lease'>
 /** Generation 0 is never granted, so it signals a refusal. */
 export const REFUSED: LeaseReply = [0, 0, 0, 0]
 
-/** Leases are opt-in in sharded mode, because with multiple primaries they can expose a pipeline's writes out of order. */
+/** A lease refers to the indexes of a single log, so there are none in sharded mode. */
 export function usesLeases(
   config: Config,
   { isSinglePrimary }: { readonly isSinglePrimary: boolean },
 ): boolean {
-  const setting = config.text('replica-leases')
-  return setting === 'yes' || (setting === 'auto' && isSinglePrimary)
+  return isSinglePrimary && config.text('replica-leases') !== 'no'
 }
 
-/** Hashes the logical-to-physical database map. It is compared separately because SWAPDB does not affect digests. */
+/** Hashes the logical-to-physical database map. */
 export function databaseOrderOf({ databaseMap }: Keyspace): number {
   return databaseMap.reduce((hash, physical) => (Math.imul(hash, 0x01000193) ^ physical) >>> 0, 1)
 }

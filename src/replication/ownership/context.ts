@@ -3,9 +3,11 @@
  * dependencies in its constructor, where it also binds its verb handlers.
  */
 import type { MeshClock } from '../../scheduling/clock.ts'
+import type { PauseDetector } from '../../scheduling/pause-detector.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { EffectLog } from '../../store/effects/effect-log.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
+import type { Announcements } from '../../transport/announcements.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import type { PeerPort } from '../peer-port.ts'
 import type { SlotRoles } from './slot-roles.ts'
@@ -31,7 +33,9 @@ export interface MeshContext {
   readonly roles: SlotRoles
   readonly peers: PeerPort
   readonly handlers: Verbs
+  readonly announcements: Announcements
   readonly clock: MeshClock
+  readonly pauses: PauseDetector
   /** Hash of the slot-to-owner assignment. Owners compare slots only if their hashes are equal. */
   fingerprint(): number
   /** Whether the peer is considered alive, and has not withdrawn from replication because of its disk. */

@@ -8,11 +8,12 @@
  *
  * The shards decide all of this (role-tracker.ts). The *owners* of a slot are the voters of its shard.
  */
+
 import { assertionFailed } from '../../assertion.ts'
 import { peersForMajority } from '../../placement/majority.ts'
+import { TRANSITION_MS } from '../../scheduling/timings.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { SlotSet } from '../raft/slot-set.ts'
-import { TRANSITION_MS } from './failover-timing.ts'
 import { type Group, NO_MEMBER, NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
 export const ELSEWHERE = 0

@@ -4,8 +4,8 @@
  * Each of them pauses a shard until an election is over. A new placement asks for dozens, and if all began at once on a busy
  * node, each would take as long as all of them together: longer than requests wait for a primary.
  */
+import { TIMINGS } from '../../scheduling/timings.ts'
 import type { Shard } from './shard.ts'
-import { TIMINGS } from './timings.ts'
 
 export class PausePacing {
   readonly #shards: ReadonlyMap<string, Shard>

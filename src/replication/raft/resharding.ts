@@ -20,6 +20,7 @@
  * EXAMPLE. A leads S and T, the latter in term 4, and freezes S. Voter C is down, so A steps down in T after a second. A is
  * elected again in term 5, and commits its configuration there. S sees that, and cancels the freeze.
  */
+import { TIMINGS } from '../../scheduling/timings.ts'
 import { Backoff } from './backoff.ts'
 import type { Configuration, ShardId } from './descriptor.ts'
 import { newShardId } from './epochs.ts'
@@ -28,7 +29,6 @@ import type { Position } from './log/position.ts'
 import type { Primary } from './primary/primary.ts'
 import type { Shard } from './shard.ts'
 import type { SlotSet } from './slot-set.ts'
-import { TIMINGS } from './timings.ts'
 
 interface PendingMerge {
   readonly source: Shard

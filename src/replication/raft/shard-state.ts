@@ -4,6 +4,7 @@
 
 import { assertionFailed } from '../../assertion.ts'
 import { hasMajority } from '../../placement/majority.ts'
+import { TIMINGS } from '../../scheduling/timings.ts'
 import { Backoff } from './backoff.ts'
 import { type Configuration, compareStamps, type Descriptor, type ShardId } from './descriptor.ts'
 import type { Host } from './host.ts'
@@ -14,7 +15,6 @@ import type { Member, NodeId } from './member.ts'
 import type { Body, ShardMessage } from './messages.ts'
 import type { Key } from './store.ts'
 import type { MovePacing } from './sync/move-pacing.ts'
-import { TIMINGS } from './timings.ts'
 
 /** What a shard needs from the node's table of shards. */
 export interface TablePorts {

@@ -7,8 +7,10 @@
  * The node calls `receive`, `onLinkUp` and `onLinkDown` as things happen, `tick` every few milliseconds, and `flush` at the end
  * of each event loop iteration.
  */
+
 import { assertionFailed } from '../../assertion.ts'
 import { majorityOf } from '../../placement/majority.ts'
+import { TIMINGS } from '../../scheduling/timings.ts'
 import { type Descriptor, membersOf, type ShardId } from './descriptor.ts'
 import { firstDescriptor, inheritCopy, placeholderDescriptor, successorsOf } from './epochs.ts'
 import { HeldMessages } from './held-messages.ts'
@@ -22,7 +24,6 @@ import { ShardState, type TablePorts } from './shard-state.ts'
 import { SlotSet } from './slot-set.ts'
 import type { StoredShard } from './stored-shard.ts'
 import { MovePacing } from './sync/move-pacing.ts'
-import { TIMINGS } from './timings.ts'
 
 export class ShardTable {
   /** The linked members whose descriptors belong to another history of the slots, and are ignored. */

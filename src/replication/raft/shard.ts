@@ -12,6 +12,7 @@
  */
 
 import { assertionFailed } from '../../assertion.ts'
+import { NEVER, TIMINGS } from '../../scheduling/timings.ts'
 import { Backoff } from './backoff.ts'
 import { type Configuration, compareStamps, type Descriptor } from './descriptor.ts'
 import {
@@ -29,7 +30,6 @@ import { type Member, type NodeId, nodeOf } from './member.ts'
 import type { Body, ElectionKind, Header, VoteReply, VoteRequest } from './messages.ts'
 import { Primary } from './primary/primary.ts'
 import type { ShardState } from './shard-state.ts'
-import { NEVER, TIMINGS } from './timings.ts'
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'primary'
 

@@ -4,17 +4,15 @@
  * Above maxmemory, candidates are sampled from all local keys (store/eviction/eviction.ts). If a candidate has another
  * primary, that node is asked to evict the same number of bytes, in small batches, until usage is below the limit.
  *
- * If nothing can be evicted, or the disk is full, peers are notified. Primaries then refuse writes that would grow this
+ * If nothing can be evicted, or the disk is full, the node announces that. Primaries then refuse writes that would grow this
  * node, because a replica that cannot store a write would leave it uncommitted. A full disk has this effect only if
  * the other owners are not a quorum (disk/disk-failover.ts).
- *
- * A peer that missed the end of that condition would refuse writes forever. The state is therefore sent until it is
- * acknowledged, and again on each new link: a reconnect may look like a seamless switch to one of the two nodes.
  */
 
 import { majorityOf } from '../../placement/majority.ts'
 import type { Eviction, RemoteEvictor } from '../../store/eviction/eviction.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { Topic, TopicFields } from '../../transport/announcements.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshContext } from '../ownership/context.ts'
@@ -24,7 +22,7 @@ const BATCH_BYTES_MIN = 65_536
 const BATCH_BYTES_MAX = 2 ** 20
 const BATCH_FRACTION = 1 / 128
 const DEADLINE_MS = 1000
-/** Delay before retrying a primary that evicted nothing, or a peer that did not reply. */
+/** Delay before retrying a primary that evicted nothing. */
 const RETRY_MS = 100
 
 interface EvictionDebt {
@@ -44,11 +42,7 @@ export class MeshEviction implements RemoteEvictor {
   readonly #debts = new Map<string, EvictionDebt>()
   /** Peers that have reported being full. The value is true if their disk is full. */
   readonly #full = new Map<string, boolean>()
-  /** All linked peers are notified, because any of them may become an owner later. */
-  readonly #linked = new Set<string>()
-  /** Peers with a scheduled retry. */
-  readonly #retrying = new Set<string>()
-  #hasBeenFull = false
+  readonly #topic: Topic<'space'>
   #isFull = false
   #isDiskFull = false
 
@@ -63,13 +57,9 @@ export class MeshEviction implements RemoteEvictor {
       eviction.limitGrowth(freedBytes)
       from.reply(correlation, [freedBytes])
     })
-    deps.handlers.bind('out-of-space', (from, { correlation, fields }) => {
-      const [isFull, isDiskFull] = fields
-      // A closing link can still deliver a notice after `onPeerGone`, and nothing would clear it.
-      if (isFull && this.#linked.has(from.peer.id)) this.#full.set(from.peer.id, isDiskFull)
-      else this.#full.delete(from.peer.id)
-      this.#onFullPeers()
-      from.reply(correlation, [])
+    this.#topic = deps.announcements.register('space', {
+      describe: () => [this.#isFull, this.#isDiskFull],
+      onChange: (peerId, space) => this.#onPeerSpace(peerId, space),
     })
   }
 
@@ -109,20 +99,10 @@ export class MeshEviction implements RemoteEvictor {
     return hasFullDisk && writableCount < majorityOf(peerIds.length + 1)
   }
 
-  /** Also called when the peer has reconnected before this node noticed the loss of the link. */
-  onLinkUp(peerId: string): void {
-    this.#linked.add(peerId)
-    if (this.#hasBeenFull) this.#notifyPeer(peerId)
-  }
-
-  onPeerGone(peerId: string): void {
-    this.#linked.delete(peerId)
-    this.#full.delete(peerId)
-    this.#onFullPeers()
-  }
-
-  #onFullPeers(): void {
+  #onPeerSpace(peerId: string, [isOutOfMemory, isDiskFull]: TopicFields<'space'> = [false, false]): void {
     const { disk } = this.#deps.node
+    if (isOutOfMemory || isDiskFull) this.#full.set(peerId, isDiskFull)
+    else this.#full.delete(peerId)
     if (disk !== null) disk.isPeerFull = [...this.#full.values()].includes(true)
   }
 
@@ -152,29 +132,9 @@ export class MeshEviction implements RemoteEvictor {
     const isFull = storesWrites && isOutOfMemory
     const isDiskFull = storesWrites && disk?.isFull === true
     if (isFull === this.#isFull && isDiskFull === this.#isDiskFull) return
-    this.#hasBeenFull = true
     this.#isFull = isFull
     this.#isDiskFull = isDiskFull
-    for (const id of this.#linked) this.#notifyPeer(id)
-  }
-
-  #notifyPeer(id: string): void {
-    const fields = [this.#isFull || this.#isDiskFull, this.#isDiskFull] as const
-    this.#deps.peers.request(id, verbs.outOfSpace, fields, EMPTY_BODY, DEADLINE_MS, (outcome) => {
-      if (outcome.kind !== 'reply') this.#notifyLater(id)
-    })
-  }
-
-  /** A request can fail on a link that stays up, for example under overload or while its circuit is open. */
-  #notifyLater(id: string): void {
-    if (this.#retrying.has(id)) return
-    this.#retrying.add(id)
-    this.#deps.clock.after(RETRY_MS, () => {
-      this.#retrying.delete(id)
-      if (!this.#linked.has(id)) return
-      this.#notifyPeer(id)
-      this.#deps.wake()
-    })
+    this.#topic.announce()
   }
 
   #requestEviction(id: string, debt: EvictionDebt): void {

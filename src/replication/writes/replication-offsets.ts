@@ -6,17 +6,15 @@
  * offsets to each other when they change. In single-primary mode there is one stream of effects, and two rules make the
  * offsets positions in it, so that their difference is a replica's lag, as in Redis:
  *
- * - A replica gets the writes that it missed from hints or recovery, not from the stream. Once it has them all, it skips
+ * - A replica gets the writes that it missed from a sync, not from the stream. Once it has them all, it skips
  *   ahead by the bytes that it missed. It knows their number because a report travels in order with the effects.
- * - A new primary has recovered the writes of the other owners, and continues from the highest of their offsets.
+ * - A new primary continues from the highest offset of the owners.
  */
-import type { Pool } from '../../transport/pool.ts'
-import { verbs } from '../../transport/verbs.ts'
+import type { Topic } from '../../transport/announcements.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 
-export interface OffsetsDeps extends Pick<MeshContext, 'handlers' | 'roles' | 'selfId'> {
-  readonly pool: Pool
+export interface OffsetsDeps extends Pick<MeshContext, 'announcements' | 'roles' | 'selfId'> {
   /** The bytes of effects that this process has sent or received. */
   streamedBytes(): number
   /** True if the peer still lacks writes that this primary could not deliver. */
@@ -31,15 +29,21 @@ export class ReplicationOffsets {
   readonly #deps: OffsetsDeps
   /** The last report from each node, and by how much it exceeded the bytes streamed here when it arrived. */
   readonly #received = new Map<string, { readonly offset: number; readonly missedBytes: number }>()
-  /** The last report to each linked node. Undefined until the first one on its current link. */
-  readonly #sent = new Map<string, { readonly offset: number; readonly isBehind: boolean } | undefined>()
+  readonly #topic: Topic<'offset'>
   #skippedBytes = 0
   #dueMs = 0
 
   constructor(deps: OffsetsDeps) {
     this.#deps = deps
-    deps.handlers.bind('offset', ({ peer }, { fields: [offset, isBehind] }) => {
-      this.#received.set(peer.id, { offset, missedBytes: isBehind ? 0 : offset - deps.streamedBytes() })
+    this.#topic = deps.announcements.register('offset', {
+      describe: (peerId) => [this.of(deps.selfId), deps.isBehind(peerId)],
+      onChange: (peerId, report) => {
+        // The last offset of a failed member stays visible until it is removed.
+        if (report !== undefined) {
+          const [offset, isBehind] = report
+          this.#received.set(peerId, { offset, missedBytes: isBehind ? 0 : offset - deps.streamedBytes() })
+        } else if (!deps.isMember(peerId)) this.forget(peerId)
+      },
     })
   }
 
@@ -47,16 +51,6 @@ export class ReplicationOffsets {
   of(id: string): number {
     if (id !== this.#deps.selfId) return this.#received.get(id)?.offset ?? 0
     return Math.min(this.#skippedBytes + this.#deps.streamedBytes(), Number.MAX_SAFE_INTEGER)
-  }
-
-  onLinkUp(peerId: string): void {
-    this.#sent.set(peerId, undefined)
-  }
-
-  /** The last offset of a failed member stays visible until it is removed. */
-  onLinkDown(peerId: string): void {
-    this.#sent.delete(peerId)
-    if (!this.#deps.isMember(peerId)) this.forget(peerId)
   }
 
   forget(peerId: string): void {
@@ -67,13 +61,7 @@ export class ReplicationOffsets {
     if (nowMs < this.#dueMs) return
     this.#dueMs = nowMs + REPORT_INTERVAL_MS
     this.#skipAhead()
-    const offset = this.of(this.#deps.selfId)
-    for (const [peerId, last] of this.#sent) {
-      const isBehind = this.#deps.isBehind(peerId)
-      if (offset === last?.offset && isBehind === last.isBehind) continue
-      if (this.#deps.pool.send(peerId, verbs.offset, [offset, isBehind]))
-        this.#sent.set(peerId, { offset, isBehind })
-    }
+    this.#topic.announce()
   }
 
   #skipAhead(): void {

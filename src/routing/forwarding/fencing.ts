@@ -7,26 +7,22 @@
  * acknowledged write.
  *
  * THE RULES.
- *   1. Every node sends fencing tokens on its links: its monotonic clock, and a generation that rises whenever it
- *      finishes a slot
- *      recovery. A token goes ahead of other frames, at most once a second unless the generation has changed.
- *   2. A coordinator attaches a write permit to each frame: the last generation that it has seen on that link, and a
- *      deadline on
+ *   1. Every node sends fencing tokens on its links: its monotonic clock, and a generation that rises whenever it begins to serve
+ *      a shard. A token goes ahead of other frames, at most once a second unless the generation has changed.
+ *   2. A coordinator attaches a write permit to each frame: the last generation that it has seen on that link, and a deadline on
  *      the primary's clock, extrapolated from the token. The estimate can only be early. Wall clocks play no part.
- *   3. The primary starts a write only if all of the following hold. Otherwise it replies that nothing was run, and a
- *      coordinator
- *      that still waits sends the write again with a new permit. The first two are checked once per run of requests, as
- *      no write of
- *      another connection can run in between.
+ *   3. The primary starts a write only if all of the following hold. Otherwise it replies that nothing was run, and a coordinator
+ *      that still waits sends the write again with a new permit. The first two are checked once per run of requests, as no write
+ *      of another connection can run in between.
  *        deadline   it has not passed
  *        link       the link on which the write arrived is open, and the coordinator has not revoked its permits
- *        term       the slots of the write were last recovered before the permit was issued
+ *        term       the primary has served the slots of the write since before the permit was issued
  *   4. The coordinator reports an unknown outcome only after it has made sure that one of these conditions fails for
  *      good:
  *        deadline   the whole window of the permit has elapsed on its own clock
  *        link       the primary has acknowledged `revoke-permits`
  *        term       a quorum has confirmed other nodes as the primaries of the write's slots. The old primary can then
- *                   commit it only after a new recovery.
+ *                   commit it only after a new election.
  *
  * The deadline needs no communication, so it works for an isolated coordinator. The other two keep failover fast, and
  * the term also protects against a suspended virtual machine, whose monotonic clock stands still.
@@ -38,13 +34,14 @@
  *   C        closes the silent link after 0.4 s. B takes over. The client still waits.
  *   C -> B   confirm-primary. B gets a quorum's confirmation and replies. Only now does C close the client's connection.
  *   client   reconnects, and writes `SET k new`, which B and C acknowledge.
- *   A        thaws, recovers its slots, and serves in generation 5. The frame has generation 4, so `SET k old` is refused.
+ *   A        thaws, is elected again later, and serves in generation 5. The frame has generation 4, so `SET k old` is refused.
  */
 
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { ReadConfirmations } from '../../replication/ports.ts'
 import { CLOCK_RATE_MIN } from '../../scheduling/clock.ts'
+import { PERMIT_WINDOW_MS } from '../../scheduling/timings.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { NO_GENERATION } from '../../transport/link-fencing.ts'
@@ -53,12 +50,10 @@ import type { Pool } from '../../transport/pool.ts'
 import { type ReplyFields, verbs } from '../../transport/verbs.ts'
 import type { WritePermit } from './write-permit.ts'
 
-/** How long a write may take to start: longer than a request stays parked, and shorter than the timeout of its frame. */
-export const PERMIT_WINDOW_MS = 3500
 const TOKEN_INTERVAL_MS = 1000
 /** How often a coordinator polls for a node that can confirm a fence. */
 const PROBE_INTERVAL_MS = 5
-/** For probes of many slots, which would take CPU time from the recovery that they wait for, and for those that outlast a failover. */
+/** For probes of many slots, which would take CPU time from the election that they wait for, and for those that outlast a failover. */
 const SLOW_PROBE_INTERVAL_MS = 50
 const FAST_PROBES_MAX = 200
 const FEW_SLOTS_MAX = 1024

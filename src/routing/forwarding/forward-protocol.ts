@@ -17,6 +17,7 @@ import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import type { ReadConfirmations, ReplicaState } from '../../replication/ports.ts'
 import { dropFirst } from '../../scheduling/reused-lists.ts'
+import { FORWARD_DEADLINE_MS } from '../../scheduling/timings.ts'
 import type { ScriptCache } from '../../scripting/script-cache.ts'
 import type { RequestRouter } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
@@ -96,7 +97,6 @@ interface FrameCall {
 }
 
 const POOL_SIZE_MAX = 64
-const DEADLINE_MS = 4000
 /**
  * Each forwarded frame holds a buffer until its writes commit. Such frames pile up while an owner is unreachable, and
  * large buffers would permanently inflate the process's memory footprint.
@@ -204,7 +204,7 @@ export class ForwardProtocol {
           permit.deadlineMs,
         ] as const
         // A fetch may have to wait for the earlier fetches of its client.
-        const deadlineMs = DEADLINE_MS * fetchDepthFor(pool.distanceMs(peerId))
+        const deadlineMs = FORWARD_DEADLINE_MS * fetchDepthFor(pool.distanceMs(peerId))
         pool.request(peerId, verbs.fetch, fields, EMPTY_BODY, deadlineMs, relayTo(callback))
         deps.wake()
       },
@@ -352,7 +352,7 @@ export class ForwardProtocol {
     if (pool.context.identity.isEdge && !pool.isUp(peerId))
       return pool.context.fail(call.onOutcome, 'refused', 'the link is not up')
     const fields = [this.#deps.fingerprint(), previous, permit.generation, permit.deadlineMs] as const
-    pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, call.onOutcome, 0, length)
+    pool.request(peerId, verbs.forward, fields, body, FORWARD_DEADLINE_MS, call.onOutcome, 0, length)
   }
 
   #onOutcome(call: FrameCall, outcome: OutcomeOf<'forward'>): void {
@@ -396,7 +396,7 @@ export class ForwardProtocol {
       else if (outcome.start < outcome.end) callback(outcome)
       else callback({ kind: 'reply', bytes: early, start: 0, end: early.length })
     })
-    this.#deps.pool.request(peerId, verbs.outcome, [number], EMPTY_BODY, DEADLINE_MS, onOutcome)
+    this.#deps.pool.request(peerId, verbs.outcome, [number], EMPTY_BODY, FORWARD_DEADLINE_MS, onOutcome)
   }
 
   /** This node may have become the primary of a request that was queued for forwarding. */

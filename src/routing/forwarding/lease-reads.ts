@@ -58,9 +58,9 @@ export class LeaseReads {
 
   /** Whether the request can be served locally now. Called when another node is the primary of all its keys. */
   tryAdmit(session: Session, spec: CommandSpec, args: Args): boolean {
-    const { call, forwards, held, lease } = this.#deps
+    const { call, forwards, held } = this.#deps
     const kind = this.#kinds[spec.number]
-    if (kind === PRIMARY_ONLY || !held.isOn || session.readLevel !== 'one' || lease.isExpired) return false
+    if (kind === PRIMARY_ONLY || !held.isOn || session.readLevel !== 'one') return false
     if (spec.mayWait(args) || forwards.mayHavePending(clientOf(clientFlagsOf(session)))) return false
     const touches = kind === TOUCHES && !session.isNoTouch
     const positions = this.#positions

@@ -11,13 +11,15 @@
  * unavailable at that point and still is; otherwise each request in a pipeline would wait out its own timeout. Closing
  * a session drops its parked request.
  *
- * Requests are resumed in the middle of other work, such as a slot recovery. A script must not move to the worker
+ * Requests are resumed in the middle of other work, such as an election. A script must not move to the worker
  * thread at that point, because the other work would continue and see its partial writes. Scripts are therefore
  * postponed to the end of the event loop iteration, and all later requests queue behind them.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import type { Pause } from '../../scheduling/pause.ts'
+import { PRIMARY_WAIT_MS } from '../../scheduling/timings.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import type { Session } from '../../session/session.ts'
 import { ParkedFrames } from './parked-frames.ts'
@@ -55,7 +57,12 @@ export interface ParkingLimits {
 }
 
 export class Parking {
-  limits: ParkingLimits = { waitMs: 3000, startMs: 10_000, countMax: 65_536, bytesMax: 256 * 2 ** 20 }
+  limits: ParkingLimits = {
+    waitMs: PRIMARY_WAIT_MS,
+    startMs: 10_000,
+    countMax: 65_536,
+    bytesMax: 256 * 2 ** 20,
+  }
   readonly counters = { refused: 0 }
   /** Schedules `releasePostponed` for the end of the event loop iteration. */
   readonly #onPostponed: () => void

@@ -44,7 +44,7 @@ export function allNodesError(name: string): string {
 /** Starts with the same text as the error of Redis Cluster. */
 export const SWAP_REFUSED = `ERR SWAPDB is not allowed in cluster mode: ${SINGLE_PRIMARY_ADVICE}`
 
-export const TOO_MANY_WAITING = 'TRYAGAIN too many requests are waiting for slot recovery: nothing was run'
+export const TOO_MANY_WAITING = 'TRYAGAIN too many requests are waiting for a primary: nothing was run'
 export const OVERLOADED =
   'TRYAGAIN too many requests are waiting for the primary of the slot: nothing was run'
 export const OVERLOADED_REPLY = errorReply(OVERLOADED)

@@ -23,8 +23,10 @@
  * EXAMPLE. C forwards INCR a and INCR b in frames 7 and 8. A replicates the first to B, and is killed. B is elected, and has a
  * receipt for frame 7 only. C delivers the reply in it, and sends INCR b to B. Neither client notices the failover.
  */
+
 import type { MeshContext, StableWrites } from '../../replication/ownership/context.ts'
 import type { ReadConfirmations } from '../../replication/ports.ts'
+import { PRIMARY_WAIT_MS } from '../../scheduling/timings.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type PeerIdentity } from '../../transport/link-ports.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
@@ -104,8 +106,6 @@ interface Query {
   readonly done: ResolutionCallback
 }
 
-/** From the loss of the reply. It is as long as a request waits for a primary. */
-const RESOLVE_TIMEOUT_MS = 3000
 const RETRY_MS = 10
 
 export class Resolver {
@@ -154,7 +154,7 @@ export class Resolver {
   /** Call when a frame has got no reply. Call the result once the frame is fenced. `done` is called asynchronously. */
   open(peerId: string, frame: number, mark: LogMark, done: ResolutionCallback): () => void {
     const { clock } = this.#deps
-    const deadlineMs = clock.pausableMs() + RESOLVE_TIMEOUT_MS
+    const deadlineMs = clock.pausableMs() + PRIMARY_WAIT_MS
     this.#openCounts.set(peerId, (this.#openCounts.get(peerId) ?? 0) + 1)
     const close: ResolutionCallback = (resolution) => {
       const count = this.#openCounts.get(peerId)! - 1
@@ -170,7 +170,7 @@ export class Resolver {
    * wait. `done` is called asynchronously.
    */
   resolveDeferred(frame: number, mark: LogMark, done: ResolutionCallback): void {
-    this.#enqueue([{ frame, mark, deadlineMs: this.#deps.clock.pausableMs() + RESOLVE_TIMEOUT_MS, done }], 0)
+    this.#enqueue([{ frame, mark, deadlineMs: this.#deps.clock.pausableMs() + PRIMARY_WAIT_MS, done }], 0)
   }
 
   /** Call once the blocking request can no longer be served. `done` is called asynchronously. */

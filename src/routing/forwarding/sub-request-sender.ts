@@ -1,6 +1,6 @@
 /**
  * Sends a sub-request to its target node. For a peer, it is forwarded like any other request. Locally, it runs
- * immediately as if a peer had forwarded it. Slot recovery, commit and refusal therefore work the same everywhere, and
+ * immediately as if a peer had forwarded it. Parking, commit and refusal therefore work the same everywhere, and
  * the client's next request cannot overtake it.
  */
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'

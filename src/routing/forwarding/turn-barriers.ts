@@ -34,10 +34,10 @@ const POOL_SIZE_MAX = 1024
 
 export interface TurnBarriersDeps extends RoutingDeps {
   /**
-   * Refreshed before each turn. While the lease has expired, even reads at level ONE need confirmation from other
+   * Refreshed before each turn. While the lease has lapsed, even reads at level ONE need confirmation from other
    * owners.
    */
-  readonly lease: Pick<ServingLease, 'check' | 'hasLapsed' | 'isExpired' | 'lastCheckMs' | 'needsVotes'>
+  readonly lease: Pick<ServingLease, 'check' | 'hasLapsed' | 'lastCheckMs' | 'needsVotes'>
 }
 
 export class TurnBarriers {
@@ -63,7 +63,7 @@ export class TurnBarriers {
     const { lease, readIndex, settings, space } = this.#deps
     // A READONLY client accepts the copy of a replica, which has no lease.
     if (level === 'one' && session.isReadonly && !isWrite) return
-    const reliesOnLease = level === 'one' && !lease.isExpired
+    const reliesOnLease = level === 'one'
     if (reliesOnLease && (isWrite || !lease.hasLapsed || settings.allowsStaleReads)) return
     if (!isWrite && (spec.flags & (READONLY | SCRIPT_MAY_WRITE)) === 0) return
     const keys = this.#keys

@@ -5,7 +5,7 @@ import { LinkFencing, NO_GENERATION } from '../../transport/link-fencing.ts'
 
 export class WritePermit {
   /**
-   * The fencing token: this node's generation counter, which rises with each slot recovery, as last seen by the
+   * The fencing token: this node's generation counter, which rises whenever it begins to serve slots, as last seen by the
    * coordinator.
    */
   generation = NO_GENERATION

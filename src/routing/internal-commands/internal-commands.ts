@@ -88,7 +88,7 @@ export interface WatchTokens {
 }
 
 export interface InternalCommandsDeps extends RoutingDeps {
-  lease(): Pick<ServingLease, 'hasLapsed' | 'needsVotes'>
+  readonly lease: Pick<ServingLease, 'hasLapsed' | 'needsVotes'>
   readonly watchTokens: WatchTokens
 }
 
@@ -249,7 +249,7 @@ export class InternalCommands {
     const { length } = session.writer
     if (!this.#replyWithKeys(session, args, true)) return
     if (session.readLevel === 'one') {
-      const lease = this.#deps.lease()
+      const { lease } = this.#deps
       const isLeaseNeeded = lease.hasLapsed && !settings.allowsStaleReads
       if (isLeaseNeeded && lease.needsVotes(this.#slotOfFirstKey(args)))
         this.#confirmTerm(session, args, length)

@@ -15,7 +15,7 @@ const EVICTIONS_PER_CALL_MAX = 64
 const SAMPLING_ROUNDS_MAX = 8
 const VOLATILE_TRIES = 16
 /** Hard limit, as a multiple of maxmemory, up to which a node accepts replicated keys from other primaries. */
-export const CEILING_RATIO = 1.25
+const CEILING_RATIO = 1.25
 /** Above this multiple of maxmemory, a write evicts local keys immediately instead of waiting for other primaries. */
 const URGENT_RATIO = 1.1
 /** Usage may exceed a small maxmemory by this much before eviction blocks clients. */

@@ -1,10 +1,7 @@
 /** Verbs that operate the mesh: membership, failover, health, catalogs, backups and cold starts. */
 import { isBytes, isCount, isFlag, isId, isName, isU32 } from '../../../gossip/index.ts'
 import { bodyBytesMax, longBodyBytesMax } from '../frame.ts'
-import { empty, isText, notice, tuple } from '../verb-spec.ts'
-
-const COLD_START_STAGES = ['joining', 'member', 'discovering', 'recovering'] as const
-export type ColdStartStage = (typeof COLD_START_STAGES)[number]
+import { empty, type Fields, isText, notice, tuple } from '../verb-spec.ts'
 
 const commitReport = tuple<[commitMs: number, localMs: number, isStalled: boolean]>(isCount, isCount, isFlag)
 /** Entries of a catalog (catalog-sync.ts). Field: version of the catalog's last flush. Reply: the receiver's digest. */
@@ -95,18 +92,6 @@ export const controlVerbs = {
     isForEdgeKeys: true,
     fields: tuple<[id: number]>(isU32),
   },
-  /**
-   * clocks/clock-reports.ts: the sender's wall time, its mesh time (0: unknown), and how far the receiver's wall clock is ahead of
-   * its own. Body: the slots for which it is the acting primary.
-   */
-  clock: {
-    ...notice,
-    number: 104,
-    name: 'clock',
-    isRoutine: true,
-    fields: tuple<[wallMs: number, meshTimeMs: number, leadMs: number]>(isCount, isCount, isCount),
-    bodyBytesMax: 2 ** 16,
-  },
   scripts: { ...catalog, number: 70, name: 'scripts', isForEdgeKeys: true },
   libraries: { ...catalog, number: 71, name: 'libraries', isForEdgeKeys: true },
   /** Membership update for an edge node. Body: the members. */
@@ -144,14 +129,15 @@ export const controlVerbs = {
     fields: [],
     reply: { fields: [], bodyBytesMax: 2 ** 20 },
   },
-  /** What the sender serves (control/service-reports.ts). Body: a bitmap of its primary slots. */
-  serviceReport: {
+  /** The latest value of one topic of the sender's state (announcements.ts), which checks the values. */
+  announcement: {
+    ...notice,
     number: 83,
-    name: 'service-report',
+    name: 'announcement',
+    // An offset must be read in order with the log entries.
+    kind: 'data',
     isRoutine: true,
-    fields: tuple<[availableCount: number, isReady: boolean]>(isU32, isFlag),
-    bodyBytesMax: 2 ** 12,
-    reply: undefined,
+    fields: tuple<[topic: string, version: number, values: Fields]>(isName(16), isCount, Array.isArray),
   },
   /** The sender has named the receiver as the master in a SENTINEL reply (control/sentinel-clients.ts). */
   namedMaster: {

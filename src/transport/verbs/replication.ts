@@ -1,7 +1,7 @@
-/** Verbs that the owners of a slot exchange besides those of Raft (shard.ts): leases, eviction, offsets and scrubbing. */
+/** Verbs that the owners of a slot exchange besides those of Raft (shard.ts): leases, eviction and scrubbing. */
 import { isCount, isFlag, isU32 } from '../../../gossip/index.ts'
 import { longBodyBytesMax } from '../frame.ts'
-import { empty, long, notice, tuple } from '../verb-spec.ts'
+import { empty, long, tuple } from '../verb-spec.ts'
 import { bytesOnly, contexts, isFingerprint } from './shapes.ts'
 
 export const replicationVerbs = {
@@ -44,26 +44,6 @@ export const replicationVerbs = {
     fields: tuple<[bytes: number]>(isCount),
     bodyBytesMax: 0,
     reply: { fields: tuple<[freedBytes: number]>(isCount), bodyBytesMax: 0 },
-  },
-  /**
-   * Fields: whether the sender is out of space, and whether that is disk space. While it is, the receiver refuses
-   * writes that need space there.
-   */
-  outOfSpace: {
-    number: 55,
-    name: 'out-of-space',
-    fields: tuple<[isFull: boolean, isDiskFull: boolean]>(isFlag, isFlag),
-    bodyBytesMax: 0,
-    reply: empty,
-  },
-  /** The sender's replication offset, and whether the receiver lacks earlier writes (replication-offsets.ts). */
-  offset: {
-    ...notice,
-    number: 109,
-    name: 'offset',
-    kind: 'data',
-    isRoutine: true,
-    fields: tuple<[offset: number, isBehind: boolean]>(isCount, isFlag),
   },
   /** Digests of chunks of values (scrub-protocol.ts). */
   scrubDigests: {

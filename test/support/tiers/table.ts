@@ -121,6 +121,10 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       soak: ['test/perf/soak/run.ts', `--minutes=${sized(5, 30)}`],
       'soak:tls-disk': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--tls', '--disk'],
       'soak:sharded': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--placement=sharded'],
+      jepsen: jepsen(randomSeed),
+      'jepsen:disk': jepsen(randomSeed, '--appendonly'),
+      'jepsen:sharded': jepsen(randomSeed, '--placement=sharded'),
+      'jepsen:sharded-disk': jepsen(randomSeed, '--placement=sharded', '--appendonly'),
       'soak:saturation': [
         'test/perf/soak/false-failovers.ts',
         '--mode=saturation',
@@ -140,11 +144,16 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
   },
 }
 
+function jepsen(seed: number, ...options: string[]): string[] {
+  return ['test/jepsen/run.ts', `--seconds=${sized(120, 600)}`, `--seed=${seed}`, ...options]
+}
+
 export const TEST_GROUPS: readonly TestGroup[] = [
   {
     tier: 'quick',
     mode: 'folder',
     paths: [
+      'test/jepsen/',
       'test/unit/commands/',
       'test/unit/config/',
       'test/unit/gossip/',

@@ -3,11 +3,11 @@
  * the consequences. test/unit/log/simulated-meshes.test.ts checks that this takes at most three lines, which needs a quiet
  * machine.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { PAUSE_MS } from '../../../src/replication/ownership/failover-timing.ts'
-import { IDLE_INTERVAL_MS } from '../../../src/scheduling/idle-mode.ts'
+import { IDLE_INTERVAL_MS, PAUSE_MS } from '../../../src/scheduling/timings.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { MeshMember, withMesh } from '../../support/mesh-processes.ts'

@@ -208,7 +208,7 @@ test('MESH reports a single node as such', () => {
   assert.match(String((plain(harness.run('MESH EXPLAIN key')) as unknown[])[11]), /standalone/)
   for (const empty of ['HINTS', 'EVENTS']) assert.deepEqual(plain(harness.run(`MESH ${empty}`)), [])
   assert.match(harness.text('INFO mesh'), /^mesh_nodes:1\r$/m)
-  assert.match(harness.text('MESH REPAIR'), /^ERR there is no other owner/)
+  assert.match(harness.text('MESH REPAIR'), /^ERR this node is not a primary with replicas/)
   assert.match(harness.text('CLUSTER MEET 127.0.0.1 7000'), /^ERR this node is standalone/)
 })
 

@@ -3,10 +3,11 @@
  *
  * The nodes are assembled as in production. The test compares the message of each line, ignoring times.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SERVING } from '../../../src/replication/ownership/slot-roles.ts'
-import { IDLE_CYCLE_MS } from '../../../src/scheduling/idle-mode.ts'
+import { IDLE_CYCLE_MS } from '../../../src/scheduling/timings.ts'
 import { DataMesh } from '../../simulation/data-mesh.ts'
 
 const NOTICE = 30
@@ -117,7 +118,7 @@ test('a killed, partitioned or frozen node, or a lost majority, produces only a 
   assert.deepEqual(night.read(), { n0: frozen, n1: frozen, n2: frozen, [`n${successor}`]: [stoodStill] })
 
   for (const number of [0, 1]) mesh.crash(number, false)
-  night.pass(20_000)
+  night.pass(10_000)
   for (const number of [0, 1]) mesh.start(number)
   night.calm()
   assert.deepEqual(night.read().n2, [

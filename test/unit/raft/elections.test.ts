@@ -1,9 +1,10 @@
 /*
  * Tests ordinary elections and leadership transfers.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { TIMINGS } from '../../../src/replication/raft/timings.ts'
+import { TIMINGS } from '../../../src/scheduling/timings.ts'
 import { assertTranscript, Scenario, X } from './scenario.ts'
 
 test('an election between caught-up replicas compares no keys', () => {

@@ -5,12 +5,13 @@
  *   2. All nodes are healed. Every voter must become whole, under load.
  *   3. The load ends. The cluster must reach the plan, fall silent, and free its logs.
  */
+
 import assert from 'node:assert/strict'
 import { hasMajority } from '../../../src/placement/majority.ts'
 import { compareStamps } from '../../../src/replication/raft/descriptor.ts'
 import type { NodeId } from '../../../src/replication/raft/member.ts'
 import type { Shard } from '../../../src/replication/raft/shard.ts'
-import { TIMINGS } from '../../../src/replication/raft/timings.ts'
+import { TIMINGS } from '../../../src/scheduling/timings.ts'
 import type { Prng } from '../../support/prng.ts'
 import { ALL_SLOT_NUMBERS, type Write } from './invariants.ts'
 import type { ToyCluster } from './toy-cluster.ts'

@@ -1,10 +1,11 @@
 /*
  * Tests how a primary replicates, commits, confirms reads and trims its log.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { Message } from '../../../src/replication/raft/messages.ts'
-import { TIMINGS } from '../../../src/replication/raft/timings.ts'
+import { TIMINGS } from '../../../src/scheduling/timings.ts'
 import { assertTranscript, Scenario, X, Y } from './scenario.ts'
 
 function carries(message: Message, kind: string): boolean {

@@ -1,11 +1,12 @@
 /*
  * Tests splits and merges.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { Message } from '../../../src/replication/raft/messages.ts'
 import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
-import { TIMINGS } from '../../../src/replication/raft/timings.ts'
+import { TIMINGS } from '../../../src/scheduling/timings.ts'
 import { assertTranscript, Scenario, X } from './scenario.ts'
 import { describeBody } from './transcript.ts'
 

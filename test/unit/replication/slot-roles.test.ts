@@ -1,10 +1,10 @@
 /*
  * Tests the table from which the router reads this node's role in each slot.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { uniformPlacement } from '../../../src/placement/single-primary.ts'
-import { TRANSITION_MS } from '../../../src/replication/ownership/failover-timing.ts'
 import { NO_MEMBER, type OwnersTable } from '../../../src/replication/ownership/owners-table.ts'
 import {
   ELSEWHERE,
@@ -15,6 +15,7 @@ import {
   type ShardRole,
   SlotRoles,
 } from '../../../src/replication/ownership/slot-roles.ts'
+import { TRANSITION_MS } from '../../../src/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { shardRole } from '../../support/shard-roles.ts'
 

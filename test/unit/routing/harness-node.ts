@@ -2,6 +2,7 @@
  * A node of the mesh harness. It wires up routing and replication as src/mesh/node.ts does, with a fixed list of members in place
  * of gossip.
  */
+
 import assert from 'node:assert/strict'
 import { Args } from '../../../resp/index.ts'
 import { Config } from '../../../src/config/index.ts'
@@ -21,10 +22,12 @@ import { MeshEviction } from '../../../src/replication/writes/remote-eviction.ts
 import { PubsubRelay } from '../../../src/routing/pubsub/pubsub-relay.ts'
 import { SubscriberCounts } from '../../../src/routing/pubsub/subscriber-counts.ts'
 import type { MeshClock } from '../../../src/scheduling/clock.ts'
+import { PauseDetector } from '../../../src/scheduling/pause-detector.ts'
 import { createInternalSession } from '../../../src/session/internal-session.ts'
 import type { NodePorts } from '../../../src/session/node-state.ts'
 import type { Session } from '../../../src/session/session.ts'
 import { Tombstones } from '../../../src/store/tombstones.ts'
+import { Announcements } from '../../../src/transport/announcements.ts'
 import { Verbs } from '../../../src/transport/verb-handlers.ts'
 import { MessagePool } from '../../support/message-pool.ts'
 import { Prng } from '../../support/prng.ts'
@@ -52,6 +55,7 @@ export class HarnessNode {
   readonly dropsFramesTo = new Set<string>()
   /** Log entries sent to these nodes are dropped; other frames still arrive. */
   readonly dropsEntriesTo = new Set<string>()
+  readonly #announcements: Announcements
   readonly #harness: MeshHarness
   /** The acks that were sent to this node while `isRecoveryHeld` was set, for each shard that it has yet to serve. */
   readonly #heldAcks = new Map<Shard, (() => void)[]>()
@@ -73,6 +77,10 @@ export class HarnessNode {
     const roles = (this.roles = new SlotRoles(id, { mayBePrimary: isAlive, mayHold: isAlive }))
     const pool = (this.pool = this.#makePool(random))
     const members = this.#makeMembers()
+    const pauses = new PauseDetector(clock)
+    pauses.busyMs = () => (this.sendsBusyNotices ? Number.POSITIVE_INFINITY : 0)
+    const handlers = pool.context.verbs
+    this.#announcements = new Announcements({ handlers, isEdge: false, pool, wake: this.wake })
     const context: MeshContext = {
       selfId: id,
       isEdge: false,
@@ -81,8 +89,10 @@ export class HarnessNode {
       effects: node.effects,
       roles,
       peers: pool,
-      handlers: pool.context.verbs,
+      handlers,
+      announcements: this.#announcements,
       clock,
+      pauses,
       fingerprint: () => harness.placement.fingerprint,
       isPeerAlive: isAlive,
       isServing: () => false,
@@ -102,18 +112,16 @@ export class HarnessNode {
       // A single node keeps its log and its router, so that tests can compare it with a mesh.
       { ...events.listeners(), needsLog: () => true },
     ))
-    const { batches, held, leases, readIndex, receipts, replica, watchHistory } = core
+    const { batches, held, lease, leases, readIndex, receipts, replica, watchHistory } = core
     this.routing = new MeshRouting({
       ...deps,
-      ...{ batches, held, leases, readIndex, receipts, replica },
+      ...{ batches, held, lease, leases, readIndex, receipts, replica },
       dispatch: node.dispatch,
       executor: node.executor,
       eviction: this.eviction,
       evictionSettings: node.eviction.settings,
       watchTokens: watchHistory,
-      createLease: (ports) => core.createLease(ports),
       soon: (run) => harness.deliver(run),
-      wasReportedBusy: () => this.sendsBusyNotices,
     })
     this.relay = this.#makeRelay()
     this.counts = new SubscriberCounts({ ...context, after: clock.after, relayId: () => undefined })
@@ -193,8 +201,8 @@ export class HarnessNode {
     this.core.onLinkUp(link)
     this.counts.onLinkUp(peerId, false)
     this.core.onMembers()
-    this.routing.lease.onReconnected(peerId, false, () => false)
-    this.eviction.onLinkUp(peerId)
+    this.routing.lease.onReconnected()
+    this.#announcements.onLinkUp(peerId)
     this.waits.onLinkUp(peerId, link.peer.generation)
   }
 
@@ -204,7 +212,7 @@ export class HarnessNode {
     this.core.onLinkDown(peerId)
     this.core.leases.onLinkDown(peerId)
     this.core.held.end(peerId)
-    this.eviction.onPeerGone(peerId)
+    this.#announcements.onLinkDown(peerId)
     this.backlog.forget(peerId)
     this.waits.onLinkDown(peerId)
     this.core.onMembers()

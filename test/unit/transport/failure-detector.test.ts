@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FailureDetector, TICK_MS } from '../../../src/transport/failure-detector.ts'
+import { TICK_MS } from '../../../src/scheduling/timings.ts'
+import { FailureDetector } from '../../../src/transport/failure-detector.ts'
 import { LinkPings } from '../../../src/transport/link-pings.ts'
 import { noPeer } from '../../../src/transport/link-ports.ts'
 import { decodeProbe, encodeProbe } from '../../../src/transport/probe-datagram.ts'

@@ -11,7 +11,7 @@ class Time {
   pass(ms: number, isAnyBusy = false): void {
     for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
       this.nowMs += 50
-      this.clock.onTick(this.nowMs, isAnyBusy)
+      this.clock.onTick(this.nowMs, 0, isAnyBusy)
     }
   }
 }
@@ -38,7 +38,7 @@ test('a pause of the local process does not count, nor does the time to read the
   time.pass(1000)
   const fromMs = time.clock.nowMs()
   time.nowMs += 30_000
-  time.clock.onTick(time.nowMs, false)
+  time.clock.onTick(time.nowMs, 30_000, false)
   const pausedMs = time.clock.nowMs() - fromMs
   assert.ok(pausedMs <= 250, `${pausedMs}`)
   time.pass(200)

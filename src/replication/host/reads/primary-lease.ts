@@ -12,16 +12,17 @@
  * EXAMPLE. A is an idle primary, and is cut off. B and C elect B, which acknowledges `SET k new`. A has noticed nothing when it
  * gets `GET k`, but its lease has lapsed. The read round fails, so the old value is never sent.
  */
+
 import { reachedByMajority } from '../../../placement/majority.ts'
+import { LEASE_MS } from '../../../scheduling/timings.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { MeshContext } from '../../ownership/context.ts'
-import { LEASE_MS, PAUSE_MS, SUSPENSION_MS } from '../../ownership/failover-timing.ts'
-import type { LeasePorts, ServingLease } from '../../ports.ts'
+import type { ServingLease } from '../../ports.ts'
 import { type Member, nodeOf } from '../../raft/member.ts'
 import type { Shard } from '../../raft/shard.ts'
 import type { ShardMap } from '../shard-map.ts'
 
-export interface PrimaryLeaseDeps extends LeasePorts, Pick<MeshContext, 'clock' | 'node' | 'roles'> {
+export interface PrimaryLeaseDeps extends Pick<MeshContext, 'node' | 'pauses' | 'roles'> {
   readonly pool: Pool
   readonly shards: ShardMap
 }
@@ -29,8 +30,6 @@ export interface PrimaryLeaseDeps extends LeasePorts, Pick<MeshContext, 'clock' 
 const RENEW_INTERVAL_MS = 100
 
 export class PrimaryLease implements ServingLease {
-  /** A pause needs no special treatment, because the lease lapses during it. */
-  readonly isExpired = false
   hasLapsed = false
   lastCheckMs: number
   readonly #deps: PrimaryLeaseDeps
@@ -38,27 +37,24 @@ export class PrimaryLease implements ServingLease {
   #untilMs = Number.POSITIVE_INFINITY
   readonly #untilMsByShard = new Map<Shard, number>()
   #renewAtMs = Number.NEGATIVE_INFINITY
-  #lastCheckWallMs: number
 
   constructor(deps: PrimaryLeaseDeps) {
     this.#deps = deps
-    this.lastCheckMs = deps.clock.monotonicMs()
-    this.#lastCheckWallMs = deps.clock.wallMs()
+    this.lastCheckMs = deps.pauses.checkedMs
+    deps.pauses.subscribe({
+      onSuspended: () => {
+        deps.pool.discardGrace()
+        this.update()
+      },
+    })
   }
 
   check(): void {
-    const { clock, edge, node, onProcessResumed, pool, roles, wasReportedBusy } = this.#deps
-    edge?.onTurn()
-    const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()]
-    const pauseMs = nowMs - this.lastCheckMs
-    // In a suspended virtual machine the monotonic clock stops, and only the wall clock reveals the pause.
-    const suspendedMs = wallMs - this.#lastCheckWallMs - pauseMs
-    this.lastCheckMs = nowMs
-    this.#lastCheckWallMs = wallMs
-    if ((pauseMs > PAUSE_MS && !wasReportedBusy(pauseMs)) || suspendedMs > PAUSE_MS) onProcessResumed()
-    if (suspendedMs > SUSPENSION_MS) pool.discardGrace()
+    const { node, pauses, roles } = this.#deps
+    pauses.check()
+    const nowMs = (this.lastCheckMs = pauses.checkedMs)
     if (nowMs >= this.#renewAtMs && !node.idleMode.isOn) this.#renew()
-    if (suspendedMs > SUSPENSION_MS || nowMs + LEASE_MS >= this.#untilMs) this.update()
+    if (nowMs + LEASE_MS >= this.#untilMs) this.update()
     if (roles.isInTransition) roles.checkTransition(nowMs)
     this.hasLapsed = nowMs >= this.#untilMs
   }
@@ -68,10 +64,6 @@ export class PrimaryLease implements ServingLease {
     return (
       this.lastCheckMs >= (this.#untilMsByShard.get(this.#deps.shards.at(slot)!) ?? Number.NEGATIVE_INFINITY)
     )
-  }
-
-  holdsAt(nowMs: number): boolean {
-    return nowMs < this.#untilMs
   }
 
   outlastsReplicaLease(): boolean {

@@ -12,8 +12,9 @@
  * A replica may still serve reads under a lease of the previous primary. A new primary therefore stays in RECOVERING until every
  * such replica has acknowledged the new term, or until that lease must have ended.
  */
+
+import { LEASE_MS, TRANSITION_MS } from '../../../scheduling/timings.ts'
 import type { MeshContext } from '../../ownership/context.ts'
-import { LEASE_MS, TRANSITION_MS } from '../../ownership/failover-timing.ts'
 import { ELSEWHERE, NO_PRIMARY, RECOVERING, SERVING, type ShardRole } from '../../ownership/slot-roles.ts'
 import type { ShardId } from '../../raft/descriptor.ts'
 import { type Member, nodeOf } from '../../raft/member.ts'

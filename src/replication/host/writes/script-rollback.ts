@@ -41,19 +41,12 @@ export class ShardRollback implements Rollback {
   }
 
   /** The core is paused during a long script, so only the pool knows whether a link has failed meanwhile. */
-  get areKeysHeld(): boolean {
+  get isPossible(): boolean {
     const followers = [...(this.#deps.writer.requestBatch?.shard.primary?.followers ?? [])]
     return followers.some(
       ({ isReplicating, member }) =>
         isReplicating && this.#deps.pool.upLink(nodeOf(member))?.hasDeferredClose === false,
     )
-  }
-
-  /** The log tells which members have the keys, so nobody needs to be asked. */
-  queryOwners(): void {}
-
-  areOwnersUpToDate(): boolean {
-    return this.areKeysHeld
   }
 
   run(after: number): void {

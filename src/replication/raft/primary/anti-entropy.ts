@@ -13,13 +13,14 @@
  * EXAMPLE. A is the primary, and has lost a key. B and C both reply 17, and A has computed 4. A transfers leadership to B, and
  * is then synced like any other member.
  */
+
 import { hasMajority } from '../../../placement/majority.ts'
+import { TIMINGS } from '../../../scheduling/timings.ts'
 import { checksumOf } from '../checksum.ts'
 import type { Member } from '../member.ts'
 import type { CheckReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Key } from '../store.ts'
-import { TIMINGS } from '../timings.ts'
 import type { Progress } from './progress.ts'
 
 interface Round {

@@ -8,6 +8,7 @@
  * Unlike in Raft, a probe takes a single round trip, because the member reports its position and never truncates its log.
  */
 
+import { NEVER, TIMINGS } from '../../../scheduling/timings.ts'
 import type { Backoff } from '../backoff.ts'
 import type { ConfigurationStamp } from '../descriptor.ts'
 import { windowBytesOf } from '../limits.ts'
@@ -16,7 +17,6 @@ import { type Member, type NodeId, nodeOf } from '../member.ts'
 import type { Ack, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import { SyncSender } from '../sync/sync-sender.ts'
-import { NEVER, TIMINGS } from '../timings.ts'
 import { InFlightAppends } from './in-flight-appends.ts'
 import { Throttle } from './throttle.ts'
 

@@ -13,12 +13,12 @@
  * EXAMPLE. A runaway script has written x. A drops its effects, and marks x as damaged. Once B has acknowledged A's last entry,
  * A fetches x from B, and serves again.
  */
+import { TIMINGS } from '../../../scheduling/timings.ts'
 import { comparePositions } from '../log/position.ts'
 import type { Member } from '../member.ts'
 import type { FetchReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Key } from '../store.ts'
-import { TIMINGS } from '../timings.ts'
 import type { Progress } from './progress.ts'
 
 export class Restoration {

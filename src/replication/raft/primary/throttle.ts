@@ -5,7 +5,7 @@
  * majority. Writers therefore keep at least half of the time. A member that needs more falls behind the log, and tries again
  * later.
  */
-import { TIMINGS } from '../timings.ts'
+import { TIMINGS } from '../../../scheduling/timings.ts'
 
 export class Throttle {
   /** The member may not pause writers for now. */

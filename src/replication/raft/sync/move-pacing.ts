@@ -3,9 +3,9 @@
  *
  * Only the data frames of a move wait. Its entries keep flowing, or a slow move would fall behind the log and start again.
  */
+import { TIMINGS } from '../../../scheduling/timings.ts'
 import { TokenBucket } from '../../../scheduling/token-bucket.ts'
 import type { Host } from '../host.ts'
-import { TIMINGS } from '../timings.ts'
 
 export class MovePacing {
   /** A frame is waiting for tokens, so the node should flush again soon. The node clears this. */

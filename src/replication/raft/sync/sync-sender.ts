@@ -28,7 +28,9 @@
  *     A -> B   missing y
  *     B -> A   images: y, then end   A applies both images in one step.
  */
+
 import { QueueMap } from '../../../scheduling/queue-map.ts'
+import { TIMINGS } from '../../../scheduling/timings.ts'
 import { windowBytesOf } from '../limits.ts'
 import type { ChangedKeys } from '../log/changed-keys.ts'
 import type { Member } from '../member.ts'
@@ -36,7 +38,6 @@ import type { Needs, RangeDigest, SyncFrame, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Range } from '../slot-set.ts'
 import { type Image, type Key, type KeyVersion, pointsOf, type Slices } from '../store.ts'
-import { TIMINGS } from '../timings.ts'
 import { LargeTransfer } from './large-transfer.ts'
 import { childrenOf, isLeaf } from './merkle-tree.ts'
 import type { MovePacing } from './move-pacing.ts'
