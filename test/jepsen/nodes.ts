@@ -20,7 +20,8 @@ export class Nodes {
   /** The processes that were told to exit. */
   readonly #ended = new Set<ChildServer>()
 
-  private constructor(mesh: MeshProcesses, onProblem: (problem: string) => void) {
+  /** Takes ownership of a mesh whose nodes are all running. */
+  constructor(mesh: MeshProcesses, onProblem: (problem: string) => void) {
     this.#mesh = mesh
     this.#onProblem = onProblem
     for (const { server } of mesh.members) this.#watch(server)

@@ -2,6 +2,7 @@
  * The options of a run, and their command-line flags.
  */
 import { parseArgs } from 'node:util'
+import { integerOf } from '../support/integer-flag.ts'
 import { PLACEMENTS, type Placement } from '../support/mesh-processes.ts'
 import { seedOfRun } from '../support/prng.ts'
 
@@ -79,10 +80,4 @@ export function formatOptions(options: Options): string {
     ...(isWeak ? ['--weak'] : []),
     `--rate ${rate} --seed ${seed}`,
   ].join(' ')
-}
-
-function integerOf(flag: string, text: string, min: number): number {
-  if (!/^\d+$/.test(text) || Number(text) < min)
-    throw new Error(`--${flag} must be an integer of at least ${min}`)
-  return Number(text)
 }

@@ -9,7 +9,8 @@ import { eventually } from '../../support/eventually.ts'
 import { Prng } from '../../support/prng.ts'
 import { percentile } from '../bench/closed-loop.ts'
 import { type Endpoint, PipelinedConnection } from '../soak/pipelined-connection.ts'
-import { BLOCK_KEYS, keyOf, LIST_KEY, type Profile, setOptionsOf } from './profile.ts'
+import { LIST_KEY, type Profile } from './profile.ts'
+import { cacheRequests, expiringRequests, type RequestGenerator } from './requests.ts'
 
 const PROBES_PER_SECOND = 100
 
@@ -30,7 +31,7 @@ interface Stream {
   readonly kind: 'measured' | 'background' | 'probe'
   readonly perSecond: number
   readonly connections: readonly PipelinedConnection[]
-  readonly requestOf: (sequence: number) => string[]
+  readonly requestOf: RequestGenerator
   current: PipelinedConnection
   sentCount: number
 }
@@ -65,16 +66,13 @@ export class Traffic {
   /** Starts at the first endpoint. `keyCount` keys have been written, and the latest `profile.keys` of them are used. */
   constructor(endpoints: readonly Endpoint[], profile: Profile, keyCount: number) {
     const random = new Prng(1)
-    const value = 'v'.repeat(profile.valueBytes)
-    this.#addStream('measured', endpoints, profile.requestsPerSecond, (sequence) => {
-      const index = sequence % 10 === 0 ? keyCount++ : keyCount - 1 - random.below(profile.keys)
-      if (sequence % 2 === 1) return ['GET', keyOf(index)]
-      return ['SET', keyOf(index), value, ...setOptionsOf(Math.floor(index / BLOCK_KEYS), profile)]
-    })
-    this.#addStream('background', endpoints, profile.expirationsPerSecond, (sequence) => {
-      const ttlMs = random.between(Math.ceil(profile.shortTtlMs / 5), profile.shortTtlMs)
-      return ['SET', `aged:short:${sequence}`, value, 'PX', String(ttlMs)]
-    })
+    this.#addStream(
+      'measured',
+      endpoints,
+      profile.requestsPerSecond,
+      cacheRequests(profile, keyCount, random),
+    )
+    this.#addStream('background', endpoints, profile.expirationsPerSecond, expiringRequests(profile, random))
     // Rotating keeps the length constant, whichever writes fail.
     const rotate = ['LMOVE', LIST_KEY, LIST_KEY, 'LEFT', 'RIGHT']
     if (profile.listElements > 0)

@@ -1,41 +1,34 @@
 /**
- * Soak KPI: runs a mesh for half an hour under load and faults.
+ * Soak KPI: the default run of `npm run soak`.
  */
 
 import { PLACEMENTS } from '../../support/mesh-processes.ts'
-import { formatReport, hasPassed } from '../soak/report.ts'
+import { DEFAULT_FAULT_INTERVAL_SECONDS, DEFAULT_MINUTES } from '../soak/options.ts'
 import { soak } from '../soak/soak.ts'
+import { growthOf } from '../soak/thirds.ts'
+import { checksOf, formatVerdict, hasPassed } from '../soak/verdict.ts'
 import type { Kpi, KpiResult, Task } from './row.ts'
 
-const RATE = 5000
-
 async function measure({ isQuick, placement, log, seed }: Task): Promise<KpiResult> {
-  const report = await soak({
-    minutes: isQuick ? 1 : 30,
-    ratePerSecond: RATE,
-    seed,
-    placement,
+  const minutes = isQuick ? 1 : DEFAULT_MINUTES
+  const faultIntervalSeconds = isQuick ? 30 : DEFAULT_FAULT_INTERVAL_SECONDS
+  const result = await soak(
+    { minutes, faultIntervalSeconds, placement, hasDisks: false, hasTls: false, seed },
     log,
-    hasTls: true,
-    hasDisks: true,
-  })
-  for (const violation of report.violations) log(violation)
-  log(formatReport(report))
+  )
+  const checks = checksOf(result)
+  log(formatVerdict(checks))
   return {
     values: {
-      'RSS growth, %': report.growth.resident * 100,
-      'sent, requests/s': (report.sending.sent / report.wanted) * report.wantedPerSecond,
-      'done, requests/s': report.donePerSecond,
-      'failed, %': report.failedShare * 100,
-      'queues left over': report.leftOver.length,
-      'limits reached': Object.values(report.limits).filter(({ max, used }) => used >= max).length,
-      lost: report.lost,
-      resurrected: report.resurrected,
-      unread: report.unread,
-      faults: Object.values(report.faults).reduce((sum, one) => sum + one, 0),
+      'peak RSS, MB': Math.max(...Object.values(result.peakBytes)) / 2 ** 20,
+      'growth, %': growthOf(result.resident) * 100,
+      '-OOM': result.errorCounts.OOM ?? 0,
+      lost: result.smallKeys.lostCount + result.hashFields.lostCount,
+      'longest repair, s': Math.max(0, ...result.recoveries.map(({ repairMs }) => repairMs)) / 1000,
+      faults: Object.values(result.faultCounts).reduce((sum, count) => sum + count, 0),
     },
-    holds: hasPassed(report),
-    note: `${report.minutes} minutes, seed ${report.seed}`,
+    holds: hasPassed(checks),
+    note: `${minutes} minutes, seed ${seed}`,
   }
 }
 
@@ -43,8 +36,8 @@ export const rows: readonly Kpi[] = [
   {
     name: 'soak',
     question:
-      '30-minute soak at 5,000 operations/s with TLS, disks and faults: RSS growth from minute 10 to 30; growing queues',
-    target: '<= 10 %; none',
+      'A full cache in 512 MB nodes for 60 minutes, with a fault every two: peak RSS, its growth from the middle third to the last, -OOM replies and lost writes',
+    target: '<= 512 MB, <= 10 %, 0, 0; repairs end',
     placements: PLACEMENTS,
     measure,
   },

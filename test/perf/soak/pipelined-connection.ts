@@ -1,11 +1,10 @@
 /*
- * A pipelined client connection for the soak workload.
+ * A pipelined client connection for open-loop workloads.
  *
  * Whatever happens to the node, each request completes exactly once: with a reply, or without one if the connection is
  * lost or times out. In that case the client reconnects.
  */
 import net from 'node:net'
-import tls from 'node:tls'
 import { encodeRequest, type Reply, ReplyParser } from '../../support/reply.ts'
 
 const RECONNECT_DELAY_MS = 200
@@ -27,8 +26,6 @@ export interface PendingRequest {
 export interface Endpoint {
   readonly host: string
   readonly port: number
-  /** If it is set, the connection uses TLS. */
-  readonly secureContext?: tls.SecureContext
 }
 
 export class PipelinedConnection {
@@ -82,10 +79,7 @@ export class PipelinedConnection {
   }
 
   #dial(): void {
-    const { host, port, secureContext } = this.#endpoint
-    const socket: net.Socket = secureContext
-      ? tls.connect({ host, port, secureContext })
-      : net.connect(port, host)
+    const socket = net.connect(this.#endpoint.port, this.#endpoint.host)
     socket.setNoDelay()
     const parser = new ReplyParser()
     this.#socket = socket

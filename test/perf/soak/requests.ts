@@ -1,5 +1,5 @@
 /*
- * Generates soak test writes for every key type. Some set a TTL or delete the key.
+ * Generates the ledger's writes for every key type. Some set a TTL or delete the key.
  *
  * Values are small and collections have only a few members, so node memory has no legitimate reason to grow.
  */

@@ -1,5 +1,5 @@
 /*
- * The soak test's open-loop workload: clients send requests to all nodes at a constant rate, regardless of node
+ * A checked open-loop workload: clients send requests to all nodes at a constant rate, regardless of node
  * failures.
  *
  * The clock drives the rate, not the replies. Requests that cannot be sent are counted by reason and dropped. Clients

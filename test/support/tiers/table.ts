@@ -101,7 +101,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
     jobMinutesMax: 15,
     scripts: () => simulations(seedOfSources(), false),
   },
-  // Takes over two hours on two cores, and several times as long with `--thorough`.
+  // Takes over three hours on two cores, and several times as long with `--thorough`.
   long: {
     command: 'npm run test:long',
     jobMinutesMax: 300,
@@ -113,14 +113,17 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       }),
       ...simulations(randomSeed, true),
       rules: ['test/simulation/many.ts', 'rules', '--slots', '32'],
+      // The KPI `soak` would only repeat the jobs below.
       kpi: [
         'test/perf/kpi/run.ts',
         '--allow-slow',
-        ...(process.env.THOROUGH ? ['--placement=both'] : ['--quick', `--except=${FULL_SIZE_KPIS}`]),
+        ...(process.env.THOROUGH
+          ? ['--placement=both', '--except=soak']
+          : ['--quick', `--except=${FULL_SIZE_KPIS}`]),
       ],
-      soak: ['test/perf/soak/run.ts', `--minutes=${sized(5, 30)}`],
-      'soak:tls-disk': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--tls', '--disk'],
-      'soak:sharded': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--placement=sharded'],
+      soak: soak(randomSeed, 60),
+      'soak:tls-disk': soak(randomSeed, sized(4, 60), '--tls', '--disk'),
+      'soak:sharded': soak(randomSeed, sized(4, 60), '--placement=sharded'),
       jepsen: jepsen(randomSeed),
       'jepsen:disk': jepsen(randomSeed, '--appendonly'),
       'jepsen:sharded': jepsen(randomSeed, '--placement=sharded'),
@@ -142,6 +145,12 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       blackouts: ['test/perf/soak/bullmq.ts', `--blackouts=${sized(10, 100)}`],
     }),
   },
+}
+
+function soak(seed: number, minutes: number, ...options: string[]): string[] {
+  // At the default interval, a short run would have only a few of the faults.
+  const interval = minutes < 60 ? ['--fault-interval=30'] : []
+  return ['test/perf/soak/run.ts', `--minutes=${minutes}`, ...interval, `--seed=${seed}`, ...options]
 }
 
 function jepsen(seed: number, ...options: string[]): string[] {
