@@ -1,6 +1,6 @@
 /*
  * The log of real nodes, as an operator reads it afterwards: each failure is logged with the names of the nodes and
- * the consequences. test/unit/log/simulated-meshes.test.ts checks that this takes at most three lines, which needs a quiet
+ * the consequences. test/unit/log/simulated-meshes.test.ts limits the number of lines, which needs a quiet
  * machine.
  */
 
