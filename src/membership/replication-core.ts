@@ -17,7 +17,6 @@ export interface RepairControl {
   readonly isActive: boolean
   readonly summary: {
     readonly pending: number
-    readonly slotsLeft: number
     readonly failed: number
     readonly keysRepaired: number
   }

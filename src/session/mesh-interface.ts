@@ -130,7 +130,6 @@ export interface RepairState {
     readonly dueInMs: number
     /** -1 if never compared. */
     readonly comparedMsAgo: number
-    readonly slotsLeft: number
   }[]
 }
 

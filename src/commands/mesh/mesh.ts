@@ -11,7 +11,6 @@ import { hostOf, portOf } from '../../session/announced-address.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import type { SlotStatus } from '../../session/mesh-interface.ts'
 import { TYPE_NAMES, TYPE_STRING } from '../../store/entry.ts'
-import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { parseTraceparent, TRACEPARENT_LENGTH_MAX } from '../../tracing/traceparent.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
@@ -356,24 +355,17 @@ function item(call: Call): void {
   reply.integer(entries.expiryOf(ref))
 }
 
-// MESH REPAIR: triggers anti-entropy with the other owners immediately, or reports its results. See
-// src/replication/anti-entropy/.
+// MESH REPAIR: starts anti-entropy immediately, or reports its results. See src/replication/host/repair-schedule.ts.
 
-const NOT_A_SLOT = 'ERR Invalid or out of range slot'
 const NO_OWNERS = 'ERR this node is not a primary with replicas: send the command to the primary'
 
 function repair(call: Call): void {
   const { args, node, reply } = call
-  if (args.count > 3) return reply.error(subcommandSyntaxError('MESH', 'REPAIR'))
   if (args.count === 3 && args.is(2, 'STATUS')) return status(call)
-  const isAll = args.count === 2 || args.is(2, 'ALL')
-  const slot = isAll ? -1 : call.integer(2)
-  if (!isAll && !(slot >= 0 && slot < SLOT_COUNT)) return reply.error(NOT_A_SLOT)
+  if (args.count > 2) return reply.error(subcommandSyntaxError('MESH', 'REPAIR'))
   const comparisons = node.mesh.repair()
   if (comparisons === 0) return reply.error(NO_OWNERS)
-  reply.map(2)
-  reply.bulkText('slots')
-  reply.bulkText(isAll ? 'all' : String(slot))
+  reply.map(1)
   reply.bulkText('comparisons')
   reply.integer(comparisons)
 }
@@ -416,7 +408,7 @@ const repairCommand: Command = {
   serve: repair,
   since: '0.1.0',
   complexity: 'O(N) where N is the number of nodes; the comparisons run in the background',
-  syntax: '[ALL|slot|STATUS]',
+  syntax: '[STATUS]',
   summary: 'Starts anti-entropy repair of the shards that this node leads, or returns its status',
 }
 

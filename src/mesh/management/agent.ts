@@ -289,7 +289,7 @@ export class Agent implements AgentMethods {
   }
 
   #repairStats(): NodeStats['repair'] {
-    return this.#mesh?.core.repair.summary ?? { pending: 0, slotsLeft: 0, failed: 0, keysRepaired: 0 }
+    return this.#mesh?.core.repair.summary ?? { pending: 0, failed: 0, keysRepaired: 0 }
   }
 }
 

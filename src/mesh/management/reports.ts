@@ -56,7 +56,6 @@ export const NODE_STATS = object({
   ),
   repair: object({
     pending: count('Comparisons with other owners that are running or queued.'),
-    slotsLeft: count('Progress of the running comparison.'),
     failed: count('Comparisons since the start of the node.'),
     keysRepaired: count('Since the start of the node.'),
   }),

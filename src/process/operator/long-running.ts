@@ -74,10 +74,8 @@ export async function repair({ api, flags, terminal }: Invocation): Promise<Resu
       missed,
     }
     const repaired = `${pluralize(json.keysRepaired, 'key')} sent to owners that were behind`
-    const left = (name: 'pending' | 'slotsLeft'): number =>
-      sumOf([...working], ({ id }) => latest.get(id)?.[name])
     if (working.size > 0)
-      return `${pluralize(left('pending'), 'comparison')} left, ${pluralize(left('slotsLeft'), 'slot')} in progress, ${json.keysRepaired} sent`
+      return `${pluralize(working.size, 'node')} still comparing, ${json.keysRepaired} sent`
     // A node that has not joined its mesh has no peers to compare with, so it reports no failures.
     const isDown = overview.state === 'down'
     const isOk = json.failed + missed.length === 0 && !isDown

@@ -39,7 +39,7 @@ export class RepairSchedule implements RepairControl {
 
   get summary(): RepairControl['summary'] {
     const { failed, keysRepaired } = this.counters
-    return { pending: Number(this.isActive), slotsLeft: 0, failed, keysRepaired }
+    return { pending: Number(this.isActive), failed, keysRepaired }
   }
 
   /** One checksum covers a whole shard, so comparing fewer would save nothing. */
@@ -97,7 +97,6 @@ export class RepairSchedule implements RepairControl {
         intervalMs: this.#intervalMs,
         dueInMs: isRunning || this.#intervalMs === 0 ? 0 : Math.max(0, Math.round(this.#dueMs - nowMs)),
         comparedMsAgo: this.#last === undefined ? -1 : Math.round(nowMs - this.#last.endedMs),
-        slotsLeft: 0,
       })),
     }
   }

@@ -169,23 +169,21 @@ test('MESH REPAIR starts comparisons, and returns their results', () => {
       owners: [
         {
           ...{ nodeId: idOf('b'), state: 'waiting', outcome: 'clean', intervalMs: 30_000 },
-          ...{ dueInMs: 5, comparedMsAgo: -1, slotsLeft: 0 },
+          ...{ dueInMs: 5, comparedMsAgo: -1 },
         },
       ],
     }),
   })
-  assert.deepEqual(plain(harness.run('MESH REPAIR')), ['slots', 'all', 'comparisons', 1])
-  assert.deepEqual(plain(harness.run('MESH REPAIR all')), ['slots', 'all', 'comparisons', 2])
-  assert.deepEqual(plain(harness.run('MESH REPAIR 16383')), ['slots', '16383', 'comparisons', 3])
-  for (const wrong of ['16384', '-1', 'x', '1.5'])
-    assert.match(harness.text(`MESH REPAIR ${wrong}`), /^ERR Invalid or out of range slot/)
-  assert.match(harness.text('MESH REPAIR 1 2'), /^ERR unknown subcommand/)
+  assert.deepEqual(plain(harness.run('MESH REPAIR')), ['comparisons', 1])
+  for (const wrong of ['16383', 'STATUS 1'])
+    assert.match(harness.text(`MESH REPAIR ${wrong}`), /^ERR unknown subcommand/)
+  assert.equal(repairCount, 1)
   assert.deepEqual(plain(harness.run('MESH REPAIR STATUS')), [
     ...['cycles', 2, 'cycles-by-ms', [8, 2], 'owners'],
     // biome-ignore format: names beside their values
     [[
       'name', 'node-b', 'state', 'waiting', 'result', 'clean', 'interval-ms', 30_000, 'due-in-ms', 5,
-      'compared-ms-ago', -1, 'slots-left', 0,
+      'compared-ms-ago', -1,
     ]],
   ])
 })
