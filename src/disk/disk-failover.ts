@@ -14,9 +14,8 @@
  *      is an ordinary lagging replica. Safety therefore never depends on these rules or their timing.
  *   4. A slow or full disk is better than none. The node is a replica again as soon as a quorum needs it.
  *      Frames then wait for a slow disk again. While that breaks its links, the node reports that it does not serve.
- *   5. Once the disk is healthy, a probation begins. Halfway through, the node becomes a replica and catches up, which
- *      tests the disk under load at no cost to clients. At the end it may be primary again. Each relapse doubles the
- *      probation.
+ *   5. Once the disk is healthy, a probation begins (membership/probation.ts). Halfway through, the node becomes a replica and
+ *      catches up, which tests the disk under load at no cost to clients. At the end it may be primary again.
  *   6. A stalled disk cannot help under rule 4. After as long as it takes to remove a dead node, the node EXCLUDES
  *      itself from the placement (membership/excluded-nodes.ts), until it is a replica again under rule 5. Both are
  *      ordinary changes of owners. This requires a member that can replace it, so the number of copies never falls.
@@ -33,6 +32,7 @@
 import { stableAfterFor } from '../../gossip/index.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
+import { Probation } from '../membership/probation.ts'
 import type { MeshServices } from '../membership/services.ts'
 import { hasMajority } from '../placement/majority.ts'
 import { NO_PRIMARY } from '../replication/ownership/slot-roles.ts'
@@ -56,10 +56,6 @@ export interface DiskFailoverDeps
 
 /** Time for the announcements of other nodes to arrive (rule 2). */
 const GRACE_MS = 500
-const PROBATION_MS_MIN = 6000
-const PROBATION_MS_MAX = 300_000
-/** A fault within this time of the last return is a relapse. */
-const RELAPSE_MS = 600_000
 /** How long the loss of a link counts as recent. It covers a reconnection through a relay and the next timeout. */
 const LINK_LOSS_MS = 5000
 const NEVER = Number.POSITIVE_INFINITY
@@ -68,14 +64,11 @@ export class DiskFailover {
   readonly monitor: DiskMonitor
   readonly #deps: DiskFailoverDeps
   readonly #disk: Disk
+  readonly #probation = new Probation('bad-disk')
   #participation: Participation = UNRESTRICTED
   #graceEndMs = NEVER
   #stalledSinceMs = NEVER
-  #lastFaultMs = 0
   #linkLostMs = Number.NEGATIVE_INFINITY
-  #probationMs = PROBATION_MS_MIN
-  /** When this node returned with a healthy disk, unless it has been restricted again since. */
-  #returnedMs: number | undefined
 
   constructor(deps: DiskFailoverDeps, disk: Disk) {
     this.#deps = deps
@@ -99,7 +92,7 @@ export class DiskFailover {
   refresh(): void {
     const nowMs = this.#deps.clock.monotonicMs()
     this.monitor.poll(nowMs)
-    if (this.monitor.condition !== 'ok') this.#lastFaultMs = nowMs
+    if (this.monitor.condition !== 'ok') this.#probation.onSymptom(nowMs)
     const target = this.#target(nowMs)
     if (target < this.#participation) this.#restrict(target, nowMs)
     else {
@@ -154,13 +147,12 @@ export class DiskFailover {
 
   #target(nowMs: number): Participation {
     const condition = this.#condition
-    const healthyMs = nowMs - this.#lastFaultMs
-    if (condition === 'ok' || healthyMs >= this.#probationMs) return UNRESTRICTED
+    const progress = this.#probation.progressAt(nowMs)
+    if (condition === 'ok' || progress >= 1) return UNRESTRICTED
     const target = this.#compareWithPeers(condition)
     if (target !== WITHDRAWN || condition === 'stalled') return target
     const isTestingDisk =
-      condition === 'recovering' &&
-      (healthyMs >= this.#probationMs / 2 || this.#participation === REPLICA_ONLY)
+      condition === 'recovering' && (progress >= 1 / 2 || this.#participation === REPLICA_ONLY)
     return isTestingDisk ? REPLICA_ONLY : WITHDRAWN
   }
 
@@ -183,11 +175,7 @@ export class DiskFailover {
     // A full primary is refusing writes. One that was blocked may have been replaced, and must not take over again.
     const isUrgent = this.#participation === UNRESTRICTED && (this.#disk.isFull || this.monitor.hasBlocked)
     if (nowMs < this.#graceEndMs && !isUrgent) return
-    if (this.#returnedMs !== undefined) {
-      const isRelapse = nowMs - this.#returnedMs < RELAPSE_MS
-      this.#probationMs = isRelapse ? Math.min(2 * this.#probationMs, PROBATION_MS_MAX) : PROBATION_MS_MIN
-      this.#returnedMs = undefined
-    }
+    this.#probation.onDemoted(nowMs)
     this.#participation = target
     const { directory, isFull } = this.#disk
     const consequence = target === WITHDRAWN ? 'stores no writes' : 'is not a primary'
@@ -203,7 +191,7 @@ export class DiskFailover {
     const isHealthy = this.monitor.condition === 'ok'
     this.#participation = REPLICA_ONLY
     this.#announce()
-    if (isHealthy) this.#returnedMs = nowMs
+    if (isHealthy) this.#probation.onReturned(nowMs)
     // An election would fetch the missed writes too, but clients would have to wait for it.
     const isBehind = copies.laggingCount + copies.missingCount > 0 && !roles.roles.includes(NO_PRIMARY)
     if (target !== UNRESTRICTED || isBehind) return

@@ -16,7 +16,7 @@ import {
   NO_MESH_ID,
   type StateMember,
 } from '../../gossip/index.ts'
-import type { OnError } from '../assertion.ts'
+import { assertionFailed, type OnError } from '../assertion.ts'
 import { differingDirectives } from '../config/index.ts'
 import { type PlacementMode, parsePlacementMode } from '../config/placement-mode.ts'
 import { isShardedEpoch } from '../placement/epoch.ts'
@@ -37,7 +37,8 @@ import { EXCLUDED_NODES, encodeExcludedNodes, isProcessExcluded } from './exclud
 import { GroupAssignments, placementMembersOf, withGroups } from './group-assignments.ts'
 import type { ListedMember, MemberList } from './member-list.ts'
 import { decodePreference, PREFERRED_PRIMARY, type Preference } from './preferred-primary.ts'
-import { gossipLabel, type MeshSettings } from './settings.ts'
+import type { Fitness } from './primary-ranking.ts'
+import { gossipLabel, type MeshSettings, priorityOf } from './settings.ts'
 
 export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
   /** External lease that picks the surviving side of a partition, if the split-brain strategy uses one. */
@@ -281,6 +282,16 @@ export class MeshMembers {
     return this.#edgeMemberList?.preferredId ?? this.preference?.id ?? ''
   }
 
+  fitnessOf(id: string): Fitness {
+    return {
+      // Without a disk, a node that cannot be a primary soon stops being an owner, or is about to catch up.
+      isUnfit: this.#deps.node.disk !== null && !this.peerStatuses.mayBePrimary(id),
+      isSlow: this.peerStatuses.isSlow(id),
+      isPreferred: id === this.preferredId,
+      priority: priorityOf(this.agreed.get(id)?.roles ?? []),
+    }
+  }
+
   /** Whether the member has given up its slots because of its disk. */
   isExcluded(id: string): boolean {
     if (this.#edgeMemberList !== undefined) return this.#edgeMemberList.members.get(id)?.isExcluded === true
@@ -370,6 +381,7 @@ export class MeshMembers {
 
   /** Applies a member list from a data node. On an edge node this replaces all gossip events. */
   applyMemberList(list: MemberList): void {
+    if (!this.#settings.isEdge) assertionFailed('A data node must learn of members only through gossip.')
     for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#onEvicted(id)
     this.#edgeMemberList = list
     this.#deps.onListedEpoch(list.epoch)
@@ -518,6 +530,9 @@ export class MeshMembers {
 
   #nodeMeta(): Buffer {
     const { client, httpPort, httpsPort, configHashes, name } = this.#settings
+    const { hasResigned, hasSteppedDown } = this
+    if (this.isReady && (hasResigned || hasSteppedDown))
+      assertionFailed('A node that has stepped down must not be ready.', { hasResigned, hasSteppedDown })
     return encodeNodeMeta({
       clientPort: client.port || this.#deps.node.port,
       httpPort,
@@ -525,7 +540,7 @@ export class MeshMembers {
       httpsPort,
       isReady: this.isReady,
       disk: this.peerStatuses.localDisk,
-      isSeedless: (this.isReady || this.hasSteppedDown) && !this.membership.hasSeeds,
+      isSeedless: (this.isReady || hasSteppedDown) && !this.membership.hasSeeds,
       isSlow: this.peerStatuses.isLocalSlow,
       host: client.host,
       name,
@@ -645,9 +660,14 @@ export class MeshMembers {
   onAgreed(): void {
     this.groups.onMembers(this.agreed.values())
     this.#deps.beforePlacement()
+    const previous = this.placement
     const placement = this.#placementOf()
-    if (placement.fingerprint !== this.placement.fingerprint) {
-      this.#deps.onPlacement(this.placement, placement)
+    if (placement.fingerprint !== previous.fingerprint) {
+      this.#deps.onPlacement(previous, placement)
+      if (this.placement !== previous)
+        assertionFailed(
+          'A listener must not change the placement, which would be overwritten by an older one.',
+        )
       this.placement = placement
     }
     // A node without slots has nothing to catch up with.

@@ -17,7 +17,7 @@ export interface Preference {
   /** The process generation of the node. */
   readonly generation: number
   readonly reason: FailoverReason
-  /** The number of consecutive automatic moves up to this one. It determines the cooldown before the next. */
+  /** The number of consecutive automatic moves up to this one. It determines the probation before the next. */
   readonly streak: number
 }
 

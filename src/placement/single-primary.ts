@@ -7,8 +7,10 @@
  * replica-priority, or it is in a data center, zone or host with too few copies. Weights are ignored, since each owner
  * holds everything. The other members are standbys, which hold no data and forward requests until an owner is removed.
  */
+
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { Placement, type PlacementMember } from './placement.ts'
+import { comparePriorities } from './priority.ts'
 import { crowdingScore } from './topology.ts'
 
 /** `members` must be ordered oldest first. */
@@ -35,15 +37,13 @@ function singlePrimaryOwners(
   members: readonly PlacementMember[],
   replicationFactor: number,
 ): PlacementMember[] {
-  const ranked = members.filter(({ weight }) => weight > 0).sort((a, b) => priorityOf(a) - priorityOf(b))
+  const ranked = members
+    .filter(({ weight }) => weight > 0)
+    .sort((a, b) => comparePriorities(a.priority ?? 1, b.priority ?? 1))
   const copies = Math.min(replicationFactor, ranked.length)
   const chosen: PlacementMember[] = []
   while (chosen.length < copies) chosen.push(nextOwner(ranked, chosen))
   return ranked.filter((member) => chosen.includes(member))
-}
-
-function priorityOf({ priority = 1 }: PlacementMember): number {
-  return priority || Number.MAX_SAFE_INTEGER
 }
 
 /** Returns the first member in the data center with the fewest copies, preferring the zone and host with the fewest. */

@@ -11,8 +11,8 @@
  *
  * Against flapping:
  * - The role never moves back merely because the former primary has recovered.
- * - A primary that was chosen automatically stays for a minute, and twice as long after each further move, up to an
- *   hour. A stalled one stays for a quarter of that and a minute at most, because nothing is served meanwhile.
+ * - After an automatic move, the replicas are on probation (membership/probation.ts). The number of moves is part of the
+ *   mesh-wide preference, because a different node may make the next one.
  * - A primary that an operator chose, by a failover or by replica-priority, may be up to 250 ms from a quorum. The
  *   clients may be next to it.
  * - Time by which the replica's own ticks are late does not count toward the 5 s. On starved machines an election can
@@ -25,8 +25,10 @@
  */
 import { takingOver } from '../../log/failover-messages.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
+import { compareFitness } from '../../membership/primary-ranking.ts'
+import { isRelapse, probationMs } from '../../membership/probation.ts'
 import type { MeshServices } from '../../membership/services.ts'
-
+import { comparePriorities } from '../../placement/priority.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { CommitTimes } from './commit-times.ts'
 import { type Failover, SIGNIFICANT_DIFFERENCE_MS } from './failover.ts'
@@ -47,9 +49,6 @@ const STAGGER_MS = 2000
 const EXCESSIVE_COMMIT_MS = 250
 /** A replica with a longer commit time would do no better than a stalled primary. */
 const USABLE_COMMIT_MS = 1000
-const COOLDOWN_MS_MIN = 60_000
-const COOLDOWN_MS_MAX = 3_600_000
-const STALLED_COOLDOWN_SHARE = 1 / 4
 const UNSTABLE_WINDOW_MS = 600_000
 
 export class AutomaticFailover {
@@ -104,17 +103,17 @@ export class AutomaticFailover {
     const isRepeated =
       processKey === this.#replaced.processKey && nowMs - this.#replaced.atMs < UNSTABLE_WINDOW_MS
     this.#replaced = { processKey, atMs: nowMs }
-    // The role does not move, so there is no cooldown: this node may itself be a poor choice.
+    // The role does not move, so there is no probation: this node may itself be a poor choice.
     if (isRepeated && members.agreed.has(id) && members.preferredId !== selfId && !this.#isOutranked(id))
       failover.takeOver({ reason: 'unstable', streak: 0, isForced: true }, () => {})
   }
 
   /** The node with the best log is elected whatever its priority, and then hands over. */
   #isOutranked(failedId: string): boolean {
-    const { failover, roles, selfId } = this.#deps
+    const { members, roles, selfId } = this.#deps
+    const own = members.fitnessOf(selfId)
     return roles.table.members.some(
-      (id) =>
-        id !== failedId && roles.mayBePrimary(id) && failover.priorityOf(id) < failover.priorityOf(selfId),
+      (id) => id !== failedId && roles.mayBePrimary(id) && compareFitness(members.fitnessOf(id), own) < 0,
     )
   }
 
@@ -129,18 +128,18 @@ export class AutomaticFailover {
       return
     }
     this.#problemSinceMs ??= nowMs
-    const streak = this.#streakOf(primaryId, nowMs)
-    const dueMs = Math.max(
-      this.#problemSinceMs + PROBLEM_DURATION_MS,
-      failover.changedMs + cooldownMs(problem, streak),
-    )
+    const streak = this.#streakOf(primaryId, problem, nowMs)
+    const waitMs = streak === 0 ? 0 : probationMs(`${problem}-primary`, streak - 1)
+    // A replica that has just acted gets time to finish.
+    const sinceMs = Math.max(this.#problemSinceMs, failover.changedMs)
+    const dueMs = Math.max(sinceMs + PROBLEM_DURATION_MS, failover.changedMs + waitMs)
     if (nowMs < dueMs + STAGGER_MS * failover.candidateIds.indexOf(selfId)) return
     this.#problemSinceMs = undefined
     this.#takeOver(primaryId, problem, streak + 1)
   }
 
   #problemOf(primaryId: string, noiseMs: number): Problem | undefined {
-    const { failover, members, selfId } = this.#deps
+    const { members, selfId } = this.#deps
     const primary = this.#times.of(primaryId)
     if (primary === undefined) return undefined
     const { commitMs } = this.#times.own
@@ -149,16 +148,18 @@ export class AutomaticFailover {
     if (primary.commitMs <= limitMs) return undefined
     const { preference } = members
     const wasRequested = preference?.id === primaryId && preference.reason === 'manual'
-    const isChosen = wasRequested || failover.priorityOf(primaryId) < failover.priorityOf(selfId)
+    const isChosen =
+      wasRequested ||
+      comparePriorities(members.fitnessOf(primaryId).priority, members.fitnessOf(selfId).priority) < 0
     return !isChosen || primary.commitMs > EXCESSIVE_COMMIT_MS || primary.localMs > limitMs
       ? 'slow'
       : undefined
   }
 
   /** The number of recent automatic moves that led to this primary. */
-  #streakOf(primaryId: string, nowMs: number): number {
+  #streakOf(primaryId: string, problem: Problem, nowMs: number): number {
     const { failover, members } = this.#deps
-    const isRecent = nowMs - failover.changedMs < 2 * COOLDOWN_MS_MAX
+    const isRecent = isRelapse(`${problem}-primary`, nowMs - failover.changedMs)
     return isRecent && members.preference?.id === primaryId ? members.preference.streak : 0
   }
 
@@ -167,7 +168,7 @@ export class AutomaticFailover {
     const name = eventLog.names.of(primaryId)
     const primaryMs = this.#times.of(primaryId)!.commitMs
     const ownMs = Math.round(this.#times.own.commitMs)
-    // Such a primary may never finish replaying its hints.
+    // This node may never catch up with such a primary.
     const isForced = reason === 'stalled' || primaryMs > EXCESSIVE_COMMIT_MS
     node.idleMode.end()
     failover.takeOver({ reason, streak, isForced }, (refusal) => {
@@ -176,10 +177,4 @@ export class AutomaticFailover {
       eventLog.report(refusal === undefined ? 'notice' : 'verbose', 'automatic-failover', text, fields)
     })
   }
-}
-
-function cooldownMs(problem: Problem, streak: number): number {
-  if (streak === 0) return 0
-  const fullMs = Math.min(COOLDOWN_MS_MAX, COOLDOWN_MS_MIN * 2 ** (streak - 1))
-  return problem === 'stalled' ? Math.min(COOLDOWN_MS_MIN, fullMs * STALLED_COOLDOWN_SHARE) : fullMs
 }

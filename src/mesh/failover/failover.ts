@@ -29,8 +29,8 @@ import {
   type FailoverReason,
   PREFERRED_PRIMARY,
 } from '../../membership/preferred-primary.ts'
+import { compareFitness } from '../../membership/primary-ranking.ts'
 import type { MeshServices } from '../../membership/services.ts'
-import { priorityOf } from '../../membership/settings.ts'
 import { peersForMajority } from '../../placement/majority.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { FailoverResult } from '../../session/mesh-interface.ts'
@@ -77,7 +77,7 @@ export const SIGNIFICANT_DIFFERENCE_MS = 20
 const POLL_INTERVAL_MS = 10
 /** Shorter than any failover timeout, so an isolated target loses its quorum before it stops waiting for the primary. */
 const CHECK_TTL_MS = 200
-/** Measured from the start of a takeover: the limits for the owners' replies, for hint replay, and for the election. */
+/** Measured from the start of a takeover: the limits for the owners' replies, for catching up, and for the election. */
 const CHECK_TIMEOUT_MS = 2000
 const CATCH_UP_TIMEOUT_MS = 4000
 const TAKEOVER_TIMEOUT_MS = 7000
@@ -168,20 +168,17 @@ export class Failover {
     eventLog.report(level, 'failover', newPreferredPrimary(name, reason), { nodes: [name], reason })
   }
 
-  /** The replicas that could become the primary, best first: by replica-priority, then commit time, then rank. */
+  /** The replicas that could become the primary, best first. Among equals, the shorter commit time wins. */
   get candidateIds(): string[] {
-    const { roles } = this.#deps
+    const { members, roles } = this.#deps
     const slownessOf = (id: string): number =>
       Math.floor((this.commitTimes.of(id)?.commitMs ?? 0) / SIGNIFICANT_DIFFERENCE_MS)
     return roles
       .ownersOf(0)
       .filter((id) => id !== roles.primaryId(0) && this.#isEligible(id))
-      .sort((a, b) => this.priorityOf(a) - this.priorityOf(b) || slownessOf(a) - slownessOf(b))
-  }
-
-  /** A member's replica-priority as a sort key, in which 0 comes last. */
-  priorityOf(id: string): number {
-    return priorityOf(this.#deps.members.agreed.get(id)?.roles ?? []) || Number.MAX_SAFE_INTEGER
+      .sort(
+        (a, b) => compareFitness(members.fitnessOf(a), members.fitnessOf(b)) || slownessOf(a) - slownessOf(b),
+      )
   }
 
   get #meshRefusal(): string | undefined {

@@ -11,8 +11,7 @@
  *    owners. A long command is not an outage, because it would follow the role.
  * 2. The node announces this through gossip, so that all nodes rank it alike: after the other owners of each slot. It
  *    remains a replica, and is the primary if no other owner can be. Slow nodes keep their relative order.
- * 3. It regains its rank after 20 s without a symptom. If it is slow again within five minutes, it waits twice as long,
- *    up to 80 s, which outlasts the gaps of a job that runs every minute.
+ * 3. It regains its rank after a probation (membership/probation.ts).
  * 4. In either mode, an owner is also slow if for 5 s it has a slow link, but no links to a majority. Its relayed
  *    handshakes time out, so the majority has replaced it, while its neighbors would keep sending it their requests.
  * 5. Fast links to a majority are not enough, because each slot has its own quorum. A node is also slow if for 10 s it
@@ -23,6 +22,7 @@
  * A announces that it is slow, and B keeps them until the quota has been raised.
  */
 import type { MeshEventLog } from '../../membership/event-log.ts'
+import { Probation } from '../../membership/probation.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { majorityOf } from '../../placement/majority.ts'
 
@@ -41,25 +41,20 @@ const SLOW_LINKS_AFTER_MS = 2 * SLOW_AFTER_MS
 const PAUSE_MS_MIN = 700
 const OUTAGES_MAX = 3
 const OUTAGE_GAP_MS_MAX = 20_000
-const RECOVERY_MS_MIN = 20_000
-const RECOVERY_MS_MAX = 80_000
-const RELAPSE_WINDOW_MS = 300_000
 
 type Connectivity = 'fast' | 'slow' | 'lost'
 
 export class SlowOwner {
   readonly #deps: SlowOwnerDeps
+  readonly #probation = new Probation('slow-node')
   #lastFastMs = 0
   #lastFastQuorumsMs = 0
-  #lastSymptomMs = Number.NEGATIVE_INFINITY
   #lastTickMs = 0
   #cutOffMs = 0
   #cutOffUntilMs = Number.NEGATIVE_INFINITY
   #outages = 0
   #wasLost = false
   #lastOutageMs = Number.NEGATIVE_INFINITY
-  #recoveryMs = RECOVERY_MS_MIN
-  #recoveredMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: SlowOwnerDeps) {
     this.#deps = deps
@@ -78,10 +73,10 @@ export class SlowOwner {
     const areSamplesStale = node.idleMode.isOn || lateMs >= PAUSE_MS_MIN
     if (connectivity !== 'slow' || areSamplesStale) this.#lastFastMs = nowMs
     if (!hasSlowQuorum || areSamplesStale) this.#lastFastQuorumsMs = nowMs
-    if (connectivity === 'slow' || hasSlowQuorum) this.#lastSymptomMs = nowMs
+    if (connectivity === 'slow' || hasSlowQuorum) this.#probation.onSymptom(nowMs)
     if (nowMs - this.#lastOutageMs >= OUTAGE_GAP_MS_MAX) this.#outages = 0
     const isSlow = peerStatuses.isLocalSlow
-      ? nowMs - this.#lastSymptomMs < this.#recoveryMs
+      ? this.#probation.progressAt(nowMs) < 1
       : this.#outages >= OUTAGES_MAX ||
         nowMs - this.#lastFastMs >= SLOW_AFTER_MS ||
         nowMs - this.#lastFastQuorumsMs >= SLOW_LINKS_AFTER_MS
@@ -95,7 +90,7 @@ export class SlowOwner {
     const totalMs = this.#cutOffMs + (this.#isCutOff ? elapsedMs : -elapsedMs)
     this.#lastTickMs = nowMs
     this.#cutOffMs = Math.max(0, Math.min(SLOW_AFTER_MS, totalMs))
-    if (totalMs > SLOW_AFTER_MS) this.#cutOffUntilMs = nowMs + this.#recoveryMs
+    if (totalMs > SLOW_AFTER_MS) this.#cutOffUntilMs = nowMs + this.#probation.lengthMs
   }
 
   get #isCutOff(): boolean {
@@ -120,10 +115,8 @@ export class SlowOwner {
 
   #setSlow(isSlow: boolean, nowMs: number): void {
     if (isSlow === this.#deps.peerStatuses.isLocalSlow) return
-    if (isSlow) {
-      const isRelapse = nowMs - this.#recoveredMs < RELAPSE_WINDOW_MS
-      this.#recoveryMs = isRelapse ? Math.min(RECOVERY_MS_MAX, 2 * this.#recoveryMs) : RECOVERY_MS_MIN
-    } else this.#recoveredMs = nowMs
+    if (isSlow) this.#probation.onDemoted(nowMs)
+    else this.#probation.onReturned(nowMs)
     this.#announce(isSlow)
   }
 
@@ -131,7 +124,7 @@ export class SlowOwner {
     // Links that close just after a pause belong to the same outage.
     if (nowMs - this.#lastOutageMs >= PAUSE_MS_MIN) this.#outages++
     this.#lastOutageMs = nowMs
-    this.#lastSymptomMs = nowMs
+    this.#probation.onSymptom(nowMs)
   }
 
   /** The quality of the links to the nearest majority of the owners. */

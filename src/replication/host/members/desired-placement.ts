@@ -20,7 +20,8 @@
  * eight other nodes is never used: the two other members of its group simply sync the new process.
  */
 import type { MeshMembers } from '../../../membership/members.ts'
-import { priorityOf, weightOf } from '../../../membership/settings.ts'
+import { compareFitness, type Fitness } from '../../../membership/primary-ranking.ts'
+import { weightOf } from '../../../membership/settings.ts'
 import type { MeshContext } from '../../ownership/context.ts'
 import { type Configuration, type Descriptor, membersOf } from '../../raft/descriptor.ts'
 import type { Membership } from '../../raft/host.ts'
@@ -33,13 +34,6 @@ export interface DesiredPlacementDeps extends Pick<MeshContext, 'clock' | 'node'
   readonly members: MeshMembers
   readonly shards: ShardMap
   linkedMember(nodeId: NodeId): Member | undefined
-}
-
-/** How well a node is suited to be a primary. */
-interface Fitness {
-  readonly isUnfit: boolean
-  readonly isSlow: boolean
-  readonly priority: number
 }
 
 const JOINING: readonly string[] = ['joining', 'weakly-up']
@@ -213,24 +207,8 @@ export class DesiredPlacement {
   }
 
   #fitnessOf(id: NodeId): Fitness {
-    const known = this.#fitness.get(id)
-    if (known !== undefined) return known
-    const { members, node } = this.#deps
-    const priority = priorityOf(members.agreed.get(id)?.roles ?? []) || Number.MAX_SAFE_INTEGER
-    const fitness = {
-      // A node with a disk stays an owner while it shuts down, and while its disk is bad.
-      isUnfit: node.disk !== null && !members.peerStatuses.mayBePrimary(id),
-      isSlow: members.peerStatuses.isSlow(id),
-      priority: id === members.preferredId ? 0 : priority,
-    }
-    this.#fitness.set(id, fitness)
+    let fitness = this.#fitness.get(id)
+    if (fitness === undefined) this.#fitness.set(id, (fitness = this.#deps.members.fitnessOf(id)))
     return fitness
   }
-}
-
-/** The better primary comes first. */
-function compareFitness(a: Fitness, b: Fitness): number {
-  return (
-    Number(a.isUnfit) - Number(b.isUnfit) || Number(a.isSlow) - Number(b.isSlow) || a.priority - b.priority
-  )
 }
