@@ -67,6 +67,15 @@ export interface ReplicationListeners
   onCaughtUp(): void
 }
 
+/** This primary's attempt to hand over to a newly preferred node. */
+interface Handover {
+  readonly nodeId: string
+  readonly untilMs: number
+  /** The end of the log when the attempt began. */
+  readonly index: number
+  isTransferStarted: boolean
+}
+
 /** How long a primary keeps trying to hand over to a newly preferred node, before that is left to the shard's own backoff. */
 const HANDOVER_TIMEOUT_MS = 5000
 
@@ -101,7 +110,7 @@ export class MeshReplication implements ReplicationCore {
   #shards: readonly Shard[] = []
   #shardIds = new Set<ShardId>()
   readonly #outOfMemory = { count: 0, excessBytes: 0 }
-  #handover: { readonly nodeId: string; readonly untilMs: number } | undefined
+  #handover: Handover | undefined
 
   constructor(deps: ReplicationDeps, listeners: ReplicationListeners) {
     const { handlers, members, node, pool, selfId } = deps
@@ -327,8 +336,9 @@ export class MeshReplication implements ReplicationCore {
 
   onPreferred(nodeId: string): void {
     const { clock, selfId } = this.#deps
-    this.#handover =
-      nodeId === selfId ? undefined : { nodeId, untilMs: clock.monotonicMs() + HANDOVER_TIMEOUT_MS }
+    const untilMs = clock.monotonicMs() + HANDOVER_TIMEOUT_MS
+    const index = this.host.shards.sole?.state.log.lastIndex ?? 0
+    this.#handover = nodeId === selfId ? undefined : { nodeId, untilMs, index, isTransferStarted: false }
     this.#deps.wake()
   }
 
@@ -389,12 +399,12 @@ export class MeshReplication implements ReplicationCore {
 
   /** Called at the end of each event loop iteration, before the replies to forwarded requests are sent. */
   flush(): void {
-    if (this.#handover !== undefined) this.#handOver(this.#handover)
     for (const shard of this.host.shards.all) {
       if (shard.primary === null) continue
       shard.primary.hasLeaseHolders = this.leases.count > 0
       this.#resignIfUnfit(shard)
     }
+    if (this.#handover !== undefined) this.#handOver(this.#handover)
     this.host.flush()
     this.#roleTracker.flush()
   }
@@ -406,13 +416,16 @@ export class MeshReplication implements ReplicationCore {
   }
 
   /** An operator is waiting, so this skips the tenure and the backoff of the shard's own transfers. */
-  #handOver({ nodeId, untilMs }: { nodeId: string; untilMs: number }): void {
+  #handOver(handover: Handover): void {
     const { clock, members } = this.#deps
     const shard = this.host.shards.sole
-    const target = this.host.links.memberAt(nodeId)
+    const target = this.host.links.memberAt(handover.nodeId)
     this.batches.propose()
-    const isOver = members.preferredId !== nodeId || !shard?.primary || clock.monotonicMs() >= untilMs
-    if (isOver || (target !== undefined && shard.primary!.transferTo(target))) this.#handover = undefined
+    if (members.preferredId !== handover.nodeId || !shard?.primary) this.#handover = undefined
+    else if (clock.monotonicMs() >= handover.untilMs) {
+      this.#handover = undefined
+      if (shard.primary.isStuckBefore(handover.index)) shard.stepDown()
+    } else if (target !== undefined) handover.isTransferStarted ||= shard.primary.transferTo(target)
   }
 
   /** A node with a disk stays a voter when it shuts down, or when its disk is bad. Neither can wait for the end of a backoff. */

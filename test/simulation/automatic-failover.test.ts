@@ -121,14 +121,12 @@ test('an unstable primary does not get the role back, although one replica has n
   assert.equal(send(mesh, successor, 'SET key value'), 'OK')
 })
 
-// A leadership transfer needs a replica that the primary knows to be caught up (docs/internals/consensus.md).
-test('a responsive primary whose writes never commit is reported as stalled, but is replaced only once it can hand over', () => {
+test('a responsive primary whose writes never commit is replaced, although it cannot hand over', () => {
   const { mesh, other, primary, writeFor } = createFixture()
-  const resume = ignoreMessages(mesh.nodes[primary]!, ({ type }) => type === 'ack')
-  writeFor(15_000)
-  assert.deepEqual([new Set(moveReasons(mesh)), primaryOf(mesh)], [new Set(['stalled']), primary])
-  resume()
-  runUntil(mesh, 'the role has moved', () => ![-1, primary].includes(primaryOf(mesh)))
+  ignoreMessages(mesh.nodes[primary]!, ({ type }) => type === 'ack')
+  writeFor(16_000)
+  assert.deepEqual(moveReasons(mesh), ['stalled'])
+  assert.ok(![-1, primary].includes(primaryOf(mesh)), 'another node is the primary')
   assert.equal(send(mesh, other, 'SET k v'), 'OK')
 })
 

@@ -237,6 +237,15 @@ export class Primary implements Appender, MemberHealth {
     return true
   }
 
+  /**
+   * Whether this primary has failed to commit an old entry, and may step down. A transfer needs acks, so that is its only way to
+   * make room for another, as with CheckQuorum in etcd. It stays while a sync advances, which may be what the commit waits for.
+   */
+  isStuckBefore(index: number): boolean {
+    if (this.#state.log.commitIndex >= index || this.hasLeaseHolders) return false
+    return [...this.#followers.values()].every(({ advancingSync }) => advancingSync === null)
+  }
+
   /** The acks of a member that is gone no longer count, because a forced election may be replacing it. */
   matchIndexOf(member: Member): number {
     const { host } = this.#state
