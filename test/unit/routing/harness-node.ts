@@ -8,6 +8,7 @@ import { Args } from '../../../resp/index.ts'
 import { Config } from '../../../src/config/index.ts'
 import { Log } from '../../../src/log/log.ts'
 import type { MeshMembers } from '../../../src/membership/members.ts'
+import type { Fitness } from '../../../src/membership/primary-ranking.ts'
 import { CoreEvents, type CoreObservers } from '../../../src/mesh/core-events.ts'
 import { MeshReplication } from '../../../src/mesh/replication.ts'
 import { MeshRouting } from '../../../src/mesh/routing.ts'
@@ -320,6 +321,7 @@ export class HarnessNode {
       clientAddressOf: (id: string) => `${id}:6379`,
       lastHeartbeatMs: () => 0,
       notePossibleLoss() {},
+      fitnessOf: (): Fitness => ({ isUnfit: false, isSlow: false, isPreferred: false, priority: 100 }),
       peerStatuses: {
         get: (id: string) => ({ isAlive: isAlive(id) }),
         mayBePrimary: isAlive,
