@@ -302,7 +302,9 @@ test('the disk of a damaged replica gets only the part of an entry that its memo
   scene.runFor(100)
   store.remove('\0list')
   scene.mesh.world.cut(scene.mesh.addresses[replica]!, scene.mesh.addresses[primary]!)
-  scene.call(primary, 'MULTI', 'RPUSH list b', 'SET later 1', 'EXEC')
+  // `call` would report the damage as a fault if this replica got the entry before the reply.
+  const client = scene.connect(primary)
+  for (const request of ['MULTI', 'RPUSH list b', 'SET later 1', 'EXEC']) client.send(request)
   scene.runFor(100)
   assert.equal(counters.entriesNotApplied, 1)
   scene.restart(replica)
