@@ -64,7 +64,7 @@ test('detects weak secrets, mismatched tokens and settings, closed ports and a b
   })
   const second = await mesh.add({
     http: false,
-    tombstonesMinAge: 99_999,
+    suspectTimeout: 1500,
     protectedMode: false,
     bind: '0.0.0.0',
     advertise: '127.0.0.1',
@@ -75,7 +75,7 @@ test('detects weak secrets, mismatched tokens and settings, closed ports and a b
     flags,
     1,
     /warning ports .* HTTP port of node-2/,
-    /problem settings node-1 and node-2 differ in tombstones-min-age/,
+    /problem settings node-1 and node-2 differ in suspect-timeout/,
     /node-2: other machines can use the client port without a password/,
     /node-3: requirepass has fewer than 12 characters/,
     /node-3: http-token is the same as mesh-secret/,
