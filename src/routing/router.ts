@@ -564,6 +564,7 @@ export class Router implements RequestRouter {
       const address = this.settings.clientAddressOf(peerId, session)
       if (address !== undefined) return this.#refuse(session, `MOVED ${slot} ${address}`)
     }
+    if (session.isReadonly && spec.mayWrite(args)) session.isReadonly = false
     // Writes wait for a replica that holds a lease, but never for a cache.
     const isFill = this.#isCacheMiss(session, spec, args)
     if (!isFill && !session.isReadonly && this.leaseReads.tryAdmit(session, spec, args)) return true

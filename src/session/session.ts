@@ -126,7 +126,12 @@ export class Session {
   movingEndpoint: MovingEndpoint | undefined = undefined
   /** Set by REPLCONF RDB-ONLY: SYNC sends only the snapshot, without a replication stream. */
   wantsSnapshot = false
-  /** Set by READONLY: this node may serve reads as a replica. See `acceptsStaleReads`. */
+  /**
+   * Set by READONLY: this node may serve reads as a replica. See `acceptsStaleReads`.
+   *
+   * A forwarded write clears it. Such a client takes this node for the primary, as a cluster client with an outdated slot map does,
+   * and does not expect stale reads. Redis would correct it with -MOVED.
+   */
   isReadonly = false
   /** Requests forwarded by another node for its client: run here or refused, never forwarded again. */
   isProxied = false

@@ -20,6 +20,8 @@ export interface ClientOptions {
   readonly member: MeshMember
   /** Sent first on each connection. */
   readonly setup: readonly Request[]
+  /** Sent before each request. */
+  readonly prefix?: Request | undefined
   readonly requests: ReturnType<Session['clientOptions']>
   /** Resolves with the number of requests to send next, in one pipeline. Zero ends the client. */
   nextBatch(): Promise<number>
@@ -69,7 +71,7 @@ export class Client {
   }
 
   async #send(connection: Connection, args: Request): Promise<void> {
-    const { member, name, requests } = this.#options
+    const { member, name, prefix, requests } = this.#options
     const history = this.#history
     const isWrite = isWriteRequest(args)
     const operation: Operation = {
@@ -85,6 +87,7 @@ export class Client {
       reply: undefined,
     }
     requests.onSend?.(operation)
+    if (prefix !== undefined) void connection.send(prefix)
     const reply = await connection.send(args)
     const { nowMs } = history
     try {

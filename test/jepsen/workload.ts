@@ -23,6 +23,7 @@ const FEATURES: readonly Feature[] = ['scripts', 'multi', 'watch', 'delete', 'po
 
 interface Consistency {
   readonly setup: readonly Request[]
+  readonly prefix?: Request
   /** The levels to which the checker holds the client. */
   readonly checkedAs: Levels
 }
@@ -35,7 +36,9 @@ const QUORUM: Consistency = {
 const DEFAULT: Consistency = { setup: [], checkedAs: { readLevel: 'one', writeLevel: 'quorum' } }
 /** Held to guarantees that it has turned off. */
 const WEAK: Consistency = {
-  setup: [['READONLY'], ['MESH', 'CONSISTENCY', 'READ', 'one', 'WRITE', 'one']],
+  setup: [['MESH', 'CONSISTENCY', 'READ', 'one', 'WRITE', 'one']],
+  // Each forwarded write ends it.
+  prefix: ['READONLY'],
   checkedAs: QUORUM.checkedAs,
 }
 
@@ -119,7 +122,7 @@ export class Workload {
     if (unread.length > 0) history.addProblem(`${unread.length} keys could not be read at the end`)
   }
 
-  #runClient(member: MeshMember, { checkedAs, setup }: Consistency, pipeline: number): Promise<void> {
+  #runClient(member: MeshMember, { checkedAs, prefix, setup }: Consistency, pipeline: number): Promise<void> {
     const session = new Session(checkedAs, (attempt) => {
       this.#history.attempts.push(attempt)
       this.#followUps.onAttempt(attempt)
@@ -134,7 +137,7 @@ export class Workload {
     const requests = session.clientOptions(() => {
       for (const plan of this.#nextPlans(session, checkedAs)) session.queue(plan)
     })
-    return new Client({ name, member, setup, requests, nextBatch }, this.#history).run()
+    return new Client({ name, member, setup, prefix, requests, nextBatch }, this.#history).run()
   }
 
   #nextPlans(session: Session, { readLevel }: Levels): Plan[] {

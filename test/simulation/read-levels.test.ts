@@ -6,7 +6,7 @@ import test from 'node:test'
 import { lookUpOwners } from '../../src/mesh/management/key-owners.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { createClientFixture } from './client-fixture.ts'
-import { runUntil } from './data-helpers.ts'
+import { ignoreMessages, runUntil } from './data-helpers.ts'
 
 const KEYS = Array.from({ length: 20 }, (_, number) => `key${number}`)
 
@@ -27,6 +27,24 @@ test('a read level above ONE overrides READONLY, even in a pipeline', () => {
     assert.deepEqual(requests.map(client.take), [...values, `[${values.join(', ')}]`])
   }
 })
+
+// If the primary dies between two requests, the Cluster client of ioredis keeps its slot map until it gets -MOVED. It then sends
+// reads and writes to random nodes, on the connections that it has opened with READONLY.
+for (const [name, write] of [
+  ['a write', ['SET other 1']],
+  ['a transaction', ['MULTI', 'SET other 1', 'EXEC']],
+] as const) {
+  test(`after forwarding ${name}, a READONLY connection gets no stale reads`, () => {
+    const { at, mesh, primary, replica } = createClientFixture()
+    const client = at(replica)
+    ignoreMessages(mesh.nodes[replica]!, ({ type }) => type === 'append')
+    assert.equal(at(primary).call('SET key new'), '+OK')
+    assert.deepEqual(['READONLY', 'GET key'].map(client.call), ['+OK', '(nil)'])
+    for (const request of write) client.call(request)
+    assert.equal(client.call('GET key'), '"new"')
+    assert.deepEqual(['READONLY', 'GET key'].map(client.call), ['+OK', '(nil)'])
+  })
+}
 
 test('a write still in flight to the replicas is not reported as missing there', () => {
   const { at, mesh, primary, replica } = createClientFixture()

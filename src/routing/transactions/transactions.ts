@@ -142,6 +142,7 @@ export class Transactions {
     const { node, queued } = this.#deps
     // Keys may have been watched here until their slots moved. Only the new primary knows whether they have changed since.
     node.watches.makeRemote(session)
+    if (session.isReadonly && mayWrite(transaction)) session.isReadonly = false
     const { needsSession } = queued
     new ForwardedTransaction(this.#deps, session, transaction, slot, needsSession)
     this.#drop(session)
