@@ -82,8 +82,10 @@ function interruptHandover(placement: string): BadDiskFixture {
   const { fixture, forceLeave } = besideHungDisk(4, placement)
   const { mesh } = fixture
   const isMissing = (): boolean => [0, 3].some((number) => mesh.nodes[number]!.mesh.core.missingCount > 0)
+  // A standby could catch up from the log before it notices that it lacks a copy.
+  const isCopying = (): boolean => placement === 'single-primary' || isMissing()
   const resumers = [0, 3].map((number) =>
-    ignoreMessages(mesh.nodes[number]!, ({ type }) => type === 'sync' || (type === 'append' && isMissing())),
+    ignoreMessages(mesh.nodes[number]!, ({ type }) => type === 'sync' || (type === 'append' && isCopying())),
   )
   assert.match(forceLeave('n1'), /is handing over its keys/)
   fixture.runFor(1000)

@@ -125,8 +125,7 @@ test('a killed, partitioned or frozen node, or a lost majority, produces only a 
     'n0 and n1 do not respond: 2 of 3 nodes are gone, no reads or writes until at least one returns',
     waitingFor('n0', 'n1'),
     'most copies of the data are gone, so the mesh continues from the best remaining one, on n2: acknowledged writes may have been lost',
-    'this node is serving again after _ s',
-    'n0 and n1 are back after _ s',
+    'n0 and n1 are back after _ s: all keys can be read and written again',
   ])
   assert.deepEqual(mesh.faults, [])
 })

@@ -66,7 +66,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a transfer despite leases',
-    edits: [['primary/primary.ts', ' || this.hasLeaseHolders', '']],
+    edits: [['primary/primary.ts', 'isTakeOverSent || this.hasLeaseHolders', 'isTakeOverSent']],
     test: ['replication', 'a transfer waits until no replica holds'],
   },
   {
@@ -118,9 +118,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'REPLICA_EXPIRES',
-    edits: [
-      ['../replication/host/primary-expiry.ts', 'if (roles.roles[slot] !== SERVING) return NO_TIME', ''],
-    ],
+    edits: [['../host/writes/primary-expiry.ts', 'if (roles.roles[slot] !== SERVING) return NO_TIME', '']],
     test: ['../../simulation/raft/mechanisms', 'a replica keeps an expired key'],
   },
   {
