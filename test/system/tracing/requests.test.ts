@@ -21,6 +21,20 @@ const options = {
 const mesh = await startMesh({ ...options, nodes: 3, httpItems: true, placement: 'sharded' })
 after(() => mesh.close())
 const first = mesh.nodes[0]!
+// A new mesh is served by its founder, which then splits its shard and hands over. A request would meanwhile be forwarded twice.
+await eventually('all nodes agree that each of them is a primary', async () => {
+  const views = await Promise.all(mesh.nodes.map(primariesSeenBy))
+  return new Set(views.map(String)).size === 1 && new Set(views[0]).size === mesh.nodes.length
+})
+
+async function primariesSeenBy({ port }: typeof first): Promise<unknown[]> {
+  const client = await RespSocket.connect(port)
+  const primaries: unknown[] = []
+  for (let key = 0; key < 50; key++)
+    primaries.push(parseStats(await client.call('MESH', 'EXPLAIN', String(key))).get('primary'))
+  client.destroy()
+  return primaries
+}
 
 async function connect(context: TestContext, { port } = first): Promise<[RespSocket, Trace]> {
   const client = await RespSocket.connect(port)
