@@ -237,10 +237,11 @@ export class PlacementController {
    * slots.
    */
   #ifOwnersRecovered(nowMs: number, run: () => void): void {
-    const { management, node, roles } = this.#deps
+    const { management, members, node, roles } = this.#deps
     if (nowMs - this.#queriedMs < POLL_INTERVAL_MS) return
     this.#queriedMs = nowMs
-    const owners = roles.table.members.map((id) => ({ id }))
+    // A voter with a disk stays an owner after gossip has removed it. The merged shard does not need it.
+    const owners = roles.table.members.filter((id) => members.agreed.has(id)).map((id) => ({ id }))
     management.requestAll(owners, 'report', {}, (replies) =>
       node.pause.run('data', () => {
         const conditions = owners.map(({ id }) => outputOf(replies.get(id))?.condition)

@@ -417,6 +417,16 @@ test('a switch to sharded mode ends without a missing voter, although a power lo
   scene.runUntil('it is sharded', () => placementController.status.phase === 'sharded')
 })
 
+test('a switch to single-primary mode ends without a voter that has died just after the merge', () => {
+  const scene = new Scene(withDisks({ placement: 'sharded' }))
+  const { core, placementController } = scene.nodeAt(0).mesh
+  assert.ok(placementController.setMode('single-primary'))
+  scene.runUntil('the shards are merged', () => core.host.shards.sole !== undefined)
+  scene.mesh.abandon(2)
+  assert.equal(placementController.status.phase, 'switching-to-single-primary')
+  scene.runUntil('the switch has ended', () => placementController.status.phase === 'single-primary')
+})
+
 test('the newest settings win, although a node with older ones forms the member list after a power loss', () => {
   const scene = new Scene(withDisks())
   const idOf = (number: number): string => scene.nodeAt(number).mesh.settings.id
