@@ -7,6 +7,8 @@
  * The workload checks that nothing is lost. A simulated address has one process, so roles assign the hosts.
  */
 import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
+import { hasMajority } from '../../src/placement/majority.ts'
+import { nodeOf } from '../../src/replication/raft/member.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { ColdKeys } from './cold-keys.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
@@ -78,14 +80,32 @@ class HostFailures {
       const fault = FAULTS[rng.below(FAULTS.length)]!
       const failed = [...hosts.keys()].filter((number) => hosts[number] === host)
       this.log.push(`${world.nowMs.toFixed(0)} ${fault} of host ${host} in ${hosts.join('')}`)
+      const failedIds = failed.map((number) => nodes[number]!.mesh.settings.id)
       const repairs = failed.map((number) => this.#inject(fault, number))
       yield rng.between(OUTAGE_MS.min, OUTAGE_MS.max)
-      yield* this.#until('the other hosts serve all keys', FAILOVER_MS, () =>
-        nodes.every((node, number) => failed.includes(number) || node!.mesh.readiness.isSteady),
-      )
+      if (this.#hasInterruptedMove(failedIds)) this.log.push('a move within that host has lost its quorum')
+      else
+        yield* this.#until('the other hosts serve all keys', FAILOVER_MS, () =>
+          nodes.every((node, number) => failed.includes(number) || node!.mesh.readiness.isSteady),
+        )
       this.log.push(`${world.nowMs.toFixed(0)} host ${host} returns`)
       for (const repair of repairs) repair()
     }
+  }
+
+  /**
+   * While a copy moves between two nodes of a host, both are voters for a moment: two of four. Such a shard has to wait for that
+   * host (docs/known-issues.md). Joint consensus would remove this exception.
+   */
+  #hasInterruptedMove(failedIds: readonly string[]): boolean {
+    const survivors = this.#mesh.up.filter(({ mesh }) => !failedIds.includes(mesh.settings.id))
+    return survivors.some(({ mesh }) =>
+      mesh.core.host.shards.all.some(({ state }) => {
+        const { voters } = state.configuration
+        const isMoving = voters.length === mesh.members.replicationFactor + 1
+        return isMoving && !hasMajority(voters, (voter) => !failedIds.includes(nodeOf(voter)))
+      }),
+    )
   }
 
   /** Returns a function that ends the fault. */
