@@ -1,28 +1,14 @@
 /*
  * Command-line entry point of the Jepsen-style test. See `npm run jepsen -- --help` and docs/internals/jepsen.md.
  */
-import { constants } from 'node:os'
+import { exitOnSignals, optionsOrExit } from '../support/script-setup.ts'
 import { runJepsen } from './jepsen.ts'
-import { formatOptions, HELP, type Options, parseOptions } from './options.ts'
+import { formatOptions, HELP, parseOptions } from './options.ts'
 import { formatVerdict, hasPassed } from './verdict.ts'
 
-function optionsOrExit(): Options {
-  try {
-    const options = parseOptions(process.argv.slice(2))
-    if (options !== 'help') return options
-    console.log(HELP)
-    process.exit(0)
-  } catch (error) {
-    console.error(`${(error as Error).message}\n\n${HELP}`)
-    process.exit(2)
-  }
-}
-
-const options = optionsOrExit()
+const options = optionsOrExit(parseOptions, HELP)
 process.env.HYPERCACHE_NODE ??= 'dist'
-// The nodes are killed on `exit`, which a fatal signal would skip. A paused node would then stay forever.
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
-  process.on(signal, () => process.exit(128 + constants.signals[signal]))
+exitOnSignals()
 
 console.error(`npm run jepsen -- ${formatOptions(options)}`)
 const verdict = await runJepsen(options, (line) => console.error(line))
