@@ -16,10 +16,7 @@ export function parsePlacementMode(text = ''): PlacementMode | undefined {
   return choiceOf({ values: PLACEMENT_MODES, valueAliases: PLACEMENT_ALIASES }, text)
 }
 
-/** The mode that a mesh is in, or the switch that is in progress. */
-export const PLACEMENT_PHASES = [
-  'single-primary',
-  'switching-to-sharded',
-  'sharded',
-  'switching-to-single-primary',
-] as const
+/** The mode that a mesh is in. The switch to sharded mode is immediate, but the way back must first merge the shards. */
+export const PLACEMENT_PHASES = ['single-primary', 'sharded', 'switching-to-single-primary'] as const
+
+export type PlacementPhase = (typeof PLACEMENT_PHASES)[number]

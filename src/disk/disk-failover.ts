@@ -14,7 +14,7 @@
  *      is an ordinary lagging replica. Safety therefore never depends on these rules or their timing.
  *   4. A slow or full disk is better than none. The node is a replica again as soon as a quorum needs it.
  *      Frames then wait for a slow disk again. While that breaks its links, the node reports that it does not serve.
- *   5. Once the disk is healthy, a probation begins (membership/probation.ts). Halfway through, the node becomes a replica and
+ *   5. Once the disk is healthy, a probation begins (scheduling/probation.ts). Halfway through, the node becomes a replica and
  *      catches up, which tests the disk under load at no cost to clients. At the end it may be primary again.
  *   6. A stalled disk cannot help under rule 4. After as long as it takes to remove a dead node, the node EXCLUDES
  *      itself from the placement (membership/excluded-nodes.ts), until it is a replica again under rule 5. Both are
@@ -32,10 +32,10 @@
 import { stableAfterFor } from '../../gossip/index.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
-import { Probation } from '../membership/probation.ts'
 import type { MeshServices } from '../membership/services.ts'
 import { hasMajority } from '../placement/majority.ts'
 import { NO_PRIMARY } from '../replication/ownership/slot-roles.ts'
+import { Probation } from '../scheduling/probation.ts'
 import type { DiskCondition } from '../session/disk.ts'
 import type { Disk } from './disk.ts'
 import { DiskMonitor } from './disk-monitor.ts'

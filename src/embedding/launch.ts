@@ -119,7 +119,10 @@ async function untilReady(
   for (const { membership } of joiners) membership.mayBootstrap = true
 }
 
-/** Whether the node is ready and no slot is about to move to another of these nodes. Edge nodes own no slots. */
+/**
+ * Whether the node is ready, and sees all the data nodes as able to serve. The founder of a sharded mesh may still be the primary
+ * of all slots. Waiting until it has handed them over would take two seconds, and clients are served meanwhile.
+ */
 function isSettled({ core, peerStatuses, readiness }: MeshNode, all: readonly MeshNode[]): boolean {
   return (
     readiness.isReady &&

@@ -1,10 +1,11 @@
 /** Messages about a mesh's placement, shared by the log, the web page, `status` and `doctor`. */
+import type { PlacementPhase } from '../config/placement-mode.ts'
 import { formatDuration, formatList } from './operator-log.ts'
 
 export interface PlacementFacts {
   /** `auto`, or the placement that an operator has chosen. */
   readonly mode: string
-  readonly phase: 'single-primary' | 'switching-to-sharded' | 'sharded' | 'switching-to-single-primary'
+  readonly phase: PlacementPhase
   /** The name of the primary of all keys, or null if there is none. */
   readonly primary: string | null
   /** Data nodes that hold no keys because the mesh is in single-primary mode. */
@@ -17,7 +18,6 @@ export interface PlacementFacts {
 
 const PHASE_TEXTS = {
   sharded: 'The keys are sharded across all nodes. A transaction or script needs its keys in one slot.',
-  'switching-to-sharded': 'The mesh is switching to sharded mode.',
   'switching-to-single-primary': 'The mesh is switching to single-primary mode.',
 }
 

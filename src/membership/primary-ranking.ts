@@ -2,7 +2,7 @@
  * Ranks the owners of a shard as primaries. Elections, leadership transfers and failovers all use this order.
  *
  * Three components detect symptoms, and none of them moves the role. Each changes one input of the ranking, which gossip spreads,
- * and the primary then transfers its role to the best owner. Their probations (probation.ts) keep it from moving back too soon.
+ * and the primary then transfers its role to the best owner. Their probations (scheduling/probation.ts) keep it from moving back too soon.
  *
  *   a bad disk                    disk/disk-failover.ts                  the node is unfit
  *   repeated stalls, slow links   mesh/failover/slow-owner.ts            the node is slow

@@ -71,9 +71,6 @@ export interface ReplicationListeners
 interface Handover {
   readonly nodeId: string
   readonly untilMs: number
-  /** The end of the log when the attempt began. */
-  readonly index: number
-  isTransferStarted: boolean
 }
 
 /** How long a primary keeps trying to hand over to a newly preferred node, before that is left to the shard's own backoff. */
@@ -337,8 +334,7 @@ export class MeshReplication implements ReplicationCore {
   onPreferred(nodeId: string): void {
     const { clock, selfId } = this.#deps
     const untilMs = clock.monotonicMs() + HANDOVER_TIMEOUT_MS
-    const index = this.host.shards.sole?.state.log.lastIndex ?? 0
-    this.#handover = nodeId === selfId ? undefined : { nodeId, untilMs, index, isTransferStarted: false }
+    this.#handover = nodeId === selfId ? undefined : { nodeId, untilMs }
     this.#deps.wake()
   }
 
@@ -416,16 +412,13 @@ export class MeshReplication implements ReplicationCore {
   }
 
   /** An operator is waiting, so this skips the tenure and the backoff of the shard's own transfers. */
-  #handOver(handover: Handover): void {
+  #handOver({ nodeId, untilMs }: Handover): void {
     const { clock, members } = this.#deps
-    const shard = this.host.shards.sole
-    const target = this.host.links.memberAt(handover.nodeId)
+    const primary = this.host.shards.sole?.primary
+    const target = this.host.links.memberAt(nodeId)
     this.batches.propose()
-    if (members.preferredId !== handover.nodeId || !shard?.primary) this.#handover = undefined
-    else if (clock.monotonicMs() >= handover.untilMs) {
-      this.#handover = undefined
-      if (shard.primary.isStuckBefore(handover.index)) shard.stepDown()
-    } else if (target !== undefined) handover.isTransferStarted ||= shard.primary.transferTo(target)
+    const isObsolete = !primary || members.preferredId !== nodeId || clock.monotonicMs() >= untilMs
+    if (isObsolete || (target !== undefined && primary.transferTo(target))) this.#handover = undefined
   }
 
   /** A node with a disk stays a voter when it shuts down, or when its disk is bad. Neither can wait for the end of a backoff. */

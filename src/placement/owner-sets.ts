@@ -81,7 +81,7 @@ function writeRows(
   for (const [at, primary] of candidates.entries()) {
     const start = owners.indexOf(primary)
     const row = [...owners.slice(start), ...owners.slice(0, start)].sort(
-      (a, b) => priorities[a]! - priorities[b]! || 0,
+      (a, b) => priorities[a]! - priorities[b]!,
     )
     for (const end = next + parts[at]!; next < end; next++) table.set(row, slots[next]! * owners.length)
   }

@@ -6,6 +6,7 @@
  * copy per zone. With 5 copies it is 3, and each zone gets between min(2, members) and min(3, members) copies.
  */
 import type { PlacementMember } from './placement.ts'
+import { sortKeyOfPriority } from './priority.ts'
 
 export interface Topology {
   readonly ids: readonly string[]
@@ -67,7 +68,7 @@ export function topologyOf(allMembers: readonly PlacementMember[]): Topology {
     dcSizes[dcNumber] = (dcSizes[dcNumber] ?? 0) + 1
   }
   const weights = Float64Array.from(members, ({ weight }) => weight)
-  const priorities = Float64Array.from(members, ({ priority = 1 }) => priority || Infinity)
+  const priorities = Float64Array.from(members, ({ priority = 1 }) => sortKeyOfPriority(priority))
   return {
     ids: members.map(({ id }) => id),
     groups: members[0]?.group === undefined ? undefined : members.map(({ group }) => group!),

@@ -141,6 +141,15 @@ export class Router implements RequestRouter {
   }
 
   route(session: Session, spec: CommandSpec, args: Args): boolean {
+    if (!session.isReadonly || !isWriteRequest(session, spec, args)) return this.#route(session, spec, args)
+    const replyOffset = session.writer.length
+    if (this.#route(session, spec, args)) return true
+    // The write has gone to another node, whole or in part. `Session.isReadonly` says why that ends READONLY.
+    if (this.hasTakenOver(session, replyOffset)) session.isReadonly = false
+    return false
+  }
+
+  #route(session: Session, spec: CommandSpec, args: Args): boolean {
     if (session.hasFailedOver && !isSimpleCommand(spec)) return this.#refuse(session, NOT_RETRIED)
     if (session.isProxied && this.#isFencedByTerm(session, spec, args)) return this.#refuse(session, FENCED)
     if (this.#cache.isOn && this.#tryHit(session, spec, args)) return false
@@ -564,7 +573,6 @@ export class Router implements RequestRouter {
       const address = this.settings.clientAddressOf(peerId, session)
       if (address !== undefined) return this.#refuse(session, `MOVED ${slot} ${address}`)
     }
-    if (session.isReadonly && spec.mayWrite(args)) session.isReadonly = false
     // Writes wait for a replica that holds a lease, but never for a cache.
     const isFill = this.#isCacheMiss(session, spec, args)
     if (!isFill && !session.isReadonly && this.leaseReads.tryAdmit(session, spec, args)) return true
@@ -636,6 +644,11 @@ function mustFollowEarlierRequests({ flags, fullName, group, name }: CommandSpec
     name === 'waitaof' ||
     name === 'info'
   )
+}
+
+function isWriteRequest({ transaction }: Session, spec: CommandSpec, args: Args): boolean {
+  if (spec.name !== 'exec' || transaction === null) return spec.mayWrite(args)
+  return transaction.some((queued, queuedArgs) => (queued as CommandSpec).mayWrite(queuedArgs))
 }
 
 /** False for commands without keys, such as PING, INFO and CONFIG. */

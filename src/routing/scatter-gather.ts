@@ -39,7 +39,7 @@ import {
 } from './forwarding/slot-rule.ts'
 import { parseRequest, type SubRequestDeps, SubRequestSender } from './forwarding/sub-request-sender.ts'
 import type { InternalCommands } from './internal-commands/internal-commands.ts'
-import { AllNodes, Primaries } from './scatter/all-nodes.ts'
+import { AllNodes } from './scatter/all-nodes.ts'
 import { type GatherDeps, gatherAndRun } from './scatter/gather-and-run.ts'
 import { ScratchStore } from './scatter/scratch-store.ts'
 import { isFlushCommand, ShardFlush } from './scatter/shard-flush.ts'
@@ -54,11 +54,11 @@ export class ScatterGather {
   readonly #multiStep: GatherDeps
 
   constructor(deps: RoutingDeps, remote: InternalCommands) {
-    const { call, node, roles, space } = deps
+    const { call, node, space } = deps
     const sender = new SubRequestSender(deps)
     const shared = { ...deps, groups: space.groups, writer: new RequestWriter(), sender }
     this.#deps = shared
-    this.#allNodes = new AllNodes({ ...shared, primaries: new Primaries(roles) })
+    this.#allNodes = new AllNodes(shared)
     this.#multiStep = withScratchStore(shared, () => new ScratchStore(node, commandTableOf(call)))
     this.transactions = new Transactions({
       ...shared,

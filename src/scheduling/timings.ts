@@ -58,6 +58,8 @@ export const TIMINGS = {
   candidateWaitMs: 1000,
   /** The shortest time for which a new primary keeps its role, so that nodes which disagree on the placement still serve. */
   tenureMs: 2000,
+  /** How long a primary that should hand over may commit nothing before it steps down instead. */
+  stuckPrimaryMs: 5000,
   /** The longest that a split or transfer waits for the one before it. */
   pauseTurnMsMax: 3000,
   /** The pause after a failed merge or voluntary transfer, which doubles with each failure. */
@@ -96,6 +98,7 @@ const INEQUALITIES: readonly (readonly [shorter: number, longer: number, why: st
     'a voter must not give up before the next one has stood',
   ],
   [TIMINGS.retryMs, TIMINGS.stallMs, 'a member must be asked again before it counts as stalled'],
+  [LINK_SILENCE_MS, TIMINGS.stuckPrimaryMs, 'a primary that has only lost its links must not count as stuck'],
   [TIMINGS.transferTimeoutMs, TIMINGS.tenureMs, 'a primary must serve for longer than a transfer pauses it'],
   [TIMINGS.transferTimeoutMs, HEALTH_GRACE_MS, 'a transfer that fails must not fail a health check'],
   [TIMINGS.mergeTimeoutMs, HEALTH_GRACE_MS, 'a merge that fails must not fail a health check'],

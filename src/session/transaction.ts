@@ -106,6 +106,15 @@ export class Transaction {
     return next
   }
 
+  /** Whether any queued request satisfies the predicate. Afterward, `next` starts with the first request. */
+  some(predicate: (spec: QueuedCommand, args: Args) => boolean): boolean {
+    this.rewind()
+    let queued = this.next()
+    while (queued !== undefined && !predicate(queued.spec, queued.args)) queued = this.next()
+    this.rewind()
+    return queued !== undefined
+  }
+
   /** Makes `next` start again with the first request. */
   rewind(): void {
     this.#readIndex = 0

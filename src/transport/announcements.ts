@@ -26,17 +26,17 @@ import { type Fields, tuple, type ValuesOf } from './verb-spec.ts'
 import { type VerbFields, verbs } from './verbs.ts'
 
 const TOPICS = {
-  /** mesh/control/service-reports.ts. `primarySlots` is a bitmap. */
+  /** What the node serves, for the health checks of its peers. `primarySlots` is a bitmap. */
   service: tuple<[availableCount: number, isReady: boolean, primarySlots: Uint8Array]>(
     isU32,
     isFlag,
     isBytes(2048),
   ),
-  /** replication/writes/remote-eviction.ts */
+  /** Whether the node has run out of space, in which case its primaries must evict keys or refuse writes. */
   space: tuple<[isOutOfMemory: boolean, isDiskFull: boolean]>(isFlag, isFlag),
-  /** replication/writes/replication-offsets.ts. `isBehind` is about the receiver. */
+  /** The replication offset that INFO and ROLE report, and whether the receiver lacks some of the node's writes. */
   offset: tuple<[offset: number, isBehind: boolean]>(isCount, isFlag),
-  /** replication/clocks/clock-reports.ts. `leadMs` is how far the receiver's clock is ahead. */
+  /** The node's clocks, from which peers detect skew. `leadMs` is how far the receiver's clock is ahead. */
   clock: tuple<[wallMs: number, meshTimeMs: number, leadMs: number]>(isCount, isCount, isCount),
 }
 

@@ -637,15 +637,19 @@ export class Link implements ReceivingLink, WireEvents {
     if (hasTimedOut || this.#pollDetector(nowMs, lateMs)) {
       counters.silentLinks++
       this.close('silent')
-    } else if (this.#isPingDue(nowMs)) this.ping()
+    } else if (this.#needsRoundTripSample(nowMs) || this.#needsProofOfLife(nowMs)) this.ping()
   }
 
-  #isPingDue(nowMs: number): boolean {
-    // An edge node may never be sent another request from which to measure its distance.
+  /** A link to or from an edge node may never carry a request from which to measure its distance. */
+  #needsRoundTripSample(nowMs: number): boolean {
+    const { identity, isIdle } = this.context
     if (this.peer.isEdge && !this.#exchange.distance.isKnown) return true
+    return identity.isEdge && this.pings.isSampleDue(nowMs, isIdle)
+  }
+
+  #needsProofOfLife(nowMs: number): boolean {
     const { isIdle, limits } = this.context
     const quietMs = this.#timeout.quietMs(nowMs)
-    if (this.context.identity.isEdge && this.pings.isSampleDue(nowMs, isIdle)) return true
     if (isIdle) return quietMs >= limits.idleNodePingMs
     return this.detector?.isPingDue(quietMs, nowMs - this.pings.sentMs) ?? quietMs >= limits.pingIdleMs
   }

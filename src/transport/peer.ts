@@ -10,11 +10,11 @@
  * While the direct path fails, a relayed link is dialed beside it (relay/relays.ts). Renewal later replaces that link
  * with a direct, a shorter or a much faster one.
  */
+import { Probation } from '../scheduling/probation.ts'
 import { backoffMs } from './backoff.ts'
 import type { Link } from './link.ts'
 import type { CloseReason, GoodbyeReason, LinkOwner, PeerIdentity, Refusal } from './link-ports.ts'
 import { isPathFailure, type PoolLimits } from './pool-ports.ts'
-import { FlapDamping } from './relay/flap-damping.ts'
 import type { Route } from './relay/route.ts'
 import { RouteSearch, type RouteSearchHost, type RouteTarget } from './relay/route-search.ts'
 import type { Address } from './wires.ts'
@@ -39,6 +39,14 @@ export interface PeerHost extends RouteSearchHost {
   onDown(peer: Peer, reason: CloseReason): void
   onUnreachable(peer: Peer, reason: CloseReason): void
   onLinkClosed(link: Link): void
+}
+
+/** The state of a link that carries no new frames, and waits for the end of its requests. */
+interface Retirement {
+  /** The corked link that waits for the reply to this one's goodbye. */
+  successor?: Link | undefined
+  /** The peer has been reported as down since, which accounts for any frames that this link loses. */
+  isLossReported?: true
 }
 
 /** Time between two attempts to renew a link. The peer may not have the new key yet. */
@@ -76,10 +84,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   #pending: Link | undefined
   /** An outgoing relayed link that is connecting. No frames are queued on it. */
   #pendingRelayed: Link | undefined
-  /** Maps each retiring link to the corked link waiting on it. */
-  readonly #retiring: Map<Link, Link | undefined>
-  /** Links that were retiring when the peer went down. That disconnect already accounts for any frames they lose. */
-  readonly #retiredBeforeDown = new WeakSet<Link>()
+  readonly #retiring: Map<Link, Retirement>
   #isUp: boolean
   #isWanted: boolean
   #failuresCount: number
@@ -91,7 +96,8 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   #prefersRelayUntilMs = Number.NEGATIVE_INFINITY
   /** The peer's serial number for the last current link that has closed. */
   #lostSerial = 0
-  readonly #damping = new FlapDamping()
+  /** Delays the return from a relayed link to a direct path that keeps failing. */
+  readonly #directPath = new Probation('flapping-path')
 
   constructor(host: PeerHost, id: string, address: Address, isMember: boolean) {
     this.id = id
@@ -152,7 +158,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   wantsRenewal(nowMs: number): boolean {
     const { current } = this
     if (!current?.isUp || this.#retiring.size > 0) return false
-    return current.isRelayed ? this.#damping.mayReturn(nowMs) : current.isOutdated
+    return current.isRelayed ? this.#directPath.progressAt(nowMs) >= 1 : current.isOutdated
   }
 
   wantsRoute(relaysCount: number): boolean {
@@ -259,7 +265,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     } else if (isAbandoned(current, link)) {
       this.#replace(current, link)
     } else if (!supersedes(link, current, this.#host.selfId)) {
-      this.#retiring.set(link, undefined)
+      this.#retiring.set(link, {})
       if (link.peer.generation < current.peer.generation) link.close('replaced')
       else link.retire('duplicate')
     } else if (link.peer.generation > current.peer.generation || (this.isEdge && !link.isRenewal)) {
@@ -267,7 +273,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
       this.#replace(current, link)
     } else {
       link.cork()
-      this.#retiring.set(current, link)
+      this.#retiring.set(current, { successor: link })
       this.#setCurrent(link)
       current.retire('duplicate')
       this.#host.onReplaced(this, link)
@@ -283,18 +289,16 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   }
 
   onGoodbyeReply(link: Link): void {
-    if (this.#retiring.has(link)) {
-      this.#retiring.get(link)?.uncork()
-      this.#retiring.set(link, undefined)
-    }
+    const retirement = this.#retiring.get(link)
+    if (retirement === undefined) return
+    retirement.successor?.uncork()
+    retirement.successor = undefined
   }
 
   onClosed(link: Link, reason: CloseReason): void {
     this.#host.onLinkClosed(link)
-    // If a link is lost mid-renewal, one side would see a switch and the other a disconnect. Make both see a
-    // disconnect.
     const isLost = this.#retiring.has(link) && !link.gracefulClose.isGoodbyeReceived
-    const successor = this.#retiring.get(link)
+    const { isLossReported, successor } = this.#retiring.get(link) ?? {}
     this.#retiring.delete(link)
     // Frames may be lost with the link or in a relay, or were never sent. Closing the corked successor keeps later ones from arriving.
     if (isLost || link.isRelayed || link.isCorked) successor?.close('dropped')
@@ -304,7 +308,8 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
       if (reason !== 'dropped') this.routes.onRouteFailed(link.via)
     }
     if (link === this.#pending) this.#pending = undefined
-    if (isLost && this.current?.isRenewal && !this.#retiredBeforeDown.has(link)) this.current.close('dropped')
+    // If a link is lost mid-renewal, one side would see a switch and the other a disconnect. Make both see a disconnect.
+    if (isLost && !isLossReported && this.current?.isRenewal) this.current.close('dropped')
     if (link !== this.current) return
     this.#onCurrentClosed(link, reason)
     // An edge node may be using a link that lost to this one. This node cannot dial it, so it must be made to redial.
@@ -335,7 +340,10 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     this.#lostSerial = link.peer.linkSerial
     this.routes.resetBackoff()
     if (link.isRelayed) this.routes.onRouteFailed(link.via)
-    else this.#damping.onDirectLinkLost(nowMs)
+    else {
+      this.#directPath.onDemoted(nowMs)
+      this.#directPath.onSymptom(nowMs)
+    }
     // After a reset, a direct dial usually succeeds, so it gets the first try.
     this.#needsRouteAtMs = reason === 'silent' ? nowMs : nowMs + DIAL_OVERDUE_MS
     if (reason === 'silent') this.#prefersRelayUntilMs = nowMs + PREFER_RELAY_MS
@@ -353,7 +361,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   }
 
   #setCurrent(link: Link): void {
-    if (this.#wasRelayed && !link.isRelayed) this.#damping.onReturned(this.#host.ports.monotonicMs())
+    if (this.#wasRelayed && !link.isRelayed) this.#directPath.onReturned(this.#host.ports.monotonicMs())
     this.current = link
     this.lastRelayId = link.via.at(-1)
     this.#needsRouteAtMs = Number.POSITIVE_INFINITY
@@ -372,7 +380,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   }
 
   #retire(current: Link, reason: GoodbyeReason): void {
-    this.#retiring.set(current, undefined)
+    this.#retiring.set(current, {})
     this.current = undefined
     current.retire(reason)
     this.#onDown('retired')
@@ -380,7 +388,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
 
   #onDown(reason: CloseReason): void {
     this.#isUp = false
-    for (const link of this.#retiring.keys()) this.#retiredBeforeDown.add(link)
+    for (const retirement of this.#retiring.values()) retirement.isLossReported = true
     this.#host.onDown(this, reason)
   }
 

@@ -46,6 +46,18 @@ for (const [name, write] of [
   })
 }
 
+test('a write that is split across primaries also ends READONLY', () => {
+  const { at, mesh } = createClientFixture(() => ({ placement: 'sharded' }))
+  const client = at(0)
+  const flags = (): string | undefined => /flags=(\w+)/.exec(client.call('CLIENT INFO'))?.[1]
+  assert.equal(mesh.nodes[0]!.mesh.roles.primaryIds.length, 3)
+  assert.equal(client.call('READONLY'), '+OK')
+  client.call(['MGET', ...KEYS])
+  assert.equal(flags(), 'r')
+  assert.equal(client.call(['MSET', ...KEYS.flatMap((key) => [key, 'new'])]), '+OK')
+  assert.equal(flags(), 'N')
+})
+
 test('a write still in flight to the replicas is not reported as missing there', () => {
   const { at, mesh, primary, replica } = createClientFixture()
   const client = at(primary)

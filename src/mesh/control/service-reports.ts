@@ -53,13 +53,7 @@ export class ServiceReports {
   }
 
   publish(report: ServiceReport): void {
-    const own = this.#own
     this.#own = report
-    // The bitmap is replaced rather than modified.
-    const isSame =
-      report.availableCount === own?.availableCount &&
-      report.isReady === own.isReady &&
-      report.primarySlots === own.primarySlots
-    if (!isSame) this.#topic.announce()
+    this.#topic.announce()
   }
 }

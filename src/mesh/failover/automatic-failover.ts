@@ -11,7 +11,7 @@
  *
  * Against flapping:
  * - The role never moves back merely because the former primary has recovered.
- * - After an automatic move, the replicas are on probation (membership/probation.ts). The number of moves is part of the
+ * - After an automatic move, the replicas are on probation (scheduling/probation.ts). The number of moves is part of the
  *   mesh-wide preference, because a different node may make the next one.
  * - A primary that an operator chose, by a failover or by replica-priority, may be up to 250 ms from a quorum. The
  *   clients may be next to it.
@@ -26,10 +26,10 @@
 import { takingOver } from '../../log/failover-messages.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import { compareFitness } from '../../membership/primary-ranking.ts'
-import { isRelapse, probationMs } from '../../membership/probation.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { comparePriorities } from '../../placement/priority.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
+import { isRelapse, probationMs } from '../../scheduling/probation.ts'
 import type { CommitTimes } from './commit-times.ts'
 import { type Failover, SIGNIFICANT_DIFFERENCE_MS } from './failover.ts'
 

@@ -183,7 +183,8 @@ export class Failover {
 
   get #meshRefusal(): string | undefined {
     const { isEdge, members, roles } = this.#deps
-    if (isEdge || !members.isUp) return REFUSALS.notAMember
+    if (isEdge) return REFUSALS.notAMember
+    if (!members.isUp) return REFUSALS.notReady(this.#nameOf(this.#deps.selfId))
     return roles.isSinglePrimary ? undefined : REFUSALS.sharded
   }
 

@@ -11,7 +11,7 @@
  *    owners. A long command is not an outage, because it would follow the role.
  * 2. The node announces this through gossip, so that all nodes rank it alike: after the other owners of each slot. It
  *    remains a replica, and is the primary if no other owner can be. Slow nodes keep their relative order.
- * 3. It regains its rank after a probation (membership/probation.ts).
+ * 3. It regains its rank after a probation (scheduling/probation.ts).
  * 4. In either mode, an owner is also slow if for 5 s it has a slow link, but no links to a majority. Its relayed
  *    handshakes time out, so the majority has replaced it, while its neighbors would keep sending it their requests.
  * 5. Fast links to a majority are not enough, because each slot has its own quorum. A node is also slow if for 10 s it
@@ -22,9 +22,9 @@
  * A announces that it is slow, and B keeps them until the quota has been raised.
  */
 import type { MeshEventLog } from '../../membership/event-log.ts'
-import { Probation } from '../../membership/probation.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { majorityOf } from '../../placement/majority.ts'
+import { Probation } from '../../scheduling/probation.ts'
 
 export interface SlowOwnerDeps
   extends Pick<

@@ -60,6 +60,10 @@ export class SlotRoles {
   readonly groupOf = new Uint16Array(SLOT_COUNT)
   /** Empty until the first call of `follow`. */
   shards: readonly ShardRole[] = []
+  /** The nodes that are the primary of at least one shard. */
+  primaryIds: readonly string[] = []
+  /** Whether every slot has a primary. */
+  hasAllPrimaries = false
   readonly #shardOf = new Uint16Array(SLOT_COUNT)
   readonly #isOwned = new Uint8Array(SLOT_COUNT)
   readonly counters = {
@@ -125,6 +129,10 @@ export class SlotRoles {
       slots.fill(this.primaries, primary === -1 ? NO_MEMBER : primary)
       slots.fill(this.roles, primary === -1 ? NO_PRIMARY : role)
     }
+    const primaryIds = shards.flatMap(({ slots }) => this.primaryId(slots.first) ?? [])
+    this.primaryIds = [...new Set(primaryIds)]
+    this.hasAllPrimaries =
+      primaryIds.length === shards.length && !shards.some(({ role }) => role === NO_PRIMARY)
     this.recoveringSlot = shards.find(({ role }) => role === RECOVERING)?.slots.first ?? -1
     this.hasQuorumLoss = shards.some(({ isQuorumLost }) => isQuorumLost)
     this.hasWritePause = shards.some(({ isWritePaused }) => isWritePaused)

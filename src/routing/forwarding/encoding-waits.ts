@@ -30,10 +30,10 @@ export class EncodingWaits {
   awaitedSlotOf({ transaction }: Session, spec: CommandSpec, args: Args): number | undefined {
     if (spec.name !== 'exec' || transaction === null) return this.#awaitedSlotOf(spec, args)
     let slot: number | undefined
-    transaction.rewind()
-    for (let queued = transaction.next(); queued !== undefined; queued = transaction.next())
-      slot ??= this.#awaitedSlotOf(queued.spec as CommandSpec, queued.args)
-    transaction.rewind()
+    transaction.some((queued, queuedArgs) => {
+      slot = this.#awaitedSlotOf(queued as CommandSpec, queuedArgs)
+      return slot !== undefined
+    })
     return slot
   }
 

@@ -29,7 +29,6 @@ import { type ReplyFields, verbs } from '../../transport/verbs.ts'
 import { mayReadKey } from '../../users/user.ts'
 import { CLIENTS } from '../forwarding/forward-codec.ts'
 import { BriefWaits } from '../pubsub/brief-waits.ts'
-import { Primaries } from '../scatter/all-nodes.ts'
 
 export interface ChangedKeysDeps
   extends Pick<
@@ -68,7 +67,6 @@ const WAIT_MS = 1000
 export class ChangedKeys implements TrackingPeers {
   readonly #deps: ChangedKeysDeps
   readonly #tracking: Tracking
-  readonly #primaries: Primaries
   readonly #waits: BriefWaits
   readonly #feeds = new Map<string, Feed>()
   readonly #subscriptions = new Map<string, Subscription>()
@@ -78,10 +76,9 @@ export class ChangedKeys implements TrackingPeers {
   #quorumLossCount = 0
 
   constructor(deps: ChangedKeysDeps) {
-    const { clock, handlers, node, roles } = deps
+    const { clock, handlers, node } = deps
     this.#deps = deps
     this.#tracking = node.tracking
-    this.#primaries = new Primaries(roles)
     this.#waits = new BriefWaits(clock.after)
     handlers.bind('changed-keys', (from, frame) => this.#onRequest(from, frame))
     handlers.bind('invalidate', (from, { body, correlation, fields }) => {
@@ -227,7 +224,7 @@ export class ChangedKeys implements TrackingPeers {
 
   /** Returns the other primaries. */
   #subscribeToAll(): string[] {
-    const ids = this.#primaries.all().flatMap(({ id }) => (id === this.#deps.selfId ? [] : id))
+    const ids = this.#deps.roles.primaryIds.filter((id) => id !== this.#deps.selfId)
     for (const id of ids) {
       if (this.#subscriptions.has(id)) continue
       const subscription = { number: ++this.#lastNumber, hasReply: false }
@@ -254,8 +251,7 @@ export class ChangedKeys implements TrackingPeers {
         if (isReply) this.#waits.onLateReply(peerId)
         for (const { onEnded } of [...this.#waiting]) onEnded(peerId)
         const isWanted =
-          (isAwaited || this.#tracking.sessions.size > 0) &&
-          this.#primaries.all().some(({ id }) => id === peerId)
+          (isAwaited || this.#tracking.sessions.size > 0) && this.#deps.roles.primaryIds.includes(peerId)
         if (isReply && isWanted) this.#request(peerId, subscription)
         else this.#subscriptions.delete(peerId)
       },

@@ -23,7 +23,6 @@ import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { errorReply } from '../forwarding/refusals.ts'
-import { Primaries } from '../scatter/all-nodes.ts'
 
 export interface ReplicaWaitsDeps
   extends Pick<
@@ -62,7 +61,6 @@ const NEVER = Number.POSITIVE_INFINITY
 
 export class ReplicaWaits implements ReplicaCounter {
   readonly #deps: ReplicaWaitsDeps
-  readonly #primaries: Primaries
   readonly #waits = new Map<Session, Wait>()
   /** Clients that have completed a WAIT since the last primary change. */
   #waitedSinceChange = new WeakSet<Session>()
@@ -73,9 +71,8 @@ export class ReplicaWaits implements ReplicaCounter {
   #inSyncCache = { countedMs: -NEVER, count: 0 }
 
   constructor(deps: ReplicaWaitsDeps) {
-    const { core, handlers, roles } = deps
+    const { core, handlers } = deps
     this.#deps = deps
-    this.#primaries = new Primaries(roles)
     handlers.bind('count-replicas', (from, { correlation, fields }) => {
       const [fingerprint, requiredCount, isAof] = fields
       const sendCount = (count: number): void => {
@@ -112,7 +109,7 @@ export class ReplicaWaits implements ReplicaCounter {
 
   countNow(): number {
     const { core, roles, selfId } = this.#deps
-    const isOnlyPrimary = this.#primaries.all().every(({ id }) => id === selfId)
+    const isOnlyPrimary = roles.primaryIds.every((id) => id === selfId)
     if (!isOnlyPrimary) return 0
     const hasWrites = core.markWrites()
     return this.#minReplicaCount((id, slot) => roles.mayBePrimary(id) && hasWrites(id, slot))
@@ -151,17 +148,17 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   #request(wait: Wait): void {
-    const { pool, selfId, wake } = this.#deps
-    const primaries = this.#primaries.isComplete ? this.#primaries.all() : []
+    const { pool, roles, selfId, wake } = this.#deps
+    const primaryIds = roles.hasAllPrimaries ? roles.primaryIds : []
     const next = wait.count + 1
-    let [remaining, minCount] = [primaries.length, NEVER]
+    let [remaining, minCount] = [primaryIds.length, NEVER]
     const onCount = (count: number): void => {
       minCount = Math.min(minCount, count)
       if (--remaining <= 0) this.#onCount(wait, minCount)
     }
     wait.dueMs = NEVER
     if (remaining === 0) onCount(0)
-    for (const { id } of primaries) {
+    for (const id of primaryIds) {
       if (id === selfId) this.#count(next, wait.needsFsync, onCount)
       else {
         pool.request(

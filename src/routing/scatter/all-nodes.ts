@@ -6,14 +6,7 @@ import type { Args } from '../../../resp/index.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { readCursor } from '../../commands/element-scan.ts'
 import { CURSORS_PER_SLOT, slotOfCursor } from '../../commands/keys/scan-keys.ts'
-import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
-import {
-  NO_PRIMARY,
-  RECOVERING,
-  SERVING,
-  type ShardRole,
-  type SlotRoles,
-} from '../../replication/ownership/slot-roles.ts'
+import { NO_PRIMARY, RECOVERING, SERVING, type ShardRole } from '../../replication/ownership/slot-roles.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { randomIndex } from '../../store/collections/random-choice.ts'
@@ -39,14 +32,10 @@ const RANDOMKEY_REQUEST = Buffer.from('*1\r\n$9\r\nrandomkey\r\n', 'latin1')
 const NIL_2 = Buffer.from('$-1\r\n', 'latin1')
 const NIL_3 = Buffer.from('_\r\n', 'latin1')
 
-export interface AllNodesDeps extends SubRequestDeps {
-  readonly primaries: Primaries
-}
-
 export class AllNodes {
-  readonly #deps: AllNodesDeps
+  readonly #deps: SubRequestDeps
 
-  constructor(deps: AllNodesDeps) {
+  constructor(deps: SubRequestDeps) {
     this.#deps = deps
   }
 
@@ -59,28 +48,23 @@ export class AllNodes {
     const cursor = gather === 'cursor' ? readCursor(args.bytes, args.starts[1]!, args.ends[1]!) : -1
     // An invalid cursor: the command itself replies with the error.
     if (gather === 'cursor' && !(cursor < SLOT_COUNT * CURSORS_PER_SLOT)) return true
-    const isByShard = gather !== 'cursor' && this.#deps.roles.shards.length > 1
-    if (isByShard && session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
-    if (session.isProxied || (this.#isOnlyPrimary() && !isByShard)) {
-      return gather === 'cursor' ? this.#routeScan(session, args, cursor) : this.#routeAllSlots(session, args)
-    }
+    const { roles, selfId } = this.#deps
+    const isOnlyPrimary = roles.hasAllPrimaries && roles.primaryIds.every((id) => id === selfId)
+    if (gather === 'cursor' && (isOnlyPrimary || session.isProxied))
+      return this.#routeScan(session, args, cursor)
+    if (isOnlyPrimary && roles.shards.length === 1) return this.#routeAllSlots(session, args)
+    // A coordinator sends these commands only inside of a request for a shard.
+    if (session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
     if (gather === 'cursor') this.#scan(session, args, cursor)
     else if (gather === 'any') this.#pickRandomKey(session)
     else this.#sendRequest(session, spec, args)
     return false
   }
 
-  #isOnlyPrimary(): boolean {
-    const nodes = this.#deps.primaries.all()
-    return nodes.length === 1 && nodes[0]!.id === this.#deps.selfId && this.#deps.primaries.isComplete
-  }
-
   #routeAllSlots(session: Session, args: Args): boolean {
     const { roles, settings } = this.#deps
     const slot = roles.recoveringSlot
     if (slot >= 0) return this.#park(session, args, slot)
-    // The coordinator has expected this node to be elected. An empty result would pass for the whole keyspace.
-    if (roles.roles[0] !== SERVING) return refuseOrSignal(session, NOT_PRIMARY)
     return !roles.hasQuorumLoss || settings.allowsStaleReads || refuseOrSignal(session, DOWN)
   }
 
@@ -103,7 +87,7 @@ export class AllNodes {
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
     const request = { raw, database: session.database, clientFlags: clientFlagsOf(session) }
     const join = spec.gather === 'concat' ? concatOf : sumOf
-    const fanOut = new FanOut(this.#deps, request, (_nodes, replies) => {
+    const fanOut = new FanOut(this.#deps, request, (_shards, replies) => {
       const { replyBytesMax } = this.#deps.settings
       placeholder.fill(errorAmong(replies, false) ?? checkReplySize(replies, replyBytesMax) ?? join(replies))
     })
@@ -136,35 +120,34 @@ interface FanOutRequest {
   readonly clientFlags: number
 }
 
-/** The reply of each node, or an error. */
-type FanOutCallback = (nodes: readonly Primary[], replies: readonly Buffer[]) => void
+/** The reply of each shard, or an error. */
+type FanOutCallback = (shards: readonly ShardRole[], replies: readonly Buffer[]) => void
 
 /**
- * Sends the same read to every primary. If one does not reply or has lost its slots, the other replies no longer cover
+ * Sends the same read to the primary of every shard. If one does not reply or has lost its slots, the other replies no longer cover
  * all keys, so the fan-out restarts with the current primaries.
  */
 class FanOut implements SubRequestReceiver {
-  readonly #deps: AllNodesDeps
+  readonly #deps: SubRequestDeps
   readonly #request: FanOutRequest
   readonly #done: FanOutCallback
-  readonly #nodes: readonly Primary[]
+  readonly #shards: readonly ShardRole[]
   readonly #replies: Buffer[] = []
   #pendingCount: number
   #isFinished = false
   /** This node's own part has yet to run. */
   isWaiting = false
 
-  constructor(deps: AllNodesDeps, request: FanOutRequest, done: FanOutCallback, tries = NO_TRIES) {
+  constructor(deps: SubRequestDeps, request: FanOutRequest, done: FanOutCallback, tries = NO_TRIES) {
     this.#deps = deps
     this.#request = request
     this.#done = done
-    this.#nodes = deps.primaries.parts()
-    this.#pendingCount = this.#nodes.length
-    if (!deps.primaries.isComplete) this.#end([errorReply(NOT_SERVED)])
-    for (const [placeholder, { id, shard, slot }] of this.#nodes.entries()) {
+    this.#shards = deps.roles.shards
+    this.#pendingCount = this.#shards.length
+    if (!deps.roles.hasAllPrimaries) this.#end([errorReply(NOT_SERVED)])
+    for (const [placeholder, shard] of this.#shards.entries()) {
       if (this.#isFinished) return
-      const raw = shard ? requestInShard(shard, request.raw) : request.raw
-      const hasRun = deps.sender.send(id, { ...request, raw, slot, isWrite: false }, this, placeholder, tries)
+      const hasRun = sendToShard(deps, shard, request, this, placeholder, tries)
       this.isWaiting ||= !hasRun
     }
   }
@@ -184,7 +167,7 @@ class FanOut implements SubRequestReceiver {
 
   #end(replies: readonly Buffer[]): void {
     this.#isFinished = true
-    this.#done(this.#nodes, replies)
+    this.#done(this.#shards, replies)
   }
 }
 
@@ -195,24 +178,24 @@ interface RandomKeyRequest {
 }
 
 /**
- * Implements RANDOMKEY across all nodes. Each node reports its key count. One node is picked at random, weighted by
+ * Implements RANDOMKEY across all shards. Each shard reports its key count. One is picked at random, weighted by
  * those counts, and returns a random key, so every key is equally likely. If its keys have expired in the meantime,
- * another node is picked.
+ * another shard is picked.
  */
 class RandomKey implements SubRequestReceiver {
-  readonly #deps: AllNodesDeps
+  readonly #deps: SubRequestDeps
   readonly #request: RandomKeyRequest
   readonly #done: (reply: Buffer) => void
-  #nodes: readonly Primary[] = []
+  #shards: readonly ShardRole[] = []
   #counts: number[] = []
 
-  constructor(deps: AllNodesDeps, request: RandomKeyRequest, done: (reply: Buffer) => void) {
+  constructor(deps: SubRequestDeps, request: RandomKeyRequest, done: (reply: Buffer) => void) {
     this.#deps = deps
     this.#request = request
     this.#done = done
     const { database, clientFlags } = request
-    new FanOut(deps, { raw: DBSIZE_REQUEST, database, clientFlags }, (nodes, replies) =>
-      this.#onCounts(nodes, replies),
+    new FanOut(deps, { raw: DBSIZE_REQUEST, database, clientFlags }, (shards, replies) =>
+      this.#onCounts(shards, replies),
     )
   }
 
@@ -227,10 +210,10 @@ class RandomKey implements SubRequestReceiver {
     this.#pickRandomKey(tries)
   }
 
-  #onCounts(nodes: readonly Primary[], replies: readonly Buffer[]): void {
+  #onCounts(shards: readonly ShardRole[], replies: readonly Buffer[]): void {
     const error = errorAmong(replies, false)
     if (error !== undefined) return this.#done(error)
-    this.#nodes = nodes
+    this.#shards = shards
     this.#counts = replies.map(integerOf)
     this.#pickRandomKey(NO_TRIES)
   }
@@ -241,10 +224,8 @@ class RandomKey implements SubRequestReceiver {
     let left = randomIndex(this.#deps.node.ports.random32, total)
     let placeholder = 0
     for (; left >= this.#counts[placeholder]!; placeholder++) left -= this.#counts[placeholder]!
-    const { id, shard, slot } = this.#nodes[placeholder]!
-    const raw = shard ? requestInShard(shard, RANDOMKEY_REQUEST) : RANDOMKEY_REQUEST
-    const { database, clientFlags } = this.#request
-    this.#deps.sender.send(id, { raw, slot, isWrite: false, database, clientFlags }, this, placeholder, tries)
+    const request = { ...this.#request, raw: RANDOMKEY_REQUEST }
+    sendToShard(this.#deps, this.#shards[placeholder]!, request, this, placeholder, tries)
   }
 
   /** The reply when there are no keys or their nodes are unreachable. */
@@ -254,57 +235,21 @@ class RandomKey implements SubRequestReceiver {
   }
 }
 
-interface Primary {
-  readonly id: string
-  readonly slot: number
-  /** Set if the request is for only this one of its shards. */
-  readonly shard?: ShardRole
-}
-
-/**
- * Lists the nodes that are the primary of at least one slot, each with one of its slots. The list is cached until the
- * roles change.
- */
-export class Primaries {
-  readonly #roles: SlotRoles
-  #nodes: readonly Primary[] = []
-  #isComplete = false
-  #rolesVersion = -1
-
-  constructor(roles: SlotRoles) {
-    this.#roles = roles
+/** Sends a read to the primary of a shard, for the slots of that shard. Returns false if this node's own part has yet to run. */
+function sendToShard(
+  { sender }: SubRequestDeps,
+  shard: ShardRole,
+  { clientFlags, database, raw }: FanOutRequest,
+  receiver: SubRequestReceiver,
+  placeholder: number,
+  tries: Tries,
+): boolean {
+  const request = {
+    raw: requestInShard(shard, raw),
+    slot: shard.slots.first,
+    isWrite: false,
+    database,
+    clientFlags,
   }
-
-  all(): readonly Primary[] {
-    this.#refresh()
-    return this.#nodes
-  }
-
-  /** Like `all`, but with one element for each shard if there are several. */
-  parts(): readonly Primary[] {
-    const { shards } = this.#roles
-    if (shards.length <= 1) return this.all()
-    return shards.flatMap((shard) =>
-      shard.primaryId === undefined ? [] : { id: shard.primaryId, slot: shard.slots.first, shard },
-    )
-  }
-
-  /** Does every slot have a primary? */
-  get isComplete(): boolean {
-    this.#refresh()
-    return this.#isComplete
-  }
-
-  #refresh(): void {
-    const roles = this.#roles
-    if (this.#rolesVersion === roles.counters.updates) return
-    this.#rolesVersion = roles.counters.updates
-    const slots = new Map<number, number>()
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const primary = roles.primaries[slot]!
-      if (primary !== NO_MEMBER && !slots.has(primary)) slots.set(primary, slot)
-    }
-    this.#nodes = [...slots.values()].map((slot) => ({ id: roles.primaryId(slot)!, slot }))
-    this.#isComplete = !roles.roles.includes(NO_PRIMARY)
-  }
+  return sender.send(shard.primaryId!, request, receiver, placeholder, tries)
 }

@@ -23,7 +23,7 @@ import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { refuse, type Session } from '../../session/session.ts'
-import type { Transaction } from '../../session/transaction.ts'
+import type { QueuedCommand, Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
@@ -142,7 +142,6 @@ export class Transactions {
     const { node, queued } = this.#deps
     // Keys may have been watched here until their slots moved. Only the new primary knows whether they have changed since.
     node.watches.makeRemote(session)
-    if (session.isReadonly && mayWrite(transaction)) session.isReadonly = false
     const { needsSession } = queued
     new ForwardedTransaction(this.#deps, session, transaction, slot, needsSession)
     this.#drop(session)
@@ -231,7 +230,7 @@ class ForwardedTransaction implements SubRequestReceiver {
     this.#request = {
       raw: wrapRequest(session.user, encodeTransaction(deps.writer, session, transaction)),
       slot,
-      isWrite: mayWrite(transaction),
+      isWrite: transaction.some(mustRunOnce),
       isOneSlot: !isSinglePrimary(deps.roles),
       isPlain: (transaction.commands as CommandSpec[]).every(
         (spec) => isSimpleCommand(spec) && !isPublishCommand(spec),
@@ -284,14 +283,10 @@ class ForwardedTransaction implements SubRequestReceiver {
   }
 }
 
-function mayWrite(transaction: Transaction): boolean {
-  transaction.rewind()
-  for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-    const spec = queued.spec as CommandSpec
-    // Treat a publish as a write, so that retries cannot deliver it twice.
-    if (spec.mayWrite(queued.args) || isPublishCommand(spec)) return true
-  }
-  return false
+/** A publish counts as a write, so that retries cannot deliver it twice. */
+function mustRunOnce(queued: QueuedCommand, args: Args): boolean {
+  const spec = queued as CommandSpec
+  return spec.mayWrite(args) || isPublishCommand(spec)
 }
 
 /**

@@ -11,12 +11,10 @@ import { writePlainPut } from './effect-log.ts'
 
 export function writeLiveEntry(space: Keyspace, ref: number, out: ByteWriter): void {
   const entries = space.entries
-  // The base stays 0, because a full entry has no base version.
-  header.version = entries.versionOf(ref)
-  header.term = entries.termOf(ref)
+  const header = headerOf(EFFECT_PUT, entries.databaseOf(ref), entries.versionOf(ref), entries.termOf(ref))
   if (writePlainPut(space.arena, ref, header, out)) return
   const start = entries.keyStart(ref)
-  writeHeader(EFFECT_PUT, entries.databaseOf(ref), 2, entries.versionOf(ref), entries.termOf(ref), out)
+  header.write(out)
   out.sized(entries.keyBuffer(ref), start, start + entries.keyLength(ref))
   const lengthOffset = out.beginSized()
   writeEntry(space, ref, out)
@@ -40,25 +38,20 @@ export function writeRemoval(
   term: number,
   out: ByteWriter,
 ): void {
-  writeHeader(EFFECT_REMOVE, database, 1, version, term, out)
+  headerOf(EFFECT_REMOVE, database, version, term).write(out)
   out.sized(key, start, end)
 }
 
-const header = new EffectHeader()
+/** Its base version stays 0, because these effects replace the whole key. */
+const reusedHeader = new EffectHeader()
 
-function writeHeader(
-  verb: number,
-  database: number,
-  count: number,
-  version: number,
-  term: number,
-  out: ByteWriter,
-): void {
-  // The base stays 0, because this effect has no base version.
-  header.verb = verb
-  header.database = database
-  header.argumentCount = count
-  header.version = version
-  header.term = term
-  header.write(out)
+/** The result is valid until the next call. */
+function headerOf(verb: number, database: number, version: number, term: number): EffectHeader {
+  reusedHeader.verb = verb
+  reusedHeader.database = database
+  // Both have the key, and a PUT also has the value.
+  reusedHeader.argumentCount = verb === EFFECT_PUT ? 2 : 1
+  reusedHeader.version = version
+  reusedHeader.term = term
+  return reusedHeader
 }

@@ -36,7 +36,8 @@ export function decide(
   localTerm: number,
 ): Decision {
   if (supersedes(localVersion, localTerm, version, term)) return 'ahead'
-  // An expiration is a removal with the version that the entry has.
+  // The versions are equal. An expiration gets no version of its own, but is logged as a removal with that of the expired entry.
+  // Such a removal must still be applied. Any other effect is already reflected.
   if (!supersedes(version, term, localVersion, localTerm)) return incoming === 'remove' ? 'apply' : 'done'
   if (incoming === 'put' || incoming === 'remove') return 'apply'
   if (localVersion === 0) return incoming === 'run' && base === 0 ? 'apply' : 'gap'

@@ -47,7 +47,7 @@ export const SLICE_ELEMENTS_MAX = 1024
 export type WriteSlice = (ref: number, until: number) => boolean
 
 interface SliceCodec {
-  /** The type of the entry before its last slice. */
+  /** The type with which the receiver creates the entry. It is checked before each further slice, and the last one may change it. */
   readonly partialType: number
   createWriter(space: Keyspace, out: ByteWriter): WriteSlice
   /** Makes an entry without a value ready for its first slice. Returns the new ref. */

@@ -16,7 +16,7 @@
  *    the permissions of its own key.
  * 5. A tunnel ends with the link between the same two neighbors, so a failed relay is detected as fast as any node.
  * 6. A link with fewer relays replaces one with more, without losing a frame. Both endpoints keep dialing the direct
- *    path (peer.ts), unless it has been flapping (flap-damping.ts). A slow route is likewise replaced by a fast one of
+ *    path (peer.ts), unless it has been flapping (scheduling/probation.ts). A slow route is likewise replaced by a fast one of
  *    the same length.
  * 7. Neither the end of a relayed link nor a refused dial after it shows that the peer's process has exited.
  * 8. An edge node dials the first hop at the address where it has reached that neighbor. If that is a load balancer

@@ -162,6 +162,26 @@ test('after sending take-over, a primary resumes only in a new term', () => {
   assert.equal(cluster.shard('A').state.term, 2)
 })
 
+test('a primary that gets no acks steps down only if another node is preferred, and no replica holds a lease', () => {
+  const cluster = new Scenario()
+  const primary = cluster.primary('A')
+  cluster.lose('B', 'A', /ack/)
+  cluster.lose('C', 'A', /ack/)
+  cluster.write('A', ['set', X, 1])
+  cluster.runFor(2 * TIMINGS.stuckPrimaryMs)
+  assert.equal(cluster.shard('A').primary, primary)
+
+  primary.hasLeaseHolders = true
+  cluster.desireOwners('BCA')
+  cluster.runFor(2 * TIMINGS.stuckPrimaryMs)
+  assert.equal(cluster.shard('A').primary, primary)
+
+  primary.hasLeaseHolders = false
+  cluster.runFor(TIMINGS.stuckPrimaryMs / 2)
+  assert.equal(cluster.shard('A').primary, primary)
+  cluster.runUntilPrimary('B')
+})
+
 test('transfers to a preferred primary that cannot win become rare', () => {
   const cluster = new Scenario({ nodes: 'ABCDE' })
   cluster.cut('A', 'CDE')

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { Probation } from '../../../src/scheduling/probation.ts'
 import { MeshKeys, meshKeyOf } from '../../../src/transport/mesh-keys.ts'
-import { FlapDamping, HOLD_MS_MAX } from '../../../src/transport/relay/flap-damping.ts'
 import { SWEEP_INTERVAL_MS } from '../../../src/transport/relay/relays.ts'
 import { QUERIES_PER_ROUND_MAX } from '../../../src/transport/relay/route-search.ts'
 import { HELD_BYTES_MAX, Splice } from '../../../src/transport/relay/splice.ts'
@@ -145,19 +145,19 @@ test('each return to a flapping path waits twice as long', () => {
     harness.run(100)
     return Math.round((harness.clock.nowMs - startMs) / 1000)
   })
-  assert.deepEqual(waitsSeconds, [0, 2, 4, 8])
+  assert.deepEqual(waitsSeconds, [1, 2, 4, 8])
 })
 
 test('the wait for a flapping path is limited, and a stable minute clears it', () => {
-  const damping = new FlapDamping()
+  const probation = new Probation('flapping-path')
   for (let flap = 0; flap < 20; flap++) {
-    damping.onReturned(0)
-    damping.onDirectLinkLost(0)
+    probation.onReturned(0)
+    probation.onDemoted(0)
   }
-  assert.deepEqual([damping.mayReturn(HOLD_MS_MAX - 1), damping.mayReturn(HOLD_MS_MAX)], [false, true])
-  damping.onReturned(HOLD_MS_MAX)
-  damping.onDirectLinkLost(HOLD_MS_MAX + 60_000)
-  assert.ok(damping.mayReturn(HOLD_MS_MAX + 60_000))
+  assert.equal(probation.lengthMs, 60_000)
+  probation.onReturned(60_000)
+  probation.onDemoted(120_000)
+  assert.equal(probation.lengthMs, 1000)
 })
 
 test('a refused dial after a relayed link is no evidence that the peer has exited', () => {

@@ -68,6 +68,8 @@ export class Primary implements Appender, MemberHealth {
   #unconfirmedWrites: 'unwanted' | 'wanted' | ConfigurationStamp | 'allowed' = 'unwanted'
   #transfer: Transfer | null = null
   readonly #tenureEndMs: number
+  /** The end of the log when this primary was last seen not to be stuck, and the time. See `#isStuck`. */
+  #lastProgress: { readonly index: number; readonly atMs: number }
 
   /** A transfer begins only once the predecessor has committed all of its entries. */
   constructor(state: ShardState, isTransfer: boolean) {
@@ -82,6 +84,7 @@ export class Primary implements Appender, MemberHealth {
     host.counters.electionsWon++
     this.#tenureEndMs = host.monotonicMs() + TIMINGS.tenureMs
     this.#startIndex = this.append({ kind: 'start' }).index
+    this.#lastProgress = { index: 0, atMs: host.monotonicMs() }
     this.#barrier = { term, version: 0, index: this.#startIndex }
     if (configuration.allowsUnconfirmedWrites && !isTransfer) host.counters.unconfirmedFailovers++
     this.#setConfiguration({
@@ -132,7 +135,7 @@ export class Primary implements Appender, MemberHealth {
     if (!this.#state.configuration.isCommitted) return false
     const obstacle = this.writeObstacle
     if (obstacle !== null && obstacle !== 'backpressure') return false
-    return [...this.#followers.values()].every(({ advancingSync }) => advancingSync === null)
+    return !this.#hasAdvancingSync
   }
 
   get areAllVotersReplicating(): boolean {
@@ -237,15 +240,6 @@ export class Primary implements Appender, MemberHealth {
     return true
   }
 
-  /**
-   * Whether this primary has failed to commit an old entry, and may step down. A transfer needs acks, so that is its only way to
-   * make room for another, as with CheckQuorum in etcd. It stays while a sync advances, which may be what the commit waits for.
-   */
-  isStuckBefore(index: number): boolean {
-    if (this.#state.log.commitIndex >= index || this.hasLeaseHolders) return false
-    return [...this.#followers.values()].every(({ advancingSync }) => advancingSync === null)
-  }
-
   /** The acks of a member that is gone no longer count, because a forced election may be replacing it. */
   matchIndexOf(member: Member): number {
     const { host } = this.#state
@@ -299,6 +293,7 @@ export class Primary implements Appender, MemberHealth {
     if (this.#state.seal === null && this.#transfer === null && !this.isMergePending) this.#reconfigure()
     if (nowMs >= this.#tenureEndMs && this.#state.transferBackoff.isDue(nowMs))
       this.#transferToPreferred(nowMs)
+    if (!this.#isStuck) this.#lastProgress = { index: this.#state.log.lastIndex, atMs: nowMs }
     this.antiEntropy.tick(nowMs)
     const { throttleMsMax } = this.#state.host.limits
     for (const progress of this.#followers.values()) {
@@ -312,7 +307,22 @@ export class Primary implements Appender, MemberHealth {
   mustStepDown(nowMs: number): boolean {
     // A `take-over` may arrive at any later time, so this term must not resume.
     const hasTransferFailed = this.#transfer !== null && nowMs >= this.#transfer.deadlineMs
-    return hasTransferFailed || !this.#state.hasSurvivingMajority
+    const hasBeenStuck = nowMs - this.#lastProgress.atMs >= TIMINGS.stuckPrimaryMs
+    return hasTransferFailed || hasBeenStuck || !this.#state.hasSurvivingMajority
+  }
+
+  /**
+   * Whether this primary should hand over, but commits nothing although its links work. A transfer needs acks, so stepping down is
+   * its only way to make room, as with CheckQuorum in etcd. It stays while a sync advances, which may be what the commit waits for.
+   */
+  get #isStuck(): boolean {
+    const { descriptor, host, log } = this.#state
+    if (log.commitIndex >= this.#lastProgress.index || !this.isClaiming || this.hasLeaseHolders) return false
+    return !this.#hasAdvancingSync && host.membership.desiredOwners(descriptor)[0] !== this.#nodeId
+  }
+
+  get #hasAdvancingSync(): boolean {
+    return [...this.#followers.values()].some(({ advancingSync }) => advancingSync !== null)
   }
 
   flush(): void {

@@ -47,7 +47,7 @@ export class LargeTransfer {
   readonly #store: Store
   readonly #slices: Slices
   readonly #backlog: { readonly batch: Payload; readonly effectCount: number }[] = []
-  /** Of the key, after the entries in the stream. */
+  /** The version that the receiver will have once it has applied the backlog. The next effect must be based on it. */
   #version: Version
 
   /** The stream must have all entries of the log. */

@@ -1,5 +1,6 @@
 /**
- * Decides when a node that has lost its rank as a primary may have it back (primary-ranking.ts).
+ * Decides when a node that has lost its rank as a primary may have it back (membership/primary-ranking.ts), and when a
+ * link may return from a relay to a direct path that has failed.
  *
  * PROBLEM. Losing the role also takes the load off a node, so its symptoms vanish. If it returned at once, the role would move back
  * and forth, and each move pauses clients.
@@ -20,14 +21,16 @@ interface Terms {
 }
 
 const TERMS = {
-  /** disk/disk-failover.ts. The first is short, because the node keeps testing its disk. */
+  /** The node's disk was slow, hung or full. The first probation is short, because the node keeps testing its disk. */
   'bad-disk': { firstMs: 6000, maxMs: 300_000, relapseMs: 600_000 },
-  /** mesh/failover/slow-owner.ts. The longest outlasts the gaps of a job that runs every minute. */
+  /** The node stalled repeatedly, in sharded mode. The longest probation outlasts the gaps of a job that runs every minute. */
   'slow-node': { firstMs: 20_000, maxMs: 80_000, relapseMs: 300_000 },
-  /** mesh/failover/automatic-failover.ts. The time is counted from the last move, and applies to all replicas. */
+  /** A replica has replaced a slow primary. The time is counted from that move, and applies to all replicas. */
   'slow-primary': { firstMs: 60_000, maxMs: 3_600_000, relapseMs: 7_200_000 },
   /** Likewise, but shorter, because nothing is served meanwhile. */
   'stalled-primary': { firstMs: 15_000, maxMs: 60_000, relapseMs: 7_200_000 },
+  /** A direct link was lost. Each failure interrupts requests, whereas staying on a relay only adds latency. */
+  'flapping-path': { firstMs: 1000, maxMs: 60_000, relapseMs: 60_000 },
 } as const satisfies Record<string, Terms>
 
 export type ProbationCause = keyof typeof TERMS
@@ -41,7 +44,7 @@ export function isRelapse(cause: ProbationCause, elapsedMs: number): boolean {
   return elapsedMs < TERMS[cause].relapseMs
 }
 
-/** The probation of a node that observes its own symptoms. */
+/** The probation of a node or path whose symptoms are observed locally. */
 export class Probation {
   readonly #cause: ProbationCause
   #relapseCount = 0
