@@ -37,9 +37,7 @@ function matchesSection(section: InfoSection, name: string): boolean {
 }
 
 function textOf(section: InfoSection, call: Call): string {
-  let text = `# ${section.title}\r\n`
-  for (const line of section.lines(call)) text += `${line}\r\n`
-  return text
+  return [`# ${section.title}`, ...section.lines(call), ''].join('\r\n')
 }
 
 const SAMPLES_PER_DATABASE = 64

@@ -57,7 +57,7 @@ export interface GrantedLeasesDeps extends MeshContext {
     remindNow(peerId: string): void
   }
   /** Whether the replica cannot acknowledge new writes yet. */
-  isBehind?(peerId: string): boolean
+  isBehind(peerId: string): boolean
   /** Whether this primary could be replaced before a lease granted now expires (primary-lease.ts). */
   mayBeReplaced(): boolean
 }
@@ -352,7 +352,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     from.reply(correlation, reply)
   }
 
-  /** A lease must expire before this node can be replaced (failover-timing.ts). */
+  /** A lease must expire before this node can be replaced (primary-lease.ts). */
   #mayGrant(peerId: string): boolean {
     const { clock, mayBeReplaced, node, roles } = this.#deps
     if (!usesLeases(node.config, roles) || node.config.text('write-consistency') === 'one' || mayBeReplaced())
@@ -361,9 +361,9 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     if (this.count > 0) this.checkClockStep(nowMs, clock.wallMs())
     const isReplica =
       !roles.isWithdrawn(peerId) &&
-      !this.#deps.isBehind?.(peerId) &&
+      !this.#deps.isBehind(peerId) &&
       roles.groups.some(({ peerIds }) => peerIds.includes(peerId))
-    const isPrimary = roles.isSinglePrimary ? roles.roles[0] === SERVING : roles.roles.includes(SERVING)
+    const isPrimary = roles.roles[0] === SERVING
     return isReplica && isPrimary && !roles.hasQuorumLoss && !this.#holders.some(({ isRevoked }) => isRevoked)
   }
 

@@ -26,9 +26,14 @@ export interface LoadShape {
   /** Default: 3. */
   readonly valueBytes?: number
   readonly greeting?: readonly string[] | undefined
+  /** Writes keys that do not exist, so that a full cache must evict one for each. */
+  readonly hasNewKeys?: true
 }
 
 const BATCHES = 64
+/** With 50 lanes and a pipeline of 16, the keys repeat after 320,000 requests. By then a small cache has evicted them. */
+const NEW_KEY_BATCHES = 400
+const NEW_KEY_SPACE = 1e12
 /** A generous bound: with nine nodes, about one in nine random keys qualifies. */
 const DRAWS_MAX = 1000
 const WAIT = encodeRequest(['WAIT', '1', '0'])
@@ -56,7 +61,9 @@ export function lanesOf(ports: readonly number[], map: SlotMap, shape: LoadShape
   const replyBytes = pipeline * reply.length + waits * WAIT_REPLY_BYTES
   return Array.from({ length: connections }, (_, i) => {
     const port = ports[i % ports.length]!
-    const batches = Array.from({ length: BATCHES }, () => batch(port, map, shape, value))
+    const batches = Array.from({ length: shape.hasNewKeys ? NEW_KEY_BATCHES : BATCHES }, () =>
+      batch(port, map, shape, value),
+    )
     return { port, batches, replyBytes, greeting: greeting && encodeRequest(greeting) }
   })
 }
@@ -64,21 +71,21 @@ export function lanesOf(ports: readonly number[], map: SlotMap, shape: LoadShape
 function batch(
   port: number,
   map: SlotMap,
-  { command, routing, pipeline, waitEvery = 0 }: LoadShape,
+  { command, hasNewKeys, routing, pipeline, waitEvery = 0 }: LoadShape,
   value: string,
 ): Buffer {
   const parts: Buffer[] = []
   for (let i = 1; i <= pipeline; i++) {
-    const key = randomKey(port, map, routing)
+    const key = randomKey(port, map, routing, hasNewKeys ? NEW_KEY_SPACE : KEY_SPACE)
     parts.push(encodeRequest(command === 'SET' ? ['SET', key, value] : ['GET', key]))
     if (waitEvery > 0 && i % waitEvery === 0) parts.push(WAIT)
   }
   return Buffer.concat(parts)
 }
 
-function randomKey(port: number, map: SlotMap, routing: Routing): Buffer {
+function randomKey(port: number, map: SlotMap, routing: Routing, keySpace: number): Buffer {
   for (let draws = 0; draws < DRAWS_MAX; draws++) {
-    const number = Math.floor(Math.random() * KEY_SPACE)
+    const number = Math.floor(Math.random() * keySpace)
     const key = Buffer.from(`key:${String(number).padStart(12, '0')}`)
     const isOwn = map[slotOf(key, 0, key.length)] === port
     if (routing === 'any' || isOwn === (routing === 'direct')) return key

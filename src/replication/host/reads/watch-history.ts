@@ -117,9 +117,8 @@ export class WatchHistory implements WatchTokens, DatabaseObserver {
     const { hlc, index, nowMs, tombstones } = this.#deps.space
     if (tombstones === null) return
     const version = hlc.next(nowMs, 0)
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (index.countOf(slot) > 0) this.#raise(slot, version)
-    }
+    for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1))
+      this.#raise(slot, version)
   }
 
   beforeSwap(first: number, second: number): void {

@@ -9,17 +9,18 @@ import { format } from '../report.ts'
 import { primaryOf, type Side, startDefaultMesh, startRedis } from '../sides.ts'
 import { type Schedule, sampleFor, VALUE_BYTES } from './timed-load.ts'
 
-interface Workload extends Pick<LoadShape, 'command' | 'connections' | 'pipeline'> {
+interface Workload extends Pick<LoadShape, 'command' | 'connections' | 'hasNewKeys' | 'pipeline'> {
   readonly isAtReplica?: true
   /** Measures the first second after a run of writes, when a replica has no read lease yet. */
   readonly isFirstSecond?: true
-  /** The minimum ratio: to Valkey with WAIT for writes, and to Valkey for reads. */
+  /** The minimum ratio to Valkey, or to Valkey with WAIT. */
   readonly target?: number
+  readonly waitTarget?: number
 }
 
 const WORKLOADS: readonly Workload[] = [
-  { command: 'SET', connections: 1, pipeline: 1, target: 1 },
-  { command: 'SET', connections: 50, pipeline: 1, target: 1 },
+  { command: 'SET', connections: 1, pipeline: 1, waitTarget: 1 },
+  { command: 'SET', connections: 50, pipeline: 1, waitTarget: 1 },
   { command: 'SET', connections: 50, pipeline: 16 },
   { command: 'SET', connections: 50, pipeline: 16, isAtReplica: true },
   { command: 'GET', connections: 1, pipeline: 1 },
@@ -28,6 +29,11 @@ const WORKLOADS: readonly Workload[] = [
   { command: 'GET', connections: 50, pipeline: 16, isAtReplica: true, isFirstSecond: true, target: 0.85 },
   { command: 'GET', connections: 50, pipeline: 16, isAtReplica: true, target: 0.85 },
 ]
+/** These run on servers of their own, which are full. */
+const EVICTING_WORKLOADS: readonly Workload[] = [
+  { command: 'SET', connections: 50, pipeline: 16, hasNewKeys: true, target: 0.8 },
+]
+const EVICTING_FLAGS = ['--maxmemory', '32mb', '--maxmemory-policy', 'allkeys-lru']
 const HEADER = [
   'Requests per second',
   'Clients',
@@ -43,16 +49,25 @@ const HEADER = [
 /** The rates of one workload, by round. */
 type Rates = Record<'mesh' | 'valkey' | 'wait', number[]>
 
-export async function measureThroughput(
+export async function measureThroughput(program: string, schedule: Schedule): Promise<string> {
+  return formatTable(HEADER, [
+    ...(await measureRows(WORKLOADS, [], program, schedule)),
+    ...(await measureRows(EVICTING_WORKLOADS, EVICTING_FLAGS, program, schedule)),
+  ])
+}
+
+async function measureRows(
+  workloads: readonly Workload[],
+  flags: readonly string[],
   program: string,
   { rounds, seconds, warmUps }: Schedule,
-): Promise<string> {
-  const mesh = await startDefaultMesh()
-  const valkey = await startRedis([], program)
+): Promise<string[][]> {
+  const mesh = await startDefaultMesh(flags)
+  const valkey = await startRedis(flags, program)
   for (const side of [mesh, valkey]) await loadKeys(await primaryOf(side), KEY_SPACE, VALUE_BYTES)
-  const rates = WORKLOADS.map((): Rates => ({ mesh: [], valkey: [], wait: [] }))
+  const rates = workloads.map((): Rates => ({ mesh: [], valkey: [], wait: [] }))
   for (let round = -warmUps; round < rounds; round++) {
-    for (const [at, workload] of WORKLOADS.entries()) {
+    for (const [at, workload] of workloads.entries()) {
       const names: (keyof Rates)[] =
         workload.command === 'SET' ? ['valkey', 'mesh', 'wait'] : ['valkey', 'mesh']
       for (const name of round % 2 === 0 ? names : names.toReversed()) {
@@ -62,10 +77,7 @@ export async function measureThroughput(
     }
   }
   await Promise.all([mesh.kill(), valkey.kill()])
-  return formatTable(
-    HEADER,
-    WORKLOADS.map((workload, at) => rowOf(workload, rates[at]!)),
-  )
+  return workloads.map((workload, at) => rowOf(workload, rates[at]!))
 }
 
 async function rateOf(side: Side, workload: Workload, waits: boolean, seconds: number): Promise<number> {
@@ -88,18 +100,24 @@ async function rateOf(side: Side, workload: Workload, waits: boolean, seconds: n
 }
 
 function rowOf(workload: Workload, { mesh, valkey, wait }: Rates): string[] {
-  const { command, connections, isAtReplica, isFirstSecond, pipeline, target } = workload
+  const { command, connections, pipeline, target, waitTarget } = workload
   const against = (baseline: readonly number[], ratioMin = 0): string[] => {
     const ratio = median(mesh.map((rate, round) => rate / baseline[round]!))
     return [format(median(baseline)), boldUnless(ratio >= ratioMin, formatRatio(ratio))]
   }
-  const isWrite = command === 'SET'
+  const targets = [target && `${target}x`, waitTarget && `${waitTarget}x with \`WAIT\``]
   return [
-    `${command}${isAtReplica ? ' at a replica' : ''}${isFirstSecond ? ', first second after writes' : ''}`,
+    labelOf(workload),
     String(connections),
     String(pipeline),
     format(median(mesh)),
-    ...(isWrite ? [...against(valkey), ...against(wait, target)] : [...against(valkey, target), '-', '-']),
-    target === undefined ? '-' : `${target}x${isWrite ? ' with `WAIT`' : ''}`,
+    ...against(valkey, target),
+    ...(command === 'SET' ? against(wait, waitTarget) : ['-', '-']),
+    targets.filter(Boolean).join(', ') || '-',
   ]
+}
+
+function labelOf({ command, hasNewKeys, isAtReplica, isFirstSecond }: Workload): string {
+  if (hasNewKeys) return `${command} with constant eviction`
+  return `${command}${isAtReplica ? ' at a replica' : ''}${isFirstSecond ? ', first second after writes' : ''}`
 }
