@@ -15,8 +15,3 @@ export const PLACEMENT_NAMES: readonly string[] = [...PLACEMENT_MODES, ...Object
 export function parsePlacementMode(text = ''): PlacementMode | undefined {
   return choiceOf({ values: PLACEMENT_MODES, valueAliases: PLACEMENT_ALIASES }, text)
 }
-
-/** The mode that a mesh is in. The switch to sharded mode is immediate, but the way back must first merge the shards. */
-export const PLACEMENT_PHASES = ['single-primary', 'sharded', 'switching-to-single-primary'] as const
-
-export type PlacementPhase = (typeof PLACEMENT_PHASES)[number]

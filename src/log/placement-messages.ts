@@ -1,11 +1,13 @@
 /** Messages about a mesh's placement, shared by the log, the web page, `status` and `doctor`. */
-import type { PlacementPhase } from '../config/placement-mode.ts'
 import { formatDuration, formatList } from './operator-log.ts'
+
+/** The mode that a mesh is in. The switch to sharded mode is immediate, but the way back must first merge the shards. */
+export const PLACEMENT_PHASES = ['single-primary', 'sharded', 'switching-to-single-primary'] as const
 
 export interface PlacementFacts {
   /** `auto`, or the placement that an operator has chosen. */
   readonly mode: string
-  readonly phase: PlacementPhase
+  readonly phase: (typeof PLACEMENT_PHASES)[number]
   /** The name of the primary of all keys, or null if there is none. */
   readonly primary: string | null
   /** Data nodes that hold no keys because the mesh is in single-primary mode. */

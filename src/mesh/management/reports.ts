@@ -2,7 +2,8 @@
  * Schemas of the node and mesh reports used by the web page, the CLI and API clients. Nodes of different versions
  * exchange them, so new fields must be optional.
  */
-import { PLACEMENT_MODES, PLACEMENT_PHASES } from '../../config/placement-mode.ts'
+import { PLACEMENT_MODES } from '../../config/placement-mode.ts'
+import { PLACEMENT_PHASES } from '../../log/placement-messages.ts'
 import { DISK_CONDITIONS } from '../../session/disk.ts'
 import { DOMAIN_KINDS, PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
 import { CACHE_FIELDS, EDGE_NODES } from './cache-reports.ts'
