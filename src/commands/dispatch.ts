@@ -523,7 +523,7 @@ export class Dispatch {
   #lacksCapacity(isFull: boolean, spec: CommandSpec, args: Args): boolean {
     const { router } = this.#node
     if (router === null) return isFull
-    return isFull ? !router.hasKeysElsewhere(spec, args) : router.writesToFullOwner(spec, args)
+    return isFull ? !router.leavesCapacityToPrimary(spec, args) : router.writesToFullOwner(spec, args)
   }
 
   /**

@@ -65,6 +65,8 @@ import { ScriptRouting } from './scripts.ts'
 export interface FullOwners {
   /** Number of peers that are out of memory and can evict nothing. */
   readonly fullCount: number
+  /** This node has told its primaries that it can store no more. */
+  readonly lacksSpace: boolean
   /** Is another owner of this slot out of memory? */
   isFullAt(slot: number): boolean
 }
@@ -231,10 +233,12 @@ export class Router implements RequestRouter {
     return !isRefused && !this.#deps.parking.has(session)
   }
 
-  hasKeysElsewhere(spec: CommandSpec, args: Args): boolean {
-    const { roles } = this.#deps
+  leavesCapacityToPrimary(spec: CommandSpec, args: Args): boolean {
+    const { eviction, roles } = this.#deps
     this.#keys.read(spec, args)
-    return this.#keys.slots.some((slot) => roles.roles[slot] === ELSEWHERE && !roles.owns(slot))
+    return this.#keys.slots.some(
+      (slot) => roles.roles[slot] !== SERVING && !(eviction.lacksSpace && roles.owns(slot)),
+    )
   }
 
   writesToFullOwner(spec: CommandSpec, args: Args): boolean {

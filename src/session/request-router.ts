@@ -66,8 +66,11 @@ export interface RequestRouter {
    * parked or refused (with an error at `replyOffset`).
    */
   hasTakenOver(session: Session, replyOffset: number): boolean
-  /** Whether any key of the request is stored only on other nodes. */
-  hasKeysElsewhere(spec: RoutedCommand, args: Args): boolean
+  /**
+   * Whether this node must not refuse the request for its own lack of space. That holds if it does not serve one of the keys, unless
+   * it stores that key and has announced that it is full. A copy that is catching up, for example, may exceed `maxmemory`.
+   */
+  leavesCapacityToPrimary(spec: RoutedCommand, args: Args): boolean
   /** Whether this request would write a local key that has another owner that is out of memory. */
   writesToFullOwner(spec: RoutedCommand, args: Args): boolean
   /** Is this node the primary of the slot while another owner has no memory left? */

@@ -80,6 +80,11 @@ export class MeshEviction implements RemoteEvictor {
     return this.#isFull
   }
 
+  /** This node has announced that its memory or its disk is full. */
+  get lacksSpace(): boolean {
+    return this.#isFull || this.#isDiskFull
+  }
+
   get fullCount(): number {
     return this.#full.size
   }
@@ -117,7 +122,7 @@ export class MeshEviction implements RemoteEvictor {
   flush(): void {
     const eviction = this.#eviction
     const isOver = eviction.isOverLimit() && this.#sharesEvictions()
-    this.#setFull(isOver && !eviction.reclaimMemory())
+    this.#setFull(isOver && !eviction.makeRoom())
     if (this.pendingBytes === 0) return
     for (const [id, debt] of this.#debts) {
       // Back below the limit, so cancel what has not been requested yet.

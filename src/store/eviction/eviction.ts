@@ -2,7 +2,7 @@
  * Keeps memory usage under maxmemory by evicting entries according to the policy. As in Redis, each round samples a few
  * random entries and keeps the best candidates in a small pool across rounds.
  *
- * An eviction is replicated as a delete, so repair cannot resurrect the key. In a mesh, only a slot's primary evicts
+ * An eviction is replicated as a delete. In a mesh, only a slot's primary evicts
  * its keys; otherwise the owners would diverge. A node therefore samples all keys it holds and, if another node is the
  * slot's primary, asks that node to evict (`remote`).
  */
@@ -18,14 +18,13 @@ const VOLATILE_TRIES = 16
 const CEILING_RATIO = 1.25
 /** Above this multiple of maxmemory, a write evicts local keys immediately instead of waiting for other primaries. */
 const URGENT_RATIO = 1.1
+const URGENT_EVICTIONS = 2
 /** Usage may exceed a small maxmemory by this much before eviction blocks clients. */
 const OVERSHOOT_BYTES_MIN = 8 * 2 ** 20
 /** After sampling this many slots whose primaries cannot evict, fall back to local eviction. */
 const DRAWS_MAX = 16
 /** Caps the work per remote eviction request, which blocks clients. The requester retries if it needs more. */
 const EVICTIONS_PER_REQUEST_MAX = 128
-/** Evictions per replicated write that a replica rejected for lack of memory. */
-const RELIEF_EVICTIONS = 2
 /** A limit on growth ends once no replica has asked for an eviction for this long. */
 const GROWTH_LIMIT_MS = 2000
 /** Backoff after finding nothing to evict. */
@@ -138,12 +137,6 @@ export class Eviction {
     return this.#isOver(CEILING_RATIO)
   }
 
-  /** Evicts a few entries if the policy allows, for example when a replica has no memory for this node's writes. */
-  relievePressure(): void {
-    if (!this.#mayEvict()) return
-    for (let done = 0; done < RELIEF_EVICTIONS && this.#evictOne(); done++);
-  }
-
   /**
    * Evicts about `bytes` on behalf of a replica that is low on memory. `slots` is a mask of its slots, or null for all.
    * Returns the bytes freed, or 0 if there is nothing to evict.
@@ -184,7 +177,16 @@ export class Eviction {
   /** Returns false if this node is still full. A replica that is still full reports that itself. */
   makeRoom(): boolean {
     if (this.#hasOutgrownReplicas && this.#mayEvict()) this.#evictDownTo(this.#growthLimitBytes)
-    return !this.isOverLimit() || this.reclaimMemory()
+    return !this.isOverLimit() || this.reclaimMemory() || this.#canEvictLater
+  }
+
+  /**
+   * A full cache is slightly over its limit most of the time, and nobody can evict during a failover or while the link to the
+   * primary is down. That must not make writes fail, as long as the excess is small.
+   */
+  get #canEvictLater(): boolean {
+    const isExcessSmall = this.#space.usedBytes() <= withOvershoot(this.settings.maxmemoryBytes)
+    return this.remote !== null && isExcessSmall && this.#mayEvict() && this.#hasCandidates()
   }
 
   get #hasOutgrownReplicas(): boolean {
@@ -200,7 +202,8 @@ export class Eviction {
   reclaimMemory(evictionsMax = EVICTIONS_PER_CALL_MAX): boolean {
     if (!this.#mayEvict()) return this.#freeDeleted()
     this.#stopOvershoot()
-    if (this.remote !== null && this.#isOver(URGENT_RATIO)) this.relievePressure()
+    if (this.remote !== null && this.#isOver(URGENT_RATIO))
+      for (let done = 0; done < URGENT_EVICTIONS && this.#evictOne(); done++);
     for (let done = 0; done < evictionsMax; done++) {
       const excessBytes = this.#excessBytes()
       if (excessBytes <= 0) break

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { status } from '../operator.ts'
+import { PermanentFaults } from '../permanent-faults.ts'
 import { Scene, testIdleAndLoaded } from './scene.ts'
 
 const ADD_MEMBERS = "for i = 1, 20000 do redis.call('ZADD', KEYS[1], i, 'member' .. i) end return 1"
@@ -82,6 +83,56 @@ testIdleAndLoaded(
     assert.ok(scene.nodeAt(primary).node.space.totalKeyCount() > 300)
   },
 )
+
+const FAULTS: Record<string, (scene: Scene, faults: PermanentFaults) => void> = {
+  'the crash of the primary': (scene) => scene.restart(scene.primary, 1000),
+  'a freeze of the primary': (scene, faults) => faults.freeze(scene.primary),
+  'a freeze of a replica': (scene, faults) => faults.freeze(scene.roles[1]),
+  'a manual failover': (scene) => scene.connect(scene.roles[1]).send('CLUSTER FAILOVER'),
+}
+
+// A full cache is always slightly above its limit, and for a moment no node can evict.
+for (const [name, inject] of Object.entries(FAULTS)) {
+  test(`no node of a full LRU cache replies -OOM after ${name}`, () => {
+    const scene = new Scene({ isLoaded: true, directives: { 'maxmemory-policy': 'volatile-lru' } })
+    const faults = new PermanentFaults(scene.mesh)
+    const fillers = scene.roles.map((number) => scene.connect(number))
+    let count = 0
+    const fillFor = (durationMs: number): void => {
+      for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += 10) {
+        for (const filler of fillers) filler.send(`SET key${count++} ${VALUE} EX 3600`)
+        scene.runFor(10)
+      }
+    }
+    // Real copies differ a little in size.
+    for (const [rank, number] of scene.roles.entries()) limitMemory(scene, number, 300_000 - 2000 * rank)
+    fillFor(2000)
+    assert.ok(scene.nodeAt(scene.primary).node.space.stats.evicted > 100)
+    inject(scene, faults)
+    fillFor(3000)
+    faults.heal()
+    fillFor(2000)
+    const replies = [
+      ...fillers.flatMap(({ replies }) => replies),
+      ...scene.writers.flatMap(({ errors }) => errors),
+    ]
+    assert.equal(replies.filter((reply) => reply.includes('OOM')).length, 0)
+    scene.assertHealed()
+  })
+}
+
+test('a copy that exceeds maxmemory while it catches up does not refuse the writes that it forwards', () => {
+  const scene = new Scene({ limits: { logBytes: 8000, keysPerMessage: 2, inFlightMessages: 1 } })
+  const [, replica] = scene.roles
+  scene.fill('key', 2000)
+  scene.restart(replica)
+  scene.runUntil('the sync has begun', () => scene.countersAt(replica).keysReceived > 0)
+  const { state } = scene.nodeAt(replica).node
+  limitMemory(scene, replica, -1)
+  assert.equal(scene.call(replica, 'SET other 1'), '+OK')
+  state.config.set('maxmemory', '0')
+  scene.assertHealed()
+})
 
 // The counters of a loaded scene have no TTL, and must not be evicted.
 for (const [policy, isLoaded, expiry] of [

@@ -300,21 +300,3 @@ test('a node that found nothing to evict tries again a little later', () => {
   fixture.at(START_MS + 200)
   assert.equal(fixture.squeeze(0), true)
 })
-
-test('a node refuses replicated writes only far above its limit, and evicts for others if its policy allows it', () => {
-  const fixture = new Fixture('allkeys-random', 8)
-  for (const key of names('k', 50)) fixture.set(key)
-  const { settings } = fixture.eviction
-  settings.maxmemoryBytes = Math.floor(fixture.space.usedBytes() / 1.2)
-  assert.deepEqual([fixture.eviction.isOverLimit(), fixture.eviction.isOverCeiling()], [true, false])
-  settings.maxmemoryBytes = Math.floor(fixture.space.usedBytes() / 1.3)
-  assert.equal(fixture.eviction.isOverCeiling(), true)
-  settings.maxmemoryBytes = 0
-  assert.equal(fixture.eviction.isOverCeiling(), false)
-  settings.policy = 'noeviction'
-  fixture.eviction.relievePressure()
-  assert.equal(fixture.shareLeft(names('k', 50)), 1)
-  settings.policy = 'allkeys-lru'
-  fixture.eviction.relievePressure()
-  assert.equal(fixture.shareLeft(names('k', 50)), 48 / 50)
-})
