@@ -464,6 +464,14 @@ export class MeshMembers {
     this.#deps.onMembers(false)
   }
 
+  /** Announces that this node must catch up again, because the other owners have continued without it. */
+  becomeUnready(): void {
+    if (!this.isReady) return
+    this.isReady = false
+    this.membership.updateSelf({ meta: this.#nodeMeta() })
+    this.#deps.onMembers(false)
+  }
+
   /** Steps down before a shutdown with persistence. This node remains an owner, but other owners become the primaries. */
   resign(): void {
     this.hasResigned = true

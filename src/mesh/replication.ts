@@ -102,6 +102,7 @@ export class MeshReplication implements ReplicationCore {
   readonly #tracer: LogSpans | null
   readonly #syncSpans: SyncSpans | null
   #wasUnlogged = false
+  #wasVoter = false
   #unconfirmedFailovers = 0
   /** The shards that this node had after the last step, and the last IDs that it had in its current mesh. */
   #shards: readonly Shard[] = []
@@ -468,9 +469,20 @@ export class MeshReplication implements ReplicationCore {
       this.#updateWatchHistory()
       this.#listeners.onRolesChanged(false)
     }
-    const { isEdge, members } = this.#deps
-    if (!members.isReady && !isEdge && (this.localCopies.hasCaughtUp || this.isStandby))
-      this.#listeners.onCaughtUp()
+    if (!this.#deps.isEdge) this.#updateReadiness()
+  }
+
+  /**
+   * Once all nodes are ready, any one of them may be stopped. That no longer holds if a voter was removed without a replacement,
+   * as happens while it is frozen or cut off.
+   */
+  #updateReadiness(): void {
+    const { members } = this.#deps
+    const { isVoter } = this.localCopies
+    const wasRemoved = this.#wasVoter && !isVoter
+    this.#wasVoter = isVoter
+    if (wasRemoved && this.localCopies.isVoterMissing) members.becomeUnready()
+    if (!members.isReady && (this.localCopies.hasCaughtUp || this.isStandby)) this.#listeners.onCaughtUp()
   }
 
   /** The forced elections that created a node's first shards were before its time. */

@@ -60,6 +60,18 @@ export class LocalCopies {
     return false
   }
 
+  /** Whether this node is a voter of any shard. */
+  get isVoter(): boolean {
+    for (const { state } of this.#deps.shards.all) if (state.isVoter) return true
+    return false
+  }
+
+  /** Whether any shard has fewer voters than the replication factor. */
+  get isVoterMissing(): boolean {
+    const { members, shards } = this.#deps
+    return shards.all.some(({ state }) => state.configuration.voters.length < members.replicationFactor)
+  }
+
   /** Rolling restarts rely on this: once it holds, any other node may be stopped. */
   get hasCaughtUp(): boolean {
     const { all } = this.#deps.shards

@@ -3,10 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { Prng } from '../../support/prng.ts'
 import { connect } from '../client-fixture.ts'
 import { runUntil, runUntilStable } from '../data-helpers.ts'
+import type { DataNode } from '../data-node.ts'
 import { EdgeNodes } from '../edge-nodes.ts'
 import { failOver } from '../failover-helpers.ts'
+import { PermanentFaults } from '../permanent-faults.ts'
 import { Scene, testIdleAndLoaded } from './scene.ts'
 
 const WITHDRAW = `
@@ -346,4 +349,42 @@ test('a primary does not spin while a write waits for a lease holder that gets n
   scene.nodeAt(primary).mesh.core.host.links.onLinkUp(scene.nodeAt(replica).mesh.settings.id)
   scene.runFor(2)
   assert.equal(writer.call('SET key value'), '+OK')
+})
+
+test('a node that was removed as a voter while it was frozen is not ready until it is a voter again', () => {
+  const scene = new Scene()
+  const faults = new PermanentFaults(scene.mesh)
+  const [primary, replica] = scene.roles
+  const voterCount = (): number => scene.shardAt(primary).state.configuration.voters.length
+  faults.freeze(replica)
+  scene.runUntil('the voter is removed', () => voterCount() === 2)
+  scene.runFor(2000)
+  faults.heal()
+  scene.runUntil('it knows of its removal', () => !scene.shardAt(replica).state.isVoter)
+  scene.awaitReady(replica)
+  assert.equal(voterCount(), 3)
+})
+
+// Gossip admits nobody while a member is unreachable. So the next primary may still wait for its own readmission, and have a
+// placement from a time when another node was absent.
+test('a primary that gossip has not readmitted keeps the voters that its placement lacks', () => {
+  const scene = new Scene({ directives: { appendonly: 'yes' } })
+  const faults = new PermanentFaults(scene.mesh)
+  const isReady = ({ mesh }: DataNode): boolean => mesh.readiness.isReady && mesh.members.agreed.size === 3
+  const voterCountOf = ({ mesh }: DataNode): number =>
+    mesh.core.host.shards.sole!.state.configuration.voters.length
+  const random = new Prng(1)
+  for (let round = 0; round < 8; round++) {
+    const [primary, replica] = scene.roles
+    const thawMs = scene.mesh.world.nowMs + 12_000 + random.below(4000)
+    faults.freeze(primary)
+    assert.ok(scene.awaitService(replica) < 3000, `round ${round}`)
+    scene.runUntil('the freeze is over', () => {
+      assert.deepEqual(scene.mesh.up.map(voterCountOf), [3, 3, 3], `round ${round}`)
+      return scene.mesh.world.nowMs >= thawMs
+    })
+    faults.heal()
+    scene.awaitService(primary)
+    scene.runUntil('all nodes are ready', () => scene.primary !== -1 && scene.mesh.up.every(isReady))
+  }
 })

@@ -170,9 +170,11 @@ export class DesiredPlacement {
     const joining = [...agreed.values()].filter(
       ({ id, roles, status }) => JOINING.includes(status) && weightOf(roles) > 0 && this.#isRunning(id),
     )
+    // By rule 1, `placed` may be older than the readmission of a member.
+    const isReadmitted = (id: NodeId): boolean => members.placement.numberOf(id) >= 0 && this.#isRunning(id)
     const rejoining = (configuration ? membersOf(configuration) : [])
       .map(nodeOf)
-      .filter((id) => this.#isRejoining(id))
+      .filter((id) => this.#isRejoining(id) || isReadmitted(id))
     const voters = configuration?.voters ?? []
     // If a voter leaves, the others could not commit with a silent one in its place.
     const isShrinking = voters.some((voter) => agreed.get(nodeOf(voter))?.status === 'leaving')
