@@ -3,7 +3,7 @@
  * them. replay-rule.ts decides whether an effect may be applied. Outcomes:
  *
  *   applied         applied now or previously
- *   base-mismatch   not applied; `refusal` says whether the base version is missing or the local version is newer
+ *   base-mismatch   not applied, because the base version is missing or the local version is newer
  *   broken          malformed effect; nothing was changed, and the following bytes cannot be trusted
  *
  * Replay builds no replies, ignores this node's limits, emits no keyspace events, updates no statistics and wakes no
@@ -45,9 +45,6 @@ import { isServed } from './keys/served-slots.ts'
 
 export type ReplayOutcome = 'applied' | 'base-mismatch' | 'broken'
 
-/** `gap`: the base version is missing, so the full entry is needed. `ahead`: the local version is newer. */
-export type ReplayRefusal = 'gap' | 'ahead'
-
 /** Fixed bytes at the start of an entry's body: type and expiry. */
 const HEAD_BYTES = 9
 /** Encoded size of an Origin (effect-log.ts): the source key of a TAKE effect, which moves or copies a value. */
@@ -70,8 +67,6 @@ INCOMING[EFFECT_EXPIRE] = 'expire'
 INCOMING[EFFECT_TAKE] = 'put'
 
 export class Replay {
-  /** The reason for the last base mismatch. */
-  refusal: ReplayRefusal = 'gap'
   /** Fields of the most recently read effect. The key offsets point into the input buffer. */
   verb = 0
   database = 0
@@ -259,12 +254,12 @@ export class Replay {
       term,
     )
     if (decision === 'done') return 'applied'
-    if (decision !== 'apply') return this.#refuse(decision)
+    if (decision !== 'apply') return 'base-mismatch'
     if (verb === EFFECT_PUT) return this.#put(ref)
     if (verb === EFFECT_TAKE) return this.#take(ref)
     if (verb === EFFECT_RUN) return this.#run()
     if (verb === EFFECT_EDIT)
-      return applyEdits(this.#space, this.database, ref, this.#args) ? 'applied' : this.#refuse('gap')
+      return applyEdits(this.#space, this.database, ref, this.#args) ? 'applied' : 'base-mismatch'
     if (verb === EFFECT_EXPIRE) this.#space.setExpiry(ref, this.#expiryAt(0))
     else if (ref === 0) return 'applied'
     else if (this.version !== version || this.term !== term) this.#space.remove(ref)
@@ -281,11 +276,11 @@ export class Replay {
     const { database, keyEnd, keyStart } = this
     const { base, baseTerm } = this.#header
     const isFirst = base === 0
-    if (!isFirst && (version !== base || term !== baseTerm)) return this.#refuse('gap')
+    if (!isFirst && (version !== base || term !== baseTerm)) return 'base-mismatch'
     if (isFirst && ref !== 0) this.#space.forgetEntry(ref)
     const isLast = this.term !== PARTIAL_TERM
     const slice = { database, bytes, keyStart, keyEnd, start: starts[1]!, end: ends[1]!, isLast }
-    return applySlice(this.#space, isFirst ? 0 : ref, slice) ? 'applied' : this.#refuse('gap')
+    return applySlice(this.#space, isFirst ? 0 : ref, slice) ? 'applied' : 'base-mismatch'
   }
 
   get #keepsSource(): boolean {
@@ -304,7 +299,7 @@ export class Replay {
     const source = space.peek(bytes[at + 12]! % DATABASE_COUNT, bytes, starts[1]!, ends[1]!)
     const isSourceCurrent =
       source !== 0 && source !== ref && entries.versionOf(source) === bytes.readDoubleLE(at)
-    if (!isSourceCurrent || entries.termOf(source) !== bytes.readUInt32LE(at + 8)) return this.#refuse('gap')
+    if (!isSourceCurrent || entries.termOf(source) !== bytes.readUInt32LE(at + 8)) return 'base-mismatch'
     if (ref !== 0) space.remove(ref)
     const { database, keyEnd, keyStart } = this
     const created = this.#keepsSource
@@ -313,11 +308,6 @@ export class Replay {
     if (!this.#keepsSource) space.removeUnstamped(source, 'moved')
     space.changed(created)
     return 'applied'
-  }
-
-  #refuse(refusal: ReplayRefusal): ReplayOutcome {
-    this.refusal = refusal
-    return 'base-mismatch'
   }
 
   /**
@@ -359,7 +349,7 @@ export class Replay {
     call.mayBlock = false
     call.spec.handler(call)
     call.reply.truncate(0)
-    return this.#space.changes === changes ? this.#refuse('gap') : 'applied'
+    return this.#space.changes === changes ? 'base-mismatch' : 'applied'
   }
 
   #put(ref: number): ReplayOutcome {

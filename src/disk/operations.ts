@@ -12,8 +12,7 @@
  *   ENTRY      an entry of a shard's log, whose effects are replayed like the others (shard-section.ts)
  *
  * Snapshots are fuzzy: commands keep running, so each key is captured at a different point after the start of the
- * snapshot's log. The log contains only what was applied, in order, so it is replayed verbatim rather than through
- * version-based conflict resolution:
+ * snapshot's log. The log contains only what was applied, in order, so it is replayed verbatim:
  * - An effect that sets the whole key replaces the current value, even a newer one. Later records recreate that value.
  * - An incremental effect is applied if its base version is present. Otherwise the snapshot already has its result, or
  *   a later record removes the key.
@@ -103,8 +102,10 @@ function applyOther(deps: OperationDeps, input: ByteReader, nowMs: number): bool
     return entries?.replayEntry(input, (effects) => applyEffect(deps, effects, nowMs)) === true
   if (operation === RESET) space.reset()
   else if (operation === DROP_SLOT) space.dropSlot(input.u16() % SLOT_COUNT)
-  else if (operation === FLUSH) space.flush((input.u8() % (DATABASE_COUNT + 1)) - 1, input.f64())
-  else if (operation === FLUSH_SLOT) {
+  else if (operation === FLUSH) {
+    space.clear((input.u8() % (DATABASE_COUNT + 1)) - 1)
+    space.hlc.observe(input.f64())
+  } else if (operation === FLUSH_SLOT) {
     const database = (input.u8() % (DATABASE_COUNT + 1)) - 1
     space.clearSlot(input.u16() % SLOT_COUNT, database)
   } else if (operation === FORGET || operation === SECTION) {

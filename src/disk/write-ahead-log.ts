@@ -42,8 +42,6 @@ const NEVER = Number.POSITIVE_INFINITY
 
 export class WriteAheadLog implements Journal, EffectRoute {
   syncsAlways = true
-  /** The destination of effects while this node replicates to others. The log copies them from there. */
-  route: EffectRoute | null = null
   /** True while a snapshot is scanning the keys. */
   isSnapshotScanning = false
   /** LSN watermarks. */
@@ -89,9 +87,6 @@ export class WriteAheadLog implements Journal, EffectRoute {
   readonly #holds: number[] = []
   readonly #commitWaiters = new LsnWaiters()
   readonly #syncWaiters = new LsnWaiters()
-  /** The replication batch with effects not yet copied to the log, and the offset at which they start. */
-  #batch: ByteWriter | null = null
-  #batchFrom = 0
   /** Keys passed to `onValueMoved` during the open record, each prefixed with its database number as one character. */
   readonly #movedKeys = new Set<string>()
 
@@ -139,26 +134,13 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   // Changes
 
-  writerFor(slot: number): ByteWriter {
-    if (!this.#isDirty) this.onChanged()
-    if (this.route === null) return this.#out
-    const batch = this.route.writerFor(slot)
-    if (batch === this.#batch) return batch
-    this.copyEffects()
-    this.#batch = batch
-    this.#batchFrom = batch.length
-    return batch
+  writerFor(): ByteWriter {
+    return this.#out
   }
 
-  haveSameOwners(slot: number, other: number): boolean {
-    return this.route === null || this.route.haveSameOwners(slot, other)
-  }
-
-  /** Must be called before a batch is sent. */
-  copyEffects(): void {
-    if (this.#batch === null) return
-    this.#open.raw(this.#batch.bytes, this.#batchFrom, this.#batch.length)
-    this.#batch = null
+  /** Only a standalone node records its effects here. A mesh writes whole entries (shard-section.ts). */
+  haveSameOwners(): boolean {
+    return true
   }
 
   onChanged(): void {
@@ -239,7 +221,6 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   get #out(): ByteWriter {
     if (!this.#isDirty) this.onChanged()
-    this.copyEffects()
     return this.#open
   }
 
@@ -355,7 +336,6 @@ export class WriteAheadLog implements Journal, EffectRoute {
     if (this.isStuck) assertionFailed('Records must be written in order.')
     if (this.#deps.pause.isOn) assertionFailed('A record must not end in the middle of a script.')
     this.beforeClose()
-    this.copyEffects()
     const record = this.#open
     if (this.#movedKeys.size > 0) this.#writeMovedKeys()
     for (const section of this.#deps.sections) if (section.hasChanged) writeSection(section, record, false)

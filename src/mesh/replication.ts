@@ -172,8 +172,7 @@ export class MeshReplication implements ReplicationCore {
     space.expiryClock = new PrimaryExpiry(roles)
     space.databaseObserver = this.watchHistory
     space.onExpired = (ref) => this.batches.recordExpiry(ref)
-    space.onUnreplicated = (slot) => {
-      if (slot !== undefined) return
+    space.beforeDatabasesChange = () => {
       // Leases track changes by slot, and a flush or swap names none.
       this.#endLeases()
       this.#listeners.onDatabasesChanged()

@@ -57,7 +57,7 @@ export interface PendingReply {
 }
 
 /**
- * Rolls back the current request's writes (replication/atomic/script-rollback.ts). `after` is the last version before
+ * Rolls back the current request's writes (replication/host/writes/script-rollback.ts). `after` is the last version before
  * the request.
  */
 export interface Rollback {

@@ -10,14 +10,14 @@ export interface Journal {
   onApplied(bytes: Uint8Array, start: number, end: number): void
   /** Another key's value was moved into this entry, and the move has been recorded for replication. */
   onValueMoved(ref: number): void
-  /** The key's entry or tombstone was dropped without leaving a tombstone. */
+  /** The key's entry was dropped without leaving a tombstone. */
   onForgotten(database: number, key: Uint8Array, start: number, end: number): void
   onSlotDropped(slot: number): void
   /** The keys of one slot were deleted from a physical database, or from all if `database` is -1. */
   onSlotFlushed(slot: number, database: number): void
-  /** Everything up to `version` was deleted from a physical database, or from all if `database` is -1. */
+  /** All keys were deleted from a physical database, or from all if `database` is -1. `version` is the latest so far. */
   onFlushed(database: number, version: number): void
-  /** All entries, tombstones and recorded FLUSHDB versions were dropped. */
+  /** All entries were dropped. */
   onReset(): void
   /** Something else has changed that a reply may depend on, such as the SWAPDB mapping. */
   onChanged(): void

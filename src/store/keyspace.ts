@@ -60,8 +60,8 @@ export class Keyspace {
   readonly encoders = new SliceEncoders()
   observer: KeyspaceObserver | null = null
   databaseObserver: DatabaseObserver | null = null
-  /** Called for changes that produce no effect, either to one slot or (without `slot`) to whole databases. */
-  onUnreplicated: ((slot?: number) => void) | null = null
+  /** Called before a flush or swap. */
+  beforeDatabasesChange: (() => void) | null = null
   /** Called before an expired entry is removed. Null unless expirations are logged. */
   onExpired: ((ref: number) => void) | null = null
   /** Null if persistence is disabled. */
@@ -334,14 +334,13 @@ export class Keyspace {
     this.index.removeFound()
     this.#foundRef = 0
     if (reason === 'expired') this.expiries.lastExpiredMs[this.#foundSlot] = this.nowMs
-    else if (reason === 'moved') this.onUnreplicated?.(this.#foundSlot)
     const timer = reason === 'expired' && this.entries.isLarge(ref) ? this.expiryTimer : null
     timer?.start()
     this.#discard(this.#foundSlot, ref, reason)
     timer?.stop()
   }
 
-  /** Drops an entry without leaving a tombstone, because other owners hold the key or it was deleted long ago. */
+  /** Drops an entry without leaving a tombstone, for example because a sync or a rollback replaces it. */
   forgetEntry(ref: number): void {
     const { entries } = this
     const start = entries.keyStart(ref)
@@ -419,8 +418,8 @@ export class Keyspace {
   clear(database: number): void {
     this.databaseObserver?.beforeClear()
     const others = this.keyCount.reduce((sum, count, other) => (other === database ? sum : sum + count), 0)
-    this.journal?.onFlushed(database, this.forcedVersion || this.hlc.last)
-    this.onUnreplicated?.()
+    this.journal?.onFlushed(database, this.hlc.last)
+    this.beforeDatabasesChange?.()
     if (database === -1 || others === 0) this.#reset()
     else this.#clearDatabase(database)
     this.changes++
@@ -429,7 +428,7 @@ export class Keyspace {
   /** Like `clear`, for the slots of one shard. */
   clearSlots(slots: Iterable<number>, database: number): void {
     this.databaseObserver?.beforeClear()
-    this.onUnreplicated?.()
+    this.beforeDatabasesChange?.()
     for (const slot of slots) {
       if (this.index.countOf(slot) === 0) continue
       this.journal?.onSlotFlushed(slot, database)
@@ -443,32 +442,6 @@ export class Keyspace {
     for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1)) {
       if (keyCount[database] === 0) return
       this.clearSlot(slot, database)
-    }
-  }
-
-  /** Deletes everything up to this version in a physical database (-1: in all). Newer entries stay. */
-  flush(database: number, version: number): void {
-    const coversAll = this.hlc.last <= version
-    this.hlc.observe(version)
-    this.forcedVersion = version
-    if (coversAll) this.clear(database)
-    else this.#clearUpTo(database, version)
-    this.forcedVersion = 0
-    this.forcedTerm = 0
-  }
-
-  #clearUpTo(database: number, version: number): void {
-    const { entries, index } = this
-    this.journal?.onFlushed(database, version)
-    this.onUnreplicated?.()
-    const toRemove: number[] = []
-    for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1)) {
-      toRemove.length = 0
-      index.each(slot, (_hash, ref) => {
-        const isInDatabase = database === -1 || entries.databaseOf(ref) === database
-        if (isInDatabase && entries.versionOf(ref) <= version) toRemove.push(ref)
-      })
-      for (const ref of toRemove) this.remove(ref)
     }
   }
 
@@ -494,7 +467,7 @@ export class Keyspace {
 
   swapDatabases(a: number, b: number): void {
     this.databaseObserver?.beforeSwap(a, b)
-    this.onUnreplicated?.()
+    this.beforeDatabasesChange?.()
     const map = this.databaseMap
     ;[map[a], map[b]] = [map[b]!, map[a]!]
     this.journal?.onChanged()

@@ -6,7 +6,7 @@
  *
  *   RUN     a request that is deterministic given the base version; the arguments are its argv
  *   PUT     the whole entry (key, then value and expiry in entry-codec format); needs no base version
- *   REMOVE  deletes the key; an optional second argument (f64) means that it expired at that time instead
+ *   REMOVE  deletes the key
  *   EXPIRE  sets the key's absolute expiry (f64, 0 = never)
  *   TAKE    moves or copies the value of another key with the same owners (Origin)
  *   EDIT    changes to a stream (key, then edits in stream-edits.ts format)
@@ -184,12 +184,6 @@ export class EffectLog {
     this.out.sized(edits.bytes, 0, edits.length)
   }
 
-  /** Restamps the entry under the current term and replicates that. Only owners that lack the entry fetch the value. */
-  renew(ref: number): void {
-    this.#space.restamp(ref)
-    this.expire(ref)
-  }
-
   /** Call after `space.remove`, with a copy of the key's bytes. */
   remove(database: number, key: Uint8Array, start: number, end: number): void {
     if (!this.isOn) return
@@ -201,11 +195,13 @@ export class EffectLog {
   /** Only the expiry changed. Call after `setExpiry`. */
   expire(ref: number): void {
     if (!this.isOn) return
-    const entries = this.#space.entries
+    const { entries } = this.#space
     const start = entries.keyStart(ref)
-    const end = start + entries.keyLength(ref)
-    const key = entries.keyBuffer(ref)
-    this.#recordWithTime(EFFECT_EXPIRE, entries.databaseOf(ref), key, start, end, entries.expiryOf(ref))
+    this.#selectWriter(entries.keyBuffer(ref), start, start + entries.keyLength(ref))
+    this.#headerAndKey(EFFECT_EXPIRE, ref, 2)
+    const mark = this.out.beginSized()
+    this.out.f64(entries.expiryOf(ref))
+    this.out.endSized(mark)
   }
 
   /** Call after `space.clear`. The effect applies to the shard that has this slot. */
@@ -224,23 +220,6 @@ export class EffectLog {
     if (this.route !== null) this.#setWriter(this.route.writerFor(slot))
     this.count++
     writeDatabaseChange(verb, argument, hlc.next(nowMs, 0), terms[slot]!, this.out)
-  }
-
-  /** Records an effect whose only argument after the key is a point in time. */
-  #recordWithTime(
-    verb: number,
-    database: number,
-    key: Uint8Array,
-    start: number,
-    end: number,
-    timeMs: number,
-  ): void {
-    this.#selectWriter(key, start, end)
-    this.#header(verb, database, 2)
-    this.out.sized(key, start, end)
-    const mark = this.out.beginSized()
-    this.out.f64(timeMs)
-    this.out.endSized(mark)
   }
 
   #putPlain(ref: number): boolean {
