@@ -101,7 +101,7 @@ export class Replay {
     this.#call.isReplay = true
     const touch = (database: number, ref: number): void => {
       if (node.watches.keyCount !== 0) node.watches.onEntryTouched(database, ref)
-      // Repair may change a key at its primary.
+      // A restoration may change a key at its primary.
       if (node.tracking.isOn && isServed(node.servedSlots, node.space.slotOfRef(ref)))
         node.tracking.onEntryChanged(ref, false)
     }

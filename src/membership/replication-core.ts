@@ -2,47 +2,30 @@
  * What the mesh-wide features ask of replication. mesh/replication.ts provides it, from a higher layer.
  */
 import type { PlacementMode } from '../config/placement-mode.ts'
-import type { GrantedLeases } from '../replication/leases/granted-leases.ts'
-import type { HeldLeases } from '../replication/leases/held-leases.ts'
-import type { PendingWrites, ReadConfirmations, ReplicaState } from '../replication/ports.ts'
+import type { ReadConfirmations } from '../replication/ports.ts'
 import type { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import type { Scrubber } from '../replication/scrub/scrubber.ts'
-import type { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
-import type { MeshInterface, RepairState } from '../session/mesh-interface.ts'
 import type { Rollback } from '../session/scripting.ts'
 
-/** Anti-entropy, as an operator starts and watches it. */
+/** Anti-entropy, as an operator watches it. */
 export interface RepairControl {
-  /** Whether a comparison is running or queued, and so needs ticks. */
-  readonly isActive: boolean
   readonly summary: {
     readonly pending: number
     readonly failed: number
     readonly keysRepaired: number
   }
-  /** Compares the shards that this node leads with the other copies soon. Returns the number of comparisons. */
-  enqueue(): number
-  state(): RepairState
 }
 
 /** The switch between single-primary and sharded mode. mesh/control/placement-controller.ts decides when it happens. */
 export interface ModeSwitchControl {
-  readonly epoch: number
   /** Switches to the other mode. This node must be serving all slots. */
   begin(): void
   /** Called when the mesh-wide settings first become known, and when they change. */
   onSettings(bootstrapMode: PlacementMode | undefined): void
-  /** On an edge node: adopts the epoch of the member list. */
-  follow(epoch: number): void
 }
 
 export interface ReplicationCore {
-  readonly batches: PendingWrites
-  readonly replica: ReplicaState
   readonly readIndex: ReadConfirmations
-  readonly leases: GrantedLeases
-  readonly held: HeldLeases
-  readonly offsets: ReplicationOffsets
   readonly rebalance: Rebalance
   readonly scrub: Scrubber
   readonly repair: RepairControl
@@ -86,11 +69,7 @@ export interface ReplicationCore {
   markWrites(): (peerId: string, slot: number) => boolean
   /** Sends the acknowledgment that this replica is holding back, if any. */
   acknowledge(primaryId: string): void
-  /** One row for each peer that lacks writes. */
-  hints(): ReturnType<MeshInterface['hints']>
   /** Called when the mesh-wide settings name a new preferred primary. */
   onPreferred(nodeId: string): void
-  /** Stops waiting for a node that has left or was forgotten. Returns false if nothing was waiting for it. */
-  markDataLost(nodeId: string): boolean
   createRollback(): Rollback
 }

@@ -325,12 +325,11 @@ async function resign(
   const hasSuccessor = (): boolean =>
     roles.table.members.some((id) => id !== mesh.settings.id && peerStatuses.mayBePrimary(id))
   // Until the successors have been elected as primaries, coordinators may still send requests here.
-  const isElectedPrimary = (_role: number, slot: number): boolean =>
-    core.replica.holderOf(slot) === mesh.settings.id
+  const isElectedPrimary = (): boolean => core.host.shards.led.length > 0
   const isNeeded = (): boolean =>
     core.batches.waitingCount + forwards.count > 0 ||
     mesh.routing.requests.backlog.isBeingFetched ||
-    roles.roles.some(isElectedPrimary)
+    isElectedPrimary()
   if (members.isReady && roles.hasPeers && hasSuccessor()) {
     timers.guard(() => members.resign())()
     for (

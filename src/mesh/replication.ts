@@ -40,6 +40,7 @@ import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import { Scrubber } from '../replication/scrub/scrubber.ts'
 import { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
 import { DOWN } from '../routing/forwarding/refusals.ts'
+import type { Hint } from '../session/mesh-interface.ts'
 import type { Rollback } from '../session/scripting.ts'
 import type { Link } from '../transport/link.ts'
 import { verbs } from '../transport/verbs.ts'
@@ -151,10 +152,7 @@ export class MeshReplication implements ReplicationCore {
     })
     this.rebalance = new Rebalance({
       ...deps,
-      completeSlots: {
-        isComplete: (slot) => view.isReadable(slot),
-        areComplete: (first, last) => areReadable(view, first, last),
-      },
+      isComplete: (slot) => view.isReadable(slot),
       received: () => ({ keys: host.counters.keysReceived, bytes: host.counters.bytesReceived }),
     })
     this.scrub = new Scrubber({ ...deps, batches })
@@ -302,10 +300,10 @@ export class MeshReplication implements ReplicationCore {
     }
   }
 
-  /** Entries that are kept for an absent member count as hints too, one each. */
-  hints(): ReturnType<ReplicationCore['hints']> {
+  /** One row for each peer that lacks writes. Entries that are kept for an absent member count as hints too, one each. */
+  hints(): Hint[] {
     const nowMs = this.#deps.clock.monotonicMs()
-    const rows = new Map<string, ReturnType<ReplicationCore['hints']>[number]>()
+    const rows = new Map<string, Hint>()
     for (const { primary, state } of this.host.shards.led) {
       const { log } = state
       for (const { behindSinceMs, isReplicating, matchIndex, nodeId } of primary!.followers) {
@@ -338,6 +336,7 @@ export class MeshReplication implements ReplicationCore {
     this.#deps.wake()
   }
 
+  /** Stops waiting for a node that has left or was forgotten. Returns false if nothing was waiting for it. */
   markDataLost(nodeId: string): boolean {
     this.#requestTick()
     return this.host.directory.onDeparture(nodeId)
@@ -562,9 +561,4 @@ function progressOf(shard: Shard | undefined, nodeId: string): Progress | undefi
     if (progress.nodeId === nodeId && (found === undefined || progress.isReplicating)) found = progress
   }
   return found
-}
-
-function areReadable(view: ReplicaView, first: number, last: number): boolean {
-  for (let slot = first; slot <= last; slot++) if (!view.isReadable(slot)) return false
-  return true
 }

@@ -6,8 +6,7 @@
  * script has ended (`pause.run`), which fixes its contents. It returns the snapshot only when:
  * 1. a quorum has since confirmed that this node is still the primary (Raft's ReadIndex), so no other node has
  *    acknowledged a write that the snapshot lacks.
- * 2. a quorum has every write that the snapshot contains, so a failover cannot roll one back: the batches in flight are
- *    acknowledged, and no earlier batch is still waiting for hinted handoff.
+ * 2. a quorum has every write that the snapshot contains, so a failover cannot roll one back.
  *
  * From then on the snapshot does not depend on the role of this node. It survives a leadership transfer, a placement
  * switch and rebalancing, because it copies each entry before anything changes or drops it. It is lost only with the
@@ -15,6 +14,7 @@
  */
 
 import type { MeshServices } from '../membership/services.ts'
+import { peersForMajority } from '../placement/majority.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 
 import { isSinglePrimary } from '../routing/forwarding/slot-rule.ts'
@@ -133,11 +133,11 @@ export class MeshSnapshots implements SnapshotSource {
     const slotsToConfirm = roles.isSinglePrimary
       ? [slots.indexOf(1)]
       : [...slots.keys()].filter((slot) => slots[slot] === 1)
-    const groups = [...new Set(slotsToConfirm.map((slot) => roles.groups[roles.groupOf[slot]!]!))]
+    const peerLists = [...new Set(slotsToConfirm.map((slot) => roles.peersOf(slot)))]
     core.readIndex.confirm(slotsToConfirm, (isConfirmed) => {
-      const isReplicated = groups.every(
-        ({ acksForQuorum, peerIds }) =>
-          peerIds.filter((peerId) => !core.isBehind(peerId)).length >= acksForQuorum,
+      const isReplicated = peerLists.every(
+        (peerIds) =>
+          peerIds.filter((peerId) => !core.isBehind(peerId)).length >= peersForMajority(peerIds.length),
       )
       if (isConfirmed && isReplicated) return done({ id, slots })
       snapshots.close(id, readerId)

@@ -10,10 +10,6 @@ export interface PendingWrites {
   readonly hasTouched: boolean
   /** The slot of the latest effect. */
   readonly lastSlot: number
-  /** Whether effects are waiting for the end of the event loop iteration. */
-  readonly hasOpen: boolean
-  readonly lastSent: number
-  readonly waitingCount: number
   readonly unconfirmedBytes: number
   /** Whether writes are failing for lack of a quorum. */
   readonly isStalled: boolean
@@ -21,7 +17,7 @@ export interface PendingWrites {
    * The slot of the script, transaction or internal command that is about to run, or -1 if it has no keys. It names the log for
    * the request's messages and for a rollback, which need not follow a write.
    */
-  requestSlot?: number
+  requestSlot: number
   forgetTouched(): void
   /** For a request at level ONE: forgets the writes that it has touched, unless even that level must wait for them. */
   skipCommit(): void
@@ -31,8 +27,6 @@ export interface PendingWrites {
   lastSharedWith(peerId: string): number
   /** Sends the open writes now. Must not be called in the middle of a request. */
   flush(): void
-  /** Sends the writes to all replicas without the usual delay. */
-  expedite(): void
 }
 
 /** Confirms that requests without effects have seen the latest committed data. */
@@ -73,8 +67,6 @@ export interface ServingLease {
   /** Called on each tick, and before the requests of a connection run. */
   check(): void
   needsVotes(slot: number): boolean
-  /** Whether the lease lasts longer than one that is granted to a replica now. */
-  outlastsReplicaLease(): boolean
   onDisconnected(): void
   onReconnected(): void
 }
@@ -85,8 +77,6 @@ export interface LeaseHolders {
   readonly batchOf: Float64Array
   /** Called before a frame is sent. Returns true if the peer holds a lease and a reply is waiting for its ack. */
   awaits(peerId: string, number: number): boolean
-  /** Returns the stable batch number to report to this peer. `sending` is the batch currently being sent. */
-  stableFor(peerId: string, sending?: number): number
-  onAcknowledged(peerId: string, upTo: number): void
-  revoke(peerId: string): void
+  /** Returns the stable batch number to report to this peer. */
+  stableFor(peerId: string): number
 }

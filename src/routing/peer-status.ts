@@ -112,11 +112,6 @@ export interface PeerStatus {
   /** When the first dial failed since the peer's process last had a link. */
   firstFailedDialMs?: number | undefined
   lastSeenMs: number
-  /**
-   * The record that was current when the peer directly reported being ready, or null. The report holds until gossip
-   * delivers a newer record.
-   */
-  readyRecord: MemberRecord | null
 }
 
 /** As long as a link may be silent. */
@@ -157,7 +152,6 @@ export class PeerStatuses {
         isLinkUp: false,
         isLost: false,
         lastSeenMs: Number.NEGATIVE_INFINITY,
-        readyRecord: null,
       }
       this.#byId.set(record.id, { id: record.id, record, nodeMeta, isAlive, ...initial })
       return
@@ -169,14 +163,6 @@ export class PeerStatuses {
     known.record = record
     known.nodeMeta = nodeMeta
     known.isAlive = isAlive
-  }
-
-  /** Records a peer's report that it is ready. Returns true if that makes it newly eligible to be a primary. */
-  onReady(id: string): boolean {
-    const known = this.#byId.get(id)
-    if (known === undefined || this.mayBePrimary(id)) return false
-    known.readyRecord = known.record
-    return this.mayBePrimary(id)
   }
 
   forget(id: string): void {
@@ -230,14 +216,7 @@ export class PeerStatuses {
 
   mayBePrimary(id: string): boolean {
     if (id === this.#selfId) return this.#isSelfReady()
-    if (!this.mayHold(id)) return false
-    const { readyRecord, record, nodeMeta } = this.#byId.get(id)!
-    const isRecordOld =
-      readyRecord?.generation === record.generation && record.incarnation <= readyRecord.incarnation
-    // The report of a node with a bad disk may have been held up on its link, and predate its stepping down.
-    const isReportValid =
-      isRecordOld && (nodeMeta.disk === undefined || nodeMeta.disk.condition === 'recovering')
-    return nodeMeta.isReady || isReportValid
+    return this.mayHold(id) && this.#byId.get(id)!.nodeMeta.isReady
   }
 
   lastSeenMs(id: string): number {

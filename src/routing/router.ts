@@ -414,7 +414,7 @@ export class Router implements RequestRouter {
       session.isProxied && parking.count > 0 && (roles.isInTransition || !roles.hasQuorumLoss)
     // After a planned move, the old primary's last messages are still on their way to the subscribers.
     const isTakingOver =
-      roles.primaries[0] === roles.preferred && roles.isInTransition && !roles.hasQuorumLoss
+      roles.primaryId(0) === roles.preferredId && roles.isInTransition && !roles.hasQuorumLoss
     return !(mayOvertake || isTakingOver) || this.#park(session, args, 0)
   }
 

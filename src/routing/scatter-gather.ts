@@ -17,7 +17,6 @@ import { arityError } from '../commands/arguments.ts'
 import type { CommandSpec } from '../commands/command-spec.ts'
 import { commandTableOf } from '../commands/command-table.ts'
 import { isFlushMode } from '../commands/keys/databases.ts'
-import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import { acceptsStaleReads, refuse, type Session } from '../session/session.ts'
@@ -93,10 +92,10 @@ export class ScatterGather {
 
   /** Whether this node's copies may serve a READONLY client's request, although the keys have several primaries. */
   canReadLocally(session: Session, spec: CommandSpec, keys: RequestKeys): boolean {
-    const { node, replica, roles, selfId } = this.#deps
+    const { node, replica, roles } = this.#deps
     if (!acceptsStaleReads(session) || !isReadOnlyRequest(spec, keys) || node.disk?.isWithdrawn) return false
     const isReadable = (slot: number): boolean =>
-      roles.roles[slot] === SERVING || (roles.rankOf(slot, selfId) >= 0 && replica.isReadable(slot))
+      roles.roles[slot] === SERVING || (roles.owns(slot) && replica.isReadable(slot))
     return !readsRelatedKeys(spec, keys, roles) && keys.slots.every(isReadable)
   }
 
@@ -104,7 +103,7 @@ export class ScatterGather {
     const { roles } = this.#deps
     if (hasIncompletePair(spec, args)) return refuse(session, arityError(spec.name))
     if (this.canReadLocally(session, spec, keys)) return true
-    const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
+    const unserved = keys.slots.find((slot) => roles.primaryId(slot) === undefined)
     if (unserved !== undefined)
       return !tryAwaitPrimary(this.#deps, session, args, unserved, NOT_SERVED) && refuse(session, NOT_SERVED)
     this.#begin(session, spec, args, keys)

@@ -133,6 +133,13 @@ export interface RepairState {
   }[]
 }
 
+export interface Hint {
+  readonly nodeId: string
+  readonly count: number
+  readonly bytes: number
+  readonly oldestMs: number
+}
+
 /** A resource that can grow, with its usage and its limit. The names match the command output. */
 export interface ResourceLimit {
   readonly name: string
@@ -295,12 +302,7 @@ export interface MeshInterface {
   readonly fingerprint: string
   readonly epoch: number
   /** Pending hints for absent owners, one row for each peer. */
-  hints(): readonly {
-    readonly nodeId: string
-    readonly count: number
-    readonly bytes: number
-    readonly oldestMs: number
-  }[]
+  hints(): readonly Hint[]
   /** Compares the shards that this node leads with their other copies soon. Returns the number of comparisons. */
   repair(): number
   repairState(): RepairState

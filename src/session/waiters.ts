@@ -167,10 +167,6 @@ export class Waiters<Spec = unknown> {
     return count
   }
 
-  isWaiting(session: Session): boolean {
-    return this.#bySession.has(session)
-  }
-
   /** True while a request runs again because one of its keys is ready. */
   get isWaking(): boolean {
     return this.#isWaking

@@ -111,8 +111,6 @@ export class LinkContext {
   detection: DetectorPorts | null = null
   /** True if a failure detector sent a probe during the last tick, and so needs the next one soon. */
   isProbing = false
-  /** Counts the grace periods that peers have granted (link-pings.ts). */
-  graceSerial = 0
   /** The highest `RoundTrip.timeoutMs` among the links to data nodes, as of the last tick that had such a link. */
   slowestRoundTripMs = 0
   /** Called before work that may block the event loop, so that an idle node can alert its watchdog thread. */

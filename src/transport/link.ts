@@ -300,7 +300,6 @@ export class Link implements ReceivingLink, WireEvents {
     const [graceMs, hasWatchdog] = outcome.fields as ReplyFields<'ping'>
     const nowMs = this.context.ports.monotonicMs()
     this.pings.onReply(nowMs, graceMs)
-    this.context.graceSerial++
     this.detector?.onPingReply(nowMs, hasWatchdog, this.context.isIdle)
   }
 

@@ -193,10 +193,6 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     return this.upLink(id) === undefined ? this.#peers.get(id)?.lastRelayId : undefined
   }
 
-  get graceSerial(): number {
-    return this.context.graceSerial
-  }
-
   /** Monotonic time until which the peer will not declare this node failed (failure-detector.ts). */
   graceUntilMs(id: string): number {
     return this.upLink(id)?.pings.graceUntilMs ?? Number.NEGATIVE_INFINITY

@@ -326,10 +326,8 @@ export class DataMesh {
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
       if (!mesh.core.hasRecovered || !areShardsSettled(mesh)) return false
     }
-    // Identical placements assign the same member numbers.
-    const { primaries } = first!.mesh.roles
     const areServed = up.every(({ mesh }) =>
-      hasExpectedRoles(mesh.roles, primaries, mesh.roles.table.members.indexOf(mesh.settings.id)),
+      hasExpectedRoles(mesh.roles, first!.mesh.roles, mesh.settings.id),
     )
     return areServed && this.staleTermCount === 0
   }
@@ -405,10 +403,11 @@ function hasRemoved(a: Member, b: Member): boolean {
 }
 
 /** Whether the node sees the `expected` primaries and serves every slot it is the primary of. */
-function hasExpectedRoles({ primaries, roles }: SlotRoles, expected: Uint16Array, self: number): boolean {
+function hasExpectedRoles(actual: SlotRoles, expected: SlotRoles, selfId: string): boolean {
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    const number = primaries[slot]!
-    if (number !== expected[slot] || roles[slot] !== (number === self ? SERVING : ELSEWHERE)) return false
+    const primaryId = actual.primaryId(slot)
+    const role = primaryId === selfId ? SERVING : ELSEWHERE
+    if (primaryId !== expected.primaryId(slot) || actual.roles[slot] !== role) return false
   }
   return true
 }

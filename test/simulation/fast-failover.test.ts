@@ -239,7 +239,7 @@ test('a replica that is cut off together with the primary loses its lease before
   // The primary must not depend on its own detector to stop granting leases.
   mesh.nodes[0]!.mesh.detection.shouldWatch = () => false
   mesh.world.partition([mesh.addresses[0]!, mesh.addresses[4]!])
-  const { routing } = mesh.nodes[0]!.mesh
+  const { core } = mesh.nodes[0]!.mesh
   for (let ms = 0; ms < 400; ms += 5, mesh.world.runFor(5)) reader.send('GET k')
-  assert.deepEqual([holder.count, routing.lease.outlastsReplicaLease()], [0, false])
+  assert.deepEqual([holder.count, core.lease.outlastsReplicaLease()], [0, false])
 })

@@ -50,7 +50,7 @@ class Scenario {
   }
 
   #rankOf({ mesh }: DataNode): number {
-    return mesh.roles.rankOf(0, mesh.settings.id)
+    return mesh.roles.ownersOf(0).indexOf(mesh.settings.id)
   }
 
   #equip({ node }: DataNode, hasThread: boolean): void {

@@ -74,7 +74,7 @@ function fourNodes(seed = Number(process.env.SEED ?? 1)) {
 
 /** The nodes by their roles. */
 function rolesIn(mesh: DataMesh) {
-  const rankOf = ({ mesh }: DataNode): number => mesh.roles.rankOf(0, mesh.settings.id)
+  const rankOf = ({ mesh }: DataNode): number => mesh.roles.ownersOf(0).indexOf(mesh.settings.id)
   const at = (rank: number): number => mesh.nodes.findIndex((node) => rankOf(node!) === rank)
   return { mesh, primary: at(0), successor: at(1), replica: at(2), standby: at(-1) }
 }

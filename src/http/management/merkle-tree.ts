@@ -32,10 +32,9 @@ export class MerkleTree {
 
   /** Determines the slots that this node shares with the peer. */
   findSharedSlots(roles: SlotRoles, peerId: string): void {
-    const includesPeer = roles.groups.map(({ peerIds }) => (peerIds.includes(peerId) ? 1 : 0))
     this.sharedCount = 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const shares = includesPeer[roles.groupOf[slot]!] ?? 0
+      const shares = roles.peersOf(slot).includes(peerId) ? 1 : 0
       this.isShared[slot] = shares
       this.sharedCount += shares
     }

@@ -133,7 +133,7 @@ export class ServedSlots {
     const { peerStatuses, roles, routing } = this.#deps
     const inputs = this.#inputs
     inputs.begin()
-    inputs.add(roles.version)
+    inputs.add(roles.counters.updates)
     inputs.add(this.#reports.changeCount)
     inputs.add(routing.router.isClosed)
     inputs.add(routing.router.refusal)

@@ -122,20 +122,8 @@ export class EdgeNode implements MemberLiveness {
     return this.#currentList?.members.get(id)?.mayBePrimary === true
   }
 
-  isSlow(id: string): boolean {
-    return this.#deps.peerStatuses.isSlow(id)
-  }
-
-  isUnreachable(id: string): boolean {
-    return this.#unreachable.has(id)
-  }
-
   mayHold(id: string): boolean {
     return this.#deps.peerStatuses.mayHold(id)
-  }
-
-  lastSeenMs(id: string): number {
-    return this.#deps.peerStatuses.lastSeenMs(id)
   }
 
   start(seeds: readonly Address[]): void {

@@ -79,9 +79,9 @@ function stateOf(
 /** Returns the round trip to the farthest primary, or null if no link to one has been measured. */
 function roundTripMsOf({ pool, roles }: CacheStatusDeps): number | null {
   let longestMs = -1
-  roles.lists.forEachRange((start) => {
-    const roundTrip = pool.upLink(roles.primaryId(start) ?? '')?.roundTrip
+  for (const primaryId of roles.primaryIds) {
+    const roundTrip = pool.upLink(primaryId)?.roundTrip
     if (roundTrip?.sampleCount) longestMs = Math.max(longestMs, roundTrip.medianMs)
-  })
+  }
   return longestMs === -1 ? null : Math.round(longestMs * 100) / 100
 }

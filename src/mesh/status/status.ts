@@ -158,10 +158,9 @@ export class MeshStatus implements MeshInterface {
   explainSlot(slot: number): SlotStatus {
     const { roles } = this.#mesh
     // An elected primary keeps its role whatever its rank.
-    const firstId = roles.primaryId(slot)
-    const ranked = roles.ownersOf(slot).toSorted((a, b) => Number(b === firstId) - Number(a === firstId))
-    const owners = ranked.map((id) => ({ id, name: this.#nameOf(id), health: this.#healthOf(id) }))
     const primaryId = roles.primaryId(slot)
+    const ranked = roles.ownersOf(slot).toSorted((a, b) => Number(b === primaryId) - Number(a === primaryId))
+    const owners = ranked.map((id) => ({ id, name: this.#nameOf(id), health: this.#healthOf(id) }))
     const role = roles.roles[slot]!
     return {
       slot,
@@ -350,8 +349,7 @@ export class MeshStatus implements MeshInterface {
     const liveness = this.#mesh.membership.generation.swim.get(id)?.liveness
     if (!peerStatus?.isAlive || liveness === 'dead' || liveness === 'left') return 'failed'
     if (liveness === 'suspect' || peerStatus.isLost) return 'suspect'
-    // A node announces readiness over its links and starts serving right away. Gossip only reflects this later.
-    return peerStatus.nodeMeta.isReady || this.#mesh.peerStatuses.mayBePrimary(id) ? 'online' : 'loading'
+    return peerStatus.nodeMeta.isReady ? 'online' : 'loading'
   }
 
   #nameOf(id: string): string {

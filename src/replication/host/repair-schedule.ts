@@ -33,6 +33,7 @@ export class RepairSchedule implements RepairControl {
     this.#idleSinceMs = deps.clock.monotonicMs()
   }
 
+  /** Whether a comparison is running or queued, and so needs ticks. */
   get isActive(): boolean {
     return this.#run !== undefined || this.#isRequested
   }
@@ -42,7 +43,7 @@ export class RepairSchedule implements RepairControl {
     return { pending: Number(this.isActive), failed, keysRepaired }
   }
 
-  /** One checksum covers a whole shard, so comparing fewer would save nothing. */
+  /** Requests a run, and returns its number of comparisons. One checksum covers a whole shard, so comparing fewer would save nothing. */
   enqueue(): number {
     const { length } = this.#followers
     this.#isRequested ||= length > 0

@@ -162,7 +162,7 @@ export class ShardHost {
       shards,
       isUnlogged: () => this.isUnlogged,
       linkedMember: this.links.memberAt,
-      send: (isUrgent) => this.#send(isUrgent),
+      send: () => this.#send(),
     })
     this.outbox = new Outbox({
       ...deps,
@@ -227,7 +227,7 @@ export class ShardHost {
     if (this.#disk !== null) this.releaseAcks()
     const isTickDue = this.#isTickDue
     if (isTickDue) this.#tick()
-    this.#send(false)
+    this.#send()
     if (this.table.moves.isWaiting) this.#retryMovesSoon()
     this.#afterStep(isTickDue ? 'all' : undefined)
   }
@@ -447,13 +447,10 @@ export class ShardHost {
   }
 
   /** May be called between two requests of a turn, so it releases no reply. */
-  #send(isUrgent: boolean): void {
-    const { outbox } = this
+  #send(): void {
     this.writer.propose()
-    const demand = this.replies.takeDemand()
-    outbox.demand = isUrgent ? 'all' : demand
+    this.outbox.demand = this.replies.takeDemand()
     this.table.flush()
-    if (isUrgent) outbox.expedite()
   }
 
   #followTable(): void {

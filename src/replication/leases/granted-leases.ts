@@ -9,9 +9,8 @@
  * 1. No reply or message exposes a write before it is stable. This includes reads, which could otherwise go back in
  *    time. A reply need not wait for its own coordinator's ack: it carries the last batch number, which the coordinator
  *    checks locally.
- * 2. A holder serves a slot only if the slot's last batch is stable, and its copy matched the primary's digest and has
- *    missed nothing since (held-leases.ts). An ack therefore counts even if it lists refused or lost writes, because
- *    that holder has stopped serving.
+ * 2. A holder serves a slot only if the slot's last batch is stable, and its copy is whole and has every batch that
+ *    the primary has reported (held-leases.ts).
  * 3. The holder measures the lease from before sending its request, the primary from its arrival. Closing a link does
  *    not end a lease.
  * 4. If the primary changes keys without replicating the change or loses a slot, it revokes all leases. Nothing is
@@ -51,8 +50,6 @@ export interface GrantedLeasesDeps extends MeshContext {
     readonly lastNumber: number
     readonly lastSent: number
     flush(): void
-    /** The last batch that the peer must acknowledge. */
-    lastTo(peerId: string): number
     /** Asks the peer to acknowledge without its usual delay. */
     remindNow(peerId: string): void
   }
@@ -120,7 +117,6 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
 
   constructor(deps: GrantedLeasesDeps) {
     this.#deps = deps
-    // This node may have granted leases before it restarted.
     deps.handlers.bind('lease', (from, frame) => this.#onRequest(from, frame))
   }
 
@@ -220,7 +216,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     this.#release()
     const { batches, clock } = this.#deps
     for (const holder of this.#holders) {
-      const number = Math.min(this.#awaitedOf(holder.id), batches.lastTo(holder.id))
+      const number = Math.min(this.#awaitedOf(holder.id), batches.lastSent)
       if (number <= holder.acknowledged || holder.isRevoked) continue
       // No reply was waiting on this holder when the batch was sent, so the holder would delay its ack.
       if (holder.awaited < number) batches.remindNow(holder.id)
@@ -250,21 +246,19 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     return true
   }
 
-  stableFor(peerId: string, sending = 0): number {
-    const { batches } = this.#deps
-    let stable = batches.lastSent
+  stableFor(peerId: string): number {
+    let stable = this.#deps.batches.lastSent
     for (const { acknowledged, id, isRevoked } of this.#holders) {
       if (id === peerId) continue
       if (isRevoked) return 0
-      if (acknowledged < batches.lastTo(id)) stable = Math.min(stable, acknowledged)
-      else if (sending !== 0) stable = Math.min(stable, sending - 1)
+      stable = Math.min(stable, acknowledged)
     }
     return stable
   }
 
   /** Returns the batch this peer must have before relaying a forwarded reply, or 0 if it holds no lease. */
   lastBatchFor(peerId: string): number {
-    return this.#holderOf(peerId) === undefined ? 0 : this.#deps.batches.lastTo(peerId)
+    return this.#holderOf(peerId) === undefined ? 0 : this.#deps.batches.lastSent
   }
 
   onAcknowledged(peerId: string, upTo: number): void {
@@ -284,10 +278,8 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   }
 
   #hasBatch(holder: Grant, number: number, exceptId: string): boolean {
-    const { batches } = this.#deps
-    if (holder.isRevoked || number > batches.lastSent) return false
-    const { acknowledged, id } = holder
-    return id === exceptId || number <= acknowledged || batches.lastTo(id) <= acknowledged
+    if (holder.isRevoked || number > this.#deps.batches.lastSent) return false
+    return holder.id === exceptId || number <= holder.acknowledged
   }
 
   /** Returns the latest batch for which a reply needs this peer's ack, or 0 if none. */
@@ -348,7 +340,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     this.counters.granted++
     this.#clockOffsetMs = clock.wallMs() - nowMs
     this.#extend(grant, nowMs + LEASE_MS)
-    const reply: LeaseReply = [this.#generation, batches.lastTo(id), this.stableFor(id), clock.wallMs()]
+    const reply: LeaseReply = [this.#generation, batches.lastSent, this.stableFor(id), clock.wallMs()]
     from.reply(correlation, reply)
   }
 
@@ -360,9 +352,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     const nowMs = clock.monotonicMs()
     if (this.count > 0) this.checkClockStep(nowMs, clock.wallMs())
     const isReplica =
-      !roles.isWithdrawn(peerId) &&
-      !this.#deps.isBehind(peerId) &&
-      roles.groups.some(({ peerIds }) => peerIds.includes(peerId))
+      !roles.isWithdrawn(peerId) && !this.#deps.isBehind(peerId) && roles.peerIds.includes(peerId)
     const isPrimary = roles.roles[0] === SERVING
     return isReplica && isPrimary && !roles.hasQuorumLoss && !this.#holders.some(({ isRevoked }) => isRevoked)
   }

@@ -12,7 +12,6 @@
 import { CLOCK_RATE_MIN } from '../../scheduling/clock.ts'
 import { LEASE_MS } from '../../scheduling/timings.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type FrameOf, type OutcomeOf } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -72,8 +71,8 @@ export class HeldLeases {
   /** Reflects the `replica-leases` directive. */
   isOn = false
   readonly #deps: HeldLeasesDeps
-  /** One for each primary. */
-  readonly #leases: HeldLease[] = []
+  /** Leases exist only in single-primary mode, so there is at most one. */
+  #lease: HeldLease | undefined
 
   constructor(deps: HeldLeasesDeps) {
     this.#deps = deps
@@ -85,8 +84,7 @@ export class HeldLeases {
   }
 
   get count(): number {
-    const nowMs = this.#deps.clock.monotonicMs()
-    return this.#leases.filter(({ untilMs }) => nowMs < untilMs).length
+    return this.#lease !== undefined && this.#deps.clock.monotonicMs() < this.#lease.untilMs ? 1 : 0
   }
 
   /**
@@ -101,29 +99,24 @@ export class HeldLeases {
   ): HeldLease | undefined {
     const { replica, roles } = this.#deps
     const primaryId = roles.primaryId(slot)!
-    const lease = this.#find(primaryId) ?? this.#open(primaryId)
+    if (this.#lease?.primaryId !== primaryId) this.end()
+    const lease = (this.#lease ??= new HeldLease(primaryId))
     // A wall clock step in either direction invalidates the expiry margin.
     const isValid = nowMs < lease.untilMs && Math.abs(wallMs - lease.sentWallMs) < VALID_MS
     const isStable = replica.batchOf[slot]! <= lease.stable && lease.unknownUpTo <= lease.stable
     if (isFirstKey && (isStable || !isValid)) lease.reads++
     if (nowMs >= lease.renewAtMs && !lease.isRequested) this.#request(lease, nowMs)
     if (!isValid || !isStable || replica.holderOf(slot) !== primaryId) return undefined
-    return replica.isReadable(slot) && !this.lacksBatch(slot) ? lease : undefined
-  }
-
-  /** Whether the slot's primary has reported a batch that has still not arrived. */
-  lacksBatch(slot: number): boolean {
-    const { replica, roles } = this.#deps
-    const primaryId = roles.primaryId(slot)!
-    const missing = this.#find(primaryId)?.missing ?? 0
-    return missing !== 0 && missing > replica.receivedUpTo(primaryId)
+    const lacksBatch = lease.missing !== 0 && lease.missing > replica.receivedUpTo(primaryId)
+    return replica.isReadable(slot) && !lacksBatch ? lease : undefined
   }
 
   /** Records a local read of the key, to be reported to the primary. */
-  touch({ touched, primaryId }: HeldLease, database: number, key: Buffer, start: number, end: number): void {
+  touch(lease: HeldLease, database: number, key: Buffer, start: number, end: number): void {
+    const { touched } = lease
     touched.u8(database)
     touched.sized(key, start, end)
-    if (touched.length >= TOUCHED_BYTES_MAX) this.#sendTouched(primaryId, touched)
+    if (touched.length >= TOUCHED_BYTES_MAX) this.#sendTouched(lease)
   }
 
   /**
@@ -131,36 +124,25 @@ export class HeldLeases {
    * `last`.
    */
   onBatchProgress(primaryId: string, stable: number, last = 0): void {
-    const lease = this.#find(primaryId)
-    if (lease === undefined) return
+    const lease = this.#lease
+    if (lease?.primaryId !== primaryId) return
     if (stable > lease.stable) lease.stable = stable
     if (last <= lease.missing || last <= this.#deps.replica.receivedUpTo(primaryId)) return
     lease.missing = last
   }
 
-  /** Drops the lease from this primary, or all leases if none is given. In-flight grants are then ignored. */
+  /** Drops the lease, unless it is from another primary than the given one. In-flight grants are then ignored. */
   end(primaryId?: string): void {
-    for (const lease of this.#leases.splice(0)) {
-      if (primaryId !== undefined && lease.primaryId !== primaryId) this.#leases.push(lease)
-      else this.#sendTouched(lease.primaryId, lease.touched)
-    }
+    const lease = this.#lease
+    if (lease === undefined || (primaryId !== undefined && lease.primaryId !== primaryId)) return
+    this.#lease = undefined
+    this.#sendTouched(lease)
   }
 
   onTick(): void {
     const { node, roles } = this.#deps
     this.isOn = usesLeases(node.config, roles)
-    for (const { primaryId, touched } of this.#leases) this.#sendTouched(primaryId, touched)
-  }
-
-  #find(primaryId: string): HeldLease | undefined {
-    for (const lease of this.#leases) if (lease.primaryId === primaryId) return lease
-    return undefined
-  }
-
-  #open(primaryId: string): HeldLease {
-    const lease = new HeldLease(primaryId)
-    this.#leases.push(lease)
-    return lease
+    if (this.#lease !== undefined) this.#sendTouched(this.#lease)
   }
 
   #request(lease: HeldLease, nowMs: number): void {
@@ -178,7 +160,7 @@ export class HeldLeases {
     lease.renewAtMs = sentMs + RENEW_MS
     peers.request(lease.primaryId, verbs.lease, request, EMPTY_BODY, DEADLINE_MS, (outcome) => {
       lease.isRequested = false
-      if (this.#leases.includes(lease)) this.#onReply(lease, outcome, sentMs, sentWallMs)
+      if (lease === this.#lease) this.#onReply(lease, outcome, sentMs, sentWallMs)
     })
   }
 
@@ -202,15 +184,14 @@ export class HeldLeases {
 
   /** Resets per-slot state, because the batch numbers in `batchOf` may come from another primary. */
   #beginGeneration(lease: HeldLease, generation: number, last: number): void {
-    const { replica, roles } = this.#deps
+    const { replica } = this.#deps
     lease.generation = generation
     lease.stable = 0
     lease.unknownUpTo = Math.max(last, replica.receivedUpTo(lease.primaryId))
-    for (let slot = 0; slot < SLOT_COUNT; slot++)
-      if (roles.primaryId(slot) === lease.primaryId) replica.batchOf[slot] = 0
+    replica.batchOf.fill(0)
   }
 
-  #sendTouched(primaryId: string, touched: ByteWriter): void {
+  #sendTouched({ primaryId, touched }: HeldLease): void {
     if (touched.length === 0) return
     this.#deps.pool.send(primaryId, verbs.touched, [], touched.bytes, 0, touched.length)
     touched.clear()

@@ -36,7 +36,7 @@ export interface MeshContext {
   readonly announcements: Announcements
   readonly clock: MeshClock
   readonly pauses: PauseDetector
-  /** Hash of the slot-to-owner assignment. Owners compare slots only if their hashes are equal. */
+  /** Hash of the slot-to-owner assignment. */
   fingerprint(): number
   /** Whether the peer is considered alive, and has not withdrawn from replication because of its disk. */
   isPeerAlive(peerId: string): boolean

@@ -5,20 +5,6 @@
 import { rangeEnd } from '../../placement/placement.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 
-/** One set of owners, as seen from this node. */
-export interface Group {
-  /** The other owners. */
-  readonly peerIds: readonly string[]
-  /** Number of peer acks that form a quorum together with this node's own copy. */
-  readonly acksForQuorum: number
-}
-
-/**
- * Writes and quorum reads go first to the peers that replied first last time. That head start would keep a slower peer
- * in front, so at this interval one request goes to all peers at once.
- */
-export const RERANK_INTERVAL_MS = 1000
-
 /** Marks an empty cell in an owners table. */
 export const NO_MEMBER = 0xffff
 
@@ -35,7 +21,6 @@ export interface OwnersTable {
 export const NO_TABLE: OwnersTable = { members: [], copies: 0, owners: new Uint16Array(0) }
 
 export class OwnerLists {
-  readonly table: OwnersTable
   /** The distinct owner lists, ordered by their first slot. */
   readonly all: (readonly string[])[] = []
   /** By slot: index of its list in `all`. */
@@ -44,11 +29,10 @@ export class OwnerLists {
   readonly #ends: number[] = []
 
   constructor(table: OwnersTable) {
-    this.table = table
     const known = new Map<string, number>()
     for (let start = 0, end = 0; start < SLOT_COUNT; start = end) {
       end = table.rangeEnds?.[this.#ends.length] ?? rangeEnd(table, start)
-      this.listIndexes.fill(this.#internList(start, known), start, end)
+      this.listIndexes.fill(this.#internList(table, start, known), start, end)
       this.#ends.push(end)
     }
   }
@@ -66,8 +50,7 @@ export class OwnerLists {
     return this.all[this.listIndexes[slot]!]!
   }
 
-  #internList(slot: number, known: Map<string, number>): number {
-    const { copies, members, owners } = this.table
+  #internList({ copies, members, owners }: OwnersTable, slot: number, known: Map<string, number>): number {
     const memberIndexes = owners.subarray(slot * copies, (slot + 1) * copies)
     const name = memberIndexes.join()
     let index = known.get(name)

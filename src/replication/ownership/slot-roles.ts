@@ -10,11 +10,10 @@
  */
 
 import { assertionFailed } from '../../assertion.ts'
-import { peersForMajority } from '../../placement/majority.ts'
 import { TRANSITION_MS } from '../../scheduling/timings.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { SlotSet } from '../raft/slot-set.ts'
-import { type Group, NO_MEMBER, NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
+import { NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
 export const ELSEWHERE = 0
 export const SERVING = 1
@@ -55,38 +54,38 @@ export function mayWrite({ isQuorumLost, isWritePaused, role }: ShardRole): bool
 
 export class SlotRoles {
   readonly roles = new Uint8Array(SLOT_COUNT).fill(NO_PRIMARY)
-  /** Member index of each slot's primary, or NO_MEMBER. */
-  readonly primaries = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
-  readonly groupOf = new Uint16Array(SLOT_COUNT)
   /** Empty until the first call of `follow`. */
   shards: readonly ShardRole[] = []
   /** The nodes that are the primary of at least one shard. */
   primaryIds: readonly string[] = []
   /** Whether every slot has a primary. */
   hasAllPrimaries = false
+  /** The other owners of all slots that this node owns. */
+  peerIds: readonly string[] = []
+  /** The number of slots that this node stores. */
+  ownedCount = 0
   readonly #shardOf = new Uint16Array(SLOT_COUNT)
-  readonly #isOwned = new Uint8Array(SLOT_COUNT)
+  /** Parallel to `shards`. */
+  #primaryIdsByShard: readonly (string | undefined)[] = []
+  /** Parallel to `lists.all`: the other owners, or undefined if this node is no owner. */
+  #peerIdsByList: readonly (readonly string[] | undefined)[] = []
   readonly counters = {
+    /** Increases whenever an owner, a primary, a role or the reachability of a quorum changes. */
     updates: 0,
-    changes: 0,
     primariesGained: 0,
     primariesLost: 0,
     lapses: 0,
     quorumsRegained: 0,
-    recoveries: 0,
   }
   /**
    * Single-primary mode (`placement single-primary`): a transaction may use any slots, so the primary serves all of them or
    * none.
    */
   isSinglePrimary = true
-  /** Increases whenever an owner, a primary, a role or the reachability of a quorum changes. */
-  version = 0
-  groups: readonly Group[] = []
   table: OwnersTable = NO_TABLE
   lists = new OwnerLists(NO_TABLE)
-  /** Member index of the preferred primary, or -1. */
-  preferred = -1
+  /** The preferred primary, or empty. */
+  preferredId = ''
   /** Whether this node owns every slot, as it does when the node count does not exceed the replication factor. */
   ownsAll = false
   /** Whether some shard has no reachable quorum. If so, each command must check its own shard. */
@@ -108,7 +107,7 @@ export class SlotRoles {
 
   /** Whether this node shares ownership of any slot with another node. */
   get hasPeers(): boolean {
-    return this.groups.some(({ peerIds }) => peerIds.length > 0)
+    return this.peerIds.length > 0
   }
 
   /** Whether some requests must not run although their slot is SERVING. */
@@ -120,16 +119,14 @@ export class SlotRoles {
   follow(table: OwnersTable, shards: readonly ShardRole[], nowMs: number): void {
     for (const shard of shards) this.#noteChange(shard, nowMs)
     this.counters.updates++
-    this.version++
     if (table !== this.table) this.#adopt(table)
     this.shards = shards
-    for (const [number, { primaryId, role, slots }] of shards.entries()) {
-      const primary = primaryId === undefined ? -1 : table.members.indexOf(primaryId)
-      slots.fill(this.#shardOf, number)
-      slots.fill(this.primaries, primary === -1 ? NO_MEMBER : primary)
-      slots.fill(this.roles, primary === -1 ? NO_PRIMARY : role)
+    this.#primaryIdsByShard = shards.map(({ primaryId }) => table.members.find((id) => id === primaryId))
+    for (const [index, { role, slots }] of shards.entries()) {
+      slots.fill(this.#shardOf, index)
+      slots.fill(this.roles, this.#primaryIdsByShard[index] === undefined ? NO_PRIMARY : role)
     }
-    const primaryIds = shards.flatMap(({ slots }) => this.primaryId(slots.first) ?? [])
+    const primaryIds = this.#primaryIdsByShard.filter((id) => id !== undefined)
     this.primaryIds = [...new Set(primaryIds)]
     this.hasAllPrimaries =
       primaryIds.length === shards.length && !shards.some(({ role }) => role === NO_PRIMARY)
@@ -147,10 +144,8 @@ export class SlotRoles {
     // A primary that is still missing after an election is no reason to keep requests waiting.
     if (role !== NO_PRIMARY && (hasMoved || role !== this.roles[first] || beginsWait))
       this.onTopologyChange(nowMs)
-    if (hasMoved) counters.changes++
     if (hasMoved && this.primaryId(first) === this.#selfId) counters.primariesLost += size
     if (hasMoved && primaryId === this.#selfId) counters.primariesGained += size
-    if (role === SERVING && this.roles[first] !== SERVING) counters.recoveries++
     if (isQuorumLost !== this.isQuorumLost(first)) counters[isQuorumLost ? 'lapses' : 'quorumsRegained']++
   }
 
@@ -164,9 +159,9 @@ export class SlotRoles {
     return this.shards.length === 0 ? undefined : this.shards[this.#shardOf[slot]!]
   }
 
-  /** Whether one command may use both slots. That takes the same primary and, because only a log entry is atomic, the same shard. */
+  /** Whether one command may use both slots. That takes the same shard, because only a log entry is atomic. */
   areTogether(slot: number, other: number): boolean {
-    return this.primaries[slot] === this.primaries[other] && this.#shardOf[slot] === this.#shardOf[other]
+    return this.#shardOf[slot] === this.#shardOf[other]
   }
 
   isWritePaused(slot: number): boolean {
@@ -224,13 +219,7 @@ export class SlotRoles {
   }
 
   primaryId(slot: number): string | undefined {
-    const primary = this.primaries[slot]!
-    return primary === NO_MEMBER ? undefined : this.table.members[primary]
-  }
-
-  /** The number of slots that this node stores. */
-  get ownedCount(): number {
-    return this.#isOwned.reduce((sum, isOwned) => sum + isOwned, 0)
+    return this.#primaryIdsByShard[this.#shardOf[slot]!]
   }
 
   countWithRole(role: number): number {
@@ -241,7 +230,7 @@ export class SlotRoles {
   }
 
   owns(slot: number): boolean {
-    return this.#isOwned[slot] === 1
+    return this.#peerIdsByList[this.lists.listIndexes[slot]!] !== undefined
   }
 
   /** Slots with the same owners share one list. */
@@ -251,44 +240,22 @@ export class SlotRoles {
 
   /** The slot's other owners. Empty if there are none or this node is not an owner. Adjacent slots share one array. */
   peersOf(slot: number): readonly string[] {
-    return this.groups[this.groupOf[slot]!]?.peerIds ?? NO_PEERS
+    return this.#peerIdsByList[this.lists.listIndexes[slot]!] ?? NO_PEERS
   }
 
-  /** The member's position among the slot's owners, or -1. */
-  rankOf(slot: number, id: string): number {
-    const { members, copies, owners } = this.table
-    for (let rank = 0; rank < copies; rank++) {
-      const owner = owners[slot * copies + rank]!
-      if (owner !== NO_MEMBER && members[owner] === id) return rank
-    }
-    return -1
-  }
-
-  /** Groups slots by their other owners; slots that this node does not own are in a group without peers. */
   #adopt(table: OwnersTable): void {
     if (table.owners.length !== table.copies * SLOT_COUNT) assertionFailed('A placement covers all slots.')
     this.table = table
     this.lists = new OwnerLists(table)
-    const { all } = this.lists
-    const known = new Map<string, number>()
-    const groups: Group[] = []
-    const isOwned = all.map((owners) => owners.includes(this.#selfId))
-    const groupOfList = all.map((owners, list) => {
-      const others = isOwned[list] ? owners.filter((id) => id !== this.#selfId) : []
-      const peers = others.map((id) => table.members.indexOf(id)).sort((a, b) => a - b)
-      const peerIds = peers.map((peer) => table.members[peer]!)
-      const name = peers.join()
-      const group = known.get(name)
-      if (group !== undefined) return group
-      known.set(name, groups.length)
-      // Dead owners count too, so a minority can never form a quorum.
-      return groups.push({ peerIds, acksForQuorum: peersForMajority(peerIds.length) }) - 1
+    const others = table.members.filter((id) => id !== this.#selfId)
+    this.#peerIdsByList = this.lists.all.map((owners) =>
+      owners.includes(this.#selfId) ? others.filter((id) => owners.includes(id)) : undefined,
+    )
+    this.peerIds = [...new Set(this.#peerIdsByList.flatMap((peerIds) => peerIds ?? []))]
+    this.ownedCount = 0
+    this.lists.forEachRange((start, end) => {
+      if (this.owns(start)) this.ownedCount += end - start
     })
-    this.lists.forEachRange((start, end, list) => {
-      this.groupOf.fill(groupOfList[list]!, start, end)
-      this.#isOwned.fill(isOwned[list] ? 1 : 0, start, end)
-    })
-    this.ownsAll = !isOwned.includes(false)
-    this.groups = groups
+    this.ownsAll = this.ownedCount === SLOT_COUNT
   }
 }

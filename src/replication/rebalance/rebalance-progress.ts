@@ -1,17 +1,13 @@
 /**
  * Reports rebalancing progress: the slot ranges this node has gained, their source nodes, how many slots have arrived,
- * and the transfer rate. It only observes import, recovery and migration.
+ * and the transfer rate. It only observes the syncs.
  */
 import type { Plan, PlanRange } from '../../placement/plan.ts'
 import type { Span } from '../../tracing/spans.ts'
 import type { MeshContext } from '../ownership/context.ts'
 
 export interface RebalanceDeps extends Pick<MeshContext, 'clock' | 'node' | 'selfId'> {
-  readonly completeSlots: {
-    isComplete(slot: number): boolean
-    /** The range is inclusive. */
-    areComplete(first: number, last: number): boolean
-  }
+  isComplete(slot: number): boolean
   /** What this node has received from other copies so far. */
   received(): { readonly keys: number; readonly bytes: number }
 }
@@ -68,15 +64,14 @@ export class Rebalance {
   }
 
   onPlaced(plan: Plan): void {
-    const { clock, completeSlots, received, selfId } = this.#deps
+    const { clock, isComplete, received, selfId } = this.#deps
     this.counters.plans++
     for (const { end, gained, lost, start } of plan.ranges) {
       if (gained.includes(selfId)) this.counters.copiesGained += end - start + 1
       if (lost.includes(selfId)) this.counters.copiesLost += end - start + 1
     }
     // Slots from an earlier change are still being imported, unless this node has lost them again.
-    const isSettled = (slot: number): boolean =>
-      completeSlots.isComplete(slot) || isReassigned(plan, slot, selfId)
+    const isSettled = (slot: number): boolean => isComplete(slot) || isReassigned(plan, slot, selfId)
     const kept = this.#gains.flatMap((range) => remainders(range, isSettled))
     const gained = plan.ranges.filter((range) => range.gained.includes(selfId))
     if (kept.length === 0) {
@@ -124,7 +119,7 @@ export class Rebalance {
 
   ranges(): RangeProgress[] {
     return this.#gains.map(({ before, end, start }) => {
-      const slotsDone = countComplete(start, end, this.#deps.completeSlots)
+      const slotsDone = countComplete(start, end, this.#deps.isComplete)
       const state = slotsDone > end - start ? 'done' : slotsDone > 0 ? 'moving' : 'planned'
       return { first: start, last: end, from: before, slotsDone, state }
     })
@@ -163,14 +158,15 @@ export class Rebalance {
 
   /** Runs on every tick, so it stops at the first incomplete slot. */
   #hasAllSlots(): boolean {
-    const { completeSlots } = this.#deps
-    return this.#gains.every(({ end, start }) => completeSlots.areComplete(start, end))
+    for (const { end, start } of this.#gains)
+      for (let slot = start; slot <= end; slot++) if (!this.#deps.isComplete(slot)) return false
+    return true
   }
 }
 
-function countComplete(first: number, last: number, completeSlots: RebalanceDeps['completeSlots']): number {
+function countComplete(first: number, last: number, isComplete: (slot: number) => boolean): number {
   let count = 0
-  for (let slot = first; slot <= last; slot++) if (completeSlots.isComplete(slot)) count++
+  for (let slot = first; slot <= last; slot++) if (isComplete(slot)) count++
   return count
 }
 

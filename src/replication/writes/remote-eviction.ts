@@ -182,10 +182,13 @@ export class MeshEviction implements RemoteEvictor {
 
   /** Returns a mask of the slots that the peer also owns, or null if it owns all of this node's slots. */
   #slotsSharedWith(id: string): Uint8Array | null {
-    const { groupOf, groups } = this.#deps.roles
-    // Slots that this node does not own have a group without peers.
-    const isShared = groups.map(({ peerIds }) => peerIds.length === 0 || peerIds.includes(id))
-    if (isShared.every(Boolean)) return null
-    return Uint8Array.from({ length: SLOT_COUNT }, (_, slot) => (isShared[groupOf[slot]!] === true ? 1 : 0))
+    const { roles } = this.#deps
+    const isShared = new Uint8Array(SLOT_COUNT).fill(1)
+    roles.lists.forEachRange((start, end) => {
+      // Slots that this node does not own have no peers.
+      const peerIds = roles.peersOf(start)
+      if (peerIds.length > 0 && !peerIds.includes(id)) isShared.fill(0, start, end)
+    })
+    return isShared.includes(0) ? isShared : null
   }
 }

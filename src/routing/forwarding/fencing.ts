@@ -221,7 +221,7 @@ export class Fencing {
       const primaryId = roles.primaryId(0)
       return new Map(primaryId === undefined ? [] : [[primaryId, ALL_SLOTS]])
     }
-    if (probe.needsAllSlots) for (const slot of roles.primaries.keys()) probe.unconfirmed.add(slot)
+    if (probe.needsAllSlots) for (const slot of roles.roles.keys()) probe.unconfirmed.add(slot)
     probe.needsAllSlots = false
     const byPrimary = new Map<string, number[]>()
     for (const slot of probe.unconfirmed) {

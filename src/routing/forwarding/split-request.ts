@@ -10,7 +10,6 @@
  */
 import { type Args, replyEnd } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
-import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { NO_TRIES, type Tries } from './forward-frame.ts'
 import { arrayHeader, errorAmong, isError } from './merge-replies.ts'
 import { MALFORMED, UNREACHABLE } from './refusals.ts'
@@ -30,8 +29,8 @@ export interface SplitOptions {
 }
 
 interface SubRequest {
-  /** Member number of the node that gets the sub-request. */
-  readonly primary: number
+  /** The node that gets the sub-request. */
+  readonly primaryId: string | undefined
   /** Slot of its first key. */
   readonly slot: number
   keyCount: number
@@ -155,12 +154,10 @@ export class SplitRequest implements SubRequestReceiver {
   /** Finds or creates the sub-request for the slot's primary and shard, searching from index `first`. */
   #subFor(slot: number, first: number): number {
     const { roles } = this.#deps
-    const primary = roles.primaries[slot]!
     let index = first
     while (index < this.#subs.length && !roles.areTogether(this.#subs[index]!.slot, slot)) index++
-    if (index === this.#subs.length) {
-      this.#subs.push({ primary, slot, keyCount: 0, reply: null, at: 0 })
-    }
+    if (index === this.#subs.length)
+      this.#subs.push({ primaryId: roles.primaryId(slot), slot, keyCount: 0, reply: null, at: 0 })
     this.#subs[index]!.keyCount++
     return index
   }
@@ -179,11 +176,10 @@ export class SplitRequest implements SubRequestReceiver {
   }
 
   #send(index: number, raw: Buffer, tries: Tries): void {
-    const { primary, slot } = this.#subs[index]!
-    const { roles, sender } = this.#deps
-    if (primary === NO_MEMBER) return this.fillReply(index, UNREACHABLE)
+    const { primaryId, slot } = this.#subs[index]!
+    if (primaryId === undefined) return this.fillReply(index, UNREACHABLE)
     const { database, isFill = false, isWrite, clientFlags } = this.#options
     const part = { raw, slot, isFill, isWrite, database, clientFlags, isFullyLogged: true }
-    if (!sender.send(roles.table.members[primary]!, part, this, index, tries)) this.isWaiting = true
+    if (!this.#deps.sender.send(primaryId, part, this, index, tries)) this.isWaiting = true
   }
 }

@@ -227,13 +227,13 @@ export class ReplicaWaits implements ReplicaCounter {
 
   #countReplicas(wanted: number, needsFsync: boolean, done: (count: number) => void): void {
     const { batches, core, pool, roles } = this.#deps
-    const peerIds = new Set(roles.groups.flatMap((group) => group.peerIds))
-    if (peerIds.size === 0 || wanted <= 0) return done(0)
+    const { peerIds } = roles
+    if (peerIds.length === 0 || wanted <= 0) return done(0)
     batches.flush()
     const hasWrites = core.markWrites()
     const fingerprint = this.#fingerprint
     const completeIds = new Set<string>()
-    let remaining = peerIds.size
+    let remaining = peerIds.length
     for (const id of peerIds) {
       pool.request(
         id,

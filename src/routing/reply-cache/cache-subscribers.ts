@@ -192,7 +192,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     for (const slot of this.proofs.slots) if (roles[slot] === ELSEWHERE) return this.onGap()
   }
 
-  /** The recovery may have fetched writes of another primary. */
+  /** Another primary may have written to these slots meanwhile. */
   onRecovered(slots: readonly number[]): void {
     const tracked = this.proofs.slots
     if (tracked.size > 0 && slots.some((slot) => tracked.has(slot))) this.onGap()

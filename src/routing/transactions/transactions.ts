@@ -19,7 +19,6 @@ import type { CommandSpec } from '../../commands/command-spec.ts'
 import { finishForwardedTracking } from '../../commands/connection/client-tracking.ts'
 import { isSimpleCommand } from '../../commands/resend-budget.ts'
 import { recycleTransaction } from '../../commands/transactions/transactions.ts'
-import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { refuse, type Session } from '../../session/session.ts'
@@ -101,7 +100,7 @@ export class Transactions {
     const first = slots[0]
     batches.requestSlot = first ?? -1
     if (first === undefined) return true
-    if (roles.primaries[first] === NO_MEMBER)
+    if (roles.primaryId(first) === undefined)
       return (
         !tryAwaitPrimary(this.#deps, session, args, first, NOT_SERVED) && this.#discard(session, NOT_SERVED)
       )
@@ -119,7 +118,7 @@ export class Transactions {
     if (session.transaction !== null || session.isProxied) return true
     keys.read(spec, args)
     if (keys.slots.every((slot) => roles.roles[slot] === SERVING)) return true
-    const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
+    const unserved = keys.slots.find((slot) => roles.primaryId(slot) === undefined)
     if (unserved !== undefined)
       return !tryAwaitPrimary(this.#deps, session, args, unserved, NOT_SERVED) && refuse(session, NOT_SERVED)
     const bytes = args.ends[args.count - 1]! - args.starts[1]!

@@ -4,8 +4,9 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { peersForMajority } from '../../../src/placement/majority.ts'
 import { uniformPlacement } from '../../../src/placement/single-primary.ts'
-import { NO_MEMBER, type OwnersTable } from '../../../src/replication/ownership/owners-table.ts'
+import type { OwnersTable } from '../../../src/replication/ownership/owners-table.ts'
 import {
   ELSEWHERE,
   mayWrite,
@@ -89,7 +90,7 @@ test('every slot gets the role and the primary of its shard', () => {
 test('a primary that is not in the table of owners counts as none', () => {
   const { follow, roles } = setup()
   follow({ [THIRD]: { primaryId: 'stranger' } })
-  assert.deepEqual([roles.roles[THIRD], roles.primaries[THIRD]], [NO_PRIMARY, NO_MEMBER])
+  assert.deepEqual([roles.roles[THIRD], roles.primaryId(THIRD)], [NO_PRIMARY, undefined])
   assert.deepEqual([roles.countWithRole(NO_PRIMARY), roles.countWithRole(ELSEWHERE)], [QUARTER, 2 * QUARTER])
 })
 
@@ -174,31 +175,29 @@ test('changes of the primary and of the quorum are counted once', () => {
   }
   assert.deepEqual(roles.counters, {
     updates: before.updates + 10,
-    changes: before.changes + 2,
     primariesGained: 2 * QUARTER,
     primariesLost: QUARTER,
     lapses: 1,
     quorumsRegained: 1,
-    recoveries: 2,
   })
 })
 
-test('slots with the same other owners share a group, whatever their order', () => {
+test('the peers of a slot are its other owners, if this node is an owner', () => {
   const { follow, roles } = setup()
   follow()
-  assert.equal(roles.peersOf(FIRST), roles.peersOf(SECOND))
+  assert.deepEqual(roles.peersOf(FIRST), roles.peersOf(SECOND))
   assert.deepEqual(
     [FIRST, THIRD, FOURTH].map((slot) => roles.peersOf(slot).join('')),
     ['bc', '', 'bd'],
   )
-  assert.deepEqual([roles.rankOf(SECOND, 'a'), roles.rankOf(THIRD, 'a')], [2, -1])
+  assert.deepEqual(roles.peerIds, ['b', 'c', 'd'])
 })
 
 test('a quorum is two of two owners, three of four and three of five', () => {
   const quorums = ['ab', 'abcd', 'abcde'].map((ids) => {
     const { roles } = setup()
     roles.follow(uniformPlacement([...ids]), [shardRole(0, SLOT_COUNT, 'a', { role: SERVING })], 0)
-    return 1 + roles.groups[roles.groupOf[0]!]!.acksForQuorum
+    return 1 + peersForMajority(roles.peersOf(0).length)
   })
   assert.deepEqual(quorums, [2, 3, 3])
 })

@@ -24,7 +24,7 @@ const nowMs = (): number => 0
 function splitWith(reply: string): SplitRequest {
   const parts = {
     groups: { slotOf: () => 0 },
-    roles: { primaries: [0], table: { members: ['p'] }, areTogether: () => true },
+    roles: { primaryId: () => 'p', areTogether: () => true },
     sender: { send: () => true },
     writer: new RequestWriter(),
   } as unknown as SubRequestDeps

@@ -38,8 +38,10 @@ test('ranges name the nodes by their index in the list, with the primary first',
 })
 
 test('adjacent ranges with equal content are merged, whatever the ranks of their owners', () => {
-  const { follow, table, ranges } = setup()
+  const { follow, ranges } = setup()
+  const table = halves()
   for (let slot = SLOTS / 2; slot < SLOTS; slot++) table.owners.set([1, 0], slot * 2)
+  follow(table, 'a', 'b')
   assert.equal(ranges.of(IDS).length, 2)
   follow(table, 'a', 'a')
   assert.deepEqual(ranges.of(IDS), [{ first: 0, last: 16383, owners: [1, 2] }])

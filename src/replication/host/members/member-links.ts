@@ -100,10 +100,6 @@ export class MemberLinks {
     return memberOf(this.#deps.selfId, this.storageId.toString(16))
   }
 
-  get peers(): Iterable<LinkedMember> {
-    return this.#byNode.values()
-  }
-
   /** The member at the other end of the link to this node. */
   readonly memberAt = (nodeId: NodeId): Member | undefined => this.#byNode.get(nodeId)?.member
 

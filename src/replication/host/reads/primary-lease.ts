@@ -66,6 +66,7 @@ export class PrimaryLease implements ServingLease {
     )
   }
 
+  /** Whether the lease lasts longer than one that is granted to a replica now. */
   outlastsReplicaLease(): boolean {
     this.check()
     return this.lastCheckMs + LEASE_MS < this.#untilMs

@@ -167,7 +167,7 @@ export class RoleTracker {
       routes.map(({ decided }) => decided),
       clock.monotonicMs(),
     )
-    roles.preferred = table.members.indexOf(members.preferredId)
+    roles.preferredId = members.preferredId
     for (const [{ slots }] of suspended) this.#listeners.onSuspended(slots)
     this.#listeners.onChanged(hasPrimaryChanged, haveVotersChanged)
   }

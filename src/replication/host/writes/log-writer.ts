@@ -29,8 +29,8 @@ export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'roles' | '
   readonly shards: ShardMap
   isUnlogged(): boolean
   linkedMember(nodeId: string): Member | undefined
-  /** Sends the entries that have been proposed. With `isUrgent`, none of them is delayed. */
-  send(isUrgent: boolean): void
+  /** Sends the entries that have been proposed. */
+  send(): void
 }
 
 export class LogWriter implements EffectRoute, PendingWrites {
@@ -77,6 +77,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     return this.hasTouched ? this.#lastTouched.receipts : null
   }
 
+  /** Whether effects are waiting for the end of the event loop iteration. */
   get hasOpen(): boolean {
     return this.openBytes > 0
   }
@@ -93,11 +94,6 @@ export class LogWriter implements EffectRoute, PendingWrites {
 
   get lastNumber(): number {
     return this.soleBatch?.lastIndex ?? 0
-  }
-
-  /** Every member gets every entry. */
-  lastTo(): number {
-    return this.lastSent
   }
 
   get waitingCount(): number {
@@ -236,12 +232,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
   }
 
   flush(): void {
-    this.#deps.send(false)
-    this.#deps.wake()
-  }
-
-  expedite(): void {
-    this.#deps.send(true)
+    this.#deps.send()
     this.#deps.wake()
   }
 

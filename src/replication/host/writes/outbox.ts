@@ -11,7 +11,6 @@ import { peersForMajority } from '../../../placement/majority.ts'
 import { empty } from '../../../scheduling/reused-lists.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { MeshContext } from '../../ownership/context.ts'
-import { RERANK_INTERVAL_MS } from '../../ownership/owners-table.ts'
 import type { LeaseHolders } from '../../ports.ts'
 import type { ShardId } from '../../raft/descriptor.ts'
 import type { Member } from '../../raft/member.ts'
@@ -38,6 +37,7 @@ interface HeldAck {
 }
 
 const DELAY_MS = 5
+const RERANK_INTERVAL_MS = 1000
 const PLAIN: Envelope = { isAwaited: true, stableIndex: 0 }
 
 export class Outbox {
@@ -93,7 +93,7 @@ export class Outbox {
   }
 
   /** Sends the delayed appends now. */
-  expedite(): void {
+  #expedite(): void {
     const { pool } = this.#deps
     for (const nodeId of this.#unsent) {
       const link = pool.upLink(nodeId)
@@ -166,7 +166,7 @@ export class Outbox {
     this.#deps.clock.after(DELAY_MS, () => {
       this.#hasTimer = false
       while (this.#acks.length > 0) this.sendAck(this.#acks[0]!.peer.nodeId)
-      this.expedite()
+      this.#expedite()
     })
   }
 }
