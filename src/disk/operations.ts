@@ -18,7 +18,9 @@
  *   a later record removes the key.
  */
 import type { Replay } from '../commands/replay.ts'
+import { readEffect } from '../replication/host/store/encoded-effect.ts'
 import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
+import { EFFECT_DATABASE_ORDER, EFFECT_FLUSH } from '../store/effects/effect-header.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'
@@ -87,6 +89,9 @@ export function applyOperations(deps: OperationDeps, input: ByteReader, nowMs: n
 }
 
 function applyEffect({ replay, space }: OperationDeps, input: ByteReader, nowMs: number): boolean {
+  const verb = input.bytes[input.position]
+  // A standalone node has also logged these changes as a FLUSH operation or in the `databases` section.
+  if (verb === EFFECT_FLUSH || verb === EFFECT_DATABASE_ORDER) return readEffect(input) !== undefined
   if (!replay.read(input)) return false
   space.hlc.observe(replay.version)
   const outcome = replay.applyRead(nowMs)

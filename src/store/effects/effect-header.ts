@@ -12,7 +12,7 @@ export const EFFECT_REMOVE = 3
 export const EFFECT_EXPIRE = 4
 export const EFFECT_TAKE = 5
 export const EFFECT_EDIT = 6
-/** These two change whole databases. Only the log of a shard has them, and Replay does not apply them. */
+/** These two change whole databases. Replay does not apply them. */
 export const EFFECT_FLUSH = 7
 export const EFFECT_DATABASE_ORDER = 8
 /** Only syncs and the write-ahead log have this one (slices/slice-effect.ts). */

@@ -69,6 +69,15 @@ for (const mode of ['always', 'everysec'])
     assert.deepEqual(await call(second, 'MGET a gone', 'LASTSAVE'), ['["202", (nil)]', savedAt])
   })
 
+test('a standalone node recovers flushes and swaps from its log', async (context) => {
+  const dir = folderOf(context)
+  const first = await start(context, dir, '--appendfsync', 'always')
+  await call(first, 'SET a 1', 'SAVE', 'FLUSHALL', 'SET b 1', 'SWAPDB 0 1', 'SET c 1', 'FLUSHDB', 'SET d 1')
+  await first.kill()
+  const second = await start(context, dir)
+  assert.deepEqual(await call(second, 'KEYS *', 'SELECT 1', 'KEYS *'), ['["d"]', '+OK', '["b"]'])
+})
+
 const needsPrlimit = { skip: spawnSync('prlimit', ['--version']).status !== 0 }
 
 test(
