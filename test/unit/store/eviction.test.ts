@@ -300,3 +300,15 @@ test('a node that found nothing to evict tries again a little later', () => {
   fixture.at(START_MS + 200)
   assert.equal(fixture.squeeze(0), true)
 })
+
+test('the ceiling is a quarter above maxmemory', () => {
+  const fixture = new Fixture('allkeys-random', 8)
+  for (const key of names('k', 50)) fixture.set(key)
+  const { settings } = fixture.eviction
+  settings.maxmemoryBytes = Math.floor(fixture.space.usedBytes() / 1.2)
+  assert.deepEqual([fixture.eviction.isOverLimit(), fixture.eviction.isOverCeiling()], [true, false])
+  settings.maxmemoryBytes = Math.floor(fixture.space.usedBytes() / 1.3)
+  assert.equal(fixture.eviction.isOverCeiling(), true)
+  settings.maxmemoryBytes = 0
+  assert.equal(fixture.eviction.isOverCeiling(), false)
+})
