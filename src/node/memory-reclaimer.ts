@@ -16,8 +16,8 @@ const GROWTH_SHARE_MIN = 1 / 32
 export interface MemoryReclaimerPorts {
   limitBytes(): number
   residentBytes(): number
-  /** Releases the store's empty segments. */
-  dropEmptySegments(): void
+  /** Releases what is kept only for reuse: the store's empty segments, and the pool of large buffers. */
+  dropSpareMemory(): void
   collectGarbage(done: () => void): void
 }
 
@@ -52,7 +52,7 @@ export class MemoryReclaimer {
       Math.floor((collectAtBytes - residentBytes) / GROWTH_BYTES_PER_MS),
     )
     if (residentBytes < collectAtBytes) return
-    this.#ports.dropEmptySegments()
+    this.#ports.dropSpareMemory()
     this.#ports.collectGarbage(() => {
       this.#liveBytes = this.#ports.residentBytes()
     })

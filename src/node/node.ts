@@ -8,6 +8,7 @@ import {
   type Connection,
   type ConnectionHandler,
   defaultServerLimits,
+  emptyLargePool,
   newConnectionStats,
   type RequestScan,
   unlimitedOutput,
@@ -224,7 +225,10 @@ export class Node {
     const reclaimer = new MemoryReclaimer({
       limitBytes: () => config.memoryBytes,
       residentBytes: () => ports.readProcess().residentBytes,
-      dropEmptySegments: () => dropEmptySegments(this.space),
+      dropSpareMemory: () => {
+        dropEmptySegments(this.space)
+        emptyLargePool()
+      },
       collectGarbage: (done) => ports.collectGarbage(done),
     })
     return {

@@ -129,7 +129,7 @@ test('garbage is collected before the limit, but not while all memory is in use 
     const reclaimer = new MemoryReclaimer({
       limitBytes: () => 512 * MB,
       residentBytes: () => residentBytes,
-      dropEmptySegments() {},
+      dropSpareMemory() {},
       collectGarbage(done) {
         residentBytes = liveBytes
         count++
