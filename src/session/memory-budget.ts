@@ -31,7 +31,12 @@ export const MEMORY_SHARES = {
     reserved: 1 / 4,
     max: 1,
   },
-  tombstones: { doc: 'Records of deleted keys', reserved: 1 / 8, max: 1 / 8, bytesMax: 256 * MEBIBYTE },
+  tombstones: {
+    doc: 'Records of deleted keys, for WATCH',
+    reserved: 1 / 32,
+    max: 1 / 32,
+    bytesMax: 256 * MEBIBYTE,
+  },
   hints: { doc: 'Names of the keys that an absent replica has missed', reserved: 1 / 16, max: 1 / 16 },
   replication: {
     doc: 'The replication logs, and the buffers of syncs',

@@ -3,6 +3,7 @@
  */
 import { copyBytes, withView } from '../../../../resp/index.ts'
 import { assertionFailed } from '../../../assertion.ts'
+import type { ByteWriter } from '../../../store/byte-writer.ts'
 import type { Payload } from '../../raft/store.ts'
 
 export class Span implements Payload {
@@ -40,6 +41,16 @@ export function borrowBatch(bytes: Buffer, start: number, end: number): Span {
   const copy = withView(Buffer.allocUnsafeSlow(length))
   copyBytes(bytes, start, end, copy, 0)
   return new Span(copy, 0, length)
+}
+
+/** A log counts only the length of a batch, so it must not keep a buffer that is much longer. */
+const UTILIZATION_MIN = 3 / 4
+
+/** Like `borrowBatch`, but takes over the buffer of a long batch instead of copying it. The caller must then clear the writer. */
+export function takeBatch(out: ByteWriter): Span {
+  const { bytes, length } = out
+  const isWorthTaking = length > COPIED_BYTES_MAX && length >= bytes.length * UTILIZATION_MIN
+  return isWorthTaking ? new Span(out.detach(), 0, length) : borrowBatch(bytes, 0, length)
 }
 
 const SLAB_BYTES_MIN = 4096

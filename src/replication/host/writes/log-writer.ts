@@ -19,7 +19,7 @@ import type { Member } from '../../raft/member.ts'
 import type { Barrier } from '../../writes/reply-barrier.ts'
 import type { ShardMap } from '../shard-map.ts'
 import { finishBatch } from '../store/batch-layout.ts'
-import { borrowBatch } from '../store/span.ts'
+import { takeBatch } from '../store/span.ts'
 import { LoggedMessages } from './logged-messages.ts'
 import { OpenBatch } from './open-batch.ts'
 import type { PendingReplies } from './pending-replies.ts'
@@ -257,7 +257,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     const effectBytes = out.length
     finishBatch(out, messages.out, receipts.out)
     if (shard.primary?.mayPropose) {
-      messages.onProposed(shard.primary.propose(borrowBatch(out.bytes, 0, out.length)).index)
+      messages.onProposed(shard.primary.propose(takeBatch(out)).index)
       this.counters.batches++
       this.counters.bytes += effectBytes
     } else {
