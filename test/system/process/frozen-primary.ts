@@ -12,6 +12,7 @@ import { MeshProcesses, until } from '../../support/mesh-processes.ts'
 
 /** A node that is frozen for too long is removed and has to rejoin. */
 const REJOIN_MS = 60_000
+const LOG_TAIL_LENGTH = 4000
 
 /** Sends a write that stalls at the frozen primary, then a second write to the same key. */
 async function overwrite(port: number, key: string, later: 'set' | 'del'): Promise<void> {
@@ -68,6 +69,9 @@ export async function assertFreezesUndoNothing(
       await freezeOnce(mesh, round, frozenMs)
       assert.deepEqual(await wrongKeys(mesh, round + 1), [], `after a freeze of ${frozenMs} ms`)
     }
+  } catch (cause) {
+    const logs = mesh.members.map(({ name, server }) => `${name}:\n${server.output.slice(-LOG_TAIL_LENGTH)}`)
+    throw new Error(`persistence: ${isPersistent}\n${logs.join('\n')}`, { cause })
   } finally {
     await mesh.kill()
     rmSync(root, { recursive: true, force: true })
