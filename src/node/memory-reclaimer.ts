@@ -51,7 +51,10 @@ export class MemoryReclaimer {
       INTERVAL_MS_MIN,
       Math.floor((collectAtBytes - residentBytes) / GROWTH_BYTES_PER_MS),
     )
-    if (residentBytes < collectAtBytes) return
+    if (residentBytes >= collectAtBytes) this.collect()
+  }
+
+  collect(): void {
     this.#ports.dropSpareMemory()
     this.#ports.collectGarbage(() => {
       this.#liveBytes = this.#ports.residentBytes()

@@ -229,7 +229,8 @@ export class Node {
         dropEmptySegments(this.space)
         emptyLargePool()
       },
-      collectGarbage: (done) => ports.collectGarbage(done),
+      // One more event loop iteration with large requests could add another 100 MB.
+      collectGarbage: (done) => ports.collectGarbage(done, true),
     })
     return {
       intervalMs: () =>
@@ -237,7 +238,11 @@ export class Node {
       run: () => {
         if (memory.isLimited) memory.rebalance()
         reclaimer.check()
-        if (reclaimer.isNearLimit) this.defragmentation.runUrgently()
+        if (!reclaimer.isNearLimit) return
+        const reservedBefore = reservedBytes(this.space)
+        this.defragmentation.runUrgently()
+        // A segment that was emptied stays resident until it is collected.
+        if (reservedBytes(this.space) < reservedBefore) reclaimer.collect()
       },
     }
   }

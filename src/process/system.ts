@@ -89,12 +89,14 @@ function replaceFile(path: string, text: string): void {
 const collectionWaiters = new Set<() => void>()
 
 /** All requests made in one event loop iteration share one collection. */
-function requestCollection(done: () => void): void {
-  if (collectionWaiters.size === 0) setImmediate(runCollection)
+function requestCollection(done: () => void, isUrgent = false): void {
   collectionWaiters.add(done)
+  if (isUrgent) runCollection()
+  else if (collectionWaiters.size === 1) setImmediate(runCollection)
 }
 
 function runCollection(): void {
+  if (collectionWaiters.size === 0) return
   const waiters = [...collectionWaiters]
   collectionWaiters.clear()
   collectGarbage()

@@ -37,7 +37,7 @@ export const MEMORY_SHARES = {
     max: 1 / 32,
     bytesMax: 256 * MEBIBYTE,
   },
-  hints: { doc: 'Names of the keys that an absent replica has missed', reserved: 1 / 16, max: 1 / 16 },
+  hints: { doc: 'Names of the keys that an absent replica has missed', reserved: 1 / 64, max: 1 / 16 },
   replication: {
     doc: 'The replication logs, and the buffers of syncs',
     reserved: 1 / 8,

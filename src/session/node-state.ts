@@ -64,8 +64,8 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   writeFile(path: string, text: string): void
   /** DEBUG SLEEP: blocks the whole process. */
   sleepMs(ms: number): void
-  /** Runs a full garbage collection, then calls `done`, possibly synchronously. */
-  collectGarbage(done: () => void): void
+  /** Runs a full garbage collection, then calls `done`, possibly synchronously. An urgent one does not wait for other requests. */
+  collectGarbage(done: () => void, isUrgent?: boolean): void
   /** Stops the node (SHUTDOWN). */
   stop(reason: string): void
   /** Called when the node starts leaving its mesh but keeps running. Its clients must move to other nodes. */

@@ -33,7 +33,9 @@ const CATCH_UP_US_MAX = 20_000
 /** Pause after a round. Doubles after each round that frees nothing, up to COOLDOWN_US_MAX. */
 const COOLDOWN_US = 1_000_000
 const COOLDOWN_US_MAX = 16 * COOLDOWN_US
-const URGENT_SLICE_US = 10_000
+/** An urgent run takes as long as the work since the last one, within these limits. */
+const URGENT_SLICE_US_MIN = 10_000
+const URGENT_SLICE_US_MAX = 200_000
 /** Index tables checked between clock reads. */
 const TABLES_PER_STEP = 16
 
@@ -55,6 +57,8 @@ export class Defragmentation {
   /** Index of the evacuation in progress. */
   #current = 0
   #lastRunUs = 0
+  /** Undefined unless the current round has had an urgent run. */
+  #urgentRunEndUs: number | undefined
   #startUs = 0
   #cooldownUs = COOLDOWN_US
   #cooldownUntilUs = 0
@@ -102,14 +106,20 @@ export class Defragmentation {
     if (this.effortPercent !== 0) this.#evacuate(nowUs, nowUs + (sinceUs * this.effortPercent) / 100)
   }
 
-  /** Runs for a whole slice regardless of the duty cycle, because the process is about to run out of memory. */
+  /**
+   * Runs regardless of the duty cycle, because the process is about to run out of memory. One large write can evict thousands of
+   * small keys, so a slice of fixed length would fall behind.
+   */
   runUrgently(): void {
     const nowUs = this.#monotonicUs()
     // More can be gained than at the end of the last round.
     if (this.wasteBytes - this.#remainingWasteBytes >= this.settings.ignoreBytes) this.#cooldownUntilUs = 0
+    const sinceUs = nowUs - (this.#urgentRunEndUs ?? nowUs)
+    const sliceUs = Math.max(URGENT_SLICE_US_MIN, Math.min(sinceUs, URGENT_SLICE_US_MAX))
     this.#lastRunUs = nowUs
     this.#updateEffort(nowUs)
-    if (this.effortPercent !== 0) this.#evacuate(nowUs, nowUs + URGENT_SLICE_US)
+    if (this.effortPercent !== 0) this.#evacuate(nowUs, nowUs + sliceUs)
+    this.#urgentRunEndUs = this.effortPercent === 0 ? undefined : this.#monotonicUs()
   }
 
   #evacuate(nowUs: number, untilUs: number): void {
@@ -155,6 +165,7 @@ export class Defragmentation {
     this.#cooldownUs = freedNothing ? Math.min(this.#cooldownUs * 2, COOLDOWN_US_MAX) : COOLDOWN_US
     this.#cooldownUntilUs = nowUs + this.#cooldownUs
     this.#remainingWasteBytes = this.wasteBytes
+    this.#urgentRunEndUs = undefined
     this.effortPercent = 0
   }
 }
