@@ -93,7 +93,7 @@ const FAULTS: Record<string, (scene: Scene, faults: PermanentFaults) => void> = 
 
 // A full cache is always slightly above its limit, and for a moment no node can evict.
 for (const [name, inject] of Object.entries(FAULTS)) {
-  test(`no node of a full LRU cache replies -OOM after ${name}`, () => {
+  test(`no node of a full LRU cache replies -OOM: ${name}`, () => {
     const scene = new Scene({ isLoaded: true, directives: { 'maxmemory-policy': 'volatile-lru' } })
     const faults = new PermanentFaults(scene.mesh)
     const fillers = scene.roles.map((number) => scene.connect(number))
