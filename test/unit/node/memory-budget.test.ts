@@ -49,9 +49,9 @@ test('when the budget is spent, reservations remain and caches stop growing', ()
     (['clients', 'replication', 'tombstones', 'reply_cache'] as const).map((name) => limits.get(name)! / MB)
   use('reply_cache', 20 * MB)
   use('disk', 200 * MB)
-  assert.deepEqual(megabytes(), [64, 32, 32, 20])
+  assert.deepEqual(megabytes(), [64, 32, 8, 20])
   use('disk', 0)
-  assert.deepEqual(megabytes(), [96, 64, 32, 52])
+  assert.deepEqual(megabytes(), [132, 64, 8, 88])
 })
 
 test('the documentation lists the share of every consumer', () => {
