@@ -464,6 +464,11 @@ export class MeshMembers {
     this.#deps.onMembers(false)
   }
 
+  /** True for a member that the placement does not need. It has nothing to catch up with. */
+  get ownsNoSlots(): boolean {
+    return this.isUp && this.placement.numberOf(this.#settings.id) === -1 && this.placement.copies > 0
+  }
+
   /** Announces that this node must catch up again, because the other owners have continued without it. */
   becomeUnready(): void {
     if (!this.isReady) return
@@ -678,8 +683,7 @@ export class MeshMembers {
         )
       this.placement = placement
     }
-    // A node without slots has nothing to catch up with.
-    if (this.isUp && placement.numberOf(this.#settings.id) === -1 && placement.copies > 0) this.becomeReady()
+    if (this.ownsNoSlots) this.becomeReady()
     this.#deps.onMembers(true)
   }
 }

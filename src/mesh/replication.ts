@@ -476,11 +476,15 @@ export class MeshReplication implements ReplicationCore {
    */
   #updateReadiness(): void {
     const { members } = this.#deps
-    const { isVoter } = this.localCopies
+    const { localCopies } = this
+    const { isVoter } = localCopies
     const wasRemoved = this.#wasVoter && !isVoter
     this.#wasVoter = isVoter
-    if (wasRemoved && this.localCopies.isVoterMissing) members.becomeUnready()
-    if (!members.isReady && (this.localCopies.hasCaughtUp || this.isStandby)) this.#listeners.onCaughtUp()
+    if (wasRemoved && localCopies.isVoterMissing) members.becomeUnready()
+    if (members.isReady) return
+    // `isStandby` does not cover a switch to single-primary mode, which waits until all nodes are ready.
+    const isSpare = this.isStandby || (members.ownsNoSlots && !isVoter && !localCopies.isVoterMissing)
+    if (isSpare || localCopies.hasCaughtUp) this.#listeners.onCaughtUp()
   }
 
   /** The forced elections that created a node's first shards were before its time. */

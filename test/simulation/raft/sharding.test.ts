@@ -10,6 +10,7 @@ import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import type { Directives } from '../client-fixture.ts'
 import { keyAt, runUntilStable, SHARDED, withoutRelays } from '../data-helpers.ts'
 import { warningsOf } from '../operator.ts'
+import { PermanentFaults } from '../permanent-faults.ts'
 import { assertCountedExactly, Scene, type SceneOptions } from './scene.ts'
 
 const PERSISTENT = { appendonly: 'yes' }
@@ -507,4 +508,25 @@ test('a slow primary hands over to two fast voters, although they are no majorit
     fast.some((number) => shardOf(scene, number, key).primary),
   )
   assert.ok(fast.every((number) => !scene.nodeAt(number).mesh.peerStatuses.isLocalSlow))
+})
+
+// A node stops being ready if it loses its last vote at a moment when some shard lacks a voter (seed 504007 of `tracking`).
+test('a switch to single-primary mode ends although a future standby stopped being ready on the way', () => {
+  const scene = shardedScene(5)
+  const faults = new PermanentFaults(scene.mesh)
+  const ownerIds = scene.nodeAt(0).mesh.members.singlePrimaryOwnerIds
+  const isOwner = (number: number): boolean => ownerIds.includes(scene.nodeAt(number).mesh.settings.id)
+  const numbers = [...scene.mesh.nodes.keys()]
+  const [standby, frozen] = numbers.filter((number) => !isOwner(number))
+  const { core, members } = scene.nodeAt(standby!).mesh
+  // The switch waits for this node.
+  faults.freeze(frozen!)
+  assert.ok(scene.nodeAt(numbers.find(isOwner)!).mesh.placementController.setMode('single-primary'))
+  scene.runUntil('the standby has lost its last vote', () => members.ownsNoSlots && !core.localCopies.isVoter)
+  members.becomeUnready()
+  scene.runFor(500)
+  faults.heal()
+  scene.runUntil('all nodes are ready in single-primary mode', () =>
+    scene.mesh.up.every(({ mesh }) => mesh.roles.isSinglePrimary && mesh.readiness.isReady),
+  )
 })
