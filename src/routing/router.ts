@@ -32,11 +32,11 @@ import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
 import { Forwarded, writePermitOf } from './forwarding/forwarded-requests.ts'
 import { LeaseReads, type LeaseReadsDeps } from './forwarding/lease-reads.ts'
 import {
+  awaitPrimaryOrRefuse,
   EARLIER,
   NO_CAPACITY,
   NO_OWNERS,
   POSTPONED,
-  tryAwaitPrimary,
   tryAwaitWriteQuorum,
 } from './forwarding/parking.ts'
 import {
@@ -517,7 +517,7 @@ export class Router implements RequestRouter {
       if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
       return this.#forwardToPrimary(session, spec, args, slot)
     }
-    if (role === NO_PRIMARY) return this.#parkOrRefuse(session, args, slot, NOT_SERVED)
+    if (role === NO_PRIMARY) return awaitPrimaryOrRefuse(this.#deps, session, args, slot, NOT_SERVED)
     return this.#park(session, args, slot)
   }
 
@@ -543,7 +543,7 @@ export class Router implements RequestRouter {
     const isWrite = needsWriteQuorum(call.node.scripting, spec, args)
     if (roles.hasQuorumLoss && roles.isQuorumLost(slot)) {
       const isRead = !isWrite && this.settings.allowsStaleReads
-      return isRead || this.#parkOrRefuse(session, args, slot, isWrite ? TOO_FEW_OWNERS : DOWN)
+      return isRead || awaitPrimaryOrRefuse(this.#deps, session, args, slot, isWrite ? TOO_FEW_OWNERS : DOWN)
     }
     if (isWrite && roles.isWritePaused(slot))
       return tryAwaitWriteQuorum(this.#deps, session, args, slot)
@@ -554,12 +554,6 @@ export class Router implements RequestRouter {
       return isOwnerMissing ? this.#refuse(session, TOO_FEW_OWNERS) : true
     }
     return session.readLevel !== 'all' || roles.hasAll(slot) || this.#refuse(session, DOWN)
-  }
-
-  /** The slot has no primary now: park the request, or let its coordinator route it again. */
-  #parkOrRefuse(session: Session, args: Args, slot: number, refusal: string): false {
-    if (tryAwaitPrimary(this.#deps, session, args, slot, refusal)) return false
-    return this.#refuse(session, this.#deps.roles.isInTransition && session.isProxied ? NOT_PRIMARY : refusal)
   }
 
   /** Resumes the requests that were parked for lack of forwarding capacity. */

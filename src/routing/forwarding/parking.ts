@@ -23,7 +23,8 @@ import { PRIMARY_WAIT_MS } from '../../scheduling/timings.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import type { Session } from '../../session/session.ts'
 import { ParkedFrames } from './parked-frames.ts'
-import { DOWN, NO_MESH, OVERLOADED, TOO_FEW_OWNERS } from './refusals.ts'
+import { DOWN, NO_MESH, NOT_PRIMARY, OVERLOADED, TOO_FEW_OWNERS } from './refusals.ts'
+import { refuseOrSignal } from './signals.ts'
 
 /** Pseudo-slot: waiting for forwarding capacity. */
 export const NO_CAPACITY = -2
@@ -337,6 +338,18 @@ export function tryAwaitPrimary(
   refusal: string,
 ): boolean {
   return roles.isInTransition && !session.isProxied && parking.park(session, args, slot, refusal)
+}
+
+/** For a slot that has no working primary now: parks the request, lets its coordinator route it again, or refuses it. */
+export function awaitPrimaryOrRefuse(
+  deps: TransitionDeps,
+  session: Session,
+  args: Args,
+  slot: number,
+  refusal: string,
+): false {
+  if (tryAwaitPrimary(deps, session, args, slot, refusal)) return false
+  return refuseOrSignal(session, deps.roles.isInTransition && session.isProxied ? NOT_PRIMARY : refusal)
 }
 
 /**

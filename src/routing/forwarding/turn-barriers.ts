@@ -48,7 +48,7 @@ export class TurnBarriers {
   /** The turns in progress. There are several when a request unblocks waiting clients. */
   readonly #turns: HeldReplies[] = []
   readonly #pool: ObjectPool<HeldReplies> = new ObjectPool(POOL_SIZE_MAX, () => new HeldReplies(this.#pool))
-  /** The last request that changed nothing. */
+  /** The last request that changed nothing, if a single node could run it again. */
   #unchanged: Args | null = null
 
   constructor(deps: TurnBarriersDeps) {
@@ -60,7 +60,7 @@ export class TurnBarriers {
     if (spec.actsAsClient) return
     const isWrite = needsWriteQuorum(this.#deps.call.node.scripting, spec, args)
     const level = isWrite ? session.writeLevel : session.readLevel
-    const { lease, readIndex, settings, space } = this.#deps
+    const { lease, readIndex, roles, settings, space } = this.#deps
     // A READONLY client accepts the copy of a replica, which has no lease.
     if (level === 'one' && session.isReadonly && !isWrite) return
     const reliesOnLease = level === 'one'
@@ -68,8 +68,10 @@ export class TurnBarriers {
     if (!isWrite && (spec.flags & (READONLY | SCRIPT_MAY_WRITE)) === 0) return
     const keys = this.#keys
     keys.read(spec, args)
-    this.#unchanged = keys.count === 0 ? null : args
-    if (spec.crossNode === 'all-nodes') this.#noteServedShards(reliesOnLease)
+    const readsAllKeys = spec.crossNode === 'all-nodes'
+    const hasOnePrimary = readsAllKeys ? roles.shards.length === 1 : keys.count > 0
+    this.#unchanged = hasOnePrimary ? args : null
+    if (readsAllKeys) this.#noteServedShards(reliesOnLease)
     if (reliesOnLease) {
       for (let i = 0; i < keys.count; i++)
         if (lease.needsVotes(keys.slots[i]!)) readIndex.noteSlot(keys.slots[i]!)
@@ -168,7 +170,8 @@ export class TurnBarriers {
     // A forwarded request that blocks would hold up all others in its frame.
     if (call.spec.mayWait(args)) return null
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
-    const item = populateItem(newItem(), session, this.#keys.slots[0]!, call.spec.mayWrite(args))
+    const slot = this.#keys.count === 0 ? 0 : this.#keys.slots[0]!
+    const item = populateItem(newItem(), session, slot, call.spec.mayWrite(args))
     return (turn) => {
       if (session.requestCount !== item.request) return false
       forwards.retry({ ...item, receiver: turn }, this.#deps.selfId, raw)

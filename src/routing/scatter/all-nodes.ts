@@ -14,14 +14,8 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { checkReplySize, concatOf, errorAmong, integerOf, isNil, sumOf } from '../forwarding/merge-replies.ts'
-import {
-  DOWN,
-  errorReply,
-  NOT_PRIMARY,
-  NOT_SERVED,
-  TOO_MANY_WAITING,
-  UNREACHABLE,
-} from '../forwarding/refusals.ts'
+import { awaitPrimaryOrRefuse } from '../forwarding/parking.ts'
+import { DOWN, errorReply, NOT_PRIMARY, NOT_SERVED, TOO_MANY_WAITING } from '../forwarding/refusals.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
 import type { SubRequestDeps, SubRequestReceiver } from '../forwarding/sub-request-sender.ts'
 import { requestInShard } from '../internal-commands/shard-requests.ts'
@@ -56,16 +50,26 @@ export class AllNodes {
     // A coordinator sends these commands only inside of a request for a shard.
     if (session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
     if (gather === 'cursor') this.#scan(session, args, cursor)
+    else if (!roles.hasAllPrimaries)
+      awaitPrimaryOrRefuse(this.#deps, session, args, this.#slotWithoutPrimary, NOT_SERVED)
     else if (gather === 'any') this.#pickRandomKey(session)
     else this.#sendRequest(session, spec, args)
     return false
+  }
+
+  get #slotWithoutPrimary(): number {
+    return Math.max(0, this.#deps.roles.roles.indexOf(NO_PRIMARY))
   }
 
   #routeAllSlots(session: Session, args: Args): boolean {
     const { roles, settings } = this.#deps
     const slot = roles.recoveringSlot
     if (slot >= 0) return this.#park(session, args, slot)
-    return !roles.hasQuorumLoss || settings.allowsStaleReads || refuseOrSignal(session, DOWN)
+    return (
+      !roles.hasQuorumLoss ||
+      settings.allowsStaleReads ||
+      awaitPrimaryOrRefuse(this.#deps, session, args, 0, DOWN)
+    )
   }
 
   #routeScan(session: Session, args: Args, cursor: number): boolean {
@@ -75,7 +79,11 @@ export class AllNodes {
     if (role === RECOVERING) return this.#park(session, args, slot)
     if (role !== SERVING) return refuseOrSignal(session, NOT_PRIMARY)
     const isQuorumLost = roles.hasQuorumLoss && roles.isQuorumLost(slot)
-    return !isQuorumLost || settings.allowsStaleReads || refuseOrSignal(session, DOWN)
+    return (
+      !isQuorumLost ||
+      settings.allowsStaleReads ||
+      awaitPrimaryOrRefuse(this.#deps, session, args, slot, DOWN)
+    )
   }
 
   #park(session: Session, args: Args, slot: number): false {
@@ -104,10 +112,9 @@ export class AllNodes {
   }
 
   #scan(session: Session, args: Args, cursor: number): void {
-    if (this.#deps.roles.roles[slotOfCursor(cursor)] === NO_PRIMARY) {
-      refuseOrSignal(session, NOT_SERVED)
-      return
-    }
+    const slot = slotOfCursor(cursor)
+    if (this.#deps.roles.roles[slot] === NO_PRIMARY)
+      return void awaitPrimaryOrRefuse(this.#deps, session, args, slot, NOT_SERVED)
     const placeholder = new ReplyPlaceholder(session)
     const request = { args, cursor, database: session.database, clientFlags: clientFlagsOf(session) }
     new ScanWalk(this.#deps, request, (reply) => placeholder.fill(reply))
@@ -193,10 +200,7 @@ class RandomKey implements SubRequestReceiver {
     this.#deps = deps
     this.#request = request
     this.#done = done
-    const { database, clientFlags } = request
-    new FanOut(deps, { raw: DBSIZE_REQUEST, database, clientFlags }, (shards, replies) =>
-      this.#onCounts(shards, replies),
-    )
+    this.#countKeys(NO_TRIES)
   }
 
   fillReply(placeholder: number, reply: Buffer): void {
@@ -205,33 +209,36 @@ class RandomKey implements SubRequestReceiver {
     this.#pickRandomKey(NO_TRIES)
   }
 
-  reroute(placeholder: number, tries: Tries): void {
-    this.#counts[placeholder] = 0
-    this.#pickRandomKey(tries)
+  /** The shards may have changed along with their primaries. */
+  reroute(_placeholder: number, tries: Tries): void {
+    this.#countKeys(tries)
   }
 
-  #onCounts(shards: readonly ShardRole[], replies: readonly Buffer[]): void {
-    const error = errorAmong(replies, false)
-    if (error !== undefined) return this.#done(error)
-    this.#shards = shards
-    this.#counts = replies.map(integerOf)
-    this.#pickRandomKey(NO_TRIES)
+  #countKeys(tries: Tries): void {
+    const { roles } = this.#deps
+    const pickAmong = (shards: readonly ShardRole[], counts: number[]): void => {
+      this.#shards = shards
+      this.#counts = counts
+      this.#pickRandomKey(tries)
+    }
+    const onCounts: FanOutCallback = (shards, replies) => {
+      const error = errorAmong(replies, false)
+      if (error === undefined) pickAmong(shards, replies.map(integerOf))
+      else this.#done(error)
+    }
+    // A single shard is picked whatever its size.
+    if (roles.hasAllPrimaries && roles.shards.length === 1) pickAmong(roles.shards, [1])
+    else new FanOut(this.#deps, { ...this.#request, raw: DBSIZE_REQUEST }, onCounts, tries)
   }
 
   #pickRandomKey(tries: Tries): void {
     const total = this.#counts.reduce((sum, count) => sum + count, 0)
-    if (total === 0) return this.#done(this.#noKeyReply(tries))
+    if (total === 0) return this.#done(this.#request.protocol === 3 ? NIL_3 : NIL_2)
     let left = randomIndex(this.#deps.node.ports.random32, total)
     let placeholder = 0
     for (; left >= this.#counts[placeholder]!; placeholder++) left -= this.#counts[placeholder]!
     const request = { ...this.#request, raw: RANDOMKEY_REQUEST }
     sendToShard(this.#deps, this.#shards[placeholder]!, request, this, placeholder, tries)
-  }
-
-  /** The reply when there are no keys or their nodes are unreachable. */
-  #noKeyReply(tries: Tries): Buffer {
-    if (tries.count > 0) return UNREACHABLE
-    return this.#request.protocol === 3 ? NIL_3 : NIL_2
   }
 }
 
