@@ -6,6 +6,7 @@
  * 3. A node that is connected to a majority is never removed.
  * 4. Once the mesh is quiet, each node's health agrees with the results of its requests, in both directions.
  */
+import { HEALTH_GRACE_MS } from '../../src/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { AddClient } from './data.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
@@ -42,6 +43,9 @@ export class LivenessChecker {
   readonly #exemptMs: Float64Array[] = []
   #terms = ''
   #termsChangedMs = 0
+  /** The same for all slots, whether they are required or not. */
+  #allTerms = ''
+  #allTermsChangedMs = 0
   #lastFailure = { atMs: 0, text: '' }
 
   constructor(mesh: DataMesh, faults: LivenessFaults, addClient: AddClient) {
@@ -133,14 +137,17 @@ export class LivenessChecker {
     if (splitBrainPair !== undefined) this.#report('both sides of a partition survive', splitBrainPair)
     this.#updateOracle()
     this.#noteFailures(this.#probes.takeFailures())
-    const terms = this.#numbers.map((number) => this.#termSumAt(number)).join(' ')
+    const terms = this.#numbers.map((number) => this.#termSumAt(number, this.#slotsOf(number))).join(' ')
     if (terms !== this.#terms) this.#termsChangedMs = world.nowMs
     this.#terms = terms
+    const allTerms = this.#numbers.map((number) => this.#termSumAt(number, ALL_SLOTS)).join(' ')
+    if (allTerms !== this.#allTerms) this.#allTermsChangedMs = world.nowMs
+    this.#allTerms = allTerms
   }
 
-  #termSumAt(number: number): number {
+  #termSumAt(number: number, slots: readonly number[]): number {
     const replica = this.#mesh.nodes[number]?.mesh.core.replica
-    return this.#slotsOf(number).reduce((sum, slot) => sum + replica!.termOf(slot), 0)
+    return slots.reduce((sum, slot) => sum + (replica?.termOf(slot) ?? 0), 0)
   }
 
   #noteFailures(results: readonly ProbeResult[]): void {
@@ -176,6 +183,8 @@ export class LivenessChecker {
     this.#noteFailures(results)
     this.#observe()
     if (Math.max(this.#lastFailure.atMs, this.#termsChangedMs) > startMs - QUIET_MS + 1) return false
+    // Health ignores a failover for a grace period, and slots that are not required may have one at any time.
+    if (this.#allTermsChangedMs > startMs - HEALTH_GRACE_MS) return true
     for (const [at, number] of numbers.entries()) {
       const node = this.#mesh.nodes[number]
       if (node === undefined || JSON.stringify(healthOf(node)) !== healthBefore[at]) continue
