@@ -10,7 +10,7 @@
  *    three outages less than 20 s apart. An outage is a pause of the process, or the loss of its links to a majority of the
  *    owners. A long command is not an outage, because it would follow the role.
  * 2. The node announces this through gossip, so that all nodes rank it alike: after the other owners of each slot. It
- *    remains a replica, and is the primary if no other owner can be. Slow nodes keep their relative order.
+ *    remains a replica, and is the primary if no other owner can be. A slow primary does not hand over to another slow node.
  * 3. It regains its rank after a probation (scheduling/probation.ts).
  * 4. In either mode, an owner is also slow if for 5 s it has a slow link, but no links to a majority. Its relayed
  *    handshakes time out, so the majority has replaced it, while its neighbors would keep sending it their requests.

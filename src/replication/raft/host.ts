@@ -35,6 +35,8 @@ export interface Membership {
   mayReturn(member: Member): boolean
   /** True while the node's disk is too slow or too full to be sent entries. */
   isWithdrawn(nodeId: NodeId): boolean
+  /** True while the node is on probation because it keeps stalling or has slow links. */
+  isSlow(nodeId: NodeId): boolean
   /** True if the node's disk held no data, or the operator has given it up. */
   acceptsLossOf(nodeId: NodeId): boolean
 }

@@ -199,6 +199,23 @@ test('voters wait for a distant candidate that they have elected', () => {
   assert.equal(cluster.shard('A').state.term, 2)
 })
 
+test('a slow primary does not hand over to a preferred one until that is no longer slow', () => {
+  const cluster = new Scenario({ owners: 'BCA' })
+  cluster.desire({ slow: ['A', 'B', 'C'] })
+  cluster.desireOwners('ABC')
+  cluster.runFor(30_000)
+  assert.equal(cluster.shard('B').state.term, 1)
+  cluster.desire({ slow: ['B', 'C'] })
+  cluster.runUntilPrimary('A')
+})
+
+test('a slow primary that is no longer an owner hands over to a slow one', () => {
+  const cluster = new Scenario({ owners: 'BCA' })
+  cluster.desire({ slow: ['A', 'B', 'C'] })
+  cluster.desireOwners('AC')
+  cluster.runUntilPrimary('A')
+})
+
 test('voters do not wait for a candidate that has died', () => {
   const cluster = new Scenario({ nodes: 'ABCDE' })
   cluster.lose('B', 'CDE', /append/)

@@ -20,6 +20,7 @@ export interface Plan {
   readonly departed: readonly NodeId[]
   readonly needsSecondCopy: boolean
   readonly withdrawn?: readonly NodeId[]
+  readonly slow?: readonly NodeId[]
   /** The nodes whose disks the operator has given up. By default, all. */
   readonly acceptedLosses?: readonly NodeId[]
 }
@@ -166,6 +167,10 @@ export class ToyNode implements Host, Membership {
 
   isWithdrawn(nodeId: NodeId): boolean {
     return this.plan.withdrawn?.includes(nodeId) === true
+  }
+
+  isSlow(nodeId: NodeId): boolean {
+    return this.plan.slow?.includes(nodeId) === true
   }
 
   acceptsLossOf(nodeId: NodeId): boolean {

@@ -115,6 +115,10 @@ export class MemberDirectory implements Membership {
     return this.#deps.members.peerStatuses.isWithdrawn(nodeId)
   }
 
+  isSlow(nodeId: NodeId): boolean {
+    return this.#deps.members.peerStatuses.isSlow(nodeId)
+  }
+
   acceptsLossOf(nodeId: NodeId): boolean {
     const hasNeverHeldData = this.#deps.members.membership.identity.stage === 'member'
     return hasNeverHeldData || this.#reportedDepartures.has(nodeId) || this.hasDeparted(nodeId)

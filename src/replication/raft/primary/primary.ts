@@ -492,11 +492,16 @@ export class Primary implements Appender, MemberHealth {
 
   #transferToPreferred(nowMs: number): void {
     const { configuration, descriptor, host, table, transferBackoff } = this.#state
-    for (const nodeId of host.membership.desiredOwners(descriptor)) {
+    const { membership } = host
+    const owners = membership.desiredOwners(descriptor)
+    for (const nodeId of owners) {
       const voter = configuration.voters.find(
         (member) => nodeOf(member) === nodeId && this.isCaughtUp(member),
       )
       if (voter === undefined) continue
+      // One slow node is no better than another, and a transfer to it would probably fail or not last.
+      if (membership.isSlow(nodeId) && membership.isSlow(this.#nodeId) && owners.includes(this.#nodeId))
+        return
       if (voter !== host.self && this.isSteady && table.pauses.admit(nowMs) && this.transferTo(voter))
         transferBackoff.pause(nowMs)
       return
