@@ -67,6 +67,18 @@ export class QuiescentChecks {
 
   /** A cache that never hits would pass all other checks. */
   checkHitRatio(): void {
+    const terms = (): string => this.#traffic.mesh.up.map(({ mesh }) => mesh.core.replica.termOf(0)).join()
+    const termsBefore = terms()
+    let count = this.#countLocalReads()
+    // A distant primary is replaced after a few seconds, which empties the caches.
+    if (terms() !== termsBefore) count = this.#countLocalReads()
+    if (count < LOCAL_SHARE_MIN * SHARED_READS)
+      this.violations.push(
+        `{a}counter: only ${count} of ${SHARED_READS} reads on a shared connection were local`,
+      )
+  }
+
+  #countLocalReads(): number {
     const shared = this.#cached[0]!
     const read = readsOf('{a}counter')[0]!
     shared.request([read])
@@ -78,11 +90,7 @@ export class QuiescentChecks {
       if (miss!.reply !== undefined) operations.push(...sent)
       this.#traffic.mesh.world.runFor(SHARED_INTERVAL_MS)
     }
-    const { length } = operations.filter(({ invokedMs, returnedMs }) => returnedMs - invokedMs < LOCAL_MS_MAX)
-    if (length < LOCAL_SHARE_MIN * SHARED_READS)
-      this.violations.push(
-        `{a}counter: only ${length} of ${SHARED_READS} reads on a shared connection were local`,
-      )
+    return operations.filter(({ invokedMs, returnedMs }) => returnedMs - invokedMs < LOCAL_MS_MAX).length
   }
 
   #compare(reads: readonly Request[]): void {
