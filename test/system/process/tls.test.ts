@@ -288,7 +288,7 @@ test('with port 0, hypercache mesh and hypercache ping use only TLS', async (t) 
   for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (text) => (output += text))
   await eventually(
     () => output,
-    () => output.includes('the mesh is ready'),
+    () => output.includes('Ctrl-C stops all nodes'),
     60_000,
   )
   assert.match(output, new RegExp(`redis-cli --tls -p ${tlsPort}[^]*https://127.0.0.1:${tlsPort + 2000}/`))
