@@ -23,6 +23,8 @@ export const OUTAGES = {
 
 const KEYS = Array.from({ length: 300 }, (_, at) => `key:${at}`)
 const DEADLINE_MS = 90_000
+/** If gossip has downed the survivor, the member list forms again only after several of its timeouts. Service does not wait for it. */
+const MEMBER_LIST_DEADLINE_MS = 150_000
 
 /** Sends the command for every key, and returns the distinct replies. */
 async function callForAllKeys(member: MeshMember, command: string): Promise<string> {
@@ -65,7 +67,7 @@ export async function loseMachine(placement: Placement, ranks: readonly number[]
     await Promise.all(crashed.slice(1).map((member) => member.start(members.map(({ bus }) => bus))))
     for (const member of mesh.running) await untilServing(member)
     const resumedMs = performance.now() - startMs
-    await mesh.formed(2)
+    await mesh.formed(2, MEMBER_LIST_DEADLINE_MS)
     for (const [at, member] of mesh.running.entries())
       assert.equal(await callForAllKeys(member, 'INCR'), `:${at + 2}`)
     return resumedMs

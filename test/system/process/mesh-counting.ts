@@ -103,7 +103,7 @@ export class CounterClients {
       )
       return successes.slice(from).map((ms, i) => ms - Math.max(sinceMs, successes[from + i - 1]!))
     })
-    return Math.max(...gaps)
+    return gaps.reduce((longest, gap) => Math.max(longest, gap), 0)
   }
 
   get failureRate(): number {
