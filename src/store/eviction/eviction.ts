@@ -6,13 +6,17 @@
  * its keys; otherwise the owners would diverge. A node therefore samples all keys it holds and, if another node is the
  * slot's primary, asks that node to evict (`remote`).
  */
+import { ByteWriter } from '../byte-writer.ts'
 import type { EffectLog } from '../effects/effect-log.ts'
-import { hashOf, SLOT_COUNT } from '../index/hash-slot.ts'
+import { hashOf } from '../index/hash-slot.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { idleSeconds, lfuCounter, lfuTouched, lruClock } from './access.ts'
+import { SlotSampler } from './slot-sampler.ts'
 
 const EVICTIONS_PER_CALL_MAX = 64
 const SAMPLING_ROUNDS_MAX = 8
+/** The upper bound of `maxmemory-samples`. */
+const SAMPLES_MAX = 64
 const VOLATILE_TRIES = 16
 /** Hard limit, as a multiple of maxmemory, up to which a node accepts replicated keys from other primaries. */
 const CEILING_RATIO = 1.25
@@ -62,11 +66,18 @@ export class Eviction {
   readonly #effects: EffectLog
   readonly #random32: () => number
   readonly #pool = new EvictionPool()
+  readonly #samples = {
+    slots: new Int32Array(SAMPLES_MAX),
+    refs: new Uint32Array(SAMPLES_MAX),
+    scores: new Float64Array(SAMPLES_MAX),
+  }
   readonly #allSlots: SlotSampler
   readonly #volatileSlots: SlotSampler
   /** Samples all keys on this node, regardless of their primary. */
   readonly #heldSlots: SlotSampler
   readonly #walked: number[] = []
+  /** The key of the entry being evicted, whose bytes are freed before the effect is recorded. */
+  readonly #evictedKey = new ByteWriter()
   /** Returns a mask of the slots this node is primary for, or null for all slots. */
   readonly #servedSlots: () => Uint8Array | null
   /** Restricts eviction to the slots of the requesting owner. Null if unrestricted. */
@@ -344,23 +355,34 @@ export class Eviction {
     }
     const database = entries.databaseOf(ref)
     const start = entries.keyStart(ref)
-    const key = Buffer.from(entries.keyBuffer(ref).subarray(start, start + entries.keyLength(ref)))
+    const key = this.#evictedKey
+    key.raw(entries.keyBuffer(ref), start, start + entries.keyLength(ref))
     this.#space.evict(ref)
-    this.#effects.remove(database, key, 0, key.length)
+    this.#effects.remove(database, key.bytes, 0, key.length)
+    key.clear()
   }
 
-  /** False if there is nothing to evict. */
+  /**
+   * Returns false if there is nothing to evict. A sample misses the CPU cache twice, in the index and at the entry. Each step
+   * therefore runs for all samples before the next, which lets the processor wait for several misses at once.
+   */
   #fillPool(): boolean {
     const { entries, secret } = this.#space
-    for (let i = 0; i < this.settings.samples; i++) {
-      const slot = this.#drawSlot()
-      if (slot === -1) return false
-      const ref = this.#sample(slot)
-      const score = this.#scoreOf(ref)
+    const { samples } = this.settings
+    const { slots, refs, scores } = this.#samples
+    for (let i = 0; i < samples; i++) {
+      slots[i] = this.#drawSlot()
+      if (slots[i] === -1) return false
+    }
+    for (let i = 0; i < samples; i++) refs[i] = this.#sample(slots[i]!)
+    for (let i = 0; i < samples; i++) scores[i] = this.#scoreOf(refs[i]!)
+    for (let i = 0; i < samples; i++) {
+      const ref = refs[i]!
+      const score = scores[i]!
       if (!this.#pool.accepts(score)) continue
       const start = entries.keyStart(ref)
       const hash = hashOf(secret, entries.keyBuffer(ref), start, start + entries.keyLength(ref))
-      this.#pool.add(slot, hash, ref, score)
+      this.#pool.add(slots[i]!, hash, ref, score)
     }
     return true
   }
@@ -447,74 +469,6 @@ class EvictionPool {
     this.hashes[to] = this.hashes[from]!
     this.refs[to] = this.refs[from]!
     this.#scores[to] = this.#scores[from]!
-  }
-}
-
-const DRAWS_PER_REBUILD_MIN = 64
-const DRAWS_PER_REBUILD_MAX = 1024
-/** The prefix sums are rebuilt after one draw per this many entries. */
-const ENTRIES_PER_DRAW = 16
-
-/**
- * Picks a random hash slot weighted by entry count, so a random entry from that slot is a uniform sample however skewed
- * the key distribution is.
- *
- * Binary-searches prefix sums of the slot counts, which are rebuilt after a number of draws that grows with the total.
- * A draw selects an entry position as of the last rebuild and is rejected if the slot has since shrunk below that
- * position, so removals do not bias stale sums. New entries are counted at the next rebuild.
- */
-export class SlotSampler {
-  readonly #countOf: (slot: number) => number
-  /** Empty until the first draw: most nodes never evict. */
-  #sums = new Float64Array(0)
-  #drawsLeft = 0
-
-  constructor(countOf: (slot: number) => number) {
-    this.#countOf = countOf
-  }
-
-  /** Forces a rebuild of the prefix sums. Call when the set of eligible slots changes. */
-  invalidate(): void {
-    this.#drawsLeft = 0
-  }
-
-  /** A slot with entries, or -1 if there is none. */
-  draw(random32: () => number): number {
-    for (;;) {
-      if (this.#drawsLeft === 0 && !this.#refresh()) return -1
-      this.#drawsLeft--
-      const position = ((random32() >>> 0) / 2 ** 32) * this.#sums[SLOT_COUNT - 1]!
-      const slot = this.#slotOf(position)
-      const below = slot === 0 ? 0 : this.#sums[slot - 1]!
-      if (position - below < this.#countOf(slot)) return slot
-    }
-  }
-
-  /** Returns the first slot whose prefix sum exceeds `position`. */
-  #slotOf(position: number): number {
-    let low = 0
-    let high = SLOT_COUNT - 1
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#sums[middle]! > position) high = middle
-      else low = middle + 1
-    }
-    return low
-  }
-
-  #refresh(): boolean {
-    if (this.#sums.length === 0) this.#sums = new Float64Array(SLOT_COUNT)
-    let total = 0
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      total += this.#countOf(slot)
-      this.#sums[slot] = total
-    }
-    if (total === 0) return false
-    this.#drawsLeft = Math.max(
-      DRAWS_PER_REBUILD_MIN,
-      Math.min(DRAWS_PER_REBUILD_MAX, Math.ceil(total / ENTRIES_PER_DRAW)),
-    )
-    return true
   }
 }
 

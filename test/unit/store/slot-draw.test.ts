@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SlotSampler } from '../../../src/store/eviction/eviction.ts'
+import { SlotSampler } from '../../../src/store/eviction/slot-sampler.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { Prng } from '../../support/prng.ts'
 
