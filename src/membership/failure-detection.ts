@@ -1,6 +1,6 @@
 /**
  * Supports the failure detectors of a node's links (transport/failure-detector.ts): exchanges their UDP probes, and
- * chooses the timeout for each peer.
+ * chooses the peers to monitor closely and the timeout for each.
  *
  * The timeout is `failover-timeout`, and at least `cross-dc-acceptable-pause` for a peer in another data center. A
  * stalled process cannot be distinguished from a dead one until it returns. If it returns quickly, its machine is
@@ -16,9 +16,14 @@ import type { MeshServices } from './services.ts'
 import { dcOf } from './settings.ts'
 
 export interface FailureDetectionDeps
-  extends Pick<MeshServices, 'clock' | 'membership' | 'node' | 'peerStatuses' | 'pool' | 'settings'> {
+  extends Pick<
+    MeshServices,
+    'clock' | 'core' | 'membership' | 'node' | 'peerStatuses' | 'pool' | 'settings'
+  > {
   readonly busy: MeshBusy
   readonly datagrams: MeshDatagrams
+  /** Whether a client of this node is blocked on the peer, or a client of the peer on this node. */
+  hasBlockedClients(peerId: string): boolean
 }
 
 /** What is known about one process of a peer. */
@@ -63,6 +68,10 @@ export class FailureDetection implements DetectorPorts {
   shouldWatch(peerId: string): boolean {
     const { busy, peerStatuses } = this.#deps
     return peerStatuses.mayBePrimary(peerId) && !busy.isBusy(peerId)
+  }
+
+  dependsOn(peerId: string): boolean {
+    return this.#deps.core.sharesShardWith(peerId) || this.#deps.hasBlockedClients(peerId)
   }
 
   sendProbe(peer: PeerIdentity, sequence: number, isReply = false): void {

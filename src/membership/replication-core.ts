@@ -63,6 +63,8 @@ export interface ReplicationCore {
 
   isComplete(slot: number): boolean
   isMigrating(slot: number): boolean
+  /** Whether both nodes are voters or learners of one shard. Every node depends on a sole shard, so that counts too. */
+  sharesShardWith(peerId: string): boolean
   /** On the primary: whether the peer lacks writes that are no longer simply in flight. */
   isBehind(peerId: string): boolean
   /** On the primary: returns a test of whether a peer has all the writes that have been sent by now, at least those to the slot. */

@@ -189,7 +189,8 @@ export class MeshNode {
 
     const edgeLinks = (this.edgeLinks = new EdgeLinks(deps))
     const busy = (this.busy = new MeshBusy({ ...deps, edgeLinks }, ports.busyNotifier, ports.after))
-    const detection = (this.detection = new FailureDetection({ ...deps, busy }))
+    const hasBlockedClients = (peerId: string): boolean => this.routing.waits.involves(peerId)
+    const detection = (this.detection = new FailureDetection({ ...deps, busy, hasBlockedClients }))
     const pubsub = (this.pubsub = new MeshPubsub({ ...deps, edgeLinks, log: core.batches.messages }))
     const observers = (this.observers = new MeshObservers(deps, ports.after))
     const catalogs = (this.catalogs = new MeshCatalogs(deps))

@@ -110,6 +110,8 @@ export class MeshReplication implements ReplicationCore {
   #shardIds = new Set<ShardId>()
   readonly #outOfMemory = { count: 0, excessBytes: 0 }
   #handover: Handover | undefined
+  /** `ShardMap.partnerIds` as of the last tick. */
+  #partnerIds: ReadonlySet<string> = new Set()
 
   constructor(deps: ReplicationDeps, listeners: ReplicationListeners) {
     const { handlers, members, node, pool, selfId } = deps
@@ -284,6 +286,10 @@ export class MeshReplication implements ReplicationCore {
     return this.localCopies.isMigrating(slot)
   }
 
+  sharesShardWith(peerId: string): boolean {
+    return this.host.shards.all.length <= 1 || this.#partnerIds.has(peerId)
+  }
+
   isBehind(peerId: string): boolean {
     return this.host.shards.all.some((shard) => progressOf(shard, peerId)?.isReplicating === false)
   }
@@ -379,13 +385,14 @@ export class MeshReplication implements ReplicationCore {
   /** `share` is the fraction of its budget that background work may currently use. */
   onTick(nowMs: number, share: number): void {
     this.held.onTick()
-    this.#roleTracker.invalidate()
+    this.#roleTracker.onTick()
     const hasCopies = this.missingCount === 0 && this.#deps.members.isReady
     if (hasCopies) this.#outOfMemory.excessBytes = 0
     this.offsets.onTick(nowMs)
     if (this.#deps.isEdge) return
+    this.#partnerIds = this.host.shards.partnerIds
     this.host.onTick(nowMs)
-    this.#notices.onTick(nowMs)
+    this.#notices.announce()
     this.watchHistory.onTick()
     this.repair.onTick(nowMs)
     this.scrub.onTick(nowMs, share)

@@ -18,6 +18,8 @@
  *   6. The reply to a ping grants a grace period: for that long, this detector will not declare the sender failed.
  *      The primary's read lease rests on these grants (primary-lease.ts). Nodes therefore need not
  *      agree on the timeout, and no estimate affects safety.
+ *   7. Rule 1 applies only while the node depends on the peer, or has a request in flight to it. Otherwise the peer's heartbeats
+ *      are enough. A ping every ten seconds keeps the detector armed, so that the first request gets the same timeout.
  *
  * EXAMPLE. The timeout is 400 ms, and A freezes at time 0, just after B replied to its ping.
  *   100 ms          B pings A.
@@ -37,6 +39,8 @@ export interface DetectorPorts {
   hasWatchdogFor(peer: PeerIdentity): boolean
   /** False if only the link's own timeout applies to the peer at the moment. */
   shouldWatch(peerId: string): boolean
+  /** Whether this node must notice the failure of the peer quickly, even while no request is in flight. */
+  dependsOn(peerId: string): boolean
   sendProbe(peer: PeerIdentity, sequence: number): void
   /** Called when the peer is declared failed. */
   onTimeout(peer: PeerIdentity): void
@@ -48,6 +52,8 @@ const PING_INTERVAL_MS = 250
 /** How often a responsive peer is probed to check that UDP gets through, and how many checks it may miss. */
 const CHECK_INTERVAL_MS = 1000
 const MISSED_CHECKS_MAX = 2
+/** Rule 7. Until the link is known to be healthy, CHECK_INTERVAL_MS applies instead. */
+const UNUSED_LINK_CHECK_INTERVAL_MS = 10_000
 
 export class FailureDetector {
   /** The end of the grace period that this node has granted to the peer. */
@@ -85,6 +91,18 @@ export class FailureDetector {
       this.timeoutMs < LINK_SILENCE_MS &&
       this.#ports.shouldWatch(this.#peer.id)
     )
+  }
+
+  get isNeeded(): boolean {
+    return this.#ports.dependsOn(this.#peer.id)
+  }
+
+  /** Rule 7. A slow round trip is measured again soon, because it counts against this node (slow-owner.ts). */
+  isCheckDue(sinceLastPingMs: number): boolean {
+    const { isSettled, latestMs } = this.#roundTrip
+    const isHealthy =
+      this.#hasWatchdog && this.#missedChecks === 0 && isSettled && latestMs < PING_INTERVAL_MS
+    return sinceLastPingMs >= (isHealthy ? UNUSED_LINK_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS)
   }
 
   isPingDue(silentMs: number, sinceLastPingMs: number): boolean {

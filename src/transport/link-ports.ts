@@ -300,7 +300,7 @@ export interface LinkLimits {
   breaker: BreakerLimits
   /** Send a ping after receiving nothing for this long. A link with a failure detector pings sooner. */
   pingIdleMs: number
-  /** Ping threshold on an idle node. Half the tick interval, so that only one of the two peers pings. */
+  /** Ping threshold on an idle node or an unused link. Half the tick interval, so that only one of the two peers pings. */
   idleNodePingMs: number
   /**
    * Ping threshold on an idle node that receives the peer's heartbeats. Still needed, because firewalls drop

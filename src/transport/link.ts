@@ -630,13 +630,23 @@ export class Link implements ReceivingLink, WireEvents {
   #checkLiveness(nowMs: number, lateMs: number): void {
     const { counters, isIdle, limits } = this.context
     const isWaiting = this.#exchange.pending.count > 0
-    if (isIdle && !isWaiting && this.#isAliveByHeartbeat(nowMs))
-      return this.#timeout.limitSilence(nowMs, limits.pingIdleMs)
+    const isUnused = !isWaiting && (isIdle || this.detector?.isNeeded === false)
+    if (isUnused && this.#isAliveByHeartbeat(nowMs)) {
+      this.#timeout.limitSilence(nowMs, limits.pingIdleMs)
+      if (!isIdle) this.#keepDetectorArmed(nowMs)
+      return
+    }
     const hasTimedOut = isWaiting && this.#timeout.hasTimedOut(nowMs, limits.silenceMs, this.queuedBytes)
     if (hasTimedOut || this.#pollDetector(nowMs, lateMs)) {
       counters.silentLinks++
       this.close('silent')
-    } else if (this.#needsRoundTripSample(nowMs) || this.#needsProofOfLife(nowMs)) this.ping()
+    } else if (this.#needsRoundTripSample(nowMs) || this.#needsProofOfLife(nowMs, isUnused)) this.ping()
+  }
+
+  /** The silence on an unused link does not count toward the failover timeout of the next request. */
+  #keepDetectorArmed(nowMs: number): void {
+    this.detector!.onAlive(nowMs)
+    if (this.detector!.isCheckDue(nowMs - this.pings.sentMs)) this.ping()
   }
 
   /** A link to or from an edge node may never carry a request from which to measure its distance. */
@@ -646,11 +656,13 @@ export class Link implements ReceivingLink, WireEvents {
     return identity.isEdge && this.pings.isSampleDue(nowMs, isIdle)
   }
 
-  #needsProofOfLife(nowMs: number): boolean {
+  #needsProofOfLife(nowMs: number, isUnused: boolean): boolean {
     const { isIdle, limits } = this.context
     const quietMs = this.#timeout.quietMs(nowMs)
+    const sinceLastPingMs = nowMs - this.pings.sentMs
     if (isIdle) return quietMs >= limits.idleNodePingMs
-    return this.detector?.isPingDue(quietMs, nowMs - this.pings.sentMs) ?? quietMs >= limits.pingIdleMs
+    if (isUnused) return quietMs >= limits.idleNodePingMs || this.detector!.isCheckDue(sinceLastPingMs)
+    return this.detector?.isPingDue(quietMs, sinceLastPingMs) ?? quietMs >= limits.pingIdleMs
   }
 
   /** Returns true if the failure detector has declared the peer failed. */

@@ -15,7 +15,7 @@ import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { createCounters } from '../raft/counters.ts'
-import { membersOf } from '../raft/descriptor.ts'
+import { type Descriptor, membersOf } from '../raft/descriptor.ts'
 import type { Disk, Host } from '../raft/host.ts'
 import type { Limits } from '../raft/limits.ts'
 import { type Member, type NodeId, nodeOf } from '../raft/member.ts'
@@ -292,6 +292,11 @@ export class ShardHost {
     this.writer.propose()
     if (message.type === 'shard') return this.#receiveForShard(peer, message, envelope)
     this.#adoptSecretOfMesh(peer, message)
+    if (message.isPartial && !message.descriptors.some((descriptor) => this.#isMemberOf(descriptor))) {
+      // A join changes hundreds of other nodes' shards. The next regular tick deals with all of them at once.
+      this.table.receive(peer.member, message)
+      return this.#afterStep(undefined)
+    }
     const { members } = this.shards
     const conflictCount = this.table.conflicting.size
     this.table.receive(peer.member, message)
@@ -299,6 +304,12 @@ export class ShardHost {
     this.requestTick()
     // Most descriptor messages are replies to a broadcast and change no configuration, so the routes need no update.
     this.#afterStep(this.shards.members === members ? undefined : 'all')
+  }
+
+  /** Whether this node is a member by this descriptor, or by the one that it has. */
+  #isMemberOf({ configuration, id }: Descriptor): boolean {
+    const known = this.table.shardWithId(id)?.state.configuration ?? configuration
+    return [...membersOf(configuration), ...membersOf(known)].includes(this.links.self)
   }
 
   #receiveForShard(peer: LinkedMember, message: ShardMessage, envelope: Envelope): void {

@@ -4,7 +4,7 @@
 
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { type Configuration, membersOf } from '../raft/descriptor.ts'
-import type { Member } from '../raft/member.ts'
+import { type Member, type NodeId, nodeOf } from '../raft/member.ts'
 import type { Progress } from '../raft/primary/progress.ts'
 import type { Shard } from '../raft/shard.ts'
 import type { ShardTable } from '../raft/shard-table.ts'
@@ -42,6 +42,14 @@ export class ShardMap {
       this.#members = [...new Set(this.#configurations.flatMap(membersOf))]
     }
     return this.#members
+  }
+
+  /** The voters and learners of the shards in which this node is one itself. */
+  get partnerIds(): Set<NodeId> {
+    const own = this.all.filter(
+      ({ state }) => state.isVoter || state.configuration.learners.includes(state.host.self),
+    )
+    return new Set(own.flatMap(({ state }) => membersOf(state.configuration).map(nodeOf)))
   }
 
   /** The memory of all logs. */

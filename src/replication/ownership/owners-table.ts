@@ -15,7 +15,7 @@ export interface OwnersTable {
   readonly copies: number
   readonly owners: Uint16Array
   /** If there are several shards: the exclusive ends of their ranges, in ascending order. No range of `OwnerLists` spans two. */
-  readonly rangeEnds?: readonly number[]
+  readonly rangeEnds?: ArrayLike<number>
 }
 
 export const NO_TABLE: OwnersTable = { members: [], copies: 0, owners: new Uint16Array(0) }
@@ -51,12 +51,14 @@ export class OwnerLists {
   }
 
   #internList({ copies, members, owners }: OwnersTable, slot: number, known: Map<string, number>): number {
-    const memberIndexes = owners.subarray(slot * copies, (slot + 1) * copies)
-    const name = memberIndexes.join()
+    // This runs for thousands of ranges, so it avoids `subarray` and `join`.
+    let name = ''
+    for (let rank = 0; rank < copies; rank++) name += String.fromCharCode(owners[slot * copies + rank]!)
     let index = known.get(name)
     if (index === undefined) {
       index = this.all.length
       known.set(name, index)
+      const memberIndexes = owners.subarray(slot * copies, (slot + 1) * copies)
       this.all.push([...memberIndexes].filter((owner) => owner !== NO_MEMBER).map((owner) => members[owner]!))
     }
     return index

@@ -200,6 +200,8 @@ export interface DescriptorsMessage {
   readonly type: 'descriptors'
   readonly descriptors: readonly Descriptor[]
   readonly isReplyWanted: boolean
+  /** The message has only the shards that have changed, and so has its reply. */
+  readonly isPartial?: boolean
 }
 
 export type Message = ShardMessage | DescriptorsMessage

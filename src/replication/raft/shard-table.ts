@@ -1,8 +1,12 @@
 /**
  * The entry point of the consensus core: all shards that a node knows, whether or not it is a member of them.
  *
- * The descriptors always cover every slot exactly once. Nodes exchange them as a whole, and keep the highest epoch for each
- * slot, so a node never knows one half of a split or merge without the other.
+ * The descriptors always cover every slot exactly once, and a node keeps the highest epoch for each slot. It never knows one
+ * half of a split or merge without the other.
+ *
+ * Nodes exchange all descriptors when a link comes up, and before the first message about a new shard. Otherwise only the author
+ * of a change sends it, in a *partial* message. If every node passed it on, one join would cost each link the changes of all
+ * shards. A node that cannot apply a partial message has missed an earlier change, and asks for all descriptors.
  *
  * The node calls `receive`, `onLinkUp` and `onLinkDown` as things happen, `tick` every few milliseconds, and `flush` at the end
  * of each event loop iteration.
@@ -11,7 +15,7 @@
 import { assertionFailed } from '../../assertion.ts'
 import { majorityOf } from '../../placement/majority.ts'
 import { TIMINGS } from '../../scheduling/timings.ts'
-import { type Descriptor, membersOf, type ShardId } from './descriptor.ts'
+import { type Configuration, type Descriptor, membersOf, type ShardId } from './descriptor.ts'
 import { firstDescriptor, inheritCopy, placeholderDescriptor, successorsOf } from './epochs.ts'
 import { HeldMessages } from './held-messages.ts'
 import type { Host } from './host.ts'
@@ -37,13 +41,16 @@ export class ShardTable {
   readonly #shards = new Map<ShardId, Shard>()
   readonly #resharding: Resharding
   readonly #ports: TablePorts
-  /** The linked members, and whether each has been sent the current set of shards. */
-  readonly #links = new Map<Member, { isInformed: boolean }>()
-  /** The descriptors that each member has last reported. */
-  readonly #reports = new Map<Member, readonly Descriptor[]>()
-  /** The descriptors as of this node's last broadcast. */
-  #announced = new Set<Descriptor>()
-  #announcedMs = 0
+  /** The `version` that added each shard. */
+  readonly #addedIn = new Map<ShardId, number>()
+  /** The linked members, and the `version` at which each was last sent all descriptors. */
+  readonly #links = new Map<Member, { informedVersion: number }>()
+  /** The configurations that each member has last reported. */
+  readonly #reports = new Map<Member, Map<ShardId, Configuration>>()
+  /** The descriptors that this node has broadcast. */
+  readonly #announced = new WeakSet<Descriptor>()
+  /** When a broadcast last asked for replies. */
+  #askedMs = 0
 
   constructor(host: Host) {
     this.#host = host
@@ -55,7 +62,7 @@ export class ShardTable {
       moves: this.moves,
       pauses: new PausePacing(this.#shards),
       send: (to, message) => {
-        this.#inform(to)
+        this.#inform(to, this.#addedIn.get(message.header.shardId))
         sender.send(to, message)
       },
       isWidelyKnown: (shardId, nodeId) => this.#isWidelyKnown(shardId, nodeId),
@@ -74,7 +81,7 @@ export class ShardTable {
   bootstrap(slots: SlotSet, voters: readonly Member[]): void {
     if (this.#shards.size > 0) assertionFailed('A mesh must be bootstrapped only once.')
     this.#replaceShards([firstDescriptor(this.#host, slots, voters)])
-    this.#broadcast()
+    this.#broadcast(this.#descriptors, false)
   }
 
   /**
@@ -100,7 +107,7 @@ export class ShardTable {
   }
 
   onLinkUp(member: Member): void {
-    this.#links.set(member, { isInformed: false })
+    this.#links.set(member, { informedVersion: -1 })
     // The member may have missed a broadcast, and with it the request to report what it knows.
     this.#sendDescriptors(member, true)
     this.#onLinkChanged(member)
@@ -129,7 +136,7 @@ export class ShardTable {
       this.#replaceIfFinished(shard)
     }
     this.#resharding.tick(nowMs)
-    if ([...this.shards].some((shard) => this.#needsBroadcast(shard, nowMs))) this.#broadcast()
+    this.#announceChanges(nowMs)
     for (const member of this.#reports.keys())
       if (this.#host.membership.isGone(member)) this.#reports.delete(member)
   }
@@ -156,23 +163,64 @@ export class ShardTable {
     return Array.from(this.shards, ({ descriptor }) => descriptor)
   }
 
-  #needsBroadcast({ descriptor, primary, state }: Shard, nowMs: number): boolean {
-    if (primary === null) return false
-    if (!this.#announced.has(descriptor)) return true
-    if (nowMs - this.#announcedMs < TIMINGS.retryMs) return false
-    // A frozen shard waits for news of its target, whose primary it may not reach. The replies bring what others know.
-    // A learner is promoted only once enough of them show that it is known.
-    const isUnknown = (learner: Member): boolean => !this.#isWidelyKnown(descriptor.id, nodeOf(learner))
-    return state.seal?.kind === 'freeze' || state.configuration.learners.some(isUnknown)
+  #announceChanges(nowMs: number): void {
+    const led = [...this.shards].filter(({ primary }) => primary !== null)
+    const changed = led.map(({ descriptor }) => descriptor).filter((each) => !this.#announced.has(each))
+    const hasLearners = changed.some(({ configuration }) => configuration.learners.length > 0)
+    const mayAsk = hasLearners || nowMs - this.#askedMs >= TIMINGS.retryMs
+    const awaited = mayAsk ? led.flatMap((shard) => this.#awaitedBy(shard)) : []
+    if (awaited.length > 0) this.#askedMs = nowMs
+    if (changed.length + awaited.length > 0)
+      this.#broadcast([...new Set([...changed, ...awaited])], awaited.length > 0)
   }
 
-  #onDescriptors(from: Member, { descriptors, isReplyWanted }: DescriptorsMessage): void {
+  /** The descriptors about which a primary needs to hear what the other nodes know. */
+  #awaitedBy({ descriptor, state: { configuration, seal } }: Shard): Descriptor[] {
+    // A frozen shard waits for news of its target, whose primary it may not reach.
+    if (seal?.kind === 'freeze')
+      return [descriptor, this.#shards.get(seal.targetId)?.descriptor ?? descriptor]
+    // A learner is promoted only once enough replies show that it is known.
+    const isUnknown = (learner: Member): boolean => !this.#isWidelyKnown(descriptor.id, nodeOf(learner))
+    return configuration.learners.some(isUnknown) ? [descriptor] : []
+  }
+
+  #onDescriptors(from: Member, message: DescriptorsMessage): void {
+    const { descriptors, isPartial, isReplyWanted } = message
+    if (isPartial) return this.#onPartialDescriptors(from, message)
     if (!this.#replaceShards(descriptors)) return void this.conflicting.add(from)
     this.conflicting.delete(from)
-    for (const { configuration, id } of descriptors) this.#shards.get(id)?.adoptConfiguration(configuration)
-    this.#reports.set(from, descriptors)
+    this.#reports.delete(from)
+    this.#adoptConfigurations(from, descriptors)
     if (isReplyWanted) this.#sendDescriptors(from, false)
     else if (descriptors.some(({ id }) => !this.#shards.has(id))) this.#inform(from)
+  }
+
+  #onPartialDescriptors(from: Member, { descriptors, isReplyWanted }: DescriptorsMessage): void {
+    // Only all descriptors together show whether two histories conflict.
+    const mayApply = this.#shards.size > 0 && !this.conflicting.has(from)
+    if (!mayApply || !this.#replaceShards(descriptors)) return this.#sendDescriptors(from, true)
+    this.#adoptConfigurations(from, descriptors)
+    if (!isReplyWanted) return
+    const known = descriptors.flatMap(({ id }) => this.#shards.get(id)?.descriptor ?? [])
+    if (known.length < descriptors.length) this.#sendDescriptors(from, false)
+    else
+      this.#host.send(from, {
+        type: 'descriptors',
+        descriptors: known,
+        isReplyWanted: false,
+        isPartial: true,
+      })
+  }
+
+  #adoptConfigurations(from: Member, descriptors: readonly Descriptor[]): void {
+    const report = this.#reports.get(from) ?? new Map<ShardId, Configuration>()
+    this.#reports.set(from, report)
+    for (const { configuration, id } of descriptors) {
+      const shard = this.#shards.get(id)
+      if (shard === undefined) continue
+      shard.adoptConfiguration(configuration)
+      report.set(id, configuration)
+    }
   }
 
   #replaceIfFinished(shard: Shard): void {
@@ -182,7 +230,7 @@ export class ShardTable {
     const { primary } = shard
     primary?.flush()
     if (!this.#replaceShards(successors)) assertionFailed('New shards must replace exactly their parents.')
-    this.#broadcast()
+    this.#broadcast(successors, false)
     // Its vote requests follow the descriptors, so no other voter stands, however slow the links are.
     if (primary !== null) for (const { id } of successors) this.#shards.get(id)!.takeOver()
   }
@@ -196,41 +244,51 @@ export class ShardTable {
     const retired = [...this.shards].filter(({ descriptor }) => isSuperseded(descriptor, added))
     const replaced = retired.map(({ descriptor }) => descriptor)
     if (known.length > 0 && !coverSameSlots(added, replaced)) return false
-    for (const { id } of replaced) this.#shards.delete(id)
+    this.version++
+    for (const { id } of replaced) this.#forget(id)
     for (const descriptor of added) {
       const copy = inheritCopy(this.#host, descriptor, retired)
       this.#shards.set(descriptor.id, new Shard(new ShardState(this.#host, this.#ports, descriptor, copy)))
+      this.#addedIn.set(descriptor.id, this.version)
     }
-    this.version++
-    for (const link of this.#links.values()) link.isInformed = false
     for (const shard of retired) shard.retire()
     return true
   }
 
-  #inform(member: Member): void {
-    if (this.#links.get(member)?.isInformed === false) this.#sendDescriptors(member, false)
+  #forget(id: ShardId): void {
+    this.#shards.delete(id)
+    this.#addedIn.delete(id)
+    for (const report of this.#reports.values()) report.delete(id)
+  }
+
+  /** Sends all descriptors, unless the member has had those of this version. */
+  #inform(member: Member, version = this.version): void {
+    const link = this.#links.get(member)
+    if (link !== undefined && link.informedVersion < version) this.#sendDescriptors(member, false)
   }
 
   /** Only the author of a change broadcasts it, and the replies go only to the author. */
-  #broadcast(): void {
-    this.#announced = new Set(this.#descriptors)
-    this.#announcedMs = this.#host.monotonicMs()
-    for (const member of this.#links.keys()) this.#sendDescriptors(member, true)
+  #broadcast(descriptors: readonly Descriptor[], isReplyWanted: boolean): void {
+    for (const descriptor of descriptors) this.#announced.add(descriptor)
+    for (const member of this.#links.keys()) {
+      if (descriptors.length === this.#shards.size) this.#sendDescriptors(member, true)
+      else this.#host.send(member, { type: 'descriptors', descriptors, isReplyWanted, isPartial: true })
+    }
   }
 
   #sendDescriptors(member: Member, isReplyWanted: boolean): void {
     const link = this.#links.get(member)
     if (link === undefined || this.#shards.size === 0) return
-    link.isInformed = true
+    link.informedVersion = this.version
     this.#host.send(member, { type: 'descriptors', descriptors: this.#descriptors, isReplyWanted })
   }
 
   #isWidelyKnown(shardId: ShardId, nodeId: NodeId): boolean {
     const { membership, self } = this.#host
-    const namesNode = ({ configuration, id }: Descriptor): boolean =>
-      id === shardId && membersOf(configuration).some((member) => nodeOf(member) === nodeId)
+    const namesNode = (configuration: Configuration | undefined): boolean =>
+      configuration !== undefined && membersOf(configuration).some((member) => nodeOf(member) === nodeId)
     const reporters = [...this.#reports]
-      .filter(([, report]) => report.some(namesNode))
+      .filter(([, report]) => namesNode(report.get(shardId)))
       .map(([member]) => member)
     const informed = new Set([self, ...reporters].map(nodeOf))
     const dataNodes = membership.dataNodes()

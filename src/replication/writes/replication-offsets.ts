@@ -3,8 +3,8 @@
  * on them.
  *
  * A node's offset counts the bytes of effects that it has sent as a primary or received as a replica. Nodes report their
- * offsets to each other when they change. In single-primary mode there is one stream of effects, and two rules make the
- * offsets positions in it, so that their difference is a replica's lag, as in Redis:
+ * offsets to each other when they change, but rarely unless they share a shard. In single-primary mode there is one stream of
+ * effects, and two rules make the offsets positions in it, so that their difference is a replica's lag, as in Redis:
  *
  * - A replica gets the writes that it missed from a sync, not from the stream. Once it has them all, it skips
  *   ahead by the bytes that it missed. It knows their number because a report travels in order with the effects.
@@ -24,6 +24,8 @@ export interface OffsetsDeps extends Pick<MeshContext, 'announcements' | 'roles'
 }
 
 const REPORT_INTERVAL_MS = 250
+/** For the nodes of other shards, which only show the offset in CLUSTER SHARDS. */
+const BROADCAST_INTERVAL_MS = 10_000
 
 export class ReplicationOffsets {
   readonly #deps: OffsetsDeps
@@ -32,6 +34,7 @@ export class ReplicationOffsets {
   readonly #topic: Topic<'offset'>
   #skippedBytes = 0
   #dueMs = 0
+  #broadcastDueMs = 0
 
   constructor(deps: OffsetsDeps) {
     this.#deps = deps
@@ -61,7 +64,11 @@ export class ReplicationOffsets {
     if (nowMs < this.#dueMs) return
     this.#dueMs = nowMs + REPORT_INTERVAL_MS
     this.#skipAhead()
-    this.#topic.announce()
+    const { roles } = this.#deps
+    if (roles.isSinglePrimary || nowMs >= this.#broadcastDueMs) {
+      this.#broadcastDueMs = nowMs + BROADCAST_INTERVAL_MS
+      this.#topic.announce()
+    } else for (const peerId of roles.peerIds) this.#topic.announceTo(peerId)
   }
 
   #skipAhead(): void {

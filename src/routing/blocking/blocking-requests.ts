@@ -69,6 +69,11 @@ export class BlockingRequests {
     if (isFirst) clock.after(0, () => this.#restartMovedWaiters())
   }
 
+  /** Whether a client of this node waits on the peer, or the other way around. */
+  involves(peerId: string): boolean {
+    return this.remote.hasWaitsAt(peerId) || this.served.hasWaitsOf(peerId)
+  }
+
   onLinkUp(peerId: string, generation: number): void {
     this.served.onLinkUp(peerId)
     this.remote.onLinkUp(peerId)

@@ -144,6 +144,10 @@ export class LocalWaits {
     })
   }
 
+  hasWaitsOf(peerId: string): boolean {
+    return (this.#byPeer.get(peerId)?.size ?? 0) > 0
+  }
+
   get count(): number {
     let count = 0
     for (const waits of this.#byPeer.values()) count += waits.size

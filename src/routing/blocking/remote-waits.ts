@@ -108,6 +108,8 @@ export class RemoteWaits {
   readonly #deps: RemoteWaitsDeps
   readonly #bySession = new Map<Session, Wait>()
   readonly #byId = new Map<number, Wait>()
+  /** By peer: the number of waits in `#byId`. */
+  readonly #counts = new Map<string, number>()
   /** By peer: the highest wait ID that it may still hold from a closed link. */
   readonly #lastStaleIds = new Map<string, number>()
   readonly #firstId: number
@@ -143,6 +145,10 @@ export class RemoteWaits {
 
   get count(): number {
     return this.#bySession.size
+  }
+
+  hasWaitsAt(peerId: string): boolean {
+    return this.#counts.has(peerId)
   }
 
   get isFull(): boolean {
@@ -249,6 +255,7 @@ export class RemoteWaits {
     wait.doubt = 'none'
     this.#deps.resolver.markCommit(wait.mark, first!)
     this.#byId.set(waitId, wait)
+    this.#addToCount(peerId, 1)
     if (peerId !== selfId) {
       const { deadlineMs, generation } = this.#deps.fences.issue(peerId)
       const fields = [waitId, head, clientFlags, generation, deadlineMs] as const
@@ -405,9 +412,15 @@ export class RemoteWaits {
 
   /** Unregisters the wait, so that later messages about it are ignored. */
   #unregister(wait: Wait): void {
-    this.#byId.delete(wait.waitId)
+    if (this.#byId.delete(wait.waitId)) this.#addToCount(wait.peerId, -1)
     wait.waitId = 0
     wait.peerId = ''
+  }
+
+  #addToCount(peerId: string, change: number): void {
+    const count = (this.#counts.get(peerId) ?? 0) + change
+    if (count === 0) this.#counts.delete(peerId)
+    else this.#counts.set(peerId, count)
   }
 
   #reply(wait: Wait, reply: Buffer, isAckHeld = false): void {

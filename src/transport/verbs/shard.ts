@@ -59,7 +59,7 @@ export const shardVerbs = {
     isRoutine: true,
     fields: empty.fields,
     bodyBytesMax,
-    reply: empty,
+    reply: undefined,
   },
   /** Asks the primary for the receipts of the sender's frames from this one on or, with 0, of its blocking requests (routing/forwarding/resolver.ts). */
   resolve: {

@@ -16,6 +16,7 @@ function setUp() {
     timeoutMs: () => settings.timeoutMs,
     hasWatchdogFor: () => true,
     shouldWatch: () => true,
+    dependsOn: () => true,
     sendProbe: (_peer: unknown, sequence: number) => probes.push(sequence),
     onTimeout() {},
   }

@@ -2,6 +2,7 @@
  * Divides a placement into shards: the slots that have the same owners, in the same order.
  */
 import type { Placement } from '../../../placement/placement.ts'
+import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import type { NodeId } from '../../raft/member.ts'
 import { type Range, SlotSet } from '../../raft/slot-set.ts'
 import { ALL_SLOTS } from '../shard-map.ts'
@@ -19,6 +20,8 @@ export class DesiredShards {
   readonly slotSets: readonly SlotSet[]
   /** Parallel to `slotSets`. */
   readonly #owners: readonly (readonly NodeId[])[]
+  /** For each slot, an index into `slotSets`. */
+  readonly #indexes = new Uint16Array(SLOT_COUNT)
   /** For the slots of an actual shard, the desired shards that have some of them. */
   readonly #overlaps = new WeakMap<SlotSet, readonly Overlap[]>()
 
@@ -40,11 +43,12 @@ export class DesiredShards {
     this.slotSets =
       parts.size > 1 ? Array.from(parts.values(), ({ ranges }) => SlotSet.of(...ranges)) : ONE_SHARD
     this.#owners = parts.size > 0 ? Array.from(parts.values(), ({ owners }) => owners) : [[]]
+    for (const [index, slots] of this.slotSets.entries()) slots.fill(this.#indexes, index)
   }
 
   /** Starts with the preferred primary. */
   ownersAt(slot: number): readonly NodeId[] {
-    return this.#owners[this.slotSets.findIndex((slots) => slots.has(slot))]!
+    return this.#owners[this.#indexes[slot]!]!
   }
 
   /** Undefined if the slots belong to several desired shards, and so must be split first. */

@@ -57,6 +57,8 @@ export class RoleTracker {
   #needsFullUpdate = true
   /** The route of a shard that another node leads has changed. `flush` publishes it. */
   #isPublishDue = false
+  /** The voters of a shard have changed, but neither its primary nor this node's part in it. The next tick publishes that. */
+  #hasStaleVoters = false
 
   constructor(deps: RoleTrackerDeps, listeners: RoleListeners) {
     this.#deps = deps
@@ -85,6 +87,11 @@ export class RoleTracker {
     this.#needsFullUpdate = true
   }
 
+  onTick(): void {
+    this.#needsFullUpdate = true
+    this.#isPublishDue ||= this.#hasStaleVoters
+  }
+
   /** Call after every step of the core. It is cheap if nothing has changed. */
   update(scope: StepScope): void {
     const { host, members, wake } = this.#deps
@@ -97,6 +104,7 @@ export class RoleTracker {
       const mayHaveChanged = isFull || isLed || (scope !== undefined && route.shard === scope)
       if (!mayHaveChanged || !route.update()) continue
       if (isLed || this.routes.length === 1) isUrgent = true
+      else if (this.#mayWaitForTick(route)) this.#hasStaleVoters = true
       else if (!this.#isPublishDue) {
         this.#isPublishDue = true
         wake()
@@ -121,6 +129,13 @@ export class RoleTracker {
     this.update('all')
   }
 
+  #mayWaitForTick(route: ShardRoute): boolean {
+    const { selfId } = this.#deps
+    const before = this.#published.get(route)
+    if (before?.decided !== route.decided || before.termChanges !== route.termChanges) return false
+    return !before.voterIds.includes(selfId) && !route.voterIds.includes(selfId)
+  }
+
   get #hasModeChanged(): boolean {
     const { members, roles } = this.#deps
     const isSinglePrimary = this.routes.length === 1 && !isShardedEpoch(members.epoch)
@@ -131,7 +146,7 @@ export class RoleTracker {
     const { clock, members, roles } = this.#deps
     const { routes } = this
     const previous = this.#published
-    this.#isPublishDue = false
+    this.#isPublishDue = this.#hasStaleVoters = false
     const published = new Map(
       routes.map((route) => [
         route,
@@ -228,9 +243,8 @@ export class RoleTracker {
   /** A descriptor shows that the shard belongs to this mesh, even if gossip has removed its primary. */
   #noticeOf({ id, shard }: ShardRoute): PrimaryNotice | undefined {
     const { members, notices } = this.#deps
-    return notices.received.findLast(
-      ({ primaryId, shardId }) => shardId === id && (shard !== undefined || members.agreed.has(primaryId)),
-    )
+    if (shard !== undefined) return notices.of(id)?.at(-1)
+    return notices.of(id)?.findLast(({ primaryId }) => members.agreed.has(primaryId))
   }
 
   #rankedIds({ shard, slots }: ShardRoute): string[] {

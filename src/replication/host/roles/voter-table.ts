@@ -47,5 +47,5 @@ function shardedTableOf(shards: readonly ShardVoters[], desired: DesiredShards):
         for (let rank = 0; rank < row.length; rank++) owners[slot * copies + rank] = row[rank]!
     }
   }
-  return { members, copies, owners, rangeEnds: rangeEnds.sort((a, b) => a - b) }
+  return { members, copies, owners, rangeEnds: Uint16Array.from(rangeEnds).sort() }
 }

@@ -1,8 +1,8 @@
 /**
  * Encodes the descriptors on one link as differences from the previous message in the same direction.
  *
- * The core always sends all descriptors. One join changes hundreds of configurations, and each change is broadcast and answered,
- * so with ten nodes the full tables would add up to more than 100 MB.
+ * The core sends all descriptors to the members of each new shard, and in single-primary mode for every change. Most of them are
+ * the same as in the last such message. Partial messages do not pass through here.
  *
  *   u32 serial | u8 reply wanted | u32 count | for each:  u8 0 | descriptor
  *                                                         u8 1 | u32 index in the previous message

@@ -17,6 +17,7 @@ import type {
   Append,
   Body,
   Credentials,
+  DescriptorsMessage,
   Needs,
   RangeDigest,
   SyncFrame,
@@ -111,8 +112,22 @@ export function hasValidTerm({ configuration: { term }, origin }: Descriptor): b
   return term < TERM_MAX && (origin.kind === 'bootstrap' || origin.term <= term)
 }
 
+export const partialDescriptors = record<Pick<DescriptorsMessage, 'descriptors' | 'isReplyWanted'>>({
+  descriptors: checked(list(descriptor), (all) => all.length > 0 && areDisjoint(all)),
+  isReplyWanted: flag,
+})
+
+function areDisjoint(all: readonly Descriptor[]): boolean {
+  const ranges = sortedRangesOf(all)
+  return ranges.every(({ start }, at) => start >= (ranges[at - 1]?.end ?? 0))
+}
+
+function sortedRangesOf(all: readonly Descriptor[]): Range[] {
+  return all.flatMap((each) => each.slots.ranges).sort((a, b) => a.start - b.start)
+}
+
 export function coverEachSlotOnce(all: readonly Descriptor[]): boolean {
-  const ranges = all.flatMap((each) => each.slots.ranges).sort((a, b) => a.start - b.start)
+  const ranges = sortedRangesOf(all)
   return (
     ranges.at(-1)?.end === SLOT_COUNT && ranges.every(({ start }, at) => start === (ranges[at - 1]?.end ?? 0))
   )

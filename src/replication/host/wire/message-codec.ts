@@ -1,9 +1,10 @@
 /**
  * Encodes the messages of the consensus core.
  *
- *   u8 0 | descriptors (descriptor-deltas.ts)
+ *   u8 0 | all descriptors (descriptor-deltas.ts)
  *   u8 1 | shard ID | u32 term | commit position | u32 configuration term | u32 version | u8 0                 | body
  *                                                                                       | u8 1 | configuration | body
+ *   u8 2 | some descriptors | u8 reply wanted
  *
  * Every message carries its sender's configuration, but only the stamp is sent if the receiver is known to be as up to date.
  * That knowledge comes from the receiver's own messages, so losing or repeating a frame does no harm.
@@ -19,7 +20,7 @@ import { count, flag, reject } from './codec.ts'
 import type { DescriptorDeltas } from './descriptor-deltas.ts'
 import * as layouts from './layouts.ts'
 
-const [DESCRIPTORS, SHARD] = [0, 1]
+const [DESCRIPTORS, SHARD, PARTIAL_DESCRIPTORS] = [0, 1, 2]
 const SHARD_ID_BYTES = 16
 const TERM_AND_COMMIT_BYTES = 4 + 4 + 8
 const STAMP_BYTES = 4 + 4
@@ -32,8 +33,8 @@ export function encodeMessage(
   out: ByteWriter,
 ): void {
   if (message.type === 'descriptors') {
-    out.u8(DESCRIPTORS)
-    return deltas.write(out, message)
+    out.u8(message.isPartial ? PARTIAL_DESCRIPTORS : DESCRIPTORS)
+    return message.isPartial ? layouts.partialDescriptors.write(out, message) : deltas.write(out, message)
   }
   const { commit, configuration, shardId, term } = message.header
   const isKnown = received?.shardId === shardId && compareStamps(received.configuration, configuration) >= 0
@@ -59,7 +60,12 @@ export function decodeMessage(
   deltas: DescriptorDeltas,
   configurationOf: (id: ShardId) => Configuration | undefined,
 ): Message | undefined {
-  if (input.u8() === DESCRIPTORS) return deltas.read(input)
+  const kind = input.u8()
+  if (kind === DESCRIPTORS) return deltas.read(input)
+  if (kind === PARTIAL_DESCRIPTORS) {
+    const content = layouts.partialDescriptors.read(input)
+    return isComplete(input) ? { type: 'descriptors', ...content, isPartial: true } : undefined
+  }
   const shardId = readShardId(input, lastId)
   const term = input.u32()
   const commit = { term: input.u32(), index: count.read(input) }
@@ -83,7 +89,7 @@ export function isAppendOrAck(bytes: Buffer, start: number, end: number): boolea
 /** Calls `onEffects` for each sequence of effects in a message that this node has encoded, in order. */
 export function findEffects(message: Buffer, onEffects: (start: number, end: number) => void): void {
   const input = new ByteReader(message, 0, message.length)
-  if (input.u8() === DESCRIPTORS) return
+  if (input.u8() !== SHARD) return
   input.skip(SHARD_ID_BYTES + TERM_AND_COMMIT_BYTES)
   readConfiguration(input, undefined)
   const body = layouts.body.read(input)
