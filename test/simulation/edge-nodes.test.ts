@@ -182,6 +182,8 @@ test('a resumed node discards writes from disconnected clients and flushes reque
   for (const request of ['FLUSHALL', 'SET k old']) {
     const { atData, atEdge, connect, edge, edges, world } = createScenario(1)
     const gone = connect(edge)
+    // The log is trimmed during the freeze, so the outcome is known only if the edge node has the latest commit index.
+    world.runFor(1100)
     atEdge.send(request)
     while (edge.mesh.forwards.count === 0) world.step()
     edges.freeze()

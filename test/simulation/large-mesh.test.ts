@@ -1,66 +1,97 @@
 /*
- * Budgets for the control traffic and the slot scans of a membership change in a mesh of 30 nodes. If a node answers
- * each broadcast with another one or with a scan, the work grows with the cube of the size, which small meshes hide.
+ * Budgets for the messages and the slot scans of each node in a mesh of 30. Work that grows with the square or the cube of the
+ * size is easily added, and small meshes hide it. The budgets hold for all 16,384 slots, and are printed with what was used.
  */
 import assert from 'node:assert/strict'
-import test from 'node:test'
+import test, { type TestContext } from 'node:test'
 import { OwnerLists } from '../../src/replication/ownership/owners-table.ts'
-import { SHARDED } from './data-helpers.ts'
-import { DataMesh } from './data-mesh.ts'
+import { verbs } from '../../src/transport/verbs.ts'
+import { runUntil } from './data-helpers.ts'
+import type { DataMesh } from './data-mesh.ts'
+import { runUntilSettled, startClusterClients, startShardedMesh } from './large-mesh-fixture.ts'
+import { DATAGRAM, measureTraffic } from './traffic-meter.ts'
 
-const SIZE = 30
-const SEEDS = ['10.0.0.1:16379', '10.0.0.2:16379', '10.0.0.3:16379']
+const [SMALL, LARGE] = [9, 30]
 /** Each change must complete within this time, and all work in it counts. */
-const WINDOW_MS = 4000
+const CHANGE_MS = 4000
+/** The period of the slowest background task. */
+const STEADY_MS = 10_000
 
-/** Reports and frames are per link and direction, and scans per node. */
-type Work = Record<'reports' | 'frames' | 'scans', number>
+/** Per node. Control frames are all but the messages of Raft. Reports are those of service-reports.ts. */
+type Work = Record<'frames' | 'controlFrames' | 'datagrams' | 'kilobytes' | 'reports' | 'scans', number>
 
-test('forming a mesh of 30 nodes, a join and a crash stay within their budgets', (context) => {
-  let scanCount = 0
+function measureWork(mesh: DataMesh, durationMs: number, divisor = 1): Work {
+  const work = { frames: 0, controlFrames: 0, datagrams: 0, kilobytes: 0, reports: 0, scans: 0 }
+  const share = 1 / (mesh.up.length * divisor)
   const { forEachRange } = OwnerLists.prototype
   // A mock would record a stack trace for each call.
   OwnerLists.prototype.forEachRange = function (visit) {
-    scanCount++
+    work.scans += share
     forEachRange.call(this, visit)
   }
-  context.after(() => Object.assign(OwnerLists.prototype, { forEachRange }))
-  const mesh = new DataMesh({
-    seed: Number(process.env.SEED ?? 1),
-    size: SIZE,
-    replicationFactor: 3,
-    areDatagramsBlocked: false,
-    seedsOf: () => SEEDS,
-    directivesOf: () => SHARDED,
-  })
-  const measure = (): Work => {
-    const work = { reports: 0, frames: 0, scans: scanCount / SIZE }
-    for (const node of mesh.up) {
-      work.reports += node.mesh.readiness.reports.changeCount / (SIZE * (SIZE - 1))
-      work.frames += node.mesh.pool.context.counters.framesOut / (SIZE * (SIZE - 1))
+  try {
+    for (const [kind, { bytes, count }] of measureTraffic(mesh, () => mesh.world.runFor(durationMs))) {
+      work[kind === DATAGRAM ? 'datagrams' : 'frames'] += count * share
+      if (kind !== DATAGRAM && kind !== verbs.shard.name) work.controlFrames += count * share
+      if (kind === 'service') work.reports += count * share
+      work.kilobytes += (bytes / 1000) * share
     }
-    return work
+  } finally {
+    OwnerLists.prototype.forEachRange = forEachRange
   }
-  const assertWithin = (change: string, budget: Work): void => {
-    const before = measure()
-    mesh.world.runFor(WINDOW_MS)
-    const after = measure()
-    for (const name of ['reports', 'frames', 'scans'] as const) {
-      const used = after[name] - before[name]
-      const text = `${change}: ${used.toFixed(1)} ${name}, with a budget of ${budget[name]}`
-      context.diagnostic(text)
-      assert.ok(used <= budget[name], text)
-    }
-    assert.ok(
-      mesh.up.every((node) => node.mesh.readiness.isSteady),
-      `${change}: ${mesh.describe()}`,
-    )
-  }
+  return work
+}
 
-  assertWithin('bootstrap', { reports: 8, frames: 160, scans: 250 })
+/** Returns the work per second of a settled mesh, first without clients and then with cluster clients. */
+function measureSteadyWork(mesh: DataMesh): Record<'idle' | 'loaded', Work> {
+  runUntil(mesh, 'all nodes are idle', () => mesh.up.every(({ node }) => node.state.idleMode.isOn))
+  const idle = measureWork(mesh, STEADY_MS, STEADY_MS / 1000)
+  const clients = startClusterClients(mesh)
+  mesh.world.runFor(CHANGE_MS)
+  const loaded = measureWork(mesh, STEADY_MS, STEADY_MS / 1000)
+  for (const client of clients) client.isStopped = true
+  for (const { history } of clients)
+    assert.ok(history.filter(({ outcome }) => outcome === 'done').length > 100)
+  return { idle, loaded }
+}
+
+function assertWithin(context: TestContext, phase: string, work: Work, budget: Partial<Work>): void {
+  for (const [name, limit] of Object.entries(budget)) {
+    const used = work[name as keyof Work]
+    const text = `${phase}: ${used.toFixed(1)} ${name}, with a budget of ${limit.toFixed(0)}`
+    context.diagnostic(text)
+    assert.ok(used <= limit, text)
+  }
+}
+
+test('each of 30 nodes stays within its budgets when it starts, idles, serves, and sees a join and a crash', (context) => {
+  const small = startShardedMesh(SMALL)
+  runUntilSettled(small)
+  const baseline = measureSteadyWork(small).loaded
+
+  const mesh = startShardedMesh(LARGE)
+  const assertChangeWithin = (change: string, budget: Partial<Work>): void => {
+    assertWithin(context, change, measureWork(mesh, CHANGE_MS), budget)
+    const isSteady = mesh.up.every((node) => node.mesh.readiness.isSteady)
+    assert.ok(isSteady, `${change}: ${mesh.describe()}`)
+  }
+  assertChangeWithin('bootstrap', { frames: 2600, datagrams: 400, kilobytes: 2200, reports: 240, scans: 250 })
+
+  const { idle, loaded } = measureSteadyWork(mesh)
+  assertWithin(context, 'a second without clients', idle, { frames: 9, datagrams: 35, kilobytes: 4 })
+  assertWithin(context, 'a second under load', loaded, {
+    frames: 190,
+    datagrams: 45,
+    kilobytes: 22,
+    scans: 1,
+  })
+  assertWithin(context, `under load, against twice the work of ${SMALL} nodes`, loaded, {
+    controlFrames: 2 * baseline.controlFrames,
+  })
+
   mesh.addNode()
-  assertWithin('join', { reports: 8, frames: 170, scans: 210 })
+  assertChangeWithin('join', { frames: 3600, datagrams: 400, kilobytes: 3000, reports: 240, scans: 210 })
   mesh.crash(7, false)
-  assertWithin('crash', { reports: 8, frames: 80, scans: 15 })
+  assertChangeWithin('crash', { frames: 1200, datagrams: 400, kilobytes: 600, reports: 240, scans: 15 })
   assert.deepEqual(mesh.faults, [])
 })

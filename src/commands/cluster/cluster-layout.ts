@@ -3,26 +3,47 @@
  * Mesh roles are per slot, so a node that is primary of any slot is reported as a primary. A node that only holds
  * copies is reported as a replica of the first primary whose slots it replicates.
  */
-import type { MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
+import type { MeshInterface, MeshNode, SlotRange } from '../../session/mesh-interface.ts'
 
-export interface NodeLayout {
-  readonly node: MeshNode
+interface SlotLayout {
   /** The slots this node is primary of: first, last, first, last ...; adjacent ranges are merged. */
-  readonly slots: number[]
+  readonly slots: readonly number[]
+  /** The same as fields of CLUSTER NODES, such as ` 0-99 105`. */
+  readonly slotsText: string
   /** The nodes that hold copies of any of these slots, as indices. */
-  readonly replicas: number[]
+  readonly replicas: readonly number[]
   /** Index of the node reported as this node's primary. NO_NODE for primaries and for nodes that hold no copies. */
-  replicaOf: number
+  readonly replicaOf: number
+}
+
+export interface NodeLayout extends SlotLayout {
+  readonly node: MeshNode
 }
 
 export const NO_NODE = -1
 
+/** A large mesh has thousands of ranges. It returns the same array until they or its nodes change. */
+const cachedLayouts = new WeakMap<readonly SlotRange[], readonly SlotLayout[]>()
+
 /** Returns one entry per node, in the order of `mesh.nodes()`. */
 export function layoutOf(mesh: MeshInterface): NodeLayout[] {
-  const layouts = mesh
-    .nodes()
-    .map((node): NodeLayout => ({ node, slots: [], replicas: [], replicaOf: NO_NODE }))
-  for (const { first, last, owners } of mesh.ranges()) {
+  const nodes = mesh.nodes()
+  const ranges = mesh.ranges()
+  let layouts = cachedLayouts.get(ranges)
+  if (layouts?.length !== nodes.length) {
+    layouts = slotLayoutsOf(ranges, nodes.length)
+    cachedLayouts.set(ranges, layouts)
+  }
+  return layouts.map((layout, at) => ({ ...layout, node: nodes[at]! }))
+}
+
+function slotLayoutsOf(ranges: readonly SlotRange[], nodeCount: number): SlotLayout[] {
+  const layouts = Array.from({ length: nodeCount }, () => ({
+    slots: [] as number[],
+    replicas: [] as number[],
+    replicaOf: NO_NODE,
+  }))
+  for (const { first, last, owners } of ranges) {
     const primary = owners[0]
     if (primary === undefined) continue
     const { slots, replicas } = layouts[primary]!
@@ -34,8 +55,19 @@ export function layoutOf(mesh: MeshInterface): NodeLayout[] {
       if (layouts[owner]!.replicaOf === NO_NODE) layouts[owner]!.replicaOf = primary
     }
   }
-  for (const layout of layouts) if (layout.slots.length > 0) layout.replicaOf = NO_NODE
-  return layouts
+  return layouts.map(({ replicaOf, replicas, slots }) => ({
+    slots,
+    slotsText: slotsTextOf(slots),
+    replicas,
+    replicaOf: slots.length > 0 ? NO_NODE : replicaOf,
+  }))
+}
+
+function slotsTextOf(slots: readonly number[]): string {
+  const fields: string[] = []
+  for (let i = 0; i < slots.length; i += 2)
+    fields.push(slots[i] === slots[i + 1] ? ` ${slots[i]}` : ` ${slots[i]}-${slots[i + 1]}`)
+  return fields.join('')
 }
 
 /** A joining node without slots or copies: clients must not use it yet. */

@@ -20,6 +20,7 @@ import { isJoiningWithoutSlots, layoutOf, NO_NODE, type NodeLayout } from './clu
 import { clusterFailover, failoverCommand } from './failover.ts'
 import { rejectIfTopologyHidden } from './server-mode.ts'
 import { slotStats } from './slot-stats.ts'
+import { writeSlots } from './slots-reply.ts'
 
 const BUS_PORT_OFFSET = 10000
 const HOST = /^[A-Za-z0-9._:-]{1,255}$/
@@ -220,7 +221,7 @@ function replicaLines(mesh: MeshInterface, primary: number, session: Session): s
   const { replicas, replicaOf } = layouts[primary]!
   if (replicaOf !== NO_NODE) return undefined
   return replicas.map((replica) => {
-    const copy: NodeLayout = { ...layouts[replica]!, slots: [] }
+    const copy: NodeLayout = { ...layouts[replica]!, slots: [], slotsText: '' }
     return nodeLine(layouts, copy, primary, session)
   })
 }
@@ -231,7 +232,7 @@ function nodeLine(
   replicaOf: number,
   session: Session,
 ): string {
-  const { node, slots } = layout
+  const { node, slotsText } = layout
   const primary = replicaOf === NO_NODE ? node : layouts[replicaOf]!.node
   const hostname = node.hostname === '' ? '' : `,${node.hostname}`
   const fields = [
@@ -244,10 +245,7 @@ function nodeLine(
     primary.upNumber,
     node.isSelf || node.isLinkUp ? 'connected' : 'disconnected',
   ]
-  for (let i = 0; i < slots.length; i += 2) {
-    fields.push(slots[i] === slots[i + 1] ? slots[i]! : `${slots[i]}-${slots[i + 1]}`)
-  }
-  return fields.join(' ')
+  return fields.join(' ') + slotsText
 }
 
 function flagsOf(layout: NodeLayout, replicaOf: number): string {
@@ -311,39 +309,7 @@ function messageLines(mesh: MeshInterface, direction: 'sent' | 'received'): stri
   return [...lines, `cluster_stats_messages_${direction}:${total}`]
 }
 
-// Structured replies of CLUSTER SLOTS, SHARDS and LINKS. Lists of additional addresses are empty rather than nil
-// because clients iterate over them.
-
-function writeSlots(reply: ReplyWriter, mesh: MeshInterface, session: Session): void {
-  const nodes = mesh.nodes()
-  const ranges = mesh.ranges().filter(({ owners }) => owners.length > 0)
-  reply.array(ranges.length)
-  for (const { first, last, owners } of ranges) {
-    const listed = owners.map((owner) => nodes[owner]!).filter((node, rank) => rank === 0 || isReadable(node))
-    reply.array(2 + listed.length)
-    reply.integer(first)
-    reply.integer(last)
-    for (const node of listed) writeEndpoint(reply, node, session)
-  }
-}
-
-/** As in Redis, a failed replica, or one that is still loading, is not listed for clients. */
-function isReadable(node: MeshNode): boolean {
-  return node.health !== 'failed' && node.health !== 'loading'
-}
-
-function writeEndpoint(reply: ReplyWriter, node: MeshNode, session: Session): void {
-  const host = hostOf(node, session)
-  const hasOtherName = node.hostname !== '' && node.hostname !== host
-  const zone = availabilityZoneOf(node.roles)
-  reply.array(4)
-  reply.bulkText(host)
-  reply.integer(portOf(node, session))
-  reply.bulkText(node.id)
-  reply.map(Number(hasOtherName) + Number(zone !== ''))
-  if (hasOtherName) writeText(reply, 'hostname', node.hostname)
-  if (zone !== '') writeText(reply, 'availability-zone', zone)
-}
+// Structured replies of CLUSTER SHARDS and LINKS.
 
 /** One shard per primary, even if the primary has no slots yet. */
 function writeShards(reply: ReplyWriter, mesh: MeshInterface, session: Session): void {

@@ -299,6 +299,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/cluster-admin.test.ts',
       'test/simulation/disk.test.ts',
       'test/simulation/fast-failover.test.ts',
+      'test/simulation/unused-links.test.ts',
       'test/simulation/disk-rules.test.ts',
       'test/simulation/health.test.ts',
     ],
@@ -323,6 +324,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: ['test/system/conformance/caching-edge.test.ts', 'test/system/frameworks/caching-edge.test.ts'],
   },
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/reply-cache-limits-long.test.ts'] },
+  { tier: 'long', mode: 'file', slotCount: FEW_SLOTS, paths: ['test/simulation/hundred-nodes.test.ts'] },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
   // Fixed-seed runs of simulations that CI already covers with new seeds.

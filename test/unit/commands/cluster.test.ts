@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { clusterCommands } from '../../../src/commands/cluster/cluster.ts'
+import { CACHED_REPLIES_MAX } from '../../../src/commands/cluster/slots-reply.ts'
 import { hexIdOf } from '../../../src/session/hex-id.ts'
 import { Harness, idOf, member, meshOf, plain } from './mesh-double.ts'
 
@@ -61,6 +62,62 @@ test('CLUSTER NODES shows which nodes are suspected, failed, disconnected or joi
     `${idOf('d')} 10.0.0.4:7000@17000 handshake - 0 1700000000000 4 connected`,
     `${idOf('f')} f.example:7000@17000,f.example master - 0 1700000000000 6 connected`,
   ])
+})
+
+/** Three nodes whose ranges count how often a reply is built from them. */
+function withCountedRanges() {
+  const nodes = THREE.map((node) => ({ ...node, tlsPort: 7443, listensOnAll: 1 }))
+  let readCount = 0
+  const counted = {
+    ...RANGES[0]!,
+    get first() {
+      readCount++
+      return 0
+    },
+  }
+  const harness = new Harness({}, meshOf(nodes, [counted, ...RANGES.slice(1)]))
+  const isRebuilt = (line: string): boolean => {
+    readCount = 0
+    harness.run(line)
+    return readCount > 0
+  }
+  return { harness, isRebuilt, nodes }
+}
+
+test('topology replies do not scan the ranges again for the next client', () => {
+  for (const line of ['CLUSTER SLOTS', 'CLUSTER SHARDS', 'CLUSTER NODES']) {
+    const { harness, isRebuilt } = withCountedRanges()
+    const first = harness.run(line)
+    assert.equal(isRebuilt(line), false, line)
+    assert.deepEqual(harness.run(line), first)
+  }
+})
+
+test('a cached CLUSTER SLOTS reply follows the protocol and address of the client, and the state of the nodes', () => {
+  const { harness, nodes } = withCountedRanges()
+  const changes = [
+    () => Object.assign(harness.session.connection, { isTls: true }),
+    () => Object.assign(harness.session.connection, { localAddress: '192.168.0.1:7000' }),
+    () => harness.run('HELLO 3'),
+    () => Object.assign(nodes[1]!, { hostname: 'b.example' }),
+    () => Object.assign(nodes[1]!, { roles: ['zone-west'] }),
+    () => Object.assign(nodes[1]!, { health: 'failed' }),
+  ]
+  for (const change of changes) {
+    const before = harness.run('CLUSTER SLOTS')
+    change()
+    assert.notDeepEqual(harness.run('CLUSTER SLOTS'), before, String(change))
+  }
+})
+
+test('only a few variants of CLUSTER SLOTS are cached', () => {
+  const { harness, isRebuilt } = withCountedRanges()
+  const isRebuiltAt = (host: number): boolean => {
+    Object.assign(harness.session.connection, { localAddress: `192.168.0.${host}:7000` })
+    return isRebuilt('CLUSTER SLOTS')
+  }
+  for (let host = 0; host <= CACHED_REPLIES_MAX; host++) assert.ok(isRebuiltAt(host))
+  assert.deepEqual([isRebuiltAt(1), isRebuiltAt(0)], [false, true])
 })
 
 test('CLUSTER SLOTS names the owners of every range, always as lists and never as nil', () => {

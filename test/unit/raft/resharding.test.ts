@@ -8,7 +8,7 @@ import type { Message } from '../../../src/replication/raft/messages.ts'
 import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
 import { TIMINGS } from '../../../src/scheduling/timings.ts'
 import { assertTranscript, Scenario, X } from './scenario.ts'
-import { describeBody } from './transcript.ts'
+import { describeBody, nameOf } from './transcript.ts'
 
 const [LOW, HIGH] = [SlotSet.of({ start: 0, end: 3 }), SlotSet.of({ start: 3, end: 6 })]
 const HIGH_SLOT = 5
@@ -317,6 +317,29 @@ test('descriptors that do not fit the known ones are ignored', () => {
   const half = { ...cluster.shard('A').descriptor, id: 'other', slots: LOW, epoch: 5 }
   table.receive(cluster.node('A').self, { type: 'descriptors', descriptors: [half], isReplyWanted: false })
   assert.deepEqual([epochsAt(cluster, 'B'), table.conflicting.size], [[1], 1])
+})
+
+test('a node that is no member is sent only the shard that has changed, and only by its primary', () => {
+  const cluster = new Scenario({ nodes: 'ABCD', owners: 'ABC' })
+  desireSplit(cluster)
+  cluster.converge()
+  const received = new Set<string>()
+  cluster.onDelivery = (from, to, message) => {
+    if (to !== cluster.node('D') || message.type !== 'descriptors') return
+    received.add(`${nameOf(from)}: ${message.descriptors.map(({ slots }) => slots).join(' and ')}`)
+  }
+  desireSplit(cluster, 'ABC', 'BAC')
+  cluster.converge()
+  assert.deepEqual([...received], [`B: ${HIGH}`])
+  assert.deepEqual(cluster.shard('D', HIGH_SLOT).descriptor, cluster.shard('B', HIGH_SLOT).descriptor)
+})
+
+test('a node that has missed a split asks for all descriptors when it hears of one child', () => {
+  const cluster = new Scenario({ nodes: 'ABCD', owners: 'ABC' })
+  cluster.lose('A', 'D', /descriptors/)
+  desireSplit(cluster, 'ABC', 'BAC')
+  cluster.runUntil('D knows both shards', () => epochsAt(cluster, 'D').length === 2, 5000)
+  assert.equal(cluster.node('D').table.conflicting.size, 0)
 })
 
 test('a frozen source that cannot reach the primary of the target learns from others that the merge is off', () => {

@@ -95,6 +95,7 @@ const descriptor = {
 } as const
 const MESSAGES: Message[] = [
   { type: 'descriptors', descriptors: [descriptor], isReplyWanted: true },
+  { type: 'descriptors', descriptors: [descriptor], isReplyWanted: true, isPartial: true },
   ...BODIES.map((body): Message => ({ type: 'shard', header, body })),
 ]
 
@@ -156,6 +157,13 @@ test('a message whose entries or configuration are from a later term than its he
   assert.equal(decode(encode({ type: 'shard', header: { ...header, term: 2 }, body: ack })), undefined)
   const older = { ...header, term: 2, configuration: { ...configuration, term: 2 } }
   assert.equal(decode(encode({ type: 'shard', header: older, body: append })), undefined)
+})
+
+test('a partial message needs descriptors, and they must not overlap', () => {
+  for (const descriptors of [[], [descriptor, { ...descriptor, id: 'f'.repeat(16) }]]) {
+    const message: Message = { type: 'descriptors', descriptors, isReplyWanted: false, isPartial: true }
+    assert.equal(decode(encode(message)), undefined)
+  }
 })
 
 test('terms that no election can have produced are rejected', () => {
