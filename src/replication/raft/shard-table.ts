@@ -166,6 +166,8 @@ export class ShardTable {
   #announceChanges(nowMs: number): void {
     const led = [...this.shards].filter(({ primary }) => primary !== null)
     const changed = led.map(({ descriptor }) => descriptor).filter((each) => !this.#announced.has(each))
+    // A removal asks for no replies, so older reports may name a node that the others have since forgotten.
+    for (const { id } of changed) this.#forgetReports(id)
     const hasLearners = changed.some(({ configuration }) => configuration.learners.length > 0)
     const mayAsk = hasLearners || nowMs - this.#askedMs >= TIMINGS.retryMs
     const awaited = mayAsk ? led.flatMap((shard) => this.#awaitedBy(shard)) : []
@@ -258,6 +260,10 @@ export class ShardTable {
   #forget(id: ShardId): void {
     this.#shards.delete(id)
     this.#addedIn.delete(id)
+    this.#forgetReports(id)
+  }
+
+  #forgetReports(id: ShardId): void {
     for (const report of this.#reports.values()) report.delete(id)
   }
 

@@ -334,6 +334,22 @@ test('a node that is no member is sent only the shard that has changed, and only
   assert.deepEqual(cluster.shard('D', HIGH_SLOT).descriptor, cluster.shard('B', HIGH_SLOT).descriptor)
 })
 
+test('reports from before a node was removed do not count toward its next promotion', () => {
+  const cluster = new Scenario({ nodes: 'ABCDEFG', owners: 'ABC' })
+  for (const owners of ['ABC', 'ABD', 'ABC']) {
+    desireSplit(cluster, owners, 'ABC')
+    cluster.converge()
+  }
+  cluster.lose('A', 'EFG', /descriptors/)
+  cluster.lose('D', 'A', /descriptors/)
+  desireSplit(cluster, 'ABD', 'ABC')
+  cluster.runFor(5000)
+  assert.equal(cluster.votersAt('A'), 'A B C')
+  cluster.lose('A', 'EFG', /nothing/)
+  cluster.converge()
+  assert.equal(cluster.votersAt('A'), 'A B D')
+})
+
 test('a node that has missed a split asks for all descriptors when it hears of one child', () => {
   const cluster = new Scenario({ nodes: 'ABCD', owners: 'ABC' })
   cluster.lose('A', 'D', /descriptors/)

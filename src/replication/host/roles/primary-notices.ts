@@ -11,6 +11,7 @@
 
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
 import type { Link } from '../../../transport/link.ts'
+import type { PeerChannel } from '../../../transport/link-ports.ts'
 import { verbs } from '../../../transport/verbs.ts'
 import type { MeshContext } from '../../ownership/context.ts'
 import type { ShardId } from '../../raft/descriptor.ts'
@@ -74,13 +75,15 @@ export class PrimaryNotices {
   readonly #byPrimary = new Map<string, readonly PrimaryNotice[]>()
   /** Ordered by term. */
   readonly #byShard = new Map<ShardId, readonly PrimaryNotice[]>()
+  /** The last frame of each link. Two links to a node overlap while one replaces the other. */
+  readonly #lastByLink = new WeakMap<PeerChannel, readonly PrimaryNotice[]>()
 
   constructor(deps: PrimaryNoticesDeps) {
     this.#deps = deps
     deps.handlers.bind('shard-primary', (from, { bytes, end, start }) => {
       const { id, isEdge } = from.peer
       if (isEdge || from.fencing.isClosed) return
-      const notices = this.#decode(id, new ByteReader(bytes, start, end))
+      const notices = this.#decode(from, new ByteReader(bytes, start, end))
       if (notices === undefined) return
       this.#replace(id, notices)
       deps.onNotice()
@@ -116,17 +119,18 @@ export class PrimaryNotices {
       if (this.#isDue(recipient, own, nowMs)) this.#send(recipient, own, nowMs)
   }
 
-  #decode(primaryId: string, input: ByteReader): PrimaryNotice[] | undefined {
+  #decode(from: PeerChannel, input: ByteReader): PrimaryNotice[] | undefined {
     const encoded = noticesLayout.read(input)
     if (input.isBroken || !input.isAtEnd) return undefined
     const notices: PrimaryNotice[] = []
     for (const notice of encoded) {
-      const last = this.of(notice.shardId)?.find((each) => each.primaryId === primaryId)
+      const last = this.#lastByLink.get(from)?.find(({ shardId }) => shardId === notice.shardId)
       const slots = notice.slots ?? last?.slots
       const voterIds = notice.voterIds ?? last?.voterIds
       if (slots === undefined || voterIds === undefined) return undefined
-      notices.push({ ...notice, slots, voterIds, primaryId })
+      notices.push({ ...notice, slots, voterIds, primaryId: from.peer.id })
     }
+    this.#lastByLink.set(from, notices)
     return notices
   }
 
