@@ -70,10 +70,14 @@ function validValue(parsed: Parsed): Value {
 export class Config {
   /** True if the persistence layer has a key for encrypting secrets set by CONFIG SET. */
   canStoreSecrets = false
+  /** False if other processes read the same file with different flags, which CONFIG REWRITE must then not write to it. */
+  rewritesFlags = true
+  /** Called with the names and values of each successful CONFIG SET. */
+  onSet: ((pairs: readonly string[]) => void) | undefined
+  /** The memory limit of the container, if it has one. */
+  readonly containerBytes: number | undefined
   private readonly entries: Map<string, ConfigEntry>
-  private readonly containerBytes: number | undefined
 
-  /** `containerBytes`: the memory limit of the container, if it has one. */
   constructor(containerBytes?: number) {
     this.containerBytes = containerBytes
     this.entries = new Map()
@@ -185,7 +189,9 @@ export class Config {
       changes.set(entry, parsed.value)
     }
     const problem = this.change(changes)
-    return problem === undefined ? undefined : failed(pairs[0]!, problem)
+    if (problem !== undefined) return failed(pairs[0]!, problem)
+    this.onSet?.(pairs)
+    return undefined
   }
 
   /** Returns the uncapped CONFIG SET value for propagation to other nodes, each of which applies its own cap. */
@@ -307,6 +313,7 @@ export class Config {
       (entry) =>
         entry.directive.name !== 'user' &&
         !isDerived(entry) &&
+        (this.rewritesFlags || entry.source !== 'flag') &&
         !(entry.directive.isSecret && EXTERNAL_SECRET_SOURCES.includes(entry.source)),
     )
     const rest = rewriteFile(text.replace(/^[ \t]*user[ \t].*\n?/gim, ''), kept)

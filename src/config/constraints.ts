@@ -3,7 +3,7 @@
  * and on every CONFIG SET change.
  */
 import type { DirectiveValues, NumberName } from './directives.ts'
-import { isSocketOnly } from './ports.ts'
+import { isSocketOnly, isTlsOnly } from './ports.ts'
 import { secretProblem } from './secret-lines.ts'
 import { splitBrainProblems } from './split-brain.ts'
 
@@ -73,6 +73,20 @@ export function constraintViolations(config: DirectiveValues, isClient = false):
     )
   if (isSocketOnly(config) && config.is('mesh'))
     problems.push('port: 0 with unixsocket disables TCP, which a mesh needs. Set mesh no, or choose a port')
+  if (!isClient && config.number('workers') > 1) problems.push(...workerProblems(config))
   if (problems.length > 0) return problems
   return splitBrainProblems(config)
+}
+
+function* workerProblems(config: DirectiveValues): Iterable<string> {
+  if (config.number('virtual-nodes') > 0 || !config.is('mesh')) {
+    yield 'workers: only an edge node can have several. Use hypercache edge, or hypercache mesh --nodes for several data nodes'
+    return
+  }
+  if (config.number('max-staleness') > 0)
+    yield 'max-staleness: each worker would have its own cache, so a client with several connections could miss its own writes. Use max-staleness 0, or workers 1'
+  if (config.text('unixsocket') !== '')
+    yield 'unixsocket: workers share only TCP ports. Remove it, or use workers 1'
+  else if (config.number('port') === 0 && !isTlsOnly(config))
+    yield 'port: workers need a fixed port, so that it survives their restarts. Choose one, or use workers 1'
 }

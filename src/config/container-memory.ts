@@ -89,9 +89,13 @@ export function shareOf(memoryBytes: number, share: number, bytesMax: number): n
   )
 }
 
-export function containerNotice(limitBytes: number, nodeCount: number): string {
+export function containerNotice(
+  limitBytes: number,
+  nodeCount: number,
+  limitName = 'the memory limit of the container',
+): string {
   const each = nodeCount > 1 ? ` for each of ${nodeCount} nodes` : ''
-  const limit = `the memory limit of the container is ${Math.round(limitBytes / MEBIBYTE)} MB`
+  const limit = `${limitName} is ${Math.round(limitBytes / MEBIBYTE)} MB`
   // Each node sees only the whole container, so it cannot warn about this itself.
   const isCrowded =
     nodeCount > 1 && memoryShortfall(limitBytes / nodeCount, (limitBytes / nodeCount) * DATA_SHARE_MIN) > 0

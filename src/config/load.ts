@@ -39,8 +39,6 @@ export interface Loaded {
   /** Messages to log once the node is up. */
   readonly notices: readonly string[]
   readonly own: ReadonlyMap<string, string>
-  /** The memory limit from which maxmemory was derived; undefined if there is none, or if maxmemory was given. */
-  readonly containerBytes: number | undefined
 }
 
 export function loadConfig(sources: Sources): Loaded {
@@ -76,7 +74,7 @@ export function loadConfig(sources: Sources): Loaded {
     config.assign(findDirective('maxmemory')!, maxmemoryWithin(containerBytes, 1), 'container')
     notices.push(containerNotice(containerBytes, 1))
   }
-  return { action: flags.action, config, configFile, errors, notices, own: flags.own, containerBytes }
+  return { action: flags.action, config, configFile, errors, notices, own: flags.own }
 }
 
 /** Overrides `virtual-nodes` from a file or the environment, which may be shared with data nodes. Returns errors. */

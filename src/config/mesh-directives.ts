@@ -346,6 +346,15 @@ export const meshDirectives = [
     doc: 'The number of points that this node has on the consistent hash ring, which determines its relative share of the keys. `0` makes it an edge node, which stores no data and only forwards requests.',
   },
   {
+    name: 'workers',
+    type: 'int',
+    default: '1',
+    min: 1,
+    max: 64,
+    isMutable: false,
+    doc: 'The number of processes of an edge node. They share its ports and its memory, and each uses one core. More than one cannot be combined with `max-staleness` or `unixsocket` (see docs/operations/edge-nodes.md).',
+  },
+  {
     name: 'replica-priority',
     aliases: ['slave-priority'],
     type: 'int',

@@ -9,7 +9,7 @@ import { fromLatin1 } from '../config/tokens.ts'
 import { lostLinesText } from '../log/line-sink.ts'
 import { hideSecrets, readFile, reportErrors } from '../process/arguments.ts'
 import { runChildCommand } from '../process/child-command.ts'
-import { NODE_COUNT_ERROR, OWN_FLAGS, parseNodeCount } from '../process/local-mesh.ts'
+import { NODE_COUNT_ERROR, parseNodeCount } from '../process/local-mesh.ts'
 import { standardSink } from '../process/standard-output.ts'
 import { xxhashReady } from '../store/xxhash.ts'
 import type { EmbeddedNode } from './handles.ts'
@@ -23,7 +23,7 @@ export async function runExec(flags: readonly string[], command: readonly string
   hideSecrets(command)
   await xxhashReady
   // The environment may hold the seeds or the data directory of a real mesh, which a test must never touch.
-  const loaded = loadConfig({ argv: flags, environment: {}, readFile, ownFlags: OWN_FLAGS })
+  const loaded = loadConfig({ argv: flags, environment: {}, readFile, ownFlags: ['nodes'] })
   const { config } = loaded
   const count = parseNodeCount(loaded.own.get('nodes') ?? '1')
   const errors = [...loaded.errors]

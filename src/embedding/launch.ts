@@ -63,6 +63,8 @@ export function loadOptions({
   if (edge !== undefined && typeof edge !== 'boolean') errors.push('edge: argument must be true or false')
   if (edge === false && loaded.config.number('virtual-nodes') === 0)
     errors.push('edge: false contradicts virtualNodes: 0, which starts an edge node')
+  if (loaded.config.number('workers') > 1)
+    errors.push('workers: an embedded node has one process. Run hypercache edge instead')
   if (log !== undefined && typeof log !== 'function') errors.push('log: argument must be a function')
   if (authenticate !== undefined && typeof authenticate !== 'function')
     errors.push('authenticate: argument must be a function')

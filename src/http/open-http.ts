@@ -8,7 +8,7 @@ import { UsedSignatures } from '../catalogs/used-signatures.ts'
 import { Management } from '../mesh/management/management.ts'
 import { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
-import { scrape } from '../metrics/metrics.ts'
+import { type Exposition, scrape } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { HttpAdapter } from './http-adapter.ts'
@@ -24,6 +24,8 @@ export interface HttpOptions {
   readonly timers: TimerGroup
   /** Called when handling a request throws. Its connection is closed. */
   onError(error: unknown): void
+  /** Replaces the metrics of this node. */
+  readonly scrape?: (() => Promise<Exposition>) | undefined
 }
 
 export interface RunningHttp {
@@ -61,7 +63,7 @@ export async function openHttp(
     client,
     signatures: mesh?.signatures ?? new UsedSignatures(node.state.memory, () => ports.wallMs()),
     scrape: (callback) =>
-      void scrape(node.state, node.table).then(callback, (error) => {
+      void (options.scrape?.() ?? scrape(node.state, node.table)).then(callback, (error) => {
         onError(error)
         callback(undefined)
       }),

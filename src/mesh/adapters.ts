@@ -53,7 +53,7 @@ export interface RunningMesh {
    * accept requests from this one, and must enforce its own timeout.
    */
   leave(afterHandover: () => Promise<unknown>): Promise<void>
-  /** Like `leave`, for a node that will restart from its disk: hands over only the primary role. */
+  /** Like `leave`, for a node that is expected to restart: hands over only the primary role. */
   resign(afterHandover: () => Promise<unknown>): Promise<void>
   /** If `hasFailed`, the sockets are closed first so that nothing more is sent. */
   close(hasFailed: boolean): Promise<void>

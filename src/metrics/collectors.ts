@@ -1,9 +1,9 @@
 /**
- * Turns metric definitions into prom-client collectors. Each reads the node's own counters in `collect()`, so commands
- * never call into prom-client.
+ * Turns metric definitions into prom-client collectors. They are filled from the node's own counters for each scrape, so
+ * commands never call into prom-client.
  */
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
-import { METRIC_PREFIX, type Metric, type Sample, type ScrapeContext } from './metric.ts'
+import { METRIC_PREFIX, type MetricDescription, type Sample } from './metric.ts'
 
 interface CollectorOptions {
   readonly name: string
@@ -15,11 +15,14 @@ interface CollectorOptions {
 type ReadSamples = () => readonly Sample[]
 
 /** Returns a registry for one scrape. The global registry is never used, because it belongs to the host application. */
-export function createRegistry(definitions: readonly Metric[], context: ScrapeContext): Registry {
+export function createRegistry(
+  descriptions: readonly MetricDescription[],
+  samplesOf: (name: string) => readonly Sample[],
+): Registry {
   const registry = new Registry()
-  for (const { help, kind, labelNames = [], name, read } of definitions) {
+  for (const { help, kind, labelNames = [], name } of descriptions) {
     const options = { name: METRIC_PREFIX + name, help, labelNames, registers: [] }
-    registry.registerMetric(COLLECTORS[kind](options, () => read(context)))
+    registry.registerMetric(COLLECTORS[kind](options, () => samplesOf(name)))
   }
   return registry
 }

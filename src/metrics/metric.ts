@@ -17,12 +17,18 @@ export interface Sample {
   readonly suffix?: string
 }
 
-export interface Metric {
+/** The samples of one worker of an edge node, by metric name. */
+export type WorkerSamples = Readonly<Record<string, readonly Sample[]>>
+
+export interface MetricDescription {
   /** The name without the prefix. The unit comes last, and `_total` marks a counter. */
   readonly name: string
   readonly kind: 'counter' | 'gauge' | 'histogram'
   readonly help: string
   readonly labelNames?: readonly string[]
+}
+
+export interface Metric extends MetricDescription {
   readonly read: (context: ScrapeContext) => readonly Sample[]
 }
 

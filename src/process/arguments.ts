@@ -9,6 +9,7 @@ import { helpText, type Loaded, loadConfig, redactArgs } from '../config/index.t
 import type { Sources } from '../config/load.ts'
 import { VERSION } from '../config/version.ts'
 import { RUNTIME } from '../runtime.ts'
+import type { Machine } from './supervision.ts'
 
 /** Returns the loaded configuration, or undefined after printing help, the version or usage errors. */
 export function readArguments(
@@ -22,6 +23,10 @@ export function readArguments(
   else if (loaded.errors.length > 0) reportErrors(loaded.errors)
   else return loaded
   return undefined
+}
+
+export function readMachine(): Machine {
+  return { isTerminal: process.stdout.isTTY === true, memoryBytes: totalmem() }
 }
 
 export function readFile(path: string): string {

@@ -5,22 +5,21 @@
 
 import { CommanderError } from 'commander'
 import { ReplyError } from '../../resp/index.ts'
-import { containerNotice } from '../config/container-memory.ts'
 import { EDGE_USER } from '../config/secret-lines.ts'
 import { xxhashReady } from '../store/xxhash.ts'
 import { edgeKeyLine, meshSecret } from '../transport/secret.ts'
-import { hideSecrets, printLine, printVersion, readArguments, readFile, reportErrors } from './arguments.ts'
+import { hideSecrets, printVersion, readArguments, readFile, readMachine, reportErrors } from './arguments.ts'
 import { checkDisk } from './check-disk.ts'
 import type { CommandArguments } from './cli-command.ts'
 import { type CommandName, createProgram } from './command-table.ts'
-import { OWN_FLAGS, planLocalMesh, readyText } from './local-mesh.ts'
+import { OWN_FLAGS, planLocalMesh } from './local-mesh.ts'
 import { respAddressOf } from './operator/connection.ts'
 import { type CommandContext, loadContext, type Terminal } from './operator/invocation.ts'
 import { EXIT, Failure, failureOf } from './operator/node-api.ts'
 import { runOperatorCommand } from './operator/operator-commands.ts'
 import { printable } from './operator/views.ts'
 import { redisFilesError } from './redis-files.ts'
-import { supervise } from './supervise.ts'
+import { runMesh } from './run-mesh.ts'
 import { generateSecret } from './system.ts'
 import { connectToNode } from './tls-client.ts'
 import { runTransfer } from './transfer/transfer-commands.ts'
@@ -109,15 +108,12 @@ function withConfigFile(args: CommandArguments): CommandArguments {
 async function startMesh(argv: readonly string[]): Promise<void> {
   const loaded = readArguments(argv, { ownFlags: OWN_FLAGS })
   if (loaded === undefined) return
-  const { nodes, environment, errors } = planLocalMesh(argv, loaded, process.stdout.isTTY === true)
-  if (errors.length > 0) return reportErrors(errors)
+  const mesh = planLocalMesh(argv, loaded, readMachine())
+  if (mesh.errors.length > 0) return reportErrors(mesh.errors)
   // Persistent nodes see only their own subdirectories.
-  const filesError = redisFilesError(loaded.config, nodes[0]!.name)
+  const filesError = redisFilesError(loaded.config, mesh.nodes[0]!.name)
   if (filesError !== undefined) throw new Failure(filesError, EXIT.problem)
-  if (loaded.containerBytes !== undefined)
-    printLine(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
-  Object.assign(process.env, environment)
-  process.exit(await supervise(nodes, loaded.config, readyText(nodes, loaded.config)))
+  process.exit(await runMesh(mesh, loaded.config))
 }
 
 function secret(args: CommandArguments, terminal: Terminal): string {

@@ -24,11 +24,14 @@ const MESH_NOTES = `
 Runs one process per node, named node-1, node-2 and so on. Each node's ports are
 one higher than the previous node's, and its output is prefixed with its name.
 
+For a sharded mesh on several machines, run the same command on each of them,
+with the first bus port of every machine in --seeds.
+
 All other directives, the environment and the config file are passed to every
 node: see hypercache start --help. --maxmemory is per node. Without it, the nodes
-share the container's memory limit.
+share the memory of the container or machine, or --total-memory.
 
-Ctrl-C or SIGTERM drains all nodes and exits with 0; a second Ctrl-C kills them.
+Ctrl-C or SIGTERM stops all nodes and exits with 0; a second Ctrl-C kills them.
 A node that crashes or is killed is restarted with backoff. A node that exits on
 request (SHUTDOWN, SIGTERM) is not restarted.`
 
@@ -108,8 +111,9 @@ function addMeshCommand(add: AddCommand): void {
     .argument('[FILE]', 'Config file for all nodes')
     .option('--nodes <COUNT>', `Number of nodes, 1 to ${NODES_MAX} (default: ${NODES_DEFAULT})`)
     .option('--dir <PATH>', 'Persist data, in one subdirectory per node')
-    .option('--id <PREFIX>', 'Prefix of the node names (default: node)')
-    .option('--seeds <LIST>', 'Join an existing mesh instead of bootstrapping one')
+    .option('--id <PREFIX>', 'Prefix of the node names, unique for each machine')
+    .option('--seeds <LIST>', 'Form or join a mesh with the nodes at these bus addresses')
+    .option('--total-memory <BYTES>', 'Memory to divide among the nodes (default: all)')
     .optionsGroup('Ports of the first node:')
     .option('--port <PORT>', 'Client port (default: 6379)')
     .option('--bus-port <PORT>', 'Cluster bus port (default: client port + 10000)')
@@ -127,6 +131,7 @@ function addEdgeCommand(program: CliCommand): void {
   edge
     .option('--seeds <LIST>', 'HOST:PORT of a bus port or its load balancer (required)')
     .option('--mesh-secret-file <FILE>', 'File with an edge key or the mesh secret')
+    .option('--workers <COUNT>', 'Processes behind the same ports (default: 1)')
     .option('--max-staleness <MS>', 'Cache replies, at most this stale (default: 0, no cache)')
     .option('--reply-cache-size <BYTES>', 'Memory limit of the cache')
     .option('--port <PORT>', 'Client port (default: 6379)')

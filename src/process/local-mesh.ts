@@ -1,53 +1,43 @@
 /**
- * The pure logic behind `hypercache mesh`: derives each node's arguments from one command line, decides what to do when
- * a node exits, and formats the messages. supervise.ts spawns the processes.
+ * The pure logic behind `hypercache mesh`: derives each node's arguments from one command line, and formats the messages.
+ * run-mesh.ts runs the nodes.
  *
- * Node i listens on port + i, bus port + i and HTTP port + i. Every node gets all bus addresses as seeds, so one node
- * bootstraps the mesh on the first start and a restarted node rejoins it. When joining an existing mesh, a node's seeds
- * exclude its own address, so it never bootstraps.
+ * Node i listens on port + i, bus port + i and HTTP port + i. Without seeds, the nodes are the whole mesh, and are each other's
+ * seeds. With seeds, they are one host of a larger mesh, and every host runs the same command:
+ *
+ * - The nodes get only the given seeds. Together with its siblings, a node would have a majority of its seeds on its own host,
+ *   and each host could bootstrap a mesh.
+ * - Without `id`, they are identified by their addresses, because every host has a node-1.
+ * - A new mesh is sharded. With a single primary, all but three nodes would stand by, with their shares of the memory.
  */
 
 import { joinAddress } from '../../gossip/index.ts'
 import { specificHost } from '../config/bind.ts'
-import { maxmemoryWithin } from '../config/container-memory.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import { type Config, type Loaded, withoutSecrets } from '../config/index.ts'
+import { parseMemory } from '../config/memory-units.ts'
 import { isTlsOnly, portsOf } from '../config/ports.ts'
 import { fromLatin1 } from '../config/tokens.ts'
+import { readSeed } from '../transport/seed-names.ts'
+import { type Flags, logFlags, type Machine, shareMemory, withFlags } from './supervision.ts'
 
 /** Flags of `hypercache mesh` that `hypercache start` does not have. */
-export const OWN_FLAGS: readonly string[] = ['nodes']
-/** The message that a node sends to its parent process, over their IPC channel, when it is ready. */
-export const READY = 'ready'
-/** The message that asks a node to shut down gracefully. On Windows, any signal would kill it at once. */
-export const STOP = 'stop'
-/** Flags that are set per node instead of being passed through. */
-const PER_NODE_FLAGS: readonly string[] = [
-  'nodes',
-  'id',
-  'port',
-  'bus-port',
-  'http-port',
-  'tls-port',
-  'https-port',
-  'seeds',
-  'mesh',
-  'dir',
-  'unixsocket',
-]
+export const OWN_FLAGS: readonly string[] = ['nodes', 'total-memory']
+const ANNOUNCED_PORTS = [
+  'cluster-announce-port',
+  'cluster-announce-bus-port',
+  'cluster-announce-tls-port',
+] as const
+/** The limit of `bootstrap-expect`. */
+const EXPECTED_NODES_MAX = 64
 export const NODES_DEFAULT = '3'
 export const NODES_MAX = 64
 export const NODE_COUNT_ERROR = `--nodes: argument must be a number from 1 to ${NODES_MAX}`
 const PORT_MAX = 65535
 export const LOOPBACK = '127.0.0.1'
 
-/** Exponential backoff for restarting a node that keeps exiting. */
-const RESTART_MS = 500
-const RESTART_MS_MAX = 30_000
-/** A run of at least this length resets the backoff. */
-const STABLE_UPTIME_MS = 60_000
-
 export interface PlannedNode {
+  /** Names the node in the output, and its directory. Unique only on this host. */
   readonly name: string
   /** The address at which this process reaches the node. */
   readonly host: string
@@ -63,46 +53,77 @@ export interface LocalMesh {
   readonly nodes: readonly PlannedNode[]
   /** Secrets for all nodes. They are not passed as arguments, because other users of the machine can read those. */
   readonly environment: Readonly<Record<string, string>>
+  readonly memoryNotice?: string | undefined
   readonly errors: readonly string[]
 }
 
-/** `isTerminal` is true if the nodes' output ends up on a terminal, even though each node writes to a pipe. */
-export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTerminal: boolean): LocalMesh {
-  const { config } = loaded
+export function planLocalMesh(argv: readonly string[], loaded: Loaded, machine: Machine): LocalMesh {
+  const { config, own } = loaded
   const errors = [...loaded.errors]
-  const count = parseNodeCount(loaded.own.get('nodes') ?? NODES_DEFAULT)
+  const count = parseNodeCount(own.get('nodes') ?? NODES_DEFAULT)
   if (count === 0) errors.push(NODE_COUNT_ERROR)
-  const first = portsOf(config)
+  const totalBytes = own.has('total-memory') ? Number(parseMemory(own.get('total-memory')!) ?? 0) : undefined
+  if (totalBytes === 0) errors.push('--total-memory: argument must be a size, such as 48gb')
+  if (config.number('workers') > 1) errors.push('workers: use hypercache edge for an edge node with workers')
   errors.push(...portErrors(config, count))
   if (errors.length > 0) return { nodes: [], environment: {}, errors }
+  const first = portsOf(config)
   const host = hostOf(config.list('bind'))
-  const buses = Array.from({ length: count }, (_, i) => joinAddress(host, first.busPort + i))
-  const externalSeeds = config.list('seeds')
-  const { args, environment } = withoutSecrets(withoutPerNodeFlags(argv))
-  const shared = [...args, ...defaultFlags(config, isTerminal)]
-  if (loaded.containerBytes !== undefined) {
-    const share = maxmemoryWithin(loaded.containerBytes, count)
-    shared.push('--maxmemory', share)
-    if (config.source('memory-cap') === 'default') shared.push('--memory-cap', share)
+  const { args, environment } = withoutSecrets(argv)
+  const memory = shareMemory(config, machine, count, totalBytes)
+  const shared: Flags = {
+    ...Object.fromEntries(OWN_FLAGS.map((name) => [name, undefined])),
+    mesh: 'yes',
+    ...logFlags(config, machine),
+    ...memory.flags,
+    ...(isLocalOnly(config) && { advertise: LOOPBACK }),
+    ...discoveryFlags(config, count),
   }
   const primaryCount = config.text('placement') === 'sharded' ? count : 1
-  const socketPath = fromLatin1(config.text('unixsocket'))
-  const nodes = buses.map((bus, i): PlannedNode => {
+  const nodes = Array.from({ length: count }, (_, i): PlannedNode => {
     const name = `${config.text('id') || 'node'}-${i + 1}`
-    const ports = firstPorts(config).flatMap(([flag, port]) => [`--${flag}`, `${port + i}`])
-    const nodeFlags = ['--id', name, ...ports, ...(isTlsOnly(config) ? ['--port', '0'] : []), '--mesh', 'yes']
-    if (config.source('unixsocket') !== 'default')
-      nodeFlags.push('--unixsocket', socketPath && socketPathOf(socketPath, i))
-    const seeds =
-      externalSeeds.length === 0 ? buses : [...externalSeeds, ...buses.filter((address) => address !== bus)]
-    const dir = isPersistent(config) ? ['--dir', `${fromLatin1(config.text('dir'))}/${name}`] : []
-    if (dir.length > 0 && !config.is('appendonly')) dir.push('--appendonly', 'yes')
-    const argv = ['start', ...shared, ...nodeFlags, ...dir, '--seeds', seeds.join(',')]
+    const nodeArgv = ['start', ...withFlags(args, { ...shared, ...nodeFlags(config, i, name) })]
     const [scheme, httpPort] = first.httpPort === 0 ? ['https', first.httpsPort] : ['http', first.httpPort]
     const httpUrl = config.is('http') ? `${scheme}://${joinAddress(host, httpPort + i)}` : undefined
-    return { name, host, port: (first.port || first.tlsPort) + i, httpUrl, argv, primaryCount }
+    return { name, host, port: (first.port || first.tlsPort) + i, httpUrl, argv: nodeArgv, primaryCount }
   })
-  return { nodes, environment, errors }
+  return { nodes, environment, memoryNotice: memory.notice, errors }
+}
+
+/** True if the nodes are only a part of their mesh. */
+export function hasSeeds(config: Config): boolean {
+  return config.list('seeds').length > 0
+}
+
+function discoveryFlags(config: Config, count: number): Flags {
+  const { busPort } = portsOf(config)
+  if (!hasSeeds(config)) {
+    const host = hostOf(config.list('bind'))
+    return { seeds: Array.from({ length: count }, (_, i) => joinAddress(host, busPort + i)).join(',') }
+  }
+  const seeds = config.list('seeds').map((seed) => readSeed(seed, busPort))
+  // A dns:// seed without a port would stand for each node's own bus port, and so for a separate mesh per port.
+  const texts = seeds.map(
+    (seed) => (seed.usesAllAddresses ? 'dns://' : '') + joinAddress(seed.host, seed.port),
+  )
+  // DNS may list only the hosts that are running. A single node would wait for three nodes, so wait for three hosts.
+  const awaitsHosts = seeds.some((seed) => seed.usesAllAddresses) && config.number('bootstrap-expect') === 0
+  return {
+    seeds: texts.join(','),
+    ...(awaitsHosts && { 'bootstrap-expect': `${Math.min(2 * count + 1, EXPECTED_NODES_MAX)}` }),
+    ...(count > 1 && config.source('placement') === 'default' && { placement: 'sharded' }),
+  }
+}
+
+function nodeFlags(config: Config, index: number, name: string): Flags {
+  const flags: Record<string, string | undefined> = { dir: undefined }
+  if (!hasSeeds(config) || config.text('id') !== '') flags.id = name
+  for (const [flag, port] of [...firstPorts(config), ...announcedPorts(config)])
+    flags[flag] = `${port + index}`
+  const socketPath = fromLatin1(config.text('unixsocket'))
+  if (socketPath !== '') flags.unixsocket = socketPathOf(socketPath, index)
+  if (!isPersistent(config)) return flags
+  return { ...flags, dir: `${fromLatin1(config.text('dir'))}/${name}`, appendonly: 'yes' }
 }
 
 /** The `--dir` flag implies persistence, but `dir` in a redis.conf does not. */
@@ -123,6 +144,13 @@ function firstPorts(config: Config): [flag: string, port: number][] {
     'https-port': httpsPort,
   }
   return Object.entries(all).filter(([, number]) => number !== 0)
+}
+
+function announcedPorts(config: Config): [flag: string, port: number][] {
+  return ANNOUNCED_PORTS.filter((name) => config.number(name) !== 0).map((name) => [
+    name,
+    config.number(name),
+  ])
 }
 
 /** Parses the value of `--nodes`. Returns 0 if it is invalid. */
@@ -147,27 +175,17 @@ function portErrors(config: Config, count: number): string[] {
   return errors
 }
 
-/** Removes the per-node flags, keeping all other arguments including a leading file name. */
-function withoutPerNodeFlags(argv: readonly string[]): string[] {
-  const kept: string[] = []
-  let isKept = true
-  for (const arg of argv) {
-    if (arg.startsWith('--')) isKept = !PER_NODE_FLAGS.includes(arg.slice(2).split('=')[0]!.toLowerCase())
-    if (isKept) kept.push(arg)
-  }
-  return kept
-}
-
-/** Default flags for all nodes, where the user has not set them. */
-function defaultFlags(config: Config, isTerminal: boolean): string[] {
-  const args: string[] = []
-  if (isTerminal && config.text('log-format') === 'auto') args.push('--log-format', 'pretty')
-  // Without a secret only local peers may connect, and without a password only local clients, so announce the loopback
-  // address.
-  const allowsRemoteAccess = config.text('mesh-secret') !== '' && config.text('requirepass') !== ''
-  const hasAddress = config.text('advertise') !== '' || specificHost(config.list('bind')) !== undefined
-  if (!allowsRemoteAccess && !hasAddress) args.push('--advertise', LOOPBACK)
-  return args
+/**
+ * Whether to announce the loopback address. Without a secret only local peers may connect, and without a password only
+ * local clients. With seeds, the peers decide, because clients can reach the mesh through an edge node.
+ */
+function isLocalOnly(config: Config): boolean {
+  const hasAddress =
+    config.text('advertise') !== '' ||
+    config.text('cluster-announce-ip') !== '' ||
+    specificHost(config.list('bind')) !== undefined
+  const allowsPeers = config.text('mesh-secret') !== '' || config.is('tls-cluster')
+  return !hasAddress && !(allowsPeers && (hasSeeds(config) || config.text('requirepass') !== ''))
 }
 
 /** The first node keeps the configured path, so that clients of a single Redis need no change. */
@@ -178,24 +196,6 @@ export function socketPathOf(path: string, index: number): string {
 /** The address at which this machine reaches a node with this `bind`. */
 export function hostOf(bind: readonly string[]): string {
   return specificHost(bind) ?? LOOPBACK
-}
-
-export type ExitAction =
-  /** The node shut down on request. It is not restarted, and the others keep running. */
-  | { readonly kind: 'gone' }
-  /** The mesh cannot start with this configuration, so all nodes are stopped. */
-  | { readonly kind: 'failed' }
-  | { readonly kind: 'restart'; readonly delayMs: number }
-
-/** `earlyExits` is the number of consecutive short runs before this one. */
-export function actionAfterExit(code: number | null, hasMeshFormed: boolean, earlyExits: number): ExitAction {
-  if (code === 0) return { kind: 'gone' }
-  if (!hasMeshFormed && (code === 1 || code === 2)) return { kind: 'failed' }
-  return { kind: 'restart', delayMs: Math.min(RESTART_MS * 2 ** earlyExits, RESTART_MS_MAX) }
-}
-
-export function isEarlyExit(uptimeMs: number): boolean {
-  return uptimeMs < STABLE_UPTIME_MS
 }
 
 /** True if the CLUSTER INFO reply reports state ok and at least the given numbers of nodes and primaries. */

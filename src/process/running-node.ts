@@ -16,7 +16,7 @@ import { VERSION } from '../config/version.ts'
 import { publishedSecrets } from '../config/weaknesses.ts'
 import { DiskFailure } from '../disk/data-directory.ts'
 import { Disk } from '../disk/disk.ts'
-import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
+import { type HttpOptions, openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
 import { containerTooSmall } from '../log/memory-messages.ts'
 import { TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../log/tls-refusals.ts'
@@ -28,6 +28,7 @@ import {
   type RunningMesh,
   reachableHost,
 } from '../mesh/adapters.ts'
+import { servesWithoutThisHost } from '../mesh/control/host-shutdown.ts'
 import { Node } from '../node/node.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts } from '../session/node-state.ts'
@@ -50,7 +51,10 @@ import { openUnixSocket } from './unix-socket.ts'
 const GRACE_MS = 5000
 /** How often a leaving node checks whether its clients have disconnected. */
 const HANDOFF_POLL_MS = 10
+const WORKER_LINK_WAIT_MS = 3000
 const FAILED = 'this node is stopping because of a bug: restart it, and report this line'
+
+type StopScope = 'node' | 'host'
 
 export class RunningNode {
   readonly node: Node
@@ -64,6 +68,8 @@ export class RunningNode {
   mesh: RunningMesh | undefined
   http: RunningHttp | undefined
   certificates: Certificates | undefined
+  /** Set before `listen` if this is one of the workers of an edge node. */
+  worker: Pick<HttpOptions, 'scrape'> | undefined
   /** 0 if the node does not serve HTTPS. */
   httpsPort = 0
   readonly #tlsListeners = new Map<string, TlsListener>()
@@ -115,16 +121,11 @@ export class RunningNode {
     this.certificates = await openCertificates(config, node.state.log, this.timers)
     if (this.certificates !== undefined) node.state.certificates = this.certificates
     if (config.is('appendonly')) await this.#openDisk()
+    if (this.worker !== undefined) await this.#linkBeforeListening()
     this.#server = await listen(node, hosts, this.timers, this.#onError)
     node.state.port = this.#server.port
-    if (config.is('mesh'))
-      this.mesh = await openBus(node, hosts, this.timers, this.#onError, {
-        transport,
-        certificates: this.certificates,
-        disk: this.#disk,
-        diskCalls: this.#directory?.calls.sequence,
-      })
-    if (config.is('http')) this.http = await serveHttp(node, this.mesh, hosts, this.timers, this.#onError)
+    if (config.is('mesh')) this.mesh ??= await this.#openBus(transport)
+    if (config.is('http')) this.http = await serveHttp(this, hosts, this.#onError)
     if (config.text('unixsocket') !== '') await openUnixSocket(this.#server, config)
     const { httpsPort, tlsPort } = portsOf(config)
     const [server, http] = [this.#server, this.http]
@@ -143,6 +144,31 @@ export class RunningNode {
       () => httpsPort,
       (error) => continueWithoutPort(node, 'https-port', httpsPort, error) ?? 0,
     )
+  }
+
+  #openBus(transport?: Transport): Promise<RunningMesh> {
+    return openBus(this.node, this.#hosts, this.timers, this.#onError, {
+      transport,
+      certificates: this.certificates,
+      disk: this.#disk,
+      diskCalls: this.#directory?.calls.sequence,
+    })
+  }
+
+  /**
+   * A worker gets its share of the connections as soon as it listens, even though its siblings are ready and it is not. So it
+   * waits for the mesh first, but not for long: health checks need a reply while the mesh is down.
+   */
+  async #linkBeforeListening(): Promise<void> {
+    const { state } = this.node
+    state.port = state.config.number('port')
+    this.mesh = await this.#openBus()
+    await this.mesh.start()
+    const { readiness } = this.mesh.mesh
+    await new Promise<void>((resolve) => {
+      readiness.whenReady(resolve)
+      this.timers.after(WORKER_LINK_WAIT_MS, resolve)
+    })
   }
 
   async #openDisk(): Promise<void> {
@@ -212,7 +238,7 @@ export class RunningNode {
     const { config, log, port } = this.node.state
     const tlsPort = config.number('tls-port') || undefined
     if (this.#disk !== undefined && !(await this.#load(this.#disk))) return
-    await this.mesh?.start()
+    if (this.worker === undefined) await this.mesh?.start()
     for (const notice of notices) log.notice(notice)
     for (const { advice, text } of startupWarnings(this.node.state.config)) log.warning(`${text} ${advice}`)
     logHttpAddress(this.node, this.#hosts, 'http', this.http?.port ?? 0)
@@ -232,12 +258,12 @@ export class RunningNode {
     else this.mesh.mesh.readiness.whenReady(reportReady)
   }
 
-  /** Shuts the node down gracefully. */
-  stop(reason: string): Promise<void> {
+  /** Shuts the node down gracefully. With the scope `host`, the other nodes of this host are stopping too. */
+  stop(reason: string, scope: StopScope = 'node'): Promise<void> {
     if (!this.isRunning) return this.closed
     this.#phase = 'draining'
     this.node.state.log.notice('stopping', { reason })
-    void this.#drain().then(
+    void this.#drain(scope).then(
       () => this.kill(),
       (error) => this.#fail(error),
     )
@@ -285,7 +311,7 @@ export class RunningNode {
    * peers route requests elsewhere. The remaining connections are closed just before the node is removed, because peers
    * would not reply to requests that it forwards after that.
    */
-  async #drain(): Promise<void> {
+  async #drain(scope: StopScope): Promise<void> {
     const { http, mesh, node } = this
     const keysSentBefore = mesh?.mesh.eventLog.keysSent ?? 0
     const wait = (): Promise<void> => new Promise((resolve) => this.timers.after(HANDOFF_POLL_MS, resolve))
@@ -295,8 +321,10 @@ export class RunningNode {
     const closeClients = () => this.#closeClients(GRACE_MS)
     const disk = this.#disk
     // A persistent node keeps its slots. If each one handed off its keys, a full shutdown would leave a single copy.
+    const keepsSlots =
+      disk !== undefined || (scope === 'host' && mesh !== undefined && servesWithoutThisHost(mesh.mesh))
     const staysOwner =
-      disk !== undefined && !node.state.isDraining && mesh?.mesh.members.decommission.state !== 'handing-over'
+      keepsSlots && !node.state.isDraining && mesh?.mesh.members.decommission.state !== 'handing-over'
     await (staysOwner ? mesh?.resign(closeClients) : mesh?.leave(closeClients))
     await closeClients()
     if (disk !== undefined) await new Promise<void>((done) => this.timers.guard(() => disk.finish(done))())
@@ -375,10 +403,8 @@ function openBus(
 }
 
 async function serveHttp(
-  node: Node,
-  mesh: RunningMesh | undefined,
+  { mesh, node, timers, worker }: RunningNode,
   hosts: readonly string[],
-  timers: TimerGroup,
   onError: OnError,
 ): Promise<RunningHttp | undefined> {
   const { httpPort: port, httpsPort } = portsOf(node.state.config, node.state.port)
@@ -388,6 +414,7 @@ async function serveHttp(
       port: listenPort,
       timers,
       onError: (error) => onError('http', error),
+      scrape: worker?.scrape,
     })
   return open(port).catch(
     (error) => continueWithoutPort(node, 'http-port', port, error) ?? (httpsPort === 0 ? undefined : open(0)),

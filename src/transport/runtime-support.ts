@@ -1,5 +1,5 @@
 /**
- * The security features that Bun and Deno lack. Their node:tls accepts options that it then ignores, so support cannot be detected
+ * The features that Bun and Deno lack. Their node:tls accepts options that it then ignores, so support cannot be detected
  * from the API. A feature stays in this table until its tests have passed under that runtime.
  */
 import { type DirectiveName, findDirective } from '../config/directives.ts'
@@ -46,6 +46,12 @@ const MISSING_FEATURES: readonly MissingFeature[] = [
     problem: 'cannot enforce the TLS settings of a server',
     alternative: 'terminate TLS in a proxy',
     requestedBy: (config) => (['tls-port', 'https-port'] as const).find((name) => config.number(name) !== 0),
+  },
+  {
+    runtimes: ['Bun', 'Deno'],
+    problem: 'cannot pass connections between processes',
+    alternative: 'use workers 1',
+    requestedBy: (config) => (config.number('workers') > 1 ? 'workers' : undefined),
   },
 ]
 

@@ -36,7 +36,8 @@ export interface ChangedKeysDeps
     'clock' | 'handlers' | 'leases' | 'node' | 'pool' | 'requests' | 'roles' | 'selfId' | 'wake'
   > {
   readonly routing: { readonly replyCache: { onData(): void } }
-  readonly observers: { readonly linkedIds: readonly string[] }
+  readonly observers: { readonly linkedIds: readonly string[]; readonly linkedEdgeIds: readonly string[] }
+  readonly edge: { readonly relayId: string | undefined } | undefined
 }
 
 /** A primary's state for one subscriber. */
@@ -63,6 +64,10 @@ const HOLD_MS = 3000
 const DEADLINE_MS = 3 * HOLD_MS
 /** How long CLIENT TRACKING waits for an unresponsive node. */
 const WAIT_MS = 1000
+/** A relaying node must reply before the original sender stops waiting. */
+const RELAY_WAIT_MS = 500
+/** Values of the `edgeId` field of the `invalidate` verb. */
+const [NO_RELAY, ANY_EDGE] = ['', '*']
 
 export class ChangedKeys implements TrackingPeers {
   readonly #deps: ChangedKeysDeps
@@ -81,12 +86,7 @@ export class ChangedKeys implements TrackingPeers {
     this.#tracking = node.tracking
     this.#waits = new BriefWaits(clock.after)
     handlers.bind('changed-keys', (from, frame) => this.#onRequest(from, frame))
-    handlers.bind('invalidate', (from, { body, correlation, fields }) => {
-      deps.routing.replyCache.onData()
-      const [publicId] = fields
-      const messages = decodeInvalidations(new ByteReader(body, 0, body.length))
-      from.reply(correlation, [this.#tracking.sendRedirected(publicId, messages)])
-    })
+    handlers.bind('invalidate', (from, frame) => this.#onInvalidate(from, frame))
   }
 
   onChanged(key: Buffer, start: number, end: number, writer: Session | null): void {
@@ -137,30 +137,73 @@ export class ChangedKeys implements TrackingPeers {
   }
 
   findClient(publicId: number, done: (peerId: string | undefined) => void): void {
-    const { observers, pool } = this.#deps
-    const peerIds = observers.linkedIds
+    this.#findAmong(this.#deps.observers.linkedIds, publicId, WAIT_MS, done)
+  }
+
+  #findAmong(
+    peerIds: readonly string[],
+    publicId: number,
+    waitMs: number,
+    done: (peerId: string | undefined) => void,
+  ): void {
+    const { edge, pool } = this.#deps
     let found: string | undefined
-    const onEnded = this.#waits.begin(peerIds, WAIT_MS, () => done(found))
+    const onEnded = this.#waits.begin(peerIds, waitMs, () => done(found))
     for (const id of peerIds) {
-      pool.request(id, verbs.invalidate, [publicId], EMPTY_BODY, DEADLINE_MS, (outcome) => {
-        if (outcome.kind === 'reply' && outcome.fields[0]) found = id
-        onEnded(id)
+      const isRelay = id === edge?.relayId
+      pool.request(
+        id,
+        verbs.invalidate,
+        [publicId, isRelay ? ANY_EDGE : NO_RELAY],
+        EMPTY_BODY,
+        DEADLINE_MS,
+        (outcome) => {
+          if (outcome.kind === 'reply' && outcome.fields[0] !== '') found = isRelay ? outcome.fields[0] : id
+          onEnded(id)
+        },
+      )
+    }
+  }
+
+  /** An edge key reaches only the clients of edge nodes with the same key, such as the other workers of its node. */
+  #onInvalidate(from: PeerChannel, { body, correlation, fields }: FrameOf<'invalidate'>): void {
+    const { observers, pool, routing, selfId } = this.#deps
+    const [publicId, edgeId] = fields
+    const { edgeUser } = from.peer
+    const reply = (nodeId = ''): void => from.reply(correlation, [nodeId])
+    const mayReach = (id: string): boolean =>
+      id !== from.peer.id && (edgeUser === undefined || pool.edgeUserOf(id) === edgeUser)
+    if (edgeId !== NO_RELAY && edgeId !== ANY_EDGE) {
+      if (!mayReach(edgeId)) return from.fail(correlation, 'no link to that edge node')
+      return pool.request(edgeId, verbs.invalidate, [publicId, NO_RELAY], body, DEADLINE_MS, (outcome) => {
+        if (outcome.kind === 'reply') reply(outcome.fields[0] && edgeId)
+        else from.fail(correlation, 'that edge node did not reply')
       })
     }
+    if (edgeUser === undefined) {
+      routing.replyCache.onData()
+      const messages = decodeInvalidations(new ByteReader(body, 0, body.length))
+      if (this.#tracking.sendRedirected(publicId, messages)) return reply(selfId)
+    }
+    if (edgeId === NO_RELAY) reply()
+    else this.#findAmong(observers.linkedEdgeIds.filter(mayReach), publicId, RELAY_WAIT_MS, reply)
   }
 
   /** If the messages may be lost, the client is disconnected: that is the only way left to make it drop its cache. */
   redirect(session: Session, messages: readonly Invalidation[]): void {
-    const { leases, node, pool } = this.#deps
+    const { edge, leases, node, observers, pool } = this.#deps
     const { redirectId, redirectPeerId } = session.tracker!
     const body = encodeInvalidations(messages)
     const onOutcome = (outcome: OutcomeOf<'invalidate'>): void => {
       if (node.clients.get(session.id) !== session) return
       if (outcome.kind !== 'reply') disconnect(node, session, false)
-      else if (!outcome.fields[0]) this.#tracking.onRedirectBroken(session)
+      else if (outcome.fields[0] === '') this.#tracking.onRedirectBroken(session)
     }
+    const targetId = redirectPeerId!
+    const relayId = observers.linkedIds.includes(targetId) ? undefined : edge?.relayId
+    const edgeId = relayId === undefined ? NO_RELAY : targetId
     leases.whenStable(() =>
-      pool.request(redirectPeerId!, verbs.invalidate, [redirectId], body, DEADLINE_MS, onOutcome),
+      pool.request(relayId ?? targetId, verbs.invalidate, [redirectId, edgeId], body, DEADLINE_MS, onOutcome),
     )
   }
 

@@ -70,6 +70,10 @@ export class MeshObservers implements OtherNodes {
     return [...this.#linked.keys()]
   }
 
+  get linkedEdgeIds(): string[] {
+    return this.linkedIds.filter((id) => this.#linked.get(id))
+  }
+
   onLinkUp(peerId: string, isEdge: boolean): void {
     this.#linked.set(peerId, isEdge)
     this.counts.onLinkUp(peerId, isEdge)
@@ -130,8 +134,7 @@ export class MeshObservers implements OtherNodes {
     if (awaitLocalReply === undefined) return from.fail(correlation, 'unknown command')
     // Forward the requests that local clients sent before a CLIENT PAUSE before acknowledging the pause.
     this.#deps.forwards.flush()
-    const edges = shouldRelay ? [...this.#linked].filter(([id, isEdge]) => isEdge && id !== from.peer.id) : []
-    const ids = edges.map(([id]) => id)
+    const ids = shouldRelay ? this.linkedEdgeIds.filter((id) => id !== from.peer.id) : []
     this.#request(ids, body, isResp3, RELAY_WAIT_MS, (replies) => {
       awaitLocalReply((reply) => from.reply(correlation, [], Buffer.concat([reply, ...replies])))
     })

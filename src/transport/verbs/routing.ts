@@ -4,6 +4,8 @@ import { bodyBytesMax, longBodyBytesMax } from '../frame.ts'
 import { empty, isText, long, notice, tuple } from '../verb-spec.ts'
 import { contexts, isFingerprint, values } from './shapes.ts'
 
+const isIdOrEmpty = (value: unknown): value is string => value === '' || isId(value)
+
 export const routingVerbs = {
   /**
    * Forwards raw requests to their slots' primary. Fields: placement fingerprint, number of the previous frame (0 =
@@ -106,14 +108,18 @@ export const routingVerbs = {
     bodyBytesMax: 0,
     reply: { fields: tuple<[hasGap: boolean]>(isFlag), bodyBytesMax },
   },
-  /** Invalidation messages for the client with this public ID. Reply: whether that client is connected to the receiver. */
+  /**
+   * Invalidation messages for the client with this public ID. An edge node has no links to other edge nodes, so it can name
+   * one to which the receiver relays them, or `*` for any. Reply: the ID of the client's node, or empty if it was not found.
+   */
   invalidate: {
     number: 63,
     name: 'invalidate',
+    isForEdgeKeys: true,
     isPausable: true,
-    fields: tuple<[publicId: number]>(isCount),
+    fields: tuple<[publicId: number, edgeId: string]>(isCount, isIdOrEmpty),
     bodyBytesMax,
-    reply: { fields: tuple<[isConnected: boolean]>(isFlag), bodyBytesMax: 0 },
+    reply: { fields: tuple<[nodeId: string]>(isIdOrEmpty), bodyBytesMax: 0 },
   },
   /**
    * Invalidates keys in the receiver's reply cache (reply-cache/cache-subscribers.ts). Fields: subscription ID (0 = it

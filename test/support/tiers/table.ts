@@ -393,6 +393,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/system/process/mesh-kills.test.ts',
       'test/system/process/mesh-memory-limit.test.ts',
       'test/system/process/mesh-repair.test.ts',
+      'test/system/process/three-hosts-long.test.ts',
       'test/system/transfer/backup-failovers.test.ts',
     ],
   },

@@ -4,7 +4,8 @@
  */
 import { posix } from 'node:path'
 import { meshMetrics } from '../../../src/metrics/mesh-metrics.ts'
-import { METRIC_PREFIX, type Metric } from '../../../src/metrics/metric.ts'
+import { METRIC_PREFIX, type MetricDescription } from '../../../src/metrics/metric.ts'
+import { WORKER_UP } from '../../../src/metrics/metrics.ts'
 import { diskMetrics, nodeMetrics } from '../../../src/metrics/node-metrics.ts'
 import { ALERTS, type Alert } from './alert-rules.ts'
 
@@ -42,7 +43,8 @@ hypercache_dist_ready 1
 ## Prometheus
 
 Scrape \`GET /metrics\` on every node, including edge nodes. Each node reports only its own metrics, so
-aggregate them in your queries.
+aggregate them in your queries. An edge node with [several workers](edge-nodes.md#use-several-cores) reports all of them, with the
+label \`worker\`.
 
 If the node has a token or password, Prometheus must send the \`http-metrics-token\`, as shown below. Otherwise the
 endpoint accepts only local connections.
@@ -76,7 +78,7 @@ All metric names have the prefix \`${METRIC_PREFIX}\`, which the tables omit.
 
 ### Node metrics
 
-${tableOf([...nodeMetrics, ...diskMetrics])}
+${tableOf([...nodeMetrics, ...diskMetrics, WORKER_UP])}
 
 ### Cluster and replication metrics
 
@@ -84,7 +86,7 @@ ${tableOf(meshMetrics)}
 `
 }
 
-function tableOf(metrics: readonly Metric[]): string {
+function tableOf(metrics: readonly MetricDescription[]): string {
   const lines = metrics.map(({ help, kind, name }) => `| \`${name}\` | ${kind} | ${help} |`)
   return ['| Name | Type | Description |', '|---|---|---|', ...lines].join('\n')
 }

@@ -200,7 +200,10 @@ test('supports a non-ASCII data directory name', async (context) => {
   assert.deepEqual(readdirSync(directory), ['données'])
   assert.deepEqual(readdirSync(join(directory, 'données')), ['日誌'])
   const argv = ['--dir', 'données']
-  const { nodes } = planLocalMesh(argv, loadConfig({ argv, environment: {}, readFile: () => '' }), false)
+  const { nodes } = planLocalMesh(argv, loadConfig({ argv, environment: {}, readFile: () => '' }), {
+    isTerminal: false,
+    memoryBytes: 2 ** 34,
+  })
   assert.ok(nodes[0]!.argv.includes('données/node-1'), nodes[0]!.argv.join(' '))
 })
 

@@ -240,7 +240,7 @@ test('each node of a local mesh has its own Unix socket', async (t) => {
   const paths = ['redis.sock', 'redis.sock.2', 'redis.sock.3'].map((name) => join(dir, name))
   const load = (argv: readonly string[]) => loadConfig({ argv, environment: {}, readFile: () => '' })
   const flags = ['--unixsocket', paths[0]!]
-  const { nodes } = planLocalMesh(flags, load(flags), false)
+  const { nodes } = planLocalMesh(flags, load(flags), { isTerminal: false, memoryBytes: 2 ** 34 })
   assert.deepEqual(
     nodes.map(({ argv }) => load(argv.slice(1)).config.text('unixsocket')),
     paths,

@@ -47,6 +47,10 @@ export class Launched {
     })
   }
 
+  get pid(): number {
+    return this.#child.pid!
+  }
+
   get hasExited(): boolean {
     return this.#hasExited
   }

@@ -68,7 +68,10 @@ test('CONFIG SET gives a node no more maxmemory than its container or its own co
   assert.deepEqual(taken('--maxmemory', '50mb'), [100, 384, 384, 384])
   assert.deepEqual(taken('--maxmemory', '500mb'), [100, 450, 500, 500])
   assert.deepEqual(taken('--maxmemory', '0'), [100, 450, 8192, 0])
-  assert.deepEqual(taken(...planLocalMesh([], load(), false).nodes[0]!.argv.slice(1)), [43, 43, 43, 43])
+  assert.deepEqual(
+    taken(...planLocalMesh([], load(), { isTerminal: false, memoryBytes: 2 ** 34 }).nodes[0]!.argv.slice(1)),
+    [43, 43, 43, 43],
+  )
 })
 
 test('reply and script limits scale with node memory unless set explicitly', () => {
@@ -94,7 +97,7 @@ test('reply and script limits scale with node memory unless set explicitly', () 
 
 test('nodes of a local mesh share the cgroup limit, but an explicit maxmemory applies per node', () => {
   const limits = (...argv: string[]): number[] =>
-    planLocalMesh(argv, load(...argv), false).nodes.map(
+    planLocalMesh(argv, load(...argv), { isTerminal: false, memoryBytes: 2 ** 34 }).nodes.map(
       (node) => load(...node.argv.slice(1)).config.number('maxmemory') / MB,
     )
   assert.deepEqual(limits(), [43, 43, 43])

@@ -74,7 +74,10 @@ test('the nodes of hypercache mesh get the secrets, but not as arguments', () =>
     `--mesh-secret=${SECRET}`,
   ]
   const files = { f: 'another' }
-  const { environment, errors, nodes } = planLocalMesh(argv, load(argv, files), false)
+  const { environment, errors, nodes } = planLocalMesh(argv, load(argv, files), {
+    isTerminal: false,
+    memoryBytes: 2 ** 34,
+  })
   assert.deepEqual(errors, [])
   assert.equal(nodes.length, 3)
   for (const { argv: args } of nodes) {

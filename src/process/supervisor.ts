@@ -1,0 +1,221 @@
+/**
+ * Runs child processes that each hold a node: restarts those that fail, forwards their output, and shuts them all down
+ * together. It serves both `hypercache mesh` (run-mesh.ts) and `hypercache edge --workers` (run-workers.ts).
+ *
+ * Each child holds an IPC channel to this process and exits when it closes, so none outlives the supervisor.
+ */
+import type { ChildProcess, Serializable, StdioOptions } from 'node:child_process'
+import { performance } from 'node:perf_hooks'
+import { INT_MAX } from '../config/directive.ts'
+import type { Config } from '../config/index.ts'
+import { type LineSink, lostLinesText } from '../log/line-sink.ts'
+import { hasSecretFile } from '../transport/secret-file.ts'
+import { MALLOC_ENVIRONMENT } from '../tuning/malloc.ts'
+import { signalChild } from './signal-child.ts'
+import { standardSink } from './standard-output.ts'
+import { isStartupFailure, READY, restartDelayMs, STOP } from './supervision.ts'
+
+/** In addition to `shutdown-timeout`, a node needs up to this long to close its clients and to leave the mesh. */
+const STOP_MARGIN_MS = 15_000
+/** Longer lines are split. Node.js reads 64 KiB at a time, so at most twice this length is buffered. */
+const LINE_LENGTH_MAX = 65_536
+
+export interface ChildSpec {
+  readonly name: string
+  /** Precedes each line of the child's output. */
+  readonly outputPrefix: string
+  readonly startDelayMs: number
+  spawn(options: { env: NodeJS.ProcessEnv; stdio: Extract<StdioOptions, unknown[]> }): ChildProcess
+}
+
+export interface SupervisorOptions {
+  readonly children: readonly ChildSpec[]
+  readonly config: Config
+  /** Added to the environment of every child. */
+  readonly environment: Readonly<Record<string, string>>
+  /** As in systemd: whether a child is also restarted after it has shut down on request. */
+  readonly restart: 'always' | 'on-failure'
+  /** Whether the first start is given up as soon as any child cannot start, or only once all have failed. */
+  readonly givesUpOn: 'any' | 'all'
+  onMessage?(index: number, message: unknown): void
+}
+
+interface Child {
+  readonly spec: ChildSpec
+  process: ChildProcess | undefined
+  /** True once the node itself has reported it. Until then another process may be listening on its port. */
+  isReady: boolean
+  hasFailedToStart: boolean
+  restartDelayMs: number
+  restart: NodeJS.Timeout | undefined
+}
+
+export class Supervisor {
+  isStopping = false
+  readonly #options: SupervisorOptions
+  readonly #children: readonly Child[]
+  readonly #out: LineSink = standardSink('stdout', (count) => this.print(lostLinesText(count)))
+  readonly #err: LineSink = standardSink('stderr', (count) => this.warn(lostLinesText(count)))
+  #onFinished!: (code: number) => void
+  #isFirstStart = true
+  #code = 0
+
+  constructor(options: SupervisorOptions) {
+    this.#options = options
+    this.#children = options.children.map((spec) => ({
+      spec,
+      process: undefined,
+      isReady: false,
+      hasFailedToStart: false,
+      restartDelayMs: 0,
+      restart: undefined,
+    }))
+  }
+
+  get areAllReady(): boolean {
+    return this.#children.every(({ isReady }) => isReady)
+  }
+
+  /** Runs the children until they exit or are stopped. Resolves with the exit code. */
+  run(): Promise<number> {
+    let interrupts = 0
+    process.on('SIGTERM', () => this.stop())
+    process.on('SIGINT', () => {
+      if (++interrupts > 1) this.#kill(130)
+      else this.stop()
+    })
+    if (hasSecretFile(this.#options.config))
+      process.on('SIGHUP', () => {
+        for (const child of this.#children) signalChild(child.process, 'SIGHUP')
+      })
+    for (const child of this.#children) this.#launchIn(child.spec.startDelayMs, child)
+    return new Promise((resolve) => {
+      this.#onFinished = resolve
+    })
+  }
+
+  /** Returns false if the child is not running. Sending can also fail later, but only if the child is exiting. */
+  send(index: number, message: Serializable): boolean {
+    const { process: running } = this.#children[index]!
+    running?.send(message, () => {})
+    return running !== undefined
+  }
+
+  print(text: string): void {
+    this.#out.write(`hypercache: ${text}`)
+  }
+
+  warn(text: string): void {
+    this.#err.write(`hypercache: ${text}`)
+  }
+
+  stop(): void {
+    if (this.isStopping) return
+    this.#cancelRestarts()
+    for (const [index, child] of this.#children.entries()) {
+      if (child.isReady) this.send(index, STOP)
+      else signalChild(child.process, 'SIGTERM')
+    }
+    const timeoutMs = this.#options.config.number('shutdown-timeout') * 1000 + STOP_MARGIN_MS
+    setTimeout(() => this.#kill(1), Math.min(timeoutMs, INT_MAX)).unref()
+    this.#finishIfAllExited()
+  }
+
+  #launch(child: Child): void {
+    const { name, outputPrefix, spawn } = child.spec
+    const env = { ...MALLOC_ENVIRONMENT, ...process.env, ...this.#options.environment }
+    const spawned = spawn({ env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+    const startedMs = performance.now()
+    child.process = spawned
+    spawned.on('message', (message) => {
+      if (message !== READY) return this.#options.onMessage?.(this.#children.indexOf(child), message)
+      child.isReady = true
+      child.hasFailedToStart = false
+      this.#isFirstStart &&= !this.areAllReady
+    })
+    forwardLines(spawned.stdout!, this.#out, outputPrefix)
+    forwardLines(spawned.stderr!, this.#err, outputPrefix)
+    spawned.on('error', (error) => this.warn(`${name}: ${error.message}`))
+    spawned.once('close', (code, signal) => {
+      child.process = undefined
+      child.isReady = false
+      this.#onExit(child, code, signal, performance.now() - startedMs)
+      this.#finishIfAllExited()
+    })
+  }
+
+  #onExit(child: Child, code: number | null, signal: string | null, uptimeMs: number): void {
+    const { name } = child.spec
+    const exitStatus = signal === null ? `exit code ${code}` : signal
+    if (this.isStopping) {
+      // A child that is still loading has no signal handler, and nothing to hand over.
+      if (code === 0 || signal === 'SIGTERM' || this.#code !== 0) return
+      this.#code = 1
+      return this.warn(`${name} did not stop cleanly (${exitStatus})`)
+    }
+    if (code === 0 && this.#options.restart === 'on-failure')
+      return this.warn(`${name} has stopped, as requested`)
+    child.hasFailedToStart = isStartupFailure(code)
+    if (isStartupFailure(code) && this.#shouldGiveUp) {
+      this.warn(`${name} could not start (${exitStatus}): stopping`)
+      this.#code = code
+      return this.stop()
+    }
+    child.restartDelayMs = restartDelayMs(child.restartDelayMs, uptimeMs)
+    this.warn(`${name} stopped unexpectedly (${exitStatus}): restarting it in ${child.restartDelayMs} ms`)
+    this.#launchIn(child.restartDelayMs, child)
+  }
+
+  get #shouldGiveUp(): boolean {
+    if (!this.#isFirstStart) return false
+    return (
+      this.#options.givesUpOn === 'any' || this.#children.every(({ hasFailedToStart }) => hasFailedToStart)
+    )
+  }
+
+  #launchIn(delayMs: number, child: Child): void {
+    child.restart = setTimeout(() => {
+      child.restart = undefined
+      this.#launch(child)
+    }, delayMs)
+  }
+
+  #cancelRestarts(): void {
+    this.isStopping = true
+    for (const child of this.#children) {
+      clearTimeout(child.restart)
+      child.restart = undefined
+    }
+  }
+
+  #kill(code: number): void {
+    this.#code = code
+    this.#cancelRestarts()
+    for (const child of this.#children) signalChild(child.process, 'SIGKILL')
+    this.#finishIfAllExited()
+  }
+
+  #finishIfAllExited(): void {
+    const haveAllExited = this.#children.every(
+      (child) => child.process === undefined && child.restart === undefined,
+    )
+    if (haveAllExited) this.#onFinished(this.#code)
+  }
+}
+
+/** Forwards output line by line, so that lines from different nodes do not interleave. Overlong lines are split. */
+function forwardLines(from: NodeJS.ReadableStream, to: LineSink, prefix: string): void {
+  let rest = ''
+  from.setEncoding('utf8')
+  from.on('data', (text: string) => {
+    const lines = (rest + text).split('\n')
+    rest = lines.pop()!
+    for (const line of lines) to.write(`${prefix}${line}`)
+    if (rest.length < LINE_LENGTH_MAX) return
+    to.write(`${prefix}${rest}`)
+    rest = ''
+  })
+  from.on('end', () => {
+    if (rest !== '') to.write(`${prefix}${rest}`)
+  })
+}
