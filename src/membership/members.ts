@@ -283,9 +283,11 @@ export class MeshMembers {
   }
 
   fitnessOf(id: string): Fitness {
+    const hasResigned =
+      id === this.#settings.id ? this.hasResigned : this.peerStatuses.get(id)?.nodeMeta.hasResigned === true
     return {
-      // Without a disk, a node that cannot be a primary soon stops being an owner, or is about to catch up.
-      isUnfit: this.#deps.node.disk !== null && !this.peerStatuses.mayBePrimary(id),
+      // Without a disk, any other node that cannot be a primary soon stops being an owner, or is about to catch up.
+      isUnfit: hasResigned || (this.#deps.node.disk !== null && !this.peerStatuses.mayBePrimary(id)),
       isSlow: this.peerStatuses.isSlow(id),
       isPreferred: id === this.preferredId,
       priority: priorityOf(this.agreed.get(id)?.roles ?? []),
@@ -552,6 +554,7 @@ export class MeshMembers {
       tlsPort: client.tlsPort,
       httpsPort,
       isReady: this.isReady,
+      hasResigned: this.hasResigned,
       disk: this.peerStatuses.localDisk,
       isSeedless: (this.isReady || hasSteppedDown) && !this.membership.hasSeeds,
       isSlow: this.peerStatuses.isLocalSlow,

@@ -17,6 +17,8 @@ export interface NodeMeta {
   readonly isReady: boolean
   /** The node ranks after the other owners of its slots (mesh/failover/slow-owner.ts). */
   readonly isSlow?: boolean
+  /** The node is shutting down, but stays an owner. */
+  readonly hasResigned?: boolean
   /** The node would bootstrap a new mesh after a restart, so the members keep dialing it. */
   readonly isSeedless?: boolean
   /** Absent if the node has a healthy disk, or none. */
@@ -34,6 +36,7 @@ export interface NodeMeta {
 const READY = 1
 const SLOW = 2
 const SEEDLESS = 4
+const RESIGNED = 8
 /** The flags also hold the disk status: one bit, and above it the index of the condition. */
 const WITHDRAWN = 16
 const CONDITION_SHIFT = 5
@@ -47,6 +50,7 @@ export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   const flags =
     (isReady ? READY : 0) |
     (nodeMeta.isSlow ? SLOW : 0) |
+    (nodeMeta.hasResigned ? RESIGNED : 0) |
     diskFlagsOf(nodeMeta) |
     (nodeMeta.isSeedless ? SEEDLESS : 0)
   const fields = [1, clientPort, httpPort, flags, host, name, marks ?? '', listensOnAll, hostname]
@@ -72,6 +76,7 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
       ...(isPort(httpsPort) && { httpsPort }),
       isReady: (Number(flags) & READY) !== 0,
       ...((Number(flags) & SLOW) !== 0 && { isSlow: true }),
+      ...((Number(flags) & RESIGNED) !== 0 && { hasResigned: true }),
       isSeedless: (Number(flags) & SEEDLESS) !== 0,
       ...diskOfFlags(Number(flags)),
       host,

@@ -6,9 +6,12 @@
  * identical for every server. An error, a nil or excess reply bytes abort the run.
  */
 import net from 'node:net'
+import tls from 'node:tls'
 
 export interface Lane {
   readonly port: number
+  /** If set, the lane uses TLS and trusts this certificate. */
+  readonly ca?: Buffer
   /** A request that is sent once after connecting. The reply must be OK. */
   readonly greeting?: Buffer | undefined
   /** The lane sends these batches round-robin. */
@@ -94,13 +97,14 @@ class Runner {
   constructor(lane: Lane) {
     this.#lane = lane
     const onread = { buffer: Buffer.allocUnsafe(READ_BYTES), callback: this.#onRead.bind(this) }
-    this.#socket = net.connect({ port: lane.port, host: '127.0.0.1', noDelay: true, onread })
+    const options = { port: lane.port, host: '127.0.0.1', noDelay: true, onread }
+    this.#socket = lane.ca ? tls.connect({ ...options, ca: lane.ca }).setNoDelay() : net.connect(options)
     this.ready = new Promise((resolve, reject) => {
       this.onFailed = reject
       this.onReply = () => resolve()
       this.#socket.on('error', (error) => this.onFailed(error))
       this.#socket.on('close', () => this.onFailed(new Error(`port ${lane.port} has closed a connection`)))
-      this.#socket.once('connect', () => {
+      this.#socket.once(lane.ca ? 'secureConnect' : 'connect', () => {
         if (lane.greeting === undefined) resolve()
         else this.#write(lane.greeting, OK.length)
       })

@@ -10,7 +10,7 @@ import { type Contestant, pairedContest } from './contest.ts'
 import type { Report } from './report.ts'
 import { type Side, standaloneSide, startNode, startShardedMesh } from './sides.ts'
 
-const TOKEN = '0123456789abcdef0123456789abcdef'
+export const TOKEN = '0123456789abcdef0123456789abcdef'
 const HEADERS = [
   ...[
     'host: 127.0.0.1:8379',
@@ -51,16 +51,16 @@ const LOADS = [
 ] as const
 type Load = (typeof LOADS)[number]
 
-function encodeRest(commands: string[][]): Buffer {
+export function encodeRest(commands: string[][]): Buffer {
   const body = JSON.stringify(commands)
   return Buffer.from(`POST /pipeline HTTP/1.1\r\n${HEADERS}\r\ncontent-length: ${body.length}\r\n\r\n${body}`)
 }
 
-function encodeResp(commands: string[][]): Buffer {
+export function encodeResp(commands: string[][]): Buffer {
   return Buffer.concat(commands.map((args) => Args.fromList(args).bytes))
 }
 
-async function responseLength(port: number, request: Buffer): Promise<number> {
+export async function responseLength(port: number, request: Buffer): Promise<number> {
   const socket = net.connect(port, '127.0.0.1')
   socket.write(request)
   const response = String(await once(socket, 'data'))

@@ -45,6 +45,7 @@ import { measureSdk } from './sdk.ts'
 import { startNode } from './sides.ts'
 import { bytesPerEntry, STREAM_ENTRIES, STREAM_RUNS } from './streams.ts'
 import { measureTls } from './tls.ts'
+import { measureWorkers } from './workers.ts'
 import { nameOf, type Run, requestsOf, runsOf } from './workloads.ts'
 
 /** Throughput below this fraction of redis-server's indicates a bug rather than machine noise. */
@@ -62,6 +63,7 @@ const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknow
   scripts: measureScripts,
   sdk: measureSdk,
   tls: measureTls,
+  workers: measureWorkers,
 }
 
 const args = process.argv.slice(2)

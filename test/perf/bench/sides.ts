@@ -97,7 +97,7 @@ async function startProcesses(
   program: string,
   count: number,
   perServerFlags: () => readonly string[] = () => [],
-): Promise<Side> {
+): Promise<ProcessSide> {
   process.env.HYPERCACHE_NODE = 'dist'
   const host: NodeLocation = {
     host: '127.0.0.1',
@@ -115,7 +115,7 @@ export async function startDefaultMesh(
   flags: readonly string[] = [],
   program = OUR_PROGRAM,
   perServerFlags?: () => readonly string[],
-): Promise<Side> {
+): Promise<ProcessSide> {
   const side = await startProcesses(flags, [], program, COPIES, perServerFlags)
   return Object.assign(side, { quiesce: () => quiesceMesh(side.ports.slice(0, 1), 1) })
 }

@@ -9,7 +9,7 @@ import { ROOT } from '../../support/repository.ts'
 import { compose, SECRET_FILES, systemd } from './deployments.ts'
 
 for (const [program, ...argv] of [
-  ['systemd-analyze', 'verify', '--recursive-errors=no', './hypercache.service'],
+  ['systemd-analyze', 'verify', '--recursive-errors=no', './hypercache.service', './hypercache-mesh.service'],
   ['docker-compose', '-f', 'compose.yaml', 'config', '--quiet'],
 ] as const) {
   test(`${program} accepts its file without a warning`, (context) => {

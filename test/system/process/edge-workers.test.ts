@@ -82,7 +82,10 @@ async function connectToEachWorker(connect: () => Promise<RespSocket>): Promise<
 /** Each request has a connection of its own. */
 async function httpText(url: string): Promise<string> {
   const get = url.startsWith('https:') ? httpsGet : httpGet
-  const [response] = await once(get(url, { agent: false, ca, headers: { authorization: 'Bearer' } }), 'response')
+  const [response] = await once(
+    get(url, { agent: false, ca, headers: { authorization: 'Bearer' } }),
+    'response',
+  )
   return `${response.statusCode} ${(await response.toArray()).join('')}`
 }
 

@@ -1,0 +1,29 @@
+// A node without persistence that stops together with its host. Each simulated node is a host of its own.
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { servesWithoutThisHost } from '../../../src/mesh/control/host-shutdown.ts'
+import { Scene, testIdleAndLoaded } from './scene.ts'
+
+testIdleAndLoaded(
+  'a primary without a disk that resigns transfers its role, and stays an owner',
+  {},
+  (scene) => {
+    const { core, members, roles, settings } = scene.nodeAt(scene.roles[0]).mesh
+    members.resign()
+    scene.runUntil('another node is the primary', () => ![settings.id, ''].includes(core.replica.holderOf(0)))
+    scene.runFor(3000)
+    assert.deepEqual([core.host.shards.led.length, roles.ownersOf(0).includes(settings.id)], [0, true])
+  },
+)
+
+test('a host may stop without a handover only while the other hosts are ready', () => {
+  const scene = new Scene({})
+  const [primary, replica] = scene.roles
+  const mayStop = (): boolean => servesWithoutThisHost(scene.nodeAt(primary).mesh)
+  scene.runUntil('all hosts are ready', mayStop)
+  scene.mesh.crash(replica)
+  scene.runFor(1000)
+  assert.equal(mayStop(), false)
+  scene.mesh.start(replica)
+  scene.runUntil('the replica is back', mayStop)
+})
