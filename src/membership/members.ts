@@ -479,7 +479,7 @@ export class MeshMembers {
     this.#deps.onMembers(false)
   }
 
-  /** Steps down before a shutdown with persistence. This node remains an owner, but other owners become the primaries. */
+  /** Steps down before a shutdown that moves no data. This node remains an owner, but other owners become the primaries. */
   resign(): void {
     this.hasResigned = true
     this.isReady = false

@@ -2,6 +2,7 @@
  * Connects a worker of an edge node to its supervisor (run-workers.ts). A client cannot choose its worker, so whatever it does
  * to "the node" must reach all of them.
  */
+import { isReplicatedDirective } from '../config/directive.ts'
 import { findDirective } from '../config/directives.ts'
 import type { WorkerSamples } from '../metrics/metric.ts'
 import { collectSamples, type Exposition, scrapeWorkers } from '../metrics/metrics.ts'
@@ -48,8 +49,8 @@ export class EdgeWorker {
     if (this.#isApplyingConfig) return
     const perNode: string[] = []
     for (let at = 0; at < pairs.length; at += 2) {
-      const { isPerNode, name } = findDirective(pairs[at]!)!
-      if (isPerNode) perNode.push(name, pairs[at + 1]!)
+      const directive = findDirective(pairs[at]!)!
+      if (!isReplicatedDirective(directive)) perNode.push(directive.name, pairs[at + 1]!)
     }
     if (perNode.length > 0) this.#shareConfig(perNode)
   }

@@ -21,7 +21,7 @@ test('a host may stop without a handover only while the other hosts are ready', 
   const [primary, replica] = scene.roles
   const mayStop = (): boolean => servesWithoutThisHost(scene.nodeAt(primary).mesh)
   scene.runUntil('all hosts are ready', mayStop)
-  scene.mesh.crash(replica)
+  scene.mesh.crash(replica, false)
   scene.runFor(1000)
   assert.equal(mayStop(), false)
   scene.mesh.start(replica)

@@ -15,7 +15,7 @@ import { Launched } from './launched.ts'
 
 export const NEEDS_LINUX = { skip: process.platform !== 'linux' && 'needs several loopback addresses' }
 const ADDRESSES = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
-const BUS_OFFSET = 10_000
+const [BUS_OFFSET, HTTP_OFFSET] = [10_000, 2000]
 const DEADLINE_MS = 180_000
 const WRITE_INTERVAL_MS = 15
 /** Enough to reach every shard. */
@@ -103,8 +103,8 @@ export class ThreeHosts {
     this.#failedCount = this.#slowestWriteMs = 0
     try {
       await run()
-      const seconds = ((performance.now() - startMs) / 1000).toFixed(1)
       await this.#callForAll(PROBE_KEYS, (key) => ['SET', key, name])
+      const seconds = ((performance.now() - startMs) / 1000).toFixed(1)
       const keys = [...this.#acknowledged]
       const values = await this.#callForAll(keys, (key) => ['GET', key])
       assert.deepEqual(
@@ -119,6 +119,7 @@ export class ThreeHosts {
     } catch (error) {
       for (const { endpoints, launched } of this.supervisors)
         console.error(endpoints[0], `${launched.stdout.slice(-OUTPUT_CHARS_MAX)}${launched.stderr}`)
+      console.error(await Promise.all(this.#endpoints.map(describeReadiness)))
       throw error
     }
   }
@@ -202,6 +203,11 @@ export class ThreeHosts {
 
 function connect({ host, port }: Endpoint): Promise<RespSocket | undefined> {
   return RespSocket.connect(port, host).catch(() => undefined)
+}
+
+async function describeReadiness({ host, port }: Endpoint): Promise<string> {
+  const reply = fetch(`http://${host}:${port + HTTP_OFFSET}/readyz`, { signal: AbortSignal.timeout(5000) })
+  return `${host}:${port} ${await reply.then((response) => response.text(), String)}`
 }
 
 async function untilReply(
