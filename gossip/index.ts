@@ -53,6 +53,7 @@ export {
   isName,
   isOneOf,
   isRoles,
+  isTupleOf,
   isU32,
 } from './messages.ts'
 export type { Address, GossipPorts } from './ports.ts'

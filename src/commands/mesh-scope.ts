@@ -26,6 +26,7 @@ export function runsOnAllNodes(call: Call): boolean {
  */
 export function replyAfterCountsPropagate(call: Call, start: number): void {
   if (call.mayBlock) call.node.others?.awaitCounts(call.session, start)
+  else call.node.others?.skipCountsWait()
 }
 
 /**

@@ -192,6 +192,17 @@ export const meshDirectives = [
     doc: "The maximum size of the reply cache (see `max-staleness`), in addition to `maxmemory`. Replies that were not used recently are evicted. The default is capped at 1/8 of the node's memory limit.",
   },
   {
+    name: 'pubsub-backlog-size',
+    type: 'bytes',
+    default: String(32 * 2 ** 20),
+    memoryShare: 1 / 16,
+    min: 65_536,
+    max: 2 ** 27,
+    isMutable: true,
+    isPerNode: true,
+    doc: "How many bytes of the Pub/Sub messages of the last 20 seconds this node keeps, to send them again after a link outage. A node that has missed more disconnects its subscribers. The default is capped at 1/16 of the node's memory limit.",
+  },
+  {
     name: 'replication-factor',
     type: 'int',
     default: '3',

@@ -100,6 +100,7 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
       expectLinked(peerId, false)
       linkedIds.add(peerId)
       replyCache.onLinkUp(peerId)
+      deps.pubsub.onLinkUp(link)
       deps.core.onLinkUp(link)
       deps.announcements.onLinkUp(peerId)
       events.onLinkUp(peerId, link)
@@ -114,6 +115,7 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
     onLinkDown: (peerId, ...details) => {
       expectLinked(peerId, true)
       linkedIds.delete(peerId)
+      deps.pubsub.relay.onLinkDown(peerId)
       deps.core.onLinkDown(peerId)
       deps.announcements.onLinkDown(peerId)
       events.onLinkDown(peerId, ...details)
@@ -154,11 +156,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       // Scripts first: an edge node serves as soon as it has the member list.
       deps.scripts.onLinkUp(peerId, link.peer.isEdge)
       deps.observers.onLinkUp(peerId, link.peer.isEdge === true)
-      deps.pubsub.onLinkUp(link)
-      if (link.peer.isEdge) {
-        deps.edgeLinks.onLinkUp(link)
-        return deps.pubsub.onMembers()
-      }
+      if (link.peer.isEdge) return deps.edgeLinks.onLinkUp(link)
       deps.datagrams.onLinkUp(link)
       // A peer that returns only through a relay did not stall: its direct path has failed.
       if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
@@ -181,8 +179,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
         deps.edgeLinks.onLinkDown(peerId)
         deps.scripts.onLinkDown(peerId)
         deps.routing.requests.backlog.forget(peerId)
-        deps.routing.waits.served.forget(peerId)
-        return deps.pubsub.onMembers()
+        return deps.routing.waits.served.forget(peerId)
       }
       deps.datagrams.onLinkDown(peerId)
       deps.peerStatuses.onLinkDown(peerId, isLost)
@@ -205,6 +202,7 @@ function onDialFailed(deps: LinkDeps, address: string, peerId: string, wasRefuse
   deps.peerStatuses.onDialFailed(peerId, wasRefused, deps.clock.pausableMs())
   if (wasRefused) {
     deps.membership.onLinkDown(peerId)
+    deps.pubsub.relay.witnesses.onRefused(peerId)
     deps.routing.waits.undelivered.onRefused(peerId)
   }
   deps.onMembers(false)

@@ -8,13 +8,11 @@ import type { MemoryBudget } from '../session/memory-budget.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { Pool } from '../transport/pool.ts'
-import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
 interface MeshComponents {
   readonly settings: { readonly isEdge: boolean }
-  readonly edgeLinks: EdgeLinks
   readonly observers: MeshObservers
   readonly pool: Pool
   readonly pubsub: MeshPubsub
@@ -25,7 +23,8 @@ interface MeshComponents {
 
 export function registerMeshMemoryConsumers(node: NodeState, mesh: MeshComponents): void {
   const { memory, pause } = node
-  const { edgeLinks, observers, pool, pubsub, routing } = mesh
+  const { observers, pool, pubsub, routing } = mesh
+  const { inbox, streams } = pubsub.relay
   // The limit applies to each link, so that one peer that does not read cannot take the others' space.
   memory.register(
     'links',
@@ -34,11 +33,12 @@ export function registerMeshMemoryConsumers(node: NodeState, mesh: MeshComponent
   )
   memory.scale(pool.context.limits, 'replyBytesMax', 1 / 2)
   memory.scale(pause, 'bytesMax', 1 / 8)
-  memory.scale(edgeLinks.limits, 'messageBytes', 1 / 8)
+  memory.scale(streams.limits, 'edgeBytes', 1 / 8)
   memory.scale(routing.cacheSubscribers.limits, 'queuesBytes', 1 / 16)
 
-  memory.register('pubsub', () => pubsub.relay.queues.queuedBytes + observers.counts.bytes)
-  memory.scale(pubsub.relay.queues.limits, 'queueBytes', 1 / 4)
+  memory.register('pubsub', () => streams.backlog.bytes + inbox.order.bytes + observers.counts.bytes)
+  memory.scale(streams.backlog.limits, 'bytesMax', 1 / 4)
+  memory.scale(inbox.order.limits, 'bytesMax', 1 / 8)
   memory.scale(observers.counts.limits, 'bytesMax', 1 / 8)
 
   registerRouting(memory, routing)

@@ -191,8 +191,8 @@ export class MeshNode {
     const busy = (this.busy = new MeshBusy({ ...deps, edgeLinks }, ports.busyNotifier, ports.after))
     const hasBlockedClients = (peerId: string): boolean => this.routing.waits.involves(peerId)
     const detection = (this.detection = new FailureDetection({ ...deps, busy, hasBlockedClients }))
-    const pubsub = (this.pubsub = new MeshPubsub({ ...deps, edgeLinks, log: core.batches.messages }))
     const observers = (this.observers = new MeshObservers(deps, ports.after))
+    const pubsub = (this.pubsub = new MeshPubsub({ ...deps, ...this.#pubsubPorts() }))
     const catalogs = (this.catalogs = new MeshCatalogs(deps))
     // Catalogs are sent in this order: configuration before ACLs, so a peer never has users without requirepass.
     this.directives = new MeshDirectives({ ...deps, catalogs, shareUsers: (acl) => this.users.share(acl) })
@@ -312,6 +312,7 @@ export class MeshNode {
 
   stop(): void {
     this.#isStopped = true
+    this.pubsub.relay.setLeaving(true)
     this.membership.stop()
     this.pool.close()
   }
@@ -319,7 +320,7 @@ export class MeshNode {
   /** Called once for each group commit (group-commit.ts). */
   flush(): void {
     this.observers.counts.flush()
-    this.pubsub.relay.flushLines()
+    this.pubsub.relay.monitorLines.flush()
     // `pause` is on while a long script runs. Its effects are sent together once it ends.
     if (this.node.state.pause.isOn) return this.pool.flush()
     if (this.node.state.idleMode.isOn) this.#checkIdleMode()
@@ -558,6 +559,16 @@ export class MeshNode {
       },
       onSettingsMismatch: (name, directives) => this.eventLog.onSettingsMismatch(name, directives),
       forgetMesh: () => this.#forgetMesh(),
+    }
+  }
+
+  #pubsubPorts() {
+    const { batches, host } = this.core
+    return {
+      counts: this.observers.counts,
+      log: batches.messages,
+      term: (): number => host.shards.at(0)?.descriptor.configuration.term ?? 0,
+      nameOf: (id: string): string => this.eventLog.names.of(id),
     }
   }
 

@@ -112,6 +112,9 @@ export const metrics = {
     help: 'Clients of this node that are blocked on keys of other nodes (`outgoing`), and clients of other nodes that are blocked on keys of this one (`incoming`).',
   },
   messages_total: { label: 'result', help: 'Published messages sent between nodes.' },
+  subscribers_disconnected_total: {
+    help: 'Subscribers that were disconnected because they may have missed messages from another node.',
+  },
   evictions_requested_total: {
     help: 'How often this node, above maxmemory, has asked another primary to evict keys.',
   },

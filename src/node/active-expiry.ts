@@ -5,6 +5,7 @@
  */
 import type { Executor } from '../commands/execute.ts'
 import { expiringFields } from '../commands/hashes/expired-fields.ts'
+import { EVENT_EXPIRED } from '../config/index.ts'
 import type { NodeState } from '../session/node-state.ts'
 import { ExpiryCycle } from '../store/eviction/expiry.ts'
 
@@ -23,6 +24,9 @@ export class ActiveExpiry {
     this.#state = state
     this.#executor = executor
     this.#fields = new ExpiryCycle(state.space, state.ports.monotonicUs, expiringFields(executor.call))
+    // A primary that may have been replaced would announce the keys that its successor announces too.
+    state.expiry.isPostponed = (slot) =>
+      (state.notifyFlags & EVENT_EXPIRED) !== 0 && state.router?.mayBeDeposed(slot) === true
   }
 
   /** While true, call `resume` every EXPIRY_PAUSE_MS. */

@@ -20,7 +20,7 @@ import type { CommandSpec } from '../commands/command-spec.ts'
 import { hasExpiredFields } from '../commands/hashes/expired-fields.ts'
 import { isSimpleCommand } from '../commands/resend-budget.ts'
 import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
-import { ELSEWHERE, NO_PRIMARY, SERVING } from '../replication/ownership/slot-roles.ts'
+import { ELSEWHERE, NO_PRIMARY, RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
 import { stricter } from '../session/consistency-level.ts'
 import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
@@ -332,12 +332,20 @@ export class Router implements RequestRouter {
     this.#deps.waits.remote.recheck(session, check)
   }
 
+  mayBeDeposed(slot: number): boolean {
+    const { lease, node, roles } = this.#deps
+    if (roles.roles[slot] !== SERVING) return false
+    lease.check()
+    // An idle primary lets its lease lapse.
+    return lease.needsVotes(slot) && (!node.idleMode.isOn || this.isThawing || roles.isQuorumLost(slot))
+  }
+
   forgetWritten(): void {
     this.#deps.batches.forgetTouched()
     this.#deps.readIndex.forget()
   }
 
-  /** Without its links, an edge node would also lose published messages or reply from a stale script cache. */
+  /** Without its links, an edge node could not publish either, and would reply from a stale script cache. */
   #needsPeers(spec: CommandSpec): boolean {
     return needsOwners(spec) || (this.#deps.isEdge && /^(?:publish$|script\||function\|)/.test(spec.fullName))
   }
@@ -395,27 +403,29 @@ export class Router implements RequestRouter {
   }
 
   /**
-   * In single-primary mode, the primary also publishes, so that a message follows the preceding writes on every link.
-   * Publishing needs no quorum, so it waits for a recovering primary only behind other parked requests or during a
-   * planned move, and runs locally if there is no primary.
+   * In single-primary mode, the primary also publishes, so that a message follows the preceding writes on every link. An edge
+   * node relays nothing, because subscribers would be disconnected whenever it is frozen (pubsub-relay.ts).
    */
   #admitPublish(session: Session, spec: CommandSpec, args: Args): boolean {
-    const { node, parking, roles } = this.#deps
-    const role = roles.roles[0]
-    // A subscriber may read from a replica with a read lease and expect to see this client's earlier writes.
-    if (!roles.isSinglePrimary) return !this.#deps.held.isOn || !this.#parkBehindEarlier(session, args)
-    if (role === SERVING || role === NO_PRIMARY) return true
-    if (role === ELSEWHERE) {
-      if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
-      node.relay?.onForwarded(session, args, roles.primaryId(0)!)
-      return this.#forwardToPrimary(session, spec, args, 0)
+    const { held, isEdge, node, parking, roles } = this.#deps
+    if (roles.isSinglePrimary || isEdge) {
+      const role = roles.roles[0]
+      if (role === ELSEWHERE) {
+        if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
+        node.relay?.onForwarded(session, args, roles.primaryId(0)!)
+        return this.#forwardToPrimary(session, spec, args, 0)
+      }
+      if (role === RECOVERING) return this.#park(session, args, 0)
+      if (role === NO_PRIMARY || roles.isQuorumLost(0))
+        return awaitPrimaryOrRefuse(this.#deps, session, args, 0, DOWN)
+    } else if (held.isOn && this.#parkBehindEarlier(session, args)) {
+      // A subscriber may read from a replica with a read lease and expect to see this client's earlier writes.
+      return false
     }
-    const mayOvertake =
-      session.isProxied && parking.count > 0 && (roles.isInTransition || !roles.hasQuorumLoss)
-    // After a planned move, the old primary's last messages are still on their way to the subscribers.
-    const isTakingOver =
-      roles.primaryId(0) === roles.preferredId && roles.isInTransition && !roles.hasQuorumLoss
-    return !(mayOvertake || isTakingOver) || this.#park(session, args, 0)
+    if (node.relay === null || node.relay.tryAcquireLease()) return true
+    const slot = node.relay.witnessSlot
+    if (slot === undefined) return this.#refuse(session, session.isProxied ? NOT_PRIMARY : DOWN)
+    return parking.park(session, args, slot, DOWN) ? false : this.#refuse(session, TOO_MANY_WAITING)
   }
 
   /** Routes a multi-key request. Its keys may belong to this node, to one other node, or to several primaries. */
@@ -478,7 +488,8 @@ export class Router implements RequestRouter {
     const slot = count === 0 ? 0 : slots[0]!
     this.#deps.batches.requestSlot = count === 0 ? -1 : slot
     if (!this.isSinglePrimary) {
-      if (count === 0) return true
+      // The script may publish, which an edge node cannot do.
+      if (count === 0) return !this.#deps.isEdge || this.#admitSlot(session, spec, args, 0)
       return isOneSlot(slots, slot)
         ? this.#admitSlot(session, spec, args, slot)
         : this.#refuse(session, crossSlot(this.#keys.crossSlotExamples(args)))

@@ -16,22 +16,24 @@ const TOO_LONG = 'ERR the names of all subscriptions of one client are too long'
 
 const LINE_END = Buffer.from('\r\n')
 
-/** Passes published messages to subscribers on other nodes. Subscribers on this node have already received them. */
+/** Passes published messages to subscribers on other nodes. */
 export interface MessageRelay {
-  /** False if the running script or transaction has published too much to be replicated. */
-  hasRoomInLog(args: Args): boolean
+  /** Whether this node may acknowledge a PUBLISH now. If not, it asks for the lease that allows this. */
+  tryAcquireLease(): boolean
+  /** A slot whose owners can grant that lease, or undefined if there is none. */
+  readonly witnessSlot: number | undefined
+  /** Returns an error if the message cannot be published. */
+  refusalOf(args: Args, isLogged: boolean): string | undefined
   /**
-   * Returns true if the message must wait for a commit. The relay then delivers it, also to the subscribers on this node.
-   * `isLogged` means that it is part of a write, and must be delivered only if that takes effect.
+   * Arguments 1 and 2 are the channel and the message. `isLogged` means that it is part of a write, and must be delivered only if
+   * that takes effect. A client that publishes faster than other nodes can deliver is throttled.
+   *
+   * Returns true if the message must wait. The relay then delivers it to the subscribers on this node too.
    */
-  tryDefer(session: Session, args: Args, isShard: boolean, isLogged: boolean): boolean
+  publish(session: Session, args: Args, isShard: boolean, isLogged: boolean): boolean
   /** Drops the logged messages of the running request, which is being rolled back. */
   discardDeferred(): void
-  /** Arguments 1 and 2: channel and message. A client that publishes faster than other nodes can deliver is throttled. */
-  publish(session: Session, args: Args): void
-  /** Like `publish`, for a shard channel. */
-  publishToShard(session: Session, args: Args): void
-  /** Relays a keyspace event. No client is throttled. */
+  /** Relays a keyspace event, which the subscribers on this node have already received. No client is throttled. */
   publishEvent(channel: string, message: Uint8Array, start: number, end: number): void
   /** Relays a MONITOR line to other nodes. */
   show(line: string): void
@@ -50,7 +52,9 @@ type MessageType = 'message' | 'pmessage' | 'smessage'
 export class Channels {
   readonly slow = new SlowSubscribers()
   readonly remote = new RemoteSubscribers()
-  /** Called when the subscriber count for a name changes. */
+  /** Messages have been published while this node had no relay. */
+  hasUnrelayedMessages = false
+  /** Called when the subscriber count for a name has changed. */
   onChange: (kind: Kind, name: string) => void = () => {}
   /** Called for each subscriber before a message is written to it. */
   gate: { hold(session: Session): void } | null = null
@@ -94,24 +98,21 @@ export class Channels {
     if (subscriptions[kind].has(name)) return
     subscriptions[kind].add(name)
     subscriptions.nameBytes += name.length
+    const byName = this.#listeners[kind]
+    if (!byName.has(name))
+      byName.set(name, { text: name, name: Buffer.from(name, 'latin1'), sessions: new Set() })
+    byName.get(name)!.sessions.add(session)
     this.onChange(kind, name)
-    const listeners = this.#listeners[kind].get(name)
-    if (listeners !== undefined) {
-      listeners.sessions.add(session)
-      return
-    }
-    const bytes = Buffer.from(name, 'latin1')
-    this.#listeners[kind].set(name, { text: name, name: bytes, sessions: new Set([session]) })
   }
 
   unsubscribe(session: Session, kind: Kind, name: string): void {
     const subscriptions = session.subscriptions
     if (subscriptions === null || !subscriptions[kind].delete(name)) return
     subscriptions.nameBytes -= name.length
-    this.onChange(kind, name)
     const listeners = this.#listeners[kind].get(name)!
     listeners.sessions.delete(session)
     if (listeners.sessions.size === 0) this.#listeners[kind].delete(name)
+    this.onChange(kind, name)
     if (subscriptions.count !== 0) return
     session.subscriptions = null
     session.connection.setListening(session.isMonitor)

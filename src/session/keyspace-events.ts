@@ -39,6 +39,5 @@ function publish(
   end: number,
 ): void {
   channels.publish(channel, bytes, start, end)
-  const { remote } = channels
-  if (remote.isPartial || remote.receiversOf(channel) > 0) relay?.publishEvent(channel, bytes, start, end)
+  if (channels.remote.mayReceive(channel)) relay?.publishEvent(channel, bytes, start, end)
 }

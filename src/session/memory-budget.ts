@@ -79,7 +79,7 @@ export const MEMORY_SHARES = {
   },
   forwarding: { doc: 'Requests and replies that wait for another node', reserved: 0 },
   blocking: { doc: "Requests of all nodes' clients that are blocked on keys of this node", reserved: 0 },
-  pubsub: { doc: 'Messages for other nodes, and their subscriptions', reserved: 0 },
+  pubsub: { doc: 'The backlog of messages, and the subscriptions of other nodes', reserved: 0 },
   disk: { doc: 'Changes that wait for the disk', reserved: 0 },
   exports: { doc: 'Old values that a running export still needs', reserved: 0 },
   scripts: { doc: 'Cached scripts and function libraries', reserved: 0 },

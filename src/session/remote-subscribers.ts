@@ -13,6 +13,8 @@ interface Subscribed {
 export class RemoteSubscribers {
   /** Some counts were dropped because of the memory limit, so any channel may have subscribers. */
   isPartial = false
+  /** A node with subscribers cannot report them at the moment, so again any channel may have some. */
+  hasUnreachable = false
   readonly byName: Readonly<Record<Kind, Map<string, Subscribed>>> = {
     channel: new Map(),
     pattern: new Map(),
@@ -21,7 +23,16 @@ export class RemoteSubscribers {
 
   /** Whether a message could reach a subscriber on another node. */
   get hasListeners(): boolean {
-    return this.byName.channel.size !== 0 || this.byName.pattern.size !== 0 || this.isPartial
+    return (
+      this.byName.channel.size !== 0 ||
+      this.byName.pattern.size !== 0 ||
+      this.isPartial ||
+      this.hasUnreachable
+    )
+  }
+
+  mayReceive(channel: string): boolean {
+    return this.isPartial || this.hasUnreachable || this.receiversOf(channel) > 0
   }
 
   /** `change` is negative if subscribers have left. */

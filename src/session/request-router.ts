@@ -87,6 +87,8 @@ export interface RequestRouter {
   readonly hasWritten: boolean
   /** Stops tracking writes that no reply waits for (expiry, eviction, or an unblocked client that has disconnected). */
   forgetWritten(): void
+  /** Whether this node serves the slot, but has reason to doubt that it is still the primary. */
+  mayBeDeposed(slot: number): boolean
   /** Size of the changes recorded for replication in this turn. */
   readonly turnEffectBytes: number
   /**

@@ -250,19 +250,6 @@ test('messages reach the subscribers at all edge nodes and data nodes once and i
   }
 })
 
-test('messages for a frozen edge node are dropped at a limit, and other edge nodes get them', () => {
-  const { atData, connect, edge, edges, mesh, until, world } = createScenario(2, 1)
-  const { edgeLinks, pool, pubsub } = mesh.up[0]!.mesh
-  edgeLinks.limits.messageBytes = 2_000_000
-  const subscriber = connect(edges.nodes[1]!)
-  subscriber.call('SUBSCRIBE a')
-  world.pause(edge.address)
-  for (let i = 0; i < 100; i++) atData.call(['PUBLISH', 'a', 'x'.repeat(100_000)])
-  assert.ok(pubsub.relay.counters.dropped > 0)
-  assert.ok(pool.linkHealth(edge.mesh.settings.id)!.queuedBytes < 1_200_000)
-  until(() => subscriber.replies.length === 100)
-})
-
 test('a resumed node catches up on function changes and SWAPDB commands that it missed while frozen', () => {
   const { atData, atEdge, edges, world } = createScenario(1)
   edges.freeze()

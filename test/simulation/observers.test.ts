@@ -65,7 +65,7 @@ class Scenario {
   }
 
   get relayedCount(): number {
-    return this.nodes.reduce((sum, { mesh }) => sum + mesh.pubsub.relay.counters.sent, 0)
+    return this.nodes.reduce((sum, { mesh }) => sum + mesh.pubsub.relay.streams.counters.sent, 0)
   }
 }
 
@@ -237,6 +237,18 @@ function assertThawAnnouncesNothing(ttlMs: number): void {
 
 test('a primary that thaws does not announce again what its successor has announced', () => {
   for (const ttlMs of [3500, 800]) assertThawAnnouncesNothing(ttlMs)
+})
+
+test('a primary that was cut off does not replay the expiries that its successor has announced', () => {
+  const scenario = new Scenario('single-primary', { 'notify-keyspace-events': 'Ex' })
+  const { mesh, primary, replica } = scenario
+  const listener = scenario.connect(replica, 'SUBSCRIBE __keyevent@0__:expired')
+  scenario.connect(replica, 'SET k v PX 4000')
+  mesh.isolate(primary.address, true)
+  scenario.pass(6000)
+  mesh.isolate(primary.address, false)
+  scenario.pass(5000)
+  assert.deepEqual(listener.messages(), ['k'])
 })
 
 withEitherPlacement('PUBSUB, PUBLISH and SPUBLISH count the subscribers of all nodes', (scenario) => {

@@ -488,20 +488,12 @@ test('a subscriber at any node finds the key that was written before the message
   }
 })
 
-test('PUBLISH works at nodes that have lost the primary and the quorum', () => {
+test('PUBLISH is refused at nodes that have lost the quorum, because no subscriber could be told of a gap', () => {
   const { mesh, primary, replica, standby, successor } = fourNodes()
-  const subscriber = new Client(mesh, standby)
-  subscriber.say('SUBSCRIBE ch')
-  const publishAt = (number: number): void => {
-    mesh.world.runFor(4000)
-    assert.match(new Client(mesh, number).say('PUBLISH ch m')[0]!, /^:/)
-    assert.deepEqual(subscriber.take(1), ['["message", "ch", "m"]'])
-  }
   for (const number of [primary, successor]) mesh.crash(number, false)
-  publishAt(replica)
-  publishAt(standby)
-  mesh.crash(replica, false)
-  publishAt(standby)
+  mesh.world.runFor(4000)
+  for (const number of [replica, standby])
+    assert.match(new Client(mesh, number).say('PUBLISH ch m')[0]!, /^-CLUSTERDOWN/)
 })
 
 test('a publisher on a replica waits for a node that accepts no messages, but other clients of that replica do not', () => {

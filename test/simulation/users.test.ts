@@ -236,7 +236,7 @@ test("clients of a node with an edge key are limited to that key's user, and the
 })
 
 test('data nodes check every request of a link with an edge key against its user', () => {
-  const { admin, at, edge, mesh, primary, primaryId } = edgeScenario(
+  const { admin, edge, mesh, primaryId } = edgeScenario(
     '+@all -@admin -flushall -function -script|flush ~a* &c*',
   )
   admin.call('SET b secret')
@@ -269,19 +269,19 @@ test('data nodes check every request of a link with an edge key against its user
     'failed',
   )
 
-  const listener = at(primary)
-  listener.call('PSUBSCRIBE *')
-  for (const channel of ['d', 'c'])
-    edge.mesh.pubsub.relay.publish(edge.node.executor.call.session, Args.from('PUBLISH', channel, 'm'))
-  assert.doesNotMatch(listener.take(), /"d"/)
+  for (const [channel, reply] of [
+    ['d', /NOPERM/],
+    ['c', /:0/],
+  ] as const)
+    assert.match(forwarded('PUBLISH', channel, 'm'), reply)
   const received: string[] = []
-  edge.mesh.pubsub.relay.onMessages = (_count, frame, start, end) => {
-    received.push(frame.toString('latin1', start, end))
-    return false
-  }
-  for (const channel of ['d', 'c']) admin.call(`PUBLISH ${channel} for-${channel}`)
+  const { channels } = edge.node.state
+  channels.subscribe(edge.node.executor.call.session, 'pattern', '*')
+  channels.publish = (channel) => received.push(channel)
   mesh.world.runFor(50)
-  assert.deepEqual(received.join().match(/for-./g), ['for-c'])
+  for (const channel of ['d', 'c']) admin.call(`PUBLISH ${channel} m`)
+  mesh.world.runFor(50)
+  assert.deepEqual(received, ['c'])
 
   for (const verb of [verbs.libraries, verbs.scripts]) {
     const catalog = new Catalog({ onChanged() {} })

@@ -19,8 +19,6 @@ import {
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { hasMeshScope, replyAfterCountsPropagate } from '../mesh-scope.ts'
 
-const TOO_MANY_MESSAGES = 'ERR a script or transaction cannot publish more than 64 MB: split it'
-
 /** Acknowledgments count channels and patterns together, and shard channels separately. */
 function subscriptionCount(call: Call, kind: Kind): number {
   const subscriptions = call.session.subscriptions
@@ -103,43 +101,46 @@ function unsubscribeFromShards(call: Call): void {
   unsubscribe(call, 'shard', 'sunsubscribe')
 }
 
-function publish(call: Call): void {
+function publishToChannel(call: Call): void {
+  publish(call, false)
+}
+
+function publishToShard(call: Call): void {
+  publish(call, true)
+}
+
+function publish(call: Call, isShard: boolean): void {
   const { args, reply } = call
   const session = call.session.caller ?? call.session
   const { channels, relay } = call.node
   const isLogged = isPartOfWrite(call)
-  if (isLogged && relay?.hasRoomInLog(args) === false) return reply.error(TOO_MANY_MESSAGES)
+  const refusal = relay?.refusalOf(args, isLogged)
+  if (refusal !== undefined) return reply.error(refusal)
   call.budget.countOutput(messageBytesOf(args))
-  const isDeferred = relay?.tryDefer(session, args, false, isLogged) === true
-  if (!isDeferred) relay?.publish(session, args)
-  if (!channels.hasListeners && !channels.remote.hasListeners) {
-    reply.integer(0)
-    return
-  }
+  if (relay === null) channels.hasUnrelayedMessages = true
+  const isDeferred = relay?.publish(session, args, isShard, isLogged) === true
+  reply.integer(isShard ? deliverToShard(call, isDeferred) : deliver(call, isDeferred))
+  channels.slow.holdBack(session)
+}
+
+/** Delivers the message on this node unless it is deferred. Returns the number of its receivers on all nodes. */
+function deliver({ args, node: { channels } }: Call, isDeferred: boolean): number {
+  if (!channels.hasListeners && !channels.remote.hasListeners) return 0
   const channel = args.text(1)
   const receivers = isDeferred
     ? channels.receiversOf(channel)
     : channels.publish(channel, args.bytes, args.starts[2]!, args.ends[2]!)
-  reply.integer(receivers + channels.remote.receiversOf(channel))
-  channels.slow.holdBack(session)
+  return receivers + channels.remote.receiversOf(channel)
 }
 
-function publishToShard(call: Call): void {
-  const { args, reply } = call
-  const session = call.session.caller ?? call.session
-  const { channels, relay } = call.node
-  const isLogged = isPartOfWrite(call)
-  if (isLogged && relay?.hasRoomInLog(args) === false) return reply.error(TOO_MANY_MESSAGES)
-  call.budget.countOutput(messageBytesOf(args))
-  const isDeferred = relay?.tryDefer(session, args, true, isLogged) === true
-  if (!isDeferred) relay?.publishToShard(session, args)
-  if (channels.shardChannelCount === 0 && channels.remote.byName.shard.size === 0) return reply.integer(0)
+/** Like `deliver`, for a shard channel. */
+function deliverToShard({ args, node: { channels } }: Call, isDeferred: boolean): number {
+  if (channels.shardChannelCount === 0 && channels.remote.byName.shard.size === 0) return 0
   const channel = args.text(1)
   const receivers = isDeferred
     ? channels.listenerCount('shard', channel)
     : channels.publishToShard(channel, args.bytes, args.starts[2]!, args.ends[2]!)
-  reply.integer(receivers + channels.remote.countOf('shard', channel))
-  channels.slow.holdBack(session)
+  return receivers + channels.remote.countOf('shard', channel)
 }
 
 /** Whether the message comes from a script or transaction whose reply waits for a commit. */
@@ -360,7 +361,7 @@ export const pubSubCommands: readonly Command[] = [
     arity: 3,
     flags: PUBSUB_FLAGS | FAST | MAY_REPLICATE,
     group: 'pubsub',
-    serve: publish,
+    serve: publishToChannel,
     isForwardable: true,
     summary: 'Sends a message to all subscribers of a channel',
     since: '2.0.0',

@@ -1,6 +1,6 @@
 /**
  * The data node's side of its links to edge nodes (edge-node.ts). Edge nodes do not gossip, so it sends them the member
- * list, notices that a peer is busy with a long command, and pub/sub messages.
+ * list, and notices that a peer is busy with a long command.
  *
  * An edge node's process may be frozen at any time, so nothing here waits for one, and its state is dropped with its
  * link.
@@ -10,7 +10,6 @@ import { encodeMembers } from '../../membership/member-list.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { INITIAL_ORDER } from '../../replication/host/store/database-order.ts'
 import type { BusyNotice } from '../../transport/busy-notice.ts'
-import { hasCapacityFor } from '../../transport/frame.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
@@ -21,8 +20,6 @@ export type EdgeLinksDeps = Pick<MeshServices, 'clock' | 'members' | 'node' | 's
 const LOG_INTERVAL_MS = 10_000
 
 export class EdgeLinks {
-  /** Limits on queued message bytes, per edge node and in total. Large messages may use up to twice the total. */
-  readonly limits = { messageBytesEach: 32 * 2 ** 20, messageBytes: 256 * 2 ** 20 }
   readonly #deps: EdgeLinksDeps
   /** The SWAPDB mapping, and when it last changed here. An edge node follows the data node with the latest change. */
   #databaseOrder = { bytes: Buffer.from(INITIAL_ORDER), version: 0 }
@@ -128,27 +125,5 @@ export class EdgeLinks {
 
   relayBusyNotice({ generation, id, sentMs }: BusyNotice): void {
     for (const link of this.#links.values()) link.send(verbs.busyNotice, [id, generation, sentMs])
-  }
-
-  /** Sends a frame of messages to all edge nodes but its publisher. `onSent` is called for each of them. */
-  publish(
-    fields: VerbFields<'edge-publish'>,
-    bodyFor: (id: string) => Buffer,
-    fromId: string,
-    onSent: (isAccepted: boolean) => void,
-  ): void {
-    const { messageBytes, messageBytesEach } = this.limits
-    let totalBytes = 0
-    for (const link of this.#links.values()) totalBytes += link.queuedBytes
-    // Equal shares, so that frozen edge nodes cannot starve the others.
-    const shareBytes = Math.min(messageBytesEach, messageBytes / this.count)
-    for (const [id, link] of this.#links) {
-      if (id === fromId) continue
-      const body = bodyFor(id)
-      const hasCapacity =
-        link.queuedBytes < shareBytes && hasCapacityFor(body.length, totalBytes, 2 * messageBytes)
-      if (hasCapacity) totalBytes += body.length
-      onSent(hasCapacity && link.send(verbs.edgePublish, fields, body))
-    }
   }
 }

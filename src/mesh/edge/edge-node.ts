@@ -109,10 +109,7 @@ export class EdgeNode implements MemberLiveness {
     return new Set([...this.#lists.values()].map(({ routing }) => routing)).size === 1
   }
 
-  /**
-   * The data node that relays messages to other edge nodes. It stays the same while its link is up, which preserves
-   * message order.
-   */
+  /** The data node through which this node learns of the clients of other edge nodes. It stays the same while its link is up. */
   get relayId(): string | undefined {
     return this.#lists.keys().next().value
   }

@@ -205,8 +205,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'link-output-bytes',
-    whenExceeded:
-      'log entries are sent later, Pub/Sub messages are dropped, and requests fail with -TRYAGAIN',
+    whenExceeded: 'log entries and Pub/Sub messages are sent later, and requests fail with -TRYAGAIN',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
       return [
@@ -217,13 +216,22 @@ const LIMITS: readonly LimitDefinition[] = [
     },
   },
   {
-    name: 'message-bytes-per-peer',
-    whenExceeded: 'messages for this peer are dropped; fast publishers are throttled before the limit',
-    read: ({ pubsub: { relay } }) => [
-      relay.queues.queuedBytes,
-      relay.queues.limits.queueBytes,
-      relay.counters.dropped,
-    ],
+    name: 'message-backlog-bytes',
+    whenExceeded:
+      'a node that is this far behind disconnects its subscribers; fast publishers are throttled before the limit',
+    read: ({ pubsub }) => {
+      const { bytes, limits, overflowCount } = pubsub.relay.streams.backlog
+      return [bytes, limits.bytesMax, overflowCount]
+    },
+  },
+  {
+    name: 'held-message-bytes',
+    whenExceeded:
+      'messages no longer wait for those of a previous primary, and the subscribers are disconnected',
+    read: ({ pubsub }) => {
+      const { bytes, limits, overflowCount } = pubsub.relay.inbox.order
+      return [bytes, limits.bytesMax, overflowCount]
+    },
   },
   {
     name: 'remote-subscriptions-bytes',

@@ -106,7 +106,7 @@ function rebalanceStats({ core }: MeshNode): Stat[] {
 
 function requestStats({ core, eviction, forwards, pool, pubsub, routing }: MeshNode): Stat[] {
   const { held, leases } = core
-  const { counters: messages } = pubsub.relay
+  const messages = { ...pubsub.relay.streams.counters, ...pubsub.relay.inbox.counters }
   const { circuitsOpened, silentLinks } = pool.context.counters
   return [
     ['mesh_requests_forwarded', forwards.counters.forwarded, metrics.requests_forwarded_total, 'forwarded'],
@@ -132,7 +132,7 @@ function requestStats({ core, eviction, forwards, pool, pubsub, routing }: MeshN
       metrics.messages_total,
       'received',
     ],
-    ['mesh_messages_dropped', messages.dropped, metrics.messages_total, 'dropped'],
+    ['mesh_subscribers_disconnected', messages.disconnected, metrics.subscribers_disconnected_total],
     ['mesh_circuits_open', pool.openCircuitsCount, metrics.circuits_open],
     ['mesh_circuits_opened', circuitsOpened, metrics.circuits_opened_total],
     ['mesh_links_timed_out', silentLinks, metrics.links_timed_out_total],

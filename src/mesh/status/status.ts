@@ -135,7 +135,8 @@ export class MeshStatus implements MeshInterface {
     const { swim } = this.#mesh.membership.generation
     const { counters: gossip } = this.#mesh.membership.messenger
     const { counters: links } = this.#mesh.pool.context
-    const { counters: messages } = this.#mesh.pubsub.relay
+    const { inbox, streams } = this.#mesh.pubsub.relay
+    const messages = { ...streams.counters, ...inbox.counters }
     return [
       { kind: 'ping', sent: swim.counters.probes, received: 0 },
       { kind: 'pong', sent: 0, received: swim.counters.acks },

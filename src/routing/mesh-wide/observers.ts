@@ -1,7 +1,7 @@
 /**
  * Makes introspection commands cover the whole mesh. Subscriber counts are maintained continuously
  * (subscriber-counts.ts). CLIENT, SLOWLOG and ACL LOG commands are rare, so they fan out to all connected nodes. An
- * edge node reaches other edge nodes through the data node that relays its messages.
+ * edge node reaches other edge nodes through the data node that passes on their counts.
  */
 
 import { type Args, ReplyWriter, SlabPool, splitReplies } from '../../../resp/index.ts'
@@ -61,7 +61,16 @@ export class MeshObservers implements OtherNodes {
     this.#deps = deps
     this.#waits = new BriefWaits(after)
     const relayId = (): string | undefined => edge?.relayId
-    this.counts = new SubscriberCounts({ node, peers: pool, handlers, after, relayId, wake })
+    this.counts = new SubscriberCounts({
+      node,
+      peers: pool,
+      handlers,
+      after,
+      monotonicMs: deps.clock.monotonicMs,
+      roundTripMs: () => pool.context.slowestRoundTripMs,
+      relayId,
+      wake,
+    })
     handlers.bind('node-command', (from, frame) => this.#onCommand(from, frame))
     this.#slowClients = new SlowClients(deps, after)
   }
@@ -88,6 +97,10 @@ export class MeshObservers implements OtherNodes {
 
   awaitCounts(session: Session, start: number): void {
     this.counts.awaitCounts(session, start)
+  }
+
+  skipCountsWait(): void {
+    this.counts.skipWait()
   }
 
   run(args: Args, protocol: 2 | 3, done: (replies: readonly Buffer[]) => void): void {

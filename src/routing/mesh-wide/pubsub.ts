@@ -8,22 +8,14 @@ import type { MembershipMessage } from '../../membership/membership-message.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { Channels } from '../../session/channels.ts'
-import { ByteReader } from '../../store/byte-writer.ts'
 import type { Link } from '../../transport/link.ts'
-import { EMPTY_BODY } from '../../transport/link-ports.ts'
-import type { VerbFields } from '../../transport/verbs.ts'
-import { verbs } from '../../transport/verbs.ts'
 import { mayAccessChannel } from '../../users/user.ts'
+import type { Parking } from '../forwarding/parking.ts'
 import { decodeNodeMeta } from '../peer-status.ts'
 import { HeldMessages } from '../pubsub/held-messages.ts'
-import type { DeliveryStatus, MessageCounts, MessageFrame } from '../pubsub/message-queues.ts'
-import {
-  countsOf,
-  filterMessages,
-  type MessageLog,
-  PubsubRelay,
-  startFrameOf,
-} from '../pubsub/pubsub-relay.ts'
+import type { Message } from '../pubsub/message-codec.ts'
+import { type MessageLog, PubsubRelay } from '../pubsub/pubsub-relay.ts'
+import type { SubscriberCounts } from '../pubsub/subscriber-counts.ts'
 
 export interface MeshPubsubDeps
   extends Pick<
@@ -31,8 +23,10 @@ export interface MeshPubsubDeps
     | 'clock'
     | 'handlers'
     | 'leases'
+    | 'members'
     | 'membership'
     | 'node'
+    | 'pauses'
     | 'peerStatuses'
     | 'pool'
     | 'requests'
@@ -40,18 +34,12 @@ export interface MeshPubsubDeps
     | 'settings'
     | 'wake'
   > {
-  readonly edgeLinks: {
-    readonly count: number
-    publish(
-      fields: VerbFields<'edge-publish'>,
-      bodyFor: (id: string) => Buffer,
-      fromId: string,
-      onSent: (isAccepted: boolean) => void,
-    ): void
-  }
+  readonly counts: SubscriberCounts
   readonly log: MessageLog
-  readonly routing: { readonly replyCache: { onDataFrom(peerId: string): void } }
-  readonly edge: { readonly relayId: string | undefined } | undefined
+  readonly routing: { readonly parking: Parking; readonly replyCache: { onDataFrom(peerId: string): void } }
+  /** The latest term of slot 0's shard that this node knows. */
+  term(): number
+  nameOf(nodeId: string): string
 }
 
 export class MeshPubsub {
@@ -62,19 +50,26 @@ export class MeshPubsub {
 
   constructor(deps: MeshPubsubDeps) {
     this.#deps = deps
-    const { leases, membership, peerStatuses, pool, settings } = deps
-    const { channels } = deps.node
+    const { leases, membership, node, peerStatuses, pool, requests, roles, routing, settings } = deps
+    const { channels, config } = node
     channels.gate = this.#held = new HeldMessages(leases)
-    this.relay = new PubsubRelay(deps.node, {
-      leases,
-      log: deps.log,
-      peers: () => this.#peers(),
-      send: (peerId, { bytes, count, length }) =>
-        pool.to(peerId)?.send(verbs.publish, [count], bytes, 0, length) ?? false,
-      requestAck: (peerId, callback) => this.#requestDeliveryAck(peerId, callback),
-      toEdges: (frame) => this.#sendToEdges(frame),
-      wake: deps.wake,
+    this.relay = new PubsubRelay({
+      ...deps,
+      isEdge: settings.isEdge,
+      monitors: node.monitors,
+      self: pool.context.identity,
+      accessOf: (peerId) => this.#accessOf(peerId),
+      mayMonitor: (peerId) => pool.isTrusted(peerId) || node.users.may(requests.userOf(peerId), 'monitor'),
+      // A subscriber may react to a message by reading a cached key.
+      onDelivered: (peerId) => routing.replyCache.onDataFrom(peerId),
+      onLeaseAcquired: () => routing.parking.releaseWhere((slot) => roles.isServed(slot)),
+      report: (...args) => node.log.report(...args),
     })
+    const applyBacklogSize = (): void => {
+      this.relay.streams.backlog.limits.sizeBytes = config.number('pubsub-backlog-size')
+    }
+    applyBacklogSize()
+    config.onChange('pubsub-backlog-size', applyBacklogSize)
     this.channel = new MeshChannel({
       cluster: settings.cluster,
       selfId: settings.id,
@@ -83,39 +78,22 @@ export class MeshPubsub {
       nameOf: (id) => (id === settings.id ? settings.name : peerStatuses.get(id)?.nodeMeta.name || id),
       clock: deps.clock,
     })
-    deps.handlers.bind('publish', (from, { body, bytes, end, fields, start }) => {
-      const count = fields[0]
-      if (from.peer.edgeUser === undefined) return this.#onMessages(from.peer.id, count, bytes, start, end)
-      const allowed = this.#filterAllowed(from.peer.id, body, true)
-      this.#onMessages(from.peer.id, count, allowed, 0, allowed.length)
-    })
-    deps.handlers.bind('edge-publish', (from, arrival) => {
-      const { fields } = arrival
-      const [count] = fields
-      const body = this.#filterAllowed(from.peer.id, arrival.body, true)
-      if (from.peer.isEdge)
-        this.#relayToEdges(countsOf(count, new ByteReader(body, 0, body.length)), body, from.peer.id)
-      else this.#onMessages(from.peer.id, count, body, 0, body.length)
-    })
-    deps.handlers.bind('delivered', (from, { correlation }) => {
-      this.#whenDelivered(() => from.reply(correlation, []))
-    })
-  }
-
-  #onMessages(peerId: string, count: number, bytes: Buffer, start: number, end: number): void {
-    const mayHaveDelivered = this.relay.onMessages(count, bytes, start, end)
-    // A subscriber may react to a message by reading a cached key.
-    if (mayHaveDelivered) this.#deps.routing.replyCache.onDataFrom(peerId)
   }
 
   onLinkUp(link: Link): void {
-    for (const position of this.#deps.log.positions) link.send(verbs.publish, [0], startFrameOf(position))
+    this.relay.onLinkUp(link.peer)
+    this.onMembers()
   }
 
   /** Called when the peers have changed. Without peers, publishing needs no relay and is as cheap as on a standalone node. */
   onMembers(): void {
-    const isAlone = this.#deps.peerStatuses.all().next().done === true && this.#deps.edgeLinks.count === 0
-    this.#deps.node.relay = isAlone ? null : this.relay
+    const { clock, node, peerStatuses, settings } = this.#deps
+    const { streams } = this.relay
+    const isAlone = !settings.isEdge && streams.count === 0 && peerStatuses.all().next().done === true
+    node.relay = isAlone ? null : this.relay
+    if (!node.channels.hasUnrelayedMessages) return
+    node.channels.hasUnrelayedMessages = false
+    streams.backlog.recordGap(clock.monotonicMs())
   }
 
   /** Called at the end of each event loop iteration, after the batches were sent. */
@@ -125,67 +103,21 @@ export class MeshPubsub {
   }
 
   onTick(nowMs: number): void {
+    this.relay.setLeaving(this.#deps.members.decommission.state === 'gone')
     this.relay.onTick(nowMs)
+    this.onMembers()
     this.channel.onTick(nowMs)
   }
 
-  /**
-   * In single-primary mode the primary publishes on behalf of all nodes' clients, so it also propagates backpressure
-   * from the nodes it relays to.
-   */
-  #whenDelivered(done: () => void): void {
-    const { node, roles, settings } = this.#deps
-    const isPublisher = roles.isSinglePrimary && roles.primaryId(0) === settings.id
-    node.channels.slow.whenCaughtUp(() => (isPublisher ? this.relay.queues.whenWritable(done) : done()))
-  }
-
-  /** Edge nodes have no links to each other, so a data node relays their messages. */
-  #sendToEdges(frame: MessageFrame): void {
-    const { bytes, count, length } = frame
-    const { edge, edgeLinks, pool } = this.#deps
-    const relayId = edge?.relayId
-    if (relayId !== undefined) pool.send(relayId, verbs.edgePublish, [count], bytes, 0, length)
-    else if (edgeLinks.count > 0) this.#relayToEdges(frame, bytes.subarray(0, length), '')
-  }
-
-  #relayToEdges(counts: MessageCounts, body: Buffer, fromId: string): void {
-    const bodyFor = (id: string): Buffer => this.#filterAllowed(id, body, false)
-    this.#deps.edgeLinks.publish([counts.count], bodyFor, fromId, (isAccepted) =>
-      this.relay.onSent(counts, isAccepted),
-    )
-  }
-
-  /**
-   * Filters messages to those that a restricted edge node's ACL user may publish or receive. Only data nodes may
-   * originate keyspace events, MONITOR lines and log positions.
-   */
-  #filterAllowed(peerId: string, body: Buffer, isFromPeer: boolean): Buffer {
+  /** A node with an edge key gets only the messages that its ACL user may receive. */
+  #accessOf(peerId: string): ((message: Message) => boolean) | undefined {
     const { node, pool, requests } = this.#deps
-    if (pool.isTrusted(peerId)) return body
+    if (pool.isTrusted(peerId)) return undefined
     const user = requests.userOf(peerId)
     const may = (command: string): boolean => node.users.may(user, command)
-    return filterMessages(body, (kind, channel) => {
-      if (kind === 'position') return !isFromPeer
-      if (kind === 'line') return !isFromPeer && may('monitor')
-      if (!mayAccessChannel(user, channel, false)) return false
-      if (isFromPeer) return kind !== 'event' && may(kind === 'shard' ? 'spublish' : 'publish')
-      return kind === 'shard' ? may('ssubscribe') : may('subscribe') || may('psubscribe')
-    })
-  }
-
-  *#peers(): Iterable<string> {
-    for (const { id, isAlive } of this.#deps.peerStatuses.all()) if (isAlive) yield id
-  }
-
-  /**
-   * Asks the peer to reply once its subscribers have received all earlier messages. Relies on frames being processed in
-   * order. The result is 'heard' (delivered), 'later' (link overloaded, retry) or 'gone' (peer unreachable).
-   */
-  #requestDeliveryAck(peerId: string, callback: (result: DeliveryStatus) => void): void {
-    this.#deps.pool.request(peerId, verbs.delivered, [], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
-      if (outcome.kind === 'reply') callback('heard')
-      else callback(outcome.reason === 'overload' ? 'later' : 'gone')
-    })
+    return ({ channel, kind }) =>
+      mayAccessChannel(user, channel, false) &&
+      (kind === 'shard' ? may('ssubscribe') : may('subscribe') || may('psubscribe'))
   }
 }
 

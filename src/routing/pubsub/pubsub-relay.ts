@@ -1,37 +1,58 @@
 /**
- * Relays pub/sub messages to subscribers on other nodes. All messages from one event loop iteration are sent in one
- * frame to each linked node. That node delivers them to its own subscribers without relaying them further, so there are
- * no duplicates. Frames stay in order, and so do each publisher's messages.
+ * Relays pub/sub messages to subscribers on other nodes. The data node that runs a PUBLISH is its *relay*: the primary in
+ * single-primary mode, and otherwise the publisher's node. Edge nodes forward the command to the primary of slot 0.
  *
- *   frame    u32 shard message count | { [u32 tag] | u32 | channel | u32 | message }*
+ * PROBLEM. A Redis subscriber gets every message, or loses its connection, and applications rely on that to know when to reload
+ * their state. Here the messages cross a second link, which can fail without the subscriber noticing. So can the relay itself,
+ * along with messages that it has acknowledged and not yet sent.
  *
- * A tag precedes shard channel messages, keyspace events and MONITOR lines. Delivery is at most once: messages for an
- * unresponsive node with a full link are counted as dropped. Responsive nodes apply backpressure to publishers
- * (message-queues.ts).
+ * RULES.
+ *   1. Each node tells the data nodes what its clients subscribe to (subscriber-counts.ts). A relay sends it only those messages,
+ *      in one numbered frame per event loop iteration.
+ *   2. The relay keeps all frames for a while (message-backlog.ts). After a link failure, the receiver resends its subscriptions
+ *      and resumes the stream after its last frame. It does the same if a SUBSCRIBE has returned before the relay has confirmed
+ *      it. If the backlog does not reach back far enough, the relay reports a gap.
+ *   3. A relay acknowledges a PUBLISH only under a lease, which it renews with a majority of witnesses (relay-lease.ts). A node
+ *      that cannot reach a peer can therefore ask them whether it may be missing messages (relay-watcher.ts).
+ *   4. There is a gap if such a relay is dead, or stays away for MESSAGE_GAP_MS, or if the witnesses cannot be asked for that
+ *      long. A relay that shuts down ends its streams first, and so leaves no gap.
+ *   5. On a gap, the receiver disconnects its subscribers (message-inbox.ts).
+ *   6. The frames of a new primary wait for those of its predecessors (term-order.ts).
+ *   7. Messages in the log need no lease, because the next primary sends them again (replication/host/writes/pending-messages.ts).
+ *      The log does not reach back far, however, so a relay also takes the lease while any subscriber's node is overdue.
  *
- * Messages from the log may arrive twice (replication/host/writes/pending-messages.ts). Their frames begin with a position,
- * which has the form of a message: its channel is the shard ID, and its payload is f64 index | u32 number of the frame in that entry.
+ * EXAMPLE. The edge node E has a subscriber, and loses its links after frame 7 of the primary A. A relays frame 8, and hands over
+ * to B, which relays a frame in the next term. E reaches B first, holds that frame, and learns from the witnesses that A has a
+ * lease. It reaches A, resumes after frame 7, and delivers frame 8 and then B's. Had A crashed, E would have disconnected its
+ * subscriber. Had the third node crashed, which has no lease, nobody would have noticed.
  */
 
 import type { Args } from '../../../resp/index.ts'
-import type { StableWrites } from '../../replication/ownership/context.ts'
-import { setBounded } from '../../scheduling/bounded-map.ts'
 import type { MessageRelay } from '../../session/channels.ts'
-import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
-import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
-import { type MessageCounts, MessageFrame, type MessageQueuePorts, MessageQueues } from './message-queues.ts'
-
-/** A log entry with messages. */
-export interface MessagePosition {
-  readonly shardId: string
-  readonly index: number
-}
+import { ByteWriter } from '../../store/byte-writer.ts'
+import type { PeerIdentity } from '../../transport/link-ports.ts'
+import { DOWN } from '../forwarding/refusals.ts'
+import {
+  FRAME_BYTES,
+  type FramePosition,
+  type MessagePosition,
+  messageBytesOf,
+  readMessages,
+  writeEvent,
+  writeMessage,
+} from './message-codec.ts'
+import { MessageInbox, type MessageInboxDeps } from './message-inbox.ts'
+import { MonitorRelay, type MonitorRelayDeps } from './monitor-relay.ts'
+import { OutboundStreams, type OutboundStreamsDeps } from './outbound-streams.ts'
+import { RelayLease } from './relay-lease.ts'
+import { RelayWitnesses, type RelayWitnessesDeps } from './relay-witnesses.ts'
+import type { SubscriberCounts } from './subscriber-counts.ts'
 
 /** Delays messages until the log is committed. */
 export interface MessageLog {
-  /** For each shard that this node serves, the last entry whose messages were released. */
-  readonly positions: readonly MessagePosition[]
+  /** Whether some messages wait for a commit. */
+  readonly hasPending: boolean
   /** Gets encoded messages that are due, and their position if they are in the log. */
   onReady: (messages: Buffer, position: MessagePosition | undefined) => void
   /** Whether the open batch can take a message of this size. */
@@ -42,300 +63,204 @@ export interface MessageLog {
   discardRequest(): void
 }
 
-export interface RelayPorts extends MessageQueuePorts {
-  /** Other nodes that are alive, reachable or not. */
-  peers(): Iterable<string>
-  /** Sends the frame to edge nodes as well, without flow control. */
-  toEdges(frame: MessageFrame): void
-  readonly leases: StableWrites
-  readonly log?: MessageLog | undefined
-  wake(): void
-}
+export type PubsubRelayDeps = Omit<OutboundStreamsDeps, 'counts'> &
+  Omit<MessageInboxDeps, 'counts' | 'ownTerm' | 'witnesses'> &
+  Omit<RelayWitnessesDeps, 'streamTo'> &
+  Omit<MonitorRelayDeps, 'counts' | 'edgeBytesMax'> & {
+    readonly counts: SubscriberCounts
+    readonly isEdge: boolean
+    readonly log: MessageLog
+    /** Resumes the requests that have waited for the lease. */
+    onLeaseAcquired(): void
+  }
 
-/** Frame size limit. Messages from one event loop iteration that exceed it are split across several frames. */
-export const FRAME_BYTES = 256 * 1024
-const HEADER_BYTES = 4
-const LENGTHS_BYTES = 8
-/** Tags. No channel is this long, so they cannot be mistaken for a length. */
-const [POSITION, SHARD, EVENT, LINE] = [0xfffffffc, 0xfffffffd, 0xfffffffe, 0xffffffff]
-const TAG_BYTES = 4
-const POSITION_BYTES = 12
-/** In a position: all frames of the entry. */
-const LAST_PART = 0xffffffff
-/** Positions are kept for this many shards, most of which would be retired. */
-const SHARDS_MAX = 4096
-
-type Listeners = Pick<NodeState, 'channels' | 'monitors'>
+const TOO_MANY_MESSAGES = 'ERR a script or transaction cannot publish more than 64 MB: split it'
 
 export class PubsubRelay implements MessageRelay {
-  /** Message counts. A message counts once for each peer. */
-  readonly counters = { sent: 0, shardSent: 0, received: 0, shardReceived: 0, dropped: 0 }
-  readonly queues: MessageQueues
-  readonly #node: Listeners
-  readonly #ports: RelayPorts
-  readonly #messages = new Outbox()
-  readonly #lines = new Outbox()
-  /** By shard, the last frame of logged messages that this node has delivered. The least recent shard comes first. */
-  readonly #delivered = new Map<string, { readonly index: number; readonly part: number }>()
+  readonly inbox: MessageInbox
+  readonly monitorLines: MonitorRelay
+  readonly streams: OutboundStreams
+  readonly witnesses: RelayWitnesses
+  readonly #deps: PubsubRelayDeps
+  readonly #lease: RelayLease
+  /** The messages of the next frame. */
+  readonly #open = new ByteWriter()
+  /** Whether this node's own subscribers have yet to get them. */
+  #isOpenDeferred = false
+  /** It follows the shard only between frames, so that messages which were released late keep the term of their publisher. */
+  #term = 0
+  #isLeaving = false
 
-  constructor(node: Listeners, ports: RelayPorts) {
-    this.#node = node
-    this.#ports = ports
-    this.queues = new MessageQueues(ports, (frame, isAccepted) => this.onSent(frame, isAccepted))
-    if (ports.log !== undefined)
-      ports.log.onReady = (messages, position) => this.#broadcast(messages, position)
+  constructor(deps: PubsubRelayDeps) {
+    this.#deps = deps
+    const { clock, counts, handlers, log, node } = deps
+    const streams = (this.streams = new OutboundStreams({ ...deps, term: () => this.#term }))
+    const witnesses = (this.witnesses = new RelayWitnesses({
+      ...deps,
+      streamTo: (peer) => this.#streamTo(peer),
+    }))
+    const ownTerm = (): number => (deps.isEdge ? Number.POSITIVE_INFINITY : this.#updateTerm())
+    const inbox = (this.inbox = new MessageInbox({ ...deps, ownTerm, witnesses }))
+    this.monitorLines = new MonitorRelay({ ...deps, edgeBytesMax: () => streams.windowBytes(true) })
+    this.#lease = new RelayLease(clock, witnesses, deps.onLeaseAcquired)
+    log.onReady = (messages, position) => this.#onReleased(messages, position)
+    counts.listener = {
+      onLocalChange: () => inbox.onSubscriptionsChanged(),
+      onUnconfirmed: (peerId) => inbox.streams.restart(peerId),
+      onRemoteChange: (peerId, isReplacing) => {
+        streams.onSubscriptionsChanged(peerId, isReplacing)
+        if (isReplacing) this.#updateUnknownSubscribers()
+      },
+    }
+    handlers.bind('delivered', (from, { correlation }) => {
+      const epoch = inbox.streams.epochOf(from.peer.id)
+      const reply = (): void => from.reply(correlation, [epoch])
+      node.channels.slow.whenCaughtUp(() =>
+        this.#relaysFor(from.peer) ? streams.whenWritable(reply) : reply(),
+      )
+    })
   }
 
-  hasRoomInLog(args: Args): boolean {
-    return this.#ports.log?.hasRoomFor(bytesOf(args)) !== false
+  /** Must precede the link's subscriber counts. */
+  onLinkUp(peer: PeerIdentity): void {
+    this.streams.onLinkUp(peer)
+    if (peer.isEdge) return
+    this.inbox.streams.onLinkUp(peer)
+    this.witnesses.onLinkUp(peer)
   }
 
-  tryDefer(session: Session, args: Args, isShard: boolean, isLogged: boolean): boolean {
-    const out = this.#ports.log?.writerFor(isLogged, bytesOf(args) + (isShard ? TAG_BYTES : 0))
-    if (!out) return false
-    if (isShard) out.u32(SHARD)
-    writeMessage(out, args)
-    this.queues.onPublished(session, bytesOf(args))
-    return true
+  onLinkDown(peerId: string): void {
+    this.streams.onLinkDown(peerId)
+    this.inbox.streams.onLinkDown(peerId)
+    this.#updateUnknownSubscribers()
   }
 
-  discardDeferred(): void {
-    this.#ports.log?.discardRequest()
-  }
-
-  publish(session: Session, args: Args): void {
-    writeMessage(this.#add(this.#messages, bytesOf(args)), args)
-    this.queues.onPublished(session, bytesOf(args))
-  }
-
-  onForwarded(session: Session, args: Args, primaryId: string): void {
-    this.queues.onForwarded(session, bytesOf(args), primaryId)
-  }
-
-  publishToShard(session: Session, args: Args): void {
-    const out = this.#add(this.#messages, bytesOf(args))
-    this.#messages.shardCount++
-    out.u32(SHARD)
-    writeMessage(out, args)
-    this.queues.onPublished(session, bytesOf(args))
-  }
-
-  publishEvent(channel: string, message: Uint8Array, start: number, end: number): void {
-    const out = this.#add(this.#messages, LENGTHS_BYTES + channel.length + end - start)
-    out.u32(EVENT)
-    out.sizedText(channel)
-    out.sized(message, start, end)
-  }
-
-  show(line: string): void {
-    const out = this.#add(this.#lines, LENGTHS_BYTES + line.length)
-    out.u32(LINE)
-    out.sizedText('')
-    out.sizedText(line)
+  /** A node that is leaving refuses to publish, and ends its streams. */
+  setLeaving(isLeaving: boolean): void {
+    this.#isLeaving = isLeaving
+    this.flush()
+    this.streams.setFinished(isLeaving && !this.#deps.log.hasPending)
   }
 
   onTick(nowMs: number): void {
-    this.queues.onTick(nowMs, this.#ports.peers())
-  }
-
-  /** Called before forwarded requests are sent, so that monitors see a script before its commands. */
-  flushLines(): void {
-    if (this.#lines.count > 0) this.#send(this.#lines)
+    this.streams.onTick(nowMs)
+    this.inbox.onTick(nowMs)
+    this.#updateUnknownSubscribers()
+    if (this.streams.isOverdue(nowMs)) this.#lease.use(nowMs)
   }
 
   /** Called at the end of each event loop iteration. */
   flush(): void {
-    this.flushLines()
-    if (this.#messages.count > 0) this.#send(this.#messages)
+    const open = this.#open
+    if (open.length === 0) return
+    const messages = open.copy()
+    open.clear()
+    this.#relay(messages, undefined, this.#isOpenDeferred)
   }
 
-  /**
-   * Delivers another node's frame, and returns whether a subscriber may have received a message. If the frame is
-   * malformed, the messages before the error are delivered.
-   */
-  onMessages(count: number, bytes: Buffer, start: number, end: number): boolean {
-    const input = new ByteReader(bytes, start, end)
-    const { shardCount } = countsOf(count, input)
-    this.counters.received += count - shardCount
-    this.counters.shardReceived += shardCount
-    return this.#deliver(input)
+  // MessageRelay implementation.
+
+  tryAcquireLease(): boolean {
+    return !this.#isLeaving && this.#lease.use(this.#deps.clock.monotonicMs())
   }
 
-  /** `input` is at the first message or position of a frame. */
-  #deliver(input: ByteReader): boolean {
-    const { channels, monitors } = this.#node
-    const { bytes } = input
-    if (this.#isDuplicate(input)) return false
-    if (!channels.hasListeners && channels.shardChannelCount === 0 && monitors.count === 0) return false
-    let hasMessage = false
-    while (!input.isAtEnd) {
-      const tag = input.u32()
-      if (input.isBroken || tag === POSITION) break
-      if (tag < POSITION) input.position -= TAG_BYTES
-      const channel = readChannel(input)
-      input.sized()
-      if (input.isBroken) break
-      hasMessage ||= tag !== LINE
-      if (tag === SHARD) channels.publishToShard(channel, bytes, input.start, input.stop)
-      else if (tag === EVENT) channels.publishRemoteEvent(channel, bytes, input.start, input.stop)
-      else if (tag === LINE) monitors.showRemote(bytes.toString('latin1', input.start, input.stop))
-      else channels.publish(channel, bytes, input.start, input.stop)
-    }
-    return hasMessage
+  get witnessSlot(): number | undefined {
+    return this.#isLeaving || this.#deps.isEdge ? undefined : this.witnesses.slot
   }
 
-  /** Reads the frame's position, if it has one. A position without messages matters only to a node that has none of that shard. */
-  #isDuplicate(input: ByteReader): boolean {
-    const { bytes, end, position } = input
-    if (end - position < TAG_BYTES || bytes.readUInt32LE(position) !== POSITION) return false
-    input.skip(TAG_BYTES)
-    const shardId = readChannel(input)
-    const [length, index, part] = [input.u32(), input.f64(), input.u32()]
-    if (input.isBroken || length !== POSITION_BYTES || !Number.isSafeInteger(index)) return true
-    const last = this.#delivered.get(shardId)
-    if (last !== undefined && (input.isAtEnd || (index - last.index || part - last.part) <= 0)) return true
-    setBounded(this.#delivered, shardId, { index, part }, SHARDS_MAX)
-    return false
+  /** A script or transaction cannot wait for the lease, so it is enough that the lease is about to be granted. */
+  refusalOf(args: Args, isLogged: boolean): string | undefined {
+    if (isLogged && !this.#deps.log.hasRoomFor(messageBytesOf(args))) return TOO_MANY_MESSAGES
+    const mayPublish = this.#lease.isHeld && !this.#isLeaving
+    return mayPublish || this.witnessSlot !== undefined ? undefined : DOWN
   }
 
-  /** Delivers deferred messages on all nodes. Every primary divides an entry into the same frames. */
-  #broadcast(messages: Buffer, position: MessagePosition | undefined): void {
-    const outbox = this.#messages
-    const { out } = outbox
-    let part = 0
-    const begin = (): void => {
-      out.u32(0)
-      if (position !== undefined) writePosition(out, position, messages.length === 0 ? LAST_PART : part++)
-    }
-    const finish = (): void => {
-      this.#deliver(new ByteReader(out.bytes, HEADER_BYTES, out.length))
-      this.#send(outbox)
-    }
+  publish(session: Session, args: Args, isShard: boolean, isLogged: boolean): boolean {
+    const { log, self } = this.#deps
+    const bytes = messageBytesOf(args)
+    const term = this.#updateTerm()
+    const pending = log.writerFor(isLogged, bytes)
+    if (!isLogged || pending === null) this.tryAcquireLease()
+    const isDeferred = pending !== null || this.inbox.mustHold(self.id, term) || this.#hasDeferred
+    writeMessage(pending ?? this.#writerFor(bytes, isDeferred), args, isShard)
+    this.streams.onPublished(session, bytes)
+    return isDeferred
+  }
+
+  publishEvent(channel: string, message: Uint8Array, start: number, end: number): void {
+    this.#updateTerm()
+    this.tryAcquireLease()
+    writeEvent(this.#writerFor(channel.length + end - start, false), channel, message, start, end)
+  }
+
+  discardDeferred(): void {
+    this.#deps.log.discardRequest()
+  }
+
+  onForwarded(session: Session, args: Args, primaryId: string): void {
+    this.streams.onForwarded(session, messageBytesOf(args), primaryId)
+  }
+
+  show(line: string): void {
+    this.monitorLines.add(line)
+  }
+
+  get #hasDeferred(): boolean {
+    return this.#isOpenDeferred && this.#open.length > 0
+  }
+
+  /** If so, the peer's publishers must also feel the backpressure from the nodes that this one relays to. */
+  #relaysFor({ isEdge }: PeerIdentity): boolean {
+    const { roles, self } = this.#deps
+    return (roles.isSinglePrimary || isEdge) && roles.primaryId(0) === self.id
+  }
+
+  #streamTo(peer: PeerIdentity | undefined): readonly [epoch: number, sentTerm: number] {
+    const term = this.#updateTerm()
+    if (peer === undefined) return [0, term]
+    const stream = this.streams.of(peer)
+    return [stream?.epoch ?? 0, stream?.sentTerm ?? 0]
+  }
+
+  #updateTerm(): number {
+    const term = this.#deps.term()
+    if (term !== this.#term) this.flush()
+    return (this.#term = term)
+  }
+
+  /** Keyspace events are generated only for channels with subscribers. */
+  #updateUnknownSubscribers(): void {
+    this.#deps.node.channels.remote.hasUnreachable = this.streams.hasUnknownSubscribers
+  }
+
+  /** Returns the writer for a message of roughly this size, after closing the open frame if the message does not belong in it. */
+  #writerFor(bytes: number, isDeferred: boolean): ByteWriter {
+    const open = this.#open
+    if (open.length + bytes > FRAME_BYTES || isDeferred !== this.#isOpenDeferred) this.flush()
+    if (open.length === 0) this.#deps.wake()
+    this.#isOpenDeferred = isDeferred
+    return open
+  }
+
+  /** Every primary divides an entry into the same frames. */
+  #onReleased(bytes: Buffer, position: MessagePosition | undefined): void {
     this.flush()
-    begin()
-    for (const { encoded, kind } of messagesIn(messages)) {
-      if (outbox.count > 0 && out.length + encoded.length > FRAME_BYTES) {
-        finish()
-        begin()
-      }
-      outbox.count++
-      if (kind === 'shard') outbox.shardCount++
-      out.raw(encoded, 0, encoded.length)
+    if (position !== undefined) this.#updateTerm()
+    let [start, part] = [0, 0]
+    const relayUpTo = (end: number): void => {
+      this.#relay(Buffer.from(bytes.subarray(start, end)), position && { ...position, part: part++ }, true)
+      start = end
     }
-    finish()
-    this.#ports.wake()
+    if (bytes.length > FRAME_BYTES)
+      for (const message of readMessages(bytes))
+        if (message.start > start && message.end - start > FRAME_BYTES) relayUpTo(message.start)
+    relayUpTo(bytes.length)
+    this.#deps.wake()
   }
 
-  /** A frame was given to the link of one node, or dropped. */
-  onSent({ count, shardCount }: MessageCounts, isAccepted: boolean): void {
-    if (!isAccepted) this.counters.dropped += count
-    else {
-      this.counters.sent += count - shardCount
-      this.counters.shardSent += shardCount
-    }
+  #relay(messages: Buffer, position: FramePosition | undefined, isDeferred: boolean): void {
+    const frame = { term: this.#term, messages, position }
+    this.streams.append(frame)
+    if (isDeferred) this.inbox.accept(this.#deps.self.id, frame)
   }
-
-  /** Returns the writer for a message of roughly this size, first sending the current frame if it would overflow. */
-  #add(outbox: Outbox, bytes: number): ByteWriter {
-    if (outbox.count > 0 && outbox.out.length + bytes > FRAME_BYTES) this.#send(outbox)
-    if (outbox.count++ > 0) return outbox.out
-    outbox.out.u32(0)
-    this.#ports.wake()
-    return outbox.out
-  }
-
-  #send(outbox: Outbox): void {
-    const { count, out, shardCount } = outbox
-    out.bytes.writeUInt32LE(shardCount, 0)
-    const frame = new MessageFrame(count, out.bytes, out.length, shardCount)
-    outbox.count = outbox.shardCount = 0
-    const { leases } = this.#ports
-    // As for local subscribers, messages wait until all replicas with read leases have the preceding writes
-    // (held-messages.ts).
-    if (outbox === this.#messages && leases.isHolding) {
-      frame.keep()
-      leases.whenStable(() => this.#offer(frame))
-    } else this.#offer(frame)
-    out.clear()
-  }
-
-  #offer(frame: MessageFrame): void {
-    this.queues.offer(this.#ports.peers(), frame)
-    this.#ports.toEdges(frame)
-  }
-}
-
-/** The messages of the next frame. */
-class Outbox {
-  readonly out = new ByteWriter()
-  count = 0
-  shardCount = 0
-}
-
-/** Reads the header of a frame with `count` messages. */
-export function countsOf(count: number, input: ByteReader): MessageCounts {
-  return { count, shardCount: Math.min(count, input.u32()) }
-}
-
-/** The frame that tells a node where its deliveries from the log start. */
-export function startFrameOf(position: MessagePosition): Buffer {
-  const out = new ByteWriter()
-  out.u32(0)
-  writePosition(out, position, LAST_PART)
-  return out.copy()
-}
-
-function writePosition(out: ByteWriter, { index, shardId }: MessagePosition, part: number): void {
-  out.u32(POSITION)
-  out.sizedText(shardId)
-  out.u32(POSITION_BYTES)
-  out.f64(index)
-  out.u32(part)
-}
-
-/** In the order of their tags. */
-const TAGGED_KINDS = ['position', 'shard', 'event', 'line'] as const
-type MessageKind = 'message' | (typeof TAGGED_KINDS)[number]
-
-/** Stops at malformed input. */
-function* messagesIn(bytes: Buffer): Generator<{ kind: MessageKind; channel: string; encoded: Buffer }> {
-  const input = new ByteReader(bytes, 0, bytes.length)
-  while (!input.isAtEnd) {
-    const start = input.position
-    const tag = input.u32()
-    if (tag < POSITION) input.position = start
-    const channel = readChannel(input)
-    input.sized()
-    if (input.isBroken) return
-    yield {
-      kind: TAGGED_KINDS[tag - POSITION] ?? 'message',
-      channel,
-      encoded: bytes.subarray(start, input.position),
-    }
-  }
-}
-
-/** Returns a copy of the frame with only the messages that match `predicate`. */
-export function filterMessages(
-  frame: Buffer,
-  predicate: (kind: MessageKind, channel: string) => boolean,
-): Buffer {
-  const kept = [frame.subarray(0, HEADER_BYTES)]
-  for (const { channel, encoded, kind } of messagesIn(frame.subarray(HEADER_BYTES)))
-    if (predicate(kind, channel)) kept.push(encoded)
-  return Buffer.concat(kept)
-}
-
-function bytesOf(args: Args): number {
-  return LENGTHS_BYTES + args.ends[1]! - args.starts[1]! + args.ends[2]! - args.starts[2]!
-}
-
-function writeMessage(out: ByteWriter, args: Args): void {
-  out.sized(args.bytes, args.starts[1]!, args.ends[1]!)
-  out.sized(args.bytes, args.starts[2]!, args.ends[2]!)
-}
-
-function readChannel(input: ByteReader): string {
-  input.sized()
-  return input.bytes.toString('latin1', input.start, input.stop)
 }

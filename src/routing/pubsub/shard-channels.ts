@@ -1,6 +1,6 @@
 /**
  * Routing rules for shard channels. Clients subscribe on the node they are connected to, regardless of which node owns
- * the channel's slot, because messages reach subscribers on every node. Only when redirects are enabled are clients
+ * the channel's slot, because messages reach subscribers on any node. Only when redirects are enabled are clients
  * sent to the slot's primary, as in Redis.
  */
 

@@ -1,7 +1,7 @@
 /**
  * Sends each node's subscriber count per channel or pattern, and its monitor count, to every linked node. PUBLISH and
- * PUBSUB can then report mesh-wide counts without a query, and keyspace events and MONITOR lines are relayed only while
- * there are listeners.
+ * PUBSUB can then report mesh-wide counts without a query, and messages and MONITOR lines are sent only to the nodes
+ * that have listeners.
  *
  *   frame   { u32 length | key | u32 count }*       a key is a one-letter kind followed by the name
  *
@@ -9,16 +9,18 @@
  * After a new link or a lost frame, all counts are resent. Edge nodes have no links to each other, so each picks one
  * data node that adds the other edge nodes' counts to its own.
  */
+import { matchesGlob } from '../../config/glob.ts'
 import type { PeerPort } from '../../replication/peer-port.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { Kind, Session } from '../../session/session.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import type { CallbackOf } from '../../transport/link-ports.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import { BriefWaits } from './brief-waits.ts'
-import { FRAME_BYTES } from './pubsub-relay.ts'
+import { FRAME_BYTES, type Message } from './message-codec.ts'
 
 export interface SubscriberCountsDeps {
   readonly node: NodeState
@@ -26,16 +28,32 @@ export interface SubscriberCountsDeps {
   readonly handlers: Verbs
   /** These timers must also fire during a long-running script. */
   readonly after: Clock['after']
-  /** On an edge node, returns the data node that relays its messages to other edge nodes. */
+  monotonicMs(): number
+  /** The longest round trip to a data node. */
+  roundTripMs(): number
+  /** On an edge node, returns the data node that passes on the counts of the other edge nodes. */
   relayId(): string | undefined
   wake(): void
 }
+
+export interface SubscriptionListener {
+  onLocalChange(): void
+  /** The peer may be selecting messages by other subscriptions than those that this node's clients have been promised. */
+  onUnconfirmed(peerId: string): void
+  /** `isReplacing` means that the peer has begun to send all its counts again. */
+  onRemoteChange(peerId: string, isReplacing: boolean): void
+}
+
+/** Gets the peer's monotonic time, or undefined if the counts could not be sent. */
+type SyncCallback = (peerMs: number | undefined) => void
 
 class LinkedNode {
   readonly id: string
   readonly isEdge: boolean
   /** The counts that the peer has reported, by key. */
   readonly counts = new Map<string, number>()
+  /** The patterns among them. */
+  readonly patterns = new Set<string>()
   /** Some reported counts were dropped because of the memory limit. */
   isPartial = false
   /** The peer is an edge node that gets the other edge nodes' counts from this node. */
@@ -52,7 +70,7 @@ class LinkedNode {
   hasFailed = false
   inFlightFrames = 0
   /** Called once the peer has received all changes so far, or sending has failed. */
-  waiting: ((peerId: string) => void)[] = []
+  waiting: SyncCallback[] = []
 
   constructor(id: string, isEdge: boolean) {
     this.id = id
@@ -65,7 +83,7 @@ const MONITORS = 'm'
 /** Memory overhead per count, excluding its name. */
 const COUNT_BYTES = 128
 const IN_FLIGHT_FRAMES_MAX = 16
-/** How long SUBSCRIBE waits for an unresponsive node. */
+/** How long SUBSCRIBE waits for an unresponsive node, in addition to a round trip. */
 const WAIT_MS = 500
 /** A shorter deadline would let these frames open the circuit breaker for the requests of clients. */
 const DEADLINE_MS = 5000
@@ -75,6 +93,7 @@ export class SubscriberCounts {
   /** Memory used by all peers' counts, and the number of counts dropped because of the limit. */
   bytes = 0
   refusedCount = 0
+  listener: SubscriptionListener | undefined
   readonly #deps: SubscriberCountsDeps
   readonly #waits: BriefWaits
   readonly #linked = new Map<string, LinkedNode>()
@@ -89,13 +108,17 @@ export class SubscriberCounts {
     this.#deps = deps
     this.#waits = new BriefWaits(deps.after)
     const { channels, monitors } = deps.node
-    channels.onChange = (kind, name) => this.#onChange(kind[0] + name)
+    channels.onChange = (kind, name) => {
+      this.#onChange(kind[0] + name)
+      this.listener?.onLocalChange()
+    }
     monitors.onChange = () => this.#onChange(MONITORS)
     deps.handlers.bind('subscribers', (from, { body, correlation, fields }) => {
       const peer = this.#linked.get(from.peer.id)
       const isApplied = peer !== undefined && this.#applyFrame(peer, fields, body)
-      if (isApplied) from.reply(correlation, [])
-      else from.fail(correlation, 'the counts are malformed, or their link has closed')
+      if (!isApplied) return from.fail(correlation, 'the counts are malformed, or their link has closed')
+      from.reply(correlation, [Math.floor(deps.monotonicMs())])
+      this.listener?.onRemoteChange(from.peer.id, fields[0])
     })
   }
 
@@ -111,7 +134,45 @@ export class SubscriberCounts {
     if (peer === undefined) return
     this.#linked.delete(peerId)
     this.#forgetCounts(peer)
-    this.#release(peer, peer.waiting.splice(0))
+    release(peer.waiting.splice(0), undefined)
+  }
+
+  hasSubscribers(peerId: string): boolean {
+    const peer = this.#linked.get(peerId)
+    return peer !== undefined && (peer.isPartial || peer.counts.size > Number(peer.counts.has(MONITORS)))
+  }
+
+  /** Whether the peer may have a subscriber for the message. */
+  wants(peerId: string, { channel, kind }: Message): boolean {
+    const { counts, isPartial, patterns } = this.#linked.get(peerId)!
+    if (isPartial || counts.has((kind === 'shard' ? 's' : 'c') + channel)) return true
+    if (kind === 'shard' || patterns.size === 0) return false
+    const bytes = Buffer.from(channel, 'latin1')
+    for (const pattern of patterns) {
+      const { name } = this.#deps.node.channels.remote.byName.pattern.get(pattern)!
+      if (matchesGlob(name, 0, name.length, bytes, 0, bytes.length, false)) return true
+    }
+    return false
+  }
+
+  *monitoringPeers(): Iterable<string> {
+    for (const { counts, id } of this.#linked.values()) if (counts.has(MONITORS)) yield id
+  }
+
+  /** Whether the peer is an edge node that reaches the other edge nodes through this one. */
+  relaysFor(peerId: string): boolean {
+    return this.#linked.get(peerId)?.wantsEdges === true
+  }
+
+  /** Calls `done` once the linked peer has all changes so far. After a failure, all counts are sent again. */
+  whenSynced(peerId: string, done: SyncCallback): void {
+    this.#linked.get(peerId)!.waiting.push(done)
+    this.#wake()
+  }
+
+  /** For a change whose reply cannot wait. */
+  skipWait(): void {
+    for (const id of this.#linked.keys()) this.listener?.onUnconfirmed(id)
   }
 
   /**
@@ -161,16 +222,20 @@ export class SubscriberCounts {
   #beginWait(): void {
     const held = this.#held
     this.#held = []
-    const peers = [...this.#linked.values()].filter(({ hasFailed, isEdge }) => !isEdge && !hasFailed)
-    const ids = peers.map(({ id }) => id)
-    const onSynced = this.#waits.begin(ids, WAIT_MS, () => {
+    const dataNodes = [...this.#linked.values()].filter(({ isEdge }) => !isEdge)
+    const awaited = dataNodes.filter(({ hasFailed }) => !hasFailed)
+    const unconfirmed = new Set(dataNodes.map(({ id }) => id))
+    const ids = awaited.map(({ id }) => id)
+    const onEnded = this.#waits.begin(ids, WAIT_MS + this.#deps.roundTripMs(), () => {
+      for (const id of unconfirmed) this.listener?.onUnconfirmed(id)
       for (const [{ connection }, placeholder] of held) connection.fillReply(placeholder, NOTHING)
     })
-    for (const peer of peers) peer.waiting.push(onSynced)
-  }
-
-  #release({ id }: LinkedNode, waiting: LinkedNode['waiting']): void {
-    for (const onSynced of waiting) onSynced(id)
+    for (const { id, waiting } of awaited) {
+      waiting.push((peerMs) => {
+        if (peerMs !== undefined) unconfirmed.delete(id)
+        onEnded(id)
+      })
+    }
   }
 
   #resync(peer: LinkedNode): void {
@@ -182,6 +247,7 @@ export class SubscriberCounts {
       for (const name of channels.namesOf(kind)) peer.changed.add(letter + name)
     }
     if (peer.wantsEdges) for (const key of this.#edgeTotals.keys()) peer.changed.add(key)
+    this.listener?.onUnconfirmed(peer.id)
     this.#wake()
   }
 
@@ -204,13 +270,13 @@ export class SubscriberCounts {
     const fields = [peer.isFullSync, requestsResync, peer.isRelay] as const
     peer.isFullSync = peer.requestsResync = false
     peer.inFlightFrames++
-    const onOutcome = ({ kind }: { readonly kind: string }): void => {
+    const onOutcome: CallbackOf<typeof verbs.subscribers> = (outcome) => {
       if (peer.inFlightFrames-- === IN_FLIGHT_FRAMES_MAX) this.#wake()
-      this.#release(peer, waiting)
-      if (kind === 'reply') return
+      // An earlier frame may have failed.
+      if (outcome.kind === 'reply') return release(waiting, peer.hasFailed ? undefined : outcome.fields[0])
       peer.hasFailed = true
       peer.requestsResync ||= requestsResync
-      this.#release(peer, peer.waiting.splice(0))
+      release([...waiting, ...peer.waiting.splice(0)], undefined)
     }
     this.#deps.peers.request(
       peer.id,
@@ -272,6 +338,7 @@ export class SubscriberCounts {
     if (before === 0) this.bytes += bytes
     if (count === 0) this.bytes -= bytes
     setCount(peer.counts, key, count)
+    if (KINDS[key[0]!] === 'pattern') peer.patterns[count === 0 ? 'delete' : 'add'](key.slice(1))
     if (key === MONITORS) monitors.remoteCount += count - before
     else channels.remote.add(KINDS[key[0]!]!, key.slice(1), count - before)
     if (!peer.isEdge) return
@@ -279,6 +346,10 @@ export class SubscriberCounts {
     for (const other of this.#linked.values()) if (other.wantsEdges && other !== peer) other.changed.add(key)
     this.#wake()
   }
+}
+
+function release(waiting: readonly SyncCallback[], peerMs: number | undefined): void {
+  for (const done of waiting) done(peerMs)
 }
 
 function setCount(counts: Map<string, number>, key: string, count: number): void {

@@ -19,7 +19,7 @@ import type { CommandSpec } from '../../commands/command-spec.ts'
 import { finishForwardedTracking } from '../../commands/connection/client-tracking.ts'
 import { isSimpleCommand } from '../../commands/resend-budget.ts'
 import { recycleTransaction } from '../../commands/transactions/transactions.ts'
-import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
+import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { refuse, type Session } from '../../session/session.ts'
 import type { QueuedCommand, Transaction } from '../../session/transaction.ts'
@@ -91,7 +91,10 @@ export class Transactions {
     // Such a command runs only where all slots have one primary, so any slot leads to it.
     if (queued.allNodesCommand !== undefined || (queued.hasUndeclaredKeys && isSinglePrimary(roles)))
       queued.addSlot(0)
-    if (queued.followsWrites && roles.isSinglePrimary && roles.roles[0] === ELSEWHERE) queued.addSlot(0)
+    if (queued.followsWrites && roles.isSinglePrimary && roles.roles[0] !== SERVING) queued.addSlot(0)
+    // An edge node cannot publish.
+    if (this.#deps.isEdge && slots.length === 0 && (queued.followsWrites || queued.hasUndeclaredKeys))
+      queued.addSlot(0)
     const refusal = remote.checkCrossSlot(session, slots, () => [
       ...node.watches.keysOf(session).map(([, key]) => key),
       ...watched.map(({ key }) => key),

@@ -37,6 +37,8 @@ export class ExpiryCycle {
   timeLimitReached = 0
   /** Moving average of the percentage of keys with a TTL that a cycle removes (INFO expired_stale_perc). */
   stalePercent = 0
+  /** Whether a slot that is due must wait for a later cycle. */
+  isPostponed: (slot: number) => boolean = () => false
   readonly #space: Keyspace
   readonly #monotonicUs: () => number
   readonly #target: ExpiryTarget
@@ -93,6 +95,7 @@ export class ExpiryCycle {
   /** Returns false if the time ran out before this cycle was done with the current slot. */
   #visitSlot({ index }: ExpiryBounds): boolean {
     const slot = this.#slot
+    if (this.isPostponed(slot)) return true
     const expired = this.#expired
     const untilMs = this.#space.expiryTimeIn(slot)
     while (index.boundOf(slot) <= untilMs) {

@@ -1,10 +1,36 @@
 /** Verbs that carry client requests between nodes: forwarding, blocking commands, pub/sub and flushes. */
-import { isCount, isFlag, isId, isName, isU32 } from '../../../gossip/index.ts'
+import {
+  type FieldCheck,
+  isCount,
+  isFlag,
+  isId,
+  isListOf,
+  isName,
+  isOneOf,
+  isTupleOf,
+  isU32,
+} from '../../../gossip/index.ts'
 import { bodyBytesMax, longBodyBytesMax } from '../frame.ts'
 import { empty, isText, long, notice, tuple } from '../verb-spec.ts'
 import { contexts, isFingerprint, values } from './shapes.ts'
 
 const isIdOrEmpty = (value: unknown): value is string => value === '' || isId(value)
+
+/** What a witness knows of a node that relays pub/sub messages. */
+export type RelayRecord = readonly [
+  id: string,
+  generation: number,
+  renewalAgeMs: number,
+  isDead: boolean,
+  deadForMs: number,
+]
+
+/** So many records fit in the header of a frame. */
+export const RELAYS_MAX = 512
+const areRelayRecords = isListOf(
+  isTupleOf(isId, isCount, isCount, isFlag, isCount),
+  RELAYS_MAX,
+) as FieldCheck<readonly RelayRecord[]>
 
 export const routingVerbs = {
   /**
@@ -153,16 +179,58 @@ export const routingVerbs = {
     isForEdgeKeys: true,
     kind: 'request',
   },
-  /** Pub/sub messages for the receiver's subscribers. */
+  /**
+   * A frame of pub/sub messages for the receiver's subscribers (pubsub-relay.ts). `gap` says that some are missing, and `end` that
+   * no more will come. The last three fields are the position of logged messages; the shard ID is empty for others.
+   */
   publish: {
+    ...long,
     number: 23,
     name: 'publish',
-    isForEdgeKeys: true,
-    fields: tuple<[count: number]>(isU32),
-    bodyBytesMax: longBodyBytesMax,
-    reply: undefined,
+    fields: tuple<
+      [
+        signal: 'more' | 'gap' | 'end',
+        epoch: number,
+        sequence: number,
+        term: number,
+        shardId: string,
+        index: number,
+        part: number,
+      ]
+    >(isOneOf('more', 'gap', 'end'), isCount, isCount, isCount, isText(16), isCount, isU32),
   },
-  /** The receiver replies once all earlier messages have been delivered to its subscribers. */
+  /** Asks a relay to send its messages in a new epoch, starting with those that the sender may have missed. Times are the relay's. */
+  resumeMessages: {
+    number: 24,
+    name: 'resume-messages',
+    isForEdgeKeys: true,
+    fields: tuple<[epoch: number, receivedSequence: number, interruptedMs: number, listeningSinceMs: number]>(
+      isCount,
+      isCount,
+      isCount,
+      isCount,
+    ),
+    bodyBytesMax: 0,
+    reply: empty,
+  },
+  /** Asks which nodes relay messages, and with `isRenewal` adds the sender to them (relay-witnesses.ts). */
+  relayStatus: {
+    ...notice,
+    number: 25,
+    name: 'relay-status',
+    isForEdgeKeys: true,
+    fields: tuple<[isRenewal: boolean]>(isFlag),
+    reply: {
+      ...empty,
+      fields: tuple<[epoch: number, term: number, uptimeMs: number, relays: readonly RelayRecord[]]>(
+        isCount,
+        isCount,
+        isCount,
+        areRelayRecords,
+      ),
+    },
+  },
+  /** The receiver replies once all earlier messages have been delivered, with the epoch whose frames it has accepted. */
   delivered: {
     number: 40,
     name: 'delivered',
@@ -170,11 +238,11 @@ export const routingVerbs = {
     isPausable: true,
     fields: [],
     bodyBytesMax: 0,
-    reply: empty,
+    reply: { ...empty, fields: tuple<[epoch: number]>(isCount) },
   },
   /**
    * The sender's subscriber counts (subscriber-counts.ts). Fields: whether they replace all earlier counts, whether the
-   * receiver should send all of its own, and whether it should include its edge nodes.
+   * receiver should send all of its own, and whether it should include its edge nodes. Reply: the receiver's monotonic time.
    */
   subscribers: {
     ...long,
@@ -183,7 +251,7 @@ export const routingVerbs = {
     isForEdgeKeys: true,
     kind: 'control',
     fields: tuple<[isFullSync: boolean, requestsResync: boolean, isRelay: boolean]>(isFlag, isFlag, isFlag),
-    reply: empty,
+    reply: { ...empty, fields: tuple<[nowMs: number]>(isCount) },
   },
   /**
    * A command about clients or the slow log (mesh-wide/observers.ts). Fields: whether to use RESP3, whether to include edge
@@ -281,11 +349,11 @@ export const routingVerbs = {
     name: 'refused-script',
     fields: tuple<[scriptId: string, durationMs: number]>(isName(40), isU32),
   },
-  /** Pub/sub messages for edge nodes, which a data node only relays. */
-  edgePublish: {
+  /** MONITOR lines for the receiver's monitors (monitor-relay.ts). */
+  monitorLines: {
     ...long,
     number: 92,
-    name: 'edge-publish',
+    name: 'monitor-lines',
     isForEdgeKeys: true,
     fields: tuple<[count: number]>(isU32),
   },

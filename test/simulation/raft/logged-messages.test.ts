@@ -19,6 +19,11 @@ function subscribe(scene: Scene, number: number): () => string {
   return () => client.replies.map((reply) => /"news", "(.)/.exec(reply)![1]).join('')
 }
 
+function takeRelayLease(scene: Scene): void {
+  scene.call(scene.primary, 'PUBLISH unheard x')
+  scene.runFor(20)
+}
+
 function cut(scene: Scene, from: number, ...numbers: number[]): void {
   const { addresses, world } = scene.mesh
   for (const number of numbers) world.cut(addresses[from]!, addresses[number]!)
@@ -30,6 +35,7 @@ test('the successor delivers a committed message to the nodes that have missed i
   const inboxes = [replica, other, standby!].map((number) => subscribe(scene, number))
   const client = scene.connect(standby!)
   client.call(publishing('a'))
+  scene.runFor(20)
   cut(scene, primary, standby!)
   client.send(publishing('b'))
   scene.runFor(20)
@@ -140,6 +146,7 @@ test('a plain message waits behind an uncommitted one only until the primary has
   const { primary } = scene
   const inbox = subscribe(scene, primary)
   const [client, publisher] = [scene.connect(primary), scene.connect(primary)]
+  takeRelayLease(scene)
   scene.mesh.isolate(scene.mesh.addresses[primary]!, true)
   client.send(publishing('a'))
   scene.runFor(10)
@@ -147,9 +154,28 @@ test('a plain message waits behind an uncommitted one only until the primary has
   scene.runFor(10)
   assert.equal(inbox(), '')
   scene.runFor(3000)
-  publisher.call('PUBLISH news c')
-  scene.runFor(10)
-  assert.equal(inbox(), 'bc')
+  assert.equal(inbox(), 'b')
+})
+
+test('a plain message that joins an entry is not acknowledged if that entry is rolled back', () => {
+  const scene = new Scene()
+  const { primary } = scene
+  const inbox = subscribe(scene, primary)
+  const [client, publisher] = [scene.connect(primary), scene.connect(primary)]
+  takeRelayLease(scene)
+  scene.mesh.isolate(scene.mesh.addresses[primary]!, true)
+  // Both requests are read in the same event loop iteration.
+  scene.mesh.world.pause(scene.mesh.addresses[primary]!)
+  client.send(publishing('a'))
+  scene.runFor(2)
+  publisher.send('PUBLISH news b')
+  scene.runFor(2)
+  scene.mesh.world.resume(scene.mesh.addresses[primary]!)
+  scene.runFor(1200)
+  scene.mesh.isolate(scene.mesh.addresses[primary]!, false)
+  scene.assertHealed()
+  assert.equal(inbox(), '')
+  assert.match(publisher.take(), /^-TRYAGAIN/)
 })
 
 test('too many plain messages do not wait behind an uncommitted one', () => {
@@ -157,6 +183,7 @@ test('too many plain messages do not wait behind an uncommitted one', () => {
   const [primary, replica, other] = scene.roles
   const inbox = subscribe(scene, primary)
   const [client, publisher] = [scene.connect(primary), scene.connect(primary)]
+  takeRelayLease(scene)
   for (const number of [replica, other]) scene.mesh.world.pause(scene.mesh.addresses[number]!)
   client.send(publishing('a'))
   scene.runFor(10)

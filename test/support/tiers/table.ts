@@ -347,6 +347,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/forget-after.test.ts',
       'test/simulation/interrupted-failovers.test.ts',
       'test/simulation/isolation.test.ts',
+      'test/simulation/pubsub/',
       'test/simulation/raft/',
       'test/simulation/disk-majority.test.ts',
       'test/simulation/liveness.test.ts',

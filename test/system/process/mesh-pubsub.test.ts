@@ -197,7 +197,7 @@ async function messagesAreCounted(mesh: MeshProcesses): Promise<void> {
   for (const member of mesh.members) {
     const client = await member.connect()
     const stats = parseStats(await client.call('MESH', 'INFO'))
-    assert.equal(stats.get('mesh_messages_dropped'), '0')
+    assert.equal(stats.get('mesh_subscribers_disconnected'), '0')
     for (const name of ['mesh_messages_sent', 'mesh_messages_received']) {
       assert.ok(Number(stats.get(name)) >= MESSAGES, name)
     }

@@ -111,9 +111,13 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
   ],
   'undelivered-pop-bytes': ['simulation/single-primary', 'elements are restored only up to a byte limit'],
   'link-output-bytes': ['unit/transport/link', 'output for a peer that does not read is limited'],
-  'message-bytes-per-peer': [
-    'unit/routing/message-queues',
-    'the queue for one node is limited, and further messages are dropped',
+  'message-backlog-bytes': [
+    'simulation/pubsub/traffic',
+    'each of many publishers may exceed the window by one message, within the limit of the backlog',
+  ],
+  'held-message-bytes': [
+    'simulation/pubsub/outages',
+    'the messages that wait for those of a previous primary are limited',
   ],
   'remote-subscriptions-bytes': [
     'simulation/observers',

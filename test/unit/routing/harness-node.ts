@@ -124,8 +124,13 @@ export class HarnessNode {
       watchTokens: watchHistory,
       soon: (run) => harness.deliver(run),
     })
-    this.relay = this.#makeRelay()
-    this.counts = new SubscriberCounts({ ...context, after: clock.after, relayId: () => undefined })
+    this.counts = new SubscriberCounts({
+      ...context,
+      ...clock,
+      roundTripMs: () => 0,
+      relayId: () => undefined,
+    })
+    this.relay = this.#makeRelay(context)
     core.attach()
     events.updateRouting()
     node.eviction.remote = this.eviction
@@ -199,6 +204,7 @@ export class HarnessNode {
   onLinkUp(peerId: string): void {
     const link = this.pool.to(peerId)!
     this.routing.replyCache.onLinkUp(peerId)
+    this.relay.onLinkUp(link.peer)
     this.core.onLinkUp(link)
     this.counts.onLinkUp(peerId, false)
     this.core.onMembers()
@@ -210,6 +216,7 @@ export class HarnessNode {
   onLinkDown(peerId: string): void {
     this.pool.disconnect(peerId)
     this.roles.onTopologyChange(this.#harness.nowMs)
+    this.relay.onLinkDown(peerId)
     this.core.onLinkDown(peerId)
     this.core.leases.onLinkDown(peerId)
     this.core.held.end(peerId)
@@ -244,6 +251,7 @@ export class HarnessNode {
   tick(): void {
     this.routing.onTick(this.#harness.nowMs)
     this.core.onTick(this.#harness.nowMs, 1)
+    this.relay.onTick(this.#harness.nowMs)
     this.flush()
   }
 
@@ -346,24 +354,23 @@ export class HarnessNode {
     return Object.assign(Object.create(this), Object.fromEntries(absent), { eventLog, members })
   }
 
-  #makeRelay(): PubsubRelay {
-    const harness = this.#harness
-    return new PubsubRelay(this.node.state, {
-      leases: this.core.leases,
-      log: this.core.batches.messages,
-      toEdges: () => {},
-      requestAck: (peer, callback) => {
-        if (!this.dropsFramesTo.has(peer)) harness.deliver(() => callback('heard'))
-      },
-      peers: () => [...harness.alive].filter((peer) => peer !== this.id),
-      send: (peer, { bytes: body, count, length }) => {
-        if (this.dropsFramesTo.has(peer)) return false
-        const copy = Buffer.from(body.subarray(0, length))
-        if (count > 0) harness.messageFrames++
-        harness.deliver(() => harness.node(peer).relay.onMessages(count, copy, 0, length))
-        return true
-      },
-      wake: this.wake,
+  #makeRelay(context: MeshContext): PubsubRelay {
+    const { core, counts, pool, roles, routing } = this
+    return new PubsubRelay({
+      ...context,
+      counts,
+      pool,
+      leases: core.leases,
+      log: core.batches.messages,
+      monitors: context.node.monitors,
+      self: pool.context.identity,
+      term: () => core.host.shards.at(0)?.descriptor.configuration.term ?? 0,
+      accessOf: () => undefined,
+      mayMonitor: () => true,
+      nameOf: String,
+      onDelivered() {},
+      onLeaseAcquired: () => routing.parking.releaseWhere((slot) => roles.isServed(slot)),
+      report() {},
     })
   }
 }

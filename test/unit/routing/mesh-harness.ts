@@ -102,6 +102,7 @@ export class MeshHarness implements MessageNetwork {
   }
 
   transmit(from: string, to: string, verb: VerbSpec | 'ping' | undefined, arrive: () => void): void {
+    if (verb === verbs.publish) this.messageFrames++
     // `HarnessNode` filters the messages of the shards before they are encoded.
     const isExempt = verb === undefined || verb === verbs.shard
     if (isExempt || !this.node(from).dropsFramesTo.has(to)) this.deliver(arrive)

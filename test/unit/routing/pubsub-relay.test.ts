@@ -3,17 +3,20 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
-import { FRAME_BYTES, PubsubRelay } from '../../../src/routing/pubsub/pubsub-relay.ts'
-import { Channels } from '../../../src/session/channels.ts'
-import { createInternalSession } from '../../../src/session/internal-session.ts'
-import { Monitors } from '../../../src/session/monitors.ts'
-import { NO_LEASES } from '../../support/no-leases.ts'
+import { FRAME_BYTES, readMessages } from '../../../src/routing/pubsub/message-codec.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'shard')) as [string, string, string]
 
 function bulks(kind: string, ...args: string[]): string {
   return `*${args.length + 1}\r\n${[kind, ...args].map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
+}
+
+/** The first node holds the lease already, so that its first message does not wait for it. */
+function leasedHarness(count: number): MeshHarness {
+  const harness = new MeshHarness(count)
+  harness.nodes[0]!.client().request('PUBLISH unheard x')
+  return harness
 }
 
 test('a message reaches subscribers and patterns at every node once, and PUBLISH counts them all', () => {
@@ -30,24 +33,24 @@ test('a message reaches subscribers and patterns at every node once, and PUBLISH
   }
 })
 
-test('messages from one event loop iteration are sent in one frame per peer, in order', () => {
-  const harness = new MeshHarness(3)
+test('messages from one event loop iteration are sent in one frame, and only where they have subscribers', () => {
+  const harness = leasedHarness(3)
   const listener = harness.nodes[2]!.client()
   listener.request('SUBSCRIBE a b')
   const publisher = harness.nodes[0]!.client()
   publisher.request('PUBLISH a 1', 'PUBLISH b 2', 'PUBLISH a 3', 'PUBLISH c 4')
   harness.settle()
-  assert.equal(harness.messageFrames, 2)
+  assert.equal(harness.messageFrames, 1)
   assert.equal(
     listener.read(),
     bulks('message', 'a', '1') + bulks('message', 'b', '2') + bulks('message', 'a', '3'),
   )
-  assert.equal(harness.nodes[2]!.relay.counters.received, 4)
-  assert.equal(harness.nodes[0]!.relay.counters.sent, 8)
+  assert.equal(harness.nodes[2]!.relay.inbox.counters.received, 3)
+  assert.equal(harness.nodes[0]!.relay.streams.counters.sent, 3)
 })
 
 test('channels and messages can contain any bytes', () => {
-  const harness = new MeshHarness(2)
+  const harness = leasedHarness(2)
   const [here, there] = [harness.nodes[0]!.client(), harness.nodes[1]!.client()]
   const odd = Buffer.from([0, 255, 13, 10, 128])
   there.session.writer.reset(false)
@@ -82,12 +85,12 @@ test('clients can subscribe to a shard channel at any node, and SPUBLISH at any 
 })
 
 test('replies of SPUBLISH keep their order, and its messages are sent in one frame', () => {
-  const harness = new MeshHarness(3)
+  const harness = leasedHarness(3)
   harness.nodes[1]!.client().request(`SSUBSCRIBE ${A} ${B}`)
   const publisher = harness.nodes[0]!.client()
   const replies = publisher.request(`SPUBLISH ${A} 1`, 'PING', `SPUBLISH ${C} 2`, `SPUBLISH ${B} 3`, 'PING')
   assert.equal(replies, ':1\r\n+PONG\r\n:0\r\n:1\r\n+PONG\r\n')
-  assert.equal(harness.messageFrames, 2)
+  assert.equal(harness.messageFrames, 1)
 })
 
 test('a client can subscribe to shard channels of several slots, and unsubscribe from each', () => {
@@ -125,7 +128,7 @@ test("with redirects on, SSUBSCRIBE replies -MOVED with the primary of the chann
 })
 
 test('shard channels work immediately, even while their slots are recovering', () => {
-  const harness = new MeshHarness(2)
+  const harness = new MeshHarness(3)
   harness.isRecoveryHeld = true
   harness.kill(1)
   const client = harness.nodes[0]!.client()
@@ -147,16 +150,12 @@ test('PUBLISH in a transaction reaches every node, and returns the number of all
   }
 })
 
-test('SPUBLISH does not wait for an unresponsive node, and possibly lost messages are counted', () => {
+test('SPUBLISH does not wait for an unresponsive node', () => {
   const harness = new MeshHarness(3)
   const listeners = harness.nodes.map((node) => node.client())
   for (const listener of listeners) listener.request(`SSUBSCRIBE ${A}`)
   harness.nodes[0]!.dropsFramesTo.add('node-2')
   assert.equal(harness.nodes[0]!.client().request(`SPUBLISH ${A} x`), ':3\r\n')
-  assert.equal(harness.nodes[0]!.relay.counters.dropped, 1)
-  harness.nodes[0]!.client().request('PUBLISH c x', 'PUBLISH c y')
-  harness.settle()
-  assert.equal(harness.nodes[0]!.relay.counters.dropped, 3)
 })
 
 test('PUBLISH works with CLIENT REPLY OFF', () => {
@@ -172,66 +171,24 @@ test('a node without peers does not encode messages', () => {
   const harness = new MeshHarness(1)
   harness.nodes[0]!.client().request('PUBLISH c x', 'SPUBLISH c x')
   assert.equal(harness.messageFrames, 0)
-  assert.deepEqual(harness.nodes[0]!.relay.counters, {
-    sent: 0,
-    shardSent: 0,
-    received: 0,
-    shardReceived: 0,
-    dropped: 0,
-  })
+  assert.equal(harness.nodes[0]!.relay.streams.backlog.bytes, 0)
 })
-
-function relayInto(sizes: number[]): PubsubRelay {
-  return new PubsubRelay(
-    { channels: new Channels(), monitors: new Monitors() },
-    {
-      peers: () => ['other'],
-      send: (_peer, { count, length }) => sizes.push(count, length) > 0,
-      requestAck() {},
-      wake() {},
-      leases: NO_LEASES,
-      toEdges: () => {},
-    },
-  )
-}
 
 test('a large burst of messages is sent in several frames', () => {
-  const sizes: number[] = []
-  const relay = relayInto(sizes)
-  const session = createInternalSession()
-  const message = Buffer.alloc(FRAME_BYTES / 4)
-  for (let i = 0; i < 10; i++) relay.publish(session, Args.from('PUBLISH', 'c', message))
-  for (let i = 0; i < 5; i++) relay.publishToShard(session, Args.from('SPUBLISH', 'c', message))
-  assert.deepEqual(
-    sizes.filter((_, i) => i % 2 === 0),
-    [3, 3, 3, 3],
-  )
-  relay.flush()
-  assert.deepEqual(
-    sizes.filter((_, i) => i % 2 === 0),
-    [3, 3, 3, 3, 3],
-  )
-  assert.ok(sizes.every((size) => size <= FRAME_BYTES))
+  const harness = leasedHarness(2)
+  const listener = harness.nodes[1]!.client()
+  listener.request('SUBSCRIBE c')
+  const message = 'x'.repeat(FRAME_BYTES / 4)
+  harness.nodes[0]!.client().request(...Array<string>(15).fill(`PUBLISH c ${message}`))
+  harness.settle()
+  assert.equal(harness.messageFrames, 5)
+  assert.equal(listener.read(), bulks('message', 'c', message).repeat(15))
 })
 
-test('a malformed frame delivers the messages that precede the corruption', () => {
-  const channels = new Channels()
-  const reported: string[] = []
-  channels.publish = (channel) => reported.push(channel)
-  Object.defineProperty(channels, 'hasListeners', { value: true })
-  const hearing = new PubsubRelay(
-    { channels, monitors: new Monitors() },
-    {
-      peers: () => [],
-      send: () => true,
-      requestAck() {},
-      wake() {},
-      leases: NO_LEASES,
-      toEdges: () => {},
-    },
-  )
-  const sound = Buffer.from([0, 0, 0, 0, 1, 0, 0, 0, 97, 1, 0, 0, 0, 120])
+test('a malformed frame yields the messages that precede the corruption', () => {
+  const sound = Buffer.from([1, 0, 0, 0, 97, 1, 0, 0, 0, 120])
   const broken = Buffer.concat([sound, Buffer.from([200, 0, 0, 0, 98])])
-  hearing.onMessages(2, broken, 0, broken.length)
-  assert.deepEqual(reported, ['a'])
+  assert.deepEqual(readMessages(broken), [
+    { kind: 'message', channel: 'a', start: 0, payloadStart: 9, end: 10 },
+  ])
 })

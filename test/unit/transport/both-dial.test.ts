@@ -34,7 +34,7 @@ class Side {
     this.peerId = peerId
     node.pool.context.fencingGeneration = FENCING_GENERATION
     node.pool.context.fencingTokenSerial++
-    node.verbs.bind('publish', (_from, { fields }) => this.got.push(fields[0] as number))
+    node.verbs.bind('monitor-lines', (_from, { fields }) => this.got.push(fields[0] as number))
     node.verbs.bind('forward', (from, { correlation, body }) => {
       const text = Buffer.from(body)
       clock.after(0, () => from.reply(correlation, [0, 0], text))
@@ -43,7 +43,7 @@ class Side {
 
   say(): void {
     const { pool } = this.node
-    assert.ok(pool.send(this.peerId, verbs.publish, [this.sentCount]))
+    assert.ok(pool.send(this.peerId, verbs.monitorLines, [this.sentCount]))
     const text = `${this.sentCount++}`
     pool.request(
       this.peerId,

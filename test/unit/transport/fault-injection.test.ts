@@ -20,12 +20,12 @@ function worldOfThree() {
   const nodes = { a, b: b as typeof a, c: c as typeof a }
   const got: Record<string, number[]> = { a: [], b: [], c: [] }
   for (const node of [nodes.a, nodes.b, nodes.c])
-    node.verbs.bind('publish', (_from, { fields }) => got[node.id]!.push(fields[0] as number))
+    node.verbs.bind('monitor-lines', (_from, { fields }) => got[node.id]!.push(fields[0] as number))
   world.connectAll()
   for (const id of ['b', 'c']) nodes.a.pool.to(id)
   world.run(10)
   let count = 0
-  const say = (from: typeof a, to: string) => from.pool.send(to, verbs.publish, [count++], body)
+  const say = (from: typeof a, to: string) => from.pool.send(to, verbs.monitorLines, [count++], body)
   return { world, ...nodes, got, say }
 }
 

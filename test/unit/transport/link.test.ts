@@ -36,10 +36,10 @@ function pairOf(linkLimits: Partial<LinkLimits> = {}, isBeating = () => false) {
 test('one-way frames arrive in order with their bodies', () => {
   const { world, a, b } = pairOf()
   const got: string[] = []
-  b.verbs.bind('publish', (from, arrival) => {
+  b.verbs.bind('monitor-lines', (from, arrival) => {
     got.push(`${from.peer.id} ${arrival.fields[0]} ${arrival.body.toString()} ${arrival.correlation}`)
   })
-  for (let at = 0; at < 3; at++) assert.ok(a.pool.send('b', verbs.publish, [at], body, at))
+  for (let at = 0; at < 3; at++) assert.ok(a.pool.send('b', verbs.monitorLines, [at], body, at))
   assert.deepEqual(got, [], 'nothing leaves before the end of the turn')
   world.run(1)
   assert.deepEqual(got, ['a 0 hello 0', 'a 1 ello 0', 'a 2 llo 0'])
@@ -188,12 +188,12 @@ test('an oversized request is sent if earlier ones are within the limit, with a 
 
 test('output for a peer that does not read is limited', () => {
   const { world, a, b, outcomes, request } = pairOf({ outputBytesMax: 3000000 })
-  b.verbs.bind('publish', () => {})
+  b.verbs.bind('monitor-lines', () => {})
   a.faults.set('b:7000', { isCutOut: true })
   const chunk = Buffer.alloc(1000000)
   let sentCount = 0
   for (let turn = 0; turn < 10; turn++) {
-    if (a.pool.send('b', verbs.publish, [0], chunk)) sentCount++
+    if (a.pool.send('b', verbs.monitorLines, [0], chunk)) sentCount++
     world.run(1)
   }
   request('x')
@@ -280,10 +280,10 @@ test('after its own pause a node does not treat its peers as silent', () => {
 
 test('a handler that throws closes only its own link', () => {
   const { world, a, b } = pairOf()
-  b.verbs.bind('publish', () => {
+  b.verbs.bind('monitor-lines', () => {
     throw new Error('impossible')
   })
-  a.pool.send('b', verbs.publish, [0], body)
+  a.pool.send('b', verbs.monitorLines, [0], body)
   world.run(200)
   assert.equal((b.faultsSeen[0] as Error).message, 'impossible')
   assert.equal(b.pool.context.counters.faults, 1)
@@ -293,10 +293,10 @@ test('a handler that throws closes only its own link', () => {
 
 test('malformed frames of a known verb close the link and are counted', () => {
   const cases: [string, (unknownPeer: RawPeer) => void][] = [
-    ['wrong arity', (s) => s.send(verbs.publish.number, 0, [])],
-    ['wrong type', (s) => s.send(verbs.publish.number, 0, ['x'])],
+    ['wrong arity', (s) => s.send(verbs.monitorLines.number, 0, [])],
+    ['wrong type', (s) => s.send(verbs.monitorLines.number, 0, ['x'])],
     ['a request without a number', (s) => s.send(verbs.forward.number, 0, [1, 0, 0, 0])],
-    ['a statement with a number', (s) => s.send(verbs.publish.number, 5, [1])],
+    ['a statement with a number', (s) => s.send(verbs.monitorLines.number, 5, [1])],
     ['a body where none may be', (s) => s.send(verbs.ping.number, 5, [], body)],
     ['a second hello', (s) => s.send(verbs.hello.number, 0, s.helloFields())],
     ['a number that is in use', (s) => s.send(verbs.forward.number, 8, [1, 0, 0, 0], body, 2)],
@@ -307,7 +307,7 @@ test('malformed frames of a known verb close the link and are counted', () => {
   for (const [name, act] of cases) {
     const world = new TransportHarness()
     const node = world.node('a')
-    node.verbs.bind('publish', () => {})
+    node.verbs.bind('monitor-lines', () => {})
     node.verbs.bind('forward', () => {})
     const unknownPeer = new RawPeer(world, 'a')
     world.run(10)
@@ -335,7 +335,7 @@ test('garbage after the handshake only closes the link', () => {
   for (let seed = 1; seed <= 150; seed++) {
     const world = new TransportHarness(undefined, seed)
     const node = world.node('a')
-    for (const name of ['publish', 'shard', 'gossip'] as const) node.verbs.bind(name, () => {})
+    for (const name of ['monitor-lines', 'shard', 'gossip'] as const) node.verbs.bind(name, () => {})
     node.verbs.bind('forward', (from, { correlation }) => from.reply(correlation, [0, 0]))
     const unknownPeer = new RawPeer(world, 'a')
     world.run(5)

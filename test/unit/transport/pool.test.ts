@@ -182,10 +182,10 @@ test('a member that is also dialed by its address ends up with one link', () => 
     const a = world.node('a')
     const b = world.node('b')
     let gotCount = 0
-    b.verbs.bind('publish', () => gotCount++)
-    a.pool.sendToAddress('b:7000', verbs.publish, [1])
+    b.verbs.bind('monitor-lines', () => gotCount++)
+    a.pool.sendToAddress('b:7000', verbs.monitorLines, [1])
     a.pool.onMembers(bOnly)
-    a.pool.send('b', verbs.publish, [2])
+    a.pool.send('b', verbs.monitorLines, [2])
     b.pool.onMembers([{ id: 'a', address: 'a:7000' }])
     if (seed % 2 === 0) b.pool.to('a')
     world.run(200)

@@ -79,12 +79,12 @@ test('frames arrive once and in order while both ends return to the direct path'
     const { harness, node, open, via } = network('ab bc', undefined, seed)
     const received = { a: [] as number[], c: [] as number[] }
     for (const id of ['a', 'c'] as const)
-      node(id).verbs.bind('publish', (_from, { fields }) => void received[id].push(fields[0]))
+      node(id).verbs.bind('monitor-lines', (_from, { fields }) => void received[id].push(fields[0]))
     open.add('ac')
     const sent = Array.from({ length: 200 }, (_, number) => number)
     for (const number of sent) {
-      node('a').pool.send('c', verbs.publish, [number])
-      node('c').pool.send('a', verbs.publish, [number])
+      node('a').pool.send('c', verbs.monitorLines, [number])
+      node('c').pool.send('a', verbs.monitorLines, [number])
       harness.run(3)
     }
     harness.run(100)
@@ -98,12 +98,12 @@ test('if the relay dies during the return, a lost frame is always reported as a 
     const { harness, node, open, via } = network('ab bc', undefined, seed)
     const { events, verbs: handlers } = node('c')
     let [sentCount, expected, hasSilentGap] = [0, 0, false]
-    handlers.bind('publish', (_from, { fields }) => {
+    handlers.bind('monitor-lines', (_from, { fields }) => {
       hasSilentGap ||= fields[0] !== expected++ && !events.some((event) => event.startsWith('down a'))
     })
     const sendFor = (ms: number): void => {
       for (let left = ms; left > 0; left--) {
-        node('a').pool.send('c', verbs.publish, [sentCount++])
+        node('a').pool.send('c', verbs.monitorLines, [sentCount++])
         harness.run(1)
       }
     }
@@ -210,9 +210,9 @@ test('a receiver that does not read slows the sender down, and the relay buffers
   const { harness, node } = network('ab bc')
   const body = Buffer.alloc(256 * 1024)
   let receivedCount = 0
-  node('c').verbs.bind('edge-publish', () => void receivedCount++)
+  node('c').verbs.bind('monitor-lines', () => void receivedCount++)
   node('c').faults.set('b:7000', { isCutIn: true })
-  for (let count = 0; count < 64; count++) node('a').pool.send('c', verbs.edgePublish, [1], body)
+  for (let count = 0; count < 64; count++) node('a').pool.send('c', verbs.monitorLines, [1], body)
   harness.run(1000)
   assert.ok(node('b').pool.relays.counters.bytesCopied < 2 * 2 ** 20)
   assert.ok(node('a').pool.upLink('c')!.queuedBytes > 12 * 2 ** 20)

@@ -132,10 +132,10 @@ test('requests of every size get replies over TCP, with both sides dialing', asy
 test('many small frames arrive over TCP in order', async () => {
   await withPair(async (a, b) => {
     let nextNumber = 0
-    b.verbs.bind('publish', (_from, { fields }) => assert.equal(fields[0], nextNumber++))
+    b.verbs.bind('monitor-lines', (_from, { fields }) => assert.equal(fields[0], nextNumber++))
     a.pool.to('b')
     await until(() => a.pool.isUp('b'))
-    for (let at = 0; at < 20000; at++) a.pool.send('b', verbs.publish, [at])
+    for (let at = 0; at < 20000; at++) a.pool.send('b', verbs.monitorLines, [at])
     await until(() => nextNumber === 20000)
   })
 })

@@ -153,7 +153,7 @@ test('a TLS link reports output that has not reached the kernel, and flushes it 
   await a.dial(b.address)
   const link = a.pool.to('b')!
   const held = [1, 2].map(() => {
-    link.send(verbs.publish, [1])
+    link.send(verbs.monitorLines, [1])
     link.flush()
     return link.holdsOutput
   })

@@ -1,7 +1,7 @@
 /**
  * Passes each pub/sub message to the log of the right shard (pending-messages.ts).
  */
-import type { MessageLog, MessagePosition } from '../../../routing/pubsub/pubsub-relay.ts'
+import type { MessageLog } from '../../../routing/pubsub/pubsub-relay.ts'
 import type { ByteWriter } from '../../../store/byte-writer.ts'
 import type { OpenBatch } from './open-batch.ts'
 
@@ -16,7 +16,7 @@ export class LoggedMessages implements MessageLog {
   onReady: MessageLog['onReady'] = () => {}
   readonly #writer: BatchSource
   readonly #wake: () => void
-  /** The batch of the last logged message, which unlogged ones must not overtake. */
+  /** The batch behind whose messages the unlogged ones wait. It changes only when none does, which keeps them in order. */
   #last: OpenBatch | undefined
 
   constructor(writer: BatchSource, wake: () => void) {
@@ -24,8 +24,8 @@ export class LoggedMessages implements MessageLog {
     this.#wake = wake
   }
 
-  get positions(): MessagePosition[] {
-    return this.#writer.batches.flatMap(({ messages }) => messages.position ?? [])
+  get hasPending(): boolean {
+    return this.#writer.batches.some(({ messages }) => messages.hasPending)
   }
 
   hasRoomFor(bytes: number): boolean {
@@ -36,11 +36,11 @@ export class LoggedMessages implements MessageLog {
     const own = isLogged ? this.#writer.requestBatch : undefined
     const batch = own ?? this.#writer.soleBatch ?? this.#last
     const out = batch?.messages.writerFor(own !== undefined, bytes) ?? null
-    if (own?.messages.isPublishing) {
-      this.#last = own
-      this.#writer.touch(own)
-      this.#wake()
-    }
+    if (batch === undefined || out !== batch.messages.out) return out
+    // The message is part of an entry now, even an unlogged one, so its reply waits for the commit.
+    this.#writer.touch(batch)
+    this.#wake()
+    if (this.#last?.messages.hasPending !== true) this.#last = batch
     return out
   }
 

@@ -7,22 +7,23 @@
  *
  * RULES.
  *   1. At write levels QUORUM and ALL, such messages are part of the request's entry. A request that only publishes is a write.
- *   2. The primary sends them to all nodes after the commit and before the reply, with the position of the entry.
+ *   2. The primary sends them to the subscribers' nodes after the commit and before the reply, with the position of the entry.
  *   3. A new primary cannot know what its predecessor has sent, so it sends the messages of the latest entries again.
- *   4. A node delivers only messages whose position is beyond the last one that it has seen (routing/pubsub/pubsub-relay.ts).
- *      Before a primary sends any, it sends a position alone. That is where a node starts which has none yet, and whose
- *      subscribers must not get messages from before their time.
+ *   4. A node delivers only messages whose position is beyond the last one that it has seen (routing/pubsub/message-inbox.ts).
+ *      When its subscriptions change, the primary sends it the latest position alone, so that new subscribers get no messages
+ *      from before their time.
  *   5. Other messages need no commit. But they wait behind pending ones, so that each publisher's order is kept, unless the
- *      primary lacks a quorum or too many are waiting.
+ *      primary lacks a quorum or too many are waiting. One that follows a logged message in the open batch is logged too.
  *
  * EXAMPLE. A commits entries 7 and 8, which have messages, and is killed after it has sent those of 7 to C. B is elected, and sends
  * those of both. C drops the first and delivers the second.
  */
 
-import type { MessageLog, MessagePosition } from '../../../routing/pubsub/pubsub-relay.ts'
+import type { MessagePosition } from '../../../routing/pubsub/message-codec.ts'
+import type { MessageLog } from '../../../routing/pubsub/pubsub-relay.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { MeshContext } from '../../ownership/context.ts'
-import { mayWrite, SERVING, type ShardRole } from '../../ownership/slot-roles.ts'
+import { mayWrite, type ShardRole } from '../../ownership/slot-roles.ts'
 import type { Shard } from '../../raft/shard.ts'
 import { messagesOf } from '../store/batch-layout.ts'
 import { spanOf } from '../store/span.ts'
@@ -40,13 +41,12 @@ interface PendingEntry {
 
 /**
  * How far a new primary looks back beyond its commit index. Publishers are paused when a node lags by one megabyte
- * (routing/pubsub/message-queues.ts), so its predecessor cannot have owed more to any node that was responding.
+ * (routing/pubsub/outbound-streams.ts), so its predecessor cannot have owed more to any node that was responding.
  */
 const [RESENT_BYTES_MAX, RESENT_ENTRIES_MAX] = [4 * 2 ** 20, 16_384]
 /** The open batch cannot be sent while a script runs, however much that publishes. A single message may be larger. */
 const OPEN_BYTES_MAX = 64 * 2 ** 20
 const FOLLOWER_BYTES_MAX = 8 * 2 ** 20
-const NO_MESSAGES = Buffer.alloc(0)
 
 export class PendingMessages {
   /** The messages of the open batch. */
@@ -67,11 +67,8 @@ export class PendingMessages {
     this.#shard = shard
   }
 
-  get position(): MessagePosition | undefined {
-    if (this.#role.role !== SERVING) return undefined
-    // Never an uncommitted index, which a later primary may use for another entry.
-    const { commitIndex } = this.#shard.state.log
-    return this.#positionAt(Math.min(commitIndex, (this.#queue[0]?.index ?? Number.POSITIVE_INFINITY) - 1))
+  get hasPending(): boolean {
+    return this.#queue.length > 0 || this.out.length > 0
   }
 
   /** Whether the running request has logged a message. */
@@ -85,10 +82,7 @@ export class PendingMessages {
 
   writerFor(isLogged: boolean, bytes: number): ByteWriter | null {
     const { out } = this
-    if (isLogged && this.#mayAppend) {
-      if (this.#requestStart === -1) this.#requestStart = out.length
-      return out
-    }
+    if (isLogged && this.#mayAppend) return this.#joinOpenBatch()
     const last = this.#queue.at(-1)
     if (last === undefined && out.length === 0) return null
     if (this.#isStalled || this.#followerBytes + out.length + bytes > FOLLOWER_BYTES_MAX) {
@@ -96,9 +90,14 @@ export class PendingMessages {
       return null
     }
     // Later messages of the open batch must not overtake this one.
-    if (out.length > 0) return out
+    if (out.length > 0) return this.#joinOpenBatch()
     this.#followerBytes += bytes
     return (last!.followers ??= new ByteWriter())
+  }
+
+  #joinOpenBatch(): ByteWriter {
+    if (this.#requestStart === -1) this.#requestStart = this.out.length
+    return this.out
   }
 
   discardRequest(): void {
@@ -126,7 +125,7 @@ export class PendingMessages {
     this.#inheritedCommitIndex = this.#shard.state.log.commitIndex
   }
 
-  /** Rules 3 and 4. A primary that resumes after restoring damaged keys continues where it has stopped. */
+  /** Rule 3. A primary that resumes after restoring damaged keys continues where it has stopped. */
   beforeServing(): void {
     if (this.#inheritedCommitIndex === undefined) return
     const { descriptor, log } = this.#shard.state
@@ -145,7 +144,6 @@ export class PendingMessages {
     }
     this.#queue = found.reverse()
     this.#inheritedCommitIndex = undefined
-    this.#deps.onReady(NO_MESSAGES, this.#positionAt(log.commitIndex))
   }
 
   /** Call after every step of the core, before replies are released. */

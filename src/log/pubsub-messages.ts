@@ -1,0 +1,15 @@
+/** Log messages about pub/sub. */
+import { pluralize } from './operator-log.ts'
+
+/** Why messages may be missing. */
+export type GapCause = 'overflow' | 'failed' | 'unreachable' | 'unordered'
+
+export function subscribersDisconnected(count: number, cause: GapCause, node: string): string {
+  const reasons: Record<GapCause, string> = {
+    overflow: `${node} no longer has all the messages for this node. Raise pubsub-backlog-size there to bridge longer delays`,
+    failed: `${node} has failed, and may have had messages for this node`,
+    unreachable: `${node} is unreachable, and may have messages for this node`,
+    unordered: 'the messages of a new primary cannot wait any longer for those of its predecessor',
+  }
+  return `disconnected ${pluralize(count, 'subscriber')} that may have missed messages: ${reasons[cause]}`
+}
