@@ -184,6 +184,29 @@ export const CASES = {
     holds('members', 'NODES=3 FIRST_VOTERS=7 RESTARTS=2 CHANGES=2 TERMS=2 ENTRIES=3 SYNC LATCH'),
     holds('members', 'NODES=4 FIRST_VOTERS=7 RESTARTS=0 CHANGES=2 TERMS=2 ENTRIES=3 SYNC LATCH'),
   ],
+  'members-joint': [
+    holds('members', 'NODES=4 FIRST_VOTERS=7 RESTARTS=0 CHANGES=2 TERMS=2 ENTRIES=3 JOINT SYNC LATCH'),
+    holds('members', 'NODES=4 FIRST_VOTERS=7 RESTARTS=0 CHANGES=2 TERMS=3 ENTRIES=3 JOINT CANDIDATES=12'),
+    holds('members', 'NODES=4 FIRST_VOTERS=7 RESTARTS=2 CHANGES=2 TERMS=2 ENTRIES=2 JOINT RESTARTERS=10'),
+    mutant(
+      'members',
+      'NODES=4 FIRST_VOTERS=7 RESTARTS=0 CHANGES=2 TERMS=2 ENTRIES=3 JOINT',
+      'JOINT_OLD_ONLY',
+      'a joint quorum needs a majority of the new voters',
+    ),
+    mutant(
+      'members',
+      'NODES=4 FIRST_VOTERS=7 RESTARTS=0 CHANGES=2 TERMS=2 ENTRIES=3 JOINT',
+      'JOINT_NEW_ONLY',
+      'a joint quorum needs a majority of the old voters',
+    ),
+    mutant(
+      'members',
+      'NODES=4 FIRST_VOTERS=7 RESTARTS=0 CHANGES=2 TERMS=2 ENTRIES=3 JOINT',
+      'JOINT_ANY_CHANGE',
+      'a joint configuration ends with the removal of one of its two voters',
+    ),
+  ],
   epochs: [
     // A merge against a cancel, and a second attempt.
     holds('epochs', 'START_SPLIT FREEZES=2 WRITES=1'),

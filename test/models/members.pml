@@ -31,9 +31,12 @@
  *   DISK    A restart may also keep the term, the configuration, and the log with or without its last entry, as with
  *           `appendfsync everysec`. There are no early replies.
  *   LATCH   A primary that has once met the barrier may make its next change at any later time.
+ *   JOINT   A primary may also replace one voter by another, through a joint configuration that has both. Its quorums are
+ *           a majority without the one and a majority without the other. The next change removes either of the two.
  *
  * Mutants. Each is defined next to the rule that it removes, and cases.ts describes them: SAME_MEMBER, NO_BARRIER,
- * BARRIER_KNOWN_COMMITS, FORCE_BY_MAJORITY, FORCE_ASKS_VOTERS_ONLY, FORCE_ANY_PROCESS and FORCE_KEEPS_SIZE.
+ * BARRIER_KNOWN_COMMITS, FORCE_BY_MAJORITY, FORCE_ASKS_VOTERS_ONLY, FORCE_ANY_PROCESS, FORCE_KEEPS_SIZE,
+ * JOINT_OLD_ONLY, JOINT_NEW_ONLY and JOINT_ANY_CHANGE.
  */
 #include "outcomes.pml"
 #include "sets.pml"
@@ -56,13 +59,15 @@
 short logOf[NODES];
 byte term[NODES] = 1;
 short voters[NODES] = FIRST_VOTERS; /* a set of members */
+short outgoing[NODES];              /* in a joint configuration, the set of the voter that is being replaced */
+short incoming[NODES];              /* and the set of the voter that replaces it */
 byte stamp[NODES] = 8;              /* the configuration's term * 8 + its version */
 bool isSyncing[NODES];
 
 bool isPrimary[NODES];
 byte barrier[NODES];                /* the length of the primary's log at its election or last change of voters */
 bool hasMetBarrier[NODES];
-short earlyVoters[NODES];           /* the voters at the primary's last write, if that allows an early reply */
+short earlyRepliers[NODES];         /* the members that were a quorum with the primary at its last write */
 
 short votes[NODES];                 /* the members that have voted for this candidate */
 bool isForced[NODES];
@@ -78,7 +83,7 @@ byte committedInOwnTerm = 2;        /* a set of indexes */
 
 /* Temporary values within one step. */
 hidden int node, entryIndex, nodeSet, memberSet, member, survivingLength;
-hidden int newestStamp, newestVoters, bestPosition, bestWholePosition;
+hidden int newestStamp, newest, bestPosition, bestWholePosition;
 
 #define NODES_OF(members) (((members) | ((members) >> NODES)) & ALL_NODES)
 
@@ -91,6 +96,24 @@ hidden int newestStamp, newestVoters, bestPosition, bestWholePosition;
 #else
 #define MEMBER(n) ((n) + NODES * HAS(restarted, n))
 #define GONE_MEMBERS restarted
+#endif
+
+/* A quorum of node n's configuration. If that is not joint, both majorities are the same. */
+#define IS_OLD_MAJORITY(set, n) IS_MAJORITY(set, voters[n] & ~incoming[n])
+#define IS_NEW_MAJORITY(set, n) IS_MAJORITY(set, voters[n] & ~outgoing[n])
+#if defined(JOINT_NEW_ONLY)
+#define IS_QUORUM(set, n) IS_NEW_MAJORITY(set, n)
+#elif defined(JOINT) && !defined(JOINT_OLD_ONLY)
+#define IS_QUORUM(set, n) (IS_OLD_MAJORITY(set, n) && IS_NEW_MAJORITY(set, n))
+#else
+#define IS_QUORUM(set, n) IS_OLD_MAJORITY(set, n)
+#endif
+
+/* The only change from a joint configuration is the removal of one of its two voters. */
+#ifdef JOINT_ANY_CHANGE
+#define MAY_CHANGE(m) true
+#else
+#define MAY_CHANGE(m) (!incoming[me] || HAS(incoming[me] | outgoing[me], m))
 #endif
 
 /* The barrier: before the next change, a majority needs every entry that was appended before the last one. */
@@ -120,6 +143,8 @@ hidden int newestStamp, newestVoters, bestPosition, bestWholePosition;
 
 /* Its winner becomes the only voter. */
 inline chooseVotersAfterForce() {
+  outgoing[me] = 0;
+  incoming[me] = 0;
 #ifdef FORCE_KEEPS_SIZE
   memberSet = 0;
   for (node : 0 .. NODES - 1) {
@@ -137,7 +162,7 @@ inline stepDown() {
   isPrimary[me] = false;
   barrier[me] = 0;
   hasMetBarrier[me] = false;
-  earlyVoters[me] = 0;
+  earlyRepliers[me] = 0;
   votes[me] = 0;
   isForced[me] = false;
   restartedAtPreVote[me] = 0
@@ -157,6 +182,8 @@ inline learnFrom(sender) {
   :: stamp[sender] > stamp[me] ->
     stamp[me] = stamp[sender];
     voters[me] = voters[sender];
+    outgoing[me] = outgoing[sender];
+    incoming[me] = incoming[sender];
     stepDown()
   :: else
   fi
@@ -182,7 +209,11 @@ inline commitMyLog() {
 inline executeWrite() {
   logOf[me] = WITH_ENTRY(logOf[me], term[me]);
 #ifndef DISK
-  earlyVoters[me] = voters[me];
+  earlyRepliers[me] = 0;
+  for (node : 0 .. NODES - 1) {
+    memberSet = SINGLETON(MEMBER(me)) | SINGLETON(MEMBER(node));
+    earlyRepliers[me] = earlyRepliers[me] | (IS_QUORUM(memberSet, me) << MEMBER(node))
+  };
 #endif
   printf("n%d executes a write: %o\n", me, logOf[me])
 }
@@ -196,10 +227,9 @@ inline replicateFrom(primary) {
   isSyncing[me] = false;
   logOf[me] = logOf[primary];
   printf("n%d has %o\n", me, logOf[me]);
-  /* An early reply: this node releases it if it and the primary were a majority when the write was executed. */
-  memberSet = SINGLETON(MEMBER(primary)) | SINGLETON(MEMBER(me));
+  /* An early reply: this node releases it if it and the primary were a quorum when the write was executed. */
   if
-  :: earlyVoters[primary] && IS_MAJORITY(memberSet, earlyVoters[primary]) ->
+  :: HAS(earlyRepliers[primary], MEMBER(me)) ->
     commitMyLog()
   :: else
   fi
@@ -223,7 +253,7 @@ inline countAcknowledgements() {
     memberSet = memberSet | ((deadAck[node] == logOf[me]) << node)
   };
   if
-  :: IS_MAJORITY(memberSet, voters[me]) ->
+  :: IS_QUORUM(memberSet, me) ->
     commitMyLog()
   :: else
   fi
@@ -242,7 +272,14 @@ inline findMembersAtBarrier() {
 
 inline latchBarrier() {
   findMembersAtBarrier();
-  hasMetBarrier[me] = IS_MAJORITY(memberSet, voters[me])
+  hasMetBarrier[me] = IS_QUORUM(memberSet, me)
+}
+
+inline beginChange() {
+  changeCount++;
+  stamp[me]++;
+  barrier[me] = LENGTH(logOf[me]);
+  hasMetBarrier[me] = false
 }
 
 /* Removes the peer's first member if that votes, and otherwise adds or removes its running member. */
@@ -250,20 +287,39 @@ inline changeVoter(peer) {
   member = (HAS(voters[me], peer) -> peer : MEMBER(peer));
   findMembersAtBarrier();
   if
-  :: hasMetBarrier[me] || IS_MAJORITY(memberSet, voters[me]) ->
-    changeCount++;
+  :: MAY_CHANGE(member) && (hasMetBarrier[me] || IS_QUORUM(memberSet, me)) ->
+    beginChange();
     voters[me] = voters[me] ^ SINGLETON(member);
-    stamp[me]++;
-    barrier[me] = LENGTH(logOf[me]);
-    hasMetBarrier[me] = false;
+    outgoing[me] = 0;
+    incoming[me] = 0;
     printf("n%d changes the voters to set %d\n", me, voters[me])
+  :: else
+  fi
+}
+
+#define CAN_REPLACE(n) \
+  (isPrimary[me] && changeCount < CHANGES && !incoming[me] && HAS(NODES_OF(voters[me]), n) && \
+   NODES_OF(voters[me]) != ALL_NODES)
+
+/* Begins to replace the peer, which may be the primary itself, by the last node that has no voter. */
+inline replaceVoter(peer) {
+  findMembersAtBarrier();
+  if
+  :: hasMetBarrier[me] || IS_QUORUM(memberSet, me) ->
+    beginChange();
+    outgoing[me] = SINGLETON((HAS(voters[me], peer) -> peer : MEMBER(peer)));
+    for (node : 0 .. NODES - 1) {
+      incoming[me] = (HAS(NODES_OF(voters[me]), node) -> incoming[me] : SINGLETON(MEMBER(node)))
+    };
+    voters[me] = voters[me] | incoming[me];
+    printf("n%d begins to replace set %d by set %d\n", me, outgoing[me], incoming[me])
   :: else
   fi
 }
 
 /* ---- Elections ---- */
 
-#define HAS_LOST_MAJORITY (!IS_MAJORITY(~GONE_MEMBERS, voters[me]))
+#define HAS_LOST_MAJORITY (!IS_QUORUM(~GONE_MEMBERS, me))
 #define CAN_STAND \
   (HAS(CANDIDATES, me) && !isSyncing[me] && term[me] < TERMS && LENGTH(logOf[me]) < ENTRIES && voters[me] && \
    (HAS(voters[me], MEMBER(me)) || HAS_LOST_MAJORITY))
@@ -357,7 +413,9 @@ inline restartEmpty() {
   logOf[me] = 0;
   term[me] = 0;
   stamp[me] = 0;
-  voters[me] = 0
+  voters[me] = 0;
+  outgoing[me] = 0;
+  incoming[me] = 0
 }
 
 /* ---- Invariants ---- */
@@ -367,12 +425,12 @@ inline checkElectable() {
   for (nodeSet : 1 .. ALL_NODES) {
     memberSet = 0;
     newestStamp = 0;
-    newestVoters = 0;
+    newest = 0;
     for (node : 0 .. NODES - 1) {
       if
       :: HAS(nodeSet, node) ->
         memberSet = memberSet | SINGLETON(MEMBER(node));
-        newestVoters = (stamp[node] > newestStamp -> voters[node] : newestVoters);
+        newest = (stamp[node] >= newestStamp -> node : newest);
         newestStamp = MAX(newestStamp, stamp[node])
       :: else
       fi
@@ -381,13 +439,13 @@ inline checkElectable() {
     bestWholePosition = -1;
     for (node : 0 .. NODES - 1) {
       if
-      :: HAS(memberSet & newestVoters, MEMBER(node)) ->
+      :: HAS(memberSet & voters[newest], MEMBER(node)) ->
         bestPosition = MAX(bestPosition, POSITION(logOf[node]));
         bestWholePosition = (isSyncing[node] -> bestWholePosition : MAX(bestWholePosition, POSITION(logOf[node])))
       :: else
       fi
     };
-    assert(!IS_MAJORITY(memberSet, newestVoters) || bestWholePosition == bestPosition)
+    assert(!IS_QUORUM(memberSet, newest) || bestWholePosition == bestPosition)
   };
   skip
 }
@@ -401,6 +459,9 @@ inline stepWith(n) {
   :: d_step { CAN_VOTE_FOR(n) -> voteFor(n) }
   :: d_step { CAN_REPLICATE_FROM(n) -> replicateFrom(n) }
   :: d_step { n != me && isPrimary[me] && changeCount < CHANGES -> changeVoter(n) }
+#ifdef JOINT
+  :: d_step { CAN_REPLACE(n) -> replaceVoter(n) }
+#endif
   fi
 }
 
@@ -421,7 +482,7 @@ proctype dataNode(byte me) {
 #ifdef LATCH
   :: d_step { isPrimary[me] && !hasMetBarrier[me] && changeCount < CHANGES -> latchBarrier() }
 #endif
-  :: d_step { votes[me] && !isForced[me] && IS_MAJORITY(votes[me], voters[me]) -> becomePrimary() }
+  :: d_step { votes[me] && !isForced[me] && IS_QUORUM(votes[me], me) -> becomePrimary() }
   :: d_step { isForced[me] && HAS_ALL_FORCED_VOTES -> winForcedElection() }
   :: d_step { CAN_WRITE -> executeWrite() }
   :: d_step { isPrimary[me] -> countAcknowledgements() }

@@ -1,0 +1,3 @@
+import { testCasesOf } from './run-cases.ts'
+
+testCasesOf('members-joint')
