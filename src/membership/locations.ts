@@ -35,3 +35,10 @@ function sharedLocalHost(addresses: readonly string[]): string | undefined {
   if (others.length > 1 || others.some(isLoopbackHost)) return undefined
   return LOCALHOST.find((address) => addresses.includes(address))
 }
+
+/** 3 for one host, 2 for one zone, 1 for one data center, and otherwise 0. */
+export function proximityOf(a: MemberLocation, b: MemberLocation): number {
+  if (a.host === b.host) return 3
+  if (a.dc !== b.dc) return 0
+  return a.zone === b.zone ? 2 : 1
+}

@@ -4,11 +4,12 @@
  *
  *   status promises survival -> a host fails at once -> the others serve all keys? -> the host returns -> again
  *
+ * In half of the rounds, the host fails a few seconds later. Until then, no shard may depend on one host, even while copies move.
  * The workload checks that nothing is lost. A simulated address has one process, so roles assign the hosts.
  */
 import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
-import { hasMajority } from '../../src/placement/majority.ts'
 import { nodeOf } from '../../src/replication/raft/member.ts'
+import { hasQuorum } from '../../src/replication/raft/quorum.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { ColdKeys } from './cold-keys.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
@@ -24,6 +25,8 @@ const LAYOUTS = ['aabbc', 'aabcd', 'aabbcc', 'aaabbcc', 'aaabbbccc']
 const FAULTS = ['crash', 'power loss', 'partition', 'freeze'] as const
 const ROUNDS = 2
 const POLL_INTERVAL_MS = 100
+const CHECK_INTERVAL_MS = 10
+const DELAY_MS_MAX = 10_000
 /** Longer than failure detection, and shorter or longer than the time until the nodes are removed. */
 const OUTAGE_MS = { min: 4000, max: 30_000 }
 const FAILOVER_MS = 10_000
@@ -46,6 +49,15 @@ export function runHostFailures(options: RunOptions): RunReport {
     },
     new ColdKeys(['transaction', 'change'], false, 2),
   )
+}
+
+/** Quorums overlap, so this also proves that no host has one by itself. `hosts` has the host of each node. */
+export function assertNoHostIsNeeded(mesh: DataMesh, hosts: readonly string[]): void {
+  const hostById = new Map(mesh.nodes.map((node, number) => [node?.mesh.settings.id, hosts[number]]))
+  for (const { state } of mesh.up.flatMap((node) => node.mesh.core.host.shards.led))
+    for (const host of new Set(hosts))
+      if (!hasQuorum(state.configuration, (voter) => hostById.get(nodeOf(voter)) !== host))
+        throw new Error(`a shard has no quorum without host ${host}: ${mesh.describe()}`)
 }
 
 class HostFailures {
@@ -76,36 +88,22 @@ class HostFailures {
     yield rng.between(1000, 4000)
     for (let round = 0; round < ROUNDS; round++) {
       yield* this.#untilSurvivalIsPromised()
+      for (let ms = rng.chance(0.5) ? rng.between(0, DELAY_MS_MAX) : 0; ms > 0; ms -= CHECK_INTERVAL_MS) {
+        assertNoHostIsNeeded(this.#mesh, hosts)
+        yield CHECK_INTERVAL_MS
+      }
       const host = hosts[rng.below(hosts.length)]
       const fault = FAULTS[rng.below(FAULTS.length)]!
       const failed = [...hosts.keys()].filter((number) => hosts[number] === host)
       this.log.push(`${world.nowMs.toFixed(0)} ${fault} of host ${host} in ${hosts.join('')}`)
-      const failedIds = failed.map((number) => nodes[number]!.mesh.settings.id)
       const repairs = failed.map((number) => this.#inject(fault, number))
       yield rng.between(OUTAGE_MS.min, OUTAGE_MS.max)
-      if (this.#hasInterruptedMove(failedIds)) this.log.push('a move within that host has lost its quorum')
-      else
-        yield* this.#until('the other hosts serve all keys', FAILOVER_MS, () =>
-          nodes.every((node, number) => failed.includes(number) || node!.mesh.readiness.isSteady),
-        )
+      yield* this.#until('the other hosts serve all keys', FAILOVER_MS, () =>
+        nodes.every((node, number) => failed.includes(number) || node!.mesh.readiness.isSteady),
+      )
       this.log.push(`${world.nowMs.toFixed(0)} host ${host} returns`)
       for (const repair of repairs) repair()
     }
-  }
-
-  /**
-   * While a copy moves between two nodes of a host, both are voters for a moment: two of four. Such a shard has to wait for that
-   * host (docs/known-issues.md). Joint consensus would remove this exception.
-   */
-  #hasInterruptedMove(failedIds: readonly string[]): boolean {
-    const survivors = this.#mesh.up.filter(({ mesh }) => !failedIds.includes(mesh.settings.id))
-    return survivors.some(({ mesh }) =>
-      mesh.core.host.shards.all.some(({ state }) => {
-        const { voters } = state.configuration
-        const isMoving = voters.length === mesh.members.replicationFactor + 1
-        return isMoving && !hasMajority(voters, (voter) => !failedIds.includes(nodeOf(voter)))
-      }),
-    )
   }
 
   /** Returns a function that ends the fault. */

@@ -17,14 +17,22 @@ export interface ConfigurationStamp {
   readonly version: number
 }
 
+/** Two voters of a joint configuration (quorum.ts). The next configuration keeps one of them. */
+export interface Replacement {
+  readonly outgoing: Member
+  readonly incoming: Member
+}
+
 export interface Configuration extends ConfigurationStamp {
   readonly voters: readonly Member[]
+  /** Set while one voter replaces another. Both are among `voters`. */
+  readonly replacement: Replacement | null
   /** Members that receive the data, but are not counted for any majority. */
   readonly learners: readonly Member[]
   /** The member that made this configuration, and so the last known primary. */
   readonly primary: Member | null
   /**
-   * A majority of the voters has had these voters in this term, and every entry from before they were chosen. No earlier set
+   * A quorum of the voters has had these voters in this term, and every entry from before they were chosen. No earlier set
    * of voters can elect a primary any more, so the next change is safe.
    */
   readonly isCommitted: boolean
@@ -76,6 +84,7 @@ export function firstConfiguration(term: number, voters: readonly Member[]): Con
     term,
     version: 0,
     voters,
+    replacement: null,
     learners: [],
     primary: null,
     isCommitted: false,

@@ -5,9 +5,9 @@
  * a cache must come back by itself, and with the best data that is left.
  *
  * RULES.
- *   1. An ordinary election needs a majority of the voters. A vote requires a position and a configuration that are at least
+ *   1. An ordinary election needs a quorum of the voters. A vote requires a position and a configuration that are at least
  *      as new as the voter's. Only whole voters stand, and a syncing one votes with the position that it had when it was whole.
- *   2. An election is forced if the voters that are not gone are no majority. It needs the vote of every data node. With
+ *   2. An election is forced if the voters that are not gone are no quorum. It needs the vote of every data node. With
  *      fewer, empty nodes could outvote the survivor, or an outdated survivor could miss that the shard has moved.
  *   3. Any node may stand in it. The latest whole copy wins, or else the syncing copy with the most keys.
  *   4. Only the processes that granted the pre-vote are asked to vote, and only if all of them are linked to the same
@@ -15,7 +15,7 @@
  *   5. From then on, and in all shards, the voters ignore the gone members and all earlier processes of the nodes asked.
  *   6. The winner is the only voter of a new shard (epochs.ts). With empty successors as voters, they could elect each
  *      other and erase it.
- *   7. If most voters have lost their disks, or no whole copy is left of a shard that had disks, a forced election waits for the
+ *   7. If a quorum has lost its disks, or no whole copy is left of a shard that had disks, a forced election waits for the
  *      operator, who may only have forgotten to mount a volume.
  *   8. With a disk, a vote counts once it is durable. That includes the candidate's own.
  *   9. For a moment after a restart, a member's vote is *provisional*: it counts only if all voters agree. The last primary may
@@ -26,11 +26,11 @@
  * and stands itself. B' and C' vote for A, which then adds them as learners, syncs them and promotes them.
  */
 
-import { hasMajority } from '../../placement/majority.ts'
 import { type ConfigurationStamp, compareStamps, membersOf } from './descriptor.ts'
 import { comparePositions, NO_POSITION } from './log/position.ts'
 import { type Member, type NodeId, nodeOf } from './member.ts'
 import type { Ballot, Credentials, ElectionKind, VoteReply, VoteRequest } from './messages.ts'
+import { hasQuorum } from './quorum.ts'
 import type { ShardState } from './shard-state.ts'
 import { keyCountOf } from './store.ts'
 
@@ -74,8 +74,8 @@ export class Election {
     if (this.kind === 'forced')
       return this.#isEverybodyAsked && this.#electorate.every(hasGranted) && this.lostDisks?.length === 0
     const isUnanimous = voters.every((voter) => hasGranted(voter) || host.membership.isGone(voter))
-    return hasMajority(
-      voters,
+    return hasQuorum(
+      configuration,
       (voter) => hasGranted(voter) && (isUnanimous || !this.#ballots.get(voter)!.isProvisional),
     )
   }
@@ -92,7 +92,7 @@ export class Election {
       .map(nodeOf)
       .filter((nodeId) => !host.membership.acceptsLossOf(nodeId))
     const emptied = expected.filter((nodeId) => copies.get(nodeId) === 'empty')
-    if (2 * emptied.length > voters.length) return emptied
+    if (hasQuorum(configuration, (voter) => emptied.includes(nodeOf(voter)))) return emptied
     const hasWholeCopy = [...copies.values()].includes('whole')
     if (hasWholeCopy || expected.length < voters.length) return []
     return emptied.length > 0 ? emptied : expected

@@ -12,6 +12,8 @@ import type { Store } from './store.ts'
 
 /** What gossip and the operator know. It may be wrong or differ between nodes, except that `isGone` is final. */
 export interface Membership {
+  /** `desiredOwners` may name more nodes than this while a shard waits for a split, or this node for its admission. */
+  readonly replicationFactor: number
   /** The data nodes in the last agreed membership. */
   dataNodes(): readonly NodeId[]
   /** How the slots should be divided into shards. Returns the same array until that changes. */
@@ -20,6 +22,8 @@ export interface Membership {
   mayMerge(): boolean
   /** The nodes that should store the shard, starting with the preferred primary. */
   desiredOwners(descriptor: Descriptor): readonly NodeId[]
+  /** The more failure domains two nodes share, the higher. 0 if they share none, or if one of them is unknown. */
+  proximity(a: NodeId, b: NodeId): number
   /** True if the node has left the mesh, or the operator has forgotten it. */
   hasDeparted(nodeId: NodeId): boolean
   /** True if the member will never take part again: its node has departed, or has since started with another storage ID. */

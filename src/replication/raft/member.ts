@@ -15,3 +15,7 @@ export function memberOf(nodeId: NodeId, storageId: string): Member {
 export function nodeOf(member: Member): NodeId {
   return member.slice(0, member.lastIndexOf('/'))
 }
+
+export function without(members: readonly Member[], removed: Member): Member[] {
+  return members.filter((member) => member !== removed)
+}

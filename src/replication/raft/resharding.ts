@@ -7,7 +7,8 @@
  * RULES.
  *   1. A `split`, `freeze` or `merge` entry *seals* its log: the shard serves no request and keeps its voters. The entry takes
  *      effect only when it is committed. A majority then has exactly the data that the new shards begin with (epochs.ts).
- *   2. A seal needs a committed configuration, so the shard has also committed an entry in its own epoch.
+ *   2. A seal needs a committed configuration, so the shard has also committed an entry in its own epoch. It must not be
+ *      joint, because the new shards would begin with both voters of the replacement as ordinary ones.
  *   3. To merge, one node must be the primary of both shards, and their voters must be the same. The source appends `freeze`,
  *      which names the target and its current term. The target keeps its voters from then on.
  *   4. Once *every* voter has the freeze, the target appends `merge`, and only in that term. A voter with the merge thus has the
@@ -79,7 +80,7 @@ export class Resharding {
       primary,
     } = shard
     const parts = this.#desiredPartsOf(shard)
-    if (parts.length < 2 || !primary!.isSteady || !shard.state.table.pauses.admit(nowMs)) return
+    if (parts.length < 2 || !maySeal(shard) || !shard.state.table.pauses.admit(nowMs)) return
     const children = parts.map((part) => ({ id: newShardId(this.#host), slots: slots.intersection(part) }))
     primary!.append({ kind: 'split', shardId: id, children, databaseOrder: this.#host.store.databaseOrder })
   }
@@ -141,11 +142,16 @@ export class Resharding {
   }
 }
 
+/** Rule 2. */
+function maySeal({ primary, state }: Shard): boolean {
+  return primary!.isSteady && state.configuration.replacement === null
+}
+
 /** A freeze stops the source's slots, so it begins only if every voter is likely to acknowledge it at once. */
 function mayFreeze(source: Shard, target: Shard): boolean {
   const { configuration } = source.state
-  const isReady = ({ primary }: Shard): boolean =>
-    primary!.isSteady && configuration.voters.every((voter) => primary!.isCaughtUp(voter))
+  const isReady = (shard: Shard): boolean =>
+    maySeal(shard) && configuration.voters.every((voter) => shard.primary!.isCaughtUp(voter))
   return haveSameMembers(configuration, target.state.configuration) && isReady(source) && isReady(target)
 }
 

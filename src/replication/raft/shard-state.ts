@@ -3,7 +3,6 @@
  */
 
 import { assertionFailed } from '../../assertion.ts'
-import { hasMajority } from '../../placement/majority.ts'
 import { TIMINGS } from '../../scheduling/timings.ts'
 import { Backoff } from './backoff.ts'
 import { type Configuration, compareStamps, type Descriptor, type ShardId } from './descriptor.ts'
@@ -13,6 +12,7 @@ import type { Log } from './log/log.ts'
 import { comparePositions, laterPosition, type Position } from './log/position.ts'
 import type { Member, NodeId } from './member.ts'
 import type { Body, ShardMessage } from './messages.ts'
+import { hasQuorum } from './quorum.ts'
 import type { Key } from './store.ts'
 import type { MovePacing } from './sync/move-pacing.ts'
 
@@ -88,7 +88,7 @@ export class ShardState implements Copy {
 
   /** False if so many voters are gone that only a forced election can help. */
   get hasSurvivingMajority(): boolean {
-    return hasMajority(this.configuration.voters, (voter) => !this.host.membership.isGone(voter))
+    return hasQuorum(this.configuration, (voter) => !this.host.membership.isGone(voter))
   }
 
   /** Whether a new copy would restore redundancy. Otherwise it is only a move. */

@@ -19,6 +19,8 @@ test('these seeds reach every part of the protocol', { skip: process.env.SEED !=
     'merge',
     'take-over',
     'forced vote',
+    'joint configuration',
+    'joint vote',
     'ordinary vote',
     'sync whole',
     'last slice',

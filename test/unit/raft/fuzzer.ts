@@ -368,7 +368,10 @@ function randomLimits(prng: Prng, seed: number): Limits {
 
 function rareEventOf(message: Message): string | null {
   if (message.type === 'descriptors') return null
-  const { body } = message
+  const { body, header } = message
+  const { isCommitted, replacement } = header.configuration
+  if (body.type === 'ack' && replacement !== null && !isCommitted) return 'joint configuration'
+  if (body.type === 'vote-request' && replacement !== null && !body.isPreVote) return 'joint vote'
   if (body.type === 'append') return body.entries.find(({ kind }) => kind !== 'batch')?.kind ?? null
   if (body.type === 'vote-request') return body.isPreVote ? null : `${body.kind} vote`
   if (body.type === 'sync' && body.frame.kind === 'slices') return body.frame.isLast ? 'last slice' : null

@@ -5,11 +5,16 @@
  * chain of writes a copy has, in whatever shard, and however the copy got there.
  */
 import assert from 'node:assert/strict'
-import { hasMajority } from '../../../src/placement/majority.ts'
-import { compareStamps, type Descriptor, type ShardId } from '../../../src/replication/raft/descriptor.ts'
+import {
+  type Configuration,
+  compareStamps,
+  type Descriptor,
+  type ShardId,
+} from '../../../src/replication/raft/descriptor.ts'
 import { comparePositions, NO_POSITION, type Position } from '../../../src/replication/raft/log/position.ts'
 import type { Member } from '../../../src/replication/raft/member.ts'
 import type { Primary, ReadIndex } from '../../../src/replication/raft/primary/primary.ts'
+import { hasQuorum } from '../../../src/replication/raft/quorum.ts'
 import type { Outcome, Shard } from '../../../src/replication/raft/shard.ts'
 import type { SlotSet } from '../../../src/replication/raft/slot-set.ts'
 import type { Key } from '../../../src/replication/raft/store.ts'
@@ -60,6 +65,7 @@ export class Invariants {
   /** For each slot, the number of writes at the last forced election, which may bring back one that was reported as lost. */
   readonly #writesBeforeForce = ALL_SLOT_NUMBERS.map(() => 0)
   readonly #primaries = new Map<string, Member>()
+  readonly #configurations = new WeakMap<Primary, Configuration>()
   readonly #checksumsByPosition = new Map<string, string>()
   /** Every state of a slot that a primary has produced. */
   readonly #legalStates = new Set(ALL_SLOT_NUMBERS.map((slot) => `${slot} 0`))
@@ -100,12 +106,15 @@ export class Invariants {
     this.#settleReads()
     for (const shard of node.table.shards) {
       if (!this.#checked.has(shard)) this.#checkDescriptor(node, shard.descriptor)
-      if (shard.primary !== null) this.#checkPrimary(node, shard)
+      if (shard.primary !== null) {
+        this.#checkPrimary(node, shard)
+        this.#checkChangeOfVoters(shard.primary, shard.state.configuration)
+      }
       this.#checkCopy(node, shard)
     }
   }
 
-  /** I4: every set of running nodes that is a majority of its newest configuration has a whole copy at its best position. */
+  /** I4: every set of running nodes that is a quorum of its newest configuration has a whole copy at its best position. */
   checkElectable(): void {
     const all = this.#allShards()
     for (const id of new Set(
@@ -114,12 +123,12 @@ export class Invariants {
       const shards = all.filter(({ descriptor }) => descriptor.id === id)
       for (let mask = 1; mask < 2 ** shards.length; mask++) {
         const states = shards.filter((_, at) => mask & (1 << at)).map(({ state }) => state)
-        const { voters } = states
+        const newest = states
           .map(({ configuration }) => configuration)
           .sort(compareStamps)
           .at(-1)!
-        const voting = states.filter(({ host }) => voters.includes(host.self))
-        if (!hasMajority(voters, (voter) => voting.some(({ host }) => host.self === voter))) continue
+        const voting = states.filter(({ host }) => newest.voters.includes(host.self))
+        if (!hasQuorum(newest, (voter) => voting.some(({ host }) => host.self === voter))) continue
         const best = voting
           .map(({ log }) => log.last)
           .sort(comparePositions)
@@ -217,6 +226,21 @@ export class Invariants {
       `I1: term ${state.term} has two primaries`,
     )
     this.#primaries.set(name, node.self)
+  }
+
+  /** I1 and I2 rest on this, but few schedules would show that: any quorum of the old voters meets any of the new ones. */
+  #checkChangeOfVoters(primary: Primary, next: Configuration): void {
+    const previous = this.#configurations.get(primary) ?? next
+    this.#configurations.set(primary, next)
+    if (previous.voters === next.voters) return
+    const members = [...new Set([...previous.voters, ...next.voters])]
+    for (let mask = 0; mask < 2 ** members.length; mask++) {
+      const isOnLeft = (voter: Member): boolean => (mask & (1 << members.indexOf(voter))) !== 0
+      assert.ok(
+        !hasQuorum(previous, isOnLeft) || !hasQuorum(next, (voter) => !isOnLeft(voter)),
+        `I1: the voters ${previous.voters} and ${next.voters} have disjoint quorums`,
+      )
+    }
   }
 
   #checkCopy(node: ToyNode, shard: Shard): void {

@@ -293,13 +293,13 @@ test('after a forced vote, the descriptors of an earlier winner that has restart
 })
 
 test('a learner that replaces a healthy voter is synced before its promotion, even as the fifth', () => {
-  const cluster = new Scenario({ nodes: 'ABCDE', owners: 'ABC' })
+  const cluster = new Scenario({ nodes: 'ABCDE', owners: 'ABCD' })
   cluster.write('A', ['set', X, 1])
   cluster.hold('A', 'E', /append|sync/)
-  cluster.desireOwners('ADE')
+  cluster.desireOwners('ABDE')
   cluster.runFor(1000)
   assert.equal(cluster.votersAt('A'), 'A B C D')
   cluster.heal()
   cluster.converge()
-  assert.equal(cluster.votersAt('A'), 'A D E')
+  assert.equal(cluster.votersAt('A'), 'A B D E')
 })

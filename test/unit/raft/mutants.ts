@@ -223,6 +223,57 @@ export const MUTANTS: readonly Mutant[] = [
     test: ['members', 'a removed voter keeps its data'],
   },
   {
+    name: 'JOINT_OLD_ONLY',
+    edits: [['quorum.ts', 'hasOldMajority && hasNewMajority', 'hasOldMajority']],
+    test: ['replacements', 'a majority of only the old voters'],
+  },
+  {
+    name: 'JOINT_NEW_ONLY',
+    edits: [['quorum.ts', 'hasOldMajority && hasNewMajority', 'hasNewMajority']],
+    test: ['replacements', 'a majority of only the new voters'],
+  },
+  {
+    name: 'committing with one of two majorities',
+    edits: [['quorum.ts', 'Math.min(', 'Math.max(']],
+    test: ['replacements', 'a write needs both majorities'],
+  },
+  {
+    name: 'JOINT_ANY_CHANGE',
+    edits: [['primary/reconfiguration.ts', 'replacement === null', 'true']],
+    test: ['replacements', 'a voter that is gone stays until the replacement has ended'],
+  },
+  {
+    name: 'promoting without a joint configuration',
+    edits: [['primary/reconfiguration.ts', 'isMajorityUnchanged || mayGrow(state)', 'true']],
+    test: ['replacements', 'a shard survives the loss of any host at any step'],
+  },
+  {
+    name: 'replacing a voter on another host',
+    edits: [['primary/reconfiguration.ts', 'host.membership.proximity(nodeOf(member), nodeOf(other))', '0']],
+    test: ['replacements', 'a shard survives the loss of any host at any step'],
+  },
+  {
+    name: 'restoring a voter on the host of another',
+    edits: [['primary/reconfiguration.ts', '!isMajorityUnchanged || isFarthest(learner)', 'true']],
+    test: ['replacements', 'a voter that is gone is not restored on the host of another'],
+  },
+  {
+    name: 'counting the lost disks of a joint configuration by majority',
+    edits: [
+      [
+        'election.ts',
+        'hasQuorum(configuration, (voter) => emptied.includes(nodeOf(voter)))',
+        '2 * emptied.length > voters.length',
+      ],
+    ],
+    test: ['replacements', 'a forced election waits for the operator if a joint quorum'],
+  },
+  {
+    name: 'sealing a joint configuration',
+    edits: [['resharding.ts', ' && state.configuration.replacement === null', '']],
+    test: ['replacements', 'a split waits until the replacement has ended'],
+  },
+  {
     name: 'acknowledging with one copy',
     edits: [['shard.ts', 'configuration.awaitsSecondCopy ?', 'false ?']],
     test: ['members', 'after a crash of one of two voters'],
@@ -241,7 +292,11 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'FORCE_BY_MAJORITY',
     edits: [
-      ['election.ts', 'this.#electorate.every(hasGranted)', 'hasMajority(this.#electorate, hasGranted)'],
+      [
+        'election.ts',
+        'this.#electorate.every(hasGranted)',
+        'hasQuorum({ voters: this.#electorate, replacement: null }, hasGranted)',
+      ],
     ],
     test: ['members', 'empty nodes wait for the survivor'],
   },

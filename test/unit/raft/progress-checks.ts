@@ -7,9 +7,9 @@
  */
 
 import assert from 'node:assert/strict'
-import { hasMajority } from '../../../src/placement/majority.ts'
 import { compareStamps } from '../../../src/replication/raft/descriptor.ts'
 import type { NodeId } from '../../../src/replication/raft/member.ts'
+import { hasQuorum } from '../../../src/replication/raft/quorum.ts'
 import type { Shard } from '../../../src/replication/raft/shard.ts'
 import { TIMINGS } from '../../../src/scheduling/timings.ts'
 import type { Prng } from '../../support/prng.ts'
@@ -88,7 +88,7 @@ export class ProgressChecks {
         .sort((a, b) => a.epoch - b.epoch || compareStamps(a.configuration, b.configuration))
         .at(-1)
       if (newest === undefined || newest.configuration.awaitsSecondCopy) return true
-      return !hasMajority(newest.configuration.voters, (voter) => members.includes(voter))
+      return !hasQuorum(newest.configuration, (voter) => members.includes(voter))
     }
     const probe = (): void => {
       for (const slot of ALL_SLOT_NUMBERS) {

@@ -21,6 +21,10 @@ export interface Plan {
   readonly needsSecondCopy: boolean
   readonly withdrawn?: readonly NodeId[]
   readonly slow?: readonly NodeId[]
+  /** By default, the owners alone decide the number of copies. */
+  readonly replicationFactor?: number
+  /** The nodes that share a host. */
+  readonly hosts?: readonly (readonly NodeId[])[]
   /** The nodes whose disks the operator has given up. By default, all. */
   readonly acceptedLosses?: readonly NodeId[]
 }
@@ -71,6 +75,10 @@ export class ToyNode implements Host, Membership {
 
   get limits(): Limits {
     return this.#world.limits
+  }
+
+  get replicationFactor(): number {
+    return this.plan.replicationFactor ?? Number.POSITIVE_INFINITY
   }
 
   shardOf(slot: number): Shard | undefined {
@@ -127,6 +135,10 @@ export class ToyNode implements Host, Membership {
 
   desiredOwners({ slots: { first } }: Descriptor): readonly NodeId[] {
     return this.plan.shards.find(({ slots }) => slots.has(first))!.owners
+  }
+
+  proximity(a: NodeId, b: NodeId): number {
+    return Number(this.plan.hosts?.some((ids) => ids.includes(a) && ids.includes(b)) === true)
   }
 
   hasDeparted(nodeId: NodeId): boolean {

@@ -23,7 +23,7 @@ export function describeMessage(from: Member, to: Member, message: Message): str
 }
 
 export function describeShard({ descriptor, hasWorkingPrimary, primary, role, state }: Shard): string {
-  const { awaitsSecondCopy, isCommitted, learners, term, version, voters } = state.configuration
+  const { awaitsSecondCopy, isCommitted, learners, replacement, term, version, voters } = state.configuration
   return words(
     `${nameOf(state.host.self)}: slots ${descriptor.slots} in epoch ${descriptor.epoch}, ${role} in term ${state.term}`,
     !hasWorkingPrimary && '(no working primary)',
@@ -31,6 +31,7 @@ export function describeShard({ descriptor, hasWorkingPrimary, primary, role, st
     `${state.isWhole ? 'whole' : 'syncing'} at ${positionText(state.log.last)}, commit ${positionText(state.commit)},`,
     state.seal && `sealed by ${state.seal.kind},`,
     `configuration ${term}.${version} of ${voters.map(nameOf).join(' ')}`,
+    replacement && `(${nameOf(replacement.incoming)} replaces ${nameOf(replacement.outgoing)})`,
     learners.length > 0 && `with learners ${learners.map(nameOf).join(' ')}`,
     !isCommitted && '(uncommitted)',
     awaitsSecondCopy && '(awaits a second copy)',

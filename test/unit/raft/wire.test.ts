@@ -15,12 +15,13 @@ import type { Append, Body, Header, Message, SyncFrame } from '../../../src/repl
 import { ByteReader, ByteWriter } from '../../../src/store/byte-writer.ts'
 import { Prng } from '../../support/prng.ts'
 
-const [A, B] = [memberOf('a', '1'), memberOf('b', 'ff')]
+const [A, B, C] = [memberOf('a', '1'), memberOf('b', 'ff'), memberOf('c', '2')]
 const SHARD_ID = '0123456789abcdef'
 const configuration: Configuration = {
   term: 3,
   version: 2,
-  voters: [A],
+  voters: [A, C],
+  replacement: { outgoing: A, incoming: C },
   learners: [B],
   primary: A,
   isCommitted: true,
@@ -163,6 +164,14 @@ test('a partial message needs descriptors, and they must not overlap', () => {
   for (const descriptors of [[], [descriptor, { ...descriptor, id: 'f'.repeat(16) }]]) {
     const message: Message = { type: 'descriptors', descriptors, isReplyWanted: false, isPartial: true }
     assert.equal(decode(encode(message)), undefined)
+  }
+})
+
+test('a replacement is rejected unless it names two voters', () => {
+  for (const incoming of [A, B]) {
+    const replacement = { outgoing: A, incoming }
+    const descriptors = [{ ...descriptor, configuration: { ...configuration, replacement } }]
+    assert.equal(decode(encode({ type: 'descriptors', descriptors, isReplyWanted: false })), undefined)
   }
 })
 

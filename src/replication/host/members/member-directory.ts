@@ -4,6 +4,7 @@
  * Gossip only states wishes here. A node that it has removed stays a voter until the shard's own consensus removes it, and a
  * node that has lost its gossip state keeps acting on the last one that it had.
  */
+import { locationsOf, proximityOf } from '../../../membership/locations.ts'
 import type { Descriptor } from '../../raft/descriptor.ts'
 import type { Membership } from '../../raft/host.ts'
 import { type Member, type NodeId, nodeOf } from '../../raft/member.ts'
@@ -48,6 +49,10 @@ export class MemberDirectory implements Membership {
     return [...new Set(known)].filter((id) => id !== UNKNOWN_NODES && !this.hasDeparted(id))
   }
 
+  get replicationFactor(): number {
+    return this.#deps.members.replicationFactor
+  }
+
   dataNodes(): readonly NodeId[] {
     return this.#dataNodes
   }
@@ -62,6 +67,12 @@ export class MemberDirectory implements Membership {
 
   desiredOwners(descriptor: Descriptor): readonly NodeId[] {
     return this.desired.ownersOf(descriptor)
+  }
+
+  proximity(a: NodeId, b: NodeId): number {
+    const pair = [a, b].flatMap((id) => this.#deps.members.agreed.get(id) ?? [])
+    const [first, second] = locationsOf(pair)
+    return second === undefined ? 0 : proximityOf(first!, second)
   }
 
   /** A node with a link is running, whatever gossip says about an earlier process of it. */

@@ -13,12 +13,12 @@
  * gets `GET k`, but its lease has lapsed. The read round fails, so the old value is never sent.
  */
 
-import { reachedByMajority } from '../../../placement/majority.ts'
 import { LEASE_MS } from '../../../scheduling/timings.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { MeshContext } from '../../ownership/context.ts'
 import type { ServingLease } from '../../ports.ts'
 import { type Member, nodeOf } from '../../raft/member.ts'
+import { reachedByQuorum } from '../../raft/quorum.ts'
 import type { Shard } from '../../raft/shard.ts'
 import type { ShardMap } from '../shard-map.ts'
 
@@ -90,7 +90,7 @@ export class PrimaryLease implements ServingLease {
     this.#untilMsByShard.clear()
     for (const shard of this.#deps.shards.all) {
       if (shard.primary === null) continue
-      const untilMs = reachedByMajority(shard.state.configuration.voters, (voter) =>
+      const untilMs = reachedByQuorum(shard.state.configuration, (voter) =>
         this.#promisedUntilMs(shard, voter),
       )
       this.#untilMsByShard.set(shard, untilMs)

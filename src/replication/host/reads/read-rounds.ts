@@ -4,11 +4,11 @@
  * The primary runs such a request at once, and holds its reply (pending-replies.ts). All requests of one event loop iteration
  * share one round of appends in each shard, and some need none.
  */
-import { hasMajority } from '../../../placement/majority.ts'
 import { empty } from '../../../scheduling/reused-lists.ts'
 import type { MeshContext } from '../../ownership/context.ts'
 import { nameOf } from '../../peer-port.ts'
 import type { ReadConfirmations } from '../../ports.ts'
+import { hasQuorum } from '../../raft/quorum.ts'
 import { Barrier } from '../../writes/reply-barrier.ts'
 import type { LogWriter, LogWriterDeps } from '../writes/log-writer.ts'
 
@@ -61,10 +61,7 @@ export class ReadRounds implements ReadConfirmations {
     if (!batch?.shard.primary?.mayPropose || this.#wantsAll) return false
     const { configuration, host } = batch.shard.state
     const coordinator = voterId === undefined ? undefined : linkedMember(voterId)
-    if (
-      !isWrite &&
-      !hasMajority(configuration.voters, (voter) => voter === host.self || voter === coordinator)
-    )
+    if (!isWrite && !hasQuorum(configuration, (voter) => voter === host.self || voter === coordinator))
       return false
     writer.touchUncommitted(batch)
     this.forget()

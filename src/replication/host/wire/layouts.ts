@@ -6,7 +6,7 @@ import { ByteReader } from '../../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../../store/entry.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import { PARTIAL_TERM } from '../../../store/slices/slice-effect.ts'
-import type { Configuration, Descriptor, Origin } from '../../raft/descriptor.ts'
+import type { Configuration, Descriptor, Origin, Replacement } from '../../raft/descriptor.ts'
 import type { Entry, Seal } from '../../raft/log/entry.ts'
 import type { History } from '../../raft/log/history.ts'
 import type { LogBase } from '../../raft/log/log.ts'
@@ -78,6 +78,7 @@ export const configuration = checked(
     term: u32,
     version: u32,
     voters: members,
+    replacement: nullable(record<Replacement>({ outgoing: member, incoming: member })),
     learners: members,
     primary: nullable(member),
     isCommitted: flag,
@@ -85,8 +86,14 @@ export const configuration = checked(
     awaitsSecondCopy: flag,
     allowsUnconfirmedWrites: flag,
   }),
-  ({ learners, voters }) => !learners.some((learner) => voters.includes(learner)),
+  (value) => !value.learners.some((learner) => value.voters.includes(learner)) && hasValidReplacement(value),
 )
+
+function hasValidReplacement({ replacement, voters }: Configuration): boolean {
+  if (replacement === null) return true
+  const { incoming, outgoing } = replacement
+  return incoming !== outgoing && voters.includes(incoming) && voters.includes(outgoing)
+}
 
 const databaseOrder = checked(count, (rank) => rank < ORDER_COUNT)
 const resharded = { parentId: shardId, seal: position, term: u32 }

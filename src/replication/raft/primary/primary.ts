@@ -7,7 +7,7 @@
  */
 
 import { assertionFailed } from '../../../assertion.ts'
-import { hasMajority, majorityOf, reachedByMajority } from '../../../placement/majority.ts'
+import { majorityOf } from '../../../placement/majority.ts'
 import { NEVER, TIMINGS } from '../../../scheduling/timings.ts'
 import { Backoff } from '../backoff.ts'
 import { type Configuration, type ConfigurationStamp, compareStamps, membersOf } from '../descriptor.ts'
@@ -15,6 +15,7 @@ import type { EntryContent } from '../log/entry.ts'
 import type { Position } from '../log/position.ts'
 import { type Member, type NodeId, nodeOf } from '../member.ts'
 import type { Ack, FetchReply, SyncReply } from '../messages.ts'
+import { hasQuorum, reachedByQuorum } from '../quorum.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Payload } from '../store.ts'
 import { AntiEntropy } from './anti-entropy.ts'
@@ -62,7 +63,7 @@ export class Primary implements Appender, MemberHealth {
   readonly #syncBackoffs = new Map<NodeId, Backoff>()
   readonly #restoration: Restoration
   #sequence = 0
-  /** The configuration is committed once a majority of its voters has this stamp and the entries up to this index. */
+  /** The configuration is committed once a quorum of its voters has this stamp and the entries up to this index. */
   #barrier: ConfigurationStamp & { readonly index: number }
   /** See `requestUnconfirmedWrites`. In between, it is the stamp of the configuration that a majority must get. */
   #unconfirmedWrites: 'unwanted' | 'wanted' | ConfigurationStamp | 'allowed' = 'unwanted'
@@ -122,7 +123,7 @@ export class Primary implements Appender, MemberHealth {
     const obstacle = this.readObstacle
     if (obstacle !== null) return obstacle
     if (configuration.awaitsSecondCopy) return 'awaiting-second-copy'
-    if (!hasMajority(configuration.voters, (voter) => this.isReplicating(voter))) return 'no-quorum'
+    if (!hasQuorum(configuration, (voter) => this.isReplicating(voter))) return 'no-quorum'
     if (this.#transfer !== null) return 'transferring'
     if (log.bytes > host.limits.logBytes) return 'backpressure'
     for (const progress of this.#followers.values())
@@ -193,7 +194,8 @@ export class Primary implements Appender, MemberHealth {
   allowsEarlyReplyAt(coordinator: Member): boolean {
     const { configuration, host } = this.#state
     if (host.disk !== null || host.membership.hasDisk(coordinator)) return false
-    // This runs for every forwarded write, so it avoids the closure that `hasMajority` needs.
+    // This runs for every forwarded write, so it avoids the closure that `hasQuorum` needs. A majority of all voters is a
+    // quorum of a joint configuration too.
     let count = 0
     for (const voter of configuration.voters) if (voter === host.self || voter === coordinator) count++
     return count >= majorityOf(configuration.voters.length)
@@ -357,7 +359,7 @@ export class Primary implements Appender, MemberHealth {
 
   #advanceCommit(): void {
     const state = this.#state
-    const index = reachedByMajority(state.configuration.voters, this.#matchIndexOf)
+    const index = reachedByQuorum(state.configuration, this.#matchIndexOf)
     // An entry of an earlier term can still be replaced although a majority has it (the Raft paper, figure 8).
     if (index > state.log.commitIndex && index >= this.#startIndex)
       state.learnCommit({ term: state.term, index })
@@ -370,12 +372,12 @@ export class Primary implements Appender, MemberHealth {
     const hasConfirmed = (voter: Member): boolean =>
       voter === host.self ||
       (this.#followers.get(voter)!.confirmedSequence >= sequence && !host.membership.isGone(voter))
-    return hasMajority(configuration.voters, hasConfirmed)
+    return hasQuorum(configuration, hasConfirmed)
   }
 
   #updateClaim(): void {
     const state = this.#state
-    if (!hasMajority(state.configuration.voters, (voter) => state.isReachable(voter))) {
+    if (!hasQuorum(state.configuration, (voter) => state.isReachable(voter))) {
       if (this.isClaiming) this.wantedSequence = this.#sequence + 1
       this.isClaiming = false
     } else if (!this.isClaiming) this.isClaiming = this.#isTermConfirmed(this.wantedSequence)
@@ -400,10 +402,7 @@ export class Primary implements Appender, MemberHealth {
   }
 
   #canCommitWithout({ member }: Progress): boolean {
-    return hasMajority(
-      this.#state.configuration.voters,
-      (voter) => voter !== member && this.isReplicating(voter),
-    )
+    return hasQuorum(this.#state.configuration, (voter) => voter !== member && this.isReplicating(voter))
   }
 
   /** Writers may be throttled to restore redundancy, but not to rebalance. */
@@ -439,10 +438,7 @@ export class Primary implements Appender, MemberHealth {
       this.#unconfirmedWrites = state.configuration
     }
     const stamp = this.#unconfirmedWrites
-    if (
-      typeof stamp === 'object' &&
-      hasMajority(state.configuration.voters, (voter) => this.#hasStamp(voter, stamp))
-    )
+    if (typeof stamp === 'object' && hasQuorum(state.configuration, (voter) => this.#hasStamp(voter, stamp)))
       this.#unconfirmedWrites = 'allowed'
   }
 
@@ -450,7 +446,7 @@ export class Primary implements Appender, MemberHealth {
     const barrier = this.#barrier
     const hasReached = (voter: Member): boolean =>
       this.matchIndexOf(voter) >= barrier.index && this.#hasStamp(voter, barrier)
-    return hasMajority(this.#state.configuration.voters, hasReached)
+    return hasQuorum(this.#state.configuration, hasReached)
   }
 
   /** Whether the voter has this configuration of the current term, or a later one. */
