@@ -119,7 +119,8 @@ export class Discovery {
    * wait for those that it cannot reach, because it may form the member list again without them.
    */
   isMeshDead({ agreement, swim }: Generation): boolean {
-    const statusOfAbsent = !agreement.isMember && this.#ports.leadsMesh() ? 'over' : 'unseen'
+    const isLeading = !agreement.isMember && this.#ports.leadsMesh()
+    const statusOfAbsent = isLeading ? 'over' : 'unseen'
     const generationStatusOf = ({ generation, id }: StateMember): GenerationStatus => {
       const view = swim.get(id)
       if (view !== undefined && view.record.generation > generation) return 'over'
@@ -127,7 +128,7 @@ export class Discovery {
         ? 'seen'
         : statusOfAbsent
     }
-    return this.bootstrap.isOver(this.#ports.monotonicMs(), agreement.state, generationStatusOf)
+    return this.bootstrap.isOver(this.#ports.monotonicMs(), agreement.state, generationStatusOf, isLeading)
   }
 
   #viewOf({ swim }: Generation): DiscoveryView {
@@ -199,7 +200,7 @@ type GenerationStatus = 'seen' | 'unseen' | 'over'
  * A downed or removed node may bootstrap again if it sees a majority of the members that were ever up in its former
  * mesh, and a majority of those expected to survive. If that mesh still existed, the node would then have discovered
  * it. Nodes take turns, the first seed first and the others in id order, so that each has time to discover a mesh that
- * was just bootstrapped.
+ * was just bootstrapped. A node that leads the mesh needs no majority, and has an early turn of its own.
  *
  * A mesh with no up members cannot admit any node. Nodes waiting to join it reject its state permanently: they time out
  * at different moments and would otherwise gossip it back to each other forever.
@@ -285,11 +286,12 @@ export class BootstrapPolicy {
     this.#survivors = new Set(all.filter(({ status }) => status === 'up').map(({ id }) => id))
   }
 
-  /** True if, for `abandonedMsMax`, no member has been up (reachable or not) and no reachable member has been leaving. */
+  /** True if, for long enough, no member has been up (reachable or not) and no reachable member has been leaving. */
   isOver(
     nowMs: number,
     { members }: MeshState,
     generationStatusOf: (member: StateMember) => GenerationStatus,
+    leadsMesh = false,
   ): boolean {
     let isAbandoned = members.size > 0
     for (const member of members.values()) {
@@ -300,7 +302,8 @@ export class BootstrapPolicy {
         isAbandoned = false
     }
     if (!isAbandoned) this.#abandonedSinceMs = nowMs
-    const isOver = nowMs - this.#abandonedSinceMs >= this.#timings.abandonedMsMax
+    const { abandonedMsMax, leaderWaitMs } = this.#timings
+    const isOver = nowMs - this.#abandonedSinceMs >= (leadsMesh ? leaderWaitMs : abandonedMsMax)
     if (isOver) this.#ended = members
     return isOver
   }
@@ -318,7 +321,7 @@ export class BootstrapPolicy {
     const formerMembers = this.#formerMembers
     if (formerMembers === undefined) return this.#isInitialBootstrapDue(nowMs, view)
     const { aliveIds, isFirstSeed, selfId } = view
-    const { rebootstrapAfterMs, seedsSeenMs, discoveryMs } = this.#timings
+    const { leaderWaitMs, rebootstrapAfterMs, seedsSeenMs, discoveryMs } = this.#timings
     const areEnough =
       view.leadsMesh || (isMajority(aliveIds, formerMembers) && isMajority(aliveIds, this.#survivors))
     if (!areEnough) this.#waitingSinceMs = nowMs
@@ -328,6 +331,9 @@ export class BootstrapPolicy {
     const allReportNoMesh =
       this.#allReportNoMesh(nowMs, view) && this.formerMembers.every(({ id }) => aliveIds.includes(id))
     if (allReportNoMesh && waitedMs >= seedsSeenMs + POLLS_PER_TURN * discoveryMs * aheadCount) return true
+    // After a restart from disk, the missing members are probably starting too, and removing them would move their data.
+    const leaderTurnMs = leaderWaitMs + (this.oldestIds.length > 0 ? rebootstrapAfterMs : 0)
+    if (view.leadsMesh && !allReportNoMesh && waitedMs >= leaderTurnMs) return true
     return waitedMs >= rebootstrapAfterMs * (isFirstSeed ? 1 : 2 + aheadCount)
   }
 

@@ -34,6 +34,8 @@ export interface MembershipTimings {
   readonly rebootstrapAfterMs: number
   /** How long a mesh may be silent, or without any up member, before nodes stop waiting to join it. */
   readonly abandonedMsMax: number
+  /** Replaces the two durations above for a removed node that leads the mesh (`MembershipOptions.leadsMesh`). */
+  readonly leaderWaitMs: number
 }
 
 export const MEMBERSHIP_TIMINGS: MembershipTimings = {
@@ -49,4 +51,5 @@ export const MEMBERSHIP_TIMINGS: MembershipTimings = {
   forgottenMs: 60_000,
   rebootstrapAfterMs: 10_000,
   abandonedMsMax: 20_000,
+  leaderWaitMs: 3000,
 }

@@ -14,6 +14,7 @@ import { DiskFixture } from './disk-fixture.ts'
 import { post } from './operator.ts'
 
 const RESUME_MS = 20_000
+const ADMISSION_MS = 25_000
 
 function settle(scenario: DiskFixture): void {
   runUntilStable(scenario.mesh)
@@ -104,6 +105,10 @@ for (const [returning, missing] of [
       scenario.start([returning])
       assertResumes(scenario)
       assert.deepEqual(['GET a', 'SET a new'].map(scenario.at(returning).call), ['"old"', '+OK'])
+      const { mesh } = scenario
+      const added = mesh.addNode()
+      const isAdmitted = (): boolean => mesh.nodes[added]?.mesh.members.isUp === true
+      assert.ok(mesh.world.runUntil(isAdmitted, ADMISSION_MS, 100), mesh.describe())
     })
 
 /** Changes the log of node 1. `position` is the start of the record with the last write. */

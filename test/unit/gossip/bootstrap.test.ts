@@ -142,6 +142,14 @@ test('evicted members stagger their bootstrap delays, with the shortest for the 
   )
 })
 
+test('an evicted member that leads the mesh needs no majority, and goes first unless it has just restarted', () => {
+  const sight = { selfId: 'd', aliveIds: ['c', 'd'], leadsMesh: true }
+  assert.equal(dueMs(givenUp(), sight), MEMBERSHIP_TIMINGS.leaderWaitMs)
+  const restored = new BootstrapPolicy(MEMBERSHIP_TIMINGS)
+  restored.restore([...FORMER.members.values()])
+  assert.equal(dueMs(restored, sight), rebootstrapAfterMs + MEMBERSHIP_TIMINGS.leaderWaitMs)
+})
+
 test('half the members of a dissolved mesh cannot bootstrap, and the delay starts once a majority is present', () => {
   const founding = givenUp()
   const half = { selfId: 'a', isFirstSeed: true, aliveIds: ['a', 'b'] }
