@@ -2,10 +2,12 @@
  * Keeps this node's catalogs in sync with its peers, and reports whether a change has reached a majority. Each
  * component registers its catalog in its constructor, with its own message type (verb). Edge nodes get the catalogs
  * too.
+ *
+ * In this majority, each node is weighted by the slots that it stores. If nodes counted equally, the loss of a host that
+ * runs most of them would stop changes, and logins at restarted nodes, although every key still has its quorum.
  */
 
 import type { MeshServices } from '../membership/services.ts'
-import { hasMajority } from '../placement/majority.ts'
 import { CatalogSync, type CatalogSyncPorts } from '../replication/catalog-sync.ts'
 import { errorReply } from '../routing/forwarding/refusals.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
@@ -163,9 +165,9 @@ export class MeshCatalogs {
     placeholder.hold()
   }
 
-  /** True if this node and these peers are more than half of the nodes that own slots. */
+  /** True if this node and these peers store more than half of all copies. */
   isMajority(peerIds: ReadonlySet<string>, countsSelf = true): boolean {
-    const { members } = this.#deps.roles.table
-    return hasMajority(members, (id) => (countsSelf && id === this.#deps.settings.id) || peerIds.has(id))
+    const { roles, settings } = this.#deps
+    return roles.lists.hasMostCopies((id) => (countsSelf && id === settings.id) || peerIds.has(id))
   }
 }

@@ -2,7 +2,7 @@
  * Replicates the ACL users to all nodes (users/users.ts). They are stored in a catalog. A change needs a majority, and
  * the users are sent on every new link before any data.
  *
- * A starting node considers its users up to date once a majority of nodes have sent their catalogs. Some of those nodes
+ * A starting node considers its users up to date once such a majority has sent its catalogs. Some of those nodes
  * may have missed a change, so it briefly waits for the remaining live nodes too.
  */
 

@@ -70,6 +70,8 @@ export interface MembersCallbacks {
   reachesMember(): boolean
   /** True if this node is the primary, and can commit. */
   leadsMajority(): boolean
+  /** True if requests to this node succeed for all keys. */
+  areAllSlotsAvailable(): boolean
   /** True while a conflict with another mesh keeps this node from serving. */
   hasMeshConflict(): boolean
   verifyMesh(meshId: number, address: Address): JoinVerdict
@@ -115,6 +117,8 @@ export const [MODE, BOOTSTRAP_MODE] = ['placement', 'founding-placement']
 /** The placement epoch in which a mesh with `placement auto` returns to `single-primary`. */
 export const CONSOLIDATION_EPOCH = 'gathering-epoch'
 
+const NO_MEMBERS: ReadonlyMap<string, StateMember> = new Map()
+
 /** Shared by all nodes of one process. */
 const placements = new PlacementCache()
 
@@ -137,6 +141,8 @@ export class MeshMembers {
   readonly #peerConfigHashes = new Map<string, string>()
   /** The agreed members at the last tick. */
   #previousMembers: unknown
+  /** The agreed members when this node was last one of them. */
+  #lastAsMember = NO_MEMBERS
   /** The member list received from a data node. Only set on edge nodes, which do not run gossip. */
   #edgeMemberList: MemberList | undefined
 
@@ -350,22 +356,45 @@ export class MeshMembers {
       agreement.set(FACTOR, String(this.replicationFactor + step))
   }
 
+  /**
+   * The members that edge nodes are told of. A downed node that still serves all keys names those that it last had, because the
+   * nodes that outlive a larger host are all downed, and no new edge node could start until they have a member list again.
+   */
+  get listed(): ReadonlyMap<string, StateMember> {
+    if (this.#isAgreedMember) return this.agreed
+    return this.isDowned && this.#deps.areAllSlotsAvailable() ? this.#lastAsMember : NO_MEMBERS
+  }
+
+  get #isAgreedMember(): boolean {
+    return (this.membership.generation.agreement.status ?? 'down') !== 'down'
+  }
+
   /** The running voters and learners that gossip has not admitted. Edge nodes need links to them, because each may be elected. */
   get unadmitted(): StateMember[] {
+    return this.#runningShardMembersBesides(this.listed)
+  }
+
+  /** The members that clients are told of. A downed node may have no member list, but must still name the primaries. */
+  get advertised(): StateMember[] {
+    const { agreed } = this
+    const isDowned = this.isDowned && !this.#settings.isEdge
+    return [...agreed.values(), ...(isDowned ? this.#runningShardMembersBesides(agreed) : [])]
+  }
+
+  #runningShardMembersBesides(members: ReadonlyMap<string, StateMember>): StateMember[] {
     return this.#deps.shardMemberIds().flatMap((id) => {
       const peer = this.peerStatuses.get(id)
-      if (this.agreed.has(id) || !peer?.isAlive) return []
+      if (members.has(id) || !peer?.isAlive) return []
       const { address, generation, roles } = peer.record
       return { id, generation, address, roles, status: 'joining', upNumber: 0 }
     })
   }
 
-  /** Returns the member list to send to edge nodes. Empty while this node is not a member itself. */
+  /** Returns the member list to send to edge nodes. */
   listMembers(): ListedMember[] {
-    const { membership, peerStatuses } = this
-    const isMember = (membership.generation.agreement.status ?? 'down') !== 'down'
-    if (!isMember || this.#deps.hasMeshConflict()) return []
-    return [...this.agreed.values(), ...this.unadmitted].map((member) => {
+    const { listed, membership, peerStatuses } = this
+    if (listed.size === 0 || this.#deps.hasMeshConflict()) return []
+    return [...listed.values(), ...this.unadmitted].map((member) => {
       const { id } = member
       const record = id === this.#settings.id ? membership.self : peerStatuses.get(id)?.record
       const eligibility = { mayHold: peerStatuses.mayHold(id), mayBePrimary: peerStatuses.mayBePrimary(id) }
@@ -445,10 +474,22 @@ export class MeshMembers {
     this.decommission.onTick(nowMs)
     this.#stepFactor()
     this.#sharePossibleLoss()
+    this.#markUntrackedPeersDead()
     const { members } = this.membership.generation.agreement.state
     // Ownership can depend on ages and groups, and no event fires when a gossip merge changes one.
     if (members !== this.#previousMembers) this.#updatePlacementIfChanged()
     this.#previousMembers = members
+    if (this.#isAgreedMember) this.#lastAsMember = members
+  }
+
+  /** Gossip starts afresh when this node rejoins, so it never reports the death of a peer that failed just before. */
+  #markUntrackedPeersDead(): void {
+    if (this.#settings.isEdge) return
+    for (const { id, isAlive, isLost, record } of this.peerStatuses.all()) {
+      if (!isAlive || !isLost || this.membership.generation.swim.get(id) !== undefined) continue
+      this.peerStatuses.onGossip(record, false)
+      this.#deps.onMembers(false)
+    }
   }
 
   #updatePlacementIfChanged(): void {

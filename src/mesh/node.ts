@@ -534,6 +534,7 @@ export class MeshNode {
       owesReplies: () => this.routing.requests.backlog.isBeingFetched,
       reachesMember: () => this.core.host.reachesMember,
       leadsMajority: () => this.core.leadsMajority,
+      areAllSlotsAvailable: () => this.readiness.areAllSlotsAvailable,
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
       verifyMesh: (meshId, address) => this.otherMeshes.seedCheck.verify(meshId, address),
       markDataLost: (id) => this.core.markDataLost(id),

@@ -263,7 +263,9 @@ export interface FailureDomain {
   readonly kind: (typeof DOMAIN_KINDS)[number]
   readonly name: string
   /** Why its loss would stop an otherwise healthy mesh. Undefined if it would not. */
-  readonly outageCause: 'quorum' | 'split-brain' | 'majority' | undefined
+  readonly outageCause: 'quorum' | 'split-brain' | undefined
+  /** False while the voters of some shard could not do without it, or are changing. */
+  readonly isDispensableNow: boolean
 }
 
 export interface MeshInterface {

@@ -73,18 +73,9 @@ const CASES: readonly (readonly [title: string, Layout, prediction: RegExp, Dire
   ['a host whose data center goes down with it', { host: 'xbcd', dc: 'ppqr' }, /survives .* its 4 hosts/],
 ]
 
-/** Each shard keeps its majority, but users and settings need a majority of all nodes that have data. */
-const LOSE_HALF_OF_THE_NODES = [
-  'a host with most nodes',
-  'half of the nodes, with the lowest address',
-  'half of the nodes, without the lowest address',
-]
-
 for (const placement of ['single-primary', 'sharded'])
-  for (const [title, layout, usual, directives] of CASES)
+  for (const [title, layout, prediction, directives] of CASES)
     test(`status predicts the outcome: ${title}, ${placement}`, () => {
-      const losesSettings = placement === 'sharded' && LOSE_HALF_OF_THE_NODES.includes(title)
-      const prediction = losesSettings ? /too few nodes would remain to change users/ : usual
       const mesh = meshOf(layout, { placement, ...directives })
       const overview = status(mesh, 0)
       assert.equal(overview.state, 'ok')
@@ -92,27 +83,21 @@ for (const placement of ['single-primary', 'sharded'])
       const { survivesLoss, text } = overview.faultTolerance.find((item) => prediction.test(item.text))!
       assert.equal(warningsOf(mesh, 0, 'topology').includes(text), !survivesLoss)
       loseX(mesh, Object.values(layout)[0])
-      assert.equal(servesAllKeys(mesh), survivesLoss || losesSettings)
-      if (!losesSettings) return
-      // The prediction is cautious: half of the nodes may remove the others if they have the lowest address.
-      const reply = send(mesh, mesh.nodes.indexOf(mesh.up[0]), 'ACL SETUSER ada')
-      assert.equal(reply === 'OK', mesh.isUp(0), reply)
+      assert.equal(servesAllKeys(mesh), survivesLoss)
+      if (survivesLoss) assert.equal(send(mesh, mesh.nodes.indexOf(mesh.up[0]), 'ACL SETUSER ada'), 'OK')
     })
 
-test('a host with most nodes takes no data with it, although the others wait for it', () => {
-  const mesh = meshOf({ host: 'xxxxbc' }, SHARDED)
-  loseX(mesh, 'xxxxbc')
-  for (const { id } of status(mesh, 5).missingNodes)
-    for (const { node } of mesh.up) node.state.mesh.forget(id)
-  runUntilStable(mesh)
-  assert.ok(servesAllKeys(mesh))
+test('users can be changed although crashed nodes remain most of the owners', () => {
+  const mesh = meshOf({ host: 'xxxbc' }, { ...SHARDED, ...strategy('none') })
+  assert.match(statusText(status(mesh, 0)), /survives .* its 3 hosts/)
+  loseX(mesh, 'xxxbc')
+  assert.equal(send(mesh, 4, 'ACL SETUSER someone'), 'OK')
 })
 
-test('status warns if the crashed nodes would remain a majority of the owners', () => {
-  const mesh = meshOf({ host: 'xxxbc' }, { ...SHARDED, ...strategy('none') })
-  assert.match(statusText(status(mesh, 0)), /loss of host x: too few nodes would remain to change users/)
-  loseX(mesh, 'xxxbc')
-  assert.equal(send(mesh, 4, 'ACL SETUSER someone'), '-NOREPLICAS')
+test('a host with most nodes cannot change users without the others', () => {
+  const mesh = meshOf({ host: 'aaaabc' }, SHARDED)
+  loseX(mesh, 'aaaaxx')
+  assert.equal(send(mesh, 0, 'ACL SETUSER someone'), '-NOREPLICAS')
 })
 
 test('status promises nothing while a node is missing', () => {

@@ -15,6 +15,7 @@
  */
 import type { StateMember } from '../../gossip/index.ts'
 import { compareStamps } from '../../src/replication/raft/descriptor.ts'
+import { hasQuorum } from '../../src/replication/raft/quorum.ts'
 import { hexIdOf } from '../../src/session/hex-id.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
@@ -109,7 +110,7 @@ export class LivenessOracle {
     return 2 * sizeOf(owners & core & ~this.#lacking[slot]!) > sizeOf(owners)
   }
 
-  /** The whole voters of the newest configuration in one of these sets, if they are a majority of the voters. */
+  /** The whole voters of the newest configuration in one of these sets, if they are a quorum. */
   #voterQuorumIn(sets: readonly NodeSet[], slot: number): NodeSet {
     if (sets.length === 0) return 0
     const stateAt = (number: number) => this.#mesh.nodes[number]?.mesh.core.host.shards.at(slot)?.state
@@ -122,17 +123,22 @@ export class LivenessOracle {
       const state = stateAt(number)
       return state?.isWhole === true && state.log.lastIndex > 0 && voters.includes(state.host.self)
     }
-    const connected = sets.find((set) => 2 * numbersOf(set).filter(isWholeVoter).length > voters.length) ?? 0
+    const isQuorum = (set: NodeSet): boolean => {
+      const members = numbersOf(set)
+        .filter(isWholeVoter)
+        .map((number) => stateAt(number)!.host.self)
+      return hasQuorum(newest.configuration, (voter) => members.includes(voter))
+    }
+    const connected = sets.find(isQuorum) ?? 0
     return numbersOf(connected)
       .filter((number) => isWholeVoter(number) && this.#canKnowUsers(number, connected))
       .reduce((set, number) => set | (1 << number), 0)
   }
 
-  /** A restarted node admits no client until it has the users of a majority of the nodes with data, not only of one shard. */
+  /** A restarted node admits no client until it has the users of nodes with most of all copies, not only of one shard. */
   #canKnowUsers(number: number, connected: NodeSet): boolean {
     const { mesh, node } = this.#mesh.nodes[number]!
-    const owners = setOf(mesh.roles.table.members)
-    return node.state.users.isKnown || 2 * sizeOf(owners & connected) > sizeOf(owners)
+    return node.state.users.isKnown || mesh.roles.lists.hasMostCopies((id) => (setOf([id]) & connected) !== 0)
   }
 
   /** Returns the maximal sets of healthy nodes that reach each other. */

@@ -28,7 +28,7 @@ export class EdgeLinks {
   readonly #staleLinks = new Set<Link>()
   #list = EMPTY_BODY
   #fields = ''
-  #agreed: unknown
+  #listed: unknown
   #unadmittedCount = 0
   #unlogged = { connected: 0, gone: 0 }
   #loggedMs = Number.NEGATIVE_INFINITY
@@ -84,7 +84,7 @@ export class EdgeLinks {
       for (const link of this.#links.values()) this.#staleLinks.add(link)
     this.#list = list
     this.#fields = String(fields)
-    this.#agreed = members.agreed
+    this.#listed = members.listed
     this.#unadmittedCount = members.unadmitted.length
     for (const link of this.#staleLinks) {
       link.request(verbs.members, fields, list, Number.POSITIVE_INFINITY, (outcome) => {
@@ -120,7 +120,7 @@ export class EdgeLinks {
   /** Not every change to the members emits an event. */
   get #haveMembersChanged(): boolean {
     const { members } = this.#deps
-    return this.#agreed !== members.agreed || this.#unadmittedCount !== members.unadmitted.length
+    return this.#listed !== members.listed || this.#unadmittedCount !== members.unadmitted.length
   }
 
   relayBusyNotice({ generation, id, sentMs }: BusyNotice): void {

@@ -51,11 +51,8 @@ function outageVerdict(domains: readonly FailureDomain[], strategy: string): Ver
     quorum: ['keys would lose their quorum', `${spread}, with a replication factor of at least 3.`],
     'split-brain': [
       `the split-brain strategy ${strategy} would stop the remaining nodes`,
-      strategy === 'keep-majority'
-        ? `${spread}, so that each has fewer than half of them.`
-        : `${spread}, and check the split-brain directives.`,
+      `${spread}, and check the split-brain directives.`,
     ],
-    majority: ['too few nodes would remain to change users, scripts and settings', `${spread}.`],
   }[outageCause!]
   const total =
     critical.length > 1 ? ` It depends on ${critical.length} of its ${domains.length} ${kind}s.` : ''
@@ -70,7 +67,8 @@ function survivalVerdict(
 ): Verdict {
   const { kind } = domains[0]!
   const areAllServing = nodes.every(({ state, stats }) => state === 'serving' && stats !== null)
-  if (!areAllServing || problems.some(mayReduceRedundancy))
+  const areCopiesSpread = domains.every(({ isDispensableNow }) => isDispensableNow)
+  if (!areAllServing || !areCopiesSpread || problems.some(mayReduceRedundancy))
     return {
       survivesLoss: null,
       text: `Until it has recovered, the mesh may not survive the loss of a ${kind}.`,

@@ -8,8 +8,11 @@
  */
 import { downedAfterCrash, type SplitBrainSettings, type StateMember } from '../../../gossip/index.ts'
 import { locationsOf, type MemberLocation } from '../../membership/locations.ts'
-import { hasMajority, majorityOf } from '../../placement/majority.ts'
+import { majorityOf } from '../../placement/majority.ts'
 import type { Placement } from '../../placement/placement.ts'
+import type { Configuration } from '../../replication/raft/descriptor.ts'
+import { nodeOf } from '../../replication/raft/member.ts'
+import { hasQuorum } from '../../replication/raft/quorum.ts'
 import { DOMAIN_KINDS, type FailureDomain } from '../../session/mesh-interface.ts'
 
 /** Members without a zone or data center may all be in the same one, so they count as one domain. */
@@ -26,6 +29,7 @@ const NAME_OF: Readonly<Record<FailureDomain['kind'], (location: MemberLocation)
 export function failureDomainsOf(
   members: readonly StateMember[],
   placement: Placement,
+  configurations: readonly Configuration[],
   splitBrain: SplitBrainSettings,
 ): FailureDomain[] {
   const doDownedNodesServe = splitBrain.strategy === 'keep-majority'
@@ -36,7 +40,11 @@ export function failureDomainsOf(
     return [...new Set(names)].sort().map((name) => {
       const crashed = new Set(members.filter((_, at) => names[at] === name).map(({ id }) => id))
       const downed = doDownedNodesServe ? new Set<string>() : downedAfterCrash(members, crashed, splitBrain)
-      return { kind, name, outageCause: outageCauseOf(placement, crashed, downed) }
+      const isDispensableNow = configurations.every(
+        (configuration) =>
+          configuration.isCommitted && hasQuorum(configuration, (voter) => !crashed.has(nodeOf(voter))),
+      )
+      return { kind, name, outageCause: outageCauseOf(placement, crashed, downed), isDispensableNow }
     })
   })
 }
@@ -48,10 +56,7 @@ function outageCauseOf(
 ): FailureDomain['outageCause'] {
   if (losesQuorum(placement, crashed)) return 'quorum'
   const stopped = new Set([...crashed, ...downed])
-  if (stopped.size > crashed.size && losesQuorum(placement, stopped)) return 'split-brain'
-  // Users, scripts and settings need a majority of all owners, including the crashed ones that nobody removes.
-  const owners = placement.members.filter((id) => !downed.has(id))
-  return hasMajority(owners, (id) => !crashed.has(id)) ? undefined : 'majority'
+  return losesQuorum(placement, stopped) ? 'split-brain' : undefined
 }
 
 /** Whether some slot has no quorum without these nodes. */

@@ -81,10 +81,11 @@ export class MeshStatus implements MeshInterface {
   }
 
   failureDomains(): readonly FailureDomain[] {
-    const { members, placement, settings } = this.#mesh
+    const { core, members, placement, settings } = this.#mesh
     // An edge node does not know the split-brain strategy of the members.
     if (settings.isEdge || !members.isUp) return []
-    return failureDomainsOf([...this.#members()], placement, settings.membership.splitBrain)
+    const configurations = core.host.shards.all.map(({ state }) => state.configuration)
+    return failureDomainsOf([...this.#members()], placement, configurations, settings.membership.splitBrain)
   }
 
   get slotsServed(): number {
@@ -108,7 +109,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   nodes(): readonly MeshNode[] {
-    const others = [...this.#members()].filter(({ id }) => id !== this.selfId)
+    const others = this.#mesh.members.advertised.filter(({ id }) => id !== this.selfId)
     return [
       this.#self(),
       ...others.sort((a, b) => (a.id < b.id ? -1 : 1)).map((member) => this.#node(member)),

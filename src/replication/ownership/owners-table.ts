@@ -27,12 +27,16 @@ export class OwnerLists {
   readonly listIndexes = new Uint16Array(SLOT_COUNT)
   /** Exclusive end of each range of adjacent slots that share a list. */
   readonly #ends: number[] = []
+  /** Parallel to `all`. */
+  readonly #slotCounts: number[] = []
 
   constructor(table: OwnersTable) {
     const known = new Map<string, number>()
     for (let start = 0, end = 0; start < SLOT_COUNT; start = end) {
       end = table.rangeEnds?.[this.#ends.length] ?? rangeEnd(table, start)
-      this.listIndexes.fill(this.#internList(table, start, known), start, end)
+      const list = this.#internList(table, start, known)
+      this.listIndexes.fill(list, start, end)
+      this.#slotCounts[list] = (this.#slotCounts[list] ?? 0) + end - start
       this.#ends.push(end)
     }
   }
@@ -48,6 +52,17 @@ export class OwnerLists {
 
   of(slot: number): readonly string[] {
     return this.all[this.listIndexes[slot]!]!
+  }
+
+  /**
+   * Whether the owners that count store more than half of all copies. Any two such sets of owners overlap, as majorities of the
+   * nodes do. But owners that are a majority for every slot are always such a set, however few nodes they are.
+   */
+  hasMostCopies(counts: (id: string) => boolean): boolean {
+    let margin = 0
+    for (const [list, owners] of this.all.entries())
+      for (const id of owners) margin += (counts(id) ? 1 : -1) * this.#slotCounts[list]!
+    return margin > 0
   }
 
   #internList({ copies, members, owners }: OwnersTable, slot: number, known: Map<string, number>): number {
