@@ -63,6 +63,9 @@ counterexample('2: a subscriber sees the write that a message announces', {
   rule: 'invalidations-precede-frames',
   run(fixture) {
     const subscriber = fixture.connect(fixture.edge, 'SUBSCRIBE changes')
+    // The first message waits for the witnesses, and so would let the invalidation overtake it.
+    fixture.atPrimary.call('PUBLISH changes none')
+    subscriber.take()
     fixture.atEdge.warm()
     fixture.atPrimary.call('SET k new', 'PUBLISH changes k')
     subscriber.take()

@@ -235,6 +235,7 @@ export class HarnessNode {
     const { core, routing } = this
     this.needsFlush = false
     this.counts.flush()
+    this.relay.monitorLines.flush()
     routing.replyCache.flush()
     this.forwards.flush()
     this.eviction.flush()
