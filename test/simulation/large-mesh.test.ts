@@ -1,6 +1,6 @@
 /*
  * Budgets for the messages and the slot scans of each node in a mesh of 30. Work that grows with the square or the cube of the
- * size is easily added, and small meshes hide it. The budgets hold for all 16,384 slots, and are printed with what was used.
+ * size is easily added, and small meshes hide it. The budgets are printed with what was used.
  */
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
@@ -75,7 +75,7 @@ test('each of 30 nodes stays within its budgets when it starts, idles, serves, a
     const isSteady = mesh.up.every((node) => node.mesh.readiness.isSteady)
     assert.ok(isSteady, `${change}: ${mesh.describe()}`)
   }
-  assertChangeWithin('bootstrap', { frames: 2600, datagrams: 400, kilobytes: 2200, reports: 240, scans: 250 })
+  assertChangeWithin('bootstrap', { frames: 2600, datagrams: 400, kilobytes: 1500, reports: 240, scans: 250 })
 
   const { idle, loaded } = measureSteadyWork(mesh)
   assertWithin(context, 'a second without clients', idle, { frames: 9, datagrams: 35, kilobytes: 4 })
@@ -90,7 +90,7 @@ test('each of 30 nodes stays within its budgets when it starts, idles, serves, a
   })
 
   mesh.addNode()
-  assertChangeWithin('join', { frames: 3600, datagrams: 400, kilobytes: 3000, reports: 240, scans: 210 })
+  assertChangeWithin('join', { frames: 2500, datagrams: 400, kilobytes: 2000, reports: 240, scans: 210 })
   mesh.crash(7, false)
   assertChangeWithin('crash', { frames: 1200, datagrams: 400, kilobytes: 600, reports: 240, scans: 15 })
   assert.deepEqual(mesh.faults, [])

@@ -15,7 +15,7 @@ import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { createCounters } from '../raft/counters.ts'
-import { type Descriptor, membersOf } from '../raft/descriptor.ts'
+import { compareStamps, type Descriptor, membersOf } from '../raft/descriptor.ts'
 import type { Disk, Host } from '../raft/host.ts'
 import type { Limits } from '../raft/limits.ts'
 import { type Member, type NodeId, nodeOf } from '../raft/member.ts'
@@ -292,8 +292,8 @@ export class ShardHost {
     this.writer.propose()
     if (message.type === 'shard') return this.#receiveForShard(peer, message, envelope)
     this.#adoptSecretOfMesh(peer, message)
-    if (message.isPartial && !message.descriptors.some((descriptor) => this.#isMemberOf(descriptor))) {
-      // A join changes hundreds of other nodes' shards. The next regular tick deals with all of them at once.
+    if (message.isPartial && !message.descriptors.some((descriptor) => this.#changesOwnShard(descriptor))) {
+      // A join changes hundreds of other nodes' shards, and every node replies. The next regular tick deals with all of that at once.
       this.table.receive(peer.member, message)
       return this.#afterStep(undefined)
     }
@@ -306,10 +306,11 @@ export class ShardHost {
     this.#afterStep(this.shards.members === members ? undefined : 'all')
   }
 
-  /** Whether this node is a member by this descriptor, or by the one that it has. */
-  #isMemberOf({ configuration, id }: Descriptor): boolean {
-    const known = this.table.shardWithId(id)?.state.configuration ?? configuration
-    return [...membersOf(configuration), ...membersOf(known)].includes(this.links.self)
+  /** Whether the descriptor is news, and this node is a member by it or by the one that it replaces. */
+  #changesOwnShard({ configuration, id }: Descriptor): boolean {
+    const known = this.table.shardWithId(id)?.state.configuration
+    if (known !== undefined && compareStamps(configuration, known) <= 0) return false
+    return [configuration, known ?? configuration].flatMap(membersOf).includes(this.links.self)
   }
 
   #receiveForShard(peer: LinkedMember, message: ShardMessage, envelope: Envelope): void {

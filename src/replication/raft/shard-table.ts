@@ -49,7 +49,7 @@ export class ShardTable {
   readonly #reports = new Map<Member, Map<ShardId, Configuration>>()
   /** The descriptors that this node has broadcast. */
   readonly #announced = new WeakSet<Descriptor>()
-  /** When a broadcast last asked for replies. */
+  /** When a broadcast last asked for all replies that are outstanding. */
   #askedMs = 0
 
   constructor(host: Host) {
@@ -143,6 +143,7 @@ export class ShardTable {
 
   flush(): void {
     this.heldMessages?.release()
+    this.moves.beforeFlush()
     for (const shard of this.shards) {
       shard.flush()
       this.#replaceIfFinished(shard)
@@ -165,15 +166,26 @@ export class ShardTable {
 
   #announceChanges(nowMs: number): void {
     const led = [...this.shards].filter(({ primary }) => primary !== null)
-    const changed = led.map(({ descriptor }) => descriptor).filter((each) => !this.#announced.has(each))
-    // A removal asks for no replies, so older reports may name a node that the others have since forgotten.
-    for (const { id } of changed) this.#forgetReports(id)
-    const hasLearners = changed.some(({ configuration }) => configuration.learners.length > 0)
-    const mayAsk = hasLearners || nowMs - this.#askedMs >= TIMINGS.retryMs
-    const awaited = mayAsk ? led.flatMap((shard) => this.#awaitedBy(shard)) : []
-    if (awaited.length > 0) this.#askedMs = nowMs
-    if (changed.length + awaited.length > 0)
-      this.#broadcast([...new Set([...changed, ...awaited])], awaited.length > 0)
+    const changed = led.filter(({ descriptor }) => !this.#announced.has(descriptor))
+    for (const { descriptor } of changed) this.#forgetOutdatedReports(descriptor)
+    const isRetryDue = nowMs - this.#askedMs >= TIMINGS.retryMs
+    const asking = isRetryDue ? led : changed.filter(({ state }) => state.configuration.learners.length > 0)
+    const awaited = asking.flatMap((shard) => this.#awaitedBy(shard))
+    if (isRetryDue && awaited.length > 0) this.#askedMs = nowMs
+    const descriptors = new Set([...changed.map(({ descriptor }) => descriptor), ...awaited])
+    if (descriptors.size > 0) this.#broadcast([...descriptors], awaited.length > 0)
+  }
+
+  /** A removal asks for no replies. If the node is added again, the reports from before must not count toward its promotion. */
+  #forgetOutdatedReports({ configuration, id }: Descriptor): void {
+    const members = membersOf(configuration)
+    for (const report of this.#reports.values()) {
+      const reported = report.get(id) ?? configuration
+      const isCurrent =
+        reported.term === configuration.term &&
+        membersOf(reported).every((member) => members.includes(member))
+      if (!isCurrent) report.delete(id)
+    }
   }
 
   /** The descriptors about which a primary needs to hear what the other nodes know. */
@@ -260,10 +272,6 @@ export class ShardTable {
   #forget(id: ShardId): void {
     this.#shards.delete(id)
     this.#addedIn.delete(id)
-    this.#forgetReports(id)
-  }
-
-  #forgetReports(id: ShardId): void {
     for (const report of this.#reports.values()) report.delete(id)
   }
 

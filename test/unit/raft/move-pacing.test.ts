@@ -74,3 +74,13 @@ test('moves that yield get their share of the time', () => {
   assert.ok(spentMs >= 250 && spentMs <= 255, `${spentMs} ms`)
   assert.ok(pacing.isWaiting && host.counters.moveYieldedMs > 0)
 })
+
+test('the running moves are counted once per flush, however many are waiting', (context) => {
+  const countMoves = context.mock.fn(() => 1)
+  const pacing = new MovePacing(new Scenario({ limits: { movesMax: 3 } }).node('A'), countMoves)
+  for (const flushCount of [1, 2]) {
+    pacing.beforeFlush()
+    const admitted = Array.from({ length: 100 }, () => pacing.admitMove()).filter(Boolean)
+    assert.deepEqual([admitted.length, countMoves.mock.callCount()], [2, flushCount])
+  }
+})

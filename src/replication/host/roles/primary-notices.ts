@@ -7,8 +7,10 @@
  * (routing/forwarding/resolver.ts).
  *
  * Each frame lists all shards of its sender. It leaves out their slots and voters if the previous frame on the link had the same.
+ * In sharded mode, only a new claim is sent more often than once per tick, because a join changes voters hundreds of times.
  */
 
+import { TICK_MS } from '../../../scheduling/timings.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
 import type { Link } from '../../../transport/link.ts'
 import type { PeerChannel } from '../../../transport/link-ports.ts'
@@ -149,8 +151,10 @@ export class PrimaryNotices {
   }
 
   #isDue({ link, notices: sent, sentMs }: Recipient, own: readonly NoticeContent[], nowMs: number): boolean {
-    if (sent?.length !== own.length) return true
+    if (sent === null) return true
     const { isOutdated, shards } = this.#deps
+    if (shards.sole === undefined && nowMs - sentMs < TICK_MS) return hasNewClaim(own, sent)
+    if (sent.length !== own.length) return true
     const intervalMs = shards.sole === undefined ? SHARDED_COMMIT_INTERVAL_MS : COMMIT_INTERVAL_MS
     return own.some((notice, at) => {
       const last = sent[at]!
@@ -182,6 +186,14 @@ function noticeOf({ state: { descriptor, log, term } }: Shard): NoticeContent {
   const { configuration, epoch, id, slots } = descriptor
   const voterIds = configuration.voters.map(nodeOf)
   return { shardId: id, slots, epoch, term, commitIndex: log.commitIndex, voterIds }
+}
+
+/** Both lists are in the order of the shards, so one pass finds every notice that was sent before. */
+function hasNewClaim(own: readonly NoticeContent[], sent: readonly NoticeContent[]): boolean {
+  let foundCount = 0
+  for (const { shardId, term } of sent)
+    if (own[foundCount]?.shardId === shardId && own[foundCount]!.term === term) foundCount++
+  return foundCount < own.length
 }
 
 function haveSameVoters(a: NoticeContent, b: NoticeContent): boolean {

@@ -254,7 +254,7 @@ export class Progress {
     const nowMs = host.monotonicMs()
     const pacing = this.isMove ? table.moves : null
     if (this.#sync === null) {
-      if (!this.#syncBackoff.isDue(nowMs) || pacing?.mayBeginMove === false) return
+      if (!this.#syncBackoff.isDue(nowMs) || pacing?.admitMove() === false) return
       this.#sync = new SyncSender(this.#state, this.member, this.#primary.nextSequence(), this.#isDamaged)
       this.syncBaseIndex = log.commitIndex
       this.#lastProgressMs = nowMs

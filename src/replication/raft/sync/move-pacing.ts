@@ -15,6 +15,8 @@ export class MovePacing {
   readonly #bytes = new TokenBucket(TIMINGS.moveRateBurstMs)
   /** Its tokens are milliseconds. */
   readonly #time = new TokenBucket(TIMINGS.moveTimeBurstMs)
+  /** Counted once per flush, because hundreds of moves wait at the founder of a large mesh, and each of them asks. */
+  #moveCount: number | undefined
 
   /** `countMoves` leaves out those that have stalled, so that a frozen node cannot hold up the moves to others. */
   constructor(host: Host, countMoves: () => number) {
@@ -22,8 +24,17 @@ export class MovePacing {
     this.#countMoves = countMoves
   }
 
-  get mayBeginMove(): boolean {
-    return this.#countMoves() < this.#host.limits.movesMax
+  /** Call before each flush of the shards. */
+  beforeFlush(): void {
+    this.#moveCount = undefined
+  }
+
+  /** If this returns true, the move must begin. */
+  admitMove(): boolean {
+    this.#moveCount ??= this.#countMoves()
+    if (this.#moveCount >= this.#host.limits.movesMax) return false
+    this.#moveCount++
+    return true
   }
 
   /** If this returns true, call `onFrame` once the frame is built. */
