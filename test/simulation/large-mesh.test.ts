@@ -44,6 +44,8 @@ function measureWork(mesh: DataMesh, durationMs: number, divisor = 1): Work {
 
 /** Returns the work per second of a settled mesh, first without clients and then with cluster clients. */
 function measureSteadyWork(mesh: DataMesh): Record<'idle' | 'loaded', Work> {
+  // A dial to a seed that was not listening yet times out after five seconds, and the new link wakes all nodes once.
+  mesh.world.runFor(CHANGE_MS)
   runUntil(mesh, 'all nodes are idle', () => mesh.up.every(({ node }) => node.state.idleMode.isOn))
   const idle = measureWork(mesh, STEADY_MS, STEADY_MS / 1000)
   const clients = startClusterClients(mesh)
