@@ -7,6 +7,7 @@ import { statusText } from '../../src/process/operator/views.ts'
 import { runUntil, runUntilStable, SHARDED, send } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { EdgeNodes } from './edge-nodes.ts'
+import { assertNoHostIsNeeded } from './host-failures.ts'
 import { status, warningsOf } from './operator.ts'
 
 type Directives = Readonly<Record<string, string>>
@@ -139,6 +140,26 @@ test('copies stay on different hosts at every step of sharding, and an edge node
   }
   runUntil(mesh, 'the mesh is sharded', isSharded, 10)
   runUntil(mesh, 'the edge node has the new placement', () => edges.areStable)
+})
+
+test('no shard depends on one host at any moment while a mesh grows from three nodes to nine', () => {
+  const hosts = 'abcabcabc'
+  const mesh = new DataMesh({
+    seed: 1,
+    size: 3,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+    directivesOf: (number) => ({ roles: `host-${hosts[number]}`, ...SHARDED }),
+  })
+  runUntilStable(mesh)
+  while (mesh.nodes.length < hosts.length) {
+    const added = mesh.addNode()
+    const hasMoved = (): boolean => {
+      assertNoHostIsNeeded(mesh, [...hosts])
+      return mesh.isStable && mesh.nodes[added]!.mesh.placement.members.length === added + 1
+    }
+    runUntil(mesh, `n${added} has its copies`, hasMoved, 5)
+  }
 })
 
 test('no node announces that all keys are available while the new owners wait for lost ones', () => {
