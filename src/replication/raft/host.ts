@@ -18,6 +18,8 @@ export interface Membership {
   dataNodes(): readonly NodeId[]
   /** How the slots should be divided into shards. Returns the same array until that changes. */
   desiredShards(): readonly SlotSet[]
+  /** False while the desired shards are about to change again. */
+  maySplit(descriptor: Descriptor): boolean
   /** False while the desired shards are likely to change again, which would undo a merge. */
   mayMerge(): boolean
   /** The nodes that should store the shard, starting with the preferred primary. */

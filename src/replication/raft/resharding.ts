@@ -80,7 +80,8 @@ export class Resharding {
       primary,
     } = shard
     const parts = this.#desiredPartsOf(shard)
-    if (parts.length < 2 || !maySeal(shard) || !shard.state.table.pauses.admit(nowMs)) return
+    if (parts.length < 2 || !this.#host.membership.maySplit(shard.descriptor)) return
+    if (!maySeal(shard) || !shard.state.table.pauses.admit(nowMs)) return
     const children = parts.map((part) => ({ id: newShardId(this.#host), slots: slots.intersection(part) }))
     primary!.append({ kind: 'split', shardId: id, children, databaseOrder: this.#host.store.databaseOrder })
   }

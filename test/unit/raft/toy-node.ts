@@ -129,6 +129,10 @@ export class ToyNode implements Host, Membership {
     return this.plan.shards.map(({ slots }) => slots)
   }
 
+  maySplit(): boolean {
+    return true
+  }
+
   mayMerge(): boolean {
     return true
   }

@@ -15,6 +15,8 @@
  *   5. Shards are merged once the placement has been unchanged for a minute, because the next join would split them again. They
  *      are merged at once for single-primary mode, and while there are far too many.
  *   6. With `rebalance no`, a primary begins no move while its shard has all of its copies.
+ *   7. A shard that has all of its copies is not split while more nodes wait to be admitted. Gossip admits a crowd in waves, and
+ *      each wave would cut up the shards of the one before. That wait is limited too.
  *
  * EXAMPLE. One of nine nodes restarts. Gossip removes its old process, and admits the new one a second later. The ring of the
  * eight other nodes is never used: the two other members of its group simply sync the new process.
@@ -39,8 +41,13 @@ export interface DesiredPlacementDeps extends Pick<MeshContext, 'clock' | 'node'
 const JOINING: readonly string[] = ['joining', 'weakly-up']
 
 export class DesiredPlacement {
-  /** Rules 2 and 5. */
-  readonly limits = { readmissionMsMax: 30_000, quietMs: 60_000, shardsPerDesiredMax: 3 }
+  /** Rules 2, 5 and 7. */
+  readonly limits = {
+    readmissionMsMax: 30_000,
+    nextWaveMsMax: 30_000,
+    quietMs: 60_000,
+    shardsPerDesiredMax: 3,
+  }
   readonly #deps: DesiredPlacementDeps
   readonly #directory: Pick<Membership, 'hasDeparted' | 'isGone' | 'mayReturn'>
   /** Undefined until this node has been a member. */
@@ -67,6 +74,16 @@ export class DesiredPlacement {
     if (this.#actual?.shards !== all)
       this.#actual = { shards: all, slotSets: all.map(({ descriptor }) => descriptor.slots) }
     return this.#actual.slotSets
+  }
+
+  /** Rule 7. */
+  maySplit({ configuration: { voters } }: Descriptor): boolean {
+    const { clock, members, selfId } = this.#deps
+    if (clock.monotonicMs() - this.#changedMs >= this.limits.nextWaveMsMax) return true
+    const isStaying = (id: NodeId): boolean =>
+      members.agreed.get(id)?.status === 'up' && (id === selfId || this.#isRunning(id))
+    const hasAllCopies = voters.map(nodeOf).filter(isStaying).length >= members.replicationFactor
+    return !hasAllCopies || !members.reachableIds.some((id) => this.#isRejoining(id))
   }
 
   get mayMerge(): boolean {

@@ -61,6 +61,10 @@ export class MemberDirectory implements Membership {
     return this.desired.slotSets
   }
 
+  maySplit(descriptor: Descriptor): boolean {
+    return this.desired.maySplit(descriptor)
+  }
+
   mayMerge(): boolean {
     return this.desired.mayMerge
   }
