@@ -10,6 +10,7 @@
  *   2. A member is assigned when it becomes up: to the fullest incomplete group that has its weight and no member on its host, and
  *      not too many in its zone or data center. Otherwise it starts a new group.
  *   3. An incomplete group borrows its missing owners from the next group on the ring, so any number of members works.
+ *      If every group lacks one host, missing-host.ts chooses the lenders instead.
  *   4. Groups never override failure domains. Every assignment gives a valid placement, and a bad one merely has more owner sets.
  *   5. A group is balanced as a whole. Different factors would separate its members at the ends of every arc.
  *

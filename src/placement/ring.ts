@@ -15,6 +15,7 @@
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { fairShares } from './fair-share.ts'
 import { buildHashRing, type HashRing } from './hash-ring.ts'
+import { groupsMissingOneHost, withBorrowedOwners } from './missing-host.ts'
 import { OwnerSelector } from './owner-selector.ts'
 import { rankOwnerSets } from './owner-sets.ts'
 import { Placement, type PlacementMember } from './placement.ts'
@@ -81,16 +82,21 @@ function plainPlacementOf(members: readonly PlacementMember[], options: RingOpti
   const copies = Math.min(replicationFactor, topology.ids.length)
   if (copies === 0) return new Placement([], 0, new Uint16Array(0))
   if (topology.ids.length === 1) return new Placement(topology.ids, 1, new Uint16Array(SLOT_COUNT))
-  if (topology.groups !== undefined) {
-    const ring = buildHashRing(topology, copies, virtualNodes)
-    const { owners } = selectBalancedOwners(ring, topology, copies, GROUP_LOAD_BOUND)
-    return new Placement(topology.ids, copies, rankOwnerSets(ring, owners, copies, topology))
-  }
+  if (topology.groups !== undefined) return groupedPlacement(topology, copies, virtualNodes)
   // If every member owns every slot, no ring is needed.
   if (copies === topology.ids.length) return rankedInRuns(fullyReplicatedRanges(copies), topology)
   const ring = buildHashRing(topology, copies, virtualNodes)
   const selector = selectBalancedOwners(ring, topology, copies, copies === 1 ? PRIMARY_BOUND : LOAD_BOUND)
   return rankedInRuns(mergeChunks(ring, selector.owners, copies), topology)
+}
+
+function groupedPlacement(topology: Topology, copies: number, virtualNodes: number): Placement {
+  const shortGroups = groupsMissingOneHost(topology, copies)
+  const ringCopies = shortGroups === undefined ? copies : copies - 1
+  const ring = buildHashRing(topology, ringCopies, virtualNodes)
+  const selected = selectBalancedOwners(ring, topology, ringCopies, GROUP_LOAD_BOUND).owners
+  const owners = shortGroups === undefined ? selected : withBorrowedOwners(ring, selected, shortGroups)
+  return new Placement(topology.ids, copies, rankOwnerSets(ring, owners, copies, topology))
 }
 
 function rankedInRuns(ranges: RingRanges, topology: Topology): Placement {

@@ -13,7 +13,10 @@ import { connectToNode } from './tls-client.ts'
 const POLL_INTERVAL_MS = 100
 const REPLY_TIMEOUT_MS = 1000
 const SLOW_START_MS = 20_000
-/** Head start for the first node, which bootstraps the mesh if it finds none. The others would compete with it for CPU. */
+/**
+ * Head start for the first node, which bootstraps the mesh. The others would compete with it for CPU. There is none with seeds,
+ * because a mesh that admits one node early would rebalance twice.
+ */
 const HEAD_START_MS = 300
 
 /** Resolves with the exit code. */
@@ -22,7 +25,7 @@ export function runMesh({ environment, memoryNotice, nodes }: LocalMesh, config:
     children: nodes.map(({ argv, name }, index) => ({
       name,
       outputPrefix: `[${name}] `,
-      startDelayMs: index === 0 ? 0 : HEAD_START_MS,
+      startDelayMs: index === 0 || hasSeeds(config) ? 0 : HEAD_START_MS,
       spawn: (options) => spawn(process.execPath, [...process.execArgv, process.argv[1]!, ...argv], options),
     })),
     config,

@@ -65,6 +65,26 @@ for (const hosts of ['aaabbbccc', 'abcabcabc', 'abbccacab', 'aaaaaaaabbbbbbbbccc
   })
 }
 
+test('after the loss of one of three hosts, groups keep their slots, and there are at most three shards per node', () => {
+  for (const groupCount of [2, 3, 8, 16]) {
+    const members = assignGroups(membersOn('abc'.repeat(groupCount)))
+    const survivors = members.filter(({ host }) => host !== 'a')
+    const [before, after] = [place(members), place(survivors)]
+    const shards = new Set(after.ranges().map(({ owners }) => owners.join()))
+    assert.ok(shards.size <= 3 * survivors.length, `${shards.size} shards on ${survivors.length} nodes`)
+    const { copies, primaries } = countsOf(after)
+    const shares = new Float64Array(survivors.length).fill(SLOT_COUNT / survivors.length)
+    const copyShares = shares.map((share) => share * COPIES)
+    expectNear(primaries, shares, 0.1, 'primaries')
+    expectNear(copies, copyShares, 0.1, 'copies')
+    const isKept = (slot: number): boolean =>
+      [...after.ownersOf(slot)].filter((at) => before.rankOf(slot, before.numberOf(after.members[at]!)) >= 0)
+        .length === 2
+    const keptCount = Array.from({ length: SLOT_COUNT }, (_, slot) => slot).filter(isKept).length
+    assert.ok(keptCount > 0.98 * SLOT_COUNT, `${keptCount} slots keep both copies`)
+  }
+})
+
 test('groups that an operator has put on one host do not override the hosts', () => {
   const members = membersOn('aaabbbccc').map((member) => ({ ...member, group: `on-${member.host}` }))
   for (const owners of ownerSetsOf(members))
