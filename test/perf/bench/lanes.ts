@@ -25,6 +25,8 @@ export interface LoadShape {
   readonly waitEvery?: number
   /** Default: 3. */
   readonly valueBytes?: number
+  /** Default: KEY_SPACE. */
+  readonly keyCount?: number
   readonly greeting?: readonly string[] | undefined
   /** Writes keys that do not exist, so that a full cache must evict one for each. */
   readonly hasNewKeys?: true
@@ -34,7 +36,7 @@ const BATCHES = 64
 /** With 50 lanes and a pipeline of 16, the keys repeat after 320,000 requests. By then a small cache has evicted them. */
 const NEW_KEY_BATCHES = 400
 const NEW_KEY_SPACE = 1e12
-/** A generous bound: with nine nodes, about one in nine random keys qualifies. */
+/** A generous bound: with 24 nodes, about one in 24 random keys qualifies. */
 const DRAWS_MAX = 1000
 const WAIT = encodeRequest(['WAIT', '1', '0'])
 const WAIT_REPLY_BYTES = ':1\r\n'.length
@@ -71,22 +73,25 @@ export function lanesOf(ports: readonly number[], map: SlotMap, shape: LoadShape
 function batch(
   port: number,
   map: SlotMap,
-  { command, hasNewKeys, routing, pipeline, waitEvery = 0 }: LoadShape,
+  { command, hasNewKeys, keyCount = KEY_SPACE, routing, pipeline, waitEvery = 0 }: LoadShape,
   value: string,
 ): Buffer {
   const parts: Buffer[] = []
   for (let i = 1; i <= pipeline; i++) {
-    const key = randomKey(port, map, routing, hasNewKeys ? NEW_KEY_SPACE : KEY_SPACE)
+    const key = randomKey(port, map, routing, hasNewKeys ? NEW_KEY_SPACE : keyCount)
     parts.push(encodeRequest(command === 'SET' ? ['SET', key, value] : ['GET', key]))
     if (waitEvery > 0 && i % waitEvery === 0) parts.push(WAIT)
   }
   return Buffer.concat(parts)
 }
 
-function randomKey(port: number, map: SlotMap, routing: Routing, keySpace: number): Buffer {
+export function keyOf(number: number): Buffer {
+  return Buffer.from(`key:${String(number).padStart(12, '0')}`)
+}
+
+export function randomKey(port: number, map: SlotMap, routing: Routing, keySpace: number): Buffer {
   for (let draws = 0; draws < DRAWS_MAX; draws++) {
-    const number = Math.floor(Math.random() * keySpace)
-    const key = Buffer.from(`key:${String(number).padStart(12, '0')}`)
+    const key = keyOf(Math.floor(Math.random() * keySpace))
     const isOwn = map[slotOf(key, 0, key.length)] === port
     if (routing === 'any' || isOwn === (routing === 'direct')) return key
   }

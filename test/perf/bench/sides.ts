@@ -43,7 +43,7 @@ export const OUR_PROGRAM = nodeCommand(true)[0]!
 
 export const SECRET = ['--mesh-secret', 'the secret of this benchmark']
 
-const COPIES = 3
+export const COPIES = 3
 const SLOT_COUNT = 16_384
 const DEADLINE_MS = 30_000
 const READY_MS = 60_000
@@ -231,7 +231,7 @@ function buildInProcess(): string {
   return outfile
 }
 
-function sideOf(
+export function sideOf(
   name: string,
   servers: readonly ChildServer[],
   ports: readonly number[],

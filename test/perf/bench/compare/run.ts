@@ -1,13 +1,13 @@
 /**
  * The comparisons at the top of docs/benchmarks.md, which describes their methods.
  *
- *   npm run bench -- --compare [--only throughput,failover,scaling] [--valkey PATH] [--redis PATH] [--rounds 3]
- *                              [--seconds 1] [--quick] [--write]
+ *   npm run bench -- --compare [--only throughput,failover,scaling-9,scaling-24,scaling-valkey]
+ *                              [--valkey PATH] [--redis PATH] [--rounds 3] [--seconds 1] [--quick] [--write]
  */
 import { spawnSync } from 'node:child_process'
 import { writeSection } from '../page.ts'
 import { measureFailover } from './failover.ts'
-import { measureScaling } from './scaling.ts'
+import { measureMeshScaling, measureValkeyScaling, SCALING_SIZES } from './scaling.ts'
 import { measureThroughput } from './throughput.ts'
 
 interface CompareOptions {
@@ -21,11 +21,19 @@ interface CompareOptions {
   readonly shouldWrite: boolean
 }
 
+interface Part {
+  readonly name: string
+  /** Returns the name and version of the other system. */
+  readonly baseline?: () => string
+  /** Returns a Markdown table. */
+  run(): Promise<string>
+}
+
 export async function measureComparisons(options: CompareOptions): Promise<void> {
   const { isQuick, only, redis, shouldWrite, valkey } = options
   const rounds = isQuick ? 1 : options.rounds
   const schedule = { rounds, seconds: options.seconds ?? (isQuick ? 0.1 : 1), warmUps: isQuick ? 0 : 2 }
-  const parts = [
+  const parts: Part[] = [
     {
       name: 'throughput',
       baseline: () => versionOf('Valkey', valkey),
@@ -36,7 +44,15 @@ export async function measureComparisons(options: CompareOptions): Promise<void>
       baseline: () => versionOf('Redis', redis),
       run: () => measureFailover(redis, rounds, isQuick),
     },
-    { name: 'scaling', run: () => measureScaling(schedule) },
+    ...SCALING_SIZES.map((size) => ({
+      name: `scaling-${size}`,
+      run: () => measureMeshScaling(size, schedule),
+    })),
+    {
+      name: 'scaling-valkey',
+      baseline: () => versionOf('Valkey', valkey),
+      run: () => measureValkeyScaling(valkey, schedule),
+    },
   ]
   const names = parts.map(({ name }) => name)
   const unknown = only.find((name) => !names.includes(name))
