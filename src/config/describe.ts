@@ -141,7 +141,7 @@ const CHANGES = [
   '',
   '| Reply to a mesh-wide change | Meaning |',
   '|---|---|',
-  '| `OK` | A majority of the nodes that own slots have the change |',
+  '| `OK` | A majority of the nodes have the change. Each node counts in proportion to the slots that it stores |',
   '| `-NOREPLICAS` | No majority was reachable within three seconds. Nothing has changed |',
   '| `-TIMEOUT` | Some nodes have the change, and will propagate it when they reach the others |',
   '',

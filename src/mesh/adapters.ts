@@ -73,6 +73,7 @@ export interface OpenMeshOptions {
 }
 
 const LEAVE_TIMEOUT_MS = 3000
+const END_STREAMS_TIMEOUT_MS = 500
 const RESIGN_POLL_MS = 20
 export const NO_SEED = 'cannot resolve seed, retrying'
 
@@ -309,6 +310,7 @@ async function leave(
     decommission.begin(timeoutMs, async (proceed) => {
       timers.cancel(timeout)
       await afterHandover()
+      await endMessageStreams(mesh, timers)
       timers.after(decommission.leftMs! + LEAVE_TIMEOUT_MS, resolve)
       timers.guard(proceed)()
     })
@@ -339,6 +341,15 @@ async function resign(
       await new Promise<void>((resolve) => timers.after(RESIGN_POLL_MS, resolve))
   }
   await afterHandover()
+  await endMessageStreams(mesh, timers)
+}
+
+/** What a peer has not read yet can be lost when the sockets are destroyed. */
+function endMessageStreams(mesh: MeshNode, timers: TimerGroup): Promise<void> {
+  return new Promise((resolve) => {
+    timers.after(END_STREAMS_TIMEOUT_MS, resolve)
+    timers.guard(() => mesh.pubsub.prepareExit(resolve))()
+  })
 }
 
 async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promise<void> {

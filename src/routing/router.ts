@@ -345,9 +345,13 @@ export class Router implements RequestRouter {
     this.#deps.readIndex.forget()
   }
 
-  /** Without its links, an edge node could not publish either, and would reply from a stale script cache. */
+  /**
+   * A node that has yet to find its peers would publish only to its own subscribers. Without its links, an edge node would also
+   * reply from a stale script cache.
+   */
   #needsPeers(spec: CommandSpec): boolean {
-    return needsOwners(spec) || (this.#deps.isEdge && /^(?:publish$|script\||function\|)/.test(spec.fullName))
+    if (needsOwners(spec) || isPublishCommand(spec)) return true
+    return this.#deps.isEdge && /^(?:script|function)\|/.test(spec.fullName)
   }
 
   /** A forwarded request keeps the consistency levels that its coordinator has determined. */

@@ -47,6 +47,7 @@ export class MeshPubsub {
   readonly channel: MeshChannel
   readonly #held: HeldMessages
   readonly #deps: MeshPubsubDeps
+  #isExiting = false
 
   constructor(deps: MeshPubsubDeps) {
     this.#deps = deps
@@ -96,6 +97,13 @@ export class MeshPubsub {
     streams.backlog.recordGap(clock.monotonicMs())
   }
 
+  /** Ends the message streams, so that the exit of this node disconnects no subscriber. `done` waits for frozen peers too. */
+  prepareExit(done: () => void): void {
+    this.#isExiting = true
+    this.relay.setLeaving(true)
+    this.relay.streams.whenDelivered(done)
+  }
+
   /** Called at the end of each event loop iteration, after the batches were sent. */
   flush(): void {
     this.relay.flush()
@@ -103,7 +111,7 @@ export class MeshPubsub {
   }
 
   onTick(nowMs: number): void {
-    this.relay.setLeaving(this.#deps.members.decommission.state === 'gone')
+    this.relay.setLeaving(this.#isExiting || this.#deps.members.decommission.state === 'gone')
     this.relay.onTick(nowMs)
     this.onMembers()
     this.channel.onTick(nowMs)

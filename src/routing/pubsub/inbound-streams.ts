@@ -24,7 +24,7 @@ export interface InboundStream extends ProcessId {
   term: number
   /** Messages from this time on may be missing. Undefined while the stream is running. */
   interruptedMs: number | undefined
-  /** The relay has said that it sends nothing more. */
+  /** The relay has said that it sends nothing more. That outlasts the link, because one more may come up while it exits. */
   hasEnded: boolean
 }
 
@@ -89,7 +89,6 @@ export class InboundStreams {
   onLinkUp(peer: ProcessId): void {
     const stream = this.of(peer)
     stream.isLinked = true
-    stream.hasEnded = false
     if (this.listeningSinceMs === undefined) stream.interruptedMs = this.#deps.clock.monotonicMs()
     this.#linked.set(peer.id, stream)
   }

@@ -56,7 +56,8 @@ export class OutboundStream {
   #confirmed: number
   #lastSent = 0
   #hasGap = false
-  #isEndSent = false
+  /** Of the last frame in this epoch. */
+  #lastSignal: Signal | undefined
   #sentPositions: StreamSource['lastPositions'] | undefined
   #wantsPositions = false
 
@@ -114,8 +115,8 @@ export class OutboundStream {
     this.epoch = epoch
     this.#next = this.#confirmed = Math.min(first, backlog.nextSequence)
     this.#lastSent = 0
-    this.#hasGap = this.#isEndSent = false
-    this.#sentPositions = undefined
+    this.#hasGap = false
+    this.#lastSignal = this.#sentPositions = undefined
     this.onSubscriptionsChanged()
   }
 
@@ -144,8 +145,8 @@ export class OutboundStream {
       if ((this.freeBytes <= 0 && !isFinished) || !this.#sendNext()) return
     if (this.#next < backlog.nextSequence) return
     if (this.#wantsPositions) this.#sendPositions()
-    if (isFinished !== this.#isEndSent && this.#signal(isFinished ? 'end' : 'more'))
-      this.#isEndSent = isFinished
+    const signal = isFinished ? 'end' : 'more'
+    if (signal !== this.#lastSignal) this.#signal(signal)
   }
 
   #sendNext(): boolean {
@@ -159,6 +160,7 @@ export class OutboundStream {
     this.#next++
     if (bytes > 0) {
       this.#lastSent = sequence
+      this.#lastSignal = 'more'
       this.window.add(bytes)
     }
     this.#confirm(this.#confirmed)
@@ -182,7 +184,9 @@ export class OutboundStream {
   /** Sends a frame without messages. Its term is 0, unless it must be processed in order with the frames of other relays. */
   #signal(signal: Signal, position?: FramePosition): boolean {
     const fields = this.#fieldsOf(signal, 0, position === undefined ? 0 : this.sentTerm, position)
-    return this.#source.pool.send(this.peerId, verbs.publish, fields)
+    const isSent = this.#source.pool.send(this.peerId, verbs.publish, fields)
+    if (isSent) this.#lastSignal = signal
+    return isSent
   }
 
   #fieldsOf(signal: Signal, sequence: number, term: number, position?: FramePosition): VerbFields<'publish'> {

@@ -11,7 +11,7 @@ import type { Clock } from '../../scheduling/clock.ts'
 import { MESSAGE_BACKLOG_MS } from '../../scheduling/timings.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import type { PeerIdentity } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type PeerIdentity } from '../../transport/link-ports.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import { MessageBacklog } from './message-backlog.ts'
@@ -138,6 +138,18 @@ export class OutboundStreams implements StreamSource {
     if (isFinished === this.isFinished) return
     this.isFinished = isFinished
     this.#pump()
+  }
+
+  /** Calls `done` once each node with subscribers has read what it was sent so far, or has lost its link. */
+  whenDelivered(done: () => void): void {
+    const awaited = [...this.#streams.values()].filter((stream) => stream.hasSubscribers && !stream.isSuspended)
+    let pendingCount = awaited.length
+    if (pendingCount === 0) return done()
+    for (const { peerId } of awaited)
+      this.pool.request(peerId, verbs.delivered, [], EMPTY_BODY, Number.POSITIVE_INFINITY, () => {
+        if (--pendingCount === 0) done()
+      })
+    this.#deps.wake()
   }
 
   /** Pauses the publisher if a window is full. */

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
 import { FRAME_BYTES, readMessages } from '../../../src/routing/pubsub/message-codec.ts'
+import type { HarnessNode } from './harness-node.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'shard')) as [string, string, string]
@@ -16,6 +17,7 @@ function bulks(kind: string, ...args: string[]): string {
 function leasedHarness(count: number): MeshHarness {
   const harness = new MeshHarness(count)
   harness.nodes[0]!.client().request('PUBLISH unheard x')
+  harness.messageFrames = 0
   return harness
 }
 
@@ -191,4 +193,18 @@ test('a malformed frame yields the messages that precede the corruption', () => 
   assert.deepEqual(readMessages(broken), [
     { kind: 'message', channel: 'a', start: 0, payloadStart: 9, end: 10 },
   ])
+})
+
+test('a relay that has ended its stream leaves no gap, even if it gets one more link before it exits', () => {
+  const harness = leasedHarness(3)
+  const [relay, receiver] = harness.nodes as [HarnessNode, HarnessNode]
+  const listener = receiver.client()
+  listener.request('SUBSCRIBE news')
+  relay.client().request('PUBLISH news last')
+  relay.relay.setLeaving(true)
+  harness.advance(100)
+  harness.relink(0, 1)
+  harness.kill(0)
+  harness.advance(20_000)
+  assert.equal(receiver.relay.inbox.counters.disconnected, 0)
 })
