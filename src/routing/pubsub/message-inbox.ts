@@ -64,11 +64,10 @@ export class MessageInbox {
   onSubscriptionsChanged(): void {
     const { clock, node } = this.#deps
     const isListening = node.channels.hasListeners || node.channels.shardChannelCount > 0
-    if (isListening) this.streams.listeningSinceMs ??= clock.monotonicMs()
-    else if (this.streams.listeningSinceMs !== undefined) {
-      this.streams.listeningSinceMs = undefined
-      if (this.order.heldSinceMs !== undefined) this.order.settle(this.order.highestTerm)
-    }
+    if (isListening === (this.streams.listeningSinceMs !== undefined)) return
+    this.streams.listeningSinceMs = isListening ? clock.monotonicMs() : undefined
+    if (isListening) this.#watcher.onListening()
+    else if (this.order.heldSinceMs !== undefined) this.order.settle(this.order.highestTerm)
   }
 
   onTick(nowMs: number): void {

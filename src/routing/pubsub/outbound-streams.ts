@@ -142,7 +142,9 @@ export class OutboundStreams implements StreamSource {
 
   /** Calls `done` once each node with subscribers has read what it was sent so far, or has lost its link. */
   whenDelivered(done: () => void): void {
-    const awaited = [...this.#streams.values()].filter((stream) => stream.hasSubscribers && !stream.isSuspended)
+    const awaited = [...this.#streams.values()].filter(
+      (stream) => stream.hasSubscribers && !stream.isSuspended,
+    )
     let pendingCount = awaited.length
     if (pendingCount === 0) return done()
     for (const { peerId } of awaited)

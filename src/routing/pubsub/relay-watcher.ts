@@ -60,6 +60,12 @@ export class RelayWatcher {
     if (streams.listeningSinceMs === undefined) order.settledTerm = 0
   }
 
+  /** Settles the current term while the first SUBSCRIBE waits for its reply, so that no message has to be held. */
+  onListening(): void {
+    const { order, ownTerm } = this.#deps
+    if (order.settledTerm < ownTerm()) this.#query()
+  }
+
   /** Call when the first frame of a term is held. */
   onNewTerm(): void {
     this.#questionMs = this.#deps.clock.monotonicMs()
@@ -90,8 +96,8 @@ export class RelayWatcher {
     witnesses.askMajority(false, (reports) => reports && this.#onReports(reports, askedMs, term))
   }
 
-  #onReports(reports: readonly WitnessReport[], askedMs: number, term: number): void {
-    const { clock, order, witnesses } = this.#deps
+  #onReports(reports: readonly WitnessReport[], askedMs: number, heldTerm: number): void {
+    const { clock, order } = this.#deps
     const testimonies = this.#testimoniesOf(reports, askedMs)
     const oldestWitnessMs = clock.monotonicMs() - Math.max(...reports.map(({ uptimeMs }) => uptimeMs))
     for (const stream of testimonies.keys())
@@ -99,17 +105,25 @@ export class RelayWatcher {
     const owing = [...new Set([...this.#lost.keys(), ...testimonies.keys()])].filter((stream) =>
       this.#judge(stream, testimonies.get(stream), askedMs, oldestWitnessMs),
     )
-    const highestTerm = Math.max(...reports.map((report) => report.term))
-    if (order.heldSinceMs === undefined) {
-      // Terms start again in a new mesh.
-      if (highestTerm > 0) order.settledTerm = Math.min(order.settledTerm, highestTerm)
-      return
+    const reportedTerm = Math.max(...reports.map((report) => report.term))
+    const isHolding = order.heldSinceMs !== undefined
+    // Terms start again in a new mesh.
+    if (!isHolding && reportedTerm > 0) order.settledTerm = Math.min(order.settledTerm, reportedTerm)
+    const term = isHolding ? heldTerm : reportedTerm
+    if (term > order.settledTerm) this.#awaitLowerTerms(term, owing, reports)
+  }
+
+  #awaitLowerTerms(term: number, streams: readonly InboundStream[], reports: readonly WitnessReport[]): void {
+    const advance = (stream: InboundStream, report: WitnessReport | undefined): void => {
+      if (report?.epoch === stream.epoch) stream.term = Math.max(stream.term, report.term)
     }
-    this.#barrier = { term, streams: owing }
-    for (const stream of owing) {
+    this.#barrier = { term, streams }
+    for (const stream of streams) {
+      const ownReport = reports.find(({ witnessId }) => witnessId === stream.id)
+      advance(stream, ownReport)
       if (!stream.isLinked || stream.term >= term) continue
-      witnesses.ask(stream.id, false, (report) => {
-        if (report?.epoch === stream.epoch) stream.term = Math.max(stream.term, report.term)
+      this.#deps.witnesses.ask(stream.id, false, (report) => {
+        advance(stream, report)
         this.#trySettle()
       })
     }

@@ -214,19 +214,3 @@ test('plain messages keep their order while those of scripts wait for the commit
   scene.audience.stop()
   scene.finish()
 })
-
-test('a node that restarts from its disk acknowledges no message before it has found its peers', () => {
-  const scene = new PubsubScene({ directives: { placement: 'sharded', appendonly: 'yes' } })
-  const [, other, restarting] = scene.dataNodes
-  const number = scene.mesh.nodes.indexOf(restarting)
-  scene.subscribe(other)
-  scene.mesh.isolate(restarting.address, true)
-  scene.restart(number)
-  const publisher = scene.audience.publisher(restarting.address)
-  scene.runFor(300)
-  publisher.publish()
-  scene.runFor(300)
-  scene.mesh.isolate(restarting.address, false)
-  scene.finish()
-  assert.equal(publisher.acknowledgedCount, 1)
-})

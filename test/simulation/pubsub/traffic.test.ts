@@ -103,3 +103,15 @@ test('a frozen edge node delays nobody, takes bounded memory, and then disconnec
   scene.finish(frozen!)
   assert.equal(healthy!.inbox.length, publisher.acknowledgedCount)
 })
+
+test('the first message after a subscription is not delayed, so it precedes the reply to its PUBLISH', () => {
+  const scene = new PubsubScene()
+  for (const node of [scene.dataNodes[1], scene.edge]) {
+    const publisher = scene.audience.publisher(node.address)
+    const subscriber = scene.subscribe(node)
+    publisher.publish()
+    assert.ok(scene.mesh.world.runUntil(() => publisher.acknowledgedCount === 1, 1000, 0.01))
+    scene.runFor(0.05)
+    assert.equal(subscriber.inbox.length, 1)
+  }
+})

@@ -208,3 +208,11 @@ test('a relay that has ended its stream leaves no gap, even if it gets one more 
   harness.advance(20_000)
   assert.equal(receiver.relay.inbox.counters.disconnected, 0)
 })
+
+test('a node that is still starting acknowledges no message, which only its own subscribers would get', () => {
+  const harness = new MeshHarness(3)
+  const { node, router } = harness.nodes[0]!
+  router.isClosed = true
+  node.state.relay = null
+  assert.match(harness.nodes[0]!.client().request('PUBLISH news early'), /^-CLUSTERDOWN/)
+})
