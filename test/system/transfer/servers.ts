@@ -59,7 +59,12 @@ export async function startReal(
   const server = await startServer(kind, [...baseFlags, ...flags])
   cleanup.after(() => server.kill())
   const { port } = server
-  return { server, port, file, url: `redis://127.0.0.1:${port}`, client: await clientOf(cleanup, server) }
+  const client = await clientOf(cleanup, server)
+  // DEBUG DIGEST is allowed while the file is being loaded, and would then cover only a part of it.
+  const isLoaded = async (): Promise<boolean> =>
+    !/LOADING/.test(String((await client.pipeline([['PING']]))[0]))
+  await eventually('the server has loaded its file', isLoaded, DEADLINE_MS)
+  return { server, port, file, url: `redis://127.0.0.1:${port}`, client }
 }
 
 export async function sendAll(client: Client, requests: readonly (readonly Argument[])[]): Promise<void> {
