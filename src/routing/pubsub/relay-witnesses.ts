@@ -1,7 +1,7 @@
 /**
  * Records which nodes relay pub/sub messages, so that others can still find that out after such a node has failed.
  *
- * The witnesses are the voters of the first shard whose majority can be reached. A relay renews its lease with a majority of them,
+ * The witnesses are the voters of the lowest slot whose majority can be reached. A relay renews its lease with a majority of them,
  * and a node with subscribers asks a majority, so it learns of every relay. Both use the same request.
  */
 
@@ -64,8 +64,9 @@ export class RelayWitnesses {
   /** A slot of the shard whose voters are the witnesses, or undefined if no majority can be reached. */
   get slot(): number | undefined {
     const { roles } = this.#deps
-    return roles.shards.find(({ slots }) => hasMajority(roles.ownersOf(slots.first), this.#isReachable))
-      ?.slots.first
+    // Nodes list the shards in different orders.
+    const slots = roles.shards.map((shard) => shard.slots.first).sort((a, b) => a - b)
+    return slots.find((slot) => hasMajority(roles.ownersOf(slot), this.#isReachable))
   }
 
   onLinkUp({ generation, id }: ProcessId): void {

@@ -214,3 +214,17 @@ test('plain messages keep their order while those of scripts wait for the commit
   scene.audience.stop()
   scene.finish()
 })
+
+test('edge nodes and data nodes of a mesh with several replica groups choose the same witnesses', () => {
+  const scene = new PubsubScene({ size: 6, directives: { placement: 'sharded' } })
+  const slotsOf = (): unknown[] =>
+    [...scene.mesh.up, scene.edge].map(({ mesh }) => mesh.pubsub.relay.witnesses.slot)
+  assert.deepEqual(slotsOf(), Array(7).fill(0))
+  const [primary] = scene.dataNodes
+  const subscriber = scene.subscribe(scene.edge)
+  scene.keepPublishing(primary)
+  scene.kill(primary, false)
+  scene.runFor(2000)
+  assert.deepEqual(slotsOf(), Array(6).fill(0))
+  assert.equal(subscriber.isConnected, false)
+})

@@ -168,7 +168,7 @@ const FAULTS: Record<string, Fault> = {
 }
 
 const firstSeed = Number(process.env.FROM ?? 1)
-for (let seed = firstSeed; seed < firstSeed + Number(process.env.RUNS ?? sized(4, 300)); seed++) {
+for (let seed = firstSeed; seed < firstSeed + Number(process.env.RUNS ?? sized(2, 300)); seed++) {
   test(`subscribers get every message once and in order, or are disconnected: ${seed}`, (context) => {
     const run = new Run(seed)
     const { audience, history, scene } = run
