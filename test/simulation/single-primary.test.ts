@@ -610,9 +610,8 @@ test('CLIENT REPLY also suppresses replies to FLUSHALL and to a request that wai
 test('a transaction without keys does not overtake the earlier requests of its client', () => {
   const { mesh, replica } = fourNodes()
   const client = new Client(mesh, replica)
-  client.say('PUBLISH c before', 'MULTI', 'SUBSCRIBE c', 'EXEC')
-  mesh.world.runFor(100)
-  assert.deepEqual(client.replies, [])
+  const [receiverCount] = client.say('PUBLISH c before', 'MULTI', 'SUBSCRIBE c', 'EXEC')
+  assert.equal(receiverCount, ':0')
 })
 
 test('EXEC and WATCH wait for a primary, as other requests do', () => {
