@@ -34,7 +34,7 @@ export interface MembershipTimings {
   readonly rebootstrapAfterMs: number
   /** How long a mesh may be silent, or without any up member, before nodes stop waiting to join it. */
   readonly abandonedMsMax: number
-  /** Replaces the two durations above for a removed node that leads the mesh (`MembershipOptions.leadsMesh`). */
+  /** How long a removed node that leads the mesh (`MembershipOptions.leadsMesh`) waits before bootstrapping it again. */
   readonly leaderWaitMs: number
 }
 

@@ -3,12 +3,14 @@
  * runs locally first; the peers then run the same request and all replies are merged.
  */
 import { ReplyWriter, SlabPool } from '../../resp/index.ts'
+import type { Session } from '../session/session.ts'
 import type { Call } from './call.ts'
 
 /** Merges the nodes' replies into one. The local reply comes first, followed by peer replies of a compatible type. */
 export type Merge = (replies: readonly Buffer[], merged: ReplyWriter) => void
 
 const MINUS = 45
+const NOTHING = Buffer.alloc(0)
 
 /** False after MESH SCOPE NODE. */
 export function hasMeshScope({ session }: Call): boolean {
@@ -22,11 +24,19 @@ export function runsOnAllNodes(call: Call): boolean {
 
 /**
  * Holds the reply that begins at `start` until all nodes have received this node's updated subscription or monitor
- * counts.
+ * counts. In a transaction, the reply to EXEC is held instead.
  */
 export function replyAfterCountsPropagate(call: Call, start: number): void {
-  if (call.mayBlock) call.node.others?.awaitCounts(call.session, start)
-  else call.node.others?.skipCountsWait()
+  const { session } = call
+  if (call.mayBlock) holdUntilCountsPropagate(call, session, start)
+  // A forwarded transaction is no longer open here, and waits by itself.
+  else if (session.transaction !== null) session.transaction.hasChangedSubscriptions = true
+}
+
+export function holdUntilCountsPropagate({ node }: Call, { connection }: Session, start: number): void {
+  if (node.others === null) return
+  const placeholder = connection.reserveReply(start)
+  node.others.whenCountsPropagate(() => connection.fillReply(placeholder, NOTHING))
 }
 
 /**

@@ -31,6 +31,8 @@ export class Transaction {
   refusal: string | undefined = undefined
   /** One of its scripts failed to terminate, so all its writes were rolled back. */
   isRolledBack = false
+  /** One of its commands has subscribed or unsubscribed, which the other nodes must know before EXEC returns. */
+  hasChangedSubscriptions = false
   /** Union of the flags of all queued commands. */
   flags = 0
   /** The strictest policy levels among the queued keys, or null if none has been looked up. */
@@ -124,7 +126,7 @@ export class Transaction {
   /** Resets the queue for reuse by any client. Returns false if it has grown too large to reuse. */
   clear(): boolean {
     if (this.#bytes.length > REUSED_BYTES_MAX) return false
-    this.hasError = this.isRolledBack = false
+    this.hasError = this.isRolledBack = this.hasChangedSubscriptions = false
     this.refusal = undefined
     this.readLevel = this.writeLevel = null
     this.flags = this.#used = 0

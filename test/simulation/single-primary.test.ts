@@ -612,6 +612,20 @@ test('a transaction without keys does not overtake the earlier requests of its c
   const client = new Client(mesh, replica)
   const [receiverCount] = client.say('PUBLISH c before', 'MULTI', 'SUBSCRIBE c', 'EXEC')
   assert.equal(receiverCount, ':0')
+  mesh.world.runFor(100)
+  assert.deepEqual(client.replies, [])
+})
+
+test('a subscription in a transaction with keys gets exactly the messages that are published after EXEC', () => {
+  const { mesh, primary, replica, standby } = fourNodes()
+  for (const index of [primary, replica, standby]) {
+    const [publisher, subscriber] = [new Client(mesh, primary), new Client(mesh, index)]
+    new Client(mesh, index).say('SUBSCRIBE other')
+    publisher.say(`PUBLISH c${index} before`)
+    subscriber.say('MULTI', 'SET k v', `SUBSCRIBE c${index}`, 'EXEC')
+    assert.deepEqual(publisher.say(`PUBLISH c${index} after`), [':1'])
+    assert.deepEqual(subscriber.take(1), [`["message", "c${index}", "after"]`])
+  }
 })
 
 test('EXEC and WATCH wait for a primary, as other requests do', () => {

@@ -116,7 +116,7 @@ function publish(call: Call, isShard: boolean): void {
   const isLogged = isPartOfWrite(call)
   const refusal = relay?.refusalOf(args, isLogged)
   if (refusal !== undefined) return reply.error(refusal)
-  call.budget.countOutput(messageBytesOf(args))
+  call.budget.countOutput(channelAndPayloadBytesOf(args))
   if (relay === null) channels.hasUnrelayedMessages = true
   const isDeferred = relay?.publish(session, args, isShard, isLogged) === true
   reply.integer(isShard ? deliverToShard(call, isDeferred) : deliver(call, isDeferred))
@@ -148,7 +148,7 @@ function isPartOfWrite({ session }: Call): boolean {
   return (session.caller !== null || session.transaction !== null) && session.writeLevel !== 'one'
 }
 
-function messageBytesOf({ ends, starts }: Call['args']): number {
+function channelAndPayloadBytesOf({ ends, starts }: Call['args']): number {
   return ends[1]! - starts[1]! + ends[2]! - starts[2]!
 }
 

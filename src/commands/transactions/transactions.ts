@@ -20,6 +20,7 @@ import {
   STALE,
   WRITE,
 } from '../command.ts'
+import { holdUntilCountsPropagate } from '../mesh-scope.ts'
 import { TOO_EXPENSIVE_TO_RESEND } from '../resend-budget.ts'
 import { rollBackIfOverBudget, rollBackIfOverResendBudget } from '../scripting/runaway-script.ts'
 
@@ -91,9 +92,12 @@ export function runQueue(call: Call, session: Session, transaction: Transaction,
   // Clear the prefetched key lookups: the next transaction reuses this buffer, with different keys at the same offsets.
   node.space.lookAhead.forgetKeysIn(transaction.bytes)
   const error = rollbackErrorOf(call, session, transaction)
-  if (error === undefined) return recycleTransaction(transaction)
-  reply.truncate(start)
-  reply.error(error)
+  if (error !== undefined) {
+    reply.truncate(start)
+    reply.error(error)
+  }
+  if (transaction.hasChangedSubscriptions) holdUntilCountsPropagate(call, session, start)
+  if (error === undefined) recycleTransaction(transaction)
 }
 
 /** Rolls back a finished transaction that has exceeded its budget. Returns the reply if it was rolled back, now or earlier. */

@@ -95,12 +95,8 @@ export class MeshObservers implements OtherNodes {
     if (this.#linked.size === 0) this.#deps.node.others = null
   }
 
-  awaitCounts(session: Session, start: number): void {
-    this.counts.awaitCounts(session, start)
-  }
-
-  skipCountsWait(): void {
-    this.counts.skipWait()
+  whenCountsPropagate(done: () => void): void {
+    this.counts.whenPropagated(done)
   }
 
   run(args: Args, protocol: 2 | 3, done: (replies: readonly Buffer[]) => void): void {

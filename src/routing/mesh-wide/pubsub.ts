@@ -76,7 +76,7 @@ export class MeshPubsub {
       selfId: settings.id,
       channels,
       membership,
-      nameOf: (id) => (id === settings.id ? settings.name : peerStatuses.get(id)?.nodeMeta.name || id),
+      givenNameOf: (id) => (id === settings.id ? settings.name : peerStatuses.get(id)?.nodeMeta.name || id),
       clock: deps.clock,
     })
   }
@@ -86,7 +86,7 @@ export class MeshPubsub {
     this.onMembers()
   }
 
-  /** Called when the peers have changed. Without peers, publishing needs no relay and is as cheap as on a standalone node. */
+  /** Called when the peers have changed, and when streams may have expired. Without peers, publishing needs no relay and is as cheap as on a standalone node. */
   onMembers(): void {
     const { clock, node, peerStatuses, settings } = this.#deps
     const { streams } = this.relay
@@ -135,7 +135,7 @@ export interface MeshChannelDeps {
   readonly channels: Channels
   readonly membership: Membership
   /** The name given by the operator, or the node id. */
-  nameOf(id: string): string
+  givenNameOf(id: string): string
   readonly clock: Clock
 }
 
@@ -190,7 +190,10 @@ export class MeshChannel {
       })
     } else if ('record' in event && event.record !== undefined) {
       const { id, generation, meta } = event.record
-      this.#publish(event.type, id, { generation, name: decodeNodeMeta(meta).name || this.#deps.nameOf(id) })
+      this.#publish(event.type, id, {
+        generation,
+        name: decodeNodeMeta(meta).name || this.#deps.givenNameOf(id),
+      })
     } else if ('id' in event) {
       this.#publish(event.type, event.id)
     } else if (event.type === 'leader_changed') {
@@ -208,7 +211,7 @@ export class MeshChannel {
     const message: MembershipMessage = {
       event,
       node,
-      name: known.name ?? this.#deps.nameOf(node),
+      name: known.name ?? this.#deps.givenNameOf(node),
       status: known.status ?? agreed?.status ?? 'removed',
       liveness: event === 'peer_evicted' ? 'evicted' : (localView?.liveness ?? 'evicted'),
       generation: known.generation ?? localView?.record.generation ?? agreed?.generation ?? 0,

@@ -5,14 +5,11 @@
  * It also has the messages that nobody seemed to want, because a client may have subscribed at a node that could not report that.
  */
 import { MESSAGE_BACKLOG_MS } from '../../scheduling/timings.ts'
-import type { MessageFrame } from './message-codec.ts'
+import { type MessageFrame, memoryBytesOf } from './message-codec.ts'
 
 export interface BacklogFrame extends MessageFrame {
   readonly createdMs: number
 }
-
-/** The memory of a frame besides its messages. */
-const FRAME_OVERHEAD_BYTES = 256
 
 export class MessageBacklog {
   /** `sizeBytes` is `pubsub-backlog-size`. Frames that a responsive node has yet to be sent may fill up to `bytesMax`. */
@@ -32,7 +29,7 @@ export class MessageBacklog {
 
   append(frame: BacklogFrame): void {
     this.#frames.set(this.nextSequence++, frame)
-    this.bytes += bytesOf(frame)
+    this.bytes += memoryBytesOf(frame)
   }
 
   /** The first frame from this time on. The result is below `firstSequence` if that frame is gone. */
@@ -56,7 +53,7 @@ export class MessageBacklog {
         this.bytes > Math.min(sizeBytes, bytesMax / 2) || nowMs - frame.createdMs > MESSAGE_BACKLOG_MS
       // A single message may be larger than any limit.
       const isKept =
-        this.firstSequence < awaitedSequence ? !isExpired : this.bytes - bytesOf(frame) <= bytesMax
+        this.firstSequence < awaitedSequence ? !isExpired : this.bytes - memoryBytesOf(frame) <= bytesMax
       if (isKept) return
       if (this.firstSequence >= awaitedSequence) this.overflowCount++
       this.#removeFirst()
@@ -73,11 +70,7 @@ export class MessageBacklog {
   #removeFirst(): void {
     const frame = this.at(this.firstSequence)!
     this.#frames.delete(this.firstSequence++)
-    this.bytes -= bytesOf(frame)
+    this.bytes -= memoryBytesOf(frame)
     this.#trimmedMs = frame.createdMs
   }
-}
-
-function bytesOf({ messages }: MessageFrame): number {
-  return FRAME_OVERHEAD_BYTES + messages.length
 }

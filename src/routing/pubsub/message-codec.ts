@@ -44,6 +44,13 @@ export const FRAME_BYTES = 256 * 1024
 /** No channel is this long, so the tags cannot be mistaken for a length. */
 const [SHARD_TAG, EVENT_TAG] = [0xfffffffe, 0xffffffff]
 const FRAMING_BYTES_MAX = 12
+/** The memory of a frame besides its messages. */
+const FRAME_OVERHEAD_BYTES = 256
+
+/** What a frame counts against the limits of the queues that keep it. */
+export function memoryBytesOf({ messages }: MessageFrame): number {
+  return FRAME_OVERHEAD_BYTES + messages.length
+}
 
 /** An upper bound for the encoding of a PUBLISH or SPUBLISH request. */
 export function messageBytesOf({ ends, starts }: Args): number {

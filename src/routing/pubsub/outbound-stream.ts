@@ -131,6 +131,26 @@ export class OutboundStream {
     this.pump()
   }
 
+  /** Calls `done` once the peer has read what it was sent so far, or with false if its link closes first. */
+  confirmDelivery(done: (isDelivered: boolean) => void): void {
+    const { epoch, peerId } = this
+    const next = this.#next
+    this.#source.pool.request(
+      peerId,
+      verbs.delivered,
+      [],
+      EMPTY_BODY,
+      Number.POSITIVE_INFINITY,
+      (outcome) => {
+        done(outcome.kind === 'reply')
+        if (outcome.kind !== 'reply') return
+        if (epoch === this.epoch && epoch === outcome.fields[0]) this.#confirm(next)
+        this.pump()
+        this.#source.onAck()
+      },
+    )
+  }
+
   /** Sends as much as the window and the link accept. */
   pump(): void {
     if (this.isSuspended) return
@@ -202,17 +222,6 @@ export class OutboundStream {
   }
 
   #createWindow(): DeliveryWindow {
-    const { clock, pool } = this.#source
-    return new DeliveryWindow(clock.monotonicMs(), (onOutcome) => {
-      const { epoch } = this
-      const next = this.#next
-      pool.request(this.peerId, verbs.delivered, [], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
-        onOutcome(outcome.kind === 'reply')
-        if (outcome.kind !== 'reply') return
-        if (epoch === this.epoch && epoch === outcome.fields[0]) this.#confirm(next)
-        this.pump()
-        this.#source.onAck()
-      })
-    })
+    return new DeliveryWindow(this.#source.clock.monotonicMs(), (done) => this.confirmDelivery(done))
   }
 }

@@ -11,7 +11,7 @@ import type { Clock } from '../../scheduling/clock.ts'
 import { MESSAGE_BACKLOG_MS } from '../../scheduling/timings.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import { EMPTY_BODY, type PeerIdentity } from '../../transport/link-ports.ts'
+import type { PeerIdentity } from '../../transport/link-ports.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import { MessageBacklog } from './message-backlog.ts'
@@ -147,8 +147,8 @@ export class OutboundStreams implements StreamSource {
     )
     let pendingCount = awaited.length
     if (pendingCount === 0) return done()
-    for (const { peerId } of awaited)
-      this.pool.request(peerId, verbs.delivered, [], EMPTY_BODY, Number.POSITIVE_INFINITY, () => {
+    for (const stream of awaited)
+      stream.confirmDelivery(() => {
         if (--pendingCount === 0) done()
       })
     this.#deps.wake()

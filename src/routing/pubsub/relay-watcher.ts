@@ -56,7 +56,7 @@ export class RelayWatcher {
     // A stream that has never run may belong to a process that has only just started.
     const hasRun = Number.isFinite(stream.interruptedMs)
     if (!this.#lost.has(stream)) this.#lost.set(stream, hasRun ? stream.interruptedMs! : nowMs)
-    // The node may belong to another mesh, with lower terms, by the time that it has subscribers.
+    // Without subscribers there is no order to keep. Terms start over if this node joins another mesh before it gets any.
     if (streams.listeningSinceMs === undefined) order.settledTerm = 0
   }
 

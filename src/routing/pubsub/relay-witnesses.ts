@@ -64,9 +64,13 @@ export class RelayWitnesses {
   /** A slot of the shard whose voters are the witnesses, or undefined if no majority can be reached. */
   get slot(): number | undefined {
     const { roles } = this.#deps
+    let lowest: number | undefined
     // Nodes list the shards in different orders.
-    const slots = roles.shards.map((shard) => shard.slots.first).sort((a, b) => a - b)
-    return slots.find((slot) => hasMajority(roles.ownersOf(slot), this.#isReachable))
+    for (const { slots } of roles.shards) {
+      const isLower = lowest === undefined || slots.first < lowest
+      if (isLower && hasMajority(roles.ownersOf(slots.first), this.#isReachable)) lowest = slots.first
+    }
+    return lowest
   }
 
   onLinkUp({ generation, id }: ProcessId): void {

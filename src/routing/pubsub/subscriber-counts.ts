@@ -13,12 +13,11 @@ import { matchesGlob } from '../../config/glob.ts'
 import type { PeerPort } from '../../replication/peer-port.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { NodeState } from '../../session/node-state.ts'
-import type { Kind, Session } from '../../session/session.ts'
+import type { Kind } from '../../session/session.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { CallbackOf } from '../../transport/link-ports.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
-import { NOTHING } from '../forwarding/merge-replies.ts'
 import { BriefWaits } from './brief-waits.ts'
 import { FRAME_BYTES, type Message } from './message-codec.ts'
 
@@ -100,8 +99,8 @@ export class SubscriberCounts {
   /** The sums of the counts of the linked edge nodes. */
   readonly #edgeTotals = new Map<string, number>()
   readonly #frame = new ByteWriter()
-  /** Replies held back in this event loop iteration. */
-  #held: (readonly [Session, placeholder: number])[] = []
+  /** Release the replies that were held back in this event loop iteration. */
+  #held: (() => void)[] = []
   #needsFlush = false
 
   constructor(deps: SubscriberCountsDeps) {
@@ -170,17 +169,9 @@ export class SubscriberCounts {
     this.#wake()
   }
 
-  /** For a change whose reply cannot wait. */
-  skipWait(): void {
-    for (const id of this.#linked.keys()) this.listener?.onUnconfirmed(id)
-  }
-
-  /**
-   * Holds the reply until the data nodes have the new counts, so that later commands on any of them see the
-   * subscription.
-   */
-  awaitCounts(session: Session, start: number): void {
-    this.#held.push([session, session.connection.reserveReply(start)])
+  /** Calls `done` once the data nodes have the new counts, so that later commands on any of them see the subscription. */
+  whenPropagated(done: () => void): void {
+    this.#held.push(done)
     this.#wake()
   }
 
@@ -228,7 +219,7 @@ export class SubscriberCounts {
     const ids = awaited.map(({ id }) => id)
     const onEnded = this.#waits.begin(ids, WAIT_MS + this.#deps.roundTripMs(), () => {
       for (const id of unconfirmed) this.listener?.onUnconfirmed(id)
-      for (const [{ connection }, placeholder] of held) connection.fillReply(placeholder, NOTHING)
+      for (const done of held) done()
     })
     for (const { id, waiting } of awaited) {
       waiting.push((peerMs) => {

@@ -4,15 +4,12 @@
  * Every frame has the term of slot 0's shard, as its relay knew it. The first frames of a new term are held until all frames of
  * lower terms have arrived, which relay-watcher.ts finds out. In steady state nothing is held.
  */
-import type { MessageFrame } from './message-codec.ts'
+import { type MessageFrame, memoryBytesOf } from './message-codec.ts'
 
 interface HeldFrame extends MessageFrame {
   readonly relayId: string
   readonly heldMs: number
 }
-
-/** The memory of a frame besides its messages. */
-const FRAME_OVERHEAD_BYTES = 256
 
 export class TermOrder {
   readonly limits = { bytesMax: 64 * 2 ** 20 }
@@ -69,6 +66,6 @@ export class TermOrder {
   #add(frame: HeldFrame): void {
     this.#held.push(frame)
     this.#heldTerms.set(frame.relayId, frame.term)
-    this.bytes += FRAME_OVERHEAD_BYTES + frame.messages.length
+    this.bytes += memoryBytesOf(frame)
   }
 }

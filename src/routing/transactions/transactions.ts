@@ -245,8 +245,13 @@ class ForwardedTransaction implements SubRequestReceiver {
   }
 
   fillReply(_index: number, reply: Buffer): void {
-    const hasRun = !isError(reply) && !isNil(reply)
-    this.#placeholder.fill(hasRun && this.#kept !== null ? this.#complete(this.#kept, reply) : reply)
+    const kept = this.#kept
+    if (kept === null || isError(reply) || isNil(reply)) return this.#placeholder.fill(reply)
+    const merged = this.#complete(kept, reply)
+    const { others } = this.#deps.node
+    if (others === null || !(kept.commands as CommandSpec[]).some(isSubscribing))
+      this.#placeholder.fill(merged)
+    else others.whenCountsPropagate(() => this.#placeholder.fill(merged))
   }
 
   /**

@@ -77,7 +77,9 @@ function promotions(state: ShardState, health: MemberHealth): VoterChange[] {
     isMajorityUnchanged && state.isReachable(learner) && state.lacksCopies
   const ready = learners.filter((learner) => health.isCaughtUp(learner) || maySkipSync(learner))
   const isFarthest = (learner: Member): boolean =>
-    ready.every((other) => proximityOf(state, learner, voters) <= proximityOf(state, other, voters))
+    ready.every(
+      (other) => proximityToNearest(state, learner, voters) <= proximityToNearest(state, other, voters),
+    )
   return ready
     .filter((learner) => !isMajorityUnchanged || isFarthest(learner))
     .filter((learner) => state.table.isWidelyKnown(state.descriptor.id, nodeOf(learner)))
@@ -103,15 +105,15 @@ function voterReplacedBy(state: ShardState, incoming: Member): Member | undefine
     .filter((voter) => !desired.includes(nodeOf(voter)))
     .sort(
       (a, b) =>
-        proximityOf(state, incoming, without(voters, a)) - proximityOf(state, incoming, without(voters, b)) ||
+        proximityToNearest(state, incoming, without(voters, a)) -
+          proximityToNearest(state, incoming, without(voters, b)) ||
         Number(state.isReachable(a)) - Number(state.isReachable(b)) ||
-        proximityOf(state, incoming, [b]) - proximityOf(state, incoming, [a]),
+        proximityToNearest(state, incoming, [b]) - proximityToNearest(state, incoming, [a]),
     )
   return outgoing
 }
 
-/** The proximity to the nearest of the others. */
-function proximityOf({ host }: ShardState, member: Member, others: readonly Member[]): number {
+function proximityToNearest({ host }: ShardState, member: Member, others: readonly Member[]): number {
   return Math.max(...others.map((other) => host.membership.proximity(nodeOf(member), nodeOf(other))))
 }
 
