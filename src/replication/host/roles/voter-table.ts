@@ -43,8 +43,10 @@ function shardedTableOf(shards: readonly ShardVoters[], desired: DesiredShards):
     const row = lists[at]!.map((id) => members.indexOf(id))
     for (const { start, end } of slots.ranges) {
       rangeEnds.push(end)
-      for (let slot = start; slot < end; slot++)
-        for (let rank = 0; rank < row.length; rank++) owners[slot * copies + rank] = row[rank]!
+      const rows = owners.subarray(start * copies, end * copies)
+      rows.set(row)
+      // The table is rebuilt at each change of a shard, mostly before V8 would have optimized a loop over all slots.
+      for (let filled = copies; filled < rows.length; filled *= 2) rows.copyWithin(filled, 0, filled)
     }
   }
   return { members, copies, owners, rangeEnds: Uint16Array.from(rangeEnds).sort() }
