@@ -104,6 +104,8 @@ export class MeshReplication implements ReplicationCore {
   readonly #syncSpans: SyncSpans | null
   #wasUnlogged = false
   #wasVoter = false
+  /** In its current mesh. */
+  #hasBeenReady = false
   #unconfirmedFailovers = 0
   /** The shards that this node had after the last step, and the last IDs that it had in its current mesh. */
   #shards: readonly Shard[] = []
@@ -487,10 +489,13 @@ export class MeshReplication implements ReplicationCore {
     const { isVoter } = localCopies
     const wasRemoved = this.#wasVoter && !isVoter
     this.#wasVoter = isVoter
+    this.#hasBeenReady = this.#shards.length > 0 && (this.#hasBeenReady || members.isReady)
     if (wasRemoved && localCopies.isVoterMissing) members.becomeUnready()
     if (members.isReady) return
+    // Readiness must not wait for a readmission, because gossip admits nobody while another member is unreachable.
+    const isUnplaced = members.ownsNoSlots || (this.#hasBeenReady && !members.isUp)
     // `isStandby` does not cover a switch to single-primary mode, which waits until all nodes are ready.
-    const isSpare = this.isStandby || (members.ownsNoSlots && !isVoter && !localCopies.isVoterMissing)
+    const isSpare = this.isStandby || (isUnplaced && !isVoter && !localCopies.isVoterMissing)
     if (isSpare || localCopies.hasCaughtUp) this.#listeners.onCaughtUp()
   }
 

@@ -198,3 +198,23 @@ for (const [placement, persistence, fault, ending, load] of CASES.slice(0, sized
     loss.assertServing()
     loss.end(fault, ending)
   })
+
+test('a removed node that returns is ready, although gossip cannot admit it while another host is down', () => {
+  const scene = new Scene({
+    size: 5,
+    directivesOf: (number) => ({ placement: 'sharded', roles: `host-${'aabcd'[number]}` }),
+  })
+  const { addresses, world } = scene.mesh
+  const { core, members, readiness } = scene.nodeAt(4).mesh
+  const voterIdsAt = (number: number) => scene.nodeAt(number).mesh.core.host.shards.members.map(nodeOf)
+  world.pause(addresses[4]!)
+  scene.runUntil('the node is replaced', () => !voterIdsAt(2).includes(scene.nodeAt(4).mesh.settings.id))
+  world.resume(addresses[4]!)
+  scene.runUntil(
+    'the node asks to join again',
+    () => members.membership.generation.agreement.status === 'joining',
+  )
+  for (const number of [0, 1]) world.pause(addresses[number]!)
+  scene.runFor(FAILOVER_MS)
+  assert.deepEqual([members.isUp, core.localCopies.isVoter, readiness.isReady], [false, false, true])
+})

@@ -45,7 +45,7 @@ class Harness {
       selfId: SELF,
       channels: this.#channels,
       membership: membership as unknown as Membership,
-      nameOf: (id) => (id === SELF ? 'node-a' : id),
+      givenNameOf: (id) => (id === SELF ? 'node-a' : id),
       clock: { monotonicMs: () => this.nowMs, wallMs: () => 1234.5, after: () => {} },
     })
   }
