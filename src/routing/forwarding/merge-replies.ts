@@ -10,6 +10,8 @@ const DOLLAR = 36
 const ASTERISK = 42
 const UNDERSCORE = 95
 const TIMEOUT_PREFIX = Buffer.from('-TIMEOUT ', 'latin1')
+/** These codes promise that the request has changed nothing, so a write that has run in part must not have them. */
+const NO_EFFECT = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS) /
 /** Allowance for the header lines of the partial replies, which do not count toward the size limit. */
 const HEADER_ALLOWANCE_BYTES = 4096
 
@@ -44,7 +46,8 @@ export function errorAmong(replies: readonly Buffer[], isWrite: boolean): Buffer
   if (errors.length === 0) return undefined
   const error = errors.find(isUnknownOutcome) ?? errors[0]!
   if (!isWrite || errors.length === replies.length) return error
-  return Buffer.concat([error.subarray(0, -2), Buffer.from(`${PARTIAL_FAILURE_SUFFIX}\r\n`, 'latin1')])
+  const text = error.toString('latin1', 1, error.length - 2)
+  return errorReply(text.replace(NO_EFFECT, 'TIMEOUT one part failed with $&') + PARTIAL_FAILURE_SUFFIX)
 }
 
 /** Returns an error reply if the combined size exceeds the limit. */

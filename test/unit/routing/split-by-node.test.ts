@@ -1,6 +1,7 @@
 /* Requests over keys of several nodes: split, run at the primaries, and merged into one reply. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { errorAmong, OK } from '../../../src/routing/forwarding/merge-replies.ts'
 import { keyOf, MeshHarness, slotOfKey } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
@@ -121,4 +122,16 @@ test('with CLIENT REPLY OFF the client gets no replies', () => {
   client.request('CLIENT REPLY OFF')
   assert.equal(client.request(`MSET ${A} a ${B} b`, `MGET ${A} ${B}`, 'DBSIZE'), '')
   assert.equal(client.request('CLIENT REPLY ON', `EXISTS ${A} ${B}`), '+OK\r\n:2\r\n')
+})
+
+test('a write that has run in part never gets an error code that promises no effect', () => {
+  for (const code of ['TRYAGAIN', 'CLUSTERDOWN', 'NOREPLICAS']) {
+    const refusal = Buffer.from(`-${code} reason\r\n`)
+    assert.equal(errorAmong([refusal, refusal], true), refusal)
+    assert.equal(errorAmong([OK, refusal], false), refusal)
+    assert.equal(
+      String(errorAmong([OK, refusal], true)),
+      `-TIMEOUT one part failed with ${code} reason (other parts of the request were run)\r\n`,
+    )
+  }
 })
