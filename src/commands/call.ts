@@ -165,6 +165,11 @@ export class Call {
     return readFloat(args.bytes, args.starts[i]!, args.ends[i]!)
   }
 
+  /** Replaces `space.changed` if only some fields of a hash have changed: every `step`th argument, from `first` on. */
+  fieldsChanged(ref: number, first: number, step: number): void {
+    this.node.tracking.changeFields(ref, this.args, first, step)
+  }
+
   /** Keyspace event for the key at argument i. Costs one comparison if notifications are off. */
   notify(eventClass: number, event: string, i: number): void {
     if ((this.node.notifyFlags & eventClass) === 0) return

@@ -236,11 +236,26 @@ export class Dispatch {
     const mayRefuse = router !== null && (node.disk !== null || node.replicasMin !== 0)
     if (mayRefuse && this.#rejectIfNotWritable(session, spec, args)) return
     space.keepsExpired = node.pausedUntilMs !== 0 && (spec.flags & READONLY) !== 0
-    this.#executor.serve(session, spec, args, true)
+    if (session.isInspecting) this.#serveUncounted(session, spec, args)
+    else this.#executor.serve(session, spec, args, true)
     space.keepsExpired = false
     if (session.isFill) node.tracking.caches?.onFill(session, spec, args, length)
     this.#finish(session, length, session.replyMode === 'on')
     if (spec.fullName === 'client|unpause') this.endPause()
+  }
+
+  /** Keeps a request of the web UI out of the totals that it shows. */
+  #serveUncounted(session: Session, spec: CommandSpec, args: Args): void {
+    const { space, statistics } = this.#node
+    this.#executor.endTurn()
+    const [operations, { hits, misses }] = [statistics.commandsProcessed, space.stats]
+    this.#executor.serve(session, spec, args, true)
+    this.#executor.endTurn()
+    // CONFIG RESETSTAT lowers the counters.
+    if (statistics.commandsProcessed < operations) return
+    statistics.corrections.operations -= statistics.commandsProcessed - operations
+    statistics.corrections.hits -= space.stats.hits - hits
+    statistics.corrections.misses -= space.stats.misses - misses
   }
 
   /**

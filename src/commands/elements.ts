@@ -35,6 +35,7 @@ export function removeElements(call: Call, type: number, eventClass: number, eve
   }
   if (removed > 0) {
     if (isEmpty) space.remove(ref)
+    else if (type === TYPE_HASH) call.fieldsChanged(ref, 2, 1)
     else space.changed(ref)
     call.notify(eventClass, event, 1)
     if (isEmpty) call.notify(NOTIFY_GENERIC, 'del', 1)

@@ -19,7 +19,7 @@ import { aclErrorOf } from './acl/permissions.ts'
 import type { Call } from './call.ts'
 import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG, WRITE } from './command.ts'
 import type { CommandSpec } from './command-spec.ts'
-import { trackRead } from './connection/client-tracking.ts'
+import { reportScriptRead, trackRead } from './connection/client-tracking.ts'
 import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
 import { isAbortable, ReplyLimit } from './reply-limit.ts'
 import { CommandStopped } from './request-budget.ts'
@@ -147,7 +147,7 @@ export class Executor {
     }
     if (writer.length > before && writer.bytes[before] === ERROR_PREFIX)
       this.#countError(spec, session, before)
-    if (tracking.isOn) this.#track(session.caller ?? session, spec, args)
+    if (tracking.isOn) this.#track(session, spec, args)
     return !call.isBlocked
   }
 
@@ -158,7 +158,8 @@ export class Executor {
       throw new CommandStopped(TOO_EXPENSIVE_TO_RESEND)
   }
 
-  #recordHotKeys({ database }: Session, spec: CommandSpec, args: Args, slowUs: number): void {
+  #recordHotKeys({ database, isInspecting }: Session, spec: CommandSpec, args: Args, slowUs: number): void {
+    if (isInspecting) return
     const positions: number[] = []
     spec.keysOf(this.call, args, positions)
     for (const at of positions.slice(0, SAMPLED_KEYS_MAX)) {
@@ -168,9 +169,11 @@ export class Executor {
     }
   }
 
-  #track(client: Session, spec: CommandSpec, args: Args): void {
+  #track(session: Session, spec: CommandSpec, args: Args): void {
+    const client = session.caller ?? session
     this.#node.tracking.writer = null
     if (client.tracker !== null) trackRead(this.call, client, spec, args)
+    else if (session.caller?.isTrackedRemotely) reportScriptRead(this.call, client, spec, args)
   }
 
   /** As with key expiry, the reply does not wait for these removals to replicate. */

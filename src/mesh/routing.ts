@@ -208,7 +208,7 @@ export class MeshRouting {
     if (this.parking.count > 0)
       this.release([...this.parking.slots].filter((slot) => this.#roles.isServed(slot)))
     this.parking.onTick()
-    this.replyCache.onTick()
+    this.replyCache.onTick(nowMs)
     this.cacheSubscribers.onTick(nowMs)
     this.waits.remote.onTick(nowMs)
     this.waits.served.onTick(nowMs)

@@ -614,6 +614,7 @@ export class Router implements RequestRouter {
       item.receiver = session.connection
     }
     if (isFill) this.#cache.onForward(session, spec, args, item)
+    else if (this.#cache.isOn) this.#cache.onNotAdmitted(session, spec, args)
     if (spec.script === undefined || session.user.isUnrestricted) forwards.forward(peerId, args, item)
     else
       forwards.forwardRaw(

@@ -139,6 +139,8 @@ export class Session {
   isFromEdgeKey = false
   /** The current request is a forwarded read whose reply the coordinator wants to cache. */
   isFill = false
+  /** The current request was forwarded for a client whose reads are tracked (CLIENT TRACKING). */
+  isTrackedRemotely = false
   /** A request whose reply is discarded (CLIENT REPLY) was forwarded, and may still be in flight. */
   hasMutedForwards = false
   /** For a forwarded request, the client's number on its coordinator. Otherwise 0. */
@@ -198,6 +200,11 @@ export class Session {
 
   get protocol(): 2 | 3 {
     return this.writer.protocol
+  }
+
+  /** A REST request with `No-Touch: yes`, as the web UI sends. It is left out of the totals and the hot keys. */
+  get isInspecting(): boolean {
+    return this.isNoTouch && this.isHttp
   }
 }
 

@@ -15,7 +15,7 @@
  * As in Redis, keys are tracked by name across all databases.
  */
 
-import { type Args, longReplyBytesMin } from '../../resp/index.ts'
+import { Args, longReplyBytesMin } from '../../resp/index.ts'
 import { QueueMap } from '../scheduling/queue-map.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { mayReadKey } from '../users/user.ts'
@@ -29,6 +29,8 @@ import { type Session, Tracker } from './session.ts'
 export interface TrackingPeers {
   /** Reports a change to a key whose primary is this node. */
   onChanged(key: Buffer, start: number, end: number, writer: Session | null): void
+  /** Reports a key that a script has read for a tracking client of another node. */
+  onScriptRead(client: Session, key: Buffer, start: number, end: number): void
   /** Reports that an unknown set of keys has changed. */
   onGap(): void
   /** Calls `done`, possibly synchronously, once the primaries have acknowledged the subscription or timed out. */
@@ -45,11 +47,18 @@ export interface TrackingPeers {
 export interface ReplyCaches {
   /** Called after a read that the coordinator wants to cache has written its reply, starting at `replyStart`. */
   onFill(session: Session, spec: RoutedCommand, args: Args, replyStart: number): void
-  onChanged(key: Buffer, start: number, end: number): void
+  onChanged(key: Buffer, start: number, end: number, fields: ChangedFields | null): void
   onGap(): void
   onUsersChanged(): void
   /** The nodes that may have cached this node's replies. */
   peerIds(): Iterable<string>
+}
+
+/** The only fields of a hash that have changed: every `step`th argument, from `first` to the end. */
+export interface ChangedFields {
+  args: Args
+  first: number
+  step: number
 }
 
 /** Key names, or null for all keys. */
@@ -93,6 +102,9 @@ export class Tracking {
   /** Long lists of names in RESP, so that all their receivers share the bytes. */
   readonly #encodedNames = new WeakMap<readonly string[], Buffer>()
   #invalidatesAll = false
+  /** Reused, and valid only while `#hasChangedFields` is set. */
+  readonly #changedFields: ChangedFields = { args: new Args(), first: 0, step: 1 }
+  #hasChangedFields = false
   readonly #space: Keyspace
   readonly #clients: Clients
   readonly #channels: Channels
@@ -182,6 +194,18 @@ export class Tracking {
     this.#queue(session, [name])
   }
 
+  /** Replaces `Keyspace.changed` for a hash, so that reply caches can keep its other fields. */
+  changeFields(ref: number, args: Args, first: number, step: number): void {
+    if (!this.#isCached) return this.#space.changed(ref)
+    const fields = this.#changedFields
+    fields.args = args
+    fields.first = first
+    fields.step = step
+    this.#hasChangedFields = true
+    this.#space.changed(ref)
+    this.#hasChangedFields = false
+  }
+
   /**
    * Called when an entry whose primary is this node is changed or removed. `isByClient` means that the running command
    * did it.
@@ -192,7 +216,8 @@ export class Tracking {
     const start = entries.keyStart(ref)
     const end = start + entries.keyLength(ref)
     const writer = isByClient ? this.writer : null
-    if (this.#isCached) this.caches!.onChanged(key, start, end)
+    if (this.#isCached)
+      this.caches!.onChanged(key, start, end, this.#hasChangedFields ? this.#changedFields : null)
     if (this.#hasSubscribers) this.peers!.onChanged(key, start, end, writer)
     if (this.sessions.size > 0) this.onChanged(key.toString('latin1', start, end), writer, false)
   }

@@ -76,7 +76,13 @@ export class History {
 
   #totals(): Counts {
     const { evicted, hits, misses } = this.#space.stats
-    const { commandsProcessed, errorReplies } = this.#statistics
-    return { operations: commandsProcessed, hits, misses, evictions: evicted, errors: errorReplies }
+    const { commandsProcessed, corrections, errorReplies } = this.#statistics
+    return {
+      operations: commandsProcessed + corrections.operations,
+      hits: hits + corrections.hits,
+      misses: misses + corrections.misses,
+      evictions: evicted,
+      errors: errorReplies,
+    }
   }
 }

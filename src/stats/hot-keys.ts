@@ -75,16 +75,18 @@ export class HotKeys {
 
   /** `slowUs` is the duration of a slow command, or 0 for a sampled call. */
   add(use: KeyUse, slowUs: number): void {
-    const name = identityOf(use)
-    let tally = this.#tallies.get(name)
-    if (tally === undefined) {
-      if (this.#tallies.size >= HOT_KEYS_MAX) this.#dropColderHalf()
-      this.#tallies.set(name, (tally = { use, samples: 0, calls: 0, slowUs: 0 }))
-    }
+    const tally = this.#tallyOf(use)
     if (slowUs > 0 || tally.slowUs === 0) tally.use = use
     if (slowUs === 0) tally.calls += this.#stride
     tally.slowUs += slowUs
     tally.samples += this.#stride === 1 || slowUs >= 10 * SLOW_US ? SAMPLES_MIN : 1
+  }
+
+  /** Adds a sample that another node has taken, and which stands for this many calls. */
+  addSample(use: KeyUse, calls: number): void {
+    const tally = this.#tallyOf(use)
+    tally.calls += calls
+    tally.samples += calls <= 1 ? SAMPLES_MIN : 1
   }
 
   /** Returns the hottest keys first. The first call starts sampling and returns nothing. */
@@ -114,6 +116,16 @@ export class HotKeys {
       tally.calls /= 2
       tally.slowUs /= 2
     }
+  }
+
+  #tallyOf(use: KeyUse): Tally {
+    const name = identityOf(use)
+    let tally = this.#tallies.get(name)
+    if (tally === undefined) {
+      if (this.#tallies.size >= HOT_KEYS_MAX) this.#dropColderHalf()
+      this.#tallies.set(name, (tally = { use, samples: 0, calls: 0, slowUs: 0 }))
+    }
+    return tally
   }
 
   #dropColderHalf(): void {

@@ -37,12 +37,19 @@ export class Statistics {
   readonly errors = new Map<string, number>()
   /** Commands executed on this node, including forwarded ones. All other stats cover only this node's own clients. */
   commandsProcessed = 0
+  /**
+   * What the totals of the web UI and `hypercache status` add to the counters of INFO: the reads that the reply caches of other nodes
+   * have served for this primary, minus the requests of the web UI itself.
+   */
+  readonly corrections = { operations: 0, hits: 0, misses: 0 }
   errorReplies = 0
   peakUsedBytes = 0
   opsPerSecond = 0
+  correctedOpsPerSecond = 0
   bytesInPerSecond = 0
   bytesOutPerSecond = 0
   #sampledCommands = 0
+  #sampledCorrection = 0
   #sampledBytesIn = 0
   #sampledBytesOut = 0
   #sampledMs = 0
@@ -137,12 +144,15 @@ export class Statistics {
     if (elapsedMs < 900) return
     if (this.#sampledMs !== 0) {
       this.opsPerSecond = Math.round(((this.commandsProcessed - this.#sampledCommands) * 1000) / elapsedMs)
+      const correction = ((this.corrections.operations - this.#sampledCorrection) * 1000) / elapsedMs
+      this.correctedOpsPerSecond = Math.max(0, this.opsPerSecond + Math.round(correction))
       this.bytesInPerSecond = ((bytesIn - this.#sampledBytesIn) * 1000) / elapsedMs
       this.bytesOutPerSecond = ((bytesOut - this.#sampledBytesOut) * 1000) / elapsedMs
     }
     if (this.opsPerSecond >= SERVING_PER_SECOND_MIN) this.#servingUntilMs = nowMs + SERVING_MS
     this.#sampledMs = nowMs
     this.#sampledCommands = this.commandsProcessed
+    this.#sampledCorrection = this.corrections.operations
     this.#sampledBytesIn = bytesIn
     this.#sampledBytesOut = bytesOut
   }
@@ -156,6 +166,7 @@ export class Statistics {
     this.responseTimes.reset()
     this.errors.clear()
     this.commandsProcessed = this.errorReplies = 0
+    Object.assign(this.corrections, { operations: 0, hits: 0, misses: 0 })
     this.#sampledCommands = this.#sampledMs = 0
   }
 }

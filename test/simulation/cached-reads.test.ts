@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { MISS_PREFIXES_MAX } from '../../src/stats/miss-reasons.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { connect, createClientFixture, type Directives } from './client-fixture.ts'
 import { runUntil, SHARDED } from './data-helpers.ts'
@@ -132,12 +133,153 @@ test('replies up to the limit are cached, and errors and time-dependent replies 
     'GET huge',
     `MGET${' large'.repeat(27)}`,
     'LLEN large',
-    'TTL large',
+    'HTTL h FIELDS 1 f',
     'SRANDMEMBER s',
     'EXISTS a b',
   ])
     for (let round = 0; round < 2; round++)
       assert.deepEqual(edge.read(request), { reply: writer.call(request), isHit: false }, request)
+})
+
+const FIELD_WRITES = [
+  'HSET h f 1 other 1',
+  'HINCRBY h f 1',
+  'HINCRBYFLOAT h f 0.5',
+  'HDEL h absent f',
+  'HSETNX h f 1',
+  'HGETDEL h FIELDS 1 f',
+  'HSETEX h EX 100 FIELDS 2 other 2 f 2',
+  'HGETEX h PXAT 1 FIELDS 1 f',
+  'HMSET h f 3',
+  'HPEXPIRE h 1 FIELDS 1 f',
+]
+
+test('a write to a field keeps the replies about the other fields', () => {
+  const { edge, mesh, writer } = createScenario({}, 1)
+  const unrelated = ['HGET h kept', 'HEXISTS h missing', 'HMGET h kept missing', 'HSTRLEN h kept']
+  const affected = ['HGET h f', 'HMGET h kept f', 'HGETALL h']
+  writer.call('HSET h kept 1')
+  for (const write of FIELD_WRITES) {
+    for (const read of [...unrelated, ...affected]) edge.warm(read)
+    const before = writer.call('HGET h f')
+    writer.call(write)
+    mesh.world.runFor(300)
+    for (const read of unrelated)
+      assert.deepEqual(edge.read(read), { reply: writer.call(read), isHit: true }, write)
+    for (const read of affected) assert.equal(edge.call(read), writer.call(read), write)
+    assert.notEqual(writer.call('HGET h f'), before, write)
+  }
+})
+
+test('a cached field lives as long as that field and its key', () => {
+  const { edge, mesh, primaryNode, writer } = createScenario({}, 1)
+  writer.call('HSETEX h PX 300 FIELDS 1 brief v')
+  writer.call('HSET h lasting v')
+  writer.call('PEXPIRE h 2000')
+  for (const field of ['brief', 'lasting']) edge.warm(`HGET h ${field}`)
+  // Only the lifetimes end the entries.
+  primaryNode.mesh.routing.cacheSubscribers.onChanged = () => {}
+  mesh.world.runFor(400)
+  assert.deepEqual([edge.read('HGET h lasting').isHit, edge.call('HGET h brief')], [true, '(nil)'])
+  mesh.world.runFor(1600)
+  assert.equal(edge.call('HGET h lasting'), '(nil)')
+})
+
+test('a cached TTL counts down, and follows changes of the expiry', () => {
+  const { edge, mesh, writer } = createScenario({}, 1)
+  const ttlOf = (reply: string): number => Number(reply.slice(1))
+  for (const write of ['DEL k', 'SET k v', 'EXPIRE k 100', 'EXPIRE k 31536000', 'PERSIST k']) {
+    writer.call(write)
+    mesh.world.runFor(SETTLE_MS)
+    for (const [read, slack] of [
+      ['TTL k', 1],
+      ['PTTL k', 10],
+    ] as const) {
+      edge.call(read)
+      mesh.world.runFor(3000)
+      const { isHit, reply } = edge.read(read)
+      const expected = ttlOf(writer.call(read))
+      assert.ok(
+        isHit && Math.abs(ttlOf(reply) - expected) <= (expected < 0 ? 0 : slack),
+        `${write}: ${reply}, ${expected}`,
+      )
+    }
+  }
+  writer.call('HSETEX h EX 50 FIELDS 1 f v')
+  for (let round = 0; round < 2; round++) assert.deepEqual(edge.read('TTL h'), { reply: ':-1', isHit: false })
+})
+
+test('a tracking client is told of a change to a key that it read from the cache', () => {
+  const { edge, mesh, writer } = createScenario()
+  edge.call('HELLO 3')
+  edge.warm('GET k')
+  edge.call('CLIENT TRACKING on')
+  assert.equal(edge.read('GET k').isHit, true)
+  writer.call('SET k v')
+  mesh.world.runFor(SETTLE_MS)
+  assert.match(edge.take(), /"invalidate", \["k"\]/)
+})
+
+test('through another node, a script tracks the keys that it reads, and no others', () => {
+  const { edge, mesh, writer } = createScenario()
+  edge.call('HELLO 3')
+  edge.call('CLIENT TRACKING on')
+  edge.call([
+    'EVAL',
+    "redis.call('GET', 'undeclared') return redis.call('GET', KEYS[1])",
+    '2',
+    'read',
+    'unread',
+  ])
+  for (const key of ['unread', 'undeclared', 'read']) writer.call(`SET ${key} v`)
+  mesh.world.runFor(SETTLE_MS)
+  for (const key of ['undeclared', 'read']) assert.match(edge.take(), new RegExp(`\\["${key}"\\]`))
+})
+
+test('the totals and hot keys of the primary include the hits of an edge node', () => {
+  const { edge, mesh, primaryNode, writer } = createScenario()
+  const { history, hotKeys, ports } = primaryNode.node.state
+  const totalOf = (name: 'hits' | 'misses' | 'operations'): number =>
+    history.since(0).reduce((sum, point) => sum + point[name], 0)
+  writer.call('SET hot v')
+  hotKeys.poll(ports.wallMs(), 0, 1)
+  for (const key of ['hot', 'absent']) edge.warm(`GET ${key}`)
+  mesh.world.runFor(1100)
+  const before = [totalOf('hits'), totalOf('misses'), totalOf('operations')]
+  for (let count = 0; count < 100; count++) edge.call(count % 10 === 0 ? 'GET absent' : 'GET hot')
+  mesh.world.runFor(1100)
+  const added = [totalOf('hits'), totalOf('misses'), totalOf('operations')].map(
+    (total, at) => total - before[at]!,
+  )
+  assert.deepEqual(added, [90, 10, 100])
+  const [hottest] = hotKeys.poll(ports.wallMs(), 0, 1)
+  assert.ok(hottest?.key === 'hot' && hottest.callsPerSecond > 20, JSON.stringify(hottest))
+})
+
+test('misses are explained by key prefix, within a limit', () => {
+  const { edge, mesh, writer } = createScenario({}, 1)
+  const explained = (): string[] =>
+    edge.cache.missReasons.largest().map(({ prefix, reads, reason }) => `${prefix} ${reason} ${reads}`)
+  edge.warm('GET user:1')
+  for (const value of [1, 2, 3]) {
+    writer.call(`SET user:1 ${value}`)
+    mesh.world.runFor(SETTLE_MS)
+    edge.call('GET user:1')
+  }
+  for (const _ of [1, 2]) edge.call('SRANDMEMBER pool:1')
+  edge.call('WATCH other')
+  edge.call('GET cart:1')
+  edge.call('UNWATCH')
+  assert.deepEqual(explained(), [
+    'user: invalidated 3',
+    'pool: uncacheable 2',
+    'user: cold 1',
+    'cart: bypassed 1',
+  ])
+  for (let at = 0; at < MISS_PREFIXES_MAX + 10; at++) edge.call(`GET p${at}:1`)
+  assert.equal(explained()[0], '* cold 13')
+  mesh.world.runFor(121_000)
+  assert.deepEqual(explained(), [])
 })
 
 test('a key that the primary evicts is invalidated', () => {

@@ -335,11 +335,49 @@ counterexample('13: a cached nil is invalidated when the key is created', {
   },
 })
 
-test('12, 13: TTLs and errors are never cached', () => {
+test('13: errors are never cached', () => {
   const { atEdge } = new CacheFixture()
   atEdge.warm()
-  for (const read of ['TTL k', 'PTTL k', 'LLEN k'])
-    assert.deepEqual([atEdge.probe(read), atEdge.probe(read)], ['miss', 'miss'], read)
+  assert.deepEqual([atEdge.probe('LLEN k'), atEdge.probe('LLEN k')], ['miss', 'miss'])
+})
+
+counterexample('a write to a field invalidates the reads of that field', {
+  rule: 'field-writes-invalidate',
+  run(fixture) {
+    fixture.atPrimary.call('HSET h f old')
+    fixture.atEdge.warm('HGET h f')
+    fixture.atPrimary.call('HSET h other 1', 'HSET h f new')
+    return fixture.readLater('HGET h f')
+  },
+})
+
+counterexample('a change of the whole key invalidates the reads of its fields', {
+  rule: 'key-changes-invalidate-fields',
+  run(fixture) {
+    fixture.atPrimary.call('HSET h f old', 'HSET next f new')
+    fixture.atEdge.warm('HGET h f')
+    fixture.atPrimary.call('HSET h other 1', 'RENAME next h')
+    return fixture.readLater('HGET h f')
+  },
+})
+
+counterexample('a tracking client gets hits, and is flushed when the proof expires', {
+  rule: 'tracking-clients-are-flushed',
+  boundMs: 1000,
+  results: [true, false],
+  run(fixture) {
+    const client = fixture.connect(fixture.edge, 'HELLO 3', 'CLIENT TRACKING on')
+    client.warm()
+    fixture.world.runFor(70_000)
+    assert.equal(
+      client.replies.length,
+      0,
+      'the proofs are renewed for a client that reads from its own cache',
+    )
+    fixture.disconnect(fixture.edge)
+    fixture.world.runFor(1100)
+    return client.replies.some((message) => message.includes('invalidate'))
+  },
 })
 
 counterexample('14: MGET does not combine a cached key with one from the primary', {
@@ -362,7 +400,7 @@ counterexample('14: the nil that MGET returns for a list is not a reply to GET',
   },
 })
 
-for (const setup of [['WATCH other'], ['HELLO 3', 'CLIENT TRACKING on'], ['MESH CONSISTENCY READ quorum']]) {
+for (const setup of [['WATCH other'], ['MESH CONSISTENCY READ quorum']]) {
   counterexample(`15: reads bypass the cache after ${setup.at(-1)}`, {
     rule: 'sessions-bypass',
     run(fixture) {

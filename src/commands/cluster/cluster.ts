@@ -76,7 +76,10 @@ function help(call: Call): void {
 }
 
 function info(call: Call): void {
-  call.reply.verbatim('txt', infoText(call.node.mesh))
+  const { config, mesh } = call.node
+  // Redis Cluster has no such line. It tells the SDK not to bypass this node.
+  const edgeLine = mesh.isOn && config.number('virtual-nodes') === 0 ? 'cluster_my_role:edge\r\n' : ''
+  call.reply.verbatim('txt', infoText(mesh) + edgeLine)
 }
 
 function nodes(call: Call): void {

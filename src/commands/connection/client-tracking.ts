@@ -34,10 +34,15 @@ export function trackRead(call: Call, session: Session, spec: CommandSpec, args:
   for (const at of positions) call.node.tracking.onRead(session, args.text(at))
 }
 
-/**
- * Tracks the keys of a forwarded request. This node cannot know which keys a script accesses, so all its declared keys
- * are tracked.
- */
+/** Reports what a forwarded script has read with one of its commands. Only the client's own node tracks the keys. */
+export function reportScriptRead(call: Call, client: Session, spec: CommandSpec, args: Args): void {
+  if ((spec.flags & READONLY) === 0) return
+  spec.keysOf(call, args, positions)
+  for (const at of positions)
+    call.node.tracking.peers!.onScriptRead(client, args.bytes, args.starts[at]!, args.ends[at]!)
+}
+
+/** Tracks the keys of a request that was forwarded, or served from the reply cache. */
 export function trackForwarded(
   call: Call,
   session: Session,
@@ -45,21 +50,32 @@ export function trackForwarded(
   args: Args,
   transaction: Transaction | null,
 ): void {
-  if (spec.name === 'exec' && transaction !== null) {
-    transaction.rewind()
-    for (let queued = transaction.next(); queued !== undefined; queued = transaction.next())
-      trackForwarded(call, session, queued.spec as CommandSpec, queued.args, null)
-    return transaction.rewind()
-  }
-  // A queued CLIENT CACHING runs only when the primary has replied, which is too late for the reads that follow it.
+  const areScriptReadsReported = session.tracker!.tracksReads
+  if (spec.name !== 'exec' || transaction === null)
+    return trackCommand(call, session, spec, args, areScriptReadsReported)
+  transaction.rewind()
+  for (let queued = transaction.next(); queued !== undefined; queued = transaction.next())
+    trackCommand(call, session, queued.spec as CommandSpec, queued.args, areScriptReadsReported)
+  transaction.rewind()
+}
+
+function trackCommand(
+  call: Call,
+  session: Session,
+  spec: CommandSpec,
+  args: Args,
+  areScriptReadsReported: boolean,
+): void {
+  // A queued CLIENT CACHING runs only when the primary has replied, which is too late for the reads that follow it. The primary does
+  // not know of it either, so the declared keys of a script must stand in for its reads.
   if (spec.fullName === 'client|caching' && args.is(2, session.tracker!.mode === 'optin' ? 'YES' : 'NO'))
     session.tracker!.isOpted = true
   const { tracking } = call.node
-  const isRead = ((spec.flags & READONLY) !== 0 || spec.script !== undefined) && session.tracker!.tracksReads
+  const isRead = spec.script === undefined ? (spec.flags & READONLY) !== 0 : !areScriptReadsReported
   spec.keysOf(call, args, positions)
   for (const at of positions) {
     if (spec.mayWrite(args)) tracking.onForwardedWrite(session, args.text(at))
-    if (isRead) tracking.onRead(session, args.text(at))
+    if (isRead && session.tracker!.tracksReads) tracking.onRead(session, args.text(at))
   }
 }
 

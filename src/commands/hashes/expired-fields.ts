@@ -105,13 +105,19 @@ function removeExpiredFields(call: Call, ref: number, rangesMax: number): void {
 }
 
 /** Returns true if all remaining fields have expired, in which case the caller removes the key. */
-function removeExpiredRanges({ effects, space }: Call, ref: number, key: Buffer, rangesMax: number): boolean {
+function removeExpiredRanges(
+  { effects, node, space }: Call,
+  ref: number,
+  key: Buffer,
+  rangesMax: number,
+): boolean {
   const large = largeTableOf(space, ref)
   const { table } = large
   const hdelArgs = ['HDEL', key]
   const flushEffect = (): void => {
-    space.changed(ref)
-    if (effects.isOn) effects.self(space.entries.databaseOf(ref), Args.fromList(hdelArgs))
+    const args = Args.fromList(hdelArgs)
+    node.tracking.changeFields(ref, args, 2, 1)
+    if (effects.isOn) effects.self(space.entries.databaseOf(ref), args)
     hdelArgs.length = 2
   }
   for (let remaining = rangesMax; remaining > 0 && space.isPast(large.firstExpiryMs); remaining--) {

@@ -184,7 +184,7 @@ function hsetex(call: Call): void {
   if (isPast) space.stats.expiredFields += (args.count - first) / 2
   if (request.expiryMode !== 0) call.notify(NOTIFY_HASH, 'hset', 1)
   if (isPast) call.notify(NOTIFY_HASH, 'hexpire', 1)
-  finish(call, ref, isPast ? 'hexpired' : request.expiryMode === 0 ? 'hset' : 'hexpire')
+  finish(call, ref, isPast ? 'hexpired' : request.expiryMode === 0 ? 'hset' : 'hexpire', 2)
   recordEffect(call)
   reply.integer(1)
 }
@@ -233,10 +233,10 @@ function replyField({ args, reply, space }: Call, ref: number, i: number): boole
 }
 
 /** Records the change and emits events. Deletes the key if the hash is now empty. */
-function finish(call: Call, ref: number, event: string): void {
+function finish(call: Call, ref: number, event: string, argsPerField = 1): void {
   const isEmpty = hasNoElements(call.space, ref)
   if (isEmpty) call.space.remove(ref)
-  else call.space.changed(ref)
+  else call.fieldsChanged(ref, request.first, argsPerField)
   call.notify(NOTIFY_HASH, event, 1)
   if (isEmpty) call.notify(NOTIFY_GENERIC, 'del', 1)
 }

@@ -68,7 +68,7 @@ function setFields(call: Call): number {
     if (outcome.isNew) created++
     else if (outcome.element !== 0) largeTableOf(call.space, ref).setExpiry(outcome.element, 0)
   }
-  call.space.changed(ref)
+  call.fieldsChanged(ref, 2, 2)
   call.notify(NOTIFY_HASH, 'hset', 1)
   return created
 }
@@ -82,7 +82,7 @@ function hsetnx(call: Call): void {
     return
   }
   if (ref === 0) ref = createHash(call, initialCapacity(call))
-  space.changed(putPair(call, ref, 2, 0))
+  call.fieldsChanged(putPair(call, ref, 2, 0), 2, 2)
   call.notify(NOTIFY_HASH, 'hset', 1)
   reply.integer(1)
 }
@@ -257,7 +257,7 @@ function putField(call: Call, ref: number, text: Buffer, length: number, event: 
   const { args, space } = call
   if (ref === 0) ref = call.create(1, TYPE_HASH, 0)
   ref = hashPut(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, text, 0, length, outcome)
-  space.changed(ref)
+  call.fieldsChanged(ref, 2, 2)
   call.notify(NOTIFY_HASH, event, 1)
 }
 

@@ -183,6 +183,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
     const { session } = this.#connection
     session.user = request.requester.user
     session.database = request.database
+    session.isNoTouch = request.head.headers.get('no-touch')?.toLowerCase() === 'yes'
     session.proofAfterMs = proofAfterMs
     if (session.readLevelMin !== request.level) {
       session.readLevelMin = request.level

@@ -10,6 +10,8 @@ import { Buffer } from 'node:buffer'
 import { compareNames } from '../../log/member-messages.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
+import { printable } from '../../stats/key-prefix.ts'
+import { largestMissCounts } from '../../stats/miss-reasons.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY, NO_DEADLINE } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -41,6 +43,8 @@ interface LinkState {
 const REPORT_TIMEOUT_MS = 500
 const LIST_TIMEOUT_MS = 2 * REPORT_TIMEOUT_MS
 const NAME_LENGTH_MAX = 64
+/** The reasons for misses would multiply the size of a long list. */
+const EXPLAINED_NODES_MAX = 32
 
 export class EdgeReports {
   readonly #deps: EdgeReportsDeps
@@ -130,7 +134,12 @@ export class EdgeReports {
       const unknown = { name: id.slice(0, 8), roundTripMs: null, replyCache: null }
       return { ...(report ?? unknown), id, isResponding: report !== undefined && !isLate }
     })
-    return edgeNodes.sort((a, b) => compareNames(a.name, b.name))
+    return edgeNodes
+      .sort((a, b) => compareNames(a.name, b.name))
+      .map(({ replyCache, ...node }, at) => {
+        const isExplained = replyCache === null || at < EXPLAINED_NODES_MAX
+        return { ...node, replyCache: isExplained ? replyCache : { ...replyCache, missReasons: [] } }
+      })
   }
 
   #ownReport(): EdgeReport {
@@ -153,5 +162,8 @@ function parseReport(body: Buffer): EdgeReport | undefined {
   const report = readJson(EDGE_REPORT, body.toString())
   if (report === undefined) return undefined
   const name = report.name.slice(0, NAME_LENGTH_MAX).replace(/[^\w.:[\]-]/g, '?')
-  return { ...knownFieldsOf(EDGE_REPORT, report), name }
+  const { replyCache, ...known } = knownFieldsOf(EDGE_REPORT, report)
+  if (replyCache === null) return { ...known, name, replyCache }
+  const counts = replyCache.missReasons.map((count) => ({ ...count, prefix: printable(count.prefix) }))
+  return { ...known, name, replyCache: { ...replyCache, missReasons: largestMissCounts(counts) } }
 }

@@ -249,7 +249,7 @@ export class Agent implements AgentMethods {
       maxBytes: config.number('maxmemory'),
       residentBytes: ports.readProcess().residentBytes,
       clients: clients.count,
-      opsPerSecond: statistics.opsPerSecond,
+      opsPerSecond: statistics.correctedOpsPerSecond,
       latency: this.#latency.read(statistics.responseTimes.buckets, uptimeMs),
       slotsImporting: this.#slotsImporting,
       slotsMigrating: this.#mesh?.core.migratingCount ?? 0,

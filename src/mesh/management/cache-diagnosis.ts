@@ -3,6 +3,7 @@
  * because edge nodes can be numerous and their reports are not trusted.
  */
 import { pluralize } from '../../log/operator-log.ts'
+import { largestMissCounts, MISS_REASONS, type MissCount } from '../../stats/miss-reasons.ts'
 import type { EdgeOverview, ReplyCacheReport } from './cache-reports.ts'
 import { namesOf } from './health.ts'
 import type { NodeOverview, Overview } from './reports.ts'
@@ -18,6 +19,7 @@ interface Cause {
 /** The minimum round-trip time for which a reply cache is suggested. */
 const DISTANT_MS = 10
 const RECOMMENDED_ROUND_TRIPS = 5
+const MISS_COUNTS_NAMED = 3
 const EVICTIONS_MIN = 1000
 /** The share of reads that evict an entry, above which the cache counts as too small. */
 const EVICTING_SHARE_MAX = 0.2
@@ -90,5 +92,11 @@ export function cacheSummary(overview: Nodes): string {
   if (silent.length > 0) sentences.push(`No report from ${namesOf(silent)}.`)
   if (distant.length > 0)
     sentences.push(`With max-staleness, ${namesOf(distant)} could avoid the round trip for repeated reads.`)
-  return sentences.join(' ')
+  const counts = largestMissCounts(nodes.flatMap(({ replyCache }) => replyCache?.missReasons ?? []))
+  return [...sentences, ...counts.slice(0, MISS_COUNTS_NAMED).map(missText)].join(' ')
+}
+
+function missText({ prefix, reads, reason }: MissCount): string {
+  const keys = prefix === '' ? 'keys without a prefix' : prefix === '*' ? 'other keys' : `${prefix}*`
+  return `${pluralize(reads, 'recent read')} of ${keys} missed because ${MISS_REASONS[reason]}.`
 }

@@ -1,6 +1,7 @@
 /**
  * Schemas for what edge nodes and members report about their reply cache and their distance from the primaries.
  */
+import { MISS_REASONS, type MissReason } from '../../stats/miss-reasons.ts'
 import { count, flag, listOf, number, object, oneOf, orNull, text, type ValueOf } from './schema.ts'
 
 const REPLY_CACHE = object({
@@ -18,6 +19,14 @@ const REPLY_CACHE = object({
     reads: count('Hits and misses since reply-cache-size last changed.'),
     evictions: count(),
   }),
+  missReasons: listOf(
+    object({
+      prefix: text('The start of the key names. *: any other prefix, beyond the limit.'),
+      reason: oneOf(Object.keys(MISS_REASONS) as MissReason[]),
+      reads: count(),
+    }),
+    'Why reads were forwarded in the last one to two minutes, the largest counts first.',
+  ),
   entries: count(),
   usedBytes: count(),
   maxBytes: count('reply-cache-size'),

@@ -4,11 +4,11 @@
  * Random sampling would miss one huge key among ten million, so this scans all keys that the node serves, in steps too
  * short for clients to notice. The scan is in hash order, so a partial scan is a random sample.
  */
-import type { Buffer } from 'node:buffer'
 import { countAll, isServed } from '../../commands/keys/served-slots.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { NAME_BYTES_MAX } from '../../stats/hot-keys.ts'
+import { prefixOf } from '../../stats/key-prefix.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { KeySizes, SizedKey } from './reports.ts'
@@ -16,7 +16,6 @@ import type { KeySizes, SizedKey } from './reports.ts'
 export const LISTED_MAX = 20
 export const PREFIXES_MAX = 1000
 const PREFIXES_REPORTED_MAX = 100
-const PREFIX_BYTES_MAX = 64
 const KEYS_PER_STEP = 128
 const SLOTS_PER_STEP = 512
 const STEP_GAP_MS = 1
@@ -27,9 +26,6 @@ const BUSY_STEP_GAP_MS = 6
 const FRESH_MS = 10_000
 /** Results are discarded after this long without a poll. */
 const STALE_MS = 60_000
-const COLON = 58
-const ZERO = 48
-const NINE = 57
 
 class Walk {
   slot = 0
@@ -118,23 +114,6 @@ export class KeySizeWalk {
     list.push({ database, key, keyBytes, type: TYPE_NAMES[entries.typeOf(ref)]!, bytes })
     list.sort((a, b) => b.bytes - a.bytes).splice(LISTED_MAX)
   }
-}
-
-/**
- * The key up to its first colon, or up to the second if the segment between them has no digits and so is probably not
- * an id.
- */
-export function prefixOf(bytes: Buffer, start: number, end: number): string {
-  let prefixEnd = start
-  for (let at = start; at < Math.min(end, start + PREFIX_BYTES_MAX); at++) {
-    const byte = bytes[at]!
-    if (prefixEnd > start && byte >= ZERO && byte <= NINE) break
-    if (byte !== COLON) continue
-    const isSecond = prefixEnd > start
-    prefixEnd = at + 1
-    if (isSecond) break
-  }
-  return bytes.toString('latin1', start, prefixEnd)
 }
 
 /** The sums of a partial scan are extrapolated to all keys. */

@@ -29,7 +29,9 @@ export const NODE_STATS = object({
   maxBytes: count('maxmemory; 0: no limit.'),
   residentBytes: count('Memory of the whole process.'),
   clients: count(),
-  opsPerSecond: count('Commands that ran on the node.'),
+  opsPerSecond: count(
+    'Commands that ran on the node, and hits of edge nodes on its keys. Requests of the web UI are left out.',
+  ),
   latency: orNull(
     object({ p50Ms: number(), p99Ms: number(), overSeconds: count() }),
     'Client latency of GET, SET and DEL in the last overSeconds; null: there were none.',

@@ -5,6 +5,7 @@ import { metrics } from '../../metrics/mesh-metrics.ts'
 import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { Stat } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
+import { printable } from '../../stats/key-prefix.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { CacheReport, ReplyCacheReport } from '../management/cache-reports.ts'
 import type { MeshRouting } from '../routing.ts'
@@ -60,6 +61,9 @@ function replyCacheOf(mesh: CacheStatusDeps): ReplyCacheReport {
     invalidations,
     evictions,
     sinceResize,
+    missReasons: replyCache.missReasons
+      .largest()
+      .map((count) => ({ ...count, prefix: printable(count.prefix) })),
     entries,
     usedBytes: bytes,
     maxBytes: table.limits.bytesMax,

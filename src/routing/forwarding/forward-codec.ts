@@ -7,7 +7,7 @@
  *
  * `head` is a per-request header with the database index and flags. Requests and replies are sent as RESP bytes without
  * re-encoding. The client flags carry the session state that the primary needs: the protocol version, whether reads
- * update the access time, the consistency levels, and a number identifying the client. A reply of length DEFERRED is
+ * update the access time or are tracked, the consistency levels, and a number identifying the client. A reply of length DEFERRED is
  * fetched later (reply-backlog.ts). Early replies are valid once the coordinator has applied the given batch; otherwise
  * it queries their outcome by number (early-replies.ts).
  */
@@ -41,9 +41,10 @@ const NO_TOUCH = 2
 const WRITE_LEVEL_SHIFT = 2
 const READ_LEVEL_SHIFT = 4
 const IS_HTTP = 64
-const CLIENT_SHIFT = 7
+const TRACKS_READS = 128
+const CLIENT_SHIFT = 8
 /** Two clients may get the same number. Their requests are then ordered as if from one client, which is harmless. */
-export const CLIENTS = 2 ** 24
+export const CLIENTS = 2 ** 23
 
 export interface ClientFlags {
   readonly id: number
@@ -52,6 +53,7 @@ export interface ClientFlags {
   isHttp: boolean
   writeLevel: Level
   readLevel: Level
+  readonly tracker?: { readonly tracksReads: boolean } | null
 }
 
 export function clientFlagsOf(session: Readonly<ClientFlags>): number {
@@ -60,9 +62,14 @@ export function clientFlagsOf(session: Readonly<ClientFlags>): number {
     (session.protocol === 3 ? PROTOCOL_3 : 0) |
     (session.isNoTouch ? NO_TOUCH : 0) |
     (session.isHttp ? IS_HTTP : 0) |
+    (session.tracker?.tracksReads === true ? TRACKS_READS : 0) |
     (levelIndex(session.writeLevel) << WRITE_LEVEL_SHIFT) |
     (levelIndex(session.readLevel) << READ_LEVEL_SHIFT)
   )
+}
+
+export function tracksReads(clientFlags: number): boolean {
+  return (clientFlags & TRACKS_READS) !== 0
 }
 
 export function withQuorumRead(clientFlags: number): number {

@@ -43,6 +43,7 @@ import {
   protocolOf,
   rawRequestsOffset,
   readLevelOf,
+  tracksReads,
   writeEarlyPrefix,
   writeLevelOf,
   writeReplies,
@@ -458,6 +459,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     session.writer.protocol = protocolOf(clientFlags)
     session.isNoTouch = isNoTouch(clientFlags)
     session.isHttp = isHttp(clientFlags)
+    session.isTrackedRemotely = tracksReads(clientFlags)
     session.writeLevel = writeLevelOf(clientFlags)
     session.readLevel = readLevelOf(clientFlags)
     // A retry must not end the refusals while later requests of its client are parked, or those would run before it.

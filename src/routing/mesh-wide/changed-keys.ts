@@ -10,7 +10,9 @@
  * - The buffer of names overflowed because the subscriber was slow.
  * - A flush ran, or either side saw a slot change its primary or lose its quorum.
  *
- *   reply   { u32 number of the subscriber's client that wrote, or 0 | u32 length | name }*
+ * A subscriber cannot know which keys the scripts of its clients read. The primary reports those too, in order with the changes.
+ *
+ *   reply   { u32 number of the subscriber's client that wrote, or 0; plus IS_READ if it read | u32 length | name }*
  */
 
 import type { MeshServices } from '../../membership/services.ts'
@@ -58,6 +60,7 @@ interface Subscription {
   hasReply: boolean
 }
 
+const IS_READ = 2 ** 31
 export const FEED_BYTES_MAX = 2 ** 20
 /** An idle long poll gets an empty reply after this time, so a timeout means that the primary is unresponsive. */
 const HOLD_MS = 3000
@@ -92,16 +95,19 @@ export class ChangedKeys implements TrackingPeers {
   onChanged(key: Buffer, start: number, end: number, writer: Session | null): void {
     const { pool, requests, wake } = this.#deps
     for (const [peerId, feed] of this.#feeds) {
-      feed.hasGap ||= feed.names.length + end - start > FEED_BYTES_MAX - 8
-      if (feed.hasGap) continue
       const isRestricted = !pool.isTrusted(peerId)
       if (isRestricted && !mayReadKey(requests.userOf(peerId), key.subarray(start, end))) continue
-      feed.names.u32(
-        writer?.isProxied && writer.connection.remoteAddress === peerId ? writer.clientNumber : 0,
-      )
-      feed.names.sized(key, start, end)
+      const isWriterThere = writer?.isProxied && writer.connection.remoteAddress === peerId
+      append(feed, isWriterThere ? writer.clientNumber : 0, key, start, end)
     }
     wake()
+  }
+
+  /** Without a feed, the first reply of the next subscription is a gap. */
+  onScriptRead({ clientNumber, connection }: Session, key: Buffer, start: number, end: number): void {
+    const feed = this.#feeds.get(connection.remoteAddress)
+    if (feed !== undefined) append(feed, IS_READ + clientNumber, key, start, end)
+    this.#deps.wake()
   }
 
   onGap(): void {
@@ -313,14 +319,31 @@ export class ChangedKeys implements TrackingPeers {
   #onNames(input: ByteReader): void {
     const { clients } = this.#deps.node
     while (!input.isAtEnd) {
-      const number = input.u32()
+      const head = input.u32()
+      const number = head % IS_READ
       input.sized()
-      // Pick the newest client with that number, so that an older one does not miss a write because of NOLOOP.
-      const id = clients.latestId - ((((clients.latestId - number) % CLIENTS) + CLIENTS) % CLIENTS)
-      const writer = (number !== 0 && clients.get(id)) || null
-      this.#tracking.onChanged(input.bytes.toString('latin1', input.start, input.stop), writer, true)
+      const name = input.bytes.toString('latin1', input.start, input.stop)
+      const newestId = clients.latestId - ((((clients.latestId - number) % CLIENTS) + CLIENTS) % CLIENTS)
+      if (head >= IS_READ) this.#onScriptRead(newestId, name)
+      // An older client with that number must not miss a write because of NOLOOP.
+      else this.#tracking.onChanged(name, (number !== 0 && clients.get(newestId)) || null, true)
     }
   }
+
+  /** Any client with that number may have run the script. */
+  #onScriptRead(newestId: number, name: string): void {
+    for (let id = newestId; id > 0; id -= CLIENTS) {
+      const session = this.#deps.node.clients.get(id)
+      if (session?.tracker) this.#tracking.onRead(session, name)
+    }
+  }
+}
+
+function append(feed: Feed, head: number, key: Buffer, start: number, end: number): void {
+  feed.hasGap ||= feed.names.length + end - start > FEED_BYTES_MAX - 8
+  if (feed.hasGap) return
+  feed.names.u32(head)
+  feed.names.sized(key, start, end)
 }
 
 /** { u32 number of names, 0: all keys | { u32 length | name }* }* */

@@ -15,19 +15,20 @@ import type { MeshContext } from '../../replication/ownership/context.ts'
 import { ELSEWHERE } from '../../replication/ownership/slot-roles.ts'
 import { KeyNames } from '../../replication/peer-port.ts'
 import type { Session } from '../../session/session.ts'
-import type { ReplyCaches } from '../../session/tracking.ts'
+import type { ChangedFields, ReplyCaches } from '../../session/tracking.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
-import { firstFieldExpiry } from '../../store/hashes/field-expiry.ts'
+import { fieldExpiryOf, firstFieldExpiry } from '../../store/hashes/field-expiry.ts'
 import type { FramePreamble, PreambleLink } from '../../transport/link-context.ts'
 import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
-import { verbs } from '../../transport/verbs.ts'
+import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import { CacheableReads, REPLY_BYTES_MAX } from './cacheable-reads.ts'
-import { endTrailer, NO_EXPIRY, writeLifetime } from './fill-trailer.ts'
+import { endTrailer, LIFETIME_MS_MAX, NO_EXPIRY, NO_KEY, UNCACHEABLE, writeLifetime } from './fill-trailer.ts'
 import { ProofRounds, type ProofRoundsDeps } from './proof-rounds.ts'
+import { ONE_FIELD } from './scopes.ts'
 import { NO_SUBSCRIPTION } from './subscription.ts'
-import { TrackedKeys } from './tracked-keys.ts'
+import { type Invalidation, TrackedKeys } from './tracked-keys.ts'
 
 export interface CacheSubscribersDeps extends MeshContext, ProofRoundsDeps {
   readonly call: Call
@@ -46,7 +47,7 @@ export interface Subscriber {
   id: number
   /** The number of the last batch that was sent or skipped. */
   sequence: number
-  names: string[]
+  invalidations: Invalidation[]
   queuedBytes: number
   /** The size of the batches that went to a blocked link, and may still be in its output buffer. */
   blockedBytes: number
@@ -84,7 +85,9 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     const { call, handlers, space } = deps
     this.#deps = deps
     this.#cacheable = new CacheableReads(commandTableOf(call).byNumber)
-    this.keys = new TrackedKeys(space.secret, (subscriber, name) => this.#queue(subscriber, name))
+    this.keys = new TrackedKeys(space.secret, (subscriber, invalidation) =>
+      this.#queue(subscriber, invalidation),
+    )
     this.proofs = new ProofRounds(deps)
     handlers.bind('freshness-proof', (from, frame) => this.#onProofRequest(from, frame))
   }
@@ -114,29 +117,42 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     const keyCount = this.#cacheable.keyCountOf(spec, args)
     for (let at = 1; at <= keyCount; at++) {
       subscriber.mayHaveKeys = true
-      this.keys.add(subscriber, args.bytes, args.starts[at]!, args.ends[at]!)
+      if (this.#cacheable.readsFields(spec, args)) this.keys.addFields(subscriber, args)
+      else this.keys.add(subscriber, args.bytes, args.starts[at]!, args.ends[at]!)
       this.proofs.slots.add(space.lookAhead.slotOf(args.bytes, args.starts[at]!, args.ends[at]!))
-      writeLifetime(this.lifetimeOf(session, args, at), writer)
+      writeLifetime(this.lifetimeOf(session, spec, args, at), writer)
     }
     endTrailer(keyCount, writer)
     node.guard?.onFill()
   }
 
   /**
-   * Returns the time until the key or one of its fields expires. An invalidation follows only when expired data is
+   * Returns the time until the key or a field that the reply depends on expires. An invalidation follows only when expired data is
    * removed, which may be much later.
    */
-  lifetimeOf(session: Session, args: Args, at: number): number {
+  lifetimeOf(session: Session, spec: CommandSpec, args: Args, at: number): number {
     const { space } = this.#deps
     const ref = this.#peek(session.database, args.bytes, args.starts[at]!, args.ends[at]!)
-    if (ref === 0) return NO_EXPIRY
-    const expiryMs = Math.min(
-      space.entries.expiryOf(ref) || Number.POSITIVE_INFINITY,
-      firstFieldExpiry(space, ref) || Number.POSITIVE_INFINITY,
-    )
+    if (ref === 0) return NO_KEY
+    const keyExpiryMs = space.entries.expiryOf(ref) || Number.POSITIVE_INFINITY
+    const expiryMs = Math.min(keyExpiryMs, this.#fieldExpiryOf(ref, spec, args))
     if (expiryMs === Number.POSITIVE_INFINITY) return NO_EXPIRY
     // The clock's current millisecond may be almost over.
-    return Math.min(Math.max(0, Math.floor(expiryMs - space.nowMs) - 1), NO_EXPIRY - 1)
+    const lifetimeMs = Math.max(UNCACHEABLE, Math.floor(expiryMs - space.nowMs) - 1)
+    // A cache derives the TTL from the lifetime.
+    const isTtl = expiryMs === keyExpiryMs && lifetimeMs <= LIFETIME_MS_MAX
+    return this.#cacheable.readsTtl(spec) && !isTtl ? UNCACHEABLE : Math.min(lifetimeMs, LIFETIME_MS_MAX)
+  }
+
+  #fieldExpiryOf(ref: number, spec: CommandSpec, args: Args): number {
+    const { space } = this.#deps
+    let earliestMs = Number.POSITIVE_INFINITY
+    if (!this.#cacheable.readsFields(spec, args)) return firstFieldExpiry(space, ref) || earliestMs
+    for (let at = 2; at < args.count; at++) {
+      const expiryMs = fieldExpiryOf(space, ref, args.bytes, args.starts[at]!, args.ends[at]!)
+      if (expiryMs !== 0) earliestMs = Math.min(earliestMs, expiryMs)
+    }
+    return earliestMs
   }
 
   /** Also finds an expired entry, and leaves it in place. */
@@ -148,9 +164,11 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     return ref
   }
 
-  #onProofRequest(from: PeerChannel, { bytes, correlation, end, start }: FrameOf<'freshness-proof'>): void {
+  #onProofRequest(from: PeerChannel, frame: FrameOf<'freshness-proof'>): void {
+    const { bytes, correlation, end, fields, start } = frame
     const subscriber = this.#subscribe(from.peer.id)
     this.touch(subscriber, new KeyNames(bytes, start, end))
+    this.#countHits(subscriber, from.peer.isEdge, fields)
     this.proofs.request((isConfirmed) => {
       if (!isConfirmed || subscriber.hasEnded)
         return from.fail(correlation, 'no quorum confirmed this primary')
@@ -158,8 +176,24 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
       const wantsTouches = maxmemoryBytes > 0 && (policy.endsWith('lru') || policy.endsWith('lfu'))
       // Repeat the subscription's ID, in case the end of its predecessor arrived later, on another link.
       subscriber.currentLink = 0
-      from.reply(correlation, [wantsTouches])
+      from.reply(correlation, [wantsTouches, this.#deps.node.hotKeys.isOn])
     })
+  }
+
+  /** A member counts its hits as operations itself. A subscriber can name only keys that it has read. */
+  #countHits(subscriber: Subscriber, isEdge: boolean, fields: VerbFields<'freshness-proof'>): void {
+    const { call, node } = this.#deps
+    const [reads, keyHits, keyMisses, samples] = fields
+    const { corrections } = node.statistics
+    if (isEdge) corrections.operations += reads
+    corrections.hits += keyHits
+    corrections.misses += keyMisses
+    if (!node.hotKeys.isOn) return
+    for (const [database, key, commandNumber] of samples) {
+      const command = commandTableOf(call).byNumber[commandNumber]?.fullName
+      if (command === undefined || !this.isTracking(subscriber.peerId, Buffer.from(key, 'latin1'))) continue
+      node.hotKeys.addSample({ database, key, keyBytes: key.length, command }, reads / samples.length)
+    }
   }
 
   /** Records hits as accesses. Otherwise the hottest keys would look idle, and be evicted first. */
@@ -175,8 +209,8 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
 
   // Invalidations
 
-  onChanged(key: Buffer, start: number, end: number): void {
-    this.keys.onChanged(key, start, end)
+  onChanged(key: Buffer, start: number, end: number, fields: ChangedFields | null): void {
+    this.keys.onChanged(key, start, end, fields)
   }
 
   onGap(): void {
@@ -224,14 +258,14 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     this.#scheduleSend(subscriber)
   }
 
-  #queue(subscriber: Subscriber, name: string): void {
+  #queue(subscriber: Subscriber, invalidation: Invalidation): void {
     if (!subscriber.mayHaveKeys) return
     const { queueBytes, queuesBytes } = this.limits
-    const bytes = NAME_BYTES + name.length
+    const bytes = NAME_BYTES + invalidation.name.length + invalidation.field.length
     // Beyond the total, only queues above their fair share overflow, so frozen nodes cannot empty the other caches.
     const bytesMax = this.queuedBytes < queuesBytes / 2 ? queueBytes : queuesBytes / 2 / this.count
     if (subscriber.queuedBytes + bytes > Math.min(queueBytes, bytesMax)) return this.onOverflow(subscriber)
-    subscriber.names.push(name)
+    subscriber.invalidations.push(invalidation)
     subscriber.queuedBytes += bytes
     this.queuedBytes += bytes
     this.#scheduleSend(subscriber)
@@ -240,7 +274,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   #dropQueue(subscriber: Subscriber): void {
     this.queuedBytes -= subscriber.queuedBytes
     subscriber.queuedBytes = 0
-    subscriber.names = []
+    subscriber.invalidations = []
   }
 
   #scheduleSend(subscriber: Subscriber): void {
@@ -274,12 +308,16 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   #send(subscriber: Subscriber, link: PreambleLink): void {
     if (!link.isOutputBlocked) subscriber.blockedBytes = 0
     if (subscriber.currentLink === link.serial) return
-    if (link.isOutputBlocked && subscriber.names.length > 0) this.#chargeBlocked(subscriber)
+    if (link.isOutputBlocked && subscriber.invalidations.length > 0) this.#chargeBlocked(subscriber)
     subscriber.currentLink = link.serial
     const body = this.#body
     body.clear()
-    if (subscriber.names.length > 0) {
-      for (const name of subscriber.names) body.sizedText(name)
+    if (subscriber.invalidations.length > 0) {
+      for (const { field, name, scope } of subscriber.invalidations) {
+        body.u8(scope)
+        body.sizedText(name)
+        if (scope === ONE_FIELD) body.sizedText(field)
+      }
       subscriber.sequence++
       this.#dropQueue(subscriber)
     }
@@ -322,7 +360,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
       // 0 is reserved for NO_SUBSCRIPTION.
       id: this.#deps.node.ports.secret32() >>> 0 || 1,
       sequence: 0,
-      names: [],
+      invalidations: [],
       queuedBytes: 0,
       blockedBytes: 0,
       currentLink: 0,

@@ -1,10 +1,10 @@
 /** Receives the reply to a miss, stores it in the read's placeholders, and passes it on without its trailer. */
 import { ERROR_PREFIX, replyEnd } from '../../../resp/index.ts'
+import type { Instant } from '../../scheduling/instant.ts'
 import type { SessionConnection } from '../../session/session.ts'
 import type { ReplyReceiver } from '../forwarding/forward-frame.ts'
 import type { SplitRequest } from '../forwarding/split-request.ts'
-import { lifetimeAt, NO_EXPIRY, trailerStartOf } from './fill-trailer.ts'
-import type { Instant } from './instant.ts'
+import { LIFETIME_MS_MAX, lifetimeAt, NO_KEY, trailerStartOf, UNCACHEABLE } from './fill-trailer.ts'
 import type { Entry, ReplyTable } from './reply-table.ts'
 import { NO_SUBSCRIPTION } from './subscription.ts'
 
@@ -72,6 +72,7 @@ export class Fill implements ReplyReceiver {
   }
 
   #storeReply(bytes: Buffer, start: number, trailerStart: number, end: number): void {
+    for (const entry of this.entries) entry.hasReply = true
     if (trailerStart === end) return
     let at = this.isPerKey ? bytes.indexOf(LINE_FEED, start) + 1 : start
     for (const [index, entry] of this.entries.entries()) {
@@ -83,9 +84,10 @@ export class Fill implements ReplyReceiver {
   }
 
   #store(entry: Entry, bytes: Buffer, start: number, end: number, lifetimeMs: number): void {
-    if (lifetimeMs === 0 || entry.subscription.id === NO_SUBSCRIPTION) return
+    if (lifetimeMs === UNCACHEABLE || entry.subscription.id === NO_SUBSCRIPTION) return
     // The primary measured the lifetime at some point after the request was sent.
-    const expiry = lifetimeMs === NO_EXPIRY ? null : { since: this.#requested, lifetimeMs }
+    const expiry = lifetimeMs > LIFETIME_MS_MAX ? null : { since: this.#requested, lifetimeMs }
+    entry.isKeyMissing = lifetimeMs === NO_KEY
     this.#table.fill(entry, bytes, start, end, expiry)
   }
 }

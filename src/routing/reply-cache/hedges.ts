@@ -8,7 +8,6 @@
  * They must be the entries that the read found on arrival. A newer one could show a write that follows in the pipeline.
  */
 import type { SessionConnection } from '../../session/session.ts'
-import { arrayHeader } from '../forwarding/merge-replies.ts'
 import type { Fill } from './fill.ts'
 
 /** Beyond this much unread output, the forwarded reads serve the client, because they are subject to flow control. */
@@ -18,12 +17,15 @@ export interface Hedge {
   readonly fill: Fill
   readonly placeholder: number
   readonly proofAfterMs: number
+  /** Of its first key, for the statistics. */
+  readonly prefix: string
 }
 
 export interface HedgePorts {
   /** Whether the hedge's entries may be served now. */
   isValid(hedge: Hedge): boolean
-  onEnded(isHit: boolean): void
+  cachedReplyOf(fill: Fill): Buffer
+  onEnded(hedge: Hedge, isHit: boolean): void
 }
 
 export class Hedges {
@@ -69,13 +71,8 @@ export class Hedges {
     const { connection } = fill
     if (!fill.hasReplied && connection.firstOpenReply !== placeholder) return false
     const isHit = !fill.hasReplied && connection.queuedBytes < QUEUED_BYTES_MAX && this.#ports.isValid(hedge)
-    if (isHit) fill.fillReply(placeholder, cachedReplyOf(fill))
-    this.#ports.onEnded(isHit)
+    if (isHit) fill.fillReply(placeholder, this.#ports.cachedReplyOf(fill))
+    this.#ports.onEnded(hedge, isHit)
     return true
   }
-}
-
-function cachedReplyOf({ entries, isPerKey }: Fill): Buffer {
-  if (!isPerKey) return entries[0]!.copyReply()
-  return Buffer.concat([arrayHeader(entries.length), ...entries.map((entry) => entry.copyReply())])
 }

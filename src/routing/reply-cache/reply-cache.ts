@@ -9,30 +9,35 @@
  * Removing entries is always safe, so every event whose effect on the keys is unknown empties the cache.
  */
 import type { Args } from '../../../resp/index.ts'
+import { READONLY } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
+import { elapsedMs, type Instant, instantOf, isWithin } from '../../scheduling/instant.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'
 import { ANY_PROOF } from '../../session/sync-tokens.ts'
+import { prefixOf } from '../../stats/key-prefix.ts'
+import { type MissReason, MissReasons } from '../../stats/miss-reasons.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
 import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { CLIENTS, clientFlagsOf, withQuorumRead } from '../forwarding/forward-codec.ts'
 import type { ForwardItem } from '../forwarding/forward-frame.ts'
-import { checkReplySize } from '../forwarding/merge-replies.ts'
+import { arrayHeader, checkReplySize } from '../forwarding/merge-replies.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
 import type { SubRequestDeps } from '../forwarding/sub-request-sender.ts'
 import { split } from '../scatter/split-by-node.ts'
 import { CacheableReads, REPLY_BYTES_MAX } from './cacheable-reads.ts'
+import { describeEntry, type EntryDescription } from './entry-description.ts'
 import { Fill } from './fill.ts'
 import { Hedges } from './hedges.ts'
-import { elapsedMs, type Instant, instantOf, isWithin } from './instant.ts'
 import { hasOnlyRefusals } from './refused-frames.ts'
 import { type Entry, ReplyTable } from './reply-table.ts'
+import { ALL_FIELDS, ONE_FIELD } from './scopes.ts'
 import { NO_SUBSCRIPTION, Subscription } from './subscription.ts'
-import { databaseOf, describeEntry, type EntryDescription, variantOf } from './variant.ts'
+import { databaseOf, variantOf } from './variant.ts'
 
 export interface ReplyCacheDeps extends SubRequestDeps {
   readonly pool: Pool
@@ -66,6 +71,7 @@ export class ReplyCache {
   maxStalenessMs = 0
   readonly table: ReplyTable
   readonly hedges: Hedges
+  readonly missReasons = new MissReasons()
   readonly #deps: ReplyCacheDeps
   readonly #cacheable: CacheableReads
   readonly #counters = { hits: 0, misses: 0 }
@@ -79,7 +85,10 @@ export class ReplyCache {
   /** The start of the current turn, which is after its requests arrived. */
   readonly #now: Instant
   readonly #found: Entry[] = []
+  readonly #keyPositions: number[] = []
   #areHedgesDue = false
+  /** Clients with CLIENT TRACKING may hold replies that have passed through this cache. */
+  #hasTrackedReads = false
 
   constructor(deps: ReplyCacheDeps) {
     const { call, clock, handlers, node, space } = deps
@@ -90,9 +99,10 @@ export class ReplyCache {
     this.hedges = new Hedges({
       isValid: ({ fill, proofAfterMs }) =>
         fill.entries.every((entry) => this.table.has(entry) && this.#isServable(entry, proofAfterMs)),
-      onEnded: (isHit) => {
+      cachedReplyOf: (fill) => this.#cachedReplyOf(fill),
+      onEnded: ({ prefix }, isHit) => {
         if (isHit) this.#counters.hits++
-        else this.#counters.misses++
+        else this.#countMiss(prefix, 'queued')
       },
     })
     handlers.bind('invalidations', (from, frame) => this.#onInvalidations(from, frame))
@@ -170,11 +180,11 @@ export class ReplyCache {
     return this.#cacheable.includes(spec, args) && !this.isBypassed(session)
   }
 
-  /** A stale reply must not decide a transaction, or stay in a client's own cache. */
+  /** A stale reply must not decide a transaction. */
   isBypassed(session: Session): boolean {
     if (session.isProxied || session.readLevel !== 'one' || session.replyMode !== 'on') return true
     if (this.#deps.settings.redirects && !session.isHttp) return true
-    return session.watches !== null || session.tracker !== null
+    return session.watches !== null || session.isInspecting
   }
 
   hasOpenRequests(session: Session): boolean {
@@ -201,8 +211,10 @@ export class ReplyCache {
     } else {
       const entry = this.table.find(variant, args, 1, args.count - 1)
       if (entry === undefined || !this.#isServable(entry, session.proofAfterMs)) return false
+      entry.subscription.hits.onRead()
       this.#serve(session, entry)
     }
+    this.#hasTrackedReads ||= session.tracker !== null
     this.#counters.hits++
     this.#deps.node.statistics.commandsProcessed++
     return true
@@ -218,6 +230,7 @@ export class ReplyCache {
     }
     const isHit = found.length === args.count - 1 && isWithinReplyLimit(found)
     if (isHit) {
+      found[0]!.subscription.hits.onRead()
       session.writer.array(found.length)
       for (let at = 0; at < found.length; at++) this.#serve(session, found[at]!)
     }
@@ -235,15 +248,62 @@ export class ReplyCache {
 
   #serve(session: Session, entry: Entry): void {
     const { bytes, start, subscription } = entry
-    session.writer.raw(bytes, entry.replyStart, entry.end)
+    if (isCountingDown(entry)) session.writer.integer(this.#ttlOf(entry))
+    else session.writer.raw(bytes, entry.replyStart, entry.end)
     entry.wasHit = true
+    subscription.hits.onEntry(entry)
     subscription.onRead()
     if (entry.touchPeriod === subscription.touchPeriod || session.isNoTouch) return
     if (subscription.tryTouch(databaseOf(entry.variant), bytes, start, start + entry.keyLength))
       entry.touchPeriod = subscription.touchPeriod
   }
 
+  /** The lifetime counts from the request of the fill, so the result is too low by up to a round trip. */
+  #ttlOf({ expiry, ttlUnitMs }: Entry): number {
+    return Math.round((expiry!.lifetimeMs - elapsedMs(expiry!.since, this.#now)) / ttlUnitMs)
+  }
+
+  #cachedReplyOf({ entries, isPerKey }: Fill): Buffer {
+    if (isPerKey)
+      return Buffer.concat([arrayHeader(entries.length), ...entries.map((entry) => entry.copyReply())])
+    const entry = entries[0]!
+    return isCountingDown(entry) ? Buffer.from(`:${this.#ttlOf(entry)}\r\n`) : entry.copyReply()
+  }
+
   // Misses
+
+  /** Called for a request that is forwarded although it was not admitted. */
+  onNotAdmitted(session: Session, spec: CommandSpec, args: Args): void {
+    if ((spec.flags & READONLY) === 0 || session.isProxied || session.isInspecting) return
+    spec.keysOf(this.#deps.call, args, this.#keyPositions)
+    const [keyAt] = this.#keyPositions
+    if (keyAt === undefined) return
+    this.missReasons.add(
+      prefixAt(args, keyAt),
+      this.#cacheable.includes(spec, args) ? 'bypassed' : 'uncacheable',
+    )
+  }
+
+  #countMiss(prefix: string, reason: MissReason): void {
+    this.#counters.misses++
+    this.missReasons.add(prefix, reason)
+  }
+
+  /** Returns undefined if the entry could be served. */
+  #missReasonOf(
+    session: Session,
+    variant: number,
+    args: Args,
+    keyAt: number,
+    lastAt: number,
+  ): MissReason | undefined {
+    const { table } = this
+    const entry = table.find(variant, args, keyAt, lastAt)
+    if (entry === undefined) return table.removals.reasonOf(table.hashOf(variant, args, keyAt, lastAt))
+    if (!entry.isFilled) return entry.hasReply ? 'uncacheable' : 'cold'
+    if (this.#hasExpired(entry)) return 'expired'
+    return entry.subscription.isFresh(this.#now, session.proofAfterMs) ? undefined : 'unconfirmed'
+  }
 
   /** At level ONE, a fill could show a write that is later lost, or come from a primary that has been replaced. */
   fillFlags(clientFlags: number): number {
@@ -264,7 +324,7 @@ export class ReplyCache {
     // This node's own keys are never cached, so the request could never hit.
     if (slots.some((slot) => deps.roles.roles[slot] !== ELSEWHERE)) {
       const reply = new ReplyPlaceholder(session)
-      this.#counters.misses++
+      this.#countMiss(prefixAt(args, 1), 'uncacheable')
       if (split(deps, caller, spec, args, (merged) => reply.fill(merged)).isWaiting) reply.hold()
       return
     }
@@ -287,19 +347,26 @@ export class ReplyCache {
     const isPerKey = this.#cacheable.isPerKey(spec)
     const variant = this.variantOf(session, spec)
     const entries: Entry[] = []
+    let reason: MissReason | undefined
+    let missedAt = 1
+    this.#hasTrackedReads ||= session.tracker !== null
     for (let at = 1; at <= this.#cacheable.keyCountOf(spec, args); at++) {
-      const entry = this.#findOrReserve(variant, args, at, isPerKey ? at : args.count - 1)
+      const lastAt = isPerKey ? at : args.count - 1
+      if (reason === undefined) missedAt = at
+      reason ??= this.#missReasonOf(session, variant, args, at, lastAt)
+      const entry = this.#findOrReserve(spec, variant, args, at, lastAt)
       const { subscription } = entry
       subscription.onRead()
       if (!subscription.isFresh(this.#now, proofAfterMs)) subscription.demandProof(proofAfterMs)
       entries.push(entry)
     }
     const fill = new Fill(this.table, connection, entries, isPerKey, { ...this.#now })
+    const prefix = prefixAt(args, missedAt)
     const isCached = entries.every(({ isFilled }) => isFilled) && isWithinReplyLimit(entries)
     if (isCached && connection.firstOpenReply !== placeholder && !this.#hasMutedRequests(session)) {
       fill.beforeError = this.#resolveHedgesOf
-      this.hedges.add({ fill, placeholder, proofAfterMs })
-    } else this.#counters.misses++
+      this.hedges.add({ fill, placeholder, proofAfterMs, prefix })
+    } else this.#countMiss(prefix, reason ?? (isCached ? 'queued' : 'uncacheable'))
     return fill
   }
 
@@ -308,7 +375,7 @@ export class ReplyCache {
     this.hedges.resolveFor(connection)
   }
 
-  #findOrReserve(variant: number, args: Args, keyAt: number, lastAt: number): Entry {
+  #findOrReserve(spec: CommandSpec, variant: number, args: Args, keyAt: number, lastAt: number): Entry {
     const { roles, space } = this.#deps
     const slot = space.lookAhead.slotOf(args.bytes, args.starts[keyAt]!, args.ends[keyAt]!)
     const primaryId = roles.primaryId(slot)!
@@ -323,7 +390,9 @@ export class ReplyCache {
       return existing
     if (!this.#origins.has(slot)) this.#origins.set(slot, primaryId)
     subscription.mayHaveEntries = true
-    const entry = this.table.reserve(subscription, variant, args, keyAt, lastAt)
+    const readsFields = this.#cacheable.readsFields(spec, args)
+    const entry = this.table.reserve(subscription, variant, args, keyAt, lastAt, readsFields)
+    if (this.#cacheable.readsTtl(spec)) entry.ttlUnitMs = spec.name === 'ttl' ? 1000 : 1
     entry.touchPeriod = subscription.touchPeriod
     return entry
   }
@@ -331,8 +400,13 @@ export class ReplyCache {
   #subscriptionTo(primaryId: string): Subscription {
     let subscription = this.#subscriptions.get(primaryId)
     if (subscription === undefined) {
-      const { clock, pool } = this.#deps
-      subscription = new Subscription(primaryId, { cache: this, clock, pool })
+      const { clock, node, pool } = this.#deps
+      subscription = new Subscription(primaryId, {
+        cache: this,
+        clock,
+        pool,
+        random32: () => node.ports.random32(),
+      })
       this.#subscriptions.set(primaryId, subscription)
     }
     return subscription
@@ -354,10 +428,31 @@ export class ReplyCache {
     this.hedges.resolve()
   }
 
-  onTick(): void {
+  onTick(nowMs: number): void {
+    this.missReasons.onTick(nowMs)
+    if (this.#hasTrackedReads) this.#watchProofs()
     // This covers the hedges whose earlier requests ended without a reply frame.
     this.#areHedgesDue = !this.hedges.isEmpty
     if (this.#move !== undefined) this.#probeSuccessor(this.#move)
+  }
+
+  /** Tracking clients read from their own caches, so the proofs are renewed on their behalf, and bound their staleness too. */
+  #watchProofs(): void {
+    const { clock, node } = this.#deps
+    this.#hasTrackedReads = node.tracking.sessions.size > 0
+    for (const subscription of this.#subscriptions.values()) {
+      if (!subscription.mayHaveEntries) continue
+      subscription.onRead()
+      if (subscription.hasLapsed(instantOf(clock))) this.flushTrackingClients()
+    }
+  }
+
+  /** The feed of changed keys (mesh-wide/changed-keys.ts) reports only the writes that follow a tracked read of a current value. */
+  flushTrackingClients(): void {
+    if (!this.#hasTrackedReads) return
+    this.#hasTrackedReads = false
+    this.#deps.node.tracking.invalidateAll()
+    this.#deps.wake()
   }
 
   /** Otherwise, a node that has only hits would use up its whole bound after each failover. */
@@ -395,12 +490,20 @@ export class ReplyCache {
     if (sequence <= subscription.sequence) return
     const isComplete = sequence === subscription.sequence + 1 && end > start
     subscription.sequence = sequence
-    const keys = new ByteReader(bytes, start, end)
-    while (!keys.isAtEnd && !keys.isBroken) {
-      keys.sized()
-      if (!keys.isBroken) this.table.invalidate(bytes, keys.start, keys.stop)
-    }
-    if (!isComplete || keys.isBroken) this.onInvalidationsLost(subscription)
+    const input = new ByteReader(bytes, start, end)
+    while (!input.isAtEnd && !input.isBroken) this.#applyInvalidation(input)
+    if (!isComplete || input.isBroken) this.onInvalidationsLost(subscription)
+  }
+
+  #applyInvalidation(input: ByteReader): void {
+    const scope = input.u8()
+    input.sized()
+    const { bytes, start, stop } = input
+    if (scope === ONE_FIELD) input.sized()
+    if (input.isBroken) return
+    if (scope === ONE_FIELD) this.table.invalidateField(bytes, start, stop, input.start, input.stop)
+    else if (scope === ALL_FIELDS) this.table.invalidateAllFields(bytes, start, stop)
+    else this.table.invalidateKey(bytes, start, stop)
   }
 
   onInvalidationsLost(subscription: Subscription): void {
@@ -475,10 +578,19 @@ export class ReplyCache {
   #clear(): void {
     if (this.#origins.size === 0) return
     this.table.clear()
+    this.flushTrackingClients()
     this.#origins.clear()
     this.#move = undefined
     for (const subscription of this.#subscriptions.values()) subscription.mayHaveEntries = false
   }
+}
+
+function isCountingDown({ expiry, ttlUnitMs }: Entry): boolean {
+  return ttlUnitMs !== 0 && expiry !== null
+}
+
+function prefixAt({ bytes, ends, starts }: Args, at: number): string {
+  return prefixOf(bytes, starts[at]!, ends[at]!)
 }
 
 /** An MGET may repeat a large value, and only the primary enforces `proto-max-reply-len`. */

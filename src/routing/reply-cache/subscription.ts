@@ -5,11 +5,12 @@
  * renewed in the background while clients are reading, and on demand when a read finds it too old.
  */
 import type { Clock } from '../../scheduling/clock.ts'
+import { type Instant, instantOf, isWithin } from '../../scheduling/instant.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { NO_DEADLINE, type OutcomeOf } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { type Instant, instantOf, isWithin } from './instant.ts'
+import { HitReport } from './hit-report.ts'
 
 export const NO_SUBSCRIPTION = 0
 
@@ -26,6 +27,7 @@ const TOUCH_PERIOD_MS = 10_000
 export interface SubscriptionDeps {
   readonly clock: Clock
   readonly pool: Pick<Pool, 'isUp' | 'request'>
+  random32(): number
   readonly cache: {
     readonly maxStalenessMs: number
     proofStart(requested: Instant): Instant
@@ -46,7 +48,10 @@ export class Subscription {
   isActive = false
   /** Advances only while the primary wants to know which keys were hit. */
   touchPeriod = 0
+  readonly hits: HitReport
   readonly #deps: SubscriptionDeps
+  /** The latest proof even if it is suspended, or else the start of the renewals. */
+  #lastProof: Instant
   readonly #touched = new ByteWriter()
   #touchPeriodEndMs = 0
   /** A flag instead of a time, so that a hit does not read the clock. */
@@ -64,6 +69,8 @@ export class Subscription {
   constructor(primaryId: string, deps: SubscriptionDeps) {
     this.primaryId = primaryId
     this.#deps = deps
+    this.hits = new HitReport(deps.random32)
+    this.#lastProof = instantOf(deps.clock)
   }
 
   /** Whether the proof is within the bound, and was requested after the monotonic time `afterMs`. */
@@ -72,6 +79,11 @@ export class Subscription {
     return (
       proof !== null && proof.monotonicMs > afterMs && isWithin(this.#deps.cache.maxStalenessMs, proof, now)
     )
+  }
+
+  /** Whether the renewals have failed for longer than the bound. */
+  hasLapsed(now: Instant): boolean {
+    return this.isActive && !isWithin(this.#deps.cache.maxStalenessMs, this.#lastProof, now)
   }
 
   /** Prevents hits until a proof arrives that is requested from now on. The entries are kept. */
@@ -100,6 +112,7 @@ export class Subscription {
     this.#wasRead = true
     if (this.isActive) return
     this.isActive = true
+    this.#lastProof = instantOf(this.#deps.clock)
     this.#scheduleRenewal()
   }
 
@@ -160,7 +173,8 @@ export class Subscription {
       this.#inFlightCount--
       if (this.#awaitedMs === requested.monotonicMs) this.#awaitedMs = Number.NEGATIVE_INFINITY
       if (outcome.kind === 'reply' && suspensions === this.#suspensions) {
-        const [wantsTouches] = outcome.fields
+        const [wantsTouches, wantsSamples] = outcome.fields
+        this.hits.isSampling = wantsSamples
         this.#onProof(requested, wantsTouches)
       }
       done?.()
@@ -169,13 +183,23 @@ export class Subscription {
     this.#awaitedMs = requested.monotonicMs
     const { bytes, length } = this.#touched
     // A late proof is harmless, whereas a missed deadline would count toward the circuit breaker of client requests.
-    pool.request(this.primaryId, verbs.freshnessProof, [], bytes, NO_DEADLINE, onOutcome, 0, length)
+    pool.request(
+      this.primaryId,
+      verbs.freshnessProof,
+      this.hits.take(),
+      bytes,
+      NO_DEADLINE,
+      onOutcome,
+      0,
+      length,
+    )
     this.#touched.release()
   }
 
   #onProof(requested: Instant, wantsTouches: boolean): void {
     const start = this.#deps.cache.proofStart(requested)
-    if (this.proof === null || start.monotonicMs >= this.proof.monotonicMs) this.proof = start
+    if (this.proof === null || start.monotonicMs >= this.proof.monotonicMs)
+      this.proof = this.#lastProof = start
     this.#isProofOfFormerLink = false
     if (!wantsTouches || start.monotonicMs < this.#touchPeriodEndMs) return
     this.touchPeriod++

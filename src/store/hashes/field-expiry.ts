@@ -38,6 +38,20 @@ export function allowFieldExpiry(space: Keyspace, ref: number): number {
   return ref
 }
 
+/** Returns 0 if the field does not exist or has no expiry. */
+export function fieldExpiryOf(
+  space: Keyspace,
+  ref: number,
+  field: Uint8Array,
+  start: number,
+  end: number,
+): number {
+  if (!hasFieldExpiry(space, ref)) return 0
+  const { table } = largeTableOf(space, ref)
+  const element = table.find(field, start, end)
+  return element === 0 ? 0 : table.scoreOf(element)
+}
+
 /**
  * True if the field has expired but is still stored. Commands must check this when they read a hash that is not among
  * their declared keys.
@@ -49,8 +63,5 @@ export function isFieldExpired(
   start: number,
   end: number,
 ): boolean {
-  if (!hasFieldExpiry(space, ref)) return false
-  const { table } = largeTableOf(space, ref)
-  const element = table.find(field, start, end)
-  return element !== 0 && space.isPast(table.scoreOf(element))
+  return space.isPast(fieldExpiryOf(space, ref, field, start, end))
 }

@@ -118,7 +118,7 @@ export const controlVerbs = {
     name: 'edge-report',
     isRoutine: true,
     fields: [],
-    reply: { fields: [], bodyBytesMax: 1024 },
+    reply: { fields: [], bodyBytesMax: 4096 },
   },
   /** Requests the stats of all edge nodes that are connected to a data node. The reply is JSON. */
   edgeList: {

@@ -32,6 +32,16 @@ const areRelayRecords = isListOf(
   RELAYS_MAX,
 ) as FieldCheck<readonly RelayRecord[]>
 
+export type HitSample = readonly [database: number, key: string, commandNumber: number]
+
+export const HIT_SAMPLES_MAX = 32
+export const SAMPLED_KEY_BYTES_MAX = 256
+const isSampledKey = (value: unknown): value is string =>
+  typeof value === 'string' && value.length <= SAMPLED_KEY_BYTES_MAX
+const areHitSamples = isListOf(isTupleOf(isU32, isSampledKey, isU32), HIT_SAMPLES_MAX) as FieldCheck<
+  readonly HitSample[]
+>
+
 export const routingVerbs = {
   /**
    * Forwards raw requests to their slots' primary. Fields: placement fingerprint, number of the previous frame (0 =
@@ -149,7 +159,8 @@ export const routingVerbs = {
   },
   /**
    * Invalidates keys in the receiver's reply cache (reply-cache/cache-subscribers.ts). Fields: subscription ID (0 = it
-   * has ended), batch number. Body: { u32 length | key }*, or empty to report only the number of the latest batch.
+   * has ended), batch number. Body: { u8 scope | u32 length | key | [u32 length | field] }*, or empty to report only the
+   * number of the latest batch.
    */
   invalidations: {
     number: 67,
@@ -161,15 +172,21 @@ export const routingVerbs = {
   },
   /**
    * The receiver replies once a quorum has confirmed that it is the primary of the keys in the sender's reply cache.
-   * Body: the keys of recent hits, as { u8 database | u32 length | key }*. Reply: whether eviction needs those keys.
+   * Fields: statistics of the hits since the last request (reply-cache/hit-report.ts). Body: the keys of recent hits, as
+   * { u8 database | u32 length | key }*. Reply: whether eviction needs those keys, and whether an operator needs samples.
    */
   freshnessProof: {
     number: 68,
     name: 'freshness-proof',
     isForEdgeKeys: true,
-    fields: [],
+    fields: tuple<[reads: number, keyHits: number, keyMisses: number, samples: readonly HitSample[]]>(
+      isU32,
+      isU32,
+      isU32,
+      areHitSamples,
+    ),
     bodyBytesMax: 2 ** 17,
-    reply: { fields: tuple<[wantsTouches: boolean]>(isFlag), bodyBytesMax: 0 },
+    reply: { fields: tuple<[wantsTouches: boolean, wantsSamples: boolean]>(isFlag, isFlag), bodyBytesMax: 0 },
   },
   /** Trace contexts for the `forward` or `effects` frame that follows (frame-contexts.ts). Each has the kind of that frame. */
   forwardContexts: {

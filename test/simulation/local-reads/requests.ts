@@ -43,6 +43,9 @@ const [ACCOUNT, DEBT] = ['{b}account', '{b}debt']
 const [MIRRORED, MIRROR] = ['{c}mirrored', '{c}mirror']
 const [EXPIRING_KEY, EXPIRING_FIELD] = ['{a}expiring', '{b}expiring-field']
 const NEW_KEY = '{c}new'
+/** These are the fields of one hash, whose versions the checker follows like those of keys. */
+const SHARED_HASH = '{a}shared'
+const FIELDS = ['f', 'g', 'h'].map((field) => `${SHARED_HASH}.${field}`)
 /** A run uses one key of each row. With more keys, most reads would be misses. */
 const KEY_CHOICES = [
   ['{a}counter'],
@@ -50,6 +53,7 @@ const KEY_CHOICES = [
   ['{a}hash', '{b}list', '{c}scores', '{a}text', NEW_KEY, NEW_KEY],
   [ACCOUNT, MIRRORED],
   [EXPIRING_KEY, EXPIRING_FIELD],
+  [SHARED_HASH],
 ]
 
 /** It does not declare the counter, so only the primary can know what it changes. */
@@ -57,6 +61,11 @@ const ANNOUNCE = "local v = redis.call('INCR', ARGV[1]) redis.call(ARGV[2], ARGV
 const UPDATE_MIRROR =
   "local v = redis.call('INCR', KEYS[1]) " +
   "if v % 2 == 1 then redis.call('SET', KEYS[2], v) else redis.call('DEL', KEYS[2]) end return v"
+
+/** Deleting the hash consumes the records of its fields, so only the invalidation of the whole key covers this write. */
+const REWRITE_HASH =
+  "local all = redis.call('HGETALL', KEYS[1]) redis.call('DEL', KEYS[1]) " +
+  "if #all > 0 then redis.call('HSET', KEYS[1], unpack(all)) end return redis.call('HINCRBY', KEYS[1], ARGV[1], 1)"
 
 export function tagOf(key: string): string {
   return key.slice(0, 3)
@@ -75,10 +84,22 @@ function request(isWrite: boolean, template: string, key: string, meaning: Reque
   return { args: template.replace('$', key).split(' '), isWrite, keys: [key], meaning }
 }
 
+function fieldOf(key: string): string {
+  return key.slice(SHARED_HASH.length + 1)
+}
+
+function fieldRequest(isWrite: boolean, args: readonly string[], keys: readonly string[]): Request {
+  return { args, isWrite, keys, meaning: 'version' }
+}
+
 /** Returns every way in which the workload reads the key. */
 export function readsOf(key: string): Request[] {
   if (key === EXPIRING_KEY) return ['GET $', 'MGET $'].map((read) => request(false, read, key, 'deadline'))
   if (key === EXPIRING_FIELD) return [request(false, 'HGET $ f', key, 'deadline')]
+  if (FIELDS.includes(key))
+    return [[key], FIELDS.slice(0, 2)].map((keys) =>
+      fieldRequest(false, [keys.length === 1 ? 'HGET' : 'HMGET', SHARED_HASH, ...keys.map(fieldOf)], keys),
+    )
   const reads = typeOf(key).reads.map((read) => request(false, read, key, 'version'))
   if (key === ACCOUNT) reads.push(request(false, `MGET $ ${DEBT}`, key, 'balances'))
   if (key === MIRRORED) reads.push(request(false, `GET ${MIRROR}`, key, 'mirror'))
@@ -116,6 +137,14 @@ export class Requests {
     if (key === EXPIRING_KEY) return request(true, `SET $ ${deadlineMs} PXAT ${deadlineMs}`, key, 'deadline')
     if (key === EXPIRING_FIELD)
       return request(true, `HSETEX $ PXAT ${deadlineMs} FIELDS 1 f ${deadlineMs}`, key, 'deadline')
+    if (FIELDS.includes(key)) {
+      const rewrite = ['EVAL', REWRITE_HASH, '1', SHARED_HASH, fieldOf(key)]
+      return fieldRequest(
+        true,
+        this.#rng.chance(0.2) ? rewrite : ['HINCRBY', SHARED_HASH, fieldOf(key), '1'],
+        [key],
+      )
+    }
     const write = request(true, typeOf(key).write, key, 'version')
     if (key === ACCOUNT)
       return { ...write, args: ['MULTI', `INCR ${key}`, `DECR ${DEBT}`, 'EXEC'], meaning: 'balances' }
@@ -128,6 +157,7 @@ export class Requests {
 
   #randomKey(): string {
     const key = this.#keys[this.#rng.below(this.#keys.length)]!
+    if (key === SHARED_HASH) return FIELDS[this.#rng.below(FIELDS.length)]!
     return key === NEW_KEY ? `${key}${Math.floor(this.#wallMs() / NEW_KEY_MS) % 1000}` : key
   }
 }

@@ -4,8 +4,8 @@
  */
 import { replyEnd } from '../../../resp/index.ts'
 import { NO_EXPIRY } from '../../../src/routing/reply-cache/fill-trailer.ts'
-import { instantOf } from '../../../src/routing/reply-cache/instant.ts'
 import { variantOf } from '../../../src/routing/reply-cache/variant.ts'
+import { instantOf } from '../../../src/scheduling/instant.ts'
 import { ANY_PROOF } from '../../../src/session/sync-tokens.ts'
 import type { DataNode } from '../data-node.ts'
 
@@ -65,6 +65,15 @@ export const REPLY_CACHE_RULES = {
   },
   'entries-expire'(node) {
     subscribersOf(node).lifetimeOf = () => NO_EXPIRY
+  },
+  'field-writes-invalidate'(node) {
+    subscribersOf(node).keys.onFieldsChanged = ignore
+  },
+  'key-changes-invalidate-fields'(node) {
+    cacheOf(node).table.invalidateAllFields = ignore
+  },
+  'tracking-clients-are-flushed'(node) {
+    cacheOf(node).flushTrackingClients = ignore
   },
   'absent-keys-are-tracked'(node) {
     const { keys } = subscribersOf(node)

@@ -9,10 +9,10 @@ import {
   trailerStartOf,
   writeLifetime,
 } from '../../../src/routing/reply-cache/fill-trailer.ts'
-import { instantOf } from '../../../src/routing/reply-cache/instant.ts'
 import { ReplyTable } from '../../../src/routing/reply-cache/reply-table.ts'
 import { Subscription } from '../../../src/routing/reply-cache/subscription.ts'
 import { TrackedKeys } from '../../../src/routing/reply-cache/tracked-keys.ts'
+import { instantOf } from '../../../src/scheduling/instant.ts'
 import { ANY_PROOF } from '../../../src/session/sync-tokens.ts'
 import { hashOf } from '../../../src/store/index/hash-slot.ts'
 import { type Callback, EMPTY_BODY, PeerReply } from '../../../src/transport/link-ports.ts'
@@ -40,6 +40,7 @@ function createSubscription() {
       request: (_id, _verb, _fields, _body, _deadlineMs, callback) =>
         void requests.push(callback as Callback),
     },
+    random32: () => 0,
     cache: { maxStalenessMs: BOUND_MS, proofStart: (requested) => requested },
   })
   const grant = (): void => {
@@ -67,7 +68,7 @@ function createTable(bytesMax = 2 ** 20) {
 
 function createTrackedKeys(bytesMax = 2 ** 20) {
   const sent: string[] = []
-  const keys = new TrackedKeys<{ id: string; hasEnded: boolean }>(SECRET, ({ id }, name) =>
+  const keys = new TrackedKeys<{ id: string; hasEnded: boolean }>(SECRET, ({ id }, { name }) =>
     sent.push(`${id} ${name}`),
   )
   keys.limits.bytesMax = bytesMax
@@ -94,13 +95,42 @@ test('an invalidation removes all entries of its key and frees their memory', ()
   assert.deepEqual([get(['k']), get(['k'], 1), get(['k', 'field'])?.length], ['first', 'second', 40_000])
   assert.equal(get(['k\r\n$5\r\nfield']), undefined)
   table.remove(find(['k'], 1)!)
-  table.invalidate(...spanOf('k'))
+  table.invalidateKey(...spanOf('k'))
   assert.deepEqual([table.bytes, table.filledCount, get([''])], [bytes, 1, 'empty key'])
+})
+
+test('the invalidation of a field removes only the replies that have read it', () => {
+  const { subscription } = createSubscription()
+  const { get, put, table } = createTable()
+  const reads = [
+    ['h', 'a'],
+    ['h', 'a', 'b', 'a'],
+    ['h', 'b'],
+    ['other', 'a'],
+  ]
+  for (const args of reads)
+    table.fill(
+      table.reserve(subscription, 0, Args.from('READ', ...args), 1, args.length, true),
+      ...spanOf('v'),
+      null,
+    )
+  put(['h'], 'whole')
+  const cached = (): string[] => [...reads, ['h']].filter((args) => get(args)).map((args) => args.join(' '))
+  table.invalidateField(Buffer.from('ha'), 0, 1, 1, 2)
+  assert.deepEqual(cached(), ['h b', 'other a', 'h'])
+  table.invalidateKey(...spanOf('h'))
+  assert.deepEqual(cached(), ['h b', 'other a'])
+  for (const key of ['h', 'other']) table.invalidateAllFields(...spanOf(key))
+  assert.deepEqual([cached(), table.bytes], [[], 0])
 })
 
 test('a reply is dropped if its placeholder was removed, even if a new one exists', () => {
   const { find, reserve, table } = createTable()
-  for (const remove of [() => table.invalidate(...spanOf('k')), () => table.clear(), () => table.release()]) {
+  for (const remove of [
+    () => table.invalidateKey(...spanOf('k')),
+    () => table.clear(),
+    () => table.release(),
+  ]) {
     const overtaken = reserve(['k'])
     remove()
     reserve(['k'])
@@ -133,15 +163,15 @@ test("keys with the same hash never get each other's replies or invalidations", 
   const { a, b, keys, sent } = createTrackedKeys()
   keys.add(a, ...spanOf(first))
   keys.add(b, ...spanOf(second))
-  keys.onChanged(...spanOf(first))
+  keys.onChanged(...spanOf(first), null)
   assert.deepEqual(sent, [`a ${first}`, `b ${second}`])
 })
 
 test('a tracked key is invalidated once for each reader', () => {
   const { a, b, keys, sent } = createTrackedKeys()
   for (const reader of [a, b, a, { id: 'ended', hasEnded: true }]) keys.add(reader, ...spanOf('k'))
-  keys.onChanged(...spanOf('k'))
-  keys.onChanged(...spanOf('k'))
+  keys.onChanged(...spanOf('k'), null)
+  keys.onChanged(...spanOf('k'), null)
   assert.deepEqual([sent, keys.bytes], [['a k', 'b k'], 0])
 })
 

@@ -85,6 +85,8 @@ export async function runAll(database, commands) {
     'upstash-response-format': 'resp2',
     // The default of REST is QUORUM, which rewrites a key after a failover. Viewing a key must not change its version.
     'read-consistency': 'one',
+    // Looking at the statistics must not change them.
+    'no-touch': 'yes',
   }
   const bytes = await (await readAll('pipeline', { body, headers })).arrayBuffer()
   return repliesOf(rawOfArray(new Uint8Array(bytes)))

@@ -2,7 +2,7 @@
  * A reading of both clocks. Neither suffices to limit an age: the monotonic clock stops in a suspended virtual machine,
  * and the wall clock can be set back.
  */
-import { CLOCK_RATE_MIN, type Clock } from '../../scheduling/clock.ts'
+import { CLOCK_RATE_MIN, type Clock } from './clock.ts'
 
 export interface Instant {
   monotonicMs: number
