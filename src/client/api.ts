@@ -44,9 +44,34 @@ export interface NearCacheOptions {
   readonly maxBytes?: number | undefined
   /** Maximum time a value stays cached. Default: 60,000. */
   readonly maxAgeMs?: number | undefined
+  /** Values are served only if their nodes have answered a ping that was sent at most this long ago. Default: 1,000. */
+  readonly maxSilenceMs?: number | undefined
 }
 
-export interface ClientOptions {
+/** Keeps a serverless function running until the promise has settled. */
+export type WaitUntil = (promise: Promise<unknown>) => void
+
+/** The options of both clients. */
+export interface CacheOptions {
+  /** Default: `json`. */
+  readonly codec?: Codec | undefined
+  /** Precedes the names of the keys that `wrap` and tags use, such as `shop:`. Default: none. */
+  readonly namespace?: string | undefined
+  /** Timeout per request, including retries. Default: 10,000. */
+  readonly timeoutMs?: number | undefined
+  /** The default for the option of `wrap`. */
+  readonly waitUntil?: WaitUntil | undefined
+  /** Receives background errors: a node became unreachable, or `wrap` could not refresh or store a value, or used its fallback. */
+  readonly onError?: ((error: unknown) => void) | undefined
+}
+
+export interface FetchClientOptions extends CacheOptions {
+  /** The HTTP address of a node or load balancer, such as `https://cache.example.com`. */
+  readonly url: string
+  readonly token: string
+}
+
+export interface ClientOptions extends CacheOptions {
   /** Client addresses of some nodes: `host`, `host:port` or `redis://user:password@host:port/database`. */
   readonly seeds: readonly string[]
   /** Default: true if the seeds begin with `rediss://`. */
@@ -54,21 +79,17 @@ export interface ClientOptions {
   readonly username?: string | undefined
   readonly password?: string | undefined
   readonly database?: number | undefined
-  /** Default: `json`. */
-  readonly codec?: Codec | undefined
   /** Default: what the nodes are configured with. */
   readonly consistency?:
     | Consistency
     | { readonly read?: Consistency; readonly write?: Consistency }
     | undefined
-  /** If false, connect only to the seeds, which forward the requests. Default: true. */
+  /** If false, connect only to the seeds, which forward the requests. Default: true, unless the seed is an edge node. */
   readonly direct?: boolean | undefined
   /** Distribute reads at level `one` round-robin across the key's primary and replicas. Default: false. */
   readonly useReplicas?: boolean | undefined
-  /** Cache `get` results in this process until a node invalidates them. Pass an object to set limits. Default: false. */
+  /** Cache the results of `get` and `wrap` in this process until a node invalidates them. Pass an object to set limits. Default: false. */
   readonly nearCache?: boolean | NearCacheOptions | undefined
-  /** Timeout per call, including retries. Default: 10,000. */
-  readonly timeoutMs?: number | undefined
   /** Default: 3,000. */
   readonly connectTimeoutMs?: number | undefined
   /** Interval between topology refreshes when there are no failures. Default: 5,000. */
@@ -81,8 +102,6 @@ export interface ClientOptions {
   readonly maxBlocking?: number | undefined
   /** Called for each request. Returns the W3C trace context of the caller. */
   readonly traceparent?: (() => string | undefined) | undefined
-  /** Receives background errors: a node became unreachable, or `wrap` could not refresh or store a value. */
-  readonly onError?: ((error: unknown) => void) | undefined
 }
 
 export interface RequestOptions {
@@ -117,6 +136,31 @@ export interface WrapOptions extends Omit<ExpiryOptions, 'idempotent'> {
   readonly leaseMs?: number | undefined
   /** Timeout for `compute` and, separately, for waiting on other clients. Default: 60,000. */
   readonly waitMs?: number | undefined
+  /** `invalidateTags` with any of these makes the value a miss. All callers of a key should pass the same tags. */
+  readonly tags?: readonly string[] | undefined
+  /** Receives the refresh of a stale value, which continues after `wrap` has returned. */
+  readonly waitUntil?: WaitUntil | undefined
+  /** The caller that refreshes a stale value waits for the new one. For platforms without `waitUntil`. Default: false. */
+  readonly awaitRefresh?: boolean | undefined
+  /** If the mesh is unavailable, return the result of `compute` instead of failing. `timeoutMs` then defaults to 1,000. */
+  readonly fallback?: boolean | undefined
+}
+
+export type InvalidateOptions = Omit<RequestOptions, 'idempotent'>
+
+export interface InvalidateTagsOptions extends InvalidateOptions {
+  /** For this long, callers still get the old values while one client recomputes each. Default: 0. */
+  readonly staleMs?: number | undefined
+}
+
+/** Caches the results of computations. It is safe in a process that is suspended between requests. */
+export interface Cache {
+  /** Returns the cached value. If there is none, one client of the whole mesh computes it, and the others wait. */
+  wrap<T>(key: string, compute: () => T | Promise<T>, options?: WrapOptions): Promise<T>
+  /** Removes values of `wrap`. Those that are being computed will not be stored. */
+  invalidate(keys: string | readonly string[], options?: InvalidateOptions): Promise<void>
+  /** Invalidates all values with any of these tags, including those that are being computed. */
+  invalidateTags(tags: string | readonly string[], options?: InvalidateTagsOptions): Promise<void>
 }
 
 export interface ClientNode {
@@ -132,7 +176,7 @@ export interface ClientNode {
  * A call that resolves has taken effect. A failed call rejects with a `CacheError`, whose `outcome` says whether it may
  * have.
  */
-export interface CacheClient {
+export interface CacheClient extends Cache {
   /** Returns null if the key does not exist. With the `json` codec, text that is not valid JSON is returned as a string. */
   get<T = unknown>(key: string, options?: ValueOptions): Promise<T | null>
   /** Returns false if the `onlyIf` condition was not met. */
@@ -150,8 +194,6 @@ export interface CacheClient {
   call<T = unknown>(command: readonly CommandArgument[], options?: CommandOptions): Promise<T>
   /** Runs a transaction. A command that fails at runtime has an Error as its result, and the others still take effect. */
   multi(commands: readonly (readonly CommandArgument[])[], options?: CommandOptions): Promise<unknown[]>
-  /** Returns the cached value. If there is none, one client of the whole mesh computes it, and the others wait. */
-  wrap<T>(key: string, compute: () => T | Promise<T>, options?: WrapOptions): Promise<T>
   /** Returns the client's current view of the nodes. */
   nodes(): ClientNode[]
   /** Waits for in-flight calls other than blocking commands, then closes all connections. */

@@ -4,6 +4,11 @@
  */
 import type { Outcome } from './api.ts'
 
+export const CLOSED = 'CLOSED the client was closed'
+/** The server's errors after which another attempt may succeed. */
+export const TRANSIENT = /^(?:TRYAGAIN|LOADING|CLUSTERDOWN|NOREPLICAS|MOVED|BUSY|TIMEOUT) /
+const UNAVAILABLE = /^(?:UNREACHABLE|OVERLOADED|OOM|MISCONF) /
+
 export class CacheError extends Error {
   override readonly name = 'CacheError'
   /** The first word of the message: WRONGTYPE, NOREPLICAS, TIMEOUT ... */
@@ -22,4 +27,13 @@ export class CacheError extends Error {
     this.outcome = outcome
     this.keys = keys
   }
+}
+
+export function overloaded(limit: string): CacheError {
+  return new CacheError(`OVERLOADED the client has reached its limit ${limit}: nothing was sent`)
+}
+
+/** Whether the mesh could not serve the request, as opposed to refusing a wrong one. */
+export function isOutage(error: unknown): boolean {
+  return error instanceof CacheError && (TRANSIENT.test(error.message) || UNAVAILABLE.test(error.message))
 }

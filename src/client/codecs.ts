@@ -2,66 +2,58 @@
  * The client's value codecs. None adds its own framing or marker, so applications in other languages can share the same
  * keys.
  */
-import { isUtf8 } from 'node:buffer'
-import { addExtension, Packr } from 'msgpackr'
 import type { Codec, CustomCodec } from './api.ts'
+import { bytesOf, copyOf, utf8Of } from './bytes.ts'
 import { CacheError } from './cache-error.ts'
-import { isLeased } from './lease.ts'
 
 export interface ValueCodec {
   readonly name: string
   /** Returns undefined if the codec cannot represent the value. */
   encode(value: unknown): string | Uint8Array | undefined
-  decode(bytes: Buffer): unknown
+  decode(bytes: Uint8Array): unknown
 }
 
-let packr: Packr | undefined
-const msgpack = (): Packr => (packr ??= newPackr())
 const unchanged = (value: unknown) =>
   typeof value === 'string' || value instanceof Uint8Array ? value : undefined
 
-const CODECS: readonly ValueCodec[] = [
+export const PORTABLE_CODECS: readonly ValueCodec[] = [
   {
     name: 'json',
     encode: (value) => (value instanceof Uint8Array ? undefined : JSON.stringify(value)),
     decode: jsonOrText,
   },
-  { name: 'msgpack', encode: (value) => msgpack().pack(value), decode: (bytes) => msgpack().unpack(bytes) },
-  { name: 'text', encode: unchanged, decode: (bytes) => bytes.toString() },
+  { name: 'text', encode: unchanged, decode: utf8Of },
   // Copy, so that callers sharing the result of one `client.wrap()` computation do not share a buffer.
-  { name: 'bytes', encode: unchanged, decode: (bytes) => Buffer.from(bytes) },
+  { name: 'bytes', encode: unchanged, decode: copyOf },
 ]
 
-function newPackr(): Packr {
-  // Refuse other typed arrays: msgpackr would store one byte per element, followed by stale buffer contents.
-  const WideArray = {
-    [Symbol.hasInstance]: (value: unknown) => ArrayBuffer.isView(value) && !(value instanceof Uint8Array),
-  }
-  addExtension({
-    Class: WideArray as never,
-    write(value: object) {
-      throw new Error(`it contains a ${value.constructor.name}: use a Buffer or a plain array`)
-    },
-  })
-  return new Packr({ useRecords: false, variableMapSize: true, copyBuffers: true })
-}
-
-function jsonOrText(bytes: Buffer): unknown {
-  const text = bytes.toString()
+function jsonOrText(bytes: Uint8Array): unknown {
+  const text = utf8Of(bytes)
   try {
     return JSON.parse(text)
   } catch {
-    if (isUtf8(bytes)) return text
+    // Invalid UTF-8 is decoded as U+FFFD, which valid text may also contain.
+    if (!text.includes('\uFFFD') || isUtf8(bytes)) return text
     throw new Error('it is binary')
   }
 }
 
-export function codecOf(codec: Codec): ValueCodec {
+function isUtf8(bytes: Uint8Array): boolean {
+  try {
+    new TextDecoder('utf-8', { fatal: true }).decode(bytes)
+    return true
+  } catch {
+    return false
+  }
+}
+
+export function codecOf(codec: Codec, builtIns: readonly ValueCodec[]): ValueCodec {
   if (typeof codec === 'object' && codec !== null) return wrapCustomCodec(codec)
-  const builtIn = CODECS.find((candidate) => candidate.name === codec)
-  if (builtIn === undefined)
-    throw new CacheError(`INVALID codec must be json, msgpack, text, bytes or an object, not ${codec}`)
-  return builtIn
+  const builtIn = builtIns.find(({ name }) => name === codec)
+  if (builtIn !== undefined) return builtIn
+  throw new CacheError(
+    `INVALID codec must be ${builtIns.map(({ name }) => name).join(', ')} or an object, not ${codec}`,
+  )
 }
 
 /** Copies bytes in both directions, because the codec may reuse its output buffer and keep or modify its input. */
@@ -77,20 +69,15 @@ function wrapCustomCodec(codec: CustomCodec): ValueCodec {
     encode(value) {
       const encoded = unchanged(codec.encode(value))
       if (encoded === undefined) throw new Error('encode must return a string or bytes, not a promise')
-      return Buffer.from(encoded)
+      return copyOf(bytesOf(encoded))
     },
-    decode: (bytes) => codec.decode(Buffer.from(bytes)),
+    decode: (bytes) => codec.decode(copyOf(bytes)),
   }
 }
 
 export function encode(codec: ValueCodec, value: unknown): string | Uint8Array {
   try {
     const encoded = value === undefined ? undefined : codec.encode(value)
-    if (
-      encoded instanceof Uint8Array &&
-      isLeased(Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length))
-    )
-      throw new Error('it ends with the lease marker that wrap uses, and would be read as a lease')
     if (encoded !== undefined) return encoded
     throw new Error(`its type is ${value instanceof Uint8Array ? 'bytes' : typeof value}`)
   } catch (error) {
@@ -98,7 +85,7 @@ export function encode(codec: ValueCodec, value: unknown): string | Uint8Array {
   }
 }
 
-export function decode(codec: ValueCodec, bytes: Buffer): unknown {
+export function decode(codec: ValueCodec, bytes: Uint8Array): unknown {
   try {
     return codec.decode(bytes)
   } catch (error) {

@@ -8,8 +8,10 @@
  * address may have been reassigned to another server.
  */
 import type net from 'node:net'
+import { CLOSED } from './cache-error.ts'
+import type { NearSource } from './near-cache.ts'
 import { type Failure, failureOf } from './outcomes.ts'
-import { clearInterval, setImmediate, setInterval } from './real-time.ts'
+import { clearInterval, currentInstant, setImmediate, setInterval } from './real-time.ts'
 import { ErrorReply, type ReplyListener, ReplyReader } from './reply-reader.ts'
 import { type CommandArgs, payloadOf, type Request } from './request.ts'
 import { addressOf, type Endpoint, type Settings } from './settings.ts'
@@ -20,7 +22,6 @@ export const TICK_MS = 20
 const SILENT_TICKS = 100
 const WRITE_CHARACTERS = 64 * 1024
 const KEEP_ALIVE_MS = 10_000
-export const CLOSED = 'CLOSED the client was closed'
 const OTHER_NODE = 'a different node is listening at this address'
 const NODE_ID = /^[0-9a-f]{40}$/
 const UNBLOCKED = 'UNBLOCKED client unblocked'
@@ -28,6 +29,8 @@ const UNBLOCKED = 'UNBLOCKED client unblocked'
 export interface RequestListener {
   onReply(request: Request, reply: unknown): void
   onFailure(request: Request, failure: Failure): void
+  /** Sends a PING on this very connection. */
+  ping(connection: Connection): Promise<unknown>
 }
 
 export interface ConnectionDeps {
@@ -41,7 +44,7 @@ export interface ConnectionDeps {
   onClosed(): void
 }
 
-export class Connection implements ReplyListener {
+export class Connection implements ReplyListener, NearSource {
   state: 'connecting' | 'ready' | 'retired' | 'closed' = 'connecting'
   readonly closed: Promise<unknown>
   readonly #deps: ConnectionDeps
@@ -58,8 +61,6 @@ export class Connection implements ReplyListener {
   #traceparent: string | undefined
   #silentTicks = 0
   #isNodeLeaving = false
-  /** The near cache (client-side cache) may have values that only this connection would invalidate. */
-  #hasCached = false
 
   constructor(deps: ConnectionDeps) {
     const { endpoint, settings } = deps
@@ -104,6 +105,13 @@ export class Connection implements ReplyListener {
   send(request: Request): void {
     // Flush at the end of the event loop iteration, to include requests from callers woken by other sockets.
     if (this.#unsent.push(request) === 1) setImmediate(this.#flush)
+  }
+
+  ping(done: (isAnswered: boolean) => void): void {
+    this.#deps.requests.ping(this).then(
+      () => done(true),
+      () => done(false),
+    )
   }
 
   /** Drops timed-out requests and detects an unresponsive node. */
@@ -153,21 +161,21 @@ export class Connection implements ReplyListener {
     }
     if (request !== null) {
       if (reply instanceof ErrorReply) this.#deps.requests.onFailure(request, this.#failureOf(request, reply))
-      else this.#deps.requests.onReply(request, reply)
+      else this.#deps.requests.onReply(request, request.isCached ? this.#replies : reply)
       if (request.replyCount > 1) this.#replies = []
     }
     if (this.state === 'retired' && this.isIdle) this.close()
   }
 
   onPush([kind, names]: unknown[]): void {
-    if (String(kind) === 'invalidate' && this.#hasCached) this.#deps.settings.nearCache!.invalidate(names)
+    if (String(kind) === 'invalidate') this.#deps.settings.nearCache?.invalidate(names)
     if (String(kind) !== 'MOVING' || !this.isUsable) return
     this.#isNodeLeaving = true
     this.#markDownAndRetire(this.#describe('the node is leaving'))
   }
 
   #endTracking(): void {
-    if (this.#hasCached) this.#deps.settings.nearCache!.invalidate(null)
+    this.#deps.settings.nearCache?.removeSource(this)
   }
 
   #failureOf(request: Request, { message }: ErrorReply): Failure {
@@ -219,7 +227,7 @@ export class Connection implements ReplyListener {
         this.#sent.push(null)
       }
       request.isSent = true
-      this.#hasCached ||= request.isCached
+      if (request.isCached) this.#deps.settings.nearCache!.addSource(this, currentInstant())
       this.#sent.push(request)
       if (typeof payload === 'string' && text.length + payload.length < WRITE_CHARACTERS) text += payload
       else {

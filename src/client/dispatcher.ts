@@ -6,9 +6,10 @@
  * (no effect) or `open` (unknown).
  */
 import type { RequestOptions } from './api.ts'
-import { CacheError } from './cache-error.ts'
-import type { CommandInfo, CommandTraits } from './command-specs.ts'
-import { CLOSED, type Connection, type RequestListener, TICK_MS } from './connection.ts'
+import { CacheError, CLOSED, overloaded } from './cache-error.ts'
+import type { CommandTraits } from './command-specs.ts'
+import { type Connection, type RequestListener, TICK_MS } from './connection.ts'
+import { positive } from './options.ts'
 import type { Failure } from './outcomes.ts'
 import {
   clearInterval,
@@ -21,8 +22,8 @@ import {
 import { ReplicaReads } from './replica-reads.ts'
 import { type CommandArgs, checkLength, type LengthLimits, NO_SLOT, Request } from './request.ts'
 import { type NodePool, Ring } from './ring.ts'
-import { levelsOf, positive, type Settings } from './settings.ts'
-import { commandsOf, VIEW_REQUESTS, type View, viewOf } from './view.ts'
+import { levelsOf, type Settings } from './settings.ts'
+import { VIEW_REQUESTS, type View, viewOf } from './view.ts'
 
 const TIMEOUT_MESSAGE = 'TIMEOUT no reply within the call timeout'
 const BACKOFF_MS_MAX = 500
@@ -42,7 +43,7 @@ export class Dispatcher implements RequestListener {
   readonly #connections = new Set<Connection>()
   readonly #pending = new Set<Request>()
   readonly #replicaReads: ReplicaReads | undefined
-  /** Each discovery request targets a specific node and is exempt from the limits. */
+  /** Each discovery request or ping targets a specific node and is exempt from the limits. */
   readonly #discoveryRequests = new Set<Request>()
   /** Tick-based clock for discovery deadlines. Does not advance while this process is stalled. */
   #tickedMs = 0
@@ -146,7 +147,11 @@ export class Dispatcher implements RequestListener {
     await Promise.all(connections.map(({ closed }) => closed))
   }
 
-  #request(pool: NodePool, args: CommandArgs): Promise<unknown> {
+  ping(connection: Connection): Promise<unknown> {
+    return this.#request(connection, ['PING'])
+  }
+
+  #request(target: NodePool | Connection, args: CommandArgs): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const { connectTimeoutMs, levels, timeoutMs } = this.#settings
       const request = new Request([args], resolve, reject)
@@ -156,7 +161,7 @@ export class Dispatcher implements RequestListener {
       if (!this.discovery.hasRing) request.hedgesLeft = 0
       this.#discoveryRequests.add(request)
       this.#startTicking()
-      pool.send(request)
+      target.send(request)
     })
   }
 
@@ -179,7 +184,7 @@ export class Dispatcher implements RequestListener {
     request.retryMs = Number.POSITIVE_INFINITY
     if (pool === undefined)
       return this.onFailure(request, { message: this.#lastDownMessage, mayHaveRun: false, isTransient: true })
-    if (this.#settings.isDirect && slot !== NO_SLOT && pool !== this.ring.primaryOf(slot))
+    if (this.ring.isDirect && slot !== NO_SLOT && pool !== this.ring.primaryOf(slot))
       this.discovery.refreshIn(REFRESH_WHILE_FORWARDED_MS)
     pool.send(request)
   }
@@ -188,6 +193,7 @@ export class Dispatcher implements RequestListener {
     const { blockMs, dueMs, levels, slot } = read
     if (
       !this.#replicaReads?.allows(read) ||
+      !this.ring.isDirect ||
       slot === NO_SLOT ||
       blockMs > 0 ||
       QUORUM_OR_ALL_READ.test(levels)
@@ -260,10 +266,6 @@ export class Dispatcher implements RequestListener {
   }
 }
 
-export function overloaded(limit: string): CacheError {
-  return new CacheError(`OVERLOADED the client has reached its limit ${limit}: nothing was sent`)
-}
-
 /** Limits the nodes queried per refresh, so that clients do not flood a degraded mesh. */
 const QUERIED_MAX = 3
 
@@ -293,19 +295,17 @@ class Discovery {
     this.#refreshMs = refreshMs
   }
 
-  /** Loads the initial ring and returns the mesh's COMMAND metadata. */
-  async bootstrap(): Promise<CommandInfo[]> {
-    const replies = this.#ring.seeds.map((seed) =>
-      Promise.all([this.#viewOf(seed), this.#send(seed, ['COMMAND']).then(commandsOf)]),
-    )
-    const [view, commands] = await Promise.any(replies).catch(({ errors }: { errors: CacheError[] }) => {
+  /** Loads the initial ring. */
+  async bootstrap(): Promise<void> {
+    const views = this.#ring.seeds.map((seed) => this.#viewOf(seed))
+    const view = await Promise.any(views).catch(({ errors }: { errors: CacheError[] }) => {
       // An error such as a wrong password is more informative than an unreachable seed.
       const refusal = errors.find(({ code }) => code !== 'UNREACHABLE')
       throw refusal ?? new CacheError(errors.map(({ message }) => message).join('; '))
     })
+    this.#ring.chooseRouting(view.isEdge)
     this.#applyView(view)
     this.refreshIn(view.isOk ? this.#refreshMs : 0)
-    return commands
   }
 
   refreshIn(ms: number): void {

@@ -11,6 +11,8 @@ import type {
   ClientOptions,
   CommandOptions,
   ExpiryOptions,
+  InvalidateOptions,
+  InvalidateTagsOptions,
   RequestOptions,
   SetOptions,
   ValueOptions,
@@ -21,13 +23,17 @@ import { codecOf, decode, encode, type ValueCodec } from './codecs.ts'
 import { CommandSpecs } from './command-specs.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { allWrites, canFanOut, fanOut } from './fan-out.ts'
-import { stripLease } from './lease.ts'
-import type { NearCache } from './near-cache.ts'
-import { performance } from './real-time.ts'
+import { NODE_CODECS } from './msgpack-codec.ts'
+import { checkOptions, positive } from './options.ts'
+import { clearInterval, clearTimeout, performance, setInterval, setTimeout } from './real-time.ts'
 import type { CommandArgs } from './request.ts'
-import { checkOptions, positive, type Settings, settingsOf } from './settings.ts'
-import { SingleFlight } from './single-flight.ts'
+import { type Settings, settingsOf } from './settings.ts'
 import { connectPlain, tlsConnector } from './sockets.ts'
+import { TcpStore } from './tcp-store.ts'
+import { commandsOf } from './view.ts'
+import { ComputedValues } from './wrap/computed-values.ts'
+import { STORE } from './wrap/store.ts'
+import { timersOf } from './wrap/timers.ts'
 
 export type * from './api.ts'
 export { CacheError }
@@ -40,7 +46,8 @@ export async function createClient(options: ClientOptions): Promise<CacheClient>
   const settings = { ...given, connect: given.isTls ? await tlsConnector(given.tls) : connectPlain }
   const dispatcher = new Dispatcher(settings)
   try {
-    return new MeshClient(settings, dispatcher, new CommandSpecs(await dispatcher.discovery.bootstrap()))
+    await dispatcher.discovery.bootstrap()
+    return new MeshClient(settings, dispatcher)
   } catch (error) {
     await dispatcher.close()
     throw error
@@ -48,25 +55,36 @@ export async function createClient(options: ClientOptions): Promise<CacheClient>
 }
 
 class MeshClient implements CacheClient {
-  readonly #codec: ValueCodec
+  readonly [STORE]: TcpStore
+  readonly #settings: Settings
   readonly #dispatcher: Dispatcher
-  readonly #specs: CommandSpecs
-  readonly #singleFlight: SingleFlight
-  readonly #nearCache: NearCache | undefined
+  readonly #computed: ComputedValues
+  /** Only `call` and `multi` need the server's command table, which has over 100 KB. */
+  #specs: CommandSpecs | undefined
+  #loadingSpecs: Promise<void> | undefined
+  #specsError: CacheError | undefined
   #closed: Promise<void> | undefined
 
-  constructor(settings: Settings, dispatcher: Dispatcher, specs: CommandSpecs) {
-    this.#codec = settings.codec
+  constructor(settings: Settings, dispatcher: Dispatcher) {
+    const store = (this[STORE] = new TcpStore(dispatcher, settings))
+    const timers = timersOf<NodeJS.Timeout>({
+      clearInterval,
+      clearTimeout,
+      performance,
+      setInterval,
+      setTimeout,
+    })
+    this.#settings = settings
     this.#dispatcher = dispatcher
-    this.#specs = specs
-    this.#nearCache = settings.nearCache
-    this.#singleFlight = new SingleFlight(dispatcher, settings)
+    this.#computed = new ComputedValues({ ...settings, store, timers, sharesFlights: true })
   }
 
   async get<T>(key: string, options?: ValueOptions): Promise<T | null> {
     const codec = this.#codecOf(options)
-    if (this.#nearCache !== undefined && options?.consistency === undefined && typeof key === 'string')
-      return decoded(codec, await this.#getThroughNearCache(this.#nearCache, key, options))
+    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
+    const { nearCache } = this[STORE]
+    if (nearCache !== undefined && options?.consistency === undefined && typeof key === 'string')
+      return decoded(codec, (await this[STORE].readThrough(nearCache, key, options)).value)
     const traits = { access: 'read', key, isOneKey: true, canRunOnReplica: true } as const
     return decoded(codec, await this.#dispatcher.submit([['GET', key]], traits, options, true))
   }
@@ -79,21 +97,25 @@ class MeshClient implements CacheClient {
         throw new CacheError('INVALID onlyIf must be absent or present')
       args.push(CONDITIONS[options.onlyIf])
     }
+    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
     return (await this.#dispatcher.submit([args], { access: 'write', key, isOneKey: true }, options)) !== null
   }
 
   async del(keys: string | readonly string[], options?: RequestOptions): Promise<number> {
     checkOptions(options)
+    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
     return fanOut(this.#dispatcher, ['DEL'].concat(keys), options)
   }
 
   async incr(key: string, by = 1, options?: RequestOptions): Promise<number> {
     checkOptions(options)
+    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
     return this.#dispatcher.submit([['INCRBY', key, by]], { access: 'write', key, isOneKey: true }, options)
   }
 
   async mget<T>(keys: readonly string[], options?: ValueOptions): Promise<(T | null)[]> {
     const codec = this.#codecOf(options)
+    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
     const values = await fanOut<(Buffer | null)[]>(this.#dispatcher, ['MGET'].concat(keys), options, true)
     return values.map((stored) => decoded(codec, stored))
   }
@@ -108,6 +130,7 @@ class MeshClient implements CacheClient {
     const codec = this.#codecOf(options)
     const given: [string, unknown][] = entries instanceof Map ? [...entries] : Object.entries(entries)
     const pairs = given.map(([key, value]) => [key, encode(codec, value)] as const)
+    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
     if (options?.ttlMs === undefined) await fanOut(this.#dispatcher, ['MSET', ...pairs.flat()], options)
     else {
       // MSET cannot set an expiry.
@@ -118,7 +141,8 @@ class MeshClient implements CacheClient {
 
   async call<T>(command: CommandArgs, options?: CommandOptions): Promise<T> {
     checkOptions(options)
-    const traits = this.#specs.traitsOf(command)
+    if (this.#specs === undefined) await this.#loadSpecs(options)
+    const traits = this.#loadedSpecs.traitsOf(command)
     if (canFanOut(command)) return fanOut(this.#dispatcher, command, options, options?.bytes)
     return this.#dispatcher.submit([command], traits, options, options?.bytes)
   }
@@ -126,7 +150,8 @@ class MeshClient implements CacheClient {
   async multi(commands: readonly CommandArgs[], options?: CommandOptions): Promise<unknown[]> {
     if (!Array.isArray(commands)) throw new CacheError('INVALID multi needs a list of commands')
     checkOptions(options)
-    const commandTraits = commands.map((command) => this.#specs.traitsOf(command))
+    if (this.#specs === undefined) await this.#loadSpecs(options)
+    const commandTraits = commands.map((command) => this.#loadedSpecs.traitsOf(command))
     const key = commandTraits.find((traits) => traits.key !== undefined)?.key
     const access = commandTraits.every((traits) => traits.access === 'read') ? 'read' : 'write'
     return this.#dispatcher.submit(
@@ -138,7 +163,15 @@ class MeshClient implements CacheClient {
   }
 
   async wrap<T>(key: string, compute: () => T | Promise<T>, options: WrapOptions = {}): Promise<T> {
-    return (await this.#singleFlight.wrap(key, compute, this.#codecOf(options), options)) as T
+    return (await this.#computed.wrap(key, compute, this.#codecOf(options), options)) as T
+  }
+
+  invalidate(keys: string | readonly string[], options?: InvalidateOptions): Promise<void> {
+    return this.#computed.invalidate(keys, options)
+  }
+
+  invalidateTags(tags: string | readonly string[], options?: InvalidateTagsOptions): Promise<void> {
+    return this.#computed.invalidateTags(tags, options)
   }
 
   nodes(): ClientNode[] {
@@ -146,38 +179,35 @@ class MeshClient implements CacheClient {
   }
 
   close(): Promise<void> {
-    this.#closed ??= this.#singleFlight.close().then(() => this.#dispatcher.close())
+    this[STORE].nearCache = undefined
+    this.#closed ??= Promise.all([this.#loadingSpecs, this.#computed.close(this.#settings.timeoutMs)]).then(
+      () => this.#dispatcher.close(),
+    )
     return this.#closed
   }
 
-  async #getThroughNearCache(
-    cache: NearCache,
-    key: string,
-    options: ValueOptions | undefined,
-  ): Promise<Buffer | null> {
-    const cached = this.#closed === undefined ? cache.get(key, performance.now()) : undefined
-    if (cached !== undefined) return cached && Buffer.from(cached)
-    const entry = cache.expect(key, performance.now())
-    const traits = { access: 'read', key, isOneKey: true, isCached: true } as const
-    const commands = [
-      ['CLIENT', 'CACHING', 'YES'],
-      ['GET', key],
-    ]
-    const value = await this.#dispatcher.submit<Buffer | null>(commands, traits, options, true)
-    // Invalidations identify keys by their bytes, so do not cache a key that does not round-trip through UTF-8 (a lone
-    // surrogate).
-    if (Buffer.from(key).toString() === key) cache.fill(key, entry, value)
-    return value
+  /** Later calls await the same promise, so that they keep their order. It never rejects. */
+  #loadSpecs(options: RequestOptions | undefined): Promise<void> {
+    this.#loadingSpecs ??= this.#dispatcher
+      .submit([['COMMAND']], { access: 'read', key: undefined }, { timeoutMs: options?.timeoutMs })
+      .then((reply) => void (this.#specs = new CommandSpecs(commandsOf(reply))))
+      .catch((error: CacheError) => void (this.#specsError = error))
+      .finally(() => (this.#loadingSpecs = undefined))
+    return this.#loadingSpecs
+  }
+
+  get #loadedSpecs(): CommandSpecs {
+    if (this.#specs === undefined) throw this.#specsError
+    return this.#specs
   }
 
   /** Also validates the options. */
   #codecOf(options: ValueOptions | undefined): ValueCodec {
     checkOptions(options)
-    return options?.codec === undefined ? this.#codec : codecOf(options.codec)
+    return options?.codec === undefined ? this.#settings.codec : codecOf(options.codec, NODE_CODECS)
   }
 }
 
 function decoded<T>(codec: ValueCodec, stored: Buffer | null): T | null {
-  const value = stripLease(stored, Date.now)
-  return value === null ? null : (decode(codec, value) as T)
+  return stored === null ? null : (decode(codec, stored) as T)
 }

@@ -3,6 +3,7 @@
  * of the contract in refusals.ts.
  */
 import * as refusals from '../routing/forwarding/refusals.ts'
+import { TRANSIENT } from './cache-error.ts'
 import type { Access } from './request.ts'
 
 export interface Failure {
@@ -12,7 +13,6 @@ export interface Failure {
   readonly isTransient: boolean
 }
 
-const TRANSIENT = /^(?:TRYAGAIN|LOADING|CLUSTERDOWN|NOREPLICAS|MOVED|BUSY|TIMEOUT) /
 const UNKNOWN_OUTCOME = /^(?:TIMEOUT |ERR internal error)/
 const DISCARDED = 'EXECABORT Transaction discarded because of: '
 

@@ -25,7 +25,7 @@ export class Request {
   traceparent: string | undefined
   wantsBytes = false
   isIdempotent = false
-  /** True if the reply is stored in the client-side cache. */
+  /** True if the reply is stored in the client-side cache. The request then resolves with all of its replies. */
   isCached = false
   /** How long the command may block at the node. Above 0 it needs a connection of its own. */
   blockMs = 0

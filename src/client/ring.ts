@@ -19,6 +19,8 @@ export class Ring {
   readonly seeds: readonly NodePool[]
   /** The nodes that the client may connect to. Members come first, because their identity is checked. */
   pools: readonly NodePool[]
+  /** If false, all requests go through the seeds. */
+  isDirect = false
   readonly #deps: PoolDeps
   readonly #groups = new KeyGroups()
   readonly #keyBytes = Buffer.alloc(SHORT_KEY_BYTES)
@@ -32,6 +34,11 @@ export class Ring {
     this.#deps = deps
     this.seeds = deps.settings.seeds.map((seed) => new NodePool(seed, deps))
     this.pools = this.seeds
+  }
+
+  /** Whoever names an edge node as the seed wants its cache, or its protection of the primary. */
+  chooseRouting(isSeedAnEdgeNode: boolean): void {
+    this.isDirect = this.#deps.settings.direct ?? !isSeedAnEdgeNode
   }
 
   update(shards: readonly Shard[], keyGroups: readonly string[]): void {
@@ -50,7 +57,7 @@ export class Ring {
     }
     const former = this.#members
     this.#members = members
-    if (this.#deps.settings.isDirect) this.pools = [...members.values(), ...this.seeds]
+    if (this.isDirect) this.pools = [...members.values(), ...this.seeds]
     for (const [name, pool] of former) if (!members.has(name)) pool.retire()
   }
 
@@ -69,7 +76,7 @@ export class Ring {
 
   /** Returns undefined if no reachable primary is known. */
   primaryOf(slot: number): NodePool | undefined {
-    const primary = slot !== NO_SLOT && this.#deps.settings.isDirect ? this.#owners[slot]![0] : undefined
+    const primary = slot !== NO_SLOT && this.isDirect ? this.#owners[slot]![0] : undefined
     return primary?.state === 'down' ? undefined : primary
   }
 
@@ -109,8 +116,7 @@ export class Ring {
 
   /** Chosen by slot, so that the requests of a key stay in order. */
   #coordinatorOf(slot: number): NodePool | undefined {
-    const { pools } = this
-    const { isDirect } = this.#deps.settings
+    const { isDirect, pools } = this
     // Prefer members, because a seed's address may have been reassigned to a node of another mesh.
     const memberCount = pools.length - this.seeds.length
     for (let i = 0; i < memberCount; i++) {

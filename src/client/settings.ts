@@ -3,35 +3,29 @@
  */
 
 import { LEVELS } from '../session/consistency-level.ts'
-import type {
-  ClientOptions,
-  CommandOptions,
-  NearCacheOptions,
-  SetOptions,
-  TlsOptions,
-  WrapOptions,
-} from './api.ts'
+import type { ClientOptions, NearCacheOptions, TlsOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
 import { codecOf } from './codecs.ts'
+import { NODE_CODECS } from './msgpack-codec.ts'
 import { NearCache } from './near-cache.ts'
+import { CACHE_OPTIONS, cacheSettingsOf, checkOptions, checkType, delay, positive } from './options.ts'
 import type { Connect } from './sockets.ts'
 
 const DEFAULT_PORT = 6379
-/** Node.js fires timers with a longer delay immediately. */
-const DELAY_MS_MAX = 2 ** 31 - 1
 
 const CLIENT_OPTIONS = new Set<keyof ClientOptions>([
-  ...(['seeds', 'username', 'password', 'database', 'codec', 'consistency', 'direct'] as const),
-  ...(['timeoutMs', 'connectTimeoutMs', 'refreshMs', 'traceparent', 'onError'] as const),
+  ...(['seeds', 'username', 'password', 'database', 'consistency', 'direct'] as const),
+  ...CACHE_OPTIONS,
+  ...(['connectTimeoutMs', 'refreshMs', 'traceparent'] as const),
   ...(['maxPending', 'maxPendingBytes', 'maxBlocking', 'tls', 'useReplicas', 'nearCache'] as const),
 ])
-/** One list for all methods, so that an application can give the same object to several of them. */
-const CALL_OPTIONS = new Set<keyof (CommandOptions & SetOptions & WrapOptions)>([
-  ...(['consistency', 'timeoutMs', 'idempotent', 'bytes', 'codec'] as const),
-  ...(['ttlMs', 'onlyIf', 'staleMs', 'leaseMs', 'waitMs'] as const),
-])
 const TLS_OPTIONS = new Set<keyof TlsOptions>(['ca', 'cert', 'key', 'passphrase', 'servername'])
-const NEAR_CACHE_OPTIONS = new Set<keyof NearCacheOptions>(['maxKeys', 'maxBytes', 'maxAgeMs'])
+const NEAR_CACHE_OPTIONS = new Set<keyof NearCacheOptions>([
+  'maxKeys',
+  'maxBytes',
+  'maxAgeMs',
+  'maxSilenceMs',
+])
 const LEVEL_OPTIONS = new Set(['read', 'write'])
 
 export interface Endpoint {
@@ -49,10 +43,7 @@ export function settingsOf(options: ClientOptions) {
   if (!Array.isArray(options?.seeds) || options.seeds.length === 0)
     throw new CacheError("INVALID seeds must be a list of addresses, such as ['127.0.0.1:6379']")
   checkOptions(options, CLIENT_OPTIONS)
-  for (const name of ['traceparent', 'onError'] as const) {
-    if (options[name] !== undefined && typeof options[name] !== 'function')
-      throw new CacheError(`INVALID ${name} must be a function`)
-  }
+  checkType('traceparent', options.traceparent, 'function')
   const seeds = options.seeds.map(seedOf)
   const login = seeds.find(({ password }) => password !== '')
   const { tls = seeds.some(({ scheme }) => scheme === 'rediss') } = options
@@ -64,25 +55,25 @@ export function settingsOf(options: ClientOptions) {
       'INVALID either all seeds use TLS or none: redis:// is without TLS, rediss:// with it',
     )
   return {
+    ...cacheSettingsOf(options),
     isTls: tls !== false,
     tls: typeof tls === 'object' ? tls : {},
     seeds: seeds.map(({ host, port }): Endpoint => ({ host, port })),
     username: options.username ?? (login?.username || 'default'),
     password: options.password ?? login?.password,
     database: options.database ?? seeds.find(({ database }) => database !== 0)?.database ?? 0,
-    codec: codecOf(options.codec ?? 'json'),
+    codec: codecOf(options.codec ?? 'json', NODE_CODECS),
     levels: levelsOf(options.consistency),
-    isDirect: options.direct ?? true,
+    /** Undefined if it depends on the kind of seed. */
+    direct: options.direct,
     usesReplicas: options.useReplicas === true && options.direct !== false,
     nearCache: nearCacheOf(options.nearCache ?? false),
-    timeoutMs: delay('timeoutMs', options.timeoutMs ?? 10_000),
     connectTimeoutMs: delay('connectTimeoutMs', options.connectTimeoutMs ?? 3000),
     refreshMs: delay('refreshMs', options.refreshMs ?? 5000),
     maxPending: positive('maxPending', options.maxPending ?? 100_000),
     maxPendingBytes: positive('maxPendingBytes', options.maxPendingBytes ?? 256 * 2 ** 20),
     maxBlocking: positive('maxBlocking', options.maxBlocking ?? 256),
     traceparent: options.traceparent,
-    onError: options.onError ?? (() => {}),
   }
 }
 
@@ -94,33 +85,8 @@ function nearCacheOf(given: boolean | NearCacheOptions): NearCache | undefined {
     maxKeys: positive('maxKeys', options.maxKeys ?? 10_000),
     maxBytes: positive('maxBytes', options.maxBytes ?? 64 * 2 ** 20),
     maxAgeMs: positive('maxAgeMs', options.maxAgeMs ?? 60_000),
+    maxSilenceMs: positive('maxSilenceMs', options.maxSilenceMs ?? 1000),
   })
-}
-
-/**
- * Refuses unknown options. Silently ignoring other libraries' `set(key, value, 60)` or `{ ttl: 60 }` would drop the
- * TTL.
- */
-export function checkOptions(options: unknown, known: ReadonlySet<string> = CALL_OPTIONS): void {
-  if (options === undefined) return
-  if (typeof options !== 'object' || options === null)
-    throw new CacheError(
-      `INVALID options must be an object, not ${options === null ? null : `a ${typeof options}`}`,
-    )
-  for (const name in options) {
-    if (!known.has(name))
-      throw new CacheError(`INVALID unknown option ${name}: valid options are ${[...known].join(', ')}`)
-  }
-}
-
-/** Validates a positive number and rounds it up, since jittered durations are rarely integers. */
-export function positive(name: string, value: number): number {
-  if (typeof value === 'number' && value > 0 && value <= Number.MAX_SAFE_INTEGER) return Math.ceil(value)
-  throw new CacheError(`INVALID ${name} must be a finite number above 0, not ${value}`)
-}
-
-export function delay(name: string, ms: number): number {
-  return Math.min(positive(name, ms), DELAY_MS_MAX)
 }
 
 /** Returns the arguments for MESH CONSISTENCY, or an empty string to use the node's defaults. */

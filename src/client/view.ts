@@ -21,6 +21,7 @@ export interface View {
   readonly limits: LengthLimits
   /** False if the node is starting or is partitioned from its mesh. */
   readonly isOk: boolean
+  readonly isEdge: boolean
 }
 
 /** The requests that fetch the topology. None of them needs admin permissions. */
@@ -43,6 +44,7 @@ export function viewOf([keyGroups, shards, info, limits]: readonly unknown[], is
     keyGroups: keyGroups as string[],
     limits: limits as LengthLimits,
     isOk: info.includes('cluster_state:ok'),
+    isEdge: info.includes('cluster_my_role:edge'),
   }
 }
 

@@ -39,17 +39,20 @@ interface Cache {
 }
 
 function nearCache(options: readonly string[]): Cache {
-  const cache = new NearCache({ maxKeys: 1000, maxBytes: 2 ** 20, maxAgeMs: 1 })
+  const cache = new NearCache({ maxKeys: 1000, maxBytes: 2 ** 20, maxAgeMs: 1, maxSilenceMs: 1 })
+  // Time stands still, so that only invalidations remove entries.
+  const now = { monotonicMs: 0, wallMs: 0 }
   return {
     options,
     beforeRead: options.includes('OPTIN') ? [['CLIENT', 'CACHING', 'YES']] : [],
     get(key) {
-      const value = cache.get(key, 0)
+      const value = cache.get(key, now)?.value
       return value && String(value)
     },
     expect(key) {
-      const entry = cache.expect(key, 0)
-      return (value) => cache.fill(key, entry, value === null ? null : Buffer.from(value))
+      const entry = cache.expect(key, now)
+      return (value) =>
+        cache.fill(key, entry, { value: value === null ? null : Buffer.from(value), ttlMs: -1 })
     },
     invalidate: (key) => cache.invalidate(key === null ? null : [key]),
   }
@@ -77,7 +80,7 @@ export function runTracking(options: RunOptions): RunReport {
   const kinds = KINDS.filter(() => rng.chance(0.5))
   const defaults = { chaosMs: CHAOS_MS, edgeCount: Number(rng.chance(0.25)) }
   const faults = { pace: BRIEF, kinds: kinds.length === 0 ? KINDS : kinds }
-  return runData({ ...defaults, ...faults, ...options }, new CachedKeys(rng.chance(0.2)))
+  return runData({ ...defaults, ...faults, ...options }, new CachedKeys(rng.chance(0.2), rng.chance(0.5)))
 }
 
 class CachedKeys implements Workload {
@@ -93,8 +96,12 @@ class CachedKeys implements Workload {
   #isWriting = true
   #values = 0
 
-  constructor(isTableSmall: boolean) {
-    this.directives = { 'replica-leases': 'yes', ...(isTableSmall && { 'tracking-table-max-keys': '20' }) }
+  constructor(isTableSmall: boolean, hasReplyCaches: boolean) {
+    this.directives = {
+      'replica-leases': 'yes',
+      ...(hasReplyCaches && { 'max-staleness': '60000' }),
+      ...(isTableSmall && { 'tracking-table-max-keys': '20' }),
+    }
   }
 
   watch(mesh: DataMesh, edgeAddresses: readonly string[]): void {

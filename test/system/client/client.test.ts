@@ -80,12 +80,6 @@ test('a custom codec may reuse its buffer, and the call fails if the codec throw
 test('rejects a value that would not round-trip', async (t) => {
   const cache = await clientOf(t, seed, { codec: 'msgpack' })
   const refused = { code: 'CODEC', outcome: 'not-done' }
-  const likeLease = Buffer.from(`${'9'.repeat(80)}\xc1hypercache-wrap`, 'latin1')
-  await assert.rejects(cache.set('changed', likeLease, { codec: 'bytes' }), refused)
-  await assert.rejects(
-    cache.wrap('changed', () => ({ upload: likeLease })),
-    refused,
-  )
   await assert.rejects(cache.set('changed', { vector: new Float32Array([1.5]) }), refused)
   assert.equal(await cache.call(['EXISTS', 'changed']), 0)
   await cache.set('changed', new Uint8Array([1]))

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
+import type { CacheClient } from '../../../src/client/index.ts'
 import { UNREAD_BYTES_MAX } from '../../../src/session/tracking.ts'
 import { eventually } from '../../support/eventually.ts'
 import { MeshProcesses } from '../../support/mesh-processes.ts'
@@ -12,6 +13,14 @@ import { Relay } from './relay.ts'
 
 const mesh = await MeshProcesses.start(3)
 after(() => mesh.kill())
+
+async function warm(relay: Relay, near: CacheClient, key: string): Promise<void> {
+  await eventually('a read stays in the process', async () => {
+    const before = relay.count(key)
+    await near.get(key)
+    return relay.count(key) === before
+  })
+}
 
 test('a key is read once, until any client changes it', async (t) => {
   const relay = await Relay.to(t, mesh.at(0))
@@ -34,9 +43,52 @@ test('a key is read once, until any client changes it', async (t) => {
 
 test('the cache keeps no more keys than its limit', async (t) => {
   const relay = await Relay.to(t, mesh.at(0))
-  const near = await clientOf(t, relay, { direct: false, nearCache: { maxKeys: 10 } })
+  const near = await clientOf(t, relay, {
+    direct: false,
+    nearCache: { maxKeys: 10, maxSilenceMs: 3_600_000 },
+  })
   for (const key of [...keysOf('few', 11), 'few:0']) await near.get(key)
-  assert.equal(relay.count('few:0'), 2)
+  // Each miss sends PTTL and GET.
+  assert.equal(relay.count('few:0'), 4)
+})
+
+for (const clock of ['monotonic', 'wall'] as const)
+  test(`after a suspension that only the ${clock} clock has noticed, deleted keys are not returned`, async (t) => {
+    const relay = await Relay.to(t, mesh.at(0))
+    const near = await clientOf(t, relay, { direct: false, nearCache: true })
+    const writer = await clientOf(t, mesh.at(0))
+    await writer.set('session', 1)
+    await warm(relay, near, 'session')
+    relay.isDeaf = true
+    await writer.del('session')
+    const source: { now(): number } = clock === 'wall' ? Date : performance
+    const now = source.now.bind(source)
+    t.mock.method(source, 'now', () => now() + 15_000)
+    await assert.rejects(near.get('session', { timeoutMs: 200 }), { code: 'TIMEOUT' })
+  })
+
+test('a key is not served beyond its TTL, even without an invalidation', async (t) => {
+  const relay = await Relay.to(t, mesh.at(0))
+  const near = await clientOf(t, relay, { direct: false, nearCache: { maxSilenceMs: 3_600_000 } })
+  await near.set('brief', 1, { ttlMs: 30_000 })
+  await warm(relay, near, 'brief')
+  const count = relay.count('brief')
+  const { now } = Date
+  t.mock.method(Date, 'now', () => now() + 30_000)
+  await near.get('brief')
+  assert.ok(relay.count('brief') > count)
+})
+
+test('after a pause, one ping makes the entries usable again', async (t) => {
+  const relay = await Relay.to(t, mesh.at(0))
+  const near = await clientOf(t, relay, { direct: false, nearCache: true })
+  await warm(relay, near, 'idle')
+  const { now } = Date
+  t.mock.method(Date, 'now', () => now() + 15_000)
+  await near.get('other')
+  const count = relay.count('idle')
+  await near.get('idle')
+  assert.equal(relay.count('idle'), count)
 })
 
 test('a change while the connection is down is seen', async (t) => {

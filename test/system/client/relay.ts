@@ -19,6 +19,8 @@ export class Relay {
   readonly chunks: string[] = []
   /** Queue of faults. Each request with `faulty` in a key name consumes one. */
   faults: Fault[] = []
+  /** While set, the client receives nothing, like a paused virtual machine whose packets are dropped. */
+  isDeaf = false
   readonly #sockets: net.Socket[] = []
   readonly #server = net.createServer()
 
@@ -54,7 +56,7 @@ export class Relay {
     this.#sockets.push(client, node)
     client.on('error', () => {}).on('close', () => node.destroy())
     node.on('error', () => {}).on('close', () => client.destroy())
-    node.on('data', (chunk) => isMute || client.write(chunk))
+    node.on('data', (chunk) => isMute || this.isDeaf || client.write(chunk))
     client.on('data', (chunk) => {
       let text = chunk.toString('latin1')
       this.chunks.push(text)

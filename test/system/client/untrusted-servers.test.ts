@@ -73,7 +73,7 @@ test('a malformed topology reply does not crash the application', async (t) => {
   const { replies, requests, seeds } = await fakeServer(t)
   const cache = await createClient({ seeds, refreshMs: 5, codec: 'text' })
   t.after(() => cache.close())
-  for (const [request, reply] of [...MALFORMED, ['COMMAND', [[]]] as const]) {
+  for (const [request, reply] of MALFORMED) {
     const good = replies[request]
     replies[request] = reply
     requests.length = 0
@@ -82,6 +82,22 @@ test('a malformed topology reply does not crash the application', async (t) => {
     await assert.rejects(createClient({ seeds }), { name: 'CacheError', message: /in an unknown format/ })
     replies[request] = good
   }
+})
+
+test('only the first raw command loads the command table, and a malformed one fails that call', async (t) => {
+  const { replies, requests, seeds } = await fakeServer(t)
+  const cache = await createClient({ seeds, codec: 'text' })
+  t.after(() => cache.close())
+  const loadCount = (): number => requests.filter((request) => request === 'COMMAND').length
+  await cache.get('k')
+  assert.equal(loadCount(), 0)
+  const good = replies.COMMAND
+  replies.COMMAND = [[]]
+  await assert.rejects(cache.call(['GET', 'k']), { name: 'CacheError', message: /in an unknown format/ })
+  replies.COMMAND = good
+  await Promise.all([cache.call(['GET', 'first']), cache.get('second'), cache.call(['GET', 'third'])])
+  assert.equal(loadCount(), 2)
+  assert.deepEqual(requests.slice(-3), ['GET first', 'GET second', 'GET third'])
 })
 
 test('never sends the password to an impostor at a node or seed address', async (t) => {

@@ -2,7 +2,8 @@
  * Tests the SDK's `wrap` with multiple clients: which client computes, which ones wait, and which result is stored.
  */
 import assert from 'node:assert/strict'
-import test, { after } from 'node:test'
+import test, { after, type TestContext } from 'node:test'
+import { createFetchClient } from '../../../src/client/fetch.ts'
 import { eventually } from '../../support/eventually.ts'
 import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { clientOf } from './clients.ts'
@@ -14,6 +15,8 @@ after(() => mesh.kill())
 
 const HOUR_MS = 3_600_000
 const LONG = { ttlMs: HOUR_MS, staleMs: HOUR_MS, leaseMs: HOUR_MS }
+const entryOf = (key: string): string => `wrap:{${key}}`
+const leaseOf = (key: string): string => `${entryOf(key)}:lease`
 const never = (): never => assert.fail('this client must not compute')
 
 /** A computation that the test completes manually. */
@@ -40,14 +43,12 @@ test('only one of 3000 callers across three clients computes, and each client co
     Array.from({ length: 1000 }, () => client.wrap('crowd', work.run, LONG)),
   )
   await eventually('the others poll', () => relay.count('acquire') > 10)
-  assert.equal(await clients[0]!.get('crowd'), null)
   work.end({ a: 1 })
   const values = await Promise.all(calls)
   assert.deepEqual(values, Array(3000).fill({ a: 1 }))
   assert.notEqual(values[0], values[1])
   assert.equal(work.runs, 1)
-  assert.ok(relay.count('crowd') < 200, `${relay.count('crowd')} requests`)
-  assert.equal(await clients[0]!.call(['GET', 'crowd']), '{"a":1}')
+  assert.ok(relay.count(entryOf('crowd')) < 200, `${relay.count(entryOf('crowd'))} requests`)
 })
 
 test('null and empty values are cached, and undefined is not', async (t) => {
@@ -55,7 +56,7 @@ test('null and empty values are cached, and undefined is not', async (t) => {
   assert.equal(await cache.wrap('nothing', () => undefined, LONG), undefined)
   assert.equal(await cache.wrap('nothing', () => null), null)
   assert.equal(await cache.wrap('nothing', never), null)
-  assert.equal(await cache.call(['PTTL', 'nothing']), -1)
+  assert.equal(await cache.call(['PTTL', entryOf('nothing')]), -1)
   for (const compute of [() => '', never])
     assert.equal(await cache.wrap('empty', compute, { codec: 'text' }), '')
 })
@@ -70,7 +71,6 @@ test('returns a stale value immediately while one client revalidates it', async 
     async () => (await clients[0]!.wrap('stale', work.run, LONG)) === 'old' && work.runs > 0,
   )
   for (const client of clients) assert.equal(await client.wrap('stale', work.run, LONG), 'old')
-  assert.equal(await cache.get('stale'), 'old')
   work.end('new')
   await Promise.all(clients.map((client) => client.close()))
   assert.equal(await cache.wrap('stale', work.run, LONG), 'new')
@@ -81,10 +81,10 @@ test('returns a stale value immediately while one client revalidates it', async 
 test('a value that expires during its revalidation is not returned, and is not computed twice', async (t) => {
   const cache = await clientOf(t, seed)
   const work = computation()
-  await cache.set('ending', 'old', { ttlMs: 300 })
+  await cache.wrap('ending', () => 'old', { ttlMs: HOUR_MS })
   const first = cache.wrap('ending', work.run, LONG)
   await work.begun()
-  await eventually('it has expired', async () => (await cache.get('ending')) === null)
+  await cache.call(['PEXPIREAT', entryOf('ending'), 1])
   const second = cache.wrap('ending', never, LONG)
   work.end('new')
   assert.equal(await second, 'new')
@@ -95,7 +95,7 @@ test('a failed revalidation is reported, keeps the old value, and is not retried
   const errors: unknown[] = []
   const cache = await clientOf(t, seed, { onError: (error) => error === 'down' && errors.push(error) })
   const wrap = () => cache.wrap('failing', () => Promise.reject('down'), LONG)
-  await cache.set('failing', 'old', { ttlMs: HOUR_MS })
+  await cache.wrap('failing', () => 'old', { ttlMs: HOUR_MS })
   assert.equal(await wrap(), 'old')
   await eventually('the error is reported', () => errors.length > 0)
   assert.equal(await wrap(), 'old')
@@ -120,7 +120,7 @@ test('the holder renews its lease, and another client takes over when the holder
   const work = computation()
   const held = holder.wrap('orphan', work.run, { leaseMs: 2000, timeoutMs: 2000 })
   await work.begun()
-  const leaseEnd = () => other.call<number>(['PEXPIRETIME', 'orphan'])
+  const leaseEnd = () => other.call<number>(['PEXPIRETIME', leaseOf('orphan')])
   const firstEnd = await leaseEnd()
   await eventually('the lease is renewed', async () => (await leaseEnd()) > firstEnd)
   relay.close()
@@ -134,29 +134,128 @@ test('a holder whose lease has expired does not interfere with the next holder',
   const [slow, fast] = [computation(), computation()]
   const first = late.wrap('late', slow.run, LONG)
   await slow.begun()
-  await next.call(['PEXPIRE', 'late', 1])
+  await next.call(['PEXPIRE', leaseOf('late'), 1])
   const second = next.wrap('late', fast.run, LONG)
   await fast.begun()
   slow.end('old')
-  assert.deepEqual([await first, await next.get('late')], ['old', null])
+  assert.deepEqual([await first, await next.call(['EXISTS', entryOf('late')])], ['old', 0])
   fast.end('new')
-  assert.deepEqual([await second, await next.get('late')], ['new', 'new'])
+  assert.deepEqual([await second, await next.wrap('late', never)], ['new', 'new'])
 })
 
-test('after a plain DEL or SET during the computation, its result is neither stored nor given to later callers', async (t) => {
-  const [cache, other] = [await clientOf(t, seed), await clientOf(t, seed)]
-  for (const args of [
-    ['DEL', 'deleted'],
-    ['SET', 'replaced', 'new'],
-  ]) {
-    const [key, work] = [args[1]!, computation()]
-    const before = cache.wrap(key, work.run, LONG)
-    await work.begun()
-    await other.call(args)
-    const later = cache.wrap(key, () => 'new', LONG)
-    work.end('old')
-    assert.deepEqual([await before, await later, await other.get(key)], ['old', 'new', 'new'])
+const CLIENTS = {
+  TCP: (t: TestContext) => clientOf(t, seed),
+  'TCP with a near cache': (t: TestContext) => clientOf(t, seed, { nearCache: true }),
+  fetch: async () => createFetchClient({ url: `http://127.0.0.1:${seed.port + 2000}`, token: 'local' }),
+}
+
+for (const [kind, connect] of Object.entries(CLIENTS)) {
+  test(`${kind}: after an invalidation during the computation, its result is neither valid nor given to later callers`, async (t) => {
+    const [cache, other] = [await connect(t), await clientOf(t, seed)]
+    for (const invalidate of ['invalidate', 'invalidateTags'] as const) {
+      const [key, work] = [`${kind} ${invalidate}`, computation()]
+      const options = { ...LONG, tags: [key, 'unrelated'] }
+      const before = cache.wrap(key, work.run, options)
+      await work.begun()
+      await other[invalidate](key)
+      const later = cache.wrap(key, () => 'new', options)
+      work.end('old')
+      assert.deepEqual(
+        [await before, await later, await other.wrap(key, never, options)],
+        ['old', 'new', 'new'],
+      )
+    }
+  })
+
+  test(`${kind}: invalidating a tag affects only its entries, and never a plain key`, async (t) => {
+    const cache = await connect(t)
+    const plain = await clientOf(t, seed)
+    const [first, second, third] = ['first', 'second', 'third'].map((name) => `${kind} ${name}`) as [
+      string,
+      string,
+      string,
+    ]
+    const readAll = (value: Uint8Array) =>
+      Promise.all(
+        [[first], [first, second], [second]].map(async (tags) =>
+          Buffer.from(await cache.wrap(tags.join(), () => value, { tags, codec: 'bytes' })).toString('hex'),
+        ),
+      )
+    await plain.set(first, 'plain')
+    assert.deepEqual(await readAll(Uint8Array.of(10, 255)), ['0aff', '0aff', '0aff'])
+    await cache.invalidateTags([first, third])
+    assert.deepEqual(await readAll(Uint8Array.of()), ['', '', '0aff'])
+    assert.equal(await plain.get(first), 'plain')
+  })
+
+  test(`${kind}: after an invalidation with a stale window, waitUntil gets the refresh`, async (t) => {
+    const cache = await connect(t)
+    const refreshes: Promise<unknown>[] = []
+    const options = {
+      tags: [`${kind} soft`],
+      waitUntil: (refresh: Promise<unknown>) => void refreshes.push(refresh),
+    }
+    const wrap = (value: number) => cache.wrap(`${kind} soft`, () => value, options)
+    await wrap(1)
+    await cache.invalidateTags(options.tags, { staleMs: HOUR_MS })
+    assert.deepEqual([await wrap(2), refreshes.length], [1, 1])
+    await refreshes[0]
+    assert.deepEqual([await wrap(3), refreshes.length], [2, 1])
+    await cache.invalidateTags(options.tags, { staleMs: HOUR_MS })
+    assert.equal(await cache.wrap(`${kind} soft`, () => 4, { ...options, awaitRefresh: true }), 4)
+    await cache.invalidateTags(options.tags, { staleMs: HOUR_MS })
+    await cache.invalidateTags(options.tags)
+    assert.equal(await wrap(5), 5)
+  })
+}
+
+test('an evicted tag or counter causes a miss, never a stale hit', async (t) => {
+  const cache = await clientOf(t, seed, { namespace: 'evicted:' })
+  const [counter, tag] = ['evicted:tag:{tags}', 'evicted:tag:{tags}:t']
+  let version = 0
+  for (const evicted of [[tag], [counter], [tag, counter]]) {
+    for (const isEvictedFirst of [true, false]) {
+      const old = await cache.wrap('k', () => ++version, { tags: ['t'] })
+      if (isEvictedFirst) assert.equal(await cache.del(evicted), evicted.length)
+      await cache.invalidateTags('t')
+      if (!isEvictedFirst) await cache.del(evicted)
+      // Another entry creates the tag again.
+      await cache.wrap(`other ${version}`, () => 0, { tags: ['t'] })
+      assert.notEqual(await cache.wrap('k', () => ++version, { tags: ['t'] }), old)
+    }
   }
+})
+
+test('an entry that something else has overwritten is a miss', async (t) => {
+  const cache = await clientOf(t, seed)
+  for (const garbage of ['', 'short', `${'x'.repeat(48)}{}\n1`, `${'x'.repeat(48)}[1,2]\n1`]) {
+    await cache.set(entryOf('garbage'), garbage, { codec: 'text' })
+    assert.equal(await cache.wrap('garbage', () => 2), 2)
+    assert.equal(await cache.wrap('garbage', never), 2)
+  }
+})
+
+test('with a fallback, both clients compute while the mesh is unreachable, but still report wrong requests', async (t) => {
+  const relay = await Relay.to(t, seed)
+  const errors: unknown[] = []
+  const options = { onError: (error: unknown) => void errors.push(error) }
+  const overTcp = await clientOf(t, relay, { ...options, direct: false })
+  relay.close()
+  for (const cache of [
+    overTcp,
+    createFetchClient({ ...options, url: `http://127.0.0.1:${relay.port}`, token: 'local' }),
+  ]) {
+    errors.length = 0
+    await assert.rejects(cache.wrap('down', never, { timeoutMs: 100 }), { code: /UNREACHABLE|TIMEOUT/ })
+    assert.equal(await cache.wrap('down', () => 'computed', { fallback: true, timeoutMs: 100 }), 'computed')
+    assert.ok(errors.length > 0)
+    await assert.rejects(cache.invalidateTags('t', { timeoutMs: 100 }), { code: /UNREACHABLE|TIMEOUT/ })
+  }
+  const cache = await clientOf(t, seed)
+  await cache.call(['RPUSH', entryOf('list'), 'x'])
+  await assert.rejects(cache.wrap('list', never, { fallback: true, timeoutMs: 30_000 }), {
+    code: 'WRONGTYPE',
+  })
 })
 
 test('compute time, wait time and the number of callers are bounded', async (t) => {
@@ -171,7 +270,7 @@ test('compute time, wait time and the number of callers are bounded', async (t) 
   await assert.rejects(cache.wrap('hung', never), { code: 'OVERLOADED' })
   await assert.rejects(other.wrap('hung', never, brief), /TIMEOUT another client/)
   await Promise.all([cache.close(), ...hung])
-  assert.equal(await other.call(['EXISTS', 'hung']), 0)
+  assert.equal(await other.call(['EXISTS', leaseOf('hung')]), 0)
 })
 
 test('a client that stalls past its wait deadline returns the value stored in the meantime', async (t) => {
@@ -194,7 +293,7 @@ test("a lease survives the failure of its key's primary", async (t) => {
   const work = computation()
   const held = cache.wrap('failover', work.run, LONG)
   await work.begun()
-  const explained = await cache.call<Record<string, string>>(['MESH', 'EXPLAIN', 'failover'])
+  const explained = await cache.call<Record<string, string>>(['MESH', 'EXPLAIN', entryOf('failover')])
   await mesh.members.find(({ name }) => name === explained.primary)!.kill()
   const waiting = other.wrap('failover', never, LONG)
   work.end('once')

@@ -36,13 +36,14 @@ test('the table of tracked keys does not grow while keys are read and invalidate
 })
 
 test('a near cache does not grow with its hits', () => {
-  const cache = new NearCache({ maxKeys: 3, maxBytes: 1000, maxAgeMs: 1 })
-  const read = (key: string): void => cache.fill(key, cache.expect(key, 0), null)
+  const cache = new NearCache({ maxKeys: 3, maxBytes: 1000, maxAgeMs: 1, maxSilenceMs: 1 })
+  const now = { monotonicMs: 0, wallMs: 0 }
+  const read = (key: string): void => cache.fill(key, cache.expect(key, now), { value: null, ttlMs: -2 })
   for (const key of KEYS) read(key)
-  assertKeepsNothing(() => cache.get('b', 0))
+  assertKeepsNothing(() => cache.get('b', now))
   read('e')
   assert.deepEqual(
-    KEYS.filter((key) => cache.get(key, 0) === null),
+    KEYS.filter((key) => cache.get(key, now) !== undefined),
     ['b', 'd'],
   )
 })

@@ -1,0 +1,56 @@
+/**
+ * What the cache API (`wrap` and tags) needs from a client. The code in this directory uses only web standards, so that it runs over
+ * TCP in Node.js and over `fetch` anywhere.
+ */
+import type { Consistency } from '../api.ts'
+
+export interface StoreOptions {
+  readonly consistency?: Consistency | undefined
+  readonly timeoutMs?: number | undefined
+}
+
+export interface ReadRequest extends StoreOptions {
+  readonly entryKey?: string | undefined
+  /** They share one hash slot. */
+  readonly tagKeys: readonly string[]
+  readonly wantsTtl?: boolean
+  readonly skipsNearCache?: boolean
+}
+
+export interface ReadResult {
+  readonly entry: Uint8Array | null
+  /** As returned by PTTL, if it was requested. */
+  readonly ttlMs: number
+  readonly tags: readonly (Uint8Array | null)[]
+}
+
+export type StoreArgument = string | number | Uint8Array
+
+export interface Store {
+  /** Precedes the names of all keys. */
+  readonly namespace: string
+  /** Takes one round trip, or none if a cache has the keys. */
+  read(request: ReadRequest): Promise<ReadResult>
+  /** Runs a command on the slot of `key`, and retries it even if it may have run. Strings in the reply are bytes. */
+  write(command: readonly StoreArgument[], key: string, options: StoreOptions): Promise<unknown>
+}
+
+/** The property of a client that has its store. The symbol is global, because each entry point of the package is its own bundle. */
+export const STORE: unique symbol = Symbol.for('hypercache-mesh.store')
+
+export function runScript(
+  store: Store,
+  script: string,
+  keys: readonly string[],
+  args: readonly StoreArgument[],
+  options: StoreOptions,
+): Promise<unknown> {
+  return store.write(['EVAL', script, keys.length, ...keys, ...args], keys[0]!, options)
+}
+
+export const RANDOM_ID_LENGTH = 32
+
+export function randomId(): string {
+  const bytes = crypto.getRandomValues(new Uint8Array(RANDOM_ID_LENGTH / 2))
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
+}
