@@ -36,7 +36,7 @@ const LAYERS = [
   ['src/routing/mesh-wide/', 'src/catalogs/', 'src/replication/host/'],
   ['src/disk/'],
   ['src/node/', 'src/client/'],
-  ['src/metrics/'],
+  ['src/metrics/', 'src/next/'],
   ['src/mesh/'],
   ['src/http/'],
   ['src/process/'],

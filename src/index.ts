@@ -15,12 +15,25 @@ export type { Authenticator, EmbeddedMesh, EmbeddedNode, MembershipMessage, Mesh
 
 /** Starts a node in this process, by default on free ports of 127.0.0.1. Resolves when the node serves all keys. */
 export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
-  return (await import('./server.ts')).startNode(options)
+  return (await loadServer()).startNode(options)
 }
 
 /** Starts a mesh in this process, by default of three nodes. Resolves when each node serves all keys. */
 export async function startMesh<Count extends number = 3>(
   options: MeshOptions<Count> = {},
 ): Promise<EmbeddedMesh<Count>> {
-  return (await import('./server.ts')).startMesh(options) as Promise<never>
+  return (await loadServer()).startMesh(options) as Promise<never>
+}
+
+async function loadServer() {
+  try {
+    return await import('./server.ts')
+  } catch (cause) {
+    if (!/MODULE_NOT_FOUND$/.test(String((cause as NodeJS.ErrnoException).code))) throw cause
+    throw new Error(
+      'cannot start a node, because the file dist/src/process/server.cjs of hypercache-mesh is missing. ' +
+        'Deploy the whole package, or let your bundler include it. With Next.js, add the package to outputFileTracingIncludes.',
+      { cause },
+    )
+  }
 }

@@ -73,5 +73,7 @@ function environmentFor(nodes: readonly EmbeddedNode[], config: Config): Record<
     REDIS_URLS: nodes.map((node) => node.url).join(','),
     UPSTASH_REDIS_REST_URL: httpUrl,
     UPSTASH_REDIS_REST_TOKEN: fromLatin1(token) || 'local',
+    KV_REST_API_URL: httpUrl,
+    KV_REST_API_TOKEN: fromLatin1(token) || 'local',
   }
 }

@@ -3,13 +3,22 @@
  *
  * The server is CommonJS so that `require` and `import` share one copy, and so that it can load the Lua engine synchronously in the
  * middle of a command.
+ *
+ * Applications bundle or trace this package in turn, and their tools miss whatever is found at run time. The server is therefore one
+ * file that reads no other. It does not even `require` the modules of Node.js, which esbuild cannot do in an ES module.
  */
-import { cpSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
+import { resolve } from 'node:path'
 import { build } from 'esbuild'
 import { billOfMaterials, licenseOf, packageDirectoriesOf } from './bundled-packages.mjs'
 
 const ASSETS = 'src/http/page/assets'
-/** Loaded on first use, from node_modules. The dependencies that every start needs are inlined. */
+/** Parts of the server that are compiled first. They are not in the package. */
+const PARTS = 'dist/src/parts'
+/** msgpackr's optional native add-on is never loaded. */
+const NATIVE_ADD_ON = 'msgpackr-extract'
+/** The command line and the supervisor load these on first use, from node_modules. */
 const EXTERNAL_PACKAGES = ['@opentelemetry/api', 'commander', 'prom-client']
 
 const ES_MODULE = {
@@ -21,8 +30,7 @@ const ES_MODULE = {
   minifyWhitespace: true,
   minifySyntax: true,
   logLevel: 'warning',
-  // msgpackr's optional native add-on is never loaded.
-  external: [...EXTERNAL_PACKAGES, 'msgpackr-extract'],
+  external: [...EXTERNAL_PACKAGES, NATIVE_ADD_ON],
   // msgpackr omits the prefix, which Deno requires outside of node_modules.
   alias: { module: 'node:module' },
   define: {
@@ -38,6 +46,21 @@ const COMMON_JS = {
   define: { ...ES_MODULE.define, BUILD_COMMONJS: 'true', 'import.meta.url': '__filename' },
 }
 const PROGRAM = { ...COMMON_JS, sourcemap: true }
+const SELF_CONTAINED = { ...COMMON_JS, external: [NATIVE_ADD_ON] }
+
+const withoutRequire = {
+  name: 'without-require',
+  setup({ onLoad, onResolve }) {
+    onResolve({ filter: /^[a-z]/ }, ({ path }) =>
+      isBuiltin(path)
+        ? { path: path.replace(/^(?:node:)?/, 'node:'), namespace: 'built-in', sideEffects: false }
+        : undefined,
+    )
+    onLoad({ filter: /./, namespace: 'built-in' }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule('${path}')`,
+    }))
+  },
+}
 
 /** `links` maps import paths that must not be inlined to the bundles that provide them. */
 function bundle(entryPoint, output, options, links = {}) {
@@ -47,6 +70,34 @@ function bundle(entryPoint, output, options, links = {}) {
   return build({ plugins, ...options, entryPoints: [entryPoint], outfile: `dist/src/${output}` })
 }
 
+async function bundleServer() {
+  const part = { ...SELF_CONTAINED, plugins: [withoutRequire] }
+  const parts = await Promise.all([
+    // Its own copy of the shared modules keeps esbuild from initializing those lazily in the server too.
+    bundle('src/lua/index.ts', 'parts/lua.cjs', { ...part, sourcemap: true }),
+    bundle('src/process/script-thread/worker.ts', 'parts/worker.cjs', part),
+  ])
+  const withLua = {
+    name: 'with-lua',
+    setup: ({ onResolve }) =>
+      onResolve({ filter: /lua\/index\.ts$/ }, () => ({ path: resolve(`${PARTS}/lua.cjs`) })),
+  }
+  const assets = readdirSync(ASSETS).map((name) => [name, readFileSync(`${ASSETS}/${name}`, 'utf8')])
+  const server = await bundle('src/server.ts', 'process/server.cjs', {
+    ...SELF_CONTAINED,
+    sourcemap: true,
+    plugins: [withoutRequire, withLua],
+    inject: ['src/packaging/real-timers.mjs'],
+    define: {
+      ...SELF_CONTAINED.define,
+      BUILD_SCRIPT_WORKER: JSON.stringify(readFileSync(`${PARTS}/worker.cjs`, 'utf8')),
+      BUILD_PAGE_ASSETS: JSON.stringify(JSON.stringify(assets)),
+    },
+  })
+  rmSync(PARTS, { recursive: true })
+  return [...parts, server]
+}
+
 function bundleLibrary(options, extension) {
   return [
     bundle('src/index.ts', `index.${extension}`, options, {
@@ -54,6 +105,8 @@ function bundleLibrary(options, extension) {
       './client/index.ts': `./client/index.${extension}`,
     }),
     bundle('src/client/index.ts', `client/index.${extension}`, options),
+    bundle('src/client/fetch.ts', `client/fetch.${extension}`, options),
+    bundle('src/next/index.ts', `next/index.${extension}`, options),
     bundle('gossip/index.ts', `gossip/index.${extension}`, options),
   ]
 }
@@ -65,16 +118,13 @@ const results = await Promise.all([
     './server.ts': './process/server.cjs',
     './process/command-line.ts': './process/command-line.cjs',
   }),
-  bundle('src/server.ts', 'process/server.cjs', { ...PROGRAM, inject: ['src/packaging/real-timers.mjs'] }),
+  bundleServer(),
   bundle('src/process/command-line.ts', 'process/command-line.cjs', PROGRAM),
-  bundle('src/process/script-thread/worker.ts', 'process/script-thread/worker.cjs', PROGRAM),
-  bundle('src/lua/index.ts', 'lua/index.cjs', PROGRAM),
   ...bundleLibrary(ES_MODULE, 'mjs'),
   ...bundleLibrary(COMMON_JS, 'cjs'),
 ])
 writeFileSync('dist/src/package.json', '{ "type": "commonjs", "sideEffects": false }\n')
-cpSync(ASSETS, `dist/${ASSETS}`, { recursive: true })
 
-const packages = packageDirectoriesOf(results.flatMap(({ metafile }) => Object.keys(metafile.inputs)))
+const packages = packageDirectoriesOf(results.flat().flatMap(({ metafile }) => Object.keys(metafile.inputs)))
 writeFileSync('dist/LICENSES.txt', packages.map(licenseOf).join('\n'))
 writeFileSync('dist/bom.cdx.json', billOfMaterials(packages))

@@ -7,12 +7,13 @@ import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 
 const ALL = 'dist/declarations'
+const ENTRY_POINTS = ['src/index', 'src/client/fetch', 'src/next/index', 'gossip/index']
 const PUBLIC = 'dist/types'
 
 for (const directory of [ALL, PUBLIC]) rmSync(directory, { recursive: true, force: true })
 execSync(`tsc -p tsconfig.build.json --outDir ${ALL}`, { stdio: 'inherit' })
 const reachable = execSync(
-  `tsc --ignoreConfig --listFilesOnly ${ALL}/src/index.d.ts ${ALL}/gossip/index.d.ts`,
+  `tsc --ignoreConfig --listFilesOnly ${ENTRY_POINTS.map((name) => `${ALL}/${name}.d.ts`).join(' ')}`,
   {
     encoding: 'utf8',
   },

@@ -43,8 +43,9 @@ It accepts the same directives as a data node: see hypercache start --help.`
 
 const EXEC_NOTES = `
 Starts nodes on free ports, and runs the command with REDIS_URL, REDIS_URLS,
-UPSTASH_REDIS_REST_URL and UPSTASH_REDIS_REST_TOKEN set. Forwards signals to the
-command, and exits with its exit code. Example: hypercache exec -- npm test
+UPSTASH_REDIS_REST_URL, UPSTASH_REDIS_REST_TOKEN, KV_REST_API_URL and
+KV_REST_API_TOKEN set. Forwards signals to the command, and exits with its exit
+code. Example: hypercache exec -- npm test
 
 Other directives are accepted as flags: see hypercache start --help.`
 

@@ -1,6 +1,6 @@
 /**
- * Loads the Lua engine when the first script runs. The engine and its worker are bundled as separate CommonJS files, so
- * a node starts without reading them and can load them synchronously during a command.
+ * Loads the Lua engine when the first script runs, which is in the middle of a command and therefore synchronous. In the package, the
+ * engine and the source text of its worker are part of the server's one file, so that no bundler can lose them.
  */
 import { createRequire } from 'node:module'
 import type { ScriptEngine } from '../lua/redis/host.ts'
@@ -8,16 +8,27 @@ import type { TimerGroup } from '../scheduling/timers.ts'
 import type { LuaPorts } from '../scripting/script.ts'
 import { WorkerScriptThread } from './script-thread/thread.ts'
 
-/** Tests run the sources through tsx. */
-const IS_SOURCE = import.meta.url.endsWith('.ts')
-const EXTENSION = IS_SOURCE ? 'ts' : 'cjs'
-const load = createRequire(import.meta.url)
+type LuaModule = typeof import('../lua/index.ts')
 
 let engine: ScriptEngine | undefined
 
 export function loadEngine(): ScriptEngine {
-  engine ??= (load(`../lua/index.${EXTENSION}`) as typeof import('../lua/index.ts')).scriptEngine
+  engine ??= loadModule().scriptEngine
   return engine
+}
+
+function loadModule(): LuaModule {
+  if (typeof BUILD_COMMONJS !== 'undefined') return require('../lua/index.ts')
+  return createRequire(import.meta.url)('../lua/index.ts')
+}
+
+function workerCode(): string {
+  if (typeof BUILD_SCRIPT_WORKER !== 'undefined') return BUILD_SCRIPT_WORKER
+  // Tests run the sources through tsx.
+  const paths = ['tsx/cjs', './script-thread/worker.ts'].map((name) =>
+    createRequire(import.meta.url).resolve(name),
+  )
+  return paths.map((path) => `require(${JSON.stringify(path)})`).join(';')
 }
 
 export function releaseLuaHost(): void {
@@ -25,9 +36,5 @@ export function releaseLuaHost(): void {
 }
 
 export function luaPorts({ soon }: TimerGroup): LuaPorts & { readonly thread: WorkerScriptThread } {
-  const workerModules = [...(IS_SOURCE ? ['tsx/cjs'] : []), `./script-thread/worker.${EXTENSION}`]
-  return {
-    engine: loadEngine,
-    thread: new WorkerScriptThread(() => workerModules.map((name) => load.resolve(name)), soon),
-  }
+  return { engine: loadEngine, thread: new WorkerScriptThread(workerCode, soon) }
 }

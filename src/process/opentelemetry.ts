@@ -15,6 +15,7 @@ const CLOCK_DRIFT_MS_MAX = 5
 const KINDS = { server: 'SERVER', client: 'CLIENT', internal: 'INTERNAL' } as const
 
 function loadApi(): typeof Api {
+  if (typeof BUILD_COMMONJS !== 'undefined') return require('@opentelemetry/api')
   return createRequire(import.meta.url)('@opentelemetry/api')
 }
 

@@ -1,16 +1,13 @@
 /**
- * Serves the web page's static files from assets/, loading them on first request. They contain no data: the page
+ * Serves the web page's static files from assets/, which the package has inlined. They contain no data: the page
  * fetches that from the management routes and the REST API with the user's token.
  */
 import { readdirSync, readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
-import { dirname, extname, join } from 'node:path'
+import { extname } from 'node:path'
 import { problem } from '../problem.ts'
 import { errorResponse, type HttpResponse, type Route } from '../route.ts'
 
 const INDEX = 'index.html'
-/** In the bundle, this code is located in src/process. */
-const ASSETS = import.meta.url.endsWith('.ts') ? './assets' : '../http/page/assets'
 
 const CONTENT_TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
@@ -31,15 +28,20 @@ const HEADERS = {
 
 let files: ReadonlyMap<string, HttpResponse> | undefined
 
+function readAssets(): [name: string, text: string][] {
+  if (typeof BUILD_PAGE_ASSETS !== 'undefined') return JSON.parse(BUILD_PAGE_ASSETS)
+  const directory = new URL('assets/', import.meta.url)
+  return readdirSync(directory).map((name) => [name, readFileSync(new URL(name, directory), 'utf8')])
+}
+
 function readFiles(): Map<string, HttpResponse> {
-  const directory = dirname(createRequire(import.meta.url).resolve(`${ASSETS}/${INDEX}`))
   const responses = new Map<string, HttpResponse>()
-  for (const name of readdirSync(directory)) {
+  for (const [name, text] of readAssets()) {
     const type = CONTENT_TYPES[extname(name)]
     if (type === undefined) continue
     responses.set(name, {
       status: 200,
-      body: readFileSync(join(directory, name)),
+      body: Buffer.from(text),
       headers: { ...HEADERS, 'content-type': type },
     })
   }

@@ -28,7 +28,7 @@ interface Running {
 }
 
 export class WorkerScriptThread implements ScriptThread {
-  readonly #modules: () => readonly string[]
+  readonly #code: () => string
   readonly #soon: (run: () => void) => void
   #running: Running | undefined
   #idleTimer: NodeJS.Timeout | undefined
@@ -37,9 +37,9 @@ export class WorkerScriptThread implements ScriptThread {
   #failure: unknown
   #hasEnded = false
 
-  /** `modules` returns the files that the worker loads. */
-  constructor(modules: () => readonly string[], soon: (run: () => void) => void) {
-    this.#modules = modules
+  /** `code` returns the CommonJS source text that the worker runs. */
+  constructor(code: () => string, soon: (run: () => void) => void) {
+    this.#code = code
     this.#soon = soon
   }
 
@@ -107,10 +107,7 @@ export class WorkerScriptThread implements ScriptThread {
     const memory = new SharedArrayBuffer(CHANNEL_BYTES)
     const { MessageChannel, Worker } = process.getBuiltinModule('node:worker_threads')
     const { port1, port2 } = new MessageChannel()
-    const code = this.#modules()
-      .map((path) => `require(${JSON.stringify(path)})`)
-      .join(';')
-    const worker = new Worker(code, {
+    const worker = new Worker(this.#code(), {
       eval: true,
       execArgv: [],
       workerData: { memory, port: port2 },

@@ -152,7 +152,7 @@ export const TOOLS: readonly Tool[] = [
   // The versions that docs/reference/platforms.md names.
   { name: 'bun', usage: /'bun'/, installer: 'micromamba', packages: ['bun=1.3.11'], program: 'bun' },
   { name: 'deno', usage: /'deno'/, installer: 'micromamba', packages: ['deno=2.8.0'], program: 'deno' },
-  // These two have too many dependencies to be dev dependencies. Jest runs a recipe of the testing guide.
+  // These are too large to be dev dependencies. Jest runs a recipe of the testing guide.
   {
     name: 'redis-commander',
     usage: /'redis-commander'/,
@@ -166,6 +166,20 @@ export const TOOLS: readonly Tool[] = [
     installer: 'npm',
     packages: ['jest@30'],
     program: 'jest',
+  },
+  {
+    name: 'next',
+    usage: /'examples\/nextjs'/,
+    installer: 'npm',
+    packages: ['next@16.5.3', 'react@19', 'react-dom@19'],
+    program: 'next',
+  },
+  {
+    name: 'workerd',
+    usage: /'workerd'/,
+    installer: 'npm',
+    packages: ['workerd@1.20270101.1'],
+    program: 'workerd',
   },
 ]
 

@@ -97,6 +97,10 @@ test('parallel runs have separate meshes, configured only by their flags', async
       ...script(STAY_ALIVE),
     ]).environment(),
   ])
+  assert.deepEqual(
+    [three.KV_REST_API_URL, three.KV_REST_API_TOKEN],
+    [three.UPSTASH_REDIS_REST_URL, three.UPSTASH_REDIS_REST_TOKEN],
+  )
   await new Upstash({ url: three.UPSTASH_REDIS_REST_URL!, token: three.UPSTASH_REDIS_REST_TOKEN! }).set(
     'k',
     'v',

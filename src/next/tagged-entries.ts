@@ -1,0 +1,165 @@
+/**
+ * The storage of both Next.js handlers. It uses the tags of `wrap`, so `invalidateTags` of any client invalidates pages too.
+ *
+ * A failed read is a miss, and a failed write is only reported, so the application keeps working without the mesh. A failed
+ * invalidation throws, because its caller must not take it for acknowledged.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { Packr } from 'msgpackr'
+import { CacheError } from '../client/cache-error.ts'
+import { checkOptions, checkType, delay, positive } from '../client/options.ts'
+import { decodeEnvelope, encodeEnvelope } from '../client/wrap/envelope.ts'
+import { STORE, type Store, type StoreOptions } from '../client/wrap/store.ts'
+import { claimTags, invalidateTags, TagView, tagKeysOf, type Validity } from '../client/wrap/tags.ts'
+import { FALLBACK_TIMEOUT_MS } from '../client/wrap/wrap-plan.ts'
+import type { NextCacheOptions, TagDurations } from './api.ts'
+import { StampHistory } from './stamp-history.ts'
+
+export interface Found<Value> {
+  readonly value: Value
+  /** One of its tags was invalidated with a stale window. */
+  readonly isStale: boolean
+}
+
+export interface Rendered {
+  readonly value: unknown
+  readonly tags: readonly string[]
+  /** By `nowMs`. */
+  readonly startedMs: number
+  readonly ttlMs: number
+}
+
+const OPTIONS = new Set<keyof NextCacheOptions>(['connect', 'timeoutMs', 'maxTtlMs', 'onError'])
+const MAX_TTL_MS = 7 * 86_400_000
+const WARNING_INTERVAL_MS = 10_000
+
+/** The clock of Next.js, which is monotonic. */
+export function nowMs(): number {
+  return performance.timeOrigin + performance.now()
+}
+
+export class TaggedEntries {
+  readonly #connect: NextCacheOptions['connect']
+  readonly #request: StoreOptions & { readonly timeoutMs: number }
+  readonly #maxTtlMs: number
+  readonly #onError: (error: unknown) => void
+  readonly #stamps = new StampHistory()
+  /** Unlike JSON, it preserves the buffers and maps in a page. */
+  readonly #packr = new Packr({ copyBuffers: true })
+  /** During a rendering, Next.js intercepts `fetch`, `Date.now` and random numbers, all of which the clients use. */
+  readonly #outsideOfRendering = AsyncLocalStorage.snapshot()
+  /** A build must not need the mesh, and its entries would have no build ID yet. */
+  readonly #isBuilding = process.env.NEXT_PHASE === 'phase-production-build'
+  #store: Promise<Store> | undefined
+  #warnedMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: NextCacheOptions) {
+    checkOptions(options, OPTIONS)
+    if (typeof options?.connect !== 'function')
+      throw new CacheError('INVALID connect must be a function that returns a client')
+    checkType('onError', options.onError, 'function')
+    this.#connect = options.connect
+    this.#request = { timeoutMs: delay('timeoutMs', options.timeoutMs ?? FALLBACK_TIMEOUT_MS) }
+    this.#maxTtlMs = positive('maxTtlMs', options.maxTtlMs ?? MAX_TTL_MS)
+    this.#onError = options.onError ?? ((error) => this.#warn(error))
+  }
+
+  /** The entry must also be valid for `readerTags`, which it need not have been stored with. */
+  get<Value>(name: string, readerTags: readonly string[]): Promise<Found<Value> | undefined> {
+    return this.#attempt(async (store) => {
+      // A stamp says nothing about a near cache, whose invalidations arrive separately.
+      const request = { ...this.#request, skipsNearCache: true }
+      const envelope = decodeEnvelope(
+        (await store.read({ ...request, entryKey: keyOf(store, name), tagKeys: [] })).entry,
+      )
+      const tags = [...new Set([...(envelope?.tags ?? []), ...readerTags])]
+      const check = (view: TagView): Validity => {
+        this.#stamps.add(view.stamp, nowMs())
+        return envelope === undefined ? 'invalid' : view.validityOf(envelope, Date.now())
+      }
+      let validity: Validity = 'invalid'
+      if (envelope !== undefined)
+        validity = check(
+          new TagView(tags, (await store.read({ ...request, tagKeys: tagKeysOf(store, tags) })).tags),
+        )
+      // This gets the stamp for the rendering that follows. It also creates a tag that is new, which may make the entry valid.
+      if (validity === 'invalid') validity = check(await claimTags(store, tags, this.#maxTtlMs, request))
+      if (validity === 'invalid') return undefined
+      const { buffer, byteOffset, length } = envelope!.value
+      return {
+        value: this.#packr.unpack(Buffer.from(buffer, byteOffset, length)),
+        isStale: validity === 'stale',
+      }
+    })
+  }
+
+  async set(name: string, { startedMs, tags, ttlMs, value }: Rendered): Promise<void> {
+    const stamp = this.#stamps.at(startedMs)
+    await this.#attempt((store) => {
+      const key = keyOf(store, name)
+      const wholeTtlMs = Math.ceil(Math.min(ttlMs, this.#maxTtlMs))
+      // The old entry is outdated even if the new one cannot be proven valid.
+      if (stamp === undefined || !(wholeTtlMs > 0)) return store.write(['DEL', key], key, this.#request)
+      const stored = encodeEnvelope('', { stamp, tags, value: this.#packr.pack(value) })
+      return Promise.all([
+        tags.length > 0 && claimTags(store, tags, wholeTtlMs, this.#request),
+        store.write(['SET', key, stored, 'PX', wholeTtlMs], key, this.#request),
+      ])
+    })
+  }
+
+  /** Without durations, the tags expire immediately. */
+  async invalidate(tags: readonly string[], durations: TagDurations | undefined): Promise<void> {
+    if (this.#isBuilding) return
+    const staleMs = durations ? Math.ceil((durations.expire ?? Number.POSITIVE_INFINITY) * 1000) : 0
+    await this.#outsideOfRendering(async () =>
+      invalidateTags(await this.#connected(), tags, Math.max(0, staleMs), {}),
+    )
+  }
+
+  async #attempt<Result>(run: (store: Store) => Promise<Result>): Promise<Result | undefined> {
+    if (this.#isBuilding) return undefined
+    return this.#outsideOfRendering(async () => {
+      try {
+        return await run(await withTimeout(this.#connected(), this.#request.timeoutMs))
+      } catch (error) {
+        this.#onError(error)
+        return undefined
+      }
+    })
+  }
+
+  #connected(): Promise<Store> {
+    this.#store ??= Promise.resolve()
+      .then(this.#connect)
+      .then(storeOf)
+      .catch((error) => {
+        this.#store = undefined
+        throw error
+      })
+    return this.#store
+  }
+
+  #warn(error: unknown): void {
+    if (nowMs() - this.#warnedMs < WARNING_INTERVAL_MS) return
+    this.#warnedMs = nowMs()
+    console.warn(`hypercache-mesh/next: continuing without the cache: ${error}`)
+  }
+}
+
+function keyOf({ namespace }: Store, name: string): string {
+  return `${namespace}next:${name}`
+}
+
+function storeOf(client: unknown): Store {
+  const store = (client as { [STORE]?: Store } | undefined)?.[STORE]
+  if (store !== undefined) return store
+  throw new CacheError('INVALID connect must return a client from createClient or createFetchClient')
+}
+
+function withTimeout(connecting: Promise<Store>, timeoutMs: number): Promise<Store> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new CacheError('TIMEOUT connect has not returned yet')), timeoutMs)
+    connecting.then(resolve, reject).finally(() => clearTimeout(timer))
+  })
+}

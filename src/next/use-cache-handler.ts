@@ -1,0 +1,67 @@
+/** Stores the results of `'use cache'` functions. Their keys include the build ID. */
+import type { TagDurations, UseCacheEntry, UseCacheHandler } from './api.ts'
+import type { TaggedEntries } from './tagged-entries.ts'
+
+type StoredEntry = Omit<UseCacheEntry, 'value'> & { readonly value: Uint8Array }
+
+/** Makes Next.js serve the entry once more, and refresh it in the background. */
+const REVALIDATE_NOW = -1
+
+export class MeshUseCacheHandler implements UseCacheHandler {
+  readonly #entries: TaggedEntries
+  /** Next.js requires a read to wait for a write of its key that has begun. */
+  readonly #pendingWrites = new Map<string, Promise<void>>()
+
+  constructor(entries: TaggedEntries) {
+    this.#entries = entries
+  }
+
+  async get(key: string, softTags: string[]): Promise<UseCacheEntry | undefined> {
+    await this.#pendingWrites.get(key)
+    const found = await this.#entries.get<StoredEntry>(nameOf(key), softTags)
+    if (found === undefined) return undefined
+    const { revalidate, value, ...rest } = found.value
+    const stream = new ReadableStream<Uint8Array>({
+      start(controller) {
+        controller.enqueue(value)
+        controller.close()
+      },
+    })
+    return { ...rest, value: stream, revalidate: found.isStale ? REVALIDATE_NOW : revalidate }
+  }
+
+  async set(key: string, pendingEntry: Promise<UseCacheEntry>): Promise<void> {
+    const write = this.#write(key, pendingEntry)
+    this.#pendingWrites.set(key, write)
+    await write
+    if (this.#pendingWrites.get(key) === write) this.#pendingWrites.delete(key)
+  }
+
+  /** There is no local copy of the tags. */
+  async refreshTags(): Promise<void> {}
+
+  /** Asks Next.js to pass the tags of the page to `get`. */
+  async getExpiration(): Promise<number> {
+    return Number.POSITIVE_INFINITY
+  }
+
+  updateTags(tags: string[], durations?: TagDurations): Promise<void> {
+    return this.#entries.invalidate(tags, durations)
+  }
+
+  async #write(key: string, pendingEntry: Promise<UseCacheEntry>): Promise<void> {
+    // Next.js reports a failed computation itself.
+    const value = await pendingEntry.then(readEntry).catch(() => undefined)
+    if (value === undefined) return
+    const { expire, tags, timestamp } = value
+    await this.#entries.set(nameOf(key), { value, tags, startedMs: timestamp, ttlMs: expire * 1000 })
+  }
+}
+
+function nameOf(key: string): string {
+  return `function:${key}`
+}
+
+async function readEntry(entry: UseCacheEntry): Promise<StoredEntry> {
+  return { ...entry, value: new Uint8Array(await new Response(entry.value).arrayBuffer()) }
+}
