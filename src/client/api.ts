@@ -148,11 +148,6 @@ export interface WrapOptions extends Omit<ExpiryOptions, 'idempotent'> {
 
 export type InvalidateOptions = Omit<RequestOptions, 'idempotent'>
 
-export interface InvalidateTagsOptions extends InvalidateOptions {
-  /** For this long, callers still get the old values while one client recomputes each. Default: 0. */
-  readonly staleMs?: number | undefined
-}
-
 /** Caches the results of computations. It is safe in a process that is suspended between requests. */
 export interface Cache {
   /** Returns the cached value. If there is none, one client of the whole mesh computes it, and the others wait. */
@@ -160,7 +155,7 @@ export interface Cache {
   /** Removes values of `wrap`. Those that are being computed will not be stored. */
   invalidate(keys: string | readonly string[], options?: InvalidateOptions): Promise<void>
   /** Invalidates all values with any of these tags, including those that are being computed. */
-  invalidateTags(tags: string | readonly string[], options?: InvalidateTagsOptions): Promise<void>
+  invalidateTags(tags: string | readonly string[], options?: InvalidateOptions): Promise<void>
 }
 
 export interface ClientNode {

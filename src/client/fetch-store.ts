@@ -5,7 +5,14 @@
 import { bytesOf } from './bytes.ts'
 import { CacheError, TRANSIENT } from './cache-error.ts'
 import { delay } from './options.ts'
-import type { ReadRequest, ReadResult, Store, StoreArgument, StoreOptions } from './wrap/store.ts'
+import {
+  type ReadRequest,
+  type ReadResult,
+  randomId,
+  type Store,
+  type StoreArgument,
+  type StoreOptions,
+} from './wrap/store.ts'
 
 export interface FetchSettings {
   readonly url: string
@@ -81,17 +88,20 @@ export class FetchStore implements Store {
     signal: AbortSignal,
   ): Promise<unknown[] | string> {
     const { token, url } = this.#settings
+    const sentToken = this.#syncToken
     const headers = {
       authorization: `Bearer ${token}`,
       'argument-encoding': 'base64',
       'upstash-encoding': 'base64',
-      ...(this.#syncToken !== '' && { [SYNC_TOKEN]: this.#syncToken }),
+      ...(sentToken !== '' && { [SYNC_TOKEN]: sentToken }),
       ...(consistency !== undefined && { 'read-consistency': consistency }),
     }
     try {
       const response = await fetch(`${url}/pipeline`, { method: 'POST', body, headers, signal })
       const text = await response.text()
-      if (isWrite) this.#syncToken = response.headers.get(SYNC_TOKEN) ?? this.#syncToken
+      // After concurrent writes, no node's token covers all of them. One that is new to every node does.
+      const hasOverlapped = this.#syncToken !== sentToken
+      if (isWrite) this.#syncToken = (!hasOverlapped && response.headers.get(SYNC_TOKEN)) || randomId()
       return repliesOf(response.status, text)
     } catch (error) {
       if (signal.aborted) return 'TIMEOUT no reply within the call timeout'

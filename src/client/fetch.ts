@@ -17,7 +17,6 @@ export type {
   CustomCodec,
   FetchClientOptions,
   InvalidateOptions,
-  InvalidateTagsOptions,
   WaitUntil,
   WrapOptions,
 } from './api.ts'

@@ -12,7 +12,6 @@ import type {
   CommandOptions,
   ExpiryOptions,
   InvalidateOptions,
-  InvalidateTagsOptions,
   RequestOptions,
   SetOptions,
   ValueOptions,
@@ -170,7 +169,7 @@ class MeshClient implements CacheClient {
     return this.#computed.invalidate(keys, options)
   }
 
-  invalidateTags(tags: string | readonly string[], options?: InvalidateTagsOptions): Promise<void> {
+  invalidateTags(tags: string | readonly string[], options?: InvalidateOptions): Promise<void> {
     return this.#computed.invalidateTags(tags, options)
   }
 

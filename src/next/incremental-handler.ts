@@ -1,4 +1,5 @@
 /** Stores pages, responses of route handlers, images, and the results of `fetch` and `unstable_cache`. */
+import type { Stamp } from '../client/wrap/tags.ts'
 import { setBounded } from '../scheduling/bounded-map.ts'
 import type {
   IncrementalContext,
@@ -8,12 +9,16 @@ import type {
   ServerContext,
   TagDurations,
 } from './api.ts'
+import { FunctionResults } from './function-results.ts'
 import { nowMs, type TaggedEntries } from './tagged-entries.ts'
 
 const TAGS_HEADER = 'x-next-cache-tags'
 /** Bounds an instance that is used for more than one request. */
 const READS_MAX = 4096
 const STALE_REVALIDATE_SECONDS = 1
+
+/** If a rendering fails, Next.js stores the old value again. That must not make it any younger. */
+const stampsOfValues = new WeakMap<IncrementalValue, Stamp | null>()
 
 export class MeshIncrementalHandler implements IncrementalHandler {
   readonly #entries: TaggedEntries
@@ -29,12 +34,13 @@ export class MeshIncrementalHandler implements IncrementalHandler {
 
   async get(key: string, context: IncrementalContext): Promise<IncrementalEntry | null> {
     const name = this.#nameOf(key, context.kind)
-    const found = await this.#entries.get<IncrementalEntry>(name, [
-      ...(context.tags ?? []),
-      ...(context.softTags ?? []),
-    ])
+    const readerTags = [...(context.tags ?? []), ...(context.softTags ?? [])]
+    const isDue = (entry: IncrementalEntry): boolean =>
+      nowMs() > entry.lastModified + revalidateMsOf(entry, context)
+    const found = await this.#entries.get(name, readerTags, isDue)
     if (!this.#readMs.has(name)) setBounded(this.#readMs, name, nowMs(), READS_MAX)
     if (found === undefined) return null
+    if (found.value.value !== null) stampsOfValues.set(found.value.value, found.stamp)
     return found.isStale ? asStale(found.value, context) : found.value
   }
 
@@ -45,12 +51,14 @@ export class MeshIncrementalHandler implements IncrementalHandler {
   ): Promise<void> {
     const name = this.#nameOf(key, value?.kind)
     const header = value?.headers?.[TAGS_HEADER]
-    const startedMs = this.#readMs.get(name) ?? this.#createdMs
+    const allTags = typeof header === 'string' && header !== '' ? [...tags, ...header.split(',')] : tags
+    const startedMs = FunctionResults.shared.earliestStart(allTags, this.#readMs.get(name) ?? this.#createdMs)
     this.#readMs.delete(name)
     await this.#entries.set(name, {
       value: { value, cacheControl, lastModified: nowMs() } satisfies IncrementalEntry,
-      tags: typeof header === 'string' && header !== '' ? [...tags, ...header.split(',')] : tags,
+      tags: allTags,
       startedMs,
+      stamp: value === null ? undefined : stampsOfValues.get(value),
       ttlMs: (cacheControl?.expire ?? Number.POSITIVE_INFINITY) * 1000,
     })
   }
@@ -68,13 +76,16 @@ export class MeshIncrementalHandler implements IncrementalHandler {
   }
 }
 
+function revalidateMsOf({ cacheControl, value }: IncrementalEntry, context: IncrementalContext): number {
+  const seconds = value?.kind === 'FETCH' ? context.revalidate || value.revalidate : cacheControl?.revalidate
+  return typeof seconds === 'number' ? seconds * 1000 : Number.POSITIVE_INFINITY
+}
+
 /** Next.js can recognize a stale entry of another server only by its age. */
 function asStale(entry: IncrementalEntry, context: IncrementalContext): IncrementalEntry {
-  const olderThan = (seconds: number): number => nowMs() - seconds * 1000 - 1
-  if (entry.value?.kind === 'FETCH')
-    return { ...entry, lastModified: olderThan(context.revalidate || entry.value.revalidate || 0) }
   const cacheControl = { ...entry.cacheControl, revalidate: STALE_REVALIDATE_SECONDS }
-  return { ...entry, cacheControl, lastModified: olderThan(STALE_REVALIDATE_SECONDS) }
+  const stale = entry.value?.kind === 'FETCH' ? entry : { ...entry, cacheControl }
+  return { ...stale, lastModified: nowMs() - revalidateMsOf(stale, context) - 1 }
 }
 
 /** There is no such file in development, where Next.js caches no pages. */

@@ -10,9 +10,9 @@ const STAMPS_MAX = 4096
 export class StampHistory {
   #changes: { readonly atMs: number; readonly stamp: Stamp }[] = []
 
-  add(stamp: Stamp | null, nowMs: number): void {
+  add(stamp: Stamp, nowMs: number): void {
     const last = this.#changes.at(-1)?.stamp
-    if (stamp === null || (stamp.epoch === last?.epoch && stamp.number <= last.number)) return
+    if (stamp.epoch === last?.epoch && stamp.number <= last.number) return
     if (this.#changes.push({ atMs: nowMs, stamp }) > STAMPS_MAX)
       this.#changes = this.#changes.slice(-STAMPS_MAX / 2)
   }

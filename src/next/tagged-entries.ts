@@ -8,9 +8,9 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { Packr } from 'msgpackr'
 import { CacheError } from '../client/cache-error.ts'
 import { checkOptions, checkType, delay, positive } from '../client/options.ts'
-import { decodeEnvelope, encodeEnvelope } from '../client/wrap/envelope.ts'
+import { decodeEnvelope, type Envelope, encodeEnvelope } from '../client/wrap/envelope.ts'
 import { STORE, type Store, type StoreOptions } from '../client/wrap/store.ts'
-import { claimTags, invalidateTags, TagView, tagKeysOf, type Validity } from '../client/wrap/tags.ts'
+import { claimTags, invalidateTags, type Stamp, TagView, tagKeysOf } from '../client/wrap/tags.ts'
 import { FALLBACK_TIMEOUT_MS } from '../client/wrap/wrap-plan.ts'
 import type { NextCacheOptions, TagDurations } from './api.ts'
 import { StampHistory } from './stamp-history.ts'
@@ -19,6 +19,7 @@ export interface Found<Value> {
   readonly value: Value
   /** One of its tags was invalidated with a stale window. */
   readonly isStale: boolean
+  readonly stamp: Stamp | null
 }
 
 export interface Rendered {
@@ -26,11 +27,15 @@ export interface Rendered {
   readonly tags: readonly string[]
   /** By `nowMs`. */
   readonly startedMs: number
+  /** Set if the value is not new, but was read from the cache with this stamp. */
+  readonly stamp?: Stamp | null | undefined
   readonly ttlMs: number
 }
 
 const OPTIONS = new Set<keyof NextCacheOptions>(['connect', 'timeoutMs', 'maxTtlMs', 'onError'])
 const MAX_TTL_MS = 7 * 86_400_000
+/** Every URL has a tag of its own. Such tags are not kept for long, because anybody can request new URLs. */
+const READER_TAG_TTL_MS = 3_600_000
 const WARNING_INTERVAL_MS = 10_000
 
 /** The clock of Next.js, which is monotonic. */
@@ -64,37 +69,36 @@ export class TaggedEntries {
     this.#onError = options.onError ?? ((error) => this.#warn(error))
   }
 
-  /** The entry must also be valid for `readerTags`, which it need not have been stored with. */
-  get<Value>(name: string, readerTags: readonly string[]): Promise<Found<Value> | undefined> {
+  /**
+   * The entry must also be valid for `readerTags`, which it need not have been stored with. `isDue` says whether Next.js is going to
+   * render the value again because of its age.
+   */
+  get<Value>(
+    name: string,
+    readerTags: readonly string[],
+    isDue: (value: Value) => boolean,
+  ): Promise<Found<Value> | undefined> {
     return this.#attempt(async (store) => {
       // A stamp says nothing about a near cache, whose invalidations arrive separately.
       const request = { ...this.#request, skipsNearCache: true }
-      const envelope = decodeEnvelope(
-        (await store.read({ ...request, entryKey: keyOf(store, name), tagKeys: [] })).entry,
-      )
+      const { entry } = await store.read({ ...request, entryKey: keyOf(store, name), tagKeys: [] })
+      const envelope = decodeEnvelope(entry)
       const tags = [...new Set([...(envelope?.tags ?? []), ...readerTags])]
-      const check = (view: TagView): Validity => {
-        this.#stamps.add(view.stamp, nowMs())
-        return envelope === undefined ? 'invalid' : view.validityOf(envelope, Date.now())
+      let found: Found<Value> | undefined
+      if (envelope !== undefined) {
+        const states = await store.read({ ...request, tagKeys: tagKeysOf(store, tags) })
+        found = this.#unpackIfValid<Value>(envelope, new TagView(tags, states.tags))
       }
-      let validity: Validity = 'invalid'
-      if (envelope !== undefined)
-        validity = check(
-          new TagView(tags, (await store.read({ ...request, tagKeys: tagKeysOf(store, tags) })).tags),
-        )
+      if (found !== undefined && !found.isStale && !isDue(found.value)) return found
       // This gets the stamp for the rendering that follows. It also creates a tag that is new, which may make the entry valid.
-      if (validity === 'invalid') validity = check(await claimTags(store, tags, this.#maxTtlMs, request))
-      if (validity === 'invalid') return undefined
-      const { buffer, byteOffset, length } = envelope!.value
-      return {
-        value: this.#packr.unpack(Buffer.from(buffer, byteOffset, length)),
-        isStale: validity === 'stale',
-      }
+      const view = await claimTags(store, tags, READER_TAG_TTL_MS, request)
+      this.#stamps.add(view.stamp!, nowMs())
+      return envelope && this.#unpackIfValid<Value>(envelope, view)
     })
   }
 
-  async set(name: string, { startedMs, tags, ttlMs, value }: Rendered): Promise<void> {
-    const stamp = this.#stamps.at(startedMs)
+  async set(name: string, rendered: Rendered): Promise<void> {
+    const { startedMs, stamp = this.#stamps.at(startedMs), tags, ttlMs, value } = rendered
     await this.#attempt((store) => {
       const key = keyOf(store, name)
       const wholeTtlMs = Math.ceil(Math.min(ttlMs, this.#maxTtlMs))
@@ -115,6 +119,14 @@ export class TaggedEntries {
     await this.#outsideOfRendering(async () =>
       invalidateTags(await this.#connected(), tags, Math.max(0, staleMs), {}),
     )
+  }
+
+  #unpackIfValid<Value>(envelope: Envelope, view: TagView): Found<Value> | undefined {
+    const validity = view.validityOf(envelope, Date.now())
+    if (validity === 'invalid') return undefined
+    const { buffer, byteOffset, length } = envelope.value
+    const value = this.#packr.unpack(Buffer.from(buffer, byteOffset, length))
+    return { value, isStale: validity === 'stale', stamp: envelope.stamp }
   }
 
   async #attempt<Result>(run: (store: Store) => Promise<Result>): Promise<Result | undefined> {

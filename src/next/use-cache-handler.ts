@@ -1,6 +1,7 @@
 /** Stores the results of `'use cache'` functions. Their keys include the build ID. */
 import type { TagDurations, UseCacheEntry, UseCacheHandler } from './api.ts'
-import type { TaggedEntries } from './tagged-entries.ts'
+import { FunctionResults } from './function-results.ts'
+import { nowMs, type TaggedEntries } from './tagged-entries.ts'
 
 type StoredEntry = Omit<UseCacheEntry, 'value'> & { readonly value: Uint8Array }
 
@@ -18,8 +19,10 @@ export class MeshUseCacheHandler implements UseCacheHandler {
 
   async get(key: string, softTags: string[]): Promise<UseCacheEntry | undefined> {
     await this.#pendingWrites.get(key)
-    const found = await this.#entries.get<StoredEntry>(nameOf(key), softTags)
+    const startedMs = nowMs()
+    const found = await this.#entries.get(nameOf(key), softTags, isDue)
     if (found === undefined) return undefined
+    FunctionResults.shared.add(found.value.tags, startedMs, nowMs())
     const { revalidate, value, ...rest } = found.value
     const stream = new ReadableStream<Uint8Array>({
       start(controller) {
@@ -51,11 +54,19 @@ export class MeshUseCacheHandler implements UseCacheHandler {
 
   async #write(key: string, pendingEntry: Promise<UseCacheEntry>): Promise<void> {
     // Next.js reports a failed computation itself.
-    const value = await pendingEntry.then(readEntry).catch(() => undefined)
-    if (value === undefined) return
-    const { expire, tags, timestamp } = value
-    await this.#entries.set(nameOf(key), { value, tags, startedMs: timestamp, ttlMs: expire * 1000 })
+    const entry = await pendingEntry.catch(() => undefined)
+    if (entry === undefined) return
+    const { expire, tags, timestamp } = entry
+    const startedMs = FunctionResults.shared.earliestStart(tags, timestamp)
+    FunctionResults.shared.add(tags, startedMs, nowMs())
+    const value = await readEntry(entry).catch(() => undefined)
+    if (value !== undefined)
+      await this.#entries.set(nameOf(key), { value, tags, startedMs, ttlMs: expire * 1000 })
   }
+}
+
+function isDue({ revalidate, timestamp }: StoredEntry): boolean {
+  return nowMs() > timestamp + revalidate * 1000
 }
 
 function nameOf(key: string): string {

@@ -6,10 +6,10 @@
  * Nothing here depends on a timer or a connection staying alive. A process may be suspended at any point.
  */
 import { setBounded } from '../../scheduling/bounded-map.ts'
-import type { InvalidateOptions, InvalidateTagsOptions, WaitUntil, WrapOptions } from '../api.ts'
+import type { InvalidateOptions, WaitUntil, WrapOptions } from '../api.ts'
 import { CacheError, CLOSED, overloaded } from '../cache-error.ts'
 import { decode, type ValueCodec } from '../codecs.ts'
-import { checkOptions, positive } from '../options.ts'
+import { checkOptions } from '../options.ts'
 import { Flight, type FlightDeps, type FlightResult, POLL_MS_MAX } from './flight.ts'
 import { keysOf } from './lease.ts'
 import { invalidateTags } from './tags.ts'
@@ -61,10 +61,9 @@ export class ComputedValues {
     await Promise.all(storedKeys.map((pair) => store.write(['DEL', ...pair], pair[0], options)))
   }
 
-  async invalidateTags(tags: string | readonly string[], options: InvalidateTagsOptions = {}): Promise<void> {
+  async invalidateTags(tags: string | readonly string[], options: InvalidateOptions = {}): Promise<void> {
     checkOptions(options)
-    const staleMs = (options.staleMs ?? 0) === 0 ? 0 : positive('staleMs', options.staleMs!)
-    await invalidateTags(this.#deps.store, tagsOf([tags].flat()), staleMs, options)
+    await invalidateTags(this.#deps.store, tagsOf([tags].flat()), 0, options)
   }
 
   /** Waits for running computations, and aborts them after the timeout. */

@@ -175,7 +175,6 @@ function resultOf(
   isOld: boolean,
 ): FlightResult | undefined {
   const envelope = decodeEnvelope(entry)
-  const validity = envelope === undefined ? 'invalid' : view.validityOf(envelope, Date.now())
-  if (validity === 'invalid') return undefined
-  return { value: envelope!.value, callers, staleEntry: isOld || validity === 'stale' ? entry! : undefined }
+  if (envelope === undefined || view.validityOf(envelope, Date.now()) !== 'fresh') return undefined
+  return { value: envelope.value, callers, staleEntry: isOld ? entry! : undefined }
 }

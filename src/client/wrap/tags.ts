@@ -1,5 +1,5 @@
 /**
- * Invalidation by tag, without an index of the entries and without comparing the clocks of different machines.
+ * Invalidation by tag, without an index of the entries and without relying on clocks.
  *
  * PROBLEM. A value may be computed from data that changes meanwhile, by a process that is slow or suspended. However late it is
  * stored, it must not be valid if one of its tags was invalidated after the computation began. Next.js even learns the tags only
@@ -7,14 +7,16 @@
  *
  * RULES.
  *   1. A counter numbers the invalidations. Its value is called a *stamp*.
- *   2. An entry records a stamp that was read before its computation began. An older stamp is safe, and only costs a miss.
+ *   2. An entry records a stamp that was read before its computation began. It must be committed, or a failover could hand out the
+ *      same numbers again. An older stamp is safe, and only costs a miss.
  *   3. A tag is a key with the stamp of its last invalidation. An entry is valid if none of its tags has a later stamp than its own.
  *      Checking that takes only an MGET, which reply caches and near caches can serve.
  *   4. A missing tag is a miss. It is created with the current stamp, as if it had just been invalidated.
  *   5. A missing counter starts again with a new random *epoch*. Stamps of different epochs never match.
  *   6. The counter and all tags share a hash slot. An invalidation is thus atomic, and a cache that has passed on a stamp has applied
  *      all invalidations up to it. A computation therefore cannot read a cached entry that was invalid by its own stamp.
- *   7. An invalidation may leave a stale window. The tag then also has the stamp below which entries are stale, and a deadline.
+ *   7. Next.js may ask for a stale window. The tag then also has the stamp below which entries are stale, and a deadline, which is
+ *      the only use of clocks. `wrap` ignores that window, or a nested call could pass a stale value into a fresh one.
  *
  * EXAMPLE. A reads the stamp 7, and queries the price. B changes the price, and invalidates the tag `prices`, which gets the stamp 8.
  * A stores the old price with the stamp 7. The next reader sees that 8 is later than 7, and computes again.
@@ -89,19 +91,13 @@ end`
 
 /** The state of some tags at one time. */
 export class TagView {
-  /** The latest stamp that is known to have been reached. */
+  /** The counter, if it was read too. */
   readonly stamp: Stamp | null
-  readonly #states = new Map<string, TagState | undefined>()
+  readonly #states: ReadonlyMap<string, TagState | undefined>
 
-  constructor(tags: readonly string[], values: readonly (Uint8Array | null)[], counter: Stamp | null = null) {
-    let stamp = counter
-    for (const [at, tag] of tags.entries()) {
-      const state = parseTag(values[at] ?? null)
-      this.#states.set(tag, state)
-      if (counter === null && state !== undefined && state.staleBelow > (stamp?.number ?? -1))
-        stamp = { epoch: state.epoch, number: state.staleBelow }
-    }
+  constructor(tags: readonly string[], values: readonly (Uint8Array | null)[], stamp: Stamp | null = null) {
     this.stamp = stamp
+    this.#states = new Map(tags.map((tag, at) => [tag, parseTag(values[at] ?? null)]))
   }
 
   /** Checks the entry against its own tags, and against all others in this view. */
@@ -128,10 +124,13 @@ export async function claimTags(
   store: Store,
   tags: readonly string[],
   ttlMs: number,
-  options: StoreOptions,
+  { timeoutMs }: StoreOptions,
 ): Promise<TagView> {
   const keepMs = Math.min(Math.max(ttlMs, KEEP_MS_MIN), KEEP_MS_MAX)
-  const reply = await runScript(store, CLAIM_SCRIPT, scriptKeysOf(store, tags), [newEpoch(), keepMs], options)
+  const reply = await runScript(store, CLAIM_SCRIPT, scriptKeysOf(store, tags), [newEpoch(), keepMs], {
+    timeoutMs,
+    consistency: 'quorum',
+  })
   const [counter, ...values] = reply as Uint8Array[]
   const [epoch, number] = utf8Of(counter!).split(' ')
   return new TagView(tags, values, { epoch: epoch!, number: Number(number) })

@@ -17,6 +17,7 @@ import { KeyNames } from '../../replication/peer-port.ts'
 import type { Session } from '../../session/session.ts'
 import type { ChangedFields, ReplyCaches } from '../../session/tracking.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
+import { DATABASE_COUNT } from '../../store/entry.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
 import { fieldExpiryOf, firstFieldExpiry } from '../../store/hashes/field-expiry.ts'
 import type { FramePreamble, PreambleLink } from '../../transport/link-context.ts'
@@ -191,7 +192,8 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     if (!node.hotKeys.isOn) return
     for (const [database, key, commandNumber] of samples) {
       const command = commandTableOf(call).byNumber[commandNumber]?.fullName
-      if (command === undefined || !this.isTracking(subscriber.peerId, Buffer.from(key, 'latin1'))) continue
+      if (command === undefined || database >= DATABASE_COUNT) continue
+      if (!this.isTracking(subscriber.peerId, Buffer.from(key, 'latin1'))) continue
       node.hotKeys.addSample({ database, key, keyBytes: key.length, command }, reads / samples.length)
     }
   }

@@ -37,7 +37,7 @@ export type HitSample = readonly [database: number, key: string, commandNumber: 
 export const HIT_SAMPLES_MAX = 32
 export const SAMPLED_KEY_BYTES_MAX = 256
 const isSampledKey = (value: unknown): value is string =>
-  typeof value === 'string' && value.length <= SAMPLED_KEY_BYTES_MAX
+  typeof value === 'string' && value.length <= SAMPLED_KEY_BYTES_MAX && /^[\0-\xff]*$/.test(value)
 const areHitSamples = isListOf(isTupleOf(isU32, isSampledKey, isU32), HIT_SAMPLES_MAX) as FieldCheck<
   readonly HitSample[]
 >

@@ -217,6 +217,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/system/namespaces/',
       'test/system/process/',
       'test/system/runtimes/',
+      'test/system/serverless/',
       'test/system/smoke/',
       'test/system/tracing/',
       'test/system/transfer/',

@@ -188,24 +188,20 @@ for (const [kind, connect] of Object.entries(CLIENTS)) {
     assert.equal(await plain.get(first), 'plain')
   })
 
-  test(`${kind}: after an invalidation with a stale window, waitUntil gets the refresh`, async (t) => {
-    const cache = await connect(t)
+  test(`${kind}: waitUntil gets the refresh, and awaitRefresh returns its result`, async (t) => {
+    const [cache, other] = [await connect(t), await clientOf(t, seed)]
     const refreshes: Promise<unknown>[] = []
-    const options = {
-      tags: [`${kind} soft`],
-      waitUntil: (refresh: Promise<unknown>) => void refreshes.push(refresh),
-    }
-    const wrap = (value: number) => cache.wrap(`${kind} soft`, () => value, options)
-    await wrap(1)
-    await cache.invalidateTags(options.tags, { staleMs: HOUR_MS })
-    assert.deepEqual([await wrap(2), refreshes.length], [1, 1])
+    const waitUntil = (refresh: Promise<unknown>): void => void refreshes.push(refresh)
+    const [background, awaited] = [`${kind} background`, `${kind} awaited`]
+    // These expire within the stale window of LONG.
+    for (const key of [background, awaited]) await other.wrap(key, () => 1, { ttlMs: HOUR_MS })
+    assert.deepEqual(
+      [await cache.wrap(background, () => 2, { ...LONG, waitUntil }), refreshes.length],
+      [1, 1],
+    )
     await refreshes[0]
-    assert.deepEqual([await wrap(3), refreshes.length], [2, 1])
-    await cache.invalidateTags(options.tags, { staleMs: HOUR_MS })
-    assert.equal(await cache.wrap(`${kind} soft`, () => 4, { ...options, awaitRefresh: true }), 4)
-    await cache.invalidateTags(options.tags, { staleMs: HOUR_MS })
-    await cache.invalidateTags(options.tags)
-    assert.equal(await wrap(5), 5)
+    assert.deepEqual([await cache.wrap(background, never, { ...LONG, waitUntil }), refreshes.length], [2, 1])
+    assert.equal(await cache.wrap(awaited, () => 2, { ...LONG, awaitRefresh: true }), 2)
   })
 }
 
