@@ -167,7 +167,8 @@ export class Call {
 
   /** Replaces `space.changed` if only some fields of a hash have changed: every `step`th argument, from `first` on. */
   fieldsChanged(ref: number, first: number, step: number): void {
-    this.node.tracking.changeFields(ref, this.args, first, step)
+    if (this.space.watcherCount === 0) this.space.changed(ref)
+    else this.node.tracking.changeFields(ref, this.args, first, step)
   }
 
   /** Keyspace event for the key at argument i. Costs one comparison if notifications are off. */
