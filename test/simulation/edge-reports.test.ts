@@ -153,9 +153,19 @@ test('forged reports are sanitized or dropped', () => {
     rowAfter({ ...honest, id: 'other', name, extra: 1, replyCache: { ...honest.replyCache, extra: 1 } }),
     { ...honest, name: 'a???b?'.padEnd(64, 'c') },
   )
+  const missReasons = Array.from({ length: 20 }, (_, at) => ({
+    prefix: `a\n${at}`,
+    reason: 'cold',
+    reads: at,
+  }))
+  const explained = rowAfter({ ...honest, replyCache: { ...honest.replyCache, missReasons } })!.replyCache!
+  assert.deepEqual([explained.missReasons.length, explained.missReasons[0]!.prefix], [8, 'a?19'])
   for (const report of [null, [], { ...honest, roundTripMs: '1' }, { ...honest, replyCache: {} }])
     assert.equal(rowAfter(report)!.isResponding, false)
-  assert.notEqual(rowAfter({ ...honest, name: 'x'.repeat(1024) })?.isResponding, true)
+  assert.notEqual(
+    rowAfter({ ...honest, name: 'x'.repeat(verbs.edgeReport.reply.bodyBytesMax) })?.isResponding,
+    true,
+  )
 })
 
 test('a node with an edge key is listed, but cannot list other edge nodes', () => {

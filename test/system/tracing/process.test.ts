@@ -17,7 +17,8 @@ async function outputOf(tracing: string, WITH_SDK: string): Promise<string> {
   const args = [
     '--require',
     PRELOAD,
-    ...nodeCommand(),
+    // The package has the API inlined, so only the sources show whether it is loaded.
+    ...(WITH_SDK === 'yes' ? nodeCommand() : nodeCommand(false)),
     'start',
     '--tracing',
     tracing,

@@ -18,7 +18,7 @@ import {
 const EVERY_TYPE = ['SET s v', 'RPUSH l a b', 'HSET h f v', 'SADD t a b', 'ZADD z 1 a 2 b']
 const TYPE_KEYS = ['s', 'l', 'h', 't', 'z', 'none']
 const TIMES = [
-  '100',
+  '100000',
   '0',
   '-1',
   '-100',
