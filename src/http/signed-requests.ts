@@ -15,7 +15,7 @@ import type { HttpHead } from './route.ts'
 export const SIGNED = /^HMAC-SHA256 /i
 const FIELDS = /^\S+ time=(\d{1,12}), *nonce=([\w-]{8,64}), *body=([0-9a-f]{64}), *signature=([0-9a-f]{64})$/
 /** The headers that change what a request does, in the order in which they are signed. */
-const SIGNED_HEADERS = ['argument-encoding', 'database', 'read-consistency']
+const SIGNED_HEADERS = ['argument-encoding', 'database', 'no-touch', 'read-consistency']
 
 export interface Signature {
   readonly timeMs: number

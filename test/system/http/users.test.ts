@@ -204,7 +204,7 @@ test('the headers that change what a request does are signed', () =>
       const headers = { ...signed(TOKEN, '/', body, undefined, signedLines), ...sent }
       return String((await harness.request('POST', '/', body, headers)).json.error)
     }
-    const all = { 'argument-encoding': 'base64', database: '3', 'read-consistency': 'one' }
+    const all = { 'argument-encoding': 'base64', database: '3', 'no-touch': 'yes', 'read-consistency': 'one' }
     for (const [name, value] of Object.entries(all)) {
       assert.match(await errorOf([], { [name]: value }), /does not match/, `${name} is added`)
       assert.match(await errorOf([`${name}:${value}`], {}), /does not match/, `${name} is removed`)
