@@ -19,7 +19,7 @@ import { aclErrorOf } from './acl/permissions.ts'
 import type { Call } from './call.ts'
 import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG, WRITE } from './command.ts'
 import type { CommandSpec } from './command-spec.ts'
-import { reportScriptRead, trackRead } from './connection/client-tracking.ts'
+import { trackRead } from './connection/client-tracking.ts'
 import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
 import { isAbortable, ReplyLimit } from './reply-limit.ts'
 import { CommandStopped } from './request-budget.ts'
@@ -172,8 +172,7 @@ export class Executor {
   #track(session: Session, spec: CommandSpec, args: Args): void {
     const client = session.caller ?? session
     this.#node.tracking.writer = null
-    if (client.tracker !== null) trackRead(this.call, client, spec, args)
-    else if (session.caller?.isTrackedRemotely) reportScriptRead(this.call, client, spec, args)
+    if (client.tracker !== null || session.caller?.isTrackedRemotely) trackRead(this.call, client, spec, args)
   }
 
   /** As with key expiry, the reply does not wait for these removals to replicate. */

@@ -3,6 +3,7 @@
  * runs locally first; the peers then run the same request and all replies are merged.
  */
 import { ReplyWriter, SlabPool } from '../../resp/index.ts'
+import { NOTHING } from '../session/reply-placeholder.ts'
 import type { Session } from '../session/session.ts'
 import type { Call } from './call.ts'
 
@@ -10,7 +11,6 @@ import type { Call } from './call.ts'
 export type Merge = (replies: readonly Buffer[], merged: ReplyWriter) => void
 
 const MINUS = 45
-const NOTHING = Buffer.alloc(0)
 
 /** False after MESH SCOPE NODE. */
 export function hasMeshScope({ session }: Call): boolean {

@@ -5,7 +5,8 @@
 import { assertionFailed } from '../assertion.ts'
 import type { Session } from './session.ts'
 
-const NOTHING = Buffer.alloc(0)
+/** Fills a placeholder without adding to the output. */
+export const NOTHING = Buffer.alloc(0)
 
 export class ReplyPlaceholder {
   readonly #session: Session

@@ -102,9 +102,8 @@ export class Tracking {
   /** Long lists of names in RESP, so that all their receivers share the bytes. */
   readonly #encodedNames = new WeakMap<readonly string[], Buffer>()
   #invalidatesAll = false
-  /** Reused, and valid only while `#hasChangedFields` is set. */
+  /** Reused. `first` is 0 except during `changeFields`. */
   readonly #changedFields: ChangedFields = { args: new Args(), first: 0, step: 1 }
-  #hasChangedFields = false
   readonly #space: Keyspace
   readonly #clients: Clients
   readonly #channels: Channels
@@ -201,9 +200,8 @@ export class Tracking {
     fields.args = args
     fields.first = first
     fields.step = step
-    this.#hasChangedFields = true
     this.#space.changed(ref)
-    this.#hasChangedFields = false
+    fields.first = 0
   }
 
   /**
@@ -217,7 +215,7 @@ export class Tracking {
     const end = start + entries.keyLength(ref)
     const writer = isByClient ? this.writer : null
     if (this.#isCached)
-      this.caches!.onChanged(key, start, end, this.#hasChangedFields ? this.#changedFields : null)
+      this.caches!.onChanged(key, start, end, this.#changedFields.first === 0 ? null : this.#changedFields)
     if (this.#hasSubscribers) this.peers!.onChanged(key, start, end, writer)
     if (this.sessions.size > 0) this.onChanged(key.toString('latin1', start, end), writer, false)
   }

@@ -27,19 +27,19 @@ interface Options {
 
 const positions: number[] = []
 
-/** Tracks the keys read by a request that ran locally. The client must have tracking enabled. */
-export function trackRead(call: Call, session: Session, spec: CommandSpec, args: Args): void {
-  if ((spec.flags & READONLY) === 0 || spec.script !== undefined || !session.tracker!.tracksReads) return
+/**
+ * Tracks the keys read by a command that ran locally. A client without a tracker must be a tracking client of another node, whose
+ * script has run the command. Only that node tracks its keys, so they are reported to it.
+ */
+export function trackRead(call: Call, client: Session, spec: CommandSpec, args: Args): void {
+  if ((spec.flags & READONLY) === 0 || spec.script !== undefined || client.tracker?.tracksReads === false)
+    return
+  const { tracking } = call.node
   spec.keysOf(call, args, positions)
-  for (const at of positions) call.node.tracking.onRead(session, args.text(at))
-}
-
-/** Reports what a forwarded script has read with one of its commands. Only the client's own node tracks the keys. */
-export function reportScriptRead(call: Call, client: Session, spec: CommandSpec, args: Args): void {
-  if ((spec.flags & READONLY) === 0) return
-  spec.keysOf(call, args, positions)
-  for (const at of positions)
-    call.node.tracking.peers!.onScriptRead(client, args.bytes, args.starts[at]!, args.ends[at]!)
+  for (const at of positions) {
+    if (client.tracker !== null) tracking.onRead(client, args.text(at))
+    else tracking.peers!.onScriptRead(client, args.bytes, args.starts[at]!, args.ends[at]!)
+  }
 }
 
 /** Tracks the keys of a request that was forwarded, or served from the reply cache. */

@@ -96,14 +96,19 @@ export function clientOf(clientFlags: number): number {
   return clientFlags >>> CLIENT_SHIFT
 }
 
+/** Returns the last id that was given out with this client number. Earlier ones are multiples of CLIENTS lower. */
+export function newestIdOfClient(client: number, latestId: number): number {
+  const remainder = latestId % CLIENTS
+  return latestId - remainder + client - (client > remainder ? CLIENTS : 0)
+}
+
 /** Returns the latest id with this client number that satisfies `isKnown`, or undefined if the client has disconnected. */
 export function idOfClient(
   client: number,
   latestId: number,
   isKnown: (id: number) => boolean,
 ): number | undefined {
-  const remainder = latestId % CLIENTS
-  for (let id = latestId - remainder + client - (client > remainder ? CLIENTS : 0); id > 0; id -= CLIENTS) {
+  for (let id = newestIdOfClient(client, latestId); id > 0; id -= CLIENTS) {
     if (isKnown(id)) return id
   }
   return undefined

@@ -29,7 +29,7 @@ import {
 } from '../../transport/link-ports.ts'
 import { type ReplyFields, verbs } from '../../transport/verbs.ts'
 import { mayReadKey } from '../../users/user.ts'
-import { CLIENTS } from '../forwarding/forward-codec.ts'
+import { CLIENTS, newestIdOfClient } from '../forwarding/forward-codec.ts'
 import { BriefWaits } from '../pubsub/brief-waits.ts'
 
 export interface ChangedKeysDeps
@@ -95,6 +95,7 @@ export class ChangedKeys implements TrackingPeers {
   onChanged(key: Buffer, start: number, end: number, writer: Session | null): void {
     const { pool, requests, wake } = this.#deps
     for (const [peerId, feed] of this.#feeds) {
+      if (feed.hasGap) continue
       const isRestricted = !pool.isTrusted(peerId)
       if (isRestricted && !mayReadKey(requests.userOf(peerId), key.subarray(start, end))) continue
       const isWriterThere = writer?.isProxied && writer.connection.remoteAddress === peerId
@@ -323,7 +324,7 @@ export class ChangedKeys implements TrackingPeers {
       const number = head % IS_READ
       input.sized()
       const name = input.bytes.toString('latin1', input.start, input.stop)
-      const newestId = clients.latestId - ((((clients.latestId - number) % CLIENTS) + CLIENTS) % CLIENTS)
+      const newestId = newestIdOfClient(number, clients.latestId)
       if (head >= IS_READ) this.#onScriptRead(newestId, name)
       // An older client with that number must not miss a write because of NOLOOP.
       else this.#tracking.onChanged(name, (number !== 0 && clients.get(newestId)) || null, true)

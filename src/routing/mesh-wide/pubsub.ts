@@ -86,11 +86,12 @@ export class MeshPubsub {
     this.onMembers()
   }
 
-  /** Called when the peers have changed, and when streams may have expired. Without peers, publishing needs no relay and is as cheap as on a standalone node. */
+  /** Called when the peers have changed, and when streams may have expired. */
   onMembers(): void {
     const { clock, node, peerStatuses, settings } = this.#deps
     const { streams } = this.relay
     const isAlone = !settings.isEdge && streams.count === 0 && peerStatuses.all().next().done === true
+    // Without a relay, publishing is as cheap as on a standalone node.
     node.relay = isAlone ? null : this.relay
     if (!node.channels.hasUnrelayedMessages) return
     node.channels.hasUnrelayedMessages = false

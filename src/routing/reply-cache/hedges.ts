@@ -17,7 +17,7 @@ export interface Hedge {
   readonly fill: Fill
   readonly placeholder: number
   readonly proofAfterMs: number
-  /** Of its first key, for the statistics. */
+  /** Of the key that missed, or else of the last key. For the statistics. */
   readonly prefix: string
 }
 

@@ -290,19 +290,10 @@ export class ReplyCache {
   }
 
   /** Returns undefined if the entry could be served. */
-  #missReasonOf(
-    session: Session,
-    variant: number,
-    args: Args,
-    keyAt: number,
-    lastAt: number,
-  ): MissReason | undefined {
-    const { table } = this
-    const entry = table.find(variant, args, keyAt, lastAt)
-    if (entry === undefined) return table.removals.reasonOf(table.hashOf(variant, args, keyAt, lastAt))
+  #missReasonOf(entry: Entry, proofAfterMs: number): MissReason | undefined {
     if (!entry.isFilled) return entry.hasReply ? 'uncacheable' : 'cold'
     if (this.#hasExpired(entry)) return 'expired'
-    return entry.subscription.isFresh(this.#now, session.proofAfterMs) ? undefined : 'unconfirmed'
+    return entry.subscription.isFresh(this.#now, proofAfterMs) ? undefined : 'unconfirmed'
   }
 
   /** At level ONE, a fill could show a write that is later lost, or come from a primary that has been replaced. */
@@ -343,6 +334,7 @@ export class ReplyCache {
   }
 
   #beginFill(session: Session, spec: CommandSpec, args: Args, placeholder: number): Fill {
+    const { table } = this
     const { connection, proofAfterMs } = session
     const isPerKey = this.#cacheable.isPerKey(spec)
     const variant = this.variantOf(session, spec)
@@ -353,14 +345,18 @@ export class ReplyCache {
     for (let at = 1; at <= this.#cacheable.keyCountOf(spec, args); at++) {
       const lastAt = isPerKey ? at : args.count - 1
       if (reason === undefined) missedAt = at
-      reason ??= this.#missReasonOf(session, variant, args, at, lastAt)
-      const entry = this.#findOrReserve(spec, variant, args, at, lastAt)
+      const existing = table.find(variant, args, at, lastAt)
+      reason ??=
+        existing === undefined
+          ? table.removals.reasonOf(table.hashOf(variant, args, at, lastAt))
+          : this.#missReasonOf(existing, proofAfterMs)
+      const entry = this.#reuseOrReserve(existing, spec, variant, args, at, lastAt)
       const { subscription } = entry
       subscription.onRead()
       if (!subscription.isFresh(this.#now, proofAfterMs)) subscription.demandProof(proofAfterMs)
       entries.push(entry)
     }
-    const fill = new Fill(this.table, connection, entries, isPerKey, { ...this.#now })
+    const fill = new Fill(table, connection, entries, isPerKey, { ...this.#now })
     const prefix = prefixAt(args, missedAt)
     const isCached = entries.every(({ isFilled }) => isFilled) && isWithinReplyLimit(entries)
     if (isCached && connection.firstOpenReply !== placeholder && !this.#hasMutedRequests(session)) {
@@ -375,12 +371,18 @@ export class ReplyCache {
     this.hedges.resolveFor(connection)
   }
 
-  #findOrReserve(spec: CommandSpec, variant: number, args: Args, keyAt: number, lastAt: number): Entry {
+  #reuseOrReserve(
+    existing: Entry | undefined,
+    spec: CommandSpec,
+    variant: number,
+    args: Args,
+    keyAt: number,
+    lastAt: number,
+  ): Entry {
     const { roles, space } = this.#deps
     const slot = space.lookAhead.slotOf(args.bytes, args.starts[keyAt]!, args.ends[keyAt]!)
     const primaryId = roles.primaryId(slot)!
     const subscription = this.#subscriptionTo(primaryId)
-    const existing = this.table.find(variant, args, keyAt, lastAt)
     if (existing?.subscription === subscription && !this.#hasExpired(existing)) {
       existing.wasHit = true
       return existing
