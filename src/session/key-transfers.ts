@@ -20,4 +20,6 @@ export interface Migration {
 export interface KeyTransfers {
   migrate(session: Session, migration: Migration): void
   sendSnapshot(session: Session): void
+  /** Replies to SYNC with `error` after a pause, because a Redis replica reconnects as soon as it is refused. */
+  refuseReplica(session: Session, error: string): void
 }

@@ -220,9 +220,10 @@ function configureReplication({ args, reply, session }: Call): void {
 }
 
 function sync({ node, reply, session }: Call): void {
-  if (!session.wantsSnapshot) reply.error(NO_REPLICATION)
-  else if (node.transfers === null || session.isHttp) reply.error(NO_CONNECTIONS)
-  else node.transfers.sendSnapshot(session)
+  const { isHttp, wantsSnapshot } = session
+  if (node.transfers === null || isHttp) reply.error(wantsSnapshot ? NO_CONNECTIONS : NO_REPLICATION)
+  else if (wantsSnapshot) node.transfers.sendSnapshot(session)
+  else node.transfers.refuseReplica(session, NO_REPLICATION)
 }
 
 const KEY_SPEC = {

@@ -21,6 +21,7 @@ import type { Session } from '../../session/session.ts'
 import { openSocket, type Request } from './server.ts'
 
 const COPY_ATTEMPTS_MAX = 16
+const REFUSAL_DELAY_MS = 1000
 const IO_ERROR = 'IOERR error or timeout writing to target instance'
 const TOO_BUSY = `ERR a key has changed during ${COPY_ATTEMPTS_MAX} copies, so it stays here, and the target has an older value: stop its writers`
 const NO_KEY = Buffer.from('+NOKEY\r\n')
@@ -47,6 +48,12 @@ export class NodeTransfers implements KeyTransfers {
         placeholder.fill(await this.#migrate(local, clients, session.database, migration)),
       (error) => placeholder.fill(errorReply(error instanceof ReplyError ? error.message : IO_ERROR)),
     )
+  }
+
+  refuseReplica(session: Session, error: string): void {
+    const placeholder = new ReplyPlaceholder(session)
+    placeholder.hold()
+    this.#timers.after(REFUSAL_DELAY_MS, () => placeholder.fill(errorReply(error)))
   }
 
   /**

@@ -28,6 +28,14 @@ const OPTIONS = { skip: !hasServer('redis-7') }
 after(() => mesh.kill())
 beforeEach(() => ours.call('FLUSHALL'))
 
+test('the refusal of SYNC is delayed, because a Redis replica retries at once', async () => {
+  const startMs = performance.now()
+  const [refusal, next] = await ours.pipeline([['SYNC'], ['PING']])
+  assert.ok(performance.now() - startMs > 900, 'the refusal came at once')
+  assert.ok(refusal instanceof ReplyError && /does not support Redis replication/.test(refusal.message))
+  assert.equal(String(next), 'PONG')
+})
+
 for (const kind of KINDS) {
   test(`${kind} migrates all types into the mesh, and gets the same values back`, {
     skip: !hasServer(kind),
