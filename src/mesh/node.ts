@@ -49,6 +49,7 @@ import { GroupCommit } from '../scheduling/group-commit.ts'
 import type { PauseDetector } from '../scheduling/pause-detector.ts'
 import { IDLE_INTERVAL_MS, IDLE_PEER_TIMEOUT_MS, TICK_MS } from '../scheduling/timings.ts'
 import { notifyBeforeFlush } from '../session/database-changes.ts'
+import type { MissCount } from '../stats/miss-reasons.ts'
 import { ALL_DATABASES } from '../store/entry.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { Zlib } from '../transport/compression.ts'
@@ -82,7 +83,7 @@ import { UdpProbes } from './management/udp-probes.ts'
 import { registerMeshMemoryConsumers } from './memory-consumers.ts'
 import { MeshReplication } from './replication.ts'
 import { MeshRouting } from './routing.ts'
-import { cacheReportOf } from './status/cache-status.ts'
+import { cacheReportOf, missCountsOf } from './status/cache-status.ts'
 
 export interface MeshNodePorts extends MembersPorts {
   readonly wires: Wires
@@ -592,6 +593,7 @@ export class MeshNode {
         this.#resumeFastTicks()
       },
       cacheReport: (): CacheReport => cacheReportOf(this),
+      missCounts: (): MissCount[] => missCountsOf(this),
       linksToEdges: (): Iterable<Link> => this.edgeLinks.all(),
       syncMs: (): number => this.disk?.failover.monitor.syncMs ?? 0,
       possibleLossMs: (): number => this.members.possibleLossMs,

@@ -67,3 +67,11 @@ export function largestMissCounts(counts: readonly MissCount[]): MissCount[] {
   }
   return [...sums.values()].sort((a, b) => b.reads - a.reads).slice(0, MISS_COUNTS_LISTED)
 }
+
+/** Adds the texts that the web UI and `hypercache doctor` show. */
+export function explainMisses(count: MissCount): MissCount & { keys: string; explanation: string } {
+  const { prefix, reason } = count
+  const keys =
+    prefix === '' ? 'keys without a prefix' : prefix === OTHER_PREFIXES ? 'other keys' : `${prefix}*`
+  return { ...count, keys, explanation: MISS_REASONS[reason] }
+}

@@ -98,6 +98,17 @@ test('doctor explains why a reply cache is ineffective', () => {
   assert.match([...cacheProblems(overviewAt(far, 1100))].join(), /edge0 has no valid freshness proof/)
 })
 
+test('every overview adds up the misses of data nodes and edge nodes', () => {
+  const { at, far, mesh, near, overviewAt, replica } = scenario()
+  for (const client of [connect(mesh, far), connect(mesh, near), at(replica)])
+    client.call('SRANDMEMBER lottery:1')
+  for (const node of [...mesh.up, near])
+    assert.deepEqual(
+      overviewAt(node).cacheMisses.map(({ keys, reads, reason }) => [keys, reason, reads]),
+      [['lottery:*', 'uncacheable', 3]],
+    )
+})
+
 test('an edge node that reaches no seed points to the bus port, and not to bootstrapping', () => {
   const { mesh } = createClientFixture(() => ({}))
   for (const address of mesh.addresses) mesh.world.pause(address)
@@ -142,7 +153,8 @@ test('forged reports are sanitized or dropped', () => {
   const { near, overviewAt } = scenario()
   const { id } = near.mesh.settings
   const rowOf = () => overviewAt().edgeNodes.find((node) => node.id === id)
-  const honest = rowOf()!
+  const row = rowOf()!
+  const honest = { ...row, missCounts: [] }
   const rowAfter = (report: unknown) => {
     const body = Buffer.from(JSON.stringify(report))
     replaceReportHandler(near, (from, { correlation }) => from.reply(correlation, [], body))
@@ -151,15 +163,16 @@ test('forged reports are sanitized or dropped', () => {
   const name = `a\n\x1b<b>${'c'.repeat(200)}`
   assert.deepEqual(
     rowAfter({ ...honest, id: 'other', name, extra: 1, replyCache: { ...honest.replyCache, extra: 1 } }),
-    { ...honest, name: 'a???b?'.padEnd(64, 'c') },
+    { ...row, name: 'a???b?'.padEnd(64, 'c') },
   )
-  const missReasons = Array.from({ length: 20 }, (_, at) => ({
+  const missCounts = Array.from({ length: 20 }, (_, at) => ({
     prefix: `a\n${at}`,
     reason: 'cold',
     reads: at,
   }))
-  const explained = rowAfter({ ...honest, replyCache: { ...honest.replyCache, missReasons } })!.replyCache!
-  assert.deepEqual([explained.missReasons.length, explained.missReasons[0]!.prefix], [8, 'a?19'])
+  rowAfter({ ...honest, missCounts })
+  const { cacheMisses } = overviewAt()
+  assert.deepEqual([cacheMisses.length, cacheMisses[0]!.prefix], [8, 'a?19'])
   for (const report of [null, [], { ...honest, roundTripMs: '1' }, { ...honest, replyCache: {} }])
     assert.equal(rowAfter(report)!.isResponding, false)
   assert.notEqual(

@@ -11,15 +11,15 @@ import { compareNames } from '../../log/member-messages.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { printable } from '../../stats/key-prefix.ts'
-import { largestMissCounts } from '../../stats/miss-reasons.ts'
+import { largestMissCounts, type MissCount } from '../../stats/miss-reasons.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY, NO_DEADLINE } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import {
   type CacheReport,
-  EDGE_NODES,
+  EDGE_LIST,
   EDGE_REPORT,
-  type EdgeOverview,
+  type EdgeList,
   type EdgeReport,
 } from '../management/cache-reports.ts'
 import { knownFieldsOf, readJson } from '../management/schema.ts'
@@ -29,9 +29,10 @@ export interface EdgeReportsDeps extends Pick<MeshServices, 'handlers' | 'node' 
   readonly edge: EdgeNode | undefined
   linksToEdges(): Iterable<Link>
   cacheReport(): CacheReport
+  missCounts(): MissCount[]
 }
 
-type Listener = (edgeNodes: readonly EdgeOverview[]) => void
+type Listener = (list: EdgeList) => void
 
 interface LinkState {
   report: EdgeReport | undefined
@@ -43,8 +44,6 @@ interface LinkState {
 const REPORT_TIMEOUT_MS = 500
 const LIST_TIMEOUT_MS = 2 * REPORT_TIMEOUT_MS
 const NAME_LENGTH_MAX = 64
-/** The reasons for misses would multiply the size of a long list. */
-const EXPLAINED_NODES_MAX = 32
 
 export class EdgeReports {
   readonly #deps: EdgeReportsDeps
@@ -64,7 +63,7 @@ export class EdgeReports {
       )
     else
       deps.handlers.bind('edge-list', (from, { correlation }) =>
-        this.collect((edgeNodes) => from.reply(correlation, [], jsonBytesOf(edgeNodes))),
+        this.collect((list) => from.reply(correlation, [], jsonBytesOf(list))),
       )
   }
 
@@ -76,10 +75,10 @@ export class EdgeReports {
     const listeners = this.#listeners
     listeners.push(done)
     if (listeners.length > 1) return
-    const finish = (edgeNodes?: readonly EdgeOverview[]): void => {
+    const finish = (list?: EdgeList): void => {
       if (listeners !== this.#listeners) return
       this.#listeners = []
-      const result = edgeNodes ?? this.#knownNodes()
+      const result = list ?? this.#knownNodes()
       for (const listener of listeners) listener(result)
     }
     if (edge === undefined) this.#requestReports(finish)
@@ -113,7 +112,7 @@ export class EdgeReports {
     })
   }
 
-  #requestList({ relayId }: EdgeNode, finish: (edgeNodes?: readonly EdgeOverview[]) => void): void {
+  #requestList({ relayId }: EdgeNode, finish: (list?: EdgeList) => void): void {
     const { pool, settings } = this.#deps
     const link = relayId === undefined ? undefined : pool.upLink(relayId)
     if (link === undefined || settings.edgeUser !== undefined || this.#isListInFlight) return finish()
@@ -121,29 +120,29 @@ export class EdgeReports {
     this.#clock.after(LIST_TIMEOUT_MS, () => finish())
     link.request(verbs.edgeList, [], EMPTY_BODY, NO_DEADLINE, (outcome) => {
       this.#isListInFlight = false
-      finish(outcome.kind === 'reply' ? readJson(EDGE_NODES, outcome.body.toString()) : undefined)
+      finish(outcome.kind === 'reply' ? readJson(EDGE_LIST, outcome.body.toString()) : undefined)
     })
   }
 
-  #knownNodes(): EdgeOverview[] {
+  #knownNodes(): EdgeList {
     const { linksToEdges, settings } = this.#deps
-    if (settings.isEdge) return [{ ...this.#ownReport(), id: settings.id, isResponding: true }]
-    const edgeNodes = Array.from(linksToEdges(), (link) => {
-      const { id } = link.peer
-      const { isLate, report } = this.#stateOf(link)
-      const unknown = { name: id.slice(0, 8), roundTripMs: null, replyCache: null }
-      return { ...(report ?? unknown), id, isResponding: report !== undefined && !isLate }
-    })
-    return edgeNodes
-      .sort((a, b) => compareNames(a.name, b.name))
-      .map(({ replyCache, ...node }, at) => {
-        const isExplained = replyCache === null || at < EXPLAINED_NODES_MAX
-        return { ...node, replyCache: isExplained ? replyCache : { ...replyCache, missReasons: [] } }
-      })
+    const known = settings.isEdge
+      ? [{ ...this.#ownReport(), id: settings.id, isResponding: true }]
+      : Array.from(linksToEdges(), (link) => {
+          const { id } = link.peer
+          const { isLate, report } = this.#stateOf(link)
+          const unknown = { name: id.slice(0, 8), roundTripMs: null, replyCache: null, missCounts: [] }
+          return { ...(report ?? unknown), id, isResponding: report !== undefined && !isLate }
+        })
+    return {
+      edgeNodes: known.map(({ missCounts, ...node }) => node).sort((a, b) => compareNames(a.name, b.name)),
+      missCounts: largestMissCounts(known.flatMap(({ missCounts }) => missCounts)),
+    }
   }
 
   #ownReport(): EdgeReport {
-    return { name: this.#deps.settings.name.slice(0, NAME_LENGTH_MAX), ...this.#deps.cacheReport() }
+    const { cacheReport, missCounts, settings } = this.#deps
+    return { name: settings.name.slice(0, NAME_LENGTH_MAX), ...cacheReport(), missCounts: missCounts() }
   }
 
   #stateOf(link: Link): LinkState {
@@ -162,8 +161,6 @@ function parseReport(body: Buffer): EdgeReport | undefined {
   const report = readJson(EDGE_REPORT, body.toString())
   if (report === undefined) return undefined
   const name = report.name.slice(0, NAME_LENGTH_MAX).replace(/[^\w.:[\]-]/g, '?')
-  const { replyCache, ...known } = knownFieldsOf(EDGE_REPORT, report)
-  if (replyCache === null) return { ...known, name, replyCache }
-  const counts = replyCache.missReasons.map((count) => ({ ...count, prefix: printable(count.prefix) }))
-  return { ...known, name, replyCache: { ...replyCache, missReasons: largestMissCounts(counts) } }
+  const counts = report.missCounts.map((count) => ({ ...count, prefix: printable(count.prefix) }))
+  return { ...knownFieldsOf(EDGE_REPORT, report), name, missCounts: largestMissCounts(counts) }
 }

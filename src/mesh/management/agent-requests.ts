@@ -4,6 +4,7 @@
  */
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { MISS_COUNTS } from './cache-reports.ts'
 import { MEMORY_REPORT } from './memory-diagnosis.ts'
 import { HISTORY, HOT_KEYS, KEY_COPY, KEY_SIZES, NODE_CONDITION, NODE_STATS } from './reports.ts'
 import { between, count, flag, listOf, number, object, oneOf, orNull, text, type ValueOf } from './schema.ts'
@@ -26,6 +27,7 @@ export const AGENT_REQUESTS = {
       state: oneOf(['ready', 'not ready', 'busy', 'draining', 'left']),
       stats: NODE_STATS,
       condition: NODE_CONDITION,
+      missCounts: MISS_COUNTS,
     }),
   },
   copy: { kind: 'data', input: object({ key: text('latin1'), database: DATABASE }), output: KEY_COPY },

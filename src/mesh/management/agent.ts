@@ -63,7 +63,8 @@ export class Agent implements AgentMethods {
   }
 
   report(): OutputOf<'report'> {
-    return { state: this.#state, stats: this.#stats(), condition: this.#condition() }
+    const missCounts = this.#mesh?.missCounts() ?? []
+    return { state: this.#state, stats: this.#stats(), condition: this.#condition(), missCounts }
   }
 
   top(): OutputOf<'top'> {

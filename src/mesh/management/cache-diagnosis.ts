@@ -3,7 +3,6 @@
  * because edge nodes can be numerous and their reports are not trusted.
  */
 import { pluralize } from '../../log/operator-log.ts'
-import { largestMissCounts, MISS_REASONS, type MissCount } from '../../stats/miss-reasons.ts'
 import type { EdgeOverview, ReplyCacheReport } from './cache-reports.ts'
 import { namesOf } from './health.ts'
 import type { NodeOverview, Overview } from './reports.ts'
@@ -77,7 +76,7 @@ function causeOf({ isResponding, replyCache, roundTripMs }: EdgeOverview): Cause
 }
 
 /** Frozen edge nodes and disabled caches may be intentional, so they are mentioned without a warning. */
-export function cacheSummary(overview: Nodes): string {
+export function cacheSummary(overview: Overview): string {
   const nodes = cacheNodesOf(overview)
   if (nodes.length === 0) return ''
   const edges = nodes.filter(({ role }) => role === 'edge')
@@ -92,11 +91,7 @@ export function cacheSummary(overview: Nodes): string {
   if (silent.length > 0) sentences.push(`No report from ${namesOf(silent)}.`)
   if (distant.length > 0)
     sentences.push(`With max-staleness, ${namesOf(distant)} could avoid the round trip for repeated reads.`)
-  const counts = largestMissCounts(nodes.flatMap(({ replyCache }) => replyCache?.missReasons ?? []))
-  return [...sentences, ...counts.slice(0, MISS_COUNTS_NAMED).map(missText)].join(' ')
-}
-
-function missText({ prefix, reads, reason }: MissCount): string {
-  const keys = prefix === '' ? 'keys without a prefix' : prefix === '*' ? 'other keys' : `${prefix}*`
-  return `${pluralize(reads, 'recent read')} of ${keys} missed because ${MISS_REASONS[reason]}.`
+  for (const { explanation, keys, reads } of overview.cacheMisses.slice(0, MISS_COUNTS_NAMED))
+    sentences.push(`${pluralize(reads, 'recent read')} of ${keys} missed because ${explanation}.`)
+  return sentences.join(' ')
 }

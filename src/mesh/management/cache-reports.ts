@@ -19,14 +19,6 @@ const REPLY_CACHE = object({
     reads: count('Hits and misses since reply-cache-size last changed.'),
     evictions: count(),
   }),
-  missReasons: listOf(
-    object({
-      prefix: text('The start of the key names. *: any other prefix, beyond the limit.'),
-      reason: oneOf(Object.keys(MISS_REASONS) as MissReason[]),
-      reads: count(),
-    }),
-    'Why reads were forwarded in the last one to two minutes, the largest counts first.',
-  ),
   entries: count(),
   usedBytes: count(),
   maxBytes: count('reply-cache-size'),
@@ -37,7 +29,24 @@ export const CACHE_FIELDS = {
   replyCache: orNull(REPLY_CACHE, 'null: max-staleness is 0.'),
 }
 
-export const EDGE_REPORT = object({ name: text(), ...CACHE_FIELDS })
+const MISS_FIELDS = {
+  prefix: text('The start of the key names. *: any other prefix, beyond the limit.'),
+  reason: oneOf(Object.keys(MISS_REASONS) as MissReason[]),
+  reads: count(),
+}
+
+export const MISS_COUNTS = listOf(object(MISS_FIELDS))
+
+export const CACHE_MISSES = listOf(
+  object({
+    ...MISS_FIELDS,
+    keys: text('The prefix, for display.'),
+    explanation: text('What the reason means, and what helps.'),
+  }),
+  'Why nodes with a reply cache forwarded reads in the last one to two minutes, the largest counts first.',
+)
+
+export const EDGE_REPORT = object({ name: text(), ...CACHE_FIELDS, missCounts: MISS_COUNTS })
 
 export const EDGE_NODES = listOf(
   object({
@@ -49,7 +58,13 @@ export const EDGE_NODES = listOf(
   'By name. The values are reported by the edge nodes, and are not verified.',
 )
 
+/** The counts are merged, because those of each node would multiply the size of a long list. */
+export const EDGE_LIST = object({ edgeNodes: EDGE_NODES, missCounts: MISS_COUNTS })
+
 export type ReplyCacheReport = ValueOf<typeof REPLY_CACHE>
 export type EdgeReport = ValueOf<typeof EDGE_REPORT>
-export type CacheReport = Omit<EdgeReport, 'name'>
+export type CacheReport = Pick<EdgeReport, keyof typeof CACHE_FIELDS>
+export type EdgeList = ValueOf<typeof EDGE_LIST>
 export type EdgeOverview = ValueOf<typeof EDGE_NODES>[number]
+
+export const NO_EDGE_NODES: EdgeList = { edgeNodes: [], missCounts: [] }

@@ -16,7 +16,7 @@ import {
   type OutputOf,
   type RequestName,
 } from './agent-requests.ts'
-import type { EdgeOverview } from './cache-reports.ts'
+import { type EdgeList, NO_EDGE_NODES } from './cache-reports.ts'
 import { readJson, type Schema } from './schema.ts'
 
 /**
@@ -111,8 +111,8 @@ export class Management {
     }
   }
 
-  collectEdgeNodes(done: (edgeNodes: readonly EdgeOverview[]) => void): void {
-    if (this.#edgeReports === undefined) done([])
+  collectEdgeNodes(done: (list: EdgeList) => void): void {
+    if (this.#edgeReports === undefined) done(NO_EDGE_NODES)
     else this.#edgeReports.collect(done)
   }
 

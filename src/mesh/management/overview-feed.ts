@@ -2,6 +2,8 @@
  * Collects all nodes' reports for overview requests and event streams. Concurrent callers share one collection, so the
  * load on the mesh does not grow with their number. Nothing runs while there are none.
  */
+
+import type { EdgeList } from './cache-reports.ts'
 import type { Management, Replies } from './management.ts'
 import { overviewOf } from './overview.ts'
 import type { Overview } from './reports.ts'
@@ -60,18 +62,18 @@ export class OverviewFeed {
       : [...node.mesh.nodes().map(({ id }) => id), ...node.mesh.localView().peerIds]
     const targets = [...new Set([node.mesh.selfId, ...others])].map((id) => ({ id }))
     let reports: Replies<'report'> | undefined
-    let edgeNodes: Overview['edgeNodes'] | undefined
+    let edgeList: EdgeList | undefined
     const finishIfComplete = (): void => {
-      if (reports === undefined || edgeNodes === undefined) return
+      if (reports === undefined || edgeList === undefined) return
       clock.after(COOLDOWN_MS, () => {
         this.#isBusy = false
         this.#gather()
       })
-      const overview = overviewOf(node, reports, edgeNodes)
+      const overview = overviewOf(node, reports, edgeList)
       for (const done of waiting) done(overview, reports)
     }
     this.#management.collectEdgeNodes((collected) => {
-      edgeNodes = collected
+      edgeList = collected
       finishIfComplete()
     })
     this.#management.requestAll(targets, 'report', {}, (collected) => {

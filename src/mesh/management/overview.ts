@@ -13,7 +13,9 @@ import { placementText } from '../../log/placement-messages.ts'
 import { majorityOf } from '../../placement/majority.ts'
 import type { LocalMeshView, MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
+import { explainMisses, largestMissCounts } from '../../stats/miss-reasons.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { type EdgeList, NO_EDGE_NODES } from './cache-reports.ts'
 import { faultToleranceOf } from './fault-tolerance.ts'
 import { meshHealthOf } from './health.ts'
 import { outputOf, type Replies, type Reply } from './management.ts'
@@ -81,7 +83,7 @@ function memberOf({
 export function overviewOf(
   { config, mesh, ports, users }: NodeState,
   reports: Replies<'report'>,
-  edgeNodes: Overview['edgeNodes'] = [],
+  edgeList = NO_EDGE_NODES,
 ): Overview {
   const placement = mesh.placement()
   const localView = mesh.localView()
@@ -127,12 +129,24 @@ export function overviewOf(
     keys: nodes.reduce((sum, { stats }) => sum + (stats?.keysServed ?? 0), 0),
     opsPerSecond: nodes.reduce((sum, { stats }) => sum + (stats?.opsPerSecond ?? 0), 0),
     nodes: [...nodes, ...localView.lost.map(lostNode)],
-    edgeNodes,
+    edgeNodes: edgeList.edgeNodes,
+    cacheMisses: cacheMissesOf(nodes, reports, edgeList),
     events: mesh
       .events(Number.POSITIVE_INFINITY)
       .flatMap(({ atMs, isVerbose, text }) => (isVerbose ? [] : { atMs, text }))
       .slice(0, EVENTS_SHOWN),
   }
+}
+
+function cacheMissesOf(
+  members: readonly Member[],
+  reports: Replies<'report'>,
+  edgeList: EdgeList,
+): Overview['cacheMisses'] {
+  // An edge node is a member in its own overview, but the list of edge nodes has its counts too.
+  const dataNodes = members.filter(({ virtualNodes }) => virtualNodes > 0)
+  const counts = dataNodes.flatMap(({ id }) => outputOf(reports.get(id))?.missCounts ?? [])
+  return largestMissCounts([...counts, ...edgeList.missCounts]).map(explainMisses)
 }
 
 function roleOf(

@@ -6,7 +6,7 @@ import { PLACEMENT_MODES } from '../../config/placement-mode.ts'
 import { PLACEMENT_PHASES } from '../../log/placement-messages.ts'
 import { DISK_CONDITIONS } from '../../session/disk.ts'
 import { DOMAIN_KINDS, PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
-import { CACHE_FIELDS, EDGE_NODES } from './cache-reports.ts'
+import { CACHE_FIELDS, CACHE_MISSES, EDGE_NODES } from './cache-reports.ts'
 import {
   count,
   flag,
@@ -203,6 +203,7 @@ export const OVERVIEW = object({
   opsPerSecond: count(),
   nodes: listOf(NODE_OVERVIEW, 'By name.'),
   edgeNodes: EDGE_NODES,
+  cacheMisses: CACHE_MISSES,
   events: listOf(object({ atMs: number(), text: text() }), 'As seen by the queried node, newest first.'),
 })
 

@@ -6,6 +6,7 @@ import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { Stat } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { printable } from '../../stats/key-prefix.ts'
+import type { MissCount } from '../../stats/miss-reasons.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { CacheReport, ReplyCacheReport } from '../management/cache-reports.ts'
 import type { MeshRouting } from '../routing.ts'
@@ -20,6 +21,11 @@ interface CacheStatusDeps {
 export function cacheReportOf(mesh: CacheStatusDeps): CacheReport {
   const replyCache = mesh.routing.replyCache.isOn ? replyCacheOf(mesh) : null
   return { roundTripMs: roundTripMsOf(mesh), replyCache }
+}
+
+export function missCountsOf({ routing: { replyCache } }: CacheStatusDeps): MissCount[] {
+  if (!replyCache.isOn) return []
+  return replyCache.missReasons.largest().map((count) => ({ ...count, prefix: printable(count.prefix) }))
 }
 
 export function replyCacheStats(mesh: CacheStatusDeps): Stat[] {
@@ -61,9 +67,6 @@ function replyCacheOf(mesh: CacheStatusDeps): ReplyCacheReport {
     invalidations,
     evictions,
     sinceResize,
-    missReasons: replyCache.missReasons
-      .largest()
-      .map((count) => ({ ...count, prefix: printable(count.prefix) })),
     entries,
     usedBytes: bytes,
     maxBytes: table.limits.bytesMax,

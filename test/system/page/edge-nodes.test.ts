@@ -1,4 +1,4 @@
-// Tests the web UI's table of edge nodes and reply caches in Chromium. UPDATE_DOCS=1 regenerates the screenshot.
+// Tests the web UI's tables of edge nodes, reply caches and their misses in Chromium. UPDATE_DOCS=1 regenerates the screenshot.
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { startMesh } from '../../../src/index.ts'
@@ -22,6 +22,7 @@ test('the overview lists edge nodes while they are connected', { timeout: 120_00
   const page = await openPage(browser, home.httpUrl, { viewport: DESKTOP })
   await shows(page, '#caches tr', /storefront.*fresh\s+[\d.,]+\s+\d\d %of 10,000 reads.*KB.*limit 60,000 ms/s)
   await shows(page, '#caches tr', /worker.*off/s)
+  await shows(page, '#misses tr', /product:\*\s+coldthe reply was not cached yet\s+500\s*$/)
   await assertAccessible(page)
   const card = page.locator('#caches-card')
   if (process.env.UPDATE_DOCS)
@@ -31,4 +32,5 @@ test('the overview lists edge nodes while they are connected', { timeout: 120_00
 
   await Promise.all([caching.close(), plain.close()])
   await card.waitFor({ state: 'hidden' })
+  await page.locator('#misses-card').waitFor({ state: 'hidden' })
 })

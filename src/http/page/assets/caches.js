@@ -5,10 +5,9 @@ import { byId, fill, setText, showList } from './dom.js'
 import { bytes, counted, NONE, number, percent, rounded } from './format.js'
 
 const ROWS_SHOWN = 100
-const MISSES_SHOWN = 8
 const TONES = { fresh: 'good', expired: 'bad', bypassed: 'warn', 'no report': 'warn' }
 
-export function showCaches({ edgeNodes, nodes }) {
+export function showCaches({ cacheMisses, edgeNodes, nodes }) {
   const members = nodes
     .filter(({ stats, virtualNodes }) => virtualNodes > 0 && stats?.replyCache)
     .map(({ stats, id, name }) => ({ ...stats, id, name, kind: 'data node', isResponding: true }))
@@ -17,33 +16,15 @@ export function showCaches({ edgeNodes, nodes }) {
   showList(byId('caches'), 'cache', rows.slice(0, ROWS_SHOWN), showCache)
   const omittedCount = rows.length - ROWS_SHOWN
   setText(byId('caches-omitted'), omittedCount > 0 ? `And ${counted(omittedCount, 'more node')}.` : '')
-  showMisses(rows.flatMap(({ replyCache }) => replyCache?.missReasons ?? []))
-}
-
-/** The same texts as in src/stats/miss-reasons.ts. */
-const EXPLANATIONS = {
-  cold: 'the reply was not cached yet',
-  invalidated: 'the key or field had changed',
-  expired: 'the key or field had expired',
-  evicted: 'the cache is full (raise reply-cache-size)',
-  unconfirmed: 'the primary had not confirmed the cache in time (raise max-staleness)',
-  queued: 'other requests of the connection were still open (use a connection pool)',
-  uncacheable: 'the command or its reply cannot be cached, as with scripts',
-  bypassed: 'the connection reads above level ONE or watches keys',
+  showMisses(cacheMisses)
 }
 
 function showMisses(counts) {
-  const sums = new Map()
-  for (const { prefix, reads, reason } of counts) {
-    const id = `${reason} ${prefix}`
-    sums.set(id, { id, prefix, reason, reads: reads + (sums.get(id)?.reads ?? 0) })
-  }
-  const largest = [...sums.values()].sort((a, b) => b.reads - a.reads).slice(0, MISSES_SHOWN)
-  byId('misses-card').hidden = largest.length === 0
-  showList(byId('misses'), 'miss', largest, (row, { prefix, reads, reason }) => {
-    const keys = prefix === '' ? 'without a prefix' : prefix === '*' ? 'other keys' : `${prefix}*`
-    fill(row, { keys, reason, explanation: EXPLANATIONS[reason], reads: number(reads) })
+  byId('misses-card').hidden = counts.length === 0
+  const rows = counts.map(({ explanation, keys, reads, reason }) => {
+    return { id: `${reason} ${keys}`, keys, reason, explanation, reads: number(reads) }
   })
+  showList(byId('misses'), 'miss', rows)
 }
 
 function showCache(row, { isResponding, kind, name, replyCache, roundTripMs }) {
