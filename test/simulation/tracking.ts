@@ -2,6 +2,8 @@
  * Data simulator runs with client-side caching, using our SDK's near cache and the node-redis cache. Only their sockets
  * and promises are replaced. Once the mesh is idle, no cache may hold a value that differs from the primary's. There
  * are many keys and the writers stop when the faults end, so that no later write masks a missed invalidation.
+ *
+ * In half of the runs, the clients also read through a script. It declares a second key, which it does not read and so must not track.
  */
 import { BasicClientSideCache } from 'redis'
 import { NearCache } from '../../src/client/near-cache.ts'
@@ -26,6 +28,11 @@ const KEYS = Array.from({ length: 24 }, (_, i) => `k${i}`)
 const INVALIDATION_TIMEOUT_MS = 10_000
 const TICK_INTERVAL_MS = 40
 const PENDING_MAX = 8
+const READ_SECOND_KEY = "return redis.call('GET', KEYS[2])"
+const UNREAD_SUFFIX = ':unread'
+
+/** It has the same slot as `key`, so that a script may declare both in sharded mode. */
+const unreadKeyOf = (key: string): string => `{${key}}${UNREAD_SUFFIX}`
 
 interface Cache {
   /** The options for CLIENT TRACKING ON, and the commands to send before each read. */
@@ -80,7 +87,8 @@ export function runTracking(options: RunOptions): RunReport {
   const kinds = KINDS.filter(() => rng.chance(0.5))
   const defaults = { chaosMs: CHAOS_MS, edgeCount: Number(rng.chance(0.25)) }
   const faults = { pace: BRIEF, kinds: kinds.length === 0 ? KINDS : kinds }
-  return runData({ ...defaults, ...faults, ...options }, new CachedKeys(rng.chance(0.2), rng.chance(0.5)))
+  const workload = new CachedKeys(rng.chance(0.2), rng.chance(0.5), rng.chance(0.5))
+  return runData({ ...defaults, ...faults, ...options }, workload)
 }
 
 class CachedKeys implements Workload {
@@ -91,12 +99,14 @@ class CachedKeys implements Workload {
   }))
   readonly firstRequests = []
   readonly lastRequests = []
+  readonly #hasScripts: boolean
   #cachingClients: CachingClient[] = []
   #mesh!: DataMesh
   #isWriting = true
   #values = 0
 
-  constructor(isTableSmall: boolean, hasReplyCaches: boolean) {
+  constructor(isTableSmall: boolean, hasReplyCaches: boolean, hasScripts: boolean) {
+    this.#hasScripts = hasScripts
     this.directives = {
       'replica-leases': 'yes',
       ...(hasReplyCaches && { 'max-staleness': '60000' }),
@@ -116,7 +126,8 @@ class CachedKeys implements Workload {
     const addresses = (): string[] => [...mesh.addresses, ...edgeAddresses]
     const nextValue = (): string | undefined => (this.#isWriting ? `v${++this.#values}` : undefined)
     this.#cachingClients = caches.map(
-      (cache, number) => new CachingClient(mesh, `cache${number}`, cache, addresses, nextValue),
+      (cache, number) =>
+        new CachingClient(mesh, `cache${number}`, cache, addresses, nextValue, this.#hasScripts),
     )
   }
 
@@ -129,7 +140,11 @@ class CachedKeys implements Workload {
     const cachedCount = this.#cachingClients.flatMap(({ cache }) =>
       KEYS.filter((key) => cache.get(key) !== undefined),
     ).length
-    return { violations: cachedCount === 0 ? ['nothing is cached'] : this.#findStale(), undecided: [] }
+    const violations = cachedCount === 0 ? ['nothing is cached'] : this.#findStale()
+    for (const { name, wronglyTrackedKey } of this.#cachingClients)
+      if (wronglyTrackedKey !== undefined)
+        violations.push(`${name} tracked ${wronglyTrackedKey}, which it never read`)
+    return { violations, undecided: [] }
   }
 
   #findStale(): string[] {
@@ -156,6 +171,7 @@ class CachedKeys implements Workload {
   #next(random: () => number): Request {
     const [key, kind] = [KEYS[Math.floor(random() * KEYS.length)]!, random()]
     if (!this.#isWriting) return ['GET', key]
+    if (this.#hasScripts && kind > 0.9) return ['SET', unreadKeyOf(key), `v${++this.#values}`]
     const write = ['SET', key, `v${++this.#values}`]
     return kind < 0.1
       ? ['DEL', key]
@@ -169,6 +185,8 @@ class CachedKeys implements Workload {
 class CachingClient {
   readonly name: string
   readonly cache: Cache
+  wronglyTrackedKey: string | undefined
+  readonly #hasScripts: boolean
   readonly #mesh: DataMesh
   readonly #addresses: () => readonly string[]
   readonly #nextValue: () => string | undefined
@@ -182,12 +200,14 @@ class CachingClient {
     cache: Cache,
     addresses: () => readonly string[],
     nextValue: () => string | undefined,
+    hasScripts: boolean,
   ) {
     this.name = name
     this.cache = cache
     this.#mesh = mesh
     this.#addresses = addresses
     this.#nextValue = nextValue
+    this.#hasScripts = hasScripts
     this.#tick()
   }
 
@@ -211,8 +231,9 @@ class CachingClient {
     if (this.cache.get(key) !== undefined) return void (rng.chance(0.1) && this.#send(['PING']))
     const fill = this.cache.expect(key)
     for (const args of this.cache.beforeRead) this.#send(args)
+    const usesScript = this.#hasScripts && rng.chance(0.5)
     this.#send(
-      ['GET', key],
+      usesScript ? ['EVAL_RO', READ_SECOND_KEY, '2', unreadKeyOf(key), key] : ['GET', key],
       ({ type, value }) => type !== 'error' && fill(type === 'bulk' ? String(value) : null),
     )
   }
@@ -250,7 +271,12 @@ class CachingClient {
     if (reply.type !== 'push') return this.#replyCallbacks.shift()!(reply)
     const names = (reply.value[1] as Reply).value
     if (typeof names === 'string') this.cache.invalidate(null)
-    else for (const { value } of names) this.cache.invalidate(String(value))
+    else for (const { value } of names) this.#onInvalidation(String(value))
+  }
+
+  #onInvalidation(key: string): void {
+    if (key.endsWith(UNREAD_SUFFIX) && !this.cache.options.includes('BCAST')) this.wronglyTrackedKey = key
+    this.cache.invalidate(key)
   }
 
   #send(args: Request, onReply: (reply: Reply) => unknown = () => {}): void {
