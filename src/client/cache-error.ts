@@ -5,6 +5,7 @@
 import type { Outcome } from './api.ts'
 
 export const CLOSED = 'CLOSED the client was closed'
+export const NO_REPLY = 'TIMEOUT no reply within the call timeout'
 /** The server's errors after which another attempt may succeed. */
 export const TRANSIENT = /^(?:TRYAGAIN|LOADING|CLUSTERDOWN|NOREPLICAS|MOVED|BUSY|TIMEOUT) /
 const UNAVAILABLE = /^(?:UNREACHABLE|OVERLOADED|OOM|MISCONF) /

@@ -2,9 +2,10 @@
  * The client's value codecs. None adds its own framing or marker, so applications in other languages can share the same
  * keys.
  */
-import type { Codec, CustomCodec } from './api.ts'
+import type { Codec, CustomCodec, ValueOptions } from './api.ts'
 import { bytesOf, copyOf, utf8Of } from './bytes.ts'
 import { CacheError } from './cache-error.ts'
+import { checkOptions } from './options.ts'
 
 export interface ValueCodec {
   readonly name: string
@@ -32,8 +33,7 @@ function jsonOrText(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(text)
   } catch {
-    // Invalid UTF-8 is decoded as U+FFFD, which valid text may also contain.
-    if (!text.includes('\uFFFD') || isUtf8(bytes)) return text
+    if (isUtf8(bytes)) return text
     throw new Error('it is binary')
   }
 }
@@ -54,6 +54,16 @@ export function codecOf(codec: Codec, builtIns: readonly ValueCodec[]): ValueCod
   throw new CacheError(
     `INVALID codec must be ${builtIns.map(({ name }) => name).join(', ')} or an object, not ${codec}`,
   )
+}
+
+/** Validates the options of a call, and returns the codec that they name, or else the client's. */
+export function codecOfCall(
+  options: ValueOptions | undefined,
+  clientCodec: ValueCodec,
+  builtIns: readonly ValueCodec[],
+): ValueCodec {
+  checkOptions(options)
+  return options?.codec === undefined ? clientCodec : codecOf(options.codec, builtIns)
 }
 
 /** Copies bytes in both directions, because the codec may reuse its output buffer and keep or modify its input. */

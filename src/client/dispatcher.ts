@@ -6,7 +6,7 @@
  * (no effect) or `open` (unknown).
  */
 import type { RequestOptions } from './api.ts'
-import { CacheError, CLOSED, overloaded } from './cache-error.ts'
+import { CacheError, CLOSED, NO_REPLY, overloaded } from './cache-error.ts'
 import type { CommandTraits } from './command-specs.ts'
 import { type Connection, type RequestListener, TICK_MS } from './connection.ts'
 import { positive } from './options.ts'
@@ -25,7 +25,6 @@ import { type NodePool, Ring } from './ring.ts'
 import { levelsOf, type Settings } from './settings.ts'
 import { VIEW_REQUESTS, type View, viewOf } from './view.ts'
 
-const TIMEOUT_MESSAGE = 'TIMEOUT no reply within the call timeout'
 const BACKOFF_MS_MAX = 500
 const REFRESH_AFTER_FAILURE_MS = 100
 const REFRESH_WHILE_FORWARDED_MS = 1000
@@ -229,13 +228,13 @@ export class Dispatcher implements RequestListener {
   readonly #tick = (nowMs: number): void => {
     this.#tickedMs += TICK_MS
     for (const request of this.#pending) {
-      if (nowMs >= request.dueMs) this.#reject(request, TIMEOUT_MESSAGE)
+      if (nowMs >= request.dueMs) this.#reject(request, NO_REPLY)
       else if (nowMs < request.retryMs) continue
       else if (this.#replicaReads?.has(request)) this.#rerouteToPrimary(request)
       else this.#send(request)
     }
     for (const request of this.#discoveryRequests)
-      if (this.#tickedMs >= request.dueMs) this.#reject(request, TIMEOUT_MESSAGE)
+      if (this.#tickedMs >= request.dueMs) this.#reject(request, NO_REPLY)
     let isIdle = this.#pending.size + this.#discoveryRequests.size === 0
     for (const connection of this.#connections) {
       connection.tick()

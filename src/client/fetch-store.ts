@@ -3,7 +3,7 @@
  * instance can serve all requests of a Cloudflare Worker.
  */
 import { bytesOf } from './bytes.ts'
-import { CacheError, TRANSIENT } from './cache-error.ts'
+import { CacheError, NO_REPLY, TRANSIENT } from './cache-error.ts'
 import { delay } from './options.ts'
 import {
   type ReadRequest,
@@ -12,6 +12,7 @@ import {
   type Store,
   type StoreArgument,
   type StoreOptions,
+  TTL_NO_KEY,
 } from './wrap/store.ts'
 
 export interface FetchSettings {
@@ -49,7 +50,7 @@ export class FetchStore implements Store {
     const replies = commands.length === 0 ? [] : await this.#send(commands, options, false)
     return {
       entry: replies[entryAt] ?? null,
-      ttlMs: replies[ttlAt] ?? -2,
+      ttlMs: replies[ttlAt] ?? TTL_NO_KEY,
       tags: replies[tagsAt] ?? [],
     } as ReadResult
   }
@@ -104,7 +105,7 @@ export class FetchStore implements Store {
       if (isWrite) this.#syncToken = (!hasOverlapped && response.headers.get(SYNC_TOKEN)) || randomId()
       return repliesOf(response.status, text)
     } catch (error) {
-      if (signal.aborted) return 'TIMEOUT no reply within the call timeout'
+      if (signal.aborted) return NO_REPLY
       const { cause, message } = error as Error
       return `UNREACHABLE ${url}: ${(cause as Error | undefined)?.message ?? message}`
     }

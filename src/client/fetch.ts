@@ -4,7 +4,7 @@
  */
 import type { Cache, FetchClientOptions, WrapOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
-import { codecOf, PORTABLE_CODECS } from './codecs.ts'
+import { codecOf, codecOfCall, PORTABLE_CODECS } from './codecs.ts'
 import { FetchStore } from './fetch-store.ts'
 import { CACHE_OPTIONS, cacheSettingsOf, checkOptions } from './options.ts'
 import { ComputedValues } from './wrap/computed-values.ts'
@@ -40,14 +40,12 @@ export function createFetchClient(options: FetchClientOptions): Cache {
     store,
     timers: timersOf<ReturnType<typeof setTimeout>>(globalThis),
     maxPending: Number.POSITIVE_INFINITY,
-    sharesFlights: false,
+    mayAbandonPromises: true,
   })
   const client = {
     [STORE]: store,
     async wrap<T>(key: string, compute: () => T | Promise<T>, wrapOptions: WrapOptions = {}): Promise<T> {
-      checkOptions(wrapOptions)
-      const codec =
-        wrapOptions.codec === undefined ? defaultCodec : codecOf(wrapOptions.codec, PORTABLE_CODECS)
+      const codec = codecOfCall(wrapOptions, defaultCodec, PORTABLE_CODECS)
       return (await computed.wrap(key, compute, codec, wrapOptions)) as T
     },
     invalidate: computed.invalidate.bind(computed),

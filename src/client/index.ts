@@ -18,7 +18,7 @@ import type {
   WrapOptions,
 } from './api.ts'
 import { CacheError } from './cache-error.ts'
-import { codecOf, decode, encode, type ValueCodec } from './codecs.ts'
+import { codecOfCall, decode, encode, type ValueCodec } from './codecs.ts'
 import { CommandSpecs } from './command-specs.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { allWrites, canFanOut, fanOut } from './fan-out.ts'
@@ -75,7 +75,7 @@ class MeshClient implements CacheClient {
     })
     this.#settings = settings
     this.#dispatcher = dispatcher
-    this.#computed = new ComputedValues({ ...settings, store, timers, sharesFlights: true })
+    this.#computed = new ComputedValues({ ...settings, store, timers, mayAbandonPromises: false })
   }
 
   async get<T>(key: string, options?: ValueOptions): Promise<T | null> {
@@ -202,8 +202,7 @@ class MeshClient implements CacheClient {
 
   /** Also validates the options. */
   #codecOf(options: ValueOptions | undefined): ValueCodec {
-    checkOptions(options)
-    return options?.codec === undefined ? this.#settings.codec : codecOf(options.codec, NODE_CODECS)
+    return codecOfCall(options, this.#settings.codec, NODE_CODECS)
   }
 }
 

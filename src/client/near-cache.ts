@@ -13,6 +13,7 @@
 import { elapsedMs, type Instant } from '../scheduling/instant.ts'
 import { QueueMap } from '../scheduling/queue-map.ts'
 import type { CommandArgs } from './request.ts'
+import { TTL_NO_EXPIRY } from './wrap/store.ts'
 
 export interface NearCacheLimits {
   readonly maxKeys: number
@@ -82,7 +83,7 @@ export class NearCache {
   expect(key: string, now: Instant): NearEntry {
     const known = this.#entries.get(key)
     if (known !== undefined && !this.#hasExpired(known, now)) return known
-    const entry = { value: undefined, since: now, ttlMs: -1 }
+    const entry = { value: undefined, since: now, ttlMs: TTL_NO_EXPIRY }
     this.#remove(key)
     this.#entries.set(key, entry)
     this.#grow(key.length)

@@ -38,7 +38,7 @@ export function delay(name: string, ms: number): number {
   return Math.min(positive(name, ms), DELAY_MS_MAX)
 }
 
-export function checkType(name: string, value: unknown, type: 'boolean' | 'function' | 'string'): void {
+export function checkType(name: string, value: unknown, type: 'boolean' | 'function'): void {
   if (value !== undefined && typeof value !== type) throw new CacheError(`INVALID ${name} must be a ${type}`)
 }
 

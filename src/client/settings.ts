@@ -66,7 +66,7 @@ export function settingsOf(options: ClientOptions) {
     levels: levelsOf(options.consistency),
     /** Undefined if it depends on the kind of seed. */
     direct: options.direct,
-    usesReplicas: options.useReplicas === true && options.direct !== false,
+    usesReplicas: options.useReplicas === true,
     nearCache: nearCacheOf(options.nearCache ?? false),
     connectTimeoutMs: delay('connectTimeoutMs', options.connectTimeoutMs ?? 3000),
     refreshMs: delay('refreshMs', options.refreshMs ?? 5000),

@@ -4,9 +4,17 @@ import type { Dispatcher } from './dispatcher.ts'
 import type { NearCache, NearHit } from './near-cache.ts'
 import { currentInstant } from './real-time.ts'
 import type { Settings } from './settings.ts'
-import type { ReadRequest, ReadResult, Store, StoreArgument, StoreOptions } from './wrap/store.ts'
+import {
+  type ReadRequest,
+  type ReadResult,
+  type Store,
+  type StoreArgument,
+  type StoreOptions,
+  TTL_NO_EXPIRY,
+  TTL_NO_KEY,
+} from './wrap/store.ts'
 
-const NO_ENTRY: NearHit = { value: null, ttlMs: -2 }
+const NO_ENTRY: NearHit = { value: null, ttlMs: TTL_NO_KEY }
 
 export class TcpStore implements Store {
   readonly namespace: string
@@ -33,7 +41,7 @@ export class TcpStore implements Store {
       this.#dispatcher.submit<T>([[name, ...keys]], { access: 'read', key: keys[0] }, options, true)
     const [entry, ttlMs, tags] = await Promise.all([
       entryKey === undefined ? null : send<Buffer | null>('GET', [entryKey]),
-      entryKey === undefined || !wantsTtl ? NO_ENTRY.ttlMs : send<number>('PTTL', [entryKey]),
+      entryKey === undefined || !wantsTtl ? TTL_NO_KEY : send<number>('PTTL', [entryKey]),
       tagKeys.length === 0 ? [] : send<(Buffer | null)[]>('MGET', tagKeys),
     ])
     return { entry, ttlMs: Number(ttlMs), tags }
@@ -72,7 +80,7 @@ export class TcpStore implements Store {
       options,
       true,
     )
-    const result = { value, ttlMs: typeof ttlMs === 'number' ? ttlMs : -1 }
+    const result = { value, ttlMs: typeof ttlMs === 'number' ? ttlMs : TTL_NO_EXPIRY }
     // Invalidations identify keys by their bytes, so do not cache a key that does not round-trip through UTF-8 (a lone surrogate).
     if (typeof ttlMs === 'number' && Buffer.from(key).toString() === key) cache.fill(key, entry, result)
     return result

@@ -18,8 +18,11 @@ import { checkKey, planOf, tagsOf, type WrapPlan } from './wrap-plan.ts'
 export interface ComputedValuesDeps extends FlightDeps {
   readonly waitUntil: WaitUntil | undefined
   readonly maxPending: number
-  /** False where a promise must not be shared between requests: workerd abandons it when the request that created it ends. */
-  readonly sharesFlights: boolean
+  /**
+   * True if a promise may never settle, as in workerd once the request that created it has ended. Flights are then not recorded: other
+   * callers would wait for them forever, and the records would leak.
+   */
+  readonly mayAbandonPromises: boolean
 }
 
 const RECENT_REFRESHES_MAX = 1024
@@ -44,7 +47,9 @@ export class ComputedValues {
     if (this.#count >= this.#deps.maxPending) throw overloaded('maxPending')
     this.#count++
     try {
-      const found = await (this.#deps.sharesFlights ? this.#join(plan) : new Flight(this.#deps, plan).get())
+      const found = await (this.#deps.mayAbandonPromises
+        ? new Flight(this.#deps, plan).get()
+        : this.#join(plan))
       const refresh = found.staleEntry && this.#refresh(plan, found.staleEntry)
       if (refresh !== undefined && !plan.awaitsRefresh) this.#keepAlive(plan, refresh)
       const { value } = (plan.awaitsRefresh && (await refresh)) || found
@@ -109,8 +114,7 @@ export class ComputedValues {
     if (this.#isClosed || isRecent) return undefined
     setBounded(this.#refreshedMs, plan.key, nowMs, RECENT_REFRESHES_MAX)
     const flight = new Flight(this.#deps, plan)
-    // Only a client that can be closed needs the set, and an abandoned refresh would never leave it.
-    if (this.#deps.sharesFlights) this.#refreshes.add(flight)
+    if (!this.#deps.mayAbandonPromises) this.#refreshes.add(flight)
     this.#count++
     return flight
       .refresh(staleEntry)

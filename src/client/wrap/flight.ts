@@ -61,7 +61,7 @@ export class Flight {
       if (!this.#plan.hasFallback || !isOutage(error)) throw error
       this.#deps.onError(error)
       const { callers } = this
-      return { callers, value: await this.#compute(undefined) }
+      return { callers, value: await this.#compute() }
     }
     if (!('lease' in found)) return found
     const { lease } = found
@@ -127,19 +127,19 @@ export class Flight {
   }
 
   async #computeAndStore({ callers, lease, stamp }: Grant): Promise<FlightResult> {
-    const { tags, totalTtlMs } = this.#plan
-    const value = await this.#compute(lease)
+    const { onError, timers } = this.#deps
+    const { leaseMs, tags, totalTtlMs } = this.#plan
+    const endRenewals = timers.every(leaseMs / RENEWALS_PER_LEASE, () => void lease.renew().catch(onError))
+    const value = await this.#compute().finally(endRenewals)
     // A failure must not hide the result.
     const stored = value === undefined ? lease.release() : lease.store({ stamp, tags, value }, totalTtlMs)
-    await stored.catch(this.#deps.onError)
+    await stored.catch(onError)
     return { value, callers }
   }
 
-  async #compute(lease: Lease | undefined): Promise<Uint8Array | undefined> {
-    const { onError, timers } = this.#deps
-    const { codec, compute, leaseMs, waitMs } = this.#plan
-    const endRenewals = timers.every(leaseMs / RENEWALS_PER_LEASE, () => void lease?.renew().catch(onError))
-    const cancelTimeout = timers.after(waitMs, () =>
+  async #compute(): Promise<Uint8Array | undefined> {
+    const { codec, compute, waitMs } = this.#plan
+    const cancelTimeout = this.#deps.timers.after(waitMs, () =>
       this.#interrupt?.(new CacheError(`TIMEOUT compute did not finish within ${waitMs} ms`)),
     )
     try {
@@ -147,7 +147,6 @@ export class Flight {
       // The application may reuse a buffer that it has returned.
       return computed === undefined ? undefined : new Uint8Array(bytesOf(encode(codec, computed)))
     } finally {
-      endRenewals()
       cancelTimeout()
     }
   }

@@ -17,6 +17,10 @@ export interface ReadRequest extends StoreOptions {
   readonly skipsNearCache?: boolean
 }
 
+/** The special replies of PTTL. */
+export const TTL_NO_EXPIRY = -1
+export const TTL_NO_KEY = -2
+
 export interface ReadResult {
   readonly entry: Uint8Array | null
   /** As returned by PTTL, if it was requested. */
