@@ -18,8 +18,8 @@ export interface NextCacheOptions {
   readonly onError?: ((error: unknown) => void) | undefined
 }
 
-/** In seconds. Without `expire`, the entries stay stale indefinitely. */
 export interface TagDurations {
+  /** For how many seconds the entries may still be served as stale. The default and the maximum are 30 days. */
   readonly expire?: number | undefined
 }
 

@@ -14,6 +14,7 @@ export function createCacheHandler(options: NextCacheOptions): IncrementalHandle
   let buildId: string | undefined
   return class extends MeshIncrementalHandler {
     constructor(context: ServerContext) {
+      // A failure is not remembered, because builds without an ID would serve each other's pages.
       buildId ??= readBuildId(context)
       super(entries, buildId ?? 'unknown')
     }

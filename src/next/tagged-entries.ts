@@ -55,7 +55,8 @@ export class TaggedEntries {
   readonly #outsideOfRendering = AsyncLocalStorage.snapshot()
   /** A build must not need the mesh, and its entries would have no build ID yet. */
   readonly #isBuilding = process.env.NEXT_PHASE === 'phase-production-build'
-  #store: Promise<Store> | undefined
+  #connecting: Promise<Store> | undefined
+  #store: Store | undefined
   #warnedMs = Number.NEGATIVE_INFINITY
 
   constructor(options: NextCacheOptions) {
@@ -90,10 +91,11 @@ export class TaggedEntries {
         found = this.#unpackIfValid<Value>(envelope, new TagView(tags, states.tags))
       }
       if (found !== undefined && !found.isStale && !isDue(found.value)) return found
-      // This gets the stamp for the rendering that follows. It also creates a tag that is new, which may make the entry valid.
+      // Next.js is about to render, and `set` will need a stamp from before that. Claiming the tags returns one. It also creates the
+      // missing tags, so check the entry again: it may have been invalid only because a reader's tag did not exist.
       const view = await claimTags(store, tags, READER_TAG_TTL_MS, request)
       this.#stamps.add(view.stamp!, nowMs())
-      return envelope && this.#unpackIfValid<Value>(envelope, view)
+      return envelope && this.#unpackIfValid(envelope, view, found?.value)
     })
   }
 
@@ -121,11 +123,11 @@ export class TaggedEntries {
     )
   }
 
-  #unpackIfValid<Value>(envelope: Envelope, view: TagView): Found<Value> | undefined {
+  #unpackIfValid<Value>(envelope: Envelope, view: TagView, unpacked?: Value): Found<Value> | undefined {
     const validity = view.validityOf(envelope, Date.now())
     if (validity === 'invalid') return undefined
     const { buffer, byteOffset, length } = envelope.value
-    const value = this.#packr.unpack(Buffer.from(buffer, byteOffset, length))
+    const value = unpacked ?? this.#packr.unpack(Buffer.from(buffer, byteOffset, length))
     return { value, isStale: validity === 'stale', stamp: envelope.stamp }
   }
 
@@ -133,7 +135,7 @@ export class TaggedEntries {
     if (this.#isBuilding) return undefined
     return this.#outsideOfRendering(async () => {
       try {
-        return await run(await withTimeout(this.#connected(), this.#request.timeoutMs))
+        return await run(this.#store ?? (await withTimeout(this.#connected(), this.#request.timeoutMs)))
       } catch (error) {
         this.#onError(error)
         return undefined
@@ -142,14 +144,14 @@ export class TaggedEntries {
   }
 
   #connected(): Promise<Store> {
-    this.#store ??= Promise.resolve()
+    this.#connecting ??= Promise.resolve()
       .then(this.#connect)
-      .then(storeOf)
+      .then((client) => (this.#store = storeOf(client)))
       .catch((error) => {
-        this.#store = undefined
+        this.#connecting = undefined
         throw error
       })
-    return this.#store
+    return this.#connecting
   }
 
   #warn(error: unknown): void {
