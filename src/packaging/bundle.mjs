@@ -18,8 +18,6 @@ const ASSETS = 'src/http/page/assets'
 const PARTS = 'dist/src/parts'
 /** msgpackr's optional native add-on is never loaded. */
 const NATIVE_ADD_ON = 'msgpackr-extract'
-/** The command line and the supervisor load these on first use, from node_modules. */
-const EXTERNAL_PACKAGES = ['@opentelemetry/api', 'commander', 'prom-client']
 
 const ES_MODULE = {
   bundle: true,
@@ -30,7 +28,8 @@ const ES_MODULE = {
   minifyWhitespace: true,
   minifySyntax: true,
   logLevel: 'warning',
-  external: [...EXTERNAL_PACKAGES, NATIVE_ADD_ON],
+  // Only the command line uses commander, and loads it from node_modules.
+  external: ['commander', NATIVE_ADD_ON],
   // msgpackr omits the prefix, which Deno requires outside of node_modules.
   alias: { module: 'node:module' },
   define: {
