@@ -104,7 +104,20 @@ for (const [name, connect] of Object.entries(LIBRARIES))
     assert.ok(localCount >= 0.9 * READ_COUNT, `${localCount} of ${READ_COUNT} reads were local`)
   })
 
-test('the totals and hot keys include edge hits but not the requests of the web UI, and doctor explains the misses', async (t) => {
+test('the hot keys include edge hits, but not the requests of the web UI', async (t) => {
+  const redis = ioredisFor(t)
+  await redis.set('popular', 1)
+  await eventually('the key is the hottest', async () => {
+    await Promise.all(Array.from({ length: 100 }, () => redis.get('popular')))
+    const inspection = { method: 'POST', body: JSON.stringify(Array(500).fill(['GET', 'inspected'])) }
+    await request('/pipeline', { ...inspection, headers: { 'no-touch': 'yes' } })
+    const { hot } = await request<Top>('/cluster/top')
+    assert.ok(!hot.some(({ key }) => key === 'inspected'), 'a key that only the web UI reads is hot')
+    return hot[0]?.key === 'popular'
+  })
+})
+
+test('the hit rate includes edge hits, but not the requests of the web UI', async (t) => {
   const redis = ioredisFor(t)
   const totalOf = async (name: 'hits' | 'misses'): Promise<number> =>
     (await request<{ points: HistoryPoint[] }>('/cluster/history')).points.reduce(
@@ -112,14 +125,6 @@ test('the totals and hot keys include edge hits but not the requests of the web 
       0,
     )
   await redis.set('popular', 1)
-  await eventually('the key is the hottest', async () => {
-    await Promise.all(Array.from({ length: 100 }, () => redis.get('popular')))
-    const inspection = { method: 'POST', body: JSON.stringify(Array(500).fill(['GET', 'inspected'])) }
-    await request('/pipeline', { ...inspection, headers: { 'no-touch': 'yes' } })
-    const { hot } = await request<Top>('/cluster/top')
-    assert.ok(!hot.some(({ key }) => key === 'inspected'))
-    return hot[0]?.key === 'popular'
-  })
   const [hits, misses] = [await totalOf('hits'), await totalOf('misses')]
   await request('/pipeline', {
     method: 'POST',
@@ -127,8 +132,16 @@ test('the totals and hot keys include edge hits but not the requests of the web 
     headers: { 'no-touch': 'yes' },
   })
   for (let count = 0; count < 300; count++) await redis.get('popular')
-  await eventually('the hits are counted', async () => (await totalOf('hits')) >= hits + 300)
+  let counted = 0
+  await eventually(
+    () => `300 hits are counted, not ${counted}`,
+    async () => (counted = (await totalOf('hits')) - hits) >= 300,
+  )
   assert.equal(await totalOf('misses'), misses)
+})
+
+test('doctor explains the misses of an edge node', async (t) => {
+  const redis = ioredisFor(t)
   await Promise.all(Array.from({ length: 2000 }, () => redis.srandmember('lottery:1')))
   const { findings } = await request<{ findings: Finding[] }>('/cluster/doctor')
   assert.match(

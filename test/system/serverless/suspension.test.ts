@@ -28,6 +28,17 @@ class Instance {
     await eventually('a report', () => this.reports.length > 0, 60_000)
     return this.reports.shift()!
   }
+
+  /** Repeats a call that returns a stale value, until the instance has got the lease and is refreshing it. */
+  async startRefresh(order: Order, staleValue: number): Promise<void> {
+    await eventually('a refresh begins', async () => {
+      this.send(order)
+      const report = await this.next()
+      if (report !== 'computing') assert.deepEqual(report, [staleValue])
+      return report === 'computing'
+    })
+    assert.deepEqual(await this.next(), [staleValue])
+  }
 }
 
 const instances = [new Instance(), new Instance(), new Instance(), new Instance()] as const
@@ -51,22 +62,27 @@ test('100 concurrent misses in four processes compute once', async () => {
   for (const instance of instances) assert.deepEqual(await instance.next(), Array(25).fill(7))
 })
 
-test('instances that are suspended after each reply still store their refreshes, and leave plain keys alone', async (t) => {
+test('other clients read a plain key unchanged while wrap computes a value of the same name', async (t) => {
+  const cache = await clientOf(t, replica)
+  const [instance] = instances
+  await cache.set('name', 'plain', { ttlMs: HOUR_MS })
+  instance.send({ key: 'name', callers: 1, options: { ttlMs: 1, staleMs: HOUR_MS } })
+  await eventually('it computes', () => instance.reports.includes('computing'))
+  assert.equal(await cache.call(['GET', 'name']), '"plain"')
+  instance.send({ result: 1 })
+  assert.deepEqual([await instance.next(), await instance.next()], ['computing', [1]])
+  assert.equal(await cache.call(['GET', 'name']), '"plain"')
+})
+
+test('instances that are suspended after each reply still store their refreshes', async (t) => {
   const cache = await clientOf(t, replica)
   const options = { ttlMs: 1, staleMs: HOUR_MS, leaseMs: 300 }
   const pair = instances.slice(0, 2)
   const storedValue = () => cache.wrap('turns', () => assert.fail('it is stored'))
-  await cache.set('turns', 'plain')
   await cache.wrap('turns', () => 0, options)
   for (const instance of pair) {
-    await eventually('the entry is stale, and nobody has the lease', async () => {
-      const isStale = (await cache.call<number>(['PTTL', 'wrap:{turns}'])) < HOUR_MS
-      return isStale && (await cache.call(['EXISTS', 'wrap:{turns}:lease'])) === 0
-    })
-    instance.send({ key: 'turns', callers: 1, options })
-    assert.deepEqual([await instance.next(), await instance.next()], [[0], 'computing'])
+    await instance.startRefresh({ key: 'turns', callers: 1, options }, 0)
     instance.process.kill('SIGSTOP')
-    assert.equal(await cache.call(['GET', 'turns']), '"plain"')
   }
   // The second instance has taken the lease of the first.
   pair[0]!.process.kill('SIGCONT')
