@@ -7,7 +7,7 @@
  */
 import type { RequestOptions } from './api.ts'
 import { CacheError, CLOSED, NO_REPLY, overloaded } from './cache-error.ts'
-import type { CommandTraits } from './command-specs.ts'
+import { CommandSpecs, type CommandTraits } from './command-specs.ts'
 import { type Connection, type RequestListener, TICK_MS } from './connection.ts'
 import { positive } from './options.ts'
 import type { Failure } from './outcomes.ts'
@@ -23,7 +23,7 @@ import { ReplicaReads } from './replica-reads.ts'
 import { type CommandArgs, checkLength, type LengthLimits, NO_SLOT, Request } from './request.ts'
 import { type NodePool, Ring } from './ring.ts'
 import { levelsOf, type Settings } from './settings.ts'
-import { VIEW_REQUESTS, type View, viewOf } from './view.ts'
+import { commandsOf, VIEW_REQUESTS, type View, viewOf } from './view.ts'
 
 const BACKOFF_MS_MAX = 500
 const REFRESH_AFTER_FAILURE_MS = 100
@@ -38,6 +38,9 @@ const QUORUM_OR_ALL_READ = /READ (?:quorum|all)/
 export class Dispatcher implements RequestListener {
   readonly ring: Ring
   readonly discovery: Discovery
+  /** The server's command table, once `loadSpecs` has succeeded. */
+  specs: CommandSpecs | undefined
+  #loadingSpecs: Promise<CommandSpecs> | undefined
   readonly #settings: Settings
   readonly #connections = new Set<Connection>()
   readonly #pending = new Set<Request>()
@@ -67,6 +70,23 @@ export class Dispatcher implements RequestListener {
       : undefined
     this.ring = new Ring({ settings, requests: this, connections: this.#connections, onDown })
     this.discovery = new Discovery(this.ring, (pool, args) => this.#request(pool, args), settings)
+  }
+
+  get isLoadingSpecs(): boolean {
+    return this.#loadingSpecs !== undefined
+  }
+
+  /**
+   * Loads the command table, which has over 100 KB and is needed only by `call` and `multi`. Requests that are submitted meanwhile
+   * wait for the same promise as those calls, so that all keep their order.
+   */
+  loadSpecs(timeoutMs: number | undefined): Promise<CommandSpecs> {
+    if (this.#loadingSpecs !== undefined) return this.#loadingSpecs
+    const reply = this.submit([['COMMAND']], { access: 'read', key: undefined }, { timeoutMs })
+    this.#loadingSpecs = reply.then((commands) => (this.specs = new CommandSpecs(commandsOf(commands))))
+    const end = () => (this.#loadingSpecs = undefined)
+    this.#loadingSpecs.then(end, end)
+    return this.#loadingSpecs
   }
 
   /** Resolves with the reply to the last command. */
@@ -108,9 +128,20 @@ export class Dispatcher implements RequestListener {
       request.hasOwnTimeout = timeoutMs !== undefined
       checkLength(commands, request.bytes, this.discovery.limits)
       this.#admit(request)
-      this.#replicaReads?.onSubmit(request)
-      if (!traits.canRunOnReplica || !this.#tryReplica(request)) this.#send(request)
+      if (this.#loadingSpecs === undefined) this.#start(request, traits)
+      else this.#startAfter(this.#loadingSpecs, request, traits)
     })
+  }
+
+  #start(request: Request, { canRunOnReplica }: CommandTraits): void {
+    this.#replicaReads?.onSubmit(request)
+    if (!canRunOnReplica || !this.#tryReplica(request)) this.#send(request)
+  }
+
+  /** The request may time out while it waits. */
+  #startAfter(wait: Promise<unknown>, request: Request, traits: CommandTraits): void {
+    const start = () => request.isSettled || this.#start(request, traits)
+    wait.then(start, start)
   }
 
   onReply(request: Request, reply: unknown): void {
@@ -134,6 +165,8 @@ export class Dispatcher implements RequestListener {
   }
 
   async close(): Promise<void> {
+    // The calls that wait for the command table are not pending yet.
+    await this.#loadingSpecs?.catch(() => {})
     await new Promise<void>((resolve) => {
       this.#onEmpty = resolve
       for (const request of this.#pending) if (request.blockMs > 0) this.#reject(request, CLOSED)

@@ -19,7 +19,6 @@ import type {
 } from './api.ts'
 import { CacheError } from './cache-error.ts'
 import { codecOfCall, decode, encode, type ValueCodec } from './codecs.ts'
-import { CommandSpecs } from './command-specs.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { allWrites, canFanOut, fanOut } from './fan-out.ts'
 import { NODE_CODECS } from './msgpack-codec.ts'
@@ -29,7 +28,6 @@ import type { CommandArgs } from './request.ts'
 import { type Settings, settingsOf } from './settings.ts'
 import { connectPlain, tlsConnector } from './sockets.ts'
 import { TcpStore } from './tcp-store.ts'
-import { commandsOf } from './view.ts'
 import { ComputedValues } from './wrap/computed-values.ts'
 import { STORE } from './wrap/store.ts'
 import { timersOf } from './wrap/timers.ts'
@@ -58,10 +56,6 @@ class MeshClient implements CacheClient {
   readonly #settings: Settings
   readonly #dispatcher: Dispatcher
   readonly #computed: ComputedValues
-  /** Only `call` and `multi` need the server's command table, which has over 100 KB. */
-  #specs: CommandSpecs | undefined
-  #loadingSpecs: Promise<void> | undefined
-  #specsError: CacheError | undefined
   #closed: Promise<void> | undefined
 
   constructor(settings: Settings, dispatcher: Dispatcher) {
@@ -80,8 +74,8 @@ class MeshClient implements CacheClient {
 
   async get<T>(key: string, options?: ValueOptions): Promise<T | null> {
     const codec = this.#codecOf(options)
-    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
-    const { nearCache } = this[STORE]
+    // A call that waits for the command table may be a write, which the near cache has not seen yet.
+    const nearCache = this.#dispatcher.isLoadingSpecs ? undefined : this[STORE].nearCache
     if (nearCache !== undefined && options?.consistency === undefined && typeof key === 'string')
       return decoded(codec, (await this[STORE].readThrough(nearCache, key, options)).value)
     const traits = { access: 'read', key, isOneKey: true, canRunOnReplica: true } as const
@@ -96,25 +90,21 @@ class MeshClient implements CacheClient {
         throw new CacheError('INVALID onlyIf must be absent or present')
       args.push(CONDITIONS[options.onlyIf])
     }
-    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
     return (await this.#dispatcher.submit([args], { access: 'write', key, isOneKey: true }, options)) !== null
   }
 
   async del(keys: string | readonly string[], options?: RequestOptions): Promise<number> {
     checkOptions(options)
-    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
     return fanOut(this.#dispatcher, ['DEL'].concat(keys), options)
   }
 
   async incr(key: string, by = 1, options?: RequestOptions): Promise<number> {
     checkOptions(options)
-    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
     return this.#dispatcher.submit([['INCRBY', key, by]], { access: 'write', key, isOneKey: true }, options)
   }
 
   async mget<T>(keys: readonly string[], options?: ValueOptions): Promise<(T | null)[]> {
     const codec = this.#codecOf(options)
-    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
     const values = await fanOut<(Buffer | null)[]>(this.#dispatcher, ['MGET'].concat(keys), options, true)
     return values.map((stored) => decoded(codec, stored))
   }
@@ -129,7 +119,6 @@ class MeshClient implements CacheClient {
     const codec = this.#codecOf(options)
     const given: [string, unknown][] = entries instanceof Map ? [...entries] : Object.entries(entries)
     const pairs = given.map(([key, value]) => [key, encode(codec, value)] as const)
-    if (this.#loadingSpecs !== undefined) await this.#loadingSpecs
     if (options?.ttlMs === undefined) await fanOut(this.#dispatcher, ['MSET', ...pairs.flat()], options)
     else {
       // MSET cannot set an expiry.
@@ -140,8 +129,8 @@ class MeshClient implements CacheClient {
 
   async call<T>(command: CommandArgs, options?: CommandOptions): Promise<T> {
     checkOptions(options)
-    if (this.#specs === undefined) await this.#loadSpecs(options)
-    const traits = this.#loadedSpecs.traitsOf(command)
+    const specs = this.#dispatcher.specs ?? (await this.#dispatcher.loadSpecs(options?.timeoutMs))
+    const traits = specs.traitsOf(command)
     if (canFanOut(command)) return fanOut(this.#dispatcher, command, options, options?.bytes)
     return this.#dispatcher.submit([command], traits, options, options?.bytes)
   }
@@ -149,8 +138,8 @@ class MeshClient implements CacheClient {
   async multi(commands: readonly CommandArgs[], options?: CommandOptions): Promise<unknown[]> {
     if (!Array.isArray(commands)) throw new CacheError('INVALID multi needs a list of commands')
     checkOptions(options)
-    if (this.#specs === undefined) await this.#loadSpecs(options)
-    const commandTraits = commands.map((command) => this.#loadedSpecs.traitsOf(command))
+    const specs = this.#dispatcher.specs ?? (await this.#dispatcher.loadSpecs(options?.timeoutMs))
+    const commandTraits = commands.map((command) => specs.traitsOf(command))
     const key = commandTraits.find((traits) => traits.key !== undefined)?.key
     const access = commandTraits.every((traits) => traits.access === 'read') ? 'read' : 'write'
     return this.#dispatcher.submit(
@@ -179,25 +168,8 @@ class MeshClient implements CacheClient {
 
   close(): Promise<void> {
     this[STORE].nearCache = undefined
-    this.#closed ??= Promise.all([this.#loadingSpecs, this.#computed.close(this.#settings.timeoutMs)]).then(
-      () => this.#dispatcher.close(),
-    )
+    this.#closed ??= this.#computed.close(this.#settings.timeoutMs).then(() => this.#dispatcher.close())
     return this.#closed
-  }
-
-  /** Later calls await the same promise, so that they keep their order. It never rejects. */
-  #loadSpecs(options: RequestOptions | undefined): Promise<void> {
-    this.#loadingSpecs ??= this.#dispatcher
-      .submit([['COMMAND']], { access: 'read', key: undefined }, { timeoutMs: options?.timeoutMs })
-      .then((reply) => void (this.#specs = new CommandSpecs(commandsOf(reply))))
-      .catch((error: CacheError) => void (this.#specsError = error))
-      .finally(() => (this.#loadingSpecs = undefined))
-    return this.#loadingSpecs
-  }
-
-  get #loadedSpecs(): CommandSpecs {
-    if (this.#specs === undefined) throw this.#specsError
-    return this.#specs
   }
 
   /** Also validates the options. */

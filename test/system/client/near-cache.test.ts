@@ -91,6 +91,13 @@ test('after a pause, one ping makes the entries usable again', async (t) => {
   assert.equal(relay.count('idle'), count)
 })
 
+test('a read sees the write of an earlier call that has to load the command table', async (t) => {
+  const relay = await Relay.to(t, mesh.at(0))
+  const near = await clientOf(t, relay, { direct: false, nearCache: true })
+  await warm(relay, near, 'ordered')
+  assert.deepEqual(await Promise.all([near.call(['SET', 'ordered', 1]), near.get('ordered')]), ['OK', 1])
+})
+
 test('a change while the connection is down is seen', async (t) => {
   const near = await clientOf(t, mesh.at(0), { nearCache: true })
   const admin = await mesh.at(1).connect()

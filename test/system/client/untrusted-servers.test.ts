@@ -8,6 +8,7 @@ import test, { type TestContext } from 'node:test'
 import { createClient, startNode } from '../../../src/index.ts'
 import { eventually } from '../../support/eventually.ts'
 import { ReplyParser } from '../../support/reply.ts'
+import { Relay } from './relay.ts'
 
 const [OWN_ID, OTHER_ID] = ['a'.repeat(40), 'b'.repeat(40)]
 
@@ -98,6 +99,23 @@ test('only the first raw command loads the command table, and a malformed one fa
   await Promise.all([cache.call(['GET', 'first']), cache.get('second'), cache.call(['GET', 'third'])])
   assert.equal(loadCount(), 2)
   assert.deepEqual(requests.slice(-3), ['GET first', 'GET second', 'GET third'])
+})
+
+test('a write that waits for the command table keeps its own timeout, and is not sent after it', async (t) => {
+  const relay = await Relay.to(t, await fakeServer(t))
+  const cache = await createClient({ seeds: [`127.0.0.1:${relay.port}`], direct: false })
+  t.after(() => cache.close())
+  relay.isDeaf = true
+  await Promise.all([
+    assert.rejects(cache.call(['PING'], { timeoutMs: 300 }), { code: 'TIMEOUT' }),
+    assert.rejects(cache.set('late', 1, { timeoutMs: 50 }), { code: 'TIMEOUT', outcome: 'not-done' }),
+  ])
+  assert.equal(relay.count('late'), 0)
+})
+
+test('close waits for a call that waits for the command table', async (t) => {
+  const cache = await createClient({ seeds: (await fakeServer(t)).seeds })
+  assert.deepEqual(await Promise.all([cache.call(['PING']), cache.close()]), ['OK', undefined])
 })
 
 test('never sends the password to an impostor at a node or seed address', async (t) => {
