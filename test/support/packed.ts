@@ -20,7 +20,12 @@ const SOURCES = [
   'tsconfig.json',
   'tsconfig.build.json',
   'README.md',
+  'docs',
+  'examples',
+  'test/models/README.md',
   'CHANGELOG.md',
+  'CONTRIBUTING.md',
+  'SECURITY.md',
   'LICENSE',
 ]
 

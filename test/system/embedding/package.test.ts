@@ -19,11 +19,9 @@ const packed = pack()
 after(() => packed.remove())
 const { directory, installed, run } = consumerProject(packed)
 
-test('the package has few files, no sources, no native code and no bytecode', () => {
-  assert.ok(
-    packed.files.filter((path) => !path.startsWith('dist/types/gossip/')).length <= 70,
-    packed.files.join(' '),
-  )
+test('besides its documentation, the package has few files, no sources, no native code and no bytecode', () => {
+  const counted = packed.files.filter((path) => !/^(?:dist\/types\/gossip|docs|examples)\/|\.md$/.test(path))
+  assert.ok(counted.length <= 68, counted.join(' '))
   assert.deepEqual(
     packed.files.filter((path) => /\.(?:map|node|cache)$|(?<!\.d)\.ts$/.test(path)),
     [],
