@@ -10,6 +10,7 @@ export default {
   async fetch(request, env, context) {
     cache ??= createFetchClient({ url: env.HYPERCACHE_URL, token: env.HYPERCACHE_TOKEN })
     if (request.method === 'POST') {
+      // A real application must authenticate this request.
       await cache.invalidateTags('products')
       return new Response(null, { status: 204 })
     }

@@ -20,5 +20,9 @@ async function start() {
     port: Number(process.env.EDGE_PORT ?? 0),
     maxStaleness: 1000,
   })
-  return createClient({ seeds: [edge.url] })
+  return createClient({ seeds: [edge.url] }).catch(async (error) => {
+    // The next attempt starts another node.
+    await edge.close()
+    throw error
+  })
 }

@@ -1,7 +1,10 @@
 import { connect } from '../../../cache/client.js'
 import { writePrice } from '../../database.js'
 
-/** A webhook. Unlike `revalidateTag`, which runs after the response, `invalidateTags` is acknowledged before it. */
+/**
+ * A webhook, which a real application must authenticate. Unlike `revalidateTag`, which runs after the response, `invalidateTags` is
+ * acknowledged before it.
+ */
 export async function POST(request) {
   await writePrice(await request.text())
   await (await connect()).invalidateTags('prices')
