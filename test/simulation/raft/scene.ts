@@ -137,6 +137,15 @@ export class Scene {
     this.runUntil(`n${number} has left`, () => !this.mesh.isUp(number))
   }
 
+  /** Changes the placement mode, and waits until the mesh is stable. */
+  switchTo(mode: 'sharded' | 'single-primary'): void {
+    assert.ok(this.nodeAt(0).mesh.placementController.setMode(mode))
+    this.runUntil(`the mesh is ${mode}`, () =>
+      this.mesh.up.every(({ mesh }) => (mesh.core.host.shards.sole === undefined) === (mode === 'sharded')),
+    )
+    runUntilStable(this.mesh)
+  }
+
   /** Repeats a write until it is acknowledged, and returns how long that took. */
   awaitService(number: number): number {
     const startMs = this.mesh.world.nowMs

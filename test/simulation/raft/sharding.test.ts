@@ -82,14 +82,6 @@ function groupOf(scene: Scene, number: number): string | undefined {
   return roleValue(members.agreed.get(settings.id)!.roles, GROUP_ROLE)
 }
 
-function switchTo(scene: Scene, mode: 'sharded' | 'single-primary'): void {
-  assert.ok(scene.nodeAt(0).mesh.placementController.setMode(mode))
-  scene.runUntil(`the mesh is ${mode}`, () =>
-    scene.mesh.up.every(({ mesh }) => (mesh.core.host.shards.sole === undefined) === (mode === 'sharded')),
-  )
-  runUntilStable(scene.mesh)
-}
-
 test('five nodes split two against three, and a sixth joins: no acknowledged increment is lost', () => {
   const scene = shardedScene(5)
   const minority = [0, 1]
@@ -191,9 +183,9 @@ for (const [name, directives] of [
   test(`the mesh switches to sharded mode and back under load, ${name}`, () => {
     const scene = new Scene({ size: 5, directives: { placement: 'single-primary', ...directives } })
     for (const [at, key] of keys(10).entries()) scene.startWriter(at % 5, key)
-    switchTo(scene, 'sharded')
+    scene.switchTo('sharded')
     assert.ok(scene.mesh.up.every(({ mesh }) => mesh.core.host.shards.led.length > 0))
-    switchTo(scene, 'single-primary')
+    scene.switchTo('single-primary')
     assert.deepEqual(
       scene.writers.flatMap(({ errors }) => errors),
       [],
@@ -245,7 +237,7 @@ test('swapped databases stay swapped in sharded mode, which refuses another SWAP
   const scene = new Scene({ size: 5, directives: { placement: 'single-primary' } })
   setAll(scene, 0, keys(100))
   assert.equal(scene.call(0, 'SWAPDB 0 3'), '+OK')
-  switchTo(scene, 'sharded')
+  scene.switchTo('sharded')
   scene.restart(1)
   runUntilStable(scene.mesh)
   assert.match(scene.call(0, 'SWAPDB 0 3'), /^-ERR/)
@@ -253,7 +245,7 @@ test('swapped databases stay swapped in sharded mode, which refuses another SWAP
     assert.equal(scene.call(number, 'DBSIZE'), ':0')
     assert.equal(scene.call(number, 'SELECT 3', `EXISTS ${keys(100).join(' ')}`), ':100')
   }
-  switchTo(scene, 'single-primary')
+  scene.switchTo('single-primary')
   assert.equal(scene.call(0, 'SWAPDB 0 3', 'DBSIZE'), ':100')
 })
 

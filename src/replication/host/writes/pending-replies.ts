@@ -158,10 +158,14 @@ export class PendingReplies {
     const isDeposed = shard.primary !== wait.primary
     const lacksVoter = queue.kind === 'all' && (isDeposed || !wait.primary!.isConfirmedByAll(wait))
     if (wait.sequence !== 0) {
-      if (!isDeposed && (lacksVoter || !wait.primary!.isConfirmed(wait))) return false
-      if (isDeposed) this.counters.readsRefused++
-      if (isDeposed) this.#take(queue).onReadRefused()
-      else this.#take(queue).onBatchConfirmed()
+      const isConfirmed =
+        !lacksVoter && (isDeposed ? isFollowedByCommit(wait) : wait.primary!.isConfirmed(wait))
+      if (!isConfirmed && !isDeposed) return false
+      if (isConfirmed) this.#take(queue).onBatchConfirmed()
+      else {
+        this.counters.readsRefused++
+        this.#take(queue).onReadRefused()
+      }
       return true
     }
     const outcome = shard.outcomeOf(wait)
@@ -195,6 +199,14 @@ export class PendingReplies {
     queue.seenCount = Math.max(0, queue.seenCount - queue.head)
     queue.head = 0
   }
+}
+
+/**
+ * Whether an entry that the primary appended after this read is committed. That confirms the term as a read round does. The ack
+ * that commits a split or merge also ends the primary's role, before the reads that it confirms have been released.
+ */
+function isFollowedByCommit({ index, shard, term }: Wait): boolean {
+  return shard!.outcomeOf({ term, index: index + 1 }) === 'committed'
 }
 
 function hasNewAwaited(queue: WaitQueue): boolean {

@@ -339,8 +339,9 @@ export class Primary implements Appender, MemberHealth {
     this.#trimLog()
     const transfer = this.#transfer
     if (transfer === null || transfer.isTakeOverSent || this.hasLeaseHolders) return
-    // Waiting for the commit too lets this node answer all of its clients before it is deposed.
-    if (Math.min(this.matchIndexOf(transfer.target), log.commitIndex) < log.lastIndex) return
+    if (this.matchIndexOf(transfer.target) < log.lastIndex) return
+    // Waiting for the commit and the last read round lets this node answer all of its clients before it is deposed.
+    if (!this.isConfirmed({ index: log.lastIndex, sequence: this.wantedSequence })) return
     transfer.isTakeOverSent = true
     state.send(transfer.target, { type: 'take-over' })
   }
