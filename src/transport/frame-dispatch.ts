@@ -11,7 +11,7 @@ import { expandFrame } from './compression.ts'
 import { headerLengthBytes } from './frame.ts'
 import type { Exchange } from './frame-exchange.ts'
 import type { LinkClose } from './link-close.ts'
-import { EMPTY_BODY, type GoodbyeReason, type PeerChannel } from './link-ports.ts'
+import { EMPTY_BODY, type PeerChannel } from './link-ports.ts'
 import type { Fields, FieldsOf } from './verb-spec.ts'
 import {
   isOpenToEdgeKeys,
@@ -31,7 +31,7 @@ export interface ReceivingLink extends PeerChannel {
   onHandshakeFrame(number: number, fields: readonly unknown[], header: Buffer): void
   /** Returns the fields of the reply. */
   onPing(): ReplyFields<'ping'>
-  onGoodbye(reason: GoodbyeReason): void
+  onGoodbye(): void
   onMesh(fields: VerbFields<'mesh'>): void
   /** Logs the error and closes the link. */
   onProtocolError(error: string): void
@@ -156,10 +156,7 @@ function handleLinkVerb(
     const replyFields = spec.number === verbs.ping.number ? link.onPing() : []
     exchange.put(verbs.reply, correlation, replyFields, EMPTY_BODY, 0, 0)
   }
-  if (isVerb(verbs.goodbye, spec, fields)) {
-    const [reason] = fields
-    link.onGoodbye(reason === 'leaving' ? 'leaving' : 'duplicate')
-  }
+  if (spec.number === verbs.goodbye.number) link.onGoodbye()
   return ''
 }
 

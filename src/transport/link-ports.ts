@@ -226,8 +226,6 @@ export interface LinkOwner<Link> {
   /** Makes the final decision on a peer that presented a valid identity. Return undefined to accept it. */
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined
   onReady(link: Link): void
-  /** The peer starts no new requests on this link. */
-  onGoodbye(link: Link, reason: GoodbyeReason): void
   /** The peer has processed everything sent before our goodbye. */
   onGoodbyeReply(link: Link): void
   /** Called once; no other event follows. */
@@ -277,8 +275,6 @@ export type CloseReason =
   | 'reset'
   | 'unreachable'
   | 'damaged'
-
-export type GoodbyeReason = 'duplicate' | 'leaving'
 
 export interface LinkLimits {
   /** Maximum frame size before the peer is authenticated. */

@@ -130,7 +130,7 @@ export const linkVerbs = {
   goodbye: {
     number: 6,
     name: 'goodbye',
-    fields: tuple<[reason: string]>(isName(32)),
+    fields: [],
     bodyBytesMax: 0,
     reply: empty,
   },

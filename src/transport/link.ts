@@ -22,7 +22,6 @@ import {
   type CallbackOf,
   type CloseReason,
   EMPTY_BODY,
-  type GoodbyeReason,
   type LinkOwner,
   NO_DEADLINE,
   noPeer,
@@ -342,11 +341,11 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** Starts a graceful close: sends a goodbye, accepts no new requests, and closes once none is outstanding. */
-  retire(reason: GoodbyeReason): void {
+  retire(): void {
     if (this.state !== 'up' || this.gracefulClose.isGoodbyeSent) return
     this.gracefulClose.isGoodbyeSent = true
     this.#exchange.isAccepting = false
-    this.#exchange.forceRequest(verbs.goodbye, [reason], this.context.limits.goodbyeTimeoutMs, (outcome) => {
+    this.#exchange.forceRequest(verbs.goodbye, [], this.context.limits.goodbyeTimeoutMs, (outcome) => {
       if (outcome.kind === 'failed') this.close('silent')
       if (this.state === 'closed') return
       this.gracefulClose.hasReply = true
@@ -527,9 +526,8 @@ export class Link implements ReceivingLink, WireEvents {
     return this.context.pause.isOn && (this.isUp || this.direction === 'to')
   }
 
-  onGoodbye(reason: GoodbyeReason): void {
+  onGoodbye(): void {
     this.gracefulClose.isGoodbyeReceived = true
-    this.owner.onGoodbye(this, reason)
   }
 
   onMesh(fields: VerbFields<'mesh'>): void {

@@ -13,7 +13,7 @@
 import { Probation } from '../scheduling/probation.ts'
 import { backoffMs } from './backoff.ts'
 import type { Link } from './link.ts'
-import type { CloseReason, GoodbyeReason, LinkOwner, PeerIdentity, Refusal } from './link-ports.ts'
+import type { CloseReason, LinkOwner, PeerIdentity, Refusal } from './link-ports.ts'
 import { isPathFailure, type PoolLimits } from './pool-ports.ts'
 import type { Route } from './relay/route.ts'
 import { RouteSearch, type RouteSearchHost, type RouteTarget } from './relay/route-search.ts'
@@ -227,17 +227,6 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     this.current?.close('dropped')
   }
 
-  /** Stops issuing requests and lets in-flight ones finish. */
-  leave(): void {
-    const { current } = this
-    this.#isWanted = false
-    this.#mayDialAtMs = Number.POSITIVE_INFINITY
-    this.#pendingRelayed?.close('dropped')
-    this.#pending?.close('dropped')
-    if (current?.isUp) this.#retire(current, 'leaving')
-    else current?.close('dropped')
-  }
-
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {
     if (!link.isRenewal && this.#host.isRedundant(link, peer.id)) return 'identity'
     const { current } = this
@@ -267,7 +256,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     } else if (!supersedes(link, current, this.#host.selfId)) {
       this.#retiring.set(link, {})
       if (link.peer.generation < current.peer.generation) link.close('replaced')
-      else link.retire('duplicate')
+      else link.retire()
     } else if (link.peer.generation > current.peer.generation || (this.isEdge && !link.isRenewal)) {
       // Except for renewal, an edge node redials only after abandoning its old link, so a goodbye would get no reply.
       this.#replace(current, link)
@@ -275,17 +264,9 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
       link.cork()
       this.#retiring.set(current, { successor: link })
       this.#setCurrent(link)
-      current.retire('duplicate')
+      current.retire()
       this.#host.onReplaced(this, link)
     }
-  }
-
-  onGoodbye(link: Link, reason: GoodbyeReason): void {
-    if (reason !== 'leaving') return
-    const { ports, limits } = this.#host
-    this.#mayDialAtMs = ports.monotonicMs() + limits.backoff.maxMs
-    if (link === this.current) this.#retire(link, 'leaving')
-    else link.retire('leaving')
   }
 
   onGoodbyeReply(link: Link): void {
@@ -377,13 +358,6 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     if (this.#isUp) return
     this.#isUp = true
     this.#host.onUp(this, link)
-  }
-
-  #retire(current: Link, reason: GoodbyeReason): void {
-    this.#retiring.set(current, {})
-    this.current = undefined
-    current.retire(reason)
-    this.#onDown('retired')
   }
 
   #onDown(reason: CloseReason): void {

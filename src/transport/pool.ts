@@ -63,7 +63,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
   readonly #links: Set<Link>
   /** Accepted links whose peers have not identified themselves yet. */
   readonly handshakes: ConnectionLimiter<Link>
-  #isLeaving: boolean
+  #isClosed: boolean
 
   constructor(options: PoolOptions) {
     const { identity, ports } = options
@@ -81,7 +81,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
       (link) => link.deadline.isIdle(ports.monotonicMs()),
       (link) => link.close('capacity'),
     )
-    this.#isLeaving = false
+    this.#isClosed = false
     this.relays = new Relays(this, options.wires, options.relayEncryption)
   }
 
@@ -111,7 +111,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
   accept(wire: Wire, remote: string, hops = NO_ROUTE): WireEvents {
     // Relayed handshakes must not use up the share of the relay's own connections.
     const host = hops.length > 0 ? `via ${hops[0]}` : splitAddress(remote).host
-    const canAccept = this.isAccepting && !this.#isLeaving && this.#links.size < this.limits.linksCountMax
+    const canAccept = this.isAccepting && !this.#isClosed && this.#links.size < this.limits.linksCountMax
     if (!canAccept || !this.handshakes.tryAdmit(host, () => this.#isKnownHost(host))) {
       this.counters.rejected++
       wire.close()
@@ -264,7 +264,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
   /** Returns the link to the node at this address, dialing if necessary. */
   linkToAddress(address: Address): Link | undefined {
     const peer = this.#byAddress.get(address) ?? this.#addPeerAt(address)
-    return this.#isLeaving ? undefined : peer?.linkForQueuing()
+    return this.#isClosed ? undefined : peer?.linkForQueuing()
   }
 
   /**
@@ -272,11 +272,10 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
    * none yet or, with `isRenewal`, has one that should be replaced.
    */
   dialAny(address: Address, isRenewal: boolean): Link | undefined {
-    if (this.#isLeaving) return undefined
+    if (this.#isClosed) return undefined
     const owner: LinkOwner<Link> = {
       refusalOf: (link, peer) => (this.#hasUseFor(link, peer.id) ? this.refusalOf(link, peer) : 'identity'),
       onReady: (link) => this.onReady(link),
-      onGoodbye() {},
       onGoodbyeReply() {},
       onClosed: (link) => this.onLinkClosed(link),
     }
@@ -306,7 +305,6 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     const owner = {
       refusalOf: () => 'capacity' as const,
       onReady() {},
-      onGoodbye() {},
       onGoodbyeReply() {},
       onClosed() {},
     }
@@ -330,7 +328,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     this.#updateSlowestRoundTrip()
     this.relays.onTick(nowMs)
     for (const peer of [...this.#allPeers()]) {
-      if (!this.#isLeaving) peer.onTick(nowMs)
+      if (!this.#isClosed) peer.onTick(nowMs)
       if (peer.isMember) continue
       if (peer.hasNoLinks || (!peer.isEdge && nowMs - peer.sinceMs >= this.limits.nonMemberTtlMs))
         this.#remove(peer)
@@ -350,17 +348,9 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     this.context.flush()
   }
 
-  /** Closes all links gracefully. `linksCount` reaches 0 once all in-flight requests have completed. */
-  leave(): void {
-    this.#isLeaving = true
-    for (const peer of [...this.#allPeers()]) peer.leave()
-    for (const link of [...this.#links]) if (!link.isUp) link.close('dropped')
-    this.flush()
-  }
-
   /** Closes all links immediately and permanently. */
   close(): void {
-    this.#isLeaving = true
+    this.#isClosed = true
     this.closeLinks()
   }
 
@@ -465,8 +455,6 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     peer.onReady(link)
   }
 
-  onGoodbye(): void {}
-
   onGoodbyeReply(): void {}
 
   onClosed(link: Link): void {
@@ -485,7 +473,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
   }
 
   dialThrough(peer: Peer, hops: Route): Link | undefined {
-    if (this.#isLeaving || !this.relays.canDial(hops[0]!)) return undefined
+    if (this.#isClosed || !this.relays.canDial(hops[0]!)) return undefined
     const link = new Link(this.context, peer, 'to', peer.address, hops.at(-1))
     link.via = hops.slice(0, -1)
     this.#links.add(link)
@@ -536,7 +524,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
     this.#events.onLinkDown(peer.id, isLoss(reason), reason)
     this.relays.onLinkDown(peer.id, reason)
     for (const link of [...this.#links])
-      if (link.via[0] === peer.id) link.close(this.#isLeaving ? 'dropped' : 'silent')
+      if (link.via[0] === peer.id) link.close(this.#isClosed ? 'dropped' : 'silent')
   }
 
   onUnreachable(peer: Peer, reason: CloseReason): void {
@@ -549,7 +537,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
   }
 
   #linkTo(id: string): Link | undefined {
-    return this.#isLeaving ? undefined : this.#peers.get(id)?.link()
+    return this.#isClosed ? undefined : this.#peers.get(id)?.link()
   }
 
   #admit(id: string, address: Address): Peer {
@@ -560,7 +548,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
 
   /** Adds a peer known only by address. Returns undefined if there are too many non-members. */
   #addPeerAt(address: Address): Peer | undefined {
-    if (this.#isLeaving || this.nonMembersCount >= this.limits.nonMembersCountMax) return undefined
+    if (this.#isClosed || this.nonMembersCount >= this.limits.nonMembersCountMax) return undefined
     const peer = new Peer(this, '', address, false)
     this.#byAddress.set(address, peer)
     return peer

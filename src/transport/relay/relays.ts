@@ -274,7 +274,6 @@ export class Relays {
         if (link.peer.id !== peer.id) onRerouted?.(withFirstRelay(route, link.peer.id).slice(1, -1))
         tunnel.onAccepted()
       },
-      onGoodbye() {},
       onGoodbyeReply() {},
       onClosed: (link) => void this.#dialing.delete(link),
     }

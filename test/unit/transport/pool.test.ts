@@ -212,30 +212,6 @@ test('the numbers of unknown nodes and of links are limited', () => {
   assert.ok(a.pool.linksCount <= 3)
 })
 
-test('a leaving node replies to pending requests, sends no new ones, and is not dialed for a while', () => {
-  const world = new TransportHarness()
-  const a = world.node('a')
-  const b = world.node('b')
-  b.verbs.bind('forward', (from, { correlation }) =>
-    world.clock.after(300, () => from.reply(correlation, [0, 0], body)),
-  )
-  world.connectAll()
-  const outcomes: string[] = []
-  a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
-  world.run(10)
-  b.pool.leave()
-  world.run(100)
-  assert.deepEqual(a.events, ['up b', 'down b'])
-  assert.equal(a.pool.to('b'), undefined)
-  assert.equal(b.pool.send('a', verbs.gossip, [], body), false)
-  assert.equal(b.pool.linksCount, 1)
-  world.run(300)
-  assert.deepEqual(outcomes, ['reply'])
-  assert.equal(b.pool.linksCount, 0)
-  assert.equal(a.pool.linksCount, 0)
-  assert.equal(a.pool.counters.dials, 1)
-})
-
 test('close ends all links and fails every request', () => {
   const world = new TransportHarness()
   const a = world.node('a')

@@ -156,22 +156,6 @@ test("the exit of a peer's process is detected", async () => {
   }
 })
 
-test('leaving over TCP loses no reply', async () => {
-  await withPair(async (a, b) => {
-    b.verbs.bind('forward', (from, { correlation }) => {
-      setTimeout(() => from.reply(correlation, [0, 0], Buffer.alloc(5000000, 1)), 50)
-    })
-    let bytes = 0
-    a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.from('x'), 10000, (outcome) => {
-      bytes = outcome.kind === 'reply' ? outcome.end - outcome.start : -1
-    })
-    await until(() => b.pool.isUp('a') && b.pool.to('a')!.inboundCount === 1)
-    b.pool.leave()
-    await until(() => b.pool.linksCount === 0 && bytes !== 0)
-    assert.equal(bytes, 5000000)
-  })
-})
-
 test('a connection to an invalid address fails, and connections from other applications are closed', async () => {
   const a = await startNode('a')
   try {
