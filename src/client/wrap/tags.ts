@@ -21,7 +21,7 @@
  * EXAMPLE. A reads the stamp 7, and queries the price. B changes the price, and invalidates the tag `prices`, which gets the stamp 8.
  * A stores the old price with the stamp 7. The next reader sees that 8 is later than 7, and computes again.
  */
-import { utf8Of } from '../bytes.ts'
+import { bytesOf, utf8Of } from '../bytes.ts'
 import { randomId, runScript, type Store, type StoreOptions } from './store.ts'
 
 export interface Stamp {
@@ -51,6 +51,7 @@ export const TAGS_MAX = 1024
 /** Tags expire, so that unused ones do not accumulate. That costs an entry which outlives its tag one miss. */
 const KEEP_MS_MIN = 60_000
 const KEEP_MS_MAX = 30 * 86_400_000
+const NOT_HEADER_SAFE = /[^\t -~]+/g
 const TAG_STATE = /^(\w+) (\d+) (\d+) (\d+)$/
 
 /** KEYS are the counter and the tags. The server's time makes the epoch unique even if a request is delayed and runs twice. */
@@ -115,8 +116,9 @@ export class TagView {
   }
 }
 
+/** Next.js percent-encodes tags before a handler sees them. Both spellings must name the same key. */
 export function tagKeysOf(store: Store, tags: readonly string[]): string[] {
-  return tags.map((tag) => `${counterKeyOf(store)}:${tag}`)
+  return tags.map((tag) => `${counterKeyOf(store)}:${tag.replace(NOT_HEADER_SAFE, percentEncoded)}`)
 }
 
 /** Reads the counter and the tags at the primary. Creates the missing ones, and keeps them for an entry that lives for `ttlMs`. */
@@ -142,8 +144,10 @@ export async function invalidateTags(
   staleMs: number,
   options: StoreOptions,
 ): Promise<void> {
-  for (let at = 0; at < tags.length; at += TAGS_MAX) {
-    const keys = scriptKeysOf(store, tags.slice(at, at + TAGS_MAX))
+  // Next.js joins the tags of a page with commas, so a page has only the parts of a tag that contains one.
+  const allTags = [...new Set(tags.flatMap((tag) => [tag, tag.split(',', 1)[0]!]))]
+  for (let at = 0; at < allTags.length; at += TAGS_MAX) {
+    const keys = scriptKeysOf(store, allTags.slice(at, at + TAGS_MAX))
     await runScript(store, INVALIDATE_SCRIPT, keys, [newEpoch(), Math.min(staleMs, KEEP_MS_MAX)], options)
   }
 }
@@ -154,6 +158,11 @@ function counterKeyOf({ namespace }: Store): string {
 
 function scriptKeysOf(store: Store, tags: readonly string[]): string[] {
   return [counterKeyOf(store), ...tagKeysOf(store, tags)]
+}
+
+/** The conversion to UTF-8 replaces lone surrogates, for which `encodeURIComponent` throws. */
+function percentEncoded(text: string): string {
+  return encodeURIComponent(utf8Of(bytesOf(text)))
 }
 
 /** Every entry and tag stores the epoch, so it is short. */

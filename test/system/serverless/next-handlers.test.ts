@@ -67,6 +67,21 @@ test('a page whose rendering overlaps an invalidation is not valid, even if anot
   assert.equal(await request().get('/', PAGE), null)
 })
 
+for (const [tag, header] of [
+  ['thé 茶', 'th%C3%A9 %E8%8C%B6'],
+  ['lone \ud800', 'lone %EF%BF%BD'],
+  ['red,green', 'red,green'],
+] as const)
+  test(`a client invalidates a page whose tag Next.js passes on as ${header}`, async (t) => {
+    const { cache, page, request } = await createServer(t)
+    const handler = request()
+    await handler.get('/', PAGE)
+    await handler.set('/', { ...page('old'), headers: { 'x-next-cache-tags': header } }, {})
+    assert.notEqual(await request().get('/', PAGE), null)
+    await cache.invalidateTags(tag)
+    assert.equal(await request().get('/', PAGE), null)
+  })
+
 test('a page that may have joined an older call of a cached function is not valid', async (t) => {
   const { cache, functions, page, request, result, tag } = await createServer(t)
   await functions.get('price', [])

@@ -53,12 +53,16 @@ class Server {
 
   /** Returns the price and the time at which it was read from the database. */
   async read(path: string): Promise<string> {
-    const response = await fetch(`http://127.0.0.1:${this.#port}${path}`)
+    const response = await this.get(path)
     const text = await response.text()
     return (
       /The price is (\d+, as of [^<]*Z)/.exec(text)?.[1] ??
       assert.fail(`${response.status} ${text}${this.launched.stderr}`)
     )
+  }
+
+  get(path: string): Promise<Response> {
+    return fetch(`http://127.0.0.1:${this.#port}${path}`)
   }
 
   async priceAt(path: string): Promise<number> {
@@ -116,6 +120,7 @@ async function buildTwice(packed: Packed, next: string): Promise<string[]> {
       cwd: project,
       env,
     })
+    await promisify(execFile)('npm', ['run', 'postbuild'], { cwd: project, env })
     renameSync(join(project, '.next/standalone'), output)
   }
   rmSync(project, { recursive: true })
@@ -186,6 +191,11 @@ test('two Next.js servers share their cache and its invalidations', {
 
   await t.test('an embedded node in a route runs scripts and serves the web UI', async () => {
     assert.equal(await (await near.post('embedded', '')).text(), EMBEDDED_APP_OUTPUT)
+  })
+
+  await t.test('the scripts of a page are served', async () => {
+    const [script] = /\/_next\/static\/[^"]+\.js/.exec(await (await near.get('/')).text())!
+    assert.equal((await near.get(script)).status, 200)
   })
 
   await t.test('an invalidation reaches both servers within the bound', () => assertBoundHolds(() => {}))
