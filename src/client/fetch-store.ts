@@ -25,6 +25,7 @@ export interface FetchSettings {
 type Command = readonly StoreArgument[]
 
 const SYNC_TOKEN = 'upstash-sync-token'
+const DELETIONS_PER_REQUEST_MAX = 500
 const BACKOFF_MS_MIN = 20
 const BACKOFF_MS_MAX = 500
 /** Function calls take a limited number of arguments. */
@@ -57,6 +58,13 @@ export class FetchStore implements Store {
 
   async write(command: Command, _key: string, options: StoreOptions): Promise<unknown> {
     return (await this.#send([command], options, true))[0]
+  }
+
+  async delete(groups: readonly (readonly string[])[], options: StoreOptions): Promise<void> {
+    for (let at = 0; at < groups.length; at += DELETIONS_PER_REQUEST_MAX) {
+      const commands = groups.slice(at, at + DELETIONS_PER_REQUEST_MAX).map((keys) => ['DEL', ...keys])
+      await this.#send(commands, options, true)
+    }
   }
 
   async #send(commands: readonly Command[], options: StoreOptions, isWrite: boolean): Promise<unknown[]> {

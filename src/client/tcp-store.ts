@@ -61,6 +61,10 @@ export class TcpStore implements Store {
     )
   }
 
+  async delete(groups: readonly (readonly string[])[], options: StoreOptions): Promise<void> {
+    await Promise.all(groups.map((keys) => this.write(['DEL', ...keys], keys[0]!, options)))
+  }
+
   /** The value belongs to the cache. */
   async readThrough(cache: NearCache, key: string, options: RequestOptions | undefined): Promise<NearHit> {
     const now = currentInstant()

@@ -37,6 +37,8 @@ const MAX_TTL_MS = 7 * 86_400_000
 /** Every URL has a tag of its own. Such tags are not kept for long, because anybody can request new URLs. */
 const READER_TAG_TTL_MS = 3_600_000
 const WARNING_INTERVAL_MS = 10_000
+const CONNECT_TIMEOUT =
+  'TIMEOUT connect has not returned yet: check the seeds, the secret and the name of the mesh'
 
 /** The clock of Next.js, which is monotonic. */
 export function nowMs(): number {
@@ -125,7 +127,7 @@ export class TaggedEntries {
 
   #unpackIfValid<Value>(envelope: Envelope, view: TagView, unpacked?: Value): Found<Value> | undefined {
     const validity = view.validityOf(envelope, Date.now())
-    if (validity === 'invalid') return undefined
+    if (validity === 'invalid' || envelope.value === undefined) return undefined
     const { buffer, byteOffset, length } = envelope.value
     const value = unpacked ?? this.#packr.unpack(Buffer.from(buffer, byteOffset, length))
     return { value, isStale: validity === 'stale', stamp: envelope.stamp }
@@ -173,7 +175,7 @@ function storeOf(client: unknown): Store {
 
 function withTimeout(connecting: Promise<Store>, timeoutMs: number): Promise<Store> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new CacheError('TIMEOUT connect has not returned yet')), timeoutMs)
+    const timer = setTimeout(() => reject(new CacheError(CONNECT_TIMEOUT)), timeoutMs)
     connecting.then(resolve, reject).finally(() => clearTimeout(timer))
   })
 }

@@ -16,6 +16,7 @@ async function start() {
   const edge = await startNode({
     edge: true,
     seeds: process.env.MESH_SEEDS ?? '127.0.0.1:16379',
+    meshName: process.env.MESH_NAME,
     meshSecret: process.env.MESH_SECRET,
     port: Number(process.env.EDGE_PORT ?? 0),
     maxStaleness: 1000,

@@ -62,8 +62,10 @@ export class ComputedValues {
   async invalidate(keys: string | readonly string[], options: InvalidateOptions = {}): Promise<void> {
     checkOptions(options)
     const { store } = this.#deps
-    const storedKeys = [keys].flat().map((key) => keysOf(store, checkKey(key)))
-    await Promise.all(storedKeys.map((pair) => store.write(['DEL', ...pair], pair[0], options)))
+    await store.delete(
+      [keys].flat().map((key) => keysOf(store, checkKey(key))),
+      options,
+    )
   }
 
   async invalidateTags(tags: string | readonly string[], options: InvalidateOptions = {}): Promise<void> {

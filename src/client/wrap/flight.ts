@@ -3,6 +3,9 @@
  *
  * Several callers can share a flight. Each may have invalidated the key or a tag just before it called, so a result is valid only
  * for those that joined before the request that proves it current: the read, or the request for the lease.
+ *
+ * Waiting clients must not end up computing one after another when results cannot be cached. So they accept a result that was
+ * invalidated only after they began to wait, and a result of undefined is stored briefly, just for them.
  */
 import { bytesOf } from '../bytes.ts'
 import { CacheError, CLOSED, isOutage } from '../cache-error.ts'
@@ -36,8 +39,16 @@ interface Grant {
   readonly callers: number
 }
 
+/** The state of the tags at some time, and the number of callers that had joined before. */
+interface Check {
+  readonly view: TagView
+  readonly callers: number
+}
+
 const POLL_MS_MIN = 10
 export const POLL_MS_MAX = 250
+/** Long enough for every waiting client to poll once more. */
+const UNDEFINED_TTL_MS = 4 * POLL_MS_MAX
 const RENEWALS_PER_LEASE = 3
 const NO_TAGS = new TagView([], [])
 
@@ -90,26 +101,43 @@ export class Flight {
     const { store, timers } = this.#deps
     const { key, request, staleMs, tags, waitMs } = this.#plan
     const dueMs = timers.monotonicMs() + waitMs
-    let { callers } = this
+    const { callers } = this
     const keys = { entryKey: entryKeyOf(store, key), tagKeys: tagKeysOf(store, tags) }
-    const read = await store.read({ ...request, ...keys, wantsTtl: staleMs > 0 })
+    const { entry, ...read } = await store.read({ ...request, ...keys, wantsTtl: staleMs > 0 })
+    const found = resultOf(entry, { view: new TagView(tags, read.tags), callers })
+    if (found?.value === undefined) return this.#awaitOrAcquire(entry, dueMs)
     const isOld = staleMs > 0 && read.ttlMs >= 0 && read.ttlMs <= staleMs
-    let { entry } = read
-    let found = resultOf(entry, new TagView(tags, read.tags), callers, isOld)
-    if (found !== undefined) return found
+    return isOld ? { ...found, staleEntry: entry! } : found
+  }
+
+  /** `unusable` is the entry that the read has found. */
+  async #awaitOrAcquire(unusable: Uint8Array | null, dueMs: number): Promise<FlightResult | Grant> {
     const lease = this.#createLease()
-    for (let pollMs = POLL_MS_MIN; found === undefined; pollMs = Math.min(pollMs * 1.5, POLL_MS_MAX)) {
+    let replaced = unusable
+    /** Set once this flight has found the lease taken. */
+    let beforeWait: Check | undefined
+    for (let pollMs = POLL_MS_MIN; ; pollMs = Math.min(pollMs * 1.5, POLL_MS_MAX)) {
       // The last attempt begins after the deadline, because the value may have been stored while this process was stalled.
-      const isLast = timers.monotonicMs() > dueMs
-      callers = this.callers
-      const [acquisition, view] = await this.#acquire(lease, entry)
+      const isLast = this.#deps.timers.monotonicMs() > dueMs
+      const { callers } = this
+      const [acquisition, view] = await this.#acquire(lease, replaced)
       if (acquisition.kind === 'acquired') return { lease, stamp: view.stamp, callers }
-      if (acquisition.kind === 'stored') found = resultOf((entry = acquisition.entry), view, callers, false)
-      if (isLast && found === undefined)
-        throw new CacheError(`TIMEOUT another client has not computed the value within ${waitMs} ms`)
-      if (acquisition.kind === 'taken') await this.#sleep(pollMs * (0.5 + Math.random() / 2))
+      if (acquisition.kind === 'stored') {
+        replaced = acquisition.entry
+        const found = resultOf(replaced, { view, callers })
+        if (found?.value !== undefined) return found
+        const awaited = beforeWait && resultOf(replaced, beforeWait)
+        if (awaited !== undefined) return awaited
+      }
+      if (isLast)
+        throw new CacheError(
+          `TIMEOUT another client has not computed the value within ${this.#plan.waitMs} ms`,
+        )
+      if (acquisition.kind === 'taken') {
+        beforeWait ??= { view, callers }
+        await this.#sleep(pollMs * (0.5 + Math.random() / 2))
+      }
     }
-    return found
   }
 
   #createLease(): Lease {
@@ -132,8 +160,9 @@ export class Flight {
     const endRenewals = timers.every(leaseMs / RENEWALS_PER_LEASE, () => void lease.renew().catch(onError))
     const value = await this.#compute().finally(endRenewals)
     // A failure must not hide the result.
-    const stored = value === undefined ? lease.release() : lease.store({ stamp, tags, value }, totalTtlMs)
-    await stored.catch(onError)
+    await lease
+      .store({ stamp, tags, value }, value === undefined ? UNDEFINED_TTL_MS : totalTtlMs)
+      .catch(onError)
     return { value, callers }
   }
 
@@ -166,14 +195,9 @@ export class Flight {
   }
 }
 
-/** Returns undefined for a miss. */
-function resultOf(
-  entry: Uint8Array | null,
-  view: TagView,
-  callers: number,
-  isOld: boolean,
-): FlightResult | undefined {
+/** Returns undefined if the entry is missing or invalid. */
+function resultOf(entry: Uint8Array | null, { callers, view }: Check): FlightResult | undefined {
   const envelope = decodeEnvelope(entry)
   if (envelope === undefined || view.validityOf(envelope, Date.now()) !== 'fresh') return undefined
-  return { value: envelope.value, callers, staleEntry: isOld ? entry! : undefined }
+  return { value: envelope.value, callers }
 }

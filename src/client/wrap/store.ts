@@ -37,6 +37,8 @@ export interface Store {
   read(request: ReadRequest): Promise<ReadResult>
   /** Runs a command on the slot of `key`, and retries it even if it may have run. Strings in the reply are bytes. */
   write(command: readonly StoreArgument[], key: string, options: StoreOptions): Promise<unknown>
+  /** The keys of each group share a hash slot, and are deleted atomically. */
+  delete(groups: readonly (readonly string[])[], options: StoreOptions): Promise<void>
 }
 
 /** The property of a client that has its store. The symbol is global, because each entry point of the package is its own bundle. */

@@ -61,6 +61,34 @@ test('null and empty values are cached, and undefined is not', async (t) => {
     assert.equal(await cache.wrap('empty', compute, { codec: 'text' }), '')
 })
 
+for (const result of [undefined, 'invalidated'])
+  test(`clients that wait for a result that is ${result} share it, instead of computing in turn`, async (t) => {
+    const relay = await Relay.to(t, seed)
+    const [holder, waiter] = [await clientOf(t, seed), await clientOf(t, relay, { direct: false })]
+    const [key, work] = [`uncacheable ${result}`, computation()]
+    const options = { ...LONG, tags: [key] }
+    const computed = holder.wrap(key, work.run, options)
+    await work.begun()
+    const awaited = waiter.wrap(key, never, options)
+    await eventually('the other client polls', () => relay.count('acquire') > 1)
+    if (result !== undefined) await holder.invalidateTags(key)
+    work.end(result)
+    assert.deepEqual(await Promise.all([computed, awaited]), [result, result])
+    assert.equal(await waiter.wrap(key, () => 'new', options), 'new')
+  })
+
+test('the fetch client invalidates many keys in a few requests', async (t) => {
+  const cache = await CLIENTS.fetch()
+  const keys = Array.from({ length: 1200 }, (_, at) => `many ${at}`)
+  const readSome = (value: string) =>
+    Promise.all([0, 500, 1199].map((at) => cache.wrap(keys[at]!, () => value)))
+  await readSome('old')
+  const { mock } = t.mock.method(globalThis, 'fetch')
+  await cache.invalidate(keys)
+  assert.equal(mock.callCount(), 3)
+  assert.deepEqual(await readSome('new'), ['new', 'new', 'new'])
+})
+
 test('returns a stale value immediately while one client revalidates it', async (t) => {
   const clients = [await clientOf(t, seed), await clientOf(t, seed)]
   const cache = await clientOf(t, seed)
