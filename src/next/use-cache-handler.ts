@@ -30,7 +30,9 @@ export class MeshUseCacheHandler implements UseCacheHandler {
         controller.close()
       },
     })
-    return { ...rest, value: stream, revalidate: found.isStale ? REVALIDATE_NOW : revalidate }
+    // Another server's clock may be ahead. Next.js fails to render with a stale entry from the future.
+    const timestamp = Math.min(rest.timestamp, nowMs())
+    return { ...rest, timestamp, value: stream, revalidate: found.isStale ? REVALIDATE_NOW : revalidate }
   }
 
   async set(key: string, pendingEntry: Promise<UseCacheEntry>): Promise<void> {

@@ -272,6 +272,8 @@ test('with a fallback, both clients compute while the mesh is unreachable, but s
     errors.length = 0
     await assert.rejects(cache.wrap('down', never, { timeoutMs: 100 }), { code: /UNREACHABLE|TIMEOUT/ })
     assert.equal(await cache.wrap('down', () => 'computed', { fallback: true, timeoutMs: 100 }), 'computed')
+    const date = await cache.wrap('down', () => new Date(0), { fallback: true, timeoutMs: 100 })
+    assert.equal(date, '1970-01-01T00:00:00.000Z', 'the result passes through the codec, as on a hit')
     assert.ok(errors.length > 0)
     await assert.rejects(cache.invalidateTags('t', { timeoutMs: 100 }), { code: /UNREACHABLE|TIMEOUT/ })
   }

@@ -94,6 +94,15 @@ test('a page that may have joined an older call of a cached function is not vali
   assert.deepEqual([await functions.get('price', []), await request().get('/', PAGE)], [undefined, null])
 })
 
+test('a stale function result is due at once, even if it comes from a server whose clock is ahead', async (t) => {
+  const { functions, result, tag } = await createServer(t)
+  await functions.get('price', [])
+  await functions.set('price', result(nowMs() + 60_000))
+  await functions.updateTags([tag], { expire: 3600 })
+  const { revalidate, timestamp } = (await functions.get('price', []))!
+  assert.ok(timestamp + revalidate * 1000 < nowMs())
+})
+
 test('a stale page expires at the deadline of its tag, even if a failed rendering has stored it again', async (t) => {
   const { render, request, tag } = await createServer(t)
   await render('old')
