@@ -86,6 +86,7 @@ class HostFailures {
     const { rng } = world
     const hosts = this.#hosts
     yield rng.between(1000, 4000)
+    let restarted: readonly number[] = []
     for (let round = 0; round < ROUNDS; round++) {
       yield* this.#untilSurvivalIsPromised()
       for (let ms = rng.chance(0.5) ? rng.between(0, DELAY_MS_MAX) : 0; ms > 0; ms -= CHECK_INTERVAL_MS) {
@@ -96,13 +97,17 @@ class HostFailures {
       const fault = FAULTS[rng.below(FAULTS.length)]!
       const failed = [...hosts.keys()].filter((number) => hosts[number] === host)
       this.log.push(`${world.nowMs.toFixed(0)} ${fault} of host ${host} in ${hosts.join('')}`)
+      // Like a new node, one that has just restarted needs a member list to join, which the others may first have to form again.
+      const starting = restarted.filter((number) => !nodes[number]!.mesh.members.isUp)
       const repairs = failed.map((number) => this.#inject(fault, number))
       yield rng.between(OUTAGE_MS.min, OUTAGE_MS.max)
-      yield* this.#until('the other hosts serve all keys', FAILOVER_MS, () =>
-        nodes.every((node, number) => failed.includes(number) || node!.mesh.readiness.isSteady),
-      )
+      const serveAllBut = (excused: readonly number[]) => () =>
+        nodes.every((node, number) => excused.includes(number) || node!.mesh.readiness.isSteady)
+      yield* this.#until('the other hosts serve all keys', FAILOVER_MS, serveAllBut([...failed, ...starting]))
+      yield* this.#until('the nodes that were starting serve too', RECOVERY_MS, serveAllBut(failed))
       this.log.push(`${world.nowMs.toFixed(0)} host ${host} returns`)
       for (const repair of repairs) repair()
+      restarted = fault === 'crash' || fault === 'power loss' ? failed : []
     }
   }
 
