@@ -165,7 +165,7 @@ export class Dispatcher implements RequestListener {
   }
 
   async close(): Promise<void> {
-    // The calls that wait for the command table are not pending yet.
+    // Calls that wait for the command table enter `#pending` only after it has loaded, and must finish too.
     await this.#loadingSpecs?.catch(() => {})
     await new Promise<void>((resolve) => {
       this.#onEmpty = resolve

@@ -153,10 +153,10 @@ function handleLinkVerb(
     link.fencing.onToken(generation, peerMs, exchange.context.ports.monotonicMs())
   } else if (spec.reply === undefined) return `${spec.name} frame after the handshake`
   else {
-    const replyFields = spec.number === verbs.ping.number ? link.onPing() : []
+    const replyFields = isVerb(verbs.ping, spec, fields) ? link.onPing() : []
     exchange.put(verbs.reply, correlation, replyFields, EMPTY_BODY, 0, 0)
   }
-  if (spec.number === verbs.goodbye.number) link.onGoodbye()
+  if (isVerb(verbs.goodbye, spec, fields)) link.onGoodbye()
   return ''
 }
 

@@ -40,7 +40,7 @@ interface Grant {
 }
 
 /** The state of the tags at some time, and the number of callers that had joined before. */
-interface Check {
+interface TagSnapshot {
   readonly view: TagView
   readonly callers: number
 }
@@ -104,8 +104,8 @@ export class Flight {
     const { callers } = this
     const keys = { entryKey: entryKeyOf(store, key), tagKeys: tagKeysOf(store, tags) }
     const { entry, ...read } = await store.read({ ...request, ...keys, wantsTtl: staleMs > 0 })
-    const found = resultOf(entry, { view: new TagView(tags, read.tags), callers })
-    if (found?.value === undefined) return this.#awaitOrAcquire(entry, dueMs)
+    const found = hitOf(entry, { view: new TagView(tags, read.tags), callers })
+    if (found === undefined) return this.#awaitOrAcquire(entry, dueMs)
     const isOld = staleMs > 0 && read.ttlMs >= 0 && read.ttlMs <= staleMs
     return isOld ? { ...found, staleEntry: entry! } : found
   }
@@ -114,8 +114,8 @@ export class Flight {
   async #awaitOrAcquire(unusable: Uint8Array | null, dueMs: number): Promise<FlightResult | Grant> {
     const lease = this.#createLease()
     let replaced = unusable
-    /** Set once this flight has found the lease taken. */
-    let beforeWait: Check | undefined
+    /** Taken when this flight first had to wait for another client. */
+    let beforeWait: TagSnapshot | undefined
     for (let pollMs = POLL_MS_MIN; ; pollMs = Math.min(pollMs * 1.5, POLL_MS_MAX)) {
       // The last attempt begins after the deadline, because the value may have been stored while this process was stalled.
       const isLast = this.#deps.timers.monotonicMs() > dueMs
@@ -124,10 +124,8 @@ export class Flight {
       if (acquisition.kind === 'acquired') return { lease, stamp: view.stamp, callers }
       if (acquisition.kind === 'stored') {
         replaced = acquisition.entry
-        const found = resultOf(replaced, { view, callers })
-        if (found?.value !== undefined) return found
-        const awaited = beforeWait && resultOf(replaced, beforeWait)
-        if (awaited !== undefined) return awaited
+        const found = hitOf(replaced, { view, callers }) ?? (beforeWait && resultOf(replaced, beforeWait))
+        if (found !== undefined) return found
       }
       if (isLast)
         throw new CacheError(
@@ -196,8 +194,14 @@ export class Flight {
 }
 
 /** Returns undefined if the entry is missing or invalid. */
-function resultOf(entry: Uint8Array | null, { callers, view }: Check): FlightResult | undefined {
+function resultOf(entry: Uint8Array | null, { callers, view }: TagSnapshot): FlightResult | undefined {
   const envelope = decodeEnvelope(entry)
   if (envelope === undefined || view.validityOf(envelope, Date.now()) !== 'fresh') return undefined
   return { value: envelope.value, callers }
+}
+
+/** Like `resultOf`, but a stored result of undefined is a miss, because it is meant only for the clients that waited for it. */
+function hitOf(entry: Uint8Array | null, snapshot: TagSnapshot): FlightResult | undefined {
+  const result = resultOf(entry, snapshot)
+  return result?.value === undefined ? undefined : result
 }

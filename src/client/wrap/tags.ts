@@ -17,6 +17,8 @@
  *      all invalidations up to it. A computation therefore cannot read a cached entry that was invalid by its own stamp.
  *   7. Next.js may ask for a stale window. The tag then also has the stamp below which entries are stale, and a deadline, which is
  *      the only use of clocks. `wrap` ignores that window, or a nested call could pass a stale value into a fresh one.
+ *   8. Next.js changes tags before a handler sees them: it percent-encodes some characters, and splits the tags of a page at commas.
+ *      So both spellings of a tag name the same key, and invalidating `a,b` also invalidates `a`. That can only cost a miss.
  *
  * EXAMPLE. A reads the stamp 7, and queries the price. B changes the price, and invalidates the tag `prices`, which gets the stamp 8.
  * A stores the old price with the stamp 7. The next reader sees that 8 is later than 7, and computes again.
@@ -116,7 +118,7 @@ export class TagView {
   }
 }
 
-/** Next.js percent-encodes tags before a handler sees them. Both spellings must name the same key. */
+/** Percent-encodes the tags as Next.js does (rule 8). */
 export function tagKeysOf(store: Store, tags: readonly string[]): string[] {
   return tags.map((tag) => `${counterKeyOf(store)}:${tag.replace(NOT_HEADER_SAFE, percentEncoded)}`)
 }
@@ -144,12 +146,16 @@ export async function invalidateTags(
   staleMs: number,
   options: StoreOptions,
 ): Promise<void> {
-  // Next.js joins the tags of a page with commas, so a page has only the parts of a tag that contains one.
-  const allTags = [...new Set(tags.flatMap((tag) => [tag, tag.split(',', 1)[0]!]))]
+  const allTags = [...new Set(tags.flatMap((tag) => [tag, beforeFirstComma(tag)]))]
   for (let at = 0; at < allTags.length; at += TAGS_MAX) {
     const keys = scriptKeysOf(store, allTags.slice(at, at + TAGS_MAX))
     await runScript(store, INVALIDATE_SCRIPT, keys, [newEpoch(), Math.min(staleMs, KEEP_MS_MAX)], options)
   }
+}
+
+/** A page of Next.js has only the parts of a tag that contains commas (rule 8). Invalidating one of them is enough. */
+function beforeFirstComma(tag: string): string {
+  return tag.split(',', 1)[0]!
 }
 
 function counterKeyOf({ namespace }: Store): string {

@@ -23,6 +23,7 @@ import {
 } from '../../mesh/management/overview.ts'
 import {
   DEPARTURE,
+  isDataNode,
   MESSAGE,
   NEW_PRIMARY,
   type NodeOverview,
@@ -246,7 +247,7 @@ function startDeparture(
         `${name} is unreachable and cannot hand over its keys: hypercache forget removes it`,
       ),
     )
-  if (verb === 'leave' && target.isSelf && target.virtualNodes === 0)
+  if (verb === 'leave' && target.isSelf && !isDataNode(target))
     return done(
       problem(409, 'UNSUPPORTED', `${name} is an edge node, not a member: POST /cluster/drain stops it`),
     )
@@ -265,8 +266,8 @@ function startDeparture(
 }
 
 function underReplicationNote({ nodes, replicationFactor }: Overview, target: NodeOverview): string {
-  const left = nodes.filter((node) => node !== target && node.virtualNodes > 0).length
-  return target.virtualNodes > 0 && left < replicationFactor
+  const left = nodes.filter((node) => node !== target && isDataNode(node)).length
+  return isDataNode(target) && left < replicationFactor
     ? ` Each key will have ${left} of ${replicationFactor} copies.`
     : ''
 }
@@ -289,7 +290,7 @@ function broadcastRoute<Name extends 'repair' | 'scrub' | 'rebalance'>(
     input: input as Schema<InputOf<Name>>,
     output: perNodeResults<object>(output),
     run: ({ management, node }, command, done) => {
-      const members = membersOf(node.state.mesh).filter(({ virtualNodes }) => virtualNodes > 0)
+      const members = membersOf(node.state.mesh).filter(isDataNode)
       management.requestAll(members, verb, command, (replies) =>
         done({
           nodes: members.map(({ id, name }) => ({

@@ -128,16 +128,18 @@ export class EdgeReports {
     const { linksToEdges, settings } = this.#deps
     const known = settings.isEdge
       ? [{ ...this.#ownReport(), id: settings.id, isResponding: true }]
-      : Array.from(linksToEdges(), (link) => {
-          const { id } = link.peer
-          const { isLate, report } = this.#stateOf(link)
-          const unknown = { name: id.slice(0, 8), roundTripMs: null, replyCache: null, missCounts: [] }
-          return { ...(report ?? unknown), id, isResponding: report !== undefined && !isLate }
-        })
+      : Array.from(linksToEdges(), (link) => this.#lastReportOf(link))
     return {
       edgeNodes: known.map(({ missCounts, ...node }) => node).sort((a, b) => compareNames(a.name, b.name)),
       missCounts: largestMissCounts(known.flatMap(({ missCounts }) => missCounts)),
     }
+  }
+
+  #lastReportOf(link: Link): EdgeReport & { id: string; isResponding: boolean } {
+    const { id } = link.peer
+    const { isLate, report } = this.#stateOf(link)
+    const unknown = { name: id.slice(0, 8), roundTripMs: null, replyCache: null, missCounts: [] }
+    return { ...(report ?? unknown), id, isResponding: report !== undefined && !isLate }
   }
 
   #ownReport(): EdgeReport {

@@ -5,7 +5,7 @@
 import { pluralize } from '../../log/operator-log.ts'
 import type { EdgeOverview, ReplyCacheReport } from './cache-reports.ts'
 import { namesOf } from './health.ts'
-import type { NodeOverview, Overview } from './reports.ts'
+import { isDataNode, type NodeOverview, type Overview } from './reports.ts'
 
 type Nodes = Pick<Overview, 'edgeNodes' | 'nodes'>
 
@@ -52,8 +52,8 @@ const CAUSES: readonly Cause[] = [
 
 /** The members that have a reply cache, followed by all edge nodes. */
 export function cacheNodesOf({ edgeNodes, nodes }: Nodes): (EdgeOverview & Pick<NodeOverview, 'role'>)[] {
-  const members = nodes.flatMap(({ stats, id, name, role, virtualNodes }) => {
-    if (virtualNodes === 0 || !stats?.replyCache) return []
+  const members = nodes.filter(isDataNode).flatMap(({ stats, id, name, role }) => {
+    if (!stats?.replyCache) return []
     const { replyCache, roundTripMs } = stats
     return { id, name, role, isResponding: true, roundTripMs, replyCache }
   })

@@ -14,7 +14,7 @@ import { namesOf } from './health.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
 import { memoryProblems, memorySummary } from './memory-diagnosis.ts'
 import { membersOf } from './overview.ts'
-import type { Finding, Member, Overview } from './reports.ts'
+import { type Finding, isDataNode, type Member, type Overview } from './reports.ts'
 
 type Problem = readonly [level: 'warning' | 'problem', text: string, advice: string]
 
@@ -166,7 +166,7 @@ function* placements({ examined }: Diagnostics, overview: Overview): Iterable<Pr
       'Send CONFIG SET rebalance yes to each, and remove "rebalance no" from its configuration.',
     ]
   const { advice, text } = placementText(placement)
-  const dataNodes = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
+  const dataNodes = nodes.filter(isDataNode)
   if (placement.mode === 'auto' && placement.phase === 'sharded' && dataNodes.length <= replicationFactor)
     yield [
       'warning',
@@ -232,7 +232,7 @@ function* udp({ examined }: Diagnostics): Iterable<Problem> {
 
 /** Excludes edge nodes, which use neither UDP nor the bootstrap directives. */
 function dataNodesOf(nodes: readonly ExaminedNode[]): ExaminedNode[] {
-  return nodes.filter(({ virtualNodes }) => virtualNodes > 0)
+  return nodes.filter(isDataNode)
 }
 
 /**
@@ -373,8 +373,8 @@ function* missingPeers(
   }
 }
 
-function levelFor({ virtualNodes }: Member): Problem[0] {
-  return virtualNodes > 0 ? 'problem' : 'warning'
+function levelFor(node: Member): Problem[0] {
+  return isDataNode(node) ? 'problem' : 'warning'
 }
 
 function maxSkewMsOf(nodes: readonly ExaminedNode[]): number {

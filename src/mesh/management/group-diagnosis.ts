@@ -5,7 +5,7 @@ import { joinAddress } from '../../../gossip/index.ts'
 import { GROUP_ROLE, roleValue } from '../../config/roles.ts'
 import { placementMembersOf, withGroups } from '../../membership/group-assignments.ts'
 import { findRegrouping } from '../../placement/replica-groups.ts'
-import type { Overview } from './reports.ts'
+import { isDataNode, type Overview } from './reports.ts'
 
 /** Names one node at a time. Says nothing while a node is away, because it returns to its group. */
 export function regroupingAdvice({
@@ -15,7 +15,7 @@ export function regroupingAdvice({
 }: Overview): { text: string; advice: string } | undefined {
   const isSettled = nodes.every(({ role, state }) => role === 'edge' || state === 'serving')
   if (placement.phase !== 'sharded' || !isSettled) return undefined
-  const grouped = nodes.filter(({ roles, virtualNodes }) => virtualNodes > 0 && roleValue(roles, GROUP_ROLE))
+  const grouped = nodes.filter((node) => isDataNode(node) && roleValue(node.roles, GROUP_ROLE))
   const placed = placementMembersOf(
     grouped.map(({ busPort, host, id, roles }) => ({
       id,

@@ -15,7 +15,13 @@ import { formatList, pluralize } from '../../log/operator-log.ts'
 import type { LocalMeshView, OtherMesh } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { diskProblem } from './disk-problems.ts'
-import type { HealthProblem, NodeCondition, NodeOverview, Overview } from './reports.ts'
+import {
+  type HealthProblem,
+  isDataNode,
+  type NodeCondition,
+  type NodeOverview,
+  type Overview,
+} from './reports.ts'
 
 export interface NodeHealthInput extends Pick<NodeOverview, 'name' | 'state' | 'virtualNodes' | 'stats'> {
   readonly condition: NodeCondition | undefined
@@ -68,7 +74,7 @@ export function meshHealthOf(
   localView: LocalMeshView,
   present: readonly NodeHealthInput[],
 ): Pick<Overview, 'state' | 'summary' | 'problems' | 'missingNodes' | 'otherMesh'> {
-  const nodes = present.filter(({ virtualNodes }) => virtualNodes > 0)
+  const nodes = present.filter(isDataNode)
   const reported = nodes.flatMap(({ condition }) => condition?.awaited ?? [])
   const awaited = [...new Map([...reported, ...localView.awaited].map((node) => [node.id, node])).values()]
   const otherMesh =

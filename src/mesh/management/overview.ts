@@ -19,7 +19,7 @@ import { type EdgeList, NO_EDGE_NODES } from './cache-reports.ts'
 import { faultToleranceOf } from './fault-tolerance.ts'
 import { meshHealthOf } from './health.ts'
 import { outputOf, type Replies, type Reply } from './management.ts'
-import type { Member, NodeOverview, Overview } from './reports.ts'
+import { isDataNode, type Member, type NodeOverview, type Overview } from './reports.ts'
 
 const EVENTS_SHOWN = 20
 const EDGE_KEY_NOTE =
@@ -144,7 +144,7 @@ function cacheMissesOf(
   edgeList: EdgeList,
 ): Overview['cacheMisses'] {
   // An edge node is a member in its own overview, but the list of edge nodes has its counts too.
-  const dataNodes = members.filter(({ virtualNodes }) => virtualNodes > 0)
+  const dataNodes = members.filter(isDataNode)
   const counts = dataNodes.flatMap(({ id }) => outputOf(reports.get(id))?.missCounts ?? [])
   return largestMissCounts([...counts, ...edgeList.missCounts]).map(explainMisses)
 }
@@ -155,12 +155,12 @@ function roleOf(
   standbys: readonly string[],
   localView: LocalMeshView,
 ): NodeOverview['role'] {
-  if (member.virtualNodes > 0 && !knowsPrimaries(localView)) return null
+  if (isDataNode(member) && !knowsPrimaries(localView)) return null
   // A node may rank first for slots for which it cannot be elected.
   if (member.primarySlots > 0) return state === 'no quorum' ? null : 'primary'
   if (member.totalSlots > 0) return 'replica'
   if (standbys.includes(member.name)) return 'standby'
-  return member.isSelf && member.virtualNodes === 0 ? 'edge' : null
+  return member.isSelf && !isDataNode(member) ? 'edge' : null
 }
 
 function stateOf(
@@ -207,7 +207,7 @@ export function riskOfLeaving(
   reports: Replies<'report'>,
 ): string | undefined {
   if (virtualNodes === 0) return undefined
-  const others = nodes.filter((node) => node.id !== id && node.virtualNodes > 0)
+  const others = nodes.filter((node) => node.id !== id && isDataNode(node))
   if (others.length === 0) return `${name} is the last node that stores data: its keys would be lost`
   for (const { stats, name: other, state } of others) {
     if (state !== 'serving') return `${other} is not serving (${state}): wait until the mesh is ok`
@@ -243,7 +243,7 @@ export function quorumLossOnLeaving(
   const isStalled = ({ stats }: NodeOverview): boolean => stats?.disk?.condition === 'stalled'
   const isLeaving = ({ state }: NodeOverview): boolean => state === 'draining' || state === 'left'
   // A node with a stalled disk may keep its slots while it is draining.
-  const staying = nodes.filter((node) => node.virtualNodes > 0 && (isStalled(node) || !isLeaving(node)))
+  const staying = nodes.filter((node) => isDataNode(node) && (isStalled(node) || !isLeaving(node)))
   if (!staying.includes(target) || isStalled(target)) return undefined
   const others = staying.filter((node) => node !== target)
   const stalled = others.filter(isStalled)
@@ -259,7 +259,7 @@ export function riskOfFactor(
   factor: number,
 ): string | undefined {
   if (state === 'down') return 'not all keys are served: see hypercache status'
-  const owners = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
+  const owners = nodes.filter(isDataNode)
   const growth = Math.min(factor, owners.length) / Math.min(replicationFactor, owners.length)
   for (const { stats, name, state: nodeState } of owners) {
     if (nodeState !== 'serving' || stats === null)

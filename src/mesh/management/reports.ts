@@ -317,3 +317,8 @@ export type KeyOwners = ValueOf<typeof KEY_OWNERS>
 export type SizedKey = ValueOf<typeof SIZED_KEY>
 export type KeySizes = ValueOf<typeof KEY_SIZES>
 export type Top = ValueOf<typeof TOP>
+
+/** False for an edge node. */
+export function isDataNode({ virtualNodes }: Pick<NodeOverview, 'virtualNodes'>): boolean {
+  return virtualNodes > 0
+}

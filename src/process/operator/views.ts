@@ -6,15 +6,16 @@ import { formatDuration, formatList, pluralize } from '../../log/operator-log.ts
 import { placementText } from '../../log/placement-messages.ts'
 import { cacheNodesOf } from '../../mesh/management/cache-diagnosis.ts'
 import type { ReplyCacheReport } from '../../mesh/management/cache-reports.ts'
-import type {
-  Finding,
-  KeyOwners,
-  Member,
-  NodeOverview,
-  NodeStats,
-  Overview,
-  SizedKey,
-  Top,
+import {
+  type Finding,
+  isDataNode,
+  type KeyOwners,
+  type Member,
+  type NodeOverview,
+  type NodeStats,
+  type Overview,
+  type SizedKey,
+  type Top,
 } from '../../mesh/management/reports.ts'
 
 /** A cell without a value shows a dash. */
@@ -55,8 +56,7 @@ export function statusText({
     'P99 MS': ({ stats }) => stats?.latency?.p99Ms.toFixed(2),
   })
   // Keys are counted by their primaries. Without those, or without their reports, the keys would look lost.
-  const areKeysCounted =
-    state !== 'down' && nodes.some((node) => node.virtualNodes > 0 && node.stats !== null)
+  const areKeysCounted = state !== 'down' && nodes.some((node) => isDataNode(node) && node.stats !== null)
   return paragraphs(
     [
       `Mesh ${name} is ${state}. ${summary}`,

@@ -20,8 +20,10 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
+import { NOTHING } from '../../session/reply-placeholder.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { FailReason, PeerIdentity } from '../../transport/link-ports.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import {
   databaseOf,
@@ -33,7 +35,6 @@ import {
 } from '../forwarding/forward-codec.ts'
 import type { LogMark } from '../forwarding/forward-frame.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
-import { NOTHING } from '../forwarding/merge-replies.ts'
 import { IS_BLOCKED, type ReceiptWriter, requestOfWait } from '../forwarding/receipts.ts'
 import { errorReply, NOT_PRIMARY, OUTCOME_UNKNOWN } from '../forwarding/refusals.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
@@ -356,7 +357,14 @@ export class LocalWaits {
 
   onLinkUp(peerId: string): void {
     if (!this.#peersToNotify.delete(peerId)) return
-    this.#deps.peers.request(peerId, verbs.waitResult, [EVERY_WAIT, true, 0], NOTHING, DEADLINE_MS, () => {})
+    this.#deps.peers.request(
+      peerId,
+      verbs.waitResult,
+      [EVERY_WAIT, true, 0],
+      EMPTY_BODY,
+      DEADLINE_MS,
+      () => {},
+    )
   }
 
   #waitsOf(peerId: string): Map<number, ServedWait> {
@@ -390,7 +398,7 @@ export class LocalWaits {
   #sendServing(peerId: string, waitId: number): void {
     const { peers, selfId } = this.#deps
     if (peerId === selfId) this.#localListener(waitId, false, NOTHING)
-    else peers.request(peerId, verbs.waitResult, [waitId, false, 0], NOTHING, DEADLINE_MS, () => {})
+    else peers.request(peerId, verbs.waitResult, [waitId, false, 0], EMPTY_BODY, DEADLINE_MS, () => {})
   }
 
   /** If the reply cannot be delivered but the link stays open, falls back to reporting an unknown outcome. */

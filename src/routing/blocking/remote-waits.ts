@@ -27,10 +27,10 @@ import { UNBLOCKED_ERROR, type WaitCheck } from '../../session/waiters.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
 import { NO_GENERATION } from '../../transport/link-fencing.ts'
 import type { OutcomeOf } from '../../transport/link-ports.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf, clientOf, headOf, writeLevelOf } from '../forwarding/forward-codec.ts'
 import { type LogMark, newMark } from '../forwarding/forward-frame.ts'
-import { NOTHING } from '../forwarding/merge-replies.ts'
 import {
   DISCARDED,
   errorReply,
@@ -235,7 +235,7 @@ export class RemoteWaits {
   onLinkUp(peerId: string): void {
     const last = this.#lastStaleIds.get(peerId) ?? this.#firstId
     const cancel = (range: VerbFields<'cancel-waits'>): void =>
-      this.#deps.peers.request(peerId, verbs.cancelWaits, range, NOTHING, DEADLINE_MS, () => {})
+      this.#deps.peers.request(peerId, verbs.cancelWaits, range, EMPTY_BODY, DEADLINE_MS, () => {})
     cancel([0, last])
     // If the wall clock was set back, the previous process used higher IDs.
     if (!this.#lastStaleIds.delete(peerId)) cancel([this.#lastId + 1, Number.MAX_SAFE_INTEGER])
@@ -390,7 +390,7 @@ export class RemoteWaits {
   #sendCancel(peerId: string, waitId: number, tries = 0): void {
     const { clock, peers, selfId, served } = this.#deps
     if (peerId === selfId) return served.end(selfId, waitId, waitId)
-    peers.request(peerId, verbs.cancelWaits, [waitId, waitId], NOTHING, DEADLINE_MS, (outcome) => {
+    peers.request(peerId, verbs.cancelWaits, [waitId, waitId], EMPTY_BODY, DEADLINE_MS, (outcome) => {
       const reason = outcome.kind === 'failed' ? outcome.reason : ''
       const wait = this.#byId.get(waitId)
       if (reason === 'overload' && tries < TRIES_MAX) {

@@ -10,9 +10,9 @@
  */
 
 import { assertionFailed } from '../../assertion.ts'
+import { NOTHING } from '../../session/reply-placeholder.ts'
 import { SequenceMap } from '../../transport/sequence-map.ts'
 import type { RespondForwarded } from './forwarded-requests.ts'
-import { NOTHING } from './merge-replies.ts'
 
 /** Numbers start at the wall clock * 1000, above those used before a restart: no node sends that many early replies per ms. */
 const NUMBERS_PER_MS = 1000

@@ -21,6 +21,7 @@ import { assertionFailed } from '../../assertion.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import { Barrier, type BarrierOwner, isWriteWait } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
+import { NOTHING } from '../../session/reply-placeholder.ts'
 import { Session, type SessionConnection } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { TRUSTED, type User } from '../../users/user.ts'
@@ -48,7 +49,6 @@ import {
   writeLevelOf,
   writeReplies,
 } from './forward-codec.ts'
-import { NOTHING } from './merge-replies.ts'
 import { type FrameOrigin, type ReceiptWriter, UNKNOWN_FRAME } from './receipts.ts'
 import {
   DISCARDED,

@@ -3,6 +3,7 @@
  * If any sub-request fails, its error becomes the reply.
  */
 import { REPLY_TOO_LONG } from '../../commands/reply-limit.ts'
+import { NOTHING } from '../../session/reply-placeholder.ts'
 import { errorReply, MALFORMED, PARTIAL_FAILURE_SUFFIX } from './refusals.ts'
 
 const MINUS = 45
@@ -16,7 +17,6 @@ const NO_EFFECT = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS) /
 const HEADER_ALLOWANCE_BYTES = 4096
 
 export const OK = Buffer.from('+OK\r\n', 'latin1')
-export const NOTHING = Buffer.alloc(0)
 
 export function isError(reply: Buffer): boolean {
   return reply[0] === MINUS

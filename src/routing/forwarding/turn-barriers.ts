@@ -18,11 +18,11 @@ import {
   waitOf,
 } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
+import { NOTHING } from '../../session/reply-placeholder.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'
 import { clientFlagsOf } from './forward-codec.ts'
 import { type ForwardItem, newItem } from './forward-frame.ts'
 import { Forwarded, writeErrorOf } from './forwarded-requests.ts'
-import { NOTHING } from './merge-replies.ts'
 import { STALE } from './refusals.ts'
 import { RequestKeys } from './request-keys.ts'
 import type { RoutingDeps } from './routing-deps.ts'

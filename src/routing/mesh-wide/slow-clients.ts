@@ -7,8 +7,8 @@ import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { Session } from '../../session/session.ts'
 import type { SlowLogEntry } from '../../stats/slow-log.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { type ReplyFields, verbs } from '../../transport/verbs.ts'
-import { NOTHING } from '../forwarding/merge-replies.ts'
 import { BriefWaits } from '../pubsub/brief-waits.ts'
 
 export type SlowClientsDeps = Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'requests' | 'selfId'>
@@ -55,7 +55,7 @@ export class SlowClients {
     const lookup: Lookup = { entries: [entry], listeners: [] }
     this.#lookups.set(key, lookup)
     // The lookup is sent before the reply to the slow request, so the client is still connected.
-    pool.request(peerId, verbs.clientName, [clientNumber], NOTHING, DEADLINE_MS, (outcome) => {
+    pool.request(peerId, verbs.clientName, [clientNumber], EMPTY_BODY, DEADLINE_MS, (outcome) => {
       this.#lookups.delete(key)
       if (outcome.kind === 'reply') for (const logEntry of lookup.entries) fillIn(logEntry, outcome.fields)
       for (const onEnded of lookup.listeners) onEnded(key)

@@ -4,8 +4,8 @@
  * the subscriber may then read it from any node.
  */
 import type { StableWrites } from '../../replication/ownership/context.ts'
+import { NOTHING } from '../../session/reply-placeholder.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'
-import { NOTHING } from '../forwarding/merge-replies.ts'
 
 export class HeldMessages {
   readonly #leases: StableWrites

@@ -10,6 +10,7 @@
 import { type Args, copyBytes } from '../../../resp/index.ts'
 import type { Instant } from '../../scheduling/instant.ts'
 import { QueueMap } from '../../scheduling/queue-map.ts'
+import { NOTHING } from '../../session/reply-placeholder.ts'
 import { type HashSecret, hashOf } from '../../store/index/hash-slot.ts'
 import {
   Arena,
@@ -21,7 +22,6 @@ import {
   UNIT_BYTES,
 } from '../../store/memory/arena.ts'
 import type { HitSample } from '../../transport/verbs/routing.ts'
-import { NOTHING } from '../forwarding/merge-replies.ts'
 import { RemovalLog } from './removal-log.ts'
 import { allFieldsHashOf, fieldHashOf, GOLDEN_RATIO } from './scopes.ts'
 import type { Subscription } from './subscription.ts'
