@@ -4,9 +4,10 @@
 
 import { writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Command, InvalidArgumentError } from 'commander'
+import { Command } from 'commander'
 import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { hasServer } from '../../support/real-redis.ts'
+import { parseNumber } from '../bench/option-values.ts'
 import { OUR_PROGRAM, programIn } from '../bench/sides.ts'
 import { type AgedCache, type AgedReport, type Deployment, startAgedMesh } from './aged-cache.ts'
 import { FAULTS, measureFault } from './faults.ts'
@@ -19,11 +20,6 @@ interface Options extends Profile {
   readonly faults?: string
   readonly memoryLimitBytes: number
   readonly json?: string
-}
-
-function parseNumber(text: string): number {
-  if (!(Number(text) >= 0)) throw new InvalidArgumentError('Use a number such as 0.5, 3000 or 10e6.')
-  return Number(text)
 }
 
 function isMesh(aged: AgedCache<Deployment>): aged is AgedCache<MeshProcesses> {

@@ -1,13 +1,7 @@
 /**
  * Benchmark entry point. By default, compares one node with redis-server on this machine and prints Markdown.
  *
- *   npm run bench [-- --quick] [--only set,get,memory] [--json file]
- *
- * --mesh measures three nodes (mesh.ts), --peers compares them with Redis and Valkey (peers.ts), and --against compares
- * this checkout with another (against.ts). --latency measures across delayed links (latency/run.ts).
- * --commands compares every data command with Valkey (commands/run.ts).
- * --compare measures against WAIT and Sentinel, and with more nodes (compare/run.ts).
- * --only also accepts the names in SUITES.
+ * `npm run bench -- --help` lists the other benchmarks.
  *
  * A result is meaningful only relative to redis-server measured in the same minute. Both servers stay up, but only one
  * is under load at a time. The order alternates every round, and the round with the median ratio is reported. Exits
@@ -15,6 +9,7 @@
  */
 
 import { cpus, totalmem } from 'node:os'
+import { Command } from 'commander'
 import type { ChildServer } from '../../support/child-server.ts'
 import { programOf, startRealRedis } from '../../support/real-redis.ts'
 import { measureAgainst } from './against.ts'
@@ -36,6 +31,7 @@ import {
   startMs,
 } from './measures.ts'
 import { measureMesh } from './mesh.ts'
+import { parseList, parseNumber } from './option-values.ts'
 import { measurePackage } from './package.ts'
 import { measurePeers } from './peers.ts'
 import { Report } from './report.ts'
@@ -58,7 +54,7 @@ const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknow
   snapshot: measureSnapshot,
   embedded: measureEmbedded,
   families: measureFamilies,
-  package: (report, rounds) => measurePackage(report, rounds, flagValue('--nodes')?.split(',')),
+  package: (report, rounds) => measurePackage(report, rounds, options.nodes),
   rest: measureRest,
   scripts: measureScripts,
   sdk: measureSdk,
@@ -66,17 +62,56 @@ const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknow
   workers: measureWorkers,
 }
 
-const args = process.argv.slice(2)
-const isQuick = args.includes('--quick')
-const isMesh = args.includes('--mesh')
-const isPeers = args.includes('--peers')
-const flagValue = (flag: string): string | undefined =>
-  args.includes(flag) ? args[args.indexOf(flag) + 1] : undefined
-const only = (flagValue('--only') ?? '').split(',').filter((name) => name !== '')
+interface Options {
+  readonly mesh?: true
+  readonly peers?: true
+  readonly compare?: true
+  readonly latency?: true
+  readonly commands?: true
+  readonly against?: string
+  readonly only?: string[]
+  readonly quick?: true
+  readonly rounds?: number
+  readonly seconds?: number
+  readonly valkey?: string
+  readonly redis?: string
+  readonly write?: true
+  readonly json?: string
+  readonly chart?: string
+  readonly sides?: string[]
+  readonly clients?: string[]
+  readonly idle?: number
+  readonly nodes?: string[]
+}
+
+const options = new Command('npm run bench --')
+  .description('By default, compares one node with redis-server. docs/benchmarks.md describes the methods.')
+  .option('--mesh', 'measure three sharded nodes')
+  .option('--peers', 'compare three nodes with Redis and Valkey, in application patterns')
+  .option('--compare', 'compare with WAIT, Sentinel and Valkey Cluster')
+  .option('--latency', 'measure across delayed links')
+  .option('--commands', 'compare every data command with Valkey')
+  .option('--against <directory>', 'compare with another built checkout')
+  .option('--only <list>', `parts of a benchmark, or these: ${Object.keys(SUITES).join(', ')}`, parseList)
+  .option('--quick', 'run a smoke test, whose times mean nothing')
+  .option('--rounds <n>', 'how many interleaved rounds to run', parseNumber)
+  .option('--seconds <n>', 'the duration of a sample', parseNumber)
+  .option('--valkey <path>', 'valkey-server')
+  .option('--redis <path>', 'redis-server, for --compare')
+  .option('--write', 'update the tables in docs/, for --compare, --latency and --commands')
+  .option('--json <file>', 'also write the results to this file')
+  .option('--chart <file>', 'draw the results of --peers')
+  .option('--sides <list>', 'the systems that --peers compares', parseList)
+  .option('--clients <list>', 'where the clients of --peers connect: primary, all', parseList)
+  .option('--idle <seconds>', 'how long --peers leaves new servers idle', parseNumber)
+  .option('--nodes <list>', 'the Node.js programs that --only package compares', parseList)
+  .parse()
+  .opts<Options>()
+const { against: other, json, only = [], seconds } = options
+const isQuick = options.quick === true
+const shouldWrite = options.write === true
 const suites = only.filter((name) => name in SUITES)
-const other = flagValue('--against')
-const json = flagValue('--json')
-const rounds = Number(flagValue('--rounds') ?? (isPeers ? 5 : other === undefined ? 3 : 9))
+const rounds = options.rounds ?? (options.peers ? 5 : other === undefined ? 3 : 9)
 const isWanted = (name: string): boolean => only.length === 0 || only.includes(name)
 const hasStreams = isQuick ? only.includes('streams') : isWanted('streams')
 
@@ -161,63 +196,49 @@ const version = process.version
 console.log(
   `${cpus().length} cores, ${Math.round(totalmem() / 1e9)} GB, Node ${version}, ${rounds} rounds, medians\n`,
 )
-if (args.includes('--latency')) {
-  await measureLatency({
-    only,
-    other,
-    isQuick,
-    seconds: Number(flagValue('--seconds')) || undefined,
-    valkey: flagValue('--valkey') ?? 'valkey-server',
-    shouldWrite: args.includes('--write'),
-  })
+if (options.latency) {
+  const valkey = options.valkey ?? programOf('valkey-9')
+  await measureLatency({ only, other, isQuick, seconds, valkey, shouldWrite })
   process.exit(0)
 }
-if (args.includes('--commands')) {
-  const isComplete = await measureCommands({
-    only,
-    isQuick,
-    rounds,
-    seconds: Number(flagValue('--seconds')) || undefined,
-    valkey: flagValue('--valkey') ?? process.env.HYPERCACHE_VALKEY_9 ?? 'valkey-server',
-    shouldWrite: args.includes('--write'),
-  })
+if (options.commands) {
+  const valkey = options.valkey ?? programOf('valkey-9')
+  const isComplete = await measureCommands({ only, isQuick, rounds, seconds, valkey, shouldWrite })
   process.exit(isComplete ? 0 : 1)
 }
-if (isPeers) {
+if (options.peers) {
+  const { chart, clients, idle: idleSeconds = 0, sides, valkey } = options
   await measurePeers({
-    ...{ rounds, isQuick, only, other, json },
-    seconds: Number(flagValue('--seconds')) || undefined,
-    sides: flagValue('--sides')?.split(','),
-    clients: flagValue('--clients')?.split(','),
-    chart: flagValue('--chart'),
-    valkey: flagValue('--valkey'),
-    idleSeconds: Number(flagValue('--idle') ?? 0),
+    rounds,
+    isQuick,
+    only,
+    other,
+    json,
+    seconds,
+    sides,
+    clients,
+    chart,
+    valkey,
+    idleSeconds,
   })
   process.exit(0)
 }
-if (args.includes('--compare')) {
-  await measureComparisons({
-    only,
-    rounds,
-    isQuick,
-    seconds: Number(flagValue('--seconds')) || undefined,
-    valkey: flagValue('--valkey') ?? programOf('valkey-9'),
-    redis: flagValue('--redis') ?? programOf('redis-7'),
-    shouldWrite: args.includes('--write'),
-  })
+if (options.compare) {
+  const { redis = programOf('redis-7'), valkey = programOf('valkey-9') } = options
+  await measureComparisons({ only, rounds, isQuick, seconds, valkey, redis, shouldWrite })
   process.exit(0)
 }
 const report = new Report(
   other !== undefined
     ? 'ours and the other checkout'
-    : isMesh || suites.length > 0
+    : options.mesh || suites.length > 0
       ? 'ours and targets'
       : 'ours and redis',
 )
 if (other !== undefined) {
   const passed = await measureAgainst(report, other, { rounds, only })
   process.exitCode = passed ? 0 : 1
-} else if (isMesh) await measureMesh(report, { isQuick, rounds, isWanted })
+} else if (options.mesh) await measureMesh(report, { isQuick, rounds, isWanted })
 else if (suites.length > 0) for (const name of suites) await SUITES[name]!(report, rounds)
 else {
   await throughput()
