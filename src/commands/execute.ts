@@ -34,6 +34,11 @@ const SAMPLED_KEYS_MAX = 16
 const EXPENSIVE_US = 10_000
 const SENT_BYTES_PER_US = 20
 
+/** Frees the temporary memory of earlier commands, if the process is near its limit. */
+interface Reclaimer {
+  checkIfDue(nowUs: number): void
+}
+
 export class Executor {
   readonly call: Call
   readonly replyLimit: ReplyLimit
@@ -44,6 +49,7 @@ export class Executor {
   /** When the running request began, unless it is timed in a batch. */
   requestStartUs = 0
   readonly #node: NodeState
+  readonly #reclaimer: Reclaimer
   #batchSpec: CommandSpec | null = null
   #batchCalls = 0
   #isBatchForwarded = false
@@ -55,8 +61,9 @@ export class Executor {
   /** A request is suspended on a long script. */
   #isSuspended = false
 
-  constructor(node: NodeState, call: Call) {
+  constructor(node: NodeState, call: Call, reclaimer: Reclaimer) {
     this.#node = node
+    this.#reclaimer = reclaimer
     this.call = call
     this.replyLimit = new ReplyLimit(call)
   }
@@ -285,6 +292,7 @@ export class Executor {
     this.endTurn()
     const session = call.session
     const startUs = this.#readUs()
+    this.#reclaimer.checkIfDue(startUs)
     if (this.#depth++ === 0 && !this.#isSuspended) {
       call.versionBeforeRequest = call.space.hlc.last
       call.budget.beginRequest(session.isResent)

@@ -19,6 +19,8 @@
  * 5. Requests forwarded in one frame run back to back, with no flush in between. Once their replies exceed the same
  *    limit, or their effects half of it, the frame's remaining writes get -TRYAGAIN (dispatch.ts).
  * 6. Only the primary enforces limits. Replicas and log replay have none and build no replies (replay.ts).
+ * 7. The temporary memory of a command that has ended counts toward no limit. It stays resident until it is collected,
+ *    so the executor checks resident memory between commands (node/memory-reclaimer.ts).
  *
  * Example with a 32 MB budget: MULTI, ten `COPY big copy:N` of 10 MB each, EXEC. The fourth COPY finds 30 MB used and
  * cannot reserve another 10 MB. It changes nothing, the remaining six do not run, and the first three are rolled back.

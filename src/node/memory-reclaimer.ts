@@ -3,6 +3,7 @@
  *
  * The memory budget bounds what is in use. But a freed buffer stays resident until V8 collects it, and V8 does not know
  * the limit. So, like Go's soft memory limit, this forces collections more often as resident memory approaches it.
+ * A timer makes the checks, and so does the executor, because no timer fires during a transaction, script or pipeline.
  * idle-memory.ts does the same for a node that is idle, whatever its size.
  */
 import { NEAR_LIMIT_SHARE } from '../config/container-memory.ts'
@@ -10,6 +11,8 @@ import { NEAR_LIMIT_SHARE } from '../config/container-memory.ts'
 /** An upper bound on how fast a process can fault in new pages. It determines when the next check is due. */
 const GROWTH_BYTES_PER_MS = 2 * 2 ** 20
 const INTERVAL_MS_MIN = 5
+/** The limit can change at any time. */
+const INTERVAL_MS_MAX = 1000
 /** As a share of the limit. Keeps a node whose memory is all in use from collecting constantly. */
 const GROWTH_SHARE_MIN = 1 / 32
 
@@ -28,6 +31,7 @@ export class MemoryReclaimer {
   readonly #ports: MemoryReclaimerPorts
   /** The lowest resident size since the last collection. */
   #liveBytes = 0
+  #dueUs = 0
 
   constructor(ports: MemoryReclaimerPorts) {
     this.#ports = ports
@@ -52,6 +56,13 @@ export class MemoryReclaimer {
       Math.floor((collectAtBytes - residentBytes) / GROWTH_BYTES_PER_MS),
     )
     if (residentBytes >= collectAtBytes) this.collect()
+  }
+
+  /** Like `check`, but cheap enough to call before every command that is timed. */
+  checkIfDue(nowUs: number): void {
+    if (nowUs < this.#dueUs) return
+    this.check()
+    this.#dueUs = nowUs + Math.min(this.intervalMs, INTERVAL_MS_MAX) * 1000
   }
 
   collect(): void {

@@ -81,6 +81,7 @@ export class Node {
   readonly #activeExpiry: ActiveExpiry
   readonly defragmentation: Defragmentation
   readonly idleMemory: IdleMemory
+  readonly #reclaimer: MemoryReclaimer
   readonly snapshots: Snapshots
   /** Where an export gets its snapshots. A mesh replaces it. */
   snapshotSource: SnapshotSource
@@ -132,7 +133,8 @@ export class Node {
       table,
       state.requestLimits,
     )
-    this.executor = new Executor(this.state, call)
+    this.#reclaimer = this.#createReclaimer()
+    this.executor = new Executor(this.state, call, this.#reclaimer)
     this.#activeExpiry = new ActiveExpiry(this.state, this.executor)
     this.dispatch = new Dispatch(this.state, this.table, this.executor, this.eviction)
     this.replay = new Replay(this.state, this.table)
@@ -220,9 +222,9 @@ export class Node {
     ]
   }
 
-  #reclaimStep(): BackgroundStep {
-    const { config, idleMode, memory, ports } = this.state
-    const reclaimer = new MemoryReclaimer({
+  #createReclaimer(): MemoryReclaimer {
+    const { config, ports } = this.state
+    return new MemoryReclaimer({
       limitBytes: () => config.memoryBytes,
       residentBytes: () => ports.readProcess().residentBytes,
       dropSpareMemory: () => {
@@ -232,6 +234,11 @@ export class Node {
       // One more event loop iteration with large requests could add another 100 MB.
       collectGarbage: (done) => ports.collectGarbage(done, true),
     })
+  }
+
+  #reclaimStep(): BackgroundStep {
+    const { idleMode, memory } = this.state
+    const reclaimer = this.#reclaimer
     return {
       intervalMs: () =>
         idleMode.isOn ? this.#cycleDelayMs : Math.min(this.#cycleDelayMs, reclaimer.intervalMs),

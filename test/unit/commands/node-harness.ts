@@ -23,6 +23,7 @@ export class NodeHarness {
   stepUs = 1
   sleptMs = 0
   collections = 0
+  residentBytes = (): number => 2 ** 26
   /** The timer of the node's background steps. It fires only when a test runs it. */
   timer = { delayMs: (): number => 0, run: (): void => {} }
 
@@ -72,7 +73,7 @@ export class NodeHarness {
       },
       readCpuTime: () => ({ cpuUserSeconds: 1.5, cpuSystemSeconds: 0.25 }),
       readProcess: () => ({
-        residentBytes: 2 ** 26,
+        residentBytes: this.residentBytes(),
         heapUsedBytes: 1,
         heapTotalBytes: 2,
         externalBytes: 3,

@@ -148,3 +148,33 @@ test('garbage is collected before the limit, but not while all memory is in use 
   assert.deepEqual(collectionsOf(500 * MB, 0), [1, 500])
   assert.equal(collectionsOf(2000 * MB, 10 * MB)[0], 1)
 })
+
+test('garbage is collected during a transaction, script or pipeline, in which no timer fires', () => {
+  const sort = ['SORT', 'list', 'BY', 'nosort', 'LIMIT', '0', '0']
+  const sorts = Array.from({ length: 200 }, () => sort)
+  const script = `for i = 1, ${sorts.length} do redis.call(unpack(ARGV)) end`
+  const runs = {
+    transaction: [['MULTI'], ...sorts, ['EXEC']],
+    script: [['EVAL', script, '0', ...sort]],
+    pipeline: sorts,
+  }
+  for (const [name, requests] of Object.entries(runs)) {
+    const harness = new NodeHarness({ maxmemory: '128mb' })
+    const { calls } = harness.node.state.statistics
+    const { number } = harness.node.table.specs.find(({ fullName }) => fullName === 'sort')!
+    let [collections, collectedCalls, peakBytes] = [0, 0, 0]
+    // Each SORT takes a few milliseconds, and leaves a copy of a large list.
+    harness.stepUs = 2000
+    harness.residentBytes = () => {
+      if (harness.collections > collections)
+        [collections, collectedCalls] = [harness.collections, calls[number]!]
+      const bytes = 300 * MB + (calls[number]! - collectedCalls) * 4 * MB
+      peakBytes = Math.max(peakBytes, bytes)
+      return bytes
+    }
+    for (const request of requests) assert.doesNotMatch(harness.runList(request), /^-/)
+    harness.residentBytes()
+    assert.equal(calls[number], sorts.length)
+    assert.ok(peakBytes < 400 * MB, `${name}: ${peakBytes / MB} MB`)
+  }
+})

@@ -163,7 +163,7 @@ export class SessionHarness {
     this.node = this.#buildNode(table)
     const effects = new EffectLog(space)
     const call = new Call(this.node, space, effects, createInternalSession(), table.specs[0]!, table)
-    this.#executor = new Executor(this.node, call)
+    this.#executor = new Executor(this.node, call, { checkIfDue() {} })
     const eviction = { isOverLimit: () => false, reclaimMemory: () => true } as unknown as Eviction
     this.dispatch = new Dispatch(this.node, table, this.#executor, eviction)
     this.node.runNested = (session, row, args) =>
