@@ -2,7 +2,8 @@
  * Checks a mesh whose faults never heal against the oracle (liveness-oracle.ts):
  *
  * 1. From `serveWithinMs` after the last fault, no request fails that its node must serve.
- * 2. Within SETTLE_MS_MAX, the terms of these slots stop rising, and stay the same for QUIET_MS.
+ * 2. Within SETTLE_MS_MAX, the terms of these slots stop rising, and stay the same for QUIET_MS. A node that barely
+ *    responds in time may be removed at any point, which moves its slots. So its first removal restarts this period.
  * 3. A node that is connected to a majority is never removed.
  * 4. Once the mesh is quiet, each node's health agrees with the results of its requests, in both directions.
  */
@@ -41,6 +42,8 @@ export class LivenessChecker {
   readonly #outsideCoreMs: number[] = []
   /** By node number and slot: when the node was last not required to serve the slot. */
   readonly #exemptMs: Float64Array[] = []
+  /** By node number. */
+  readonly #firstRemovalMs = new Map<number, number>()
   #terms = ''
   #termsChangedMs = 0
   /** The same for all slots, whether they are required or not. */
@@ -83,8 +86,9 @@ export class LivenessChecker {
     while (this.violations.length === 0) {
       const { atMs, text } = this.#lastFailure
       const quietAtMs = Math.max(sinceMs, atMs, this.#termsChangedMs) + QUIET_MS
+      const settledByMs = Math.max(sinceMs, ...this.#firstRemovalMs.values()) + SETTLE_MS_MAX
       if (atMs > sinceMs + serveWithinMs) this.#report(`not served after ${serveWithinMs / 1000} s`, text)
-      else if (this.#termsChangedMs > sinceMs + SETTLE_MS_MAX) this.#report('terms keep rising', this.#terms)
+      else if (this.#termsChangedMs > settledByMs) this.#report('terms keep rising', this.#terms)
       else if (world.nowMs < quietAtMs) this.runFor(quietAtMs - world.nowMs)
       else if (this.#sweep()) break
     }
@@ -116,6 +120,7 @@ export class LivenessChecker {
     this.#outsideCoreMs[number] = node.mesh.members.isUp ? Number.NEGATIVE_INFINITY : world.nowMs
     node.mesh.membership.events.subscribe(({ type }) => {
       if (type !== 'self_downed' && type !== 'self_removed') return
+      if (!this.#firstRemovalMs.has(number)) this.#firstRemovalMs.set(number, world.nowMs)
       // The time is not updated during a sweep, which can take longer than the grace period.
       if (this.#oracle.isInCore(number) && world.nowMs - this.#outsideCoreMs[number]! > REMOVAL_GRACE_MS)
         this.#report('removed although connected to a majority', node.name)
