@@ -43,13 +43,21 @@ export const directives: readonly Directive[] = [
   ...networkCompatDirectives,
 ]
 
-/** Lines of a redis.conf that are not directives with a value, and why they are refused. */
+/** Lines of a configuration file that are not directives with a value, and why they are refused. */
 export const refusedLines: ReadonlyMap<string, string> = new Map([
   [
     'rename-command',
     'commands cannot be renamed. To disable one, use an ACL rule instead, such as: user default on >PASSWORD ~* &* +@all -flushall',
   ],
   ['loadmodule', 'modules are not supported'],
+  [
+    'hints-max-count-per-node',
+    'this directive was removed after 0.2.0. Delete the line, or use hints-max-count',
+  ],
+  [
+    'hints-max-bytes-per-node',
+    'this directive was removed after 0.2.0. Delete the line, or use hints-max-bytes',
+  ],
 ])
 
 const byName = new Map<string, Directive>()

@@ -27,6 +27,8 @@ interface Check {
 }
 
 const UPGRADE = 'Finish the upgrade: run the same version on all nodes.'
+const CHANGE_PROTOCOL =
+  'A rolling upgrade cannot change the protocol, and these nodes may have the only copy of the data. Before you stop them, follow docs/operations/upgrade.md.'
 const KEEP_VALUE = 'Put the value into the configuration of each node, or send CONFIG REWRITE to each.'
 const KEEP_PASSWORD =
   'Without a mesh-secret, also set mesh-password to the former password, as CONFIG REWRITE does.'
@@ -260,7 +262,7 @@ function* versions({ examined, unsupported }: Diagnostics): Iterable<Problem> {
   })
   if (unsupported.length > 0) parts.push(`one that cannot be examined on ${namesOf(unsupported)}`)
   if (parts.length > 1) yield ['warning', `The versions differ: ${parts.join('; ')}.`, UPGRADE]
-  yield* refusals(examined, 'otherVersions', 'with a different protocol version', UPGRADE)
+  yield* refusals(examined, 'otherVersions', 'with a different protocol version', CHANGE_PROTOCOL)
 }
 
 function* settings({ examined }: Diagnostics, { replicationFactor }: Overview): Iterable<Problem> {

@@ -94,7 +94,10 @@ export class NodeApi {
     if (value !== undefined) return value
     const refusal = readJson(REFUSAL, body)
     if (refusal === undefined || refusal.code === 'NOT_FOUND')
-      throw new Failure(`${this.url} is not a node of this version (HTTP status ${status})`, EXIT.noAccess)
+      throw new Failure(
+        `${this.url} is not a node of this version (HTTP status ${status}). Check the address, or use the hypercache command of that node's release`,
+        EXIT.noAccess,
+      )
     const exitCode = { 400: EXIT.usage, 401: EXIT.noAccess, 403: EXIT.noAccess }[status] ?? EXIT.problem
     const hint =
       refusal.code === 'UNSAFE' && path !== '/cluster/forget'

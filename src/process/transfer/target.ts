@@ -159,7 +159,9 @@ export class Target {
 
   assertNotOom(reply: Reply): void {
     if (reply instanceof ReplyError && reply.code === 'OOM')
-      throw new TransferError('the mesh is full: raise its maxmemory, or add nodes')
+      throw new TransferError(
+        'the mesh is full: an import evicts nothing, so raise maxmemory until it has finished',
+      )
   }
 
   #skipOrThrow(reply: ReplyError, { name, payload }: DumpedKey): void {

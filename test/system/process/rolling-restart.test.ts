@@ -129,6 +129,8 @@ async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProto
   await eventually(logs, () => /different version of the peer protocol/.test(peer.server.output))
   await peer.kill()
   await mesh.formed(3)
+  const { out } = await hypercache(undefined, `doctor --port ${mesh.at(0).port}`)
+  assert.match(out, /different protocol version\.\s+.*may have the only copy of the data/s)
 }
 
 /** Starts one node per data directory. `program` is called at each start, so a restart can change the release. */

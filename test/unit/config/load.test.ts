@@ -104,6 +104,11 @@ test('all errors of a file are reported together, with their lines', () => {
   ])
 })
 
+test('a directive of 0.2.0 that was removed is not reported as a typo', () => {
+  const { errors } = load({ argv: ['--hints-max-count-per-node', '1000'] })
+  assert.match(errors.join('\n'), /^--hints-max-count-per-node: this directive was removed after 0.2.0.*$/)
+})
+
 test('--rename-command gets one error, which names the alternative', () => {
   const { errors, config } = load({ argv: ['--rename-command', 'CONFIG', 'hunter2', '--hz', '20'] })
   assert.match(errors.join('\n'), /^--rename-command: commands cannot be renamed.* ACL rule .*$/)
