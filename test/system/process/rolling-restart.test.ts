@@ -129,8 +129,10 @@ async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProto
   await eventually(logs, () => /different version of the peer protocol/.test(peer.server.output))
   await peer.kill()
   await mesh.formed(3)
-  const { out } = await hypercache(undefined, `doctor --port ${mesh.at(0).port}`)
-  assert.match(out, /different protocol version\.\s+.*may have the only copy of the data/s)
+  const token = 'the-token-of-the-operator-who-upgrades'
+  await untilReply(mesh.at(0), ['CONFIG', 'SET', 'http-admin-token', token], ({ value }) => value === 'OK')
+  const { err, out } = await hypercache(undefined, `doctor --port ${mesh.at(0).port} -a ${token}`)
+  assert.match(out + err, /different protocol version\.\s+.*may have the only copy of the data/s)
 }
 
 /** Starts one node per data directory. `program` is called at each start, so a restart can change the release. */
