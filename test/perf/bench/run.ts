@@ -198,7 +198,7 @@ console.log(
 )
 if (options.latency) {
   const valkey = options.valkey ?? programOf('valkey-9')
-  await measureLatency({ only, other, isQuick, seconds, valkey, shouldWrite })
+  await measureLatency({ only, isQuick, seconds, valkey, shouldWrite })
   process.exit(0)
 }
 if (options.commands) {

@@ -1,14 +1,13 @@
 /**
  * The benchmark with network latency. docs/measurements.md describes its parts and options.
  *
- *   npm run bench -- --latency [--only PARTS] [--valkey PATH] [--against DIRECTORY] [--seconds 5] [--quick] [--write]
+ *   npm run bench -- --latency [--only PARTS] [--valkey PATH] [--seconds 5] [--quick] [--write]
  */
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { ROOT } from '../../../support/repository.ts'
 import { writeSection } from '../page.ts'
-import { measureCacheOff } from './cache-off.ts'
 import { latencyChartOf } from './chart.ts'
 import { measureDirectRouting } from './direct-routing.ts'
 import { measurePipelines } from './pipelines.ts'
@@ -16,7 +15,7 @@ import { withRegions } from './regions.ts'
 import { measureTargets } from './targets.ts'
 import { formatZipf, measureZipf } from './zipf.ts'
 
-const PARTS = ['targets', 'pipelines', 'zipf-80', 'zipf-1', 'direct', 'cache-off'] as const
+const PARTS = ['targets', 'pipelines', 'zipf-80', 'zipf-1', 'direct'] as const
 type Part = (typeof PARTS)[number]
 
 const CHART = 'images/latency.svg'
@@ -24,8 +23,6 @@ const CHART = 'images/latency.svg'
 interface LatencyOptions {
   readonly only: readonly string[]
   readonly valkey: string
-  /** A built checkout without the reply cache. */
-  readonly other: string | undefined
   /** The duration of each Zipf scenario. */
   readonly seconds: number | undefined
   readonly isQuick: boolean
@@ -33,7 +30,7 @@ interface LatencyOptions {
 }
 
 export async function measureLatency(options: LatencyOptions): Promise<void> {
-  const { isQuick, only, other, shouldWrite, valkey } = options
+  const { isQuick, only, shouldWrite, valkey } = options
   const unknown = only.find((name) => !PARTS.includes(name as Part))
   if (unknown !== undefined) throw new Error(`--only has no ${unknown}; there are ${PARTS.join(', ')}`)
   const isWanted = (...parts: Part[]): boolean =>
@@ -65,8 +62,4 @@ export async function measureLatency(options: LatencyOptions): Promise<void> {
       publish('zipf-1', formatZipf(await measureZipf(regions, seconds))),
     )
   if (isWanted('direct')) publish('direct', await measureDirectRouting(scale))
-  if (!isWanted('cache-off')) return
-  if (other === undefined)
-    console.log('cache-off is left out: pass --against with a built checkout that has no reply cache.')
-  else publish('cache-off', await measureCacheOff(other, scale))
 }
