@@ -12,8 +12,8 @@ export const DEFAULT_PROFILE = {
   evictions: 200_000,
   /** With 0, the limit is what `keys` and the list take on each system, or none if `evictions` is 0 too. */
   maxmemoryBytes: 0,
-  /** The length of one list, whose elements have `valueBytes` each. */
-  listElements: 1_000_000,
+  /** The length of one list, whose elements have `valueBytes` each. It must fit in the default `collection-size-limit`. */
+  listElements: 500_000,
   listWritesPerSecond: 500,
   /** The rate of SETs of new keys with a short TTL. */
   expirationsPerSecond: 3000,
