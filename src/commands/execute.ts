@@ -291,8 +291,9 @@ export class Executor {
   #executeTimed(call: Call, spec: CommandSpec, args: Args): void {
     this.endTurn()
     const session = call.session
+    // Before the start time is read, so that a collection is not charged to this command.
+    this.#reclaimer.checkIfDue(this.lastUs)
     const startUs = this.#readUs()
-    this.#reclaimer.checkIfDue(startUs)
     if (this.#depth++ === 0 && !this.#isSuspended) {
       call.versionBeforeRequest = call.space.hlc.last
       call.budget.beginRequest(session.isResent)

@@ -11,7 +11,7 @@ import { NEAR_LIMIT_SHARE } from '../config/container-memory.ts'
 /** An upper bound on how fast a process can fault in new pages. It determines when the next check is due. */
 const GROWTH_BYTES_PER_MS = 2 * 2 ** 20
 const INTERVAL_MS_MIN = 5
-/** The limit can change at any time. */
+/** A limit that CONFIG SET lowers must be noticed, however much room the last check found. */
 const INTERVAL_MS_MAX = 1000
 /** As a share of the limit. Keeps a node whose memory is all in use from collecting constantly. */
 const GROWTH_SHARE_MIN = 1 / 32
@@ -38,7 +38,17 @@ export class MemoryReclaimer {
   }
 
   /** Call only between commands. */
-  check(): void {
+  check(nowUs: number): void {
+    this.#collectIfNeeded()
+    this.#dueUs = nowUs + Math.min(this.intervalMs, INTERVAL_MS_MAX) * 1000
+  }
+
+  /** Like `check`, but cheap enough to call before every command that is timed. */
+  checkIfDue(nowUs: number): void {
+    if (nowUs >= this.#dueUs) this.check(nowUs)
+  }
+
+  #collectIfNeeded(): void {
     const limitBytes = this.#ports.limitBytes()
     this.intervalMs = Number.POSITIVE_INFINITY
     this.isNearLimit = false
@@ -56,13 +66,6 @@ export class MemoryReclaimer {
       Math.floor((collectAtBytes - residentBytes) / GROWTH_BYTES_PER_MS),
     )
     if (residentBytes >= collectAtBytes) this.collect()
-  }
-
-  /** Like `check`, but cheap enough to call before every command that is timed. */
-  checkIfDue(nowUs: number): void {
-    if (nowUs < this.#dueUs) return
-    this.check()
-    this.#dueUs = nowUs + Math.min(this.intervalMs, INTERVAL_MS_MAX) * 1000
   }
 
   collect(): void {

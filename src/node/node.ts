@@ -237,14 +237,14 @@ export class Node {
   }
 
   #reclaimStep(): BackgroundStep {
-    const { idleMode, memory } = this.state
+    const { idleMode, memory, ports } = this.state
     const reclaimer = this.#reclaimer
     return {
       intervalMs: () =>
         idleMode.isOn ? this.#cycleDelayMs : Math.min(this.#cycleDelayMs, reclaimer.intervalMs),
       run: () => {
         if (memory.isLimited) memory.rebalance()
-        reclaimer.check()
+        reclaimer.check(ports.monotonicUs())
         if (!reclaimer.isNearLimit) return
         const reservedBefore = reservedBytes(this.space)
         this.defragmentation.runUrgently()

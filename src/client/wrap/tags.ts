@@ -153,7 +153,7 @@ export async function invalidateTags(
   }
 }
 
-/** A page of Next.js has only the parts of a tag that contains commas (rule 8). Invalidating one of them is enough. */
+/** Next.js splits a page's tags at commas (rule 8), so invalidating the first part of a tag also invalidates the page. */
 function beforeFirstComma(tag: string): string {
   return tag.split(',', 1)[0]!
 }

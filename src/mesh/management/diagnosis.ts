@@ -28,7 +28,7 @@ interface Check {
 
 const UPGRADE = 'Finish the upgrade: run the same version on all nodes.'
 const CHANGE_PROTOCOL =
-  'A rolling upgrade cannot change the protocol, and these nodes may have the only copy of the data. Before you stop them, follow docs/operations/upgrade.md.'
+  'A rolling upgrade cannot change the protocol, and the nodes of the other version may have the only copy of the data. Before you stop them, follow docs/operations/upgrade.md.'
 const KEEP_VALUE = 'Put the value into the configuration of each node, or send CONFIG REWRITE to each.'
 const KEEP_PASSWORD =
   'Without a mesh-secret, also set mesh-password to the former password, as CONFIG REWRITE does.'
@@ -64,9 +64,9 @@ const CHECKS: readonly Check[] = [
     check: 'udp',
     problems: udp,
     okText: (nodes) =>
-      dataNodesOf(nodes).length < 2
+      nodes.filter(isDataNode).length < 2
         ? NO_PEERS_TEXT
-        : `UDP works in both directions between ${dataNodesOf(nodes).length} nodes.`,
+        : `UDP works in both directions between ${nodes.filter(isDataNode).length} nodes.`,
   },
   {
     check: 'clocks',
@@ -123,14 +123,15 @@ function* absentNodes(
     const { advice, text } = returnedAfterForget(name)
     yield ['warning', text, advice]
   }
-  for (const { name, state, virtualNodes } of nodes) {
+  for (const node of nodes) {
+    const { name, state } = node
     if (state === 'lost')
       yield [
         'warning',
         `${name} is lost: the mesh has removed it.`,
         `Start it again, or run: hypercache forget ${name}`,
       ]
-    else if (state !== 'serving' && virtualNodes > 0 && health !== 'down')
+    else if (state !== 'serving' && isDataNode(node) && health !== 'down')
       yield [
         'warning',
         `${name} is not serving: ${state}.`,
@@ -179,7 +180,7 @@ function* placements({ examined }: Diagnostics, overview: Overview): Iterable<Pr
   // would lose that record.
   if (placement.mode === 'auto' && placement.standbys.length > 0 && placement.requests.length > 0)
     yield ['warning', text, advice]
-  for (const { facts, name } of dataNodesOf(examined)) {
+  for (const { facts, name } of examined.filter(isDataNode)) {
     if (facts.placement === placement.mode) continue
     yield [
       'warning',
@@ -224,7 +225,7 @@ function* ports({ examined, silent }: Diagnostics): Iterable<Problem> {
 }
 
 function* udp({ examined }: Diagnostics): Iterable<Problem> {
-  for (const [node, peers] of missingPeers(dataNodesOf(examined), 'probedBy'))
+  for (const [node, peers] of missingPeers(examined.filter(isDataNode), 'probedBy'))
     yield [
       'problem',
       `${node.name} receives no UDP from ${namesOf(peers)}.`,
@@ -233,10 +234,6 @@ function* udp({ examined }: Diagnostics): Iterable<Problem> {
 }
 
 /** Excludes edge nodes, which use neither UDP nor the bootstrap directives. */
-function dataNodesOf(nodes: readonly ExaminedNode[]): ExaminedNode[] {
-  return nodes.filter(isDataNode)
-}
-
 /**
  * Compares clocks with the median, so a wrong one is identified even if it belongs to the queried node. Unlike the mesh
  * health check, this covers edge nodes. Nodes already reported there are skipped.
@@ -266,7 +263,7 @@ function* versions({ examined, unsupported }: Diagnostics): Iterable<Problem> {
 }
 
 function* settings({ examined }: Diagnostics, { replicationFactor }: Overview): Iterable<Problem> {
-  for (const { facts, name } of dataNodesOf(examined)) {
+  for (const { facts, name } of examined.filter(isDataNode)) {
     if (facts.replicationFactor === replicationFactor) continue
     yield [
       'warning',
@@ -306,7 +303,7 @@ function* keyIds(examined: readonly ExaminedNode[]): Iterable<Problem> {
     .map((ids) => `${namesOf(examined.filter((node) => idsOf(node) === ids))}: ${ids}`)
     .join('; ')
   const isAccepted = (id: string | undefined): boolean =>
-    dataNodesOf(examined).every(({ facts }) => facts.keyIds.includes(id ?? ''))
+    examined.filter(isDataNode).every(({ facts }) => facts.keyIds.includes(id ?? ''))
   if (examined.every(({ facts }) => isAccepted(facts.keyIds[0])))
     yield [
       'warning',
@@ -341,8 +338,9 @@ function* certificates({ examined }: Diagnostics): Iterable<Problem> {
     for (const { advice, level, text } of facts.certificate?.problems ?? [])
       yield [level, `${name}: ${text}`, advice]
   }
-  const plain = dataNodesOf(examined).filter(({ tlsPort }) => tlsPort === 0)
-  if (plain.length > 0 && plain.length < dataNodesOf(examined).length)
+  const dataNodes = examined.filter(isDataNode)
+  const plain = dataNodes.filter(({ tlsPort }) => tlsPort === 0)
+  if (plain.length > 0 && plain.length < dataNodes.length)
     yield ['warning', `Clients with TLS cannot reach ${namesOf(plain)}.`, 'Give all nodes a --tls-port.']
 }
 

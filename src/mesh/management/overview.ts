@@ -203,10 +203,11 @@ function lostNode({ address, id, name }: LocalMeshView['lost'][number]): NodeOve
 /** Returns why keys could be lost or become unavailable if the node left now, or undefined if it is safe. */
 export function riskOfLeaving(
   { nodes }: Overview,
-  { id, name, virtualNodes }: NodeOverview,
+  leaving: NodeOverview,
   reports: Replies<'report'>,
 ): string | undefined {
-  if (virtualNodes === 0) return undefined
+  if (!isDataNode(leaving)) return undefined
+  const { id, name } = leaving
   const others = nodes.filter((node) => node.id !== id && isDataNode(node))
   if (others.length === 0) return `${name} is the last node that stores data: its keys would be lost`
   for (const { stats, name: other, state } of others) {

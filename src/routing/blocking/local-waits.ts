@@ -22,8 +22,7 @@ import type { Args } from '../../../resp/index.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
 import { NOTHING } from '../../session/reply-placeholder.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import type { FailReason, PeerIdentity } from '../../transport/link-ports.ts'
-import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type FailReason, type PeerIdentity } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import {
   databaseOf,

@@ -23,6 +23,8 @@ export class NodeHarness {
   stepUs = 1
   sleptMs = 0
   collections = 0
+  /** How long a garbage collection takes. */
+  collectionUs = 0
   residentBytes = (): number => 2 ** 26
   /** The timer of the node's background steps. It fires only when a test runs it. */
   timer = { delayMs: (): number => 0, run: (): void => {} }
@@ -98,6 +100,7 @@ export class NodeHarness {
       lua: { engine: loadEngine, thread: null },
       collectGarbage: (done) => {
         this.collections++
+        this.monotonicUs += this.collectionUs
         done()
       },
       stop: (reason) => this.stops.push(reason),

@@ -139,7 +139,7 @@ test('garbage is collected before the limit, but not while all memory is in use 
     for (let checks = 0; checks < 100; checks++) {
       residentBytes += garbageBytesPerCheck
       peakBytes = Math.max(peakBytes, residentBytes)
-      reclaimer.check()
+      reclaimer.check(0)
     }
     return [count, peakBytes / MB]
   }
@@ -177,4 +177,13 @@ test('garbage is collected during a transaction, script or pipeline, in which no
     assert.equal(calls[number], sorts.length)
     assert.ok(peakBytes < 400 * MB, `${name}: ${peakBytes / MB} MB`)
   }
+})
+
+test('a forced collection is not charged to the next command', () => {
+  const harness = new NodeHarness({ maxmemory: '128mb' })
+  harness.collectionUs = 50_000
+  harness.residentBytes = () => (harness.collections === 0 ? 450 : 300) * MB
+  harness.runList(['SORT', 'list'])
+  assert.equal(harness.collections, 1)
+  assert.equal(harness.runList(['SLOWLOG', 'LEN']), ':0\r\n')
 })
