@@ -263,6 +263,8 @@ export class MeshProcesses {
     const owners = running.flatMap(({ isBroker }, i) => (isBroker ? [] : [i]))
     const preferred = owners.filter((i) => running[i]!.isPreferred)
     const primaries = preferred.length > 0 ? preferred : owners
+    // 0.2.0, which the benchmarks compare with, calls the mode `spread`.
+    const isSharded = this.#flags.includes('sharded') || this.#flags.includes('spread')
     let views: Stats[] = []
     const describe = (): string => {
       const shown = views.map((view) => JSON.stringify([...view])).join('\n')
@@ -270,7 +272,7 @@ export class MeshProcesses {
     }
     const check = async (): Promise<boolean> => {
       views = (await Promise.all(clients.map((client) => client.call('MESH', 'INFO')))).map(parseStats)
-      return isFormed(views, count, owners, this.#flags.includes('sharded') ? primaries : [])
+      return isFormed(views, count, owners, isSharded ? primaries : [])
     }
     await eventually(describe, check, deadlineMs)
     for (const client of clients) client.destroy()

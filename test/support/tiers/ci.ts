@@ -57,11 +57,8 @@ export function fullRunJobs(): Job[] {
       'test/unit/resp/server.test.ts',
       'test/system/process/three-nodes.test.ts',
     ]),
-    commandJob('bench', 'exclusive', [
-      ...NODE_WITH_TSX,
-      'test/perf/bench/run.ts',
-      ...'--quick --rounds 1 --only get,startup'.split(' '),
-    ]),
+    benchmarkSmokeTest('bench', '--only get,startup'),
+    benchmarkSmokeTest('bench:mesh', '--mesh --only latency'),
   ]
 }
 
@@ -118,4 +115,9 @@ function testsWith(name: string, variable: string, files: readonly string[]): Jo
     '--test-reporter=spec',
     ...files,
   ])
+}
+
+function benchmarkSmokeTest(name: string, options: string): Job {
+  const argv = `test/perf/bench/run.ts --quick --rounds 1 ${options}`.split(' ')
+  return commandJob(name, 'exclusive', [...NODE_WITH_TSX, ...argv])
 }
