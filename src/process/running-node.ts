@@ -28,7 +28,7 @@ import {
   type RunningMesh,
   reachableHost,
 } from '../mesh/adapters.ts'
-import { servesWithoutThisHost } from '../mesh/control/host-shutdown.ts'
+import { awaitsReadmission, servesWithoutThisHost } from '../mesh/control/host-shutdown.ts'
 import { Node } from '../node/node.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts } from '../session/node-state.ts'
@@ -51,6 +51,8 @@ import { openUnixSocket } from './unix-socket.ts'
 const GRACE_MS = 5000
 /** How often a leaving node checks whether its clients have disconnected. */
 const HANDOFF_POLL_MS = 10
+/** Gossip admits nobody while a member is unreachable, so a stopping host cannot wait for a readmission indefinitely. */
+const READMISSION_TIMEOUT_MS = 3000
 const WORKER_LINK_WAIT_MS = 3000
 const FAILED = 'this node is stopping because of a bug: restart it, and report this line'
 
@@ -322,7 +324,7 @@ export class RunningNode {
     const disk = this.#disk
     // A persistent node keeps its slots. If each one handed off its keys, a full shutdown would leave a single copy.
     const keepsSlots =
-      disk !== undefined || (scope === 'host' && mesh !== undefined && servesWithoutThisHost(mesh.mesh))
+      disk !== undefined || (scope === 'host' && mesh !== undefined && (await canSpareHost(mesh, wait)))
     const staysOwner =
       keepsSlots && !node.state.isDraining && mesh?.mesh.members.decommission.state !== 'handing-over'
     await (staysOwner ? mesh?.resign(closeClients) : mesh?.leave(closeClients))
@@ -359,6 +361,16 @@ async function endLongScript(
     script: scripting.long.script.name,
   })
   return false
+}
+
+/** Whether the other hosts can serve every key, counting the nodes that gossip is about to readmit. */
+async function canSpareHost({ mesh }: RunningMesh, wait: () => Promise<void>): Promise<boolean> {
+  const endMs = performance.now() + READMISSION_TIMEOUT_MS
+  while (!servesWithoutThisHost(mesh)) {
+    if (!awaitsReadmission(mesh) || performance.now() >= endMs) return false
+    await wait()
+  }
+  return true
 }
 
 async function redirectClients({ state }: Node, wait: () => Promise<void>): Promise<void> {

@@ -28,3 +28,13 @@ export function servesWithoutThisHost({ node, roles, settings }: MeshNode): bool
     ids.filter((id) => remaining.has(id)).length >= majorityOf(ids.length)
   return keepsMajority(nodes.map(({ id }) => id)) && roles.lists.all.every(keepsMajority)
 }
+
+/**
+ * A restarted node is ready a second or two before gossip readmits it, and an operator may stop the next host as soon as it is ready.
+ * `servesWithoutThisHost` cannot count that node yet, so the stopping host should wait for the readmission before it decides.
+ */
+export function awaitsReadmission({ members, readiness, roles }: MeshNode): boolean {
+  return roles.table.members.some(
+    (id) => readiness.reports.of(id)?.isReady === true && members.agreed.get(id)?.status !== 'up',
+  )
+}

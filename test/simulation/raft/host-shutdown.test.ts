@@ -1,7 +1,7 @@
 // A node without persistence that stops together with its host. Each simulated node is a host of its own.
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { servesWithoutThisHost } from '../../../src/mesh/control/host-shutdown.ts'
+import { awaitsReadmission, servesWithoutThisHost } from '../../../src/mesh/control/host-shutdown.ts'
 import { Scene, testIdleAndLoaded } from './scene.ts'
 
 testIdleAndLoaded(
@@ -26,4 +26,24 @@ test('a host may stop without a handover only while the other hosts are ready', 
   assert.equal(mayStop(), false)
   scene.mesh.start(replica)
   scene.runUntil('the replica is back', mayStop)
+})
+
+test('once a restarted host is ready, the next one may stop, or waits for its readmission', () => {
+  const scene = new Scene({})
+  const [primary, replica] = scene.roles
+  const stopping = scene.nodeAt(primary).mesh
+  const { id } = scene.nodeAt(replica).mesh.settings
+  const isReady = (): boolean => stopping.readiness.reports.of(id)?.isReady === true
+  scene.mesh.crash(replica, false)
+  scene.runUntil('the replica is missed', () => !isReady())
+  assert.equal(awaitsReadmission(stopping), false)
+  scene.mesh.start(replica)
+  scene.runUntil('the replica is ready', isReady)
+  let waitedMs = 0
+  for (let elapsedMs = 0; elapsedMs < 5000; elapsedMs += 10) {
+    assert.equal(awaitsReadmission(stopping), !servesWithoutThisHost(stopping))
+    if (awaitsReadmission(stopping)) waitedMs += 10
+    scene.runFor(10)
+  }
+  assert.ok(waitedMs > 0 && waitedMs < 2000, `the readmission took ${waitedMs} ms`)
 })

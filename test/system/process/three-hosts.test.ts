@@ -9,14 +9,16 @@ import { freePorts } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { loseNodeAndHostThenGrow, NEEDS_LINUX, Supervised, ThreeHosts } from './three-hosts.ts'
 
+async function stopWithoutHandover({ endpoints, launched }: Supervised): Promise<void> {
+  launched.signal('SIGTERM')
+  assert.equal(await launched.exited, 0)
+  // A node that hands over its copies says more than this.
+  assert.equal(launched.stdout.match(/"msg":"goodbye"/g)?.length, endpoints.length)
+}
+
 async function restartHostByHost(hosts: ThreeHosts): Promise<void> {
   for (const [at, supervisor] of hosts.supervisors.entries()) {
-    await hosts.step(`stop host ${at + 1}`, async () => {
-      supervisor.launched.signal('SIGTERM')
-      assert.equal(await supervisor.launched.exited, 0)
-      // A node that hands over its copies says more than this.
-      assert.equal(supervisor.launched.stdout.match(/"msg":"goodbye"/g)?.length, supervisor.endpoints.length)
-    })
+    await hosts.step(`stop host ${at + 1}`, () => stopWithoutHandover(supervisor))
     await hosts.step(`start host ${at + 1}`, () => {
       supervisor.start()
       return hosts.settled()
@@ -35,6 +37,26 @@ test(
   NEEDS_LINUX,
   async (context) => {
     await restartHostByHost(await ThreeHosts.start(context, 2))
+  },
+)
+
+test(
+  'a host that stops while the previous one is being readmitted does not move its copies',
+  NEEDS_LINUX,
+  async (context) => {
+    const hosts = await ThreeHosts.start(context, 2)
+    const [first, second] = hosts.supervisors as [Supervised, Supervised]
+    await hosts.step('restart one host, and stop the next', async () => {
+      await stopWithoutHandover(first)
+      first.start()
+      await eventually('the banner', () => first.launched.stdout.includes('the mesh is ready'), 60_000)
+      // On a slow machine, the readmission may already be over.
+      await eventually(
+        'the readmission has begun',
+        async () => first.launched.stdout.includes('self-joined') || !(await second.seesAllMembersUp()),
+      )
+      await stopWithoutHandover(second)
+    })
   },
 )
 

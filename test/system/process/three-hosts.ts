@@ -43,6 +43,13 @@ export class Supervised {
     this.launched = new Launched(this.#argv)
   }
 
+  async seesAllMembersUp(): Promise<boolean> {
+    const { host, port } = this.endpoints[0]!
+    const response = await fetch(`http://${host}:${port + HTTP_OFFSET}/cluster/members`)
+    const { members } = (await response.json()) as { members: { status: string }[] }
+    return members.every(({ status }) => status === 'up')
+  }
+
   /** Freezing first keeps the processes from reacting to each other's exit. */
   async powerOff(): Promise<void> {
     if (this.launched.hasExited) return
