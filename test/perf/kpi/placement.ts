@@ -14,6 +14,8 @@ import type { Kpi, KpiResult, Task } from './row.ts'
 const CLIENTS_PER_NODE = 2
 const WARM_UP_MS = 1000
 const MOVE_MS = 300_000
+const BALANCE_MS = 30_000
+const IMBALANCE_PERCENT_MAX = 2
 const POLL_INTERVAL_MS = 500
 const [FAILOVER_MS, LAGGING_MS, GROWTH_MS, HOLDER_MS] = [300, 1500, 1000, 110]
 const FROZEN_MS = 1000
@@ -96,6 +98,14 @@ async function untilPlacement(member: MeshMember, phase: 'sharded' | 'single-pri
   await eventually(`the placement is ${phase}`, isReached, MOVE_MS)
 }
 
+/** Primary roles move after the copies, one shard at a time. If they do not, the KPI reports the imbalance that remains. */
+async function untilBalanced({ mesh, task }: Cache): Promise<void> {
+  const startMs = performance.now()
+  while (performance.now() - startMs < BALANCE_MS && (await imbalanceOf(mesh)) > IMBALANCE_PERCENT_MAX)
+    await pause(POLL_INTERVAL_MS)
+  task.log(`the primary roles moved for ${(performance.now() - startMs).toFixed(0)} ms after the copies`)
+}
+
 async function growth(cache: Cache): Promise<KpiResult> {
   const { mesh } = cache
   const first = [...mesh.members]
@@ -103,6 +113,7 @@ async function growth(cache: Cache): Promise<KpiResult> {
     await Promise.all([mesh.add(), mesh.add()])
     await untilPlacement(mesh.at(4), 'sharded')
     await cache.settled()
+    await untilBalanced(cache)
   })
   const imbalance = await imbalanceOf(mesh)
   const shrinkMs = await cache.waitDuring(first, async () => {
@@ -120,7 +131,7 @@ async function growth(cache: Cache): Promise<KpiResult> {
       'while it shrinks, ms': shrinkMs,
       'imbalance, %': imbalance,
     },
-    holds: failed + wrongNils === 0 && imbalance <= 2,
+    holds: failed + wrongNils === 0 && imbalance <= IMBALANCE_PERCENT_MAX,
     isFastEnough: Math.max(growMs, shrinkMs) < GROWTH_MS,
   }
 }
