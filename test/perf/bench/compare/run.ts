@@ -25,6 +25,8 @@ interface Part {
   readonly name: string
   /** Returns the name and version of the other system. */
   readonly baseline?: () => string
+  /** Whether docs/benchmarks.md has its table, which `--write` updates. */
+  readonly isPublished: boolean
   /** Returns a Markdown table. */
   run(): Promise<string>
 }
@@ -36,20 +38,24 @@ export async function measureComparisons(options: CompareOptions): Promise<void>
   const parts: Part[] = [
     {
       name: 'throughput',
+      isPublished: true,
       baseline: () => versionOf('Valkey', valkey),
       run: () => measureThroughput(valkey, schedule),
     },
     {
       name: 'failover',
+      isPublished: true,
       baseline: () => versionOf('Redis', redis),
       run: () => measureFailover(redis, rounds, isQuick),
     },
     ...SCALING_SIZES.map((size) => ({
       name: `scaling-${size}`,
+      isPublished: size === SCALING_SIZES[0],
       run: () => measureMeshScaling(size, schedule),
     })),
     {
       name: 'scaling-valkey',
+      isPublished: false,
       baseline: () => versionOf('Valkey', valkey),
       run: () => measureValkeyScaling(valkey, schedule),
     },
@@ -60,13 +66,13 @@ export async function measureComparisons(options: CompareOptions): Promise<void>
   process.env.HYPERCACHE_NODE = 'dist'
   // The exit handlers remove the namespaces.
   process.once('SIGINT', () => process.exit(130))
-  for (const { baseline, name, run } of parts) {
+  for (const { baseline, isPublished, name, run } of parts) {
     if (only.length > 0 && !only.includes(name)) continue
     const versions = [`Node.js ${process.versions.node}`, ...(baseline ? [baseline()] : [])].join(' and ')
     const method = isQuick ? 'A smoke test, not a measurement' : `Rounds: ${rounds}`
     const markdown = `${await run()}\n\n${versions}. ${method}.`
     console.log(`${name} (after ${Math.round(process.uptime())} s)\n\n${markdown}\n`)
-    if (shouldWrite) writeSection(`compare-${name}`, markdown)
+    if (shouldWrite && isPublished) writeSection(`compare-${name}`, markdown)
   }
 }
 
