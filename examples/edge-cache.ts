@@ -4,7 +4,7 @@
  *
  *   node --import tsx examples/edge-cache.ts
  */
-import { Duplex, Transform } from 'node:stream'
+import { duplexPair, Transform } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { startMesh, type Transport, type TransportInbox } from '../src/index.ts'
@@ -62,9 +62,12 @@ function network(roundTripMs: number): Transport {
         connect(to) {
           const other = inboxes.get(to)
           if (other === undefined) throw new Error(`no node is at ${to}`)
-          const [there, back] = [delayed(roundTripMs / 2), delayed(roundTripMs / 2)]
-          other.onConnection(address, Duplex.from({ readable: there, writable: back }))
-          return Duplex.from({ readable: back, writable: there })
+          const [near, nearWire] = duplexPair()
+          const [far, farWire] = duplexPair()
+          nearWire.pipe(delayed(roundTripMs / 2)).pipe(farWire)
+          farWire.pipe(delayed(roundTripMs / 2)).pipe(nearWire)
+          other.onConnection(address, far)
+          return near
         },
         sendDatagram: (to, bytes) => inboxes.get(to)?.onDatagram(address, bytes),
         close: () => void inboxes.delete(address),

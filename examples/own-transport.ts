@@ -4,7 +4,7 @@
  *
  *   node --import tsx examples/own-transport.ts
  */
-import { Duplex, PassThrough } from 'node:stream'
+import { duplexPair } from 'node:stream'
 import { createClient, startMesh, type Transport, type TransportInbox } from '../src/index.ts'
 
 const inboxes = new Map<string, TransportInbox>()
@@ -17,9 +17,9 @@ const inMemory: Transport = {
         const other = inboxes.get(to)
         if (other === undefined)
           throw Object.assign(new Error(`no node is at ${to}`), { code: 'ECONNREFUSED' })
-        const [there, back] = [new PassThrough(), new PassThrough()]
-        other.onConnection(address, Duplex.from({ readable: there, writable: back }))
-        return Duplex.from({ readable: back, writable: there })
+        const [near, far] = duplexPair()
+        other.onConnection(address, far)
+        return near
       },
       sendDatagram: (to, bytes) => inboxes.get(to)?.onDatagram(address, bytes),
       close: () => void inboxes.delete(address),

@@ -9,13 +9,7 @@ import { AssertionFailure } from './assertion.ts'
 import type { MemberRecord } from './member.ts'
 
 export type MembershipEventType =
-  | 'peer_joined'
-  | 'peer_alive'
-  | 'peer_suspect'
-  | 'peer_dead'
-  | 'peer_evicted'
-  | 'peer_left'
-  | 'peer_updated'
+  'peer_joined' | 'peer_alive' | 'peer_suspect' | 'peer_dead' | 'peer_evicted' | 'peer_left' | 'peer_updated'
 
 /** `peer_alive`: a suspect or dead peer is alive again. */
 export interface MembershipEvent<Type extends MembershipEventType = MembershipEventType> {

@@ -7,11 +7,8 @@
 import module from 'node:module'
 import { join } from 'node:path'
 
-/** Available since Node.js 22. */
-const { enableCompileCache, flushCompileCache } = module as {
-  enableCompileCache?(directory: string): void
-  flushCompileCache?(): void
-}
+/** Bun and Deno may lack these functions. */
+const { enableCompileCache, flushCompileCache }: Partial<typeof module> = module
 
 async function main(args: readonly string[]): Promise<void> {
   // The cache holds executable code, so keep it with the installation and out of the shared temporary directory. NODE_COMPILE_CACHE

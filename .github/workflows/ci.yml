@@ -1,4 +1,4 @@
-# Every change passes the gate on each supported version of Node.js. nightly.yml and release.yml ask for the full run.
+# Every change passes the gate. nightly.yml and release.yml ask for the full run.
 name: ci
 
 on:
@@ -45,7 +45,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       # Builds dist. PowerShell would swallow the "--"; npm still runs the script with cmd.exe.
       - run: npm start -- --version
@@ -57,19 +57,15 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 22, 24, 26]
-        tuning: ['yes']
-        include:
-          # Uses only public Node.js APIs: docs/internals/runtime-tuning.md.
-          - node: 24
-            tuning: 'no'
+        # Without tuning, a node uses only public Node.js APIs: docs/internals/runtime-tuning.md.
+        tuning: ['yes', 'no']
     env:
       HYPERCACHE_TUNING: ${{ matrix.tuning }}
     runs-on: ubuntu-latest
     timeout-minutes: 90
     # Network namespaces need the privileges.
     container:
-      image: node:${{ matrix.node }}-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -87,5 +83,5 @@ jobs:
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs-node-${{ matrix.node }}-tuning-${{ matrix.tuning }}
+          name: logs-tuning-${{ matrix.tuning }}
           path: dist/tests/*/*.log

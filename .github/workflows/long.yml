@@ -23,7 +23,7 @@ jobs:
           'soak:saturation', 'soak:throttling', 'soak:loss', jepsen, 'jepsen:disk', 'jepsen:sharded', 'jepsen:sharded-disk']
     runs-on: ubuntu-latest
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     env:
       HYPERCACHE_REQUIRE_REDIS: 1

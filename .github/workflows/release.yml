@@ -77,7 +77,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
       # .npmrc switches prepack off, so the build is a step of its own.
       - run: npm ci && npm run build

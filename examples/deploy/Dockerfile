@@ -1,7 +1,7 @@
 # One node. Build it in the root of the repository:
 #   docker build -f examples/deploy/Dockerfile -t hypercache-mesh:0.2.0 .
 
-ARG BASE=node:24-bookworm-slim
+ARG BASE=node:26-bookworm-slim
 
 FROM $BASE AS build
 WORKDIR /build

@@ -8,12 +8,7 @@ import { statusRank } from './lifecycle.ts'
 import type { MemberStatus, MeshState, StateMember } from './mesh-state.ts'
 
 export type MemberEventType =
-  | 'member_joined'
-  | 'member_weakly_up'
-  | 'member_up'
-  | 'member_left'
-  | 'member_exited'
-  | 'member_downed'
+  'member_joined' | 'member_weakly_up' | 'member_up' | 'member_left' | 'member_exited' | 'member_downed'
 
 export interface MemberEvent {
   readonly type: MemberEventType

@@ -20,6 +20,12 @@ export interface StateMember {
   readonly upNumber: number
 }
 
+/** The part of `ReadonlySet` that a bitset of members provides too. */
+export interface MemberIdSet extends Iterable<string> {
+  readonly size: number
+  has(id: string): boolean
+}
+
 export type ReachabilityStatus = 'reachable' | 'unreachable' | 'terminated'
 
 export interface ReachabilityRecord {
@@ -57,7 +63,7 @@ export interface MeshState {
   readonly reachability: readonly ReachabilityRecord[]
   readonly version: VectorClock
   /** The members known to have seen exactly this version. */
-  readonly seen: ReadonlySet<string>
+  readonly seen: MemberIdSet
 }
 
 /**

@@ -5,14 +5,11 @@
  * and a union is a bitwise OR.
  */
 import { assertionFailed } from '../assertion.ts'
+import type { MemberIdSet } from './mesh-state.ts'
 import { indexOfId, type Members, sortedIds } from './roster.ts'
 import { hashBytes } from './state-digest.ts'
 
-/**
- * Usable as a ReadonlySet but not declared as one, because that requires more methods for users who compile with ES2025
- * types.
- */
-export class SeenSet implements Iterable<string> {
+export class SeenSet implements MemberIdSet {
   readonly ids: readonly string[]
   /** Never changed after construction. */
   readonly bits: Uint8Array
@@ -86,24 +83,8 @@ export class SeenSet implements Iterable<string> {
     return this.#digest
   }
 
-  *values(): SetIterator<string> {
+  *[Symbol.iterator](): Iterator<string> {
     for (let index = 0; index < this.ids.length; index++) if (this.hasAt(index)) yield this.ids[index]!
-  }
-
-  keys(): SetIterator<string> {
-    return this.values()
-  }
-
-  *entries(): SetIterator<[string, string]> {
-    for (const id of this.values()) yield [id, id]
-  }
-
-  [Symbol.iterator](): SetIterator<string> {
-    return this.values()
-  }
-
-  forEach(callback: (id: string, key: string, set: ReadonlySet<string>) => void): void {
-    for (const id of this.values()) callback(id, id, this)
   }
 }
 

@@ -5,7 +5,7 @@
  * this side missed, making a joining member up or a leaving member exiting, so each count takes an `Assumption`.
  * Unreachable members of other data centers do not constitute a partition. See Pekko's cluster/sbr/DowningStrategy.
  */
-import type { ReachabilityRecord, StateMember } from '../agreement/mesh-state.ts'
+import type { MemberIdSet, ReachabilityRecord, StateMember } from '../agreement/mesh-state.ts'
 import { partitionByDc } from '../datacenter.ts'
 import { compareAddresses } from '../member.ts'
 import type { PartitionView } from './view.ts'
@@ -17,7 +17,7 @@ export interface Partition {
   readonly unreachable: ReadonlySet<string>
   /** Unreachability records whose observer and subject are both in this data center. */
   readonly records: readonly ReachabilityRecord[]
-  readonly seen: ReadonlySet<string>
+  readonly seen: MemberIdSet
   /** Only members with this role are counted. */
   readonly role: string | undefined
 }

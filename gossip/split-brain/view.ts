@@ -8,7 +8,7 @@
  *
  * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
-import type { MeshState, ReachabilityRecord, StateMember } from '../agreement/mesh-state.ts'
+import type { MemberIdSet, MeshState, ReachabilityRecord, StateMember } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'
 import type { RuleSet } from './settings.ts'
 
@@ -21,7 +21,7 @@ export interface PartitionView {
   readonly members: readonly ViewedMember[]
   /** Which observer cannot reach which member. */
   readonly records: readonly ReachabilityRecord[]
-  readonly seen: ReadonlySet<string>
+  readonly seen: MemberIdSet
 }
 
 export function viewOf(state: MeshState, selfId: string, ruleSet: RuleSet = 'pekko'): PartitionView {

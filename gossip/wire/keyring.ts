@@ -29,8 +29,7 @@ export interface KeyInfo {
 }
 
 export type KeyringResult =
-  | { readonly isDone: true; readonly id: string }
-  | { readonly isDone: false; readonly why: string }
+  { readonly isDone: true; readonly id: string } | { readonly isDone: false; readonly why: string }
 
 export interface KeyringEvents {
   onKeyExhausted(keyId: string): void

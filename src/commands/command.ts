@@ -120,14 +120,7 @@ export type Group =
  *   single-primary mode.
  */
 export type CrossNodeStrategy =
-  | 'by-slot'
-  | 'all-nodes'
-  | 'to-first'
-  | 'to-last'
-  | 'rename'
-  | 'element'
-  | 'first-of'
-  | 'one-slot'
+  'by-slot' | 'all-nodes' | 'to-first' | 'to-last' | 'rename' | 'element' | 'first-of' | 'one-slot'
 export type Gather = 'sum' | 'all-ok' | 'in-order' | 'concat' | 'any' | 'cursor'
 
 /** How the first argument identifies the script: by source, SHA-1 or function name. */

@@ -22,7 +22,7 @@ const NATIVE_ADD_ON = 'msgpackr-extract'
 const ES_MODULE = {
   bundle: true,
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   format: 'esm',
   metafile: true,
   minifyWhitespace: true,

@@ -25,13 +25,7 @@ export function fairShares(topology: Topology, copies: number): Float64Array {
 }
 
 function groupBy(members: readonly number[], domainOf: ArrayLike<number>): number[][] {
-  const groups = new Map<number, number[]>()
-  for (const member of members) {
-    const group = groups.get(domainOf[member]!)
-    if (group === undefined) groups.set(domainOf[member]!, [member])
-    else group.push(member)
-  }
-  return [...groups.values()]
+  return [...Map.groupBy(members, (member) => domainOf[member]).values()]
 }
 
 /**

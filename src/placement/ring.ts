@@ -233,6 +233,7 @@ function nextFactor(
   const stepHere = step / model.slopes[member]!
   const toUpperEdge = factor * changeBy(stepHere * (excess - target))
   const toLowerEdge = factor * changeBy(stepHere * (excess + target))
+  // biome-ignore lint/complexity/useMathMinMax: Math.min would pass on the NaN that a share of 0 gives.
   const next = toUpperEdge > 1 ? toUpperEdge : toLowerEdge < 1 ? toLowerEdge : 1
   return Math.min(FACTOR_MAX, Math.max(1 / FACTOR_MAX, next))
 }

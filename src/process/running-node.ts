@@ -60,8 +60,9 @@ type StopScope = 'node' | 'host'
 
 export class RunningNode {
   readonly node: Node
+  readonly #closure = Promise.withResolvers<void>()
   /** Resolves once all of the node's ports, timers and threads are closed, whatever triggered the shutdown. */
-  readonly closed: Promise<void>
+  readonly closed = this.#closure.promise
   /**
    * The fatal error that stopped the node: a failed assertion, a disk failure, or an exception outside a request, which
    * the `guard` wrapper around callbacks catches.
@@ -83,7 +84,6 @@ export class RunningNode {
   readonly #lua = luaPorts(this.timers)
   readonly #transfers: NodeTransfers
   #phase: 'running' | 'draining' | 'closing' = 'running'
-  #onClosed!: () => void
 
   /** `ports` overrides the default system ports. */
   constructor(config: Config, log: Log, ports: Partial<NodePorts> = {}) {
@@ -97,9 +97,6 @@ export class RunningNode {
     this.node.state.onError = this.#onError
     this.#transfers = new NodeTransfers(this.node, this.timers, (error) => this.#onError('request', error))
     this.node.state.transfers = this.#transfers
-    this.closed = new Promise((resolve) => {
-      this.#onClosed = resolve
-    })
   }
 
   get isRunning(): boolean {
@@ -283,7 +280,7 @@ export class RunningNode {
     this.node.state.spans?.close()
     const closing: unknown[] = [this.#lua.thread.end(), this.#closeClients(0)]
     closing.push(this.mesh?.close(this.failure !== undefined))
-    void Promise.allSettled(closing).then(releaseShared).then(this.#onClosed)
+    void Promise.allSettled(closing).then(releaseShared).then(this.#closure.resolve)
     return this.closed
   }
 

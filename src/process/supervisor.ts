@@ -56,7 +56,7 @@ export class Supervisor {
   readonly #children: readonly Child[]
   readonly #out: LineSink = standardSink('stdout', (count) => this.print(lostLinesText(count)))
   readonly #err: LineSink = standardSink('stderr', (count) => this.warn(lostLinesText(count)))
-  #onFinished!: (code: number) => void
+  readonly #exitCode = Promise.withResolvers<number>()
   #isFirstStart = true
   #code = 0
 
@@ -89,9 +89,7 @@ export class Supervisor {
         for (const child of this.#children) signalChild(child.process, 'SIGHUP')
       })
     for (const child of this.#children) this.#launchIn(child.spec.startDelayMs, child)
-    return new Promise((resolve) => {
-      this.#onFinished = resolve
-    })
+    return this.#exitCode.promise
   }
 
   /** Returns false if the child is not running. Sending can also fail later, but only if the child is exiting. */
@@ -199,7 +197,7 @@ export class Supervisor {
     const haveAllExited = this.#children.every(
       (child) => child.process === undefined && child.restart === undefined,
     )
-    if (haveAllExited) this.#onFinished(this.#code)
+    if (haveAllExited) this.#exitCode.resolve(this.#code)
   }
 }
 

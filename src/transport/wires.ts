@@ -15,14 +15,7 @@ export type Address = string
  * data was `damaged` in transit.
  */
 export type WireCloseReason =
-  | 'closed'
-  | 'refused'
-  | 'reset'
-  | 'unreachable'
-  | 'secret'
-  | 'certificate'
-  | 'malformed'
-  | 'damaged'
+  'closed' | 'refused' | 'reset' | 'unreachable' | 'secret' | 'certificate' | 'malformed' | 'damaged'
 
 export interface Wire {
   /**

@@ -12,15 +12,7 @@ export const TRACKS = ['crash', 'pause', 'partition', 'latency', 'failover'] as 
 export type Track = (typeof TRACKS)[number]
 
 export type FaultKind =
-  | 'kill'
-  | 'restart'
-  | 'kill-all'
-  | 'pause'
-  | 'isolate'
-  | 'halves'
-  | 'cut-link'
-  | 'latency'
-  | 'failover'
+  'kill' | 'restart' | 'kill-all' | 'pause' | 'isolate' | 'halves' | 'cut-link' | 'latency' | 'failover'
 
 export interface PlannedFault {
   readonly kind: FaultKind

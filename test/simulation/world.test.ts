@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { GossipPorts } from '../../gossip/ports.ts'
 import { SimulatedQueue } from '../support/simulated-queue.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
@@ -49,8 +49,8 @@ const bytesOf = (text: string) => Buffer.from(text, 'latin1')
 
 // Order and determinism
 
-test('events run in time order, with ties in scheduling order', () => {
-  fc.assert(
+test('events run in time order, with ties in scheduling order', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.option(fc.integer({ min: 0, max: 20 })), { maxLength: 300 }), (script) => {
       const queue = new SimulatedQueue<string>()
       const model: { timeMs: number; name: string }[] = []

@@ -46,7 +46,7 @@ export function setTimer(
   run: () => void,
 ): void {
   if (proc.isEnded) return
-  sim.queue.push(sim.nowMs + (delayMs > 0 ? delayMs : 0), new TimerDue(proc, run))
+  sim.queue.push(sim.nowMs + Math.max(delayMs || 0, 0), new TimerDue(proc, run))
 }
 
 export function sendDatagram(

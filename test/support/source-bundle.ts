@@ -43,7 +43,7 @@ export async function bundleSources(entries: string[], directory: string, slotCo
     packages: 'external',
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     sourcemap: true,
     sourcesContent: false,
     // "sideEffects": false in package.json would drop a test file, which is imported for its side effects alone.

@@ -105,15 +105,7 @@ function writePair(reply: ReplyWriter, name: string, value: string): void {
 }
 
 type ArgumentType =
-  | 'string'
-  | 'integer'
-  | 'double'
-  | 'key'
-  | 'pattern'
-  | 'unix-time'
-  | 'pure-token'
-  | 'oneof'
-  | 'block'
+  'string' | 'integer' | 'double' | 'key' | 'pattern' | 'unix-time' | 'pure-token' | 'oneof' | 'block'
 
 export interface ArgumentDocs {
   readonly name: string

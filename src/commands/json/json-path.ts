@@ -23,8 +23,7 @@ export interface Step {
 }
 
 export type Operand =
-  | { readonly literal: Buffer }
-  | { readonly isFromRoot: boolean; readonly steps: readonly Step[] }
+  { readonly literal: Buffer } | { readonly isFromRoot: boolean; readonly steps: readonly Step[] }
 
 export type Test =
   | { readonly kind: 'and' | 'or' | 'not'; readonly tests: readonly Test[] }

@@ -71,10 +71,8 @@ function addressOfSource({ config, operand, terminal }: CommandContext): Address
 
 /** Returns a promise that never resolves, and rejects on SIGINT or SIGTERM. Call `end` to remove the handlers. */
 function interruption(): { readonly signalled: Promise<never>; end(): void } {
-  let onSignal!: () => void
-  const signalled = new Promise<never>((_, reject) => {
-    onSignal = () => reject(new TransferError('the transfer was stopped'))
-  })
+  const { promise: signalled, reject } = Promise.withResolvers<never>()
+  const onSignal = (): void => reject(new TransferError('the transfer was stopped'))
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal)
   return { signalled, end: () => void process.off('SIGINT', onSignal).off('SIGTERM', onSignal) }
 }
@@ -146,11 +144,9 @@ async function whileSuspended(
   work: () => Promise<string>,
 ): Promise<string> {
   const { end, signalled } = interruption()
-  let suspension!: Promise<void>
-  const begun = new Promise<void>((resolve) => {
-    suspension = suspendExpiry(mesh, stopping.signal, resolve)
-  })
-  const working = begun.then(work)
+  const begun = Promise.withResolvers<void>()
+  const suspension = suspendExpiry(mesh, stopping.signal, begun.resolve)
+  const working = begun.promise.then(work)
   try {
     return (await Promise.race([working, suspension, signalled])) as string
   } catch (error) {

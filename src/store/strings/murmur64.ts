@@ -1,6 +1,5 @@
 /**
- * MurmurHash64A, which Redis uses to select HyperLogLog registers. Computed in 32-bit halves, because BigInt allocates
- * and the Node.js 20 compiler crashes on this loop when it uses BigInt.asUintN.
+ * MurmurHash64A, which Redis uses to select HyperLogLog registers. Computed in 32-bit halves, because BigInt allocates.
  */
 import { wordAt } from '../../../resp/index.ts'
 

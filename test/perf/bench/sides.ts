@@ -223,7 +223,7 @@ function buildInProcess(): string {
     minifySyntax: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     external: ['msgpackr-extract'],
     banner: { js: require },
     logLevel: 'warning',

@@ -140,8 +140,6 @@ export const TOOLS: readonly Tool[] = [
     'django=6',
     'pytest=9',
   ]),
-  configurableTool('nodejs-24', 'HYPERCACHE_NODEJS_24', 'node', ['nodejs=24']),
-  configurableTool('nodejs-26', 'HYPERCACHE_NODEJS_26', 'node', ['nodejs=26']),
   {
     name: 'helm',
     usage: /'helm'/,

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { Duplex, PassThrough } from 'node:stream'
+import { type Duplex, PassThrough } from 'node:stream'
 import test from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { unguarded } from '../../../src/assertion.ts'
@@ -17,6 +17,7 @@ import {
   type TransportInbox,
 } from '../../../src/index.ts'
 import { StreamWires, UNWRITTEN_BYTES_MAX } from '../../../src/transport/stream-wires.ts'
+import { duplexOf } from '../../support/duplex.ts'
 import { eventually } from '../../support/eventually.ts'
 import { assertLongScriptIsAwaited } from './long-script.ts'
 
@@ -35,8 +36,8 @@ class Network implements Transport {
         assert.ok(!this.isBroken)
         const [there, back] = [new PassThrough(), new PassThrough()]
         const [far, near] = [
-          Duplex.from({ readable: there, writable: back }),
-          Duplex.from({ readable: back, writable: there }),
+          duplexOf({ readable: there, writable: back }),
+          duplexOf({ readable: back, writable: there }),
         ]
         this.inboxes.get(to)!.onConnection(address, far)
         this.streams.push(far, near)
@@ -132,7 +133,7 @@ test('startup fails if the transport is invalid or cannot be opened', async () =
 test('a link respects stream backpressure', async () => {
   const stream = new PassThrough()
   const endpoint = {
-    connect: () => Duplex.from({ readable: new PassThrough(), writable: stream }),
+    connect: () => duplexOf({ readable: new PassThrough(), writable: stream }),
     sendDatagram() {},
     close() {},
   }

@@ -8,7 +8,7 @@ import { buffer } from 'node:stream/consumers'
 import test, { after } from 'node:test'
 import { brotliDecompressSync, gunzipSync, gzipSync } from 'node:zlib'
 import { Redis } from '@upstash/redis'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Unpackr } from 'msgpackr'
 import { unguarded } from '../../../src/assertion.ts'
 import { ASYNC_JOBS_MAX, Compression, SYNC_BYTES_MAX } from '../../../src/http/compression.ts'
@@ -196,13 +196,13 @@ test('Accept q-values select the format', async () => {
     assert.equal((await send('/ping', { accept })).headers['content-type'], type, accept)
 })
 
-test('a third-party library decodes every value from the MessagePack writer', () => {
+test('a third-party library decodes every value from the MessagePack writer', async () => {
   const check = (value: unknown): void =>
     assert.equal(
       JSON.stringify(unpackr.unpack(new MessagePackWriter().value(value).bytes)),
       JSON.stringify(value),
     )
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.jsonValue().filter((one) => !JSON.stringify(one).includes('__proto__')),
       check,

@@ -6,7 +6,7 @@ import http from 'node:http'
 import { Duplex } from 'node:stream'
 import test from 'node:test'
 import { setImmediate as nextRound } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ClientMemory } from '../../../resp/index.ts'
 import { HttpConnection, type HttpConnectionContext } from '../../../src/http/protocol/http-connection.ts'
 import { defaultHttpLimits } from '../../../src/http/protocol/limits.ts'
@@ -153,7 +153,7 @@ test('in a corrupted stream, every served request has the same body as with the 
     fc.constantFrom('', '\r\n', ...'\r\n :;,"01Ax\0\xa0'),
   )
   let served = 0
-  for (const edits of fc.sample(fc.array(edit, { minLength: 1, maxLength: 3 }), {
+  for (const edits of await fc.sample(fc.array(edit, { minLength: 1, maxLength: 3 }), {
     numRuns: Number(process.env.HTTP_RUNS ?? 2000),
     seed: 1,
   })) {

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { CHUNK_BYTES, JSON_BYTES_MAX, JsonReplies } from '../../../src/http/rest/json-replies.ts'
 import { JSON_VALUES_MAX, jsonOf } from '../../../src/http/route.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -39,9 +39,9 @@ test('a response is refused if escaping makes it too large', () =>
     )
   }))
 
-test('a long value encodes correctly when characters span chunk boundaries', () => {
+test('a long value encodes correctly when characters span chunk boundaries', async () => {
   const part = fc.constantFrom(...['22', '00', '80', 'c3', 'c3a4', 'e282', 'e282ac', 'f09f98', 'f09f9880'])
-  for (const parts of fc.sample(fc.array(part, { minLength: 6 }), { numRuns: 200, seed: 1 })) {
+  for (const parts of await fc.sample(fc.array(part, { minLength: 6 }), { numRuns: 200, seed: 1 })) {
     const value = Buffer.concat([Buffer.alloc(CHUNK_BYTES - 5, 'x'), Buffer.from(parts.join(''), 'hex')])
     const reply = Buffer.concat([Buffer.from(`$${value.length}\r\n`), value, Buffer.from('\r\n')])
     for (const encoding of ['utf8', 'base64'] as const) {

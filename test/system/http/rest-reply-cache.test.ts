@@ -1,10 +1,11 @@
 /* The real Upstash clients at nodes with a reply cache, while a node's invalidations are held back. */
 import assert from 'node:assert/strict'
-import { Duplex, PassThrough } from 'node:stream'
+import { PassThrough } from 'node:stream'
 import test from 'node:test'
 import { Redis } from '@upstash/redis'
 import { Redis as OldRedis } from 'upstash-redis138'
 import { type EmbeddedNode, startMesh, type Transport, type TransportInbox } from '../../../src/index.ts'
+import { duplexOf } from '../../support/duplex.ts'
 import { eventually } from '../../support/eventually.ts'
 
 const inboxes = new Map<string, TransportInbox>()
@@ -18,8 +19,8 @@ function inMemory(inputs: PassThrough[]): Transport {
         connect(to) {
           const [output, input] = [new PassThrough(), new PassThrough()]
           inputs.push(input)
-          inboxes.get(to)!.onConnection(address, Duplex.from({ readable: output, writable: input }))
-          return Duplex.from({ readable: input, writable: output })
+          inboxes.get(to)!.onConnection(address, duplexOf({ readable: output, writable: input }))
+          return duplexOf({ readable: input, writable: output })
         },
         sendDatagram() {},
         close: () => void inboxes.delete(address),

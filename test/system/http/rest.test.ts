@@ -1,7 +1,7 @@
 /* The REST API of one node on the wire: the forms of requests, the formats of responses, tokens, event streams and limits. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SocketSink } from '../../../resp/index.ts'
 import { WRITE } from '../../../src/commands/command.ts'
 import { requiredAccess } from '../../../src/http/rest/command-batch.ts'
@@ -93,7 +93,7 @@ test('any JSON string, number or boolean arrives as its text', () =>
       fc.double({ noNaN: true, noDefaultInfinity: true }),
       fc.boolean(),
     )
-    const args = fc.sample(word, { numRuns: 3000, seed: 1 })
+    const args = await fc.sample(word, { numRuns: 3000, seed: 1 })
     const { json } = await harness.request(
       'POST',
       '/pipeline',

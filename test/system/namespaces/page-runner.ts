@@ -287,7 +287,7 @@ function commandsOf(text: string): string[] {
 function patternOf(output: string): RegExp {
   const lines = output.split('\n').map((line) => {
     if (line.trim() === '...') return '(?:.*\\n)*?'
-    const parts = line.split('...').map((part) => part.replace(/[.*+?^${}()|[\]\\]/g, '\\$&'))
+    const parts = line.split('...').map((part) => RegExp.escape(part))
     return `${parts.join('.*')}\\n`
   })
   return new RegExp(`^${lines.join('')}$`)

@@ -29,7 +29,7 @@ function readValue(port: number, key: string): Promise<Buffer> {
     let missing = Number.POSITIVE_INFINITY
     const socket = net.connect({ port, host: '127.0.0.1' }, () => socket.write(encodeRequest(['GET', key])))
     socket.on('error', reject)
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       if (chunks.length === 0) missing = Number(/^\$(\d+)\r\n/.exec(chunk.toString('latin1', 0, 20))?.[1]) + 2
       const at = chunks.length === 0 ? chunk.indexOf('\n') + 1 : 0
       chunks.push(chunk.subarray(at))

@@ -26,14 +26,3 @@ test('the package has every file that its README and its Next.js guide link to',
 test('the installed executable starts a mesh, and exits with 0 on SIGTERM', async () => {
   assert.equal(await smokeTest([executable, 'mesh']), 0)
 })
-
-for (const [version, node] of [
-  [24, process.env.HYPERCACHE_NODEJS_24],
-  [26, process.env.HYPERCACHE_NODEJS_26],
-] as const) {
-  test(`the package works on Node.js ${version}`, async (context) => {
-    if (!node) return context.skip(`SKIPPED: HYPERCACHE_NODEJS_${version} is not set`)
-    assert.match(execFileSync(node, ['--version'], { encoding: 'utf8' }), new RegExp(`^v${version}\\.`))
-    assert.equal(await smokeTest([node, executable, 'mesh']), 0)
-  })
-}

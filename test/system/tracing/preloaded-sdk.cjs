@@ -4,15 +4,15 @@
 const { writeSync } = require('node:fs')
 
 if (process.env.WITH_SDK === 'yes') {
-  const { BasicTracerProvider, BatchSpanProcessor } = require('@opentelemetry/sdk-trace-base')
+  const { BatchSpanProcessor, TracerProvider } = require('@opentelemetry/sdk-trace')
   const exporter = {
     export(spans, done) {
       for (const { name } of spans) writeSync(1, `exported ${name}\n`)
       done({ code: 0 })
     },
   }
-  const spanProcessors = [new BatchSpanProcessor(exporter, { scheduledDelayMillis: 3_600_000 })]
-  require('@opentelemetry/api').trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors }))
+  const spanProcessors = [new BatchSpanProcessor({ exporter, scheduledDelayMillis: 3_600_000 })]
+  require('@opentelemetry/api').trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors }))
 }
 
 process.on('exit', () => {

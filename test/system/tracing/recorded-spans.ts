@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { context, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
-import { BasicTracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace-base'
+import { type ReadableSpan, TracerProvider } from '@opentelemetry/sdk-trace'
 import { eventually } from '../../support/eventually.ts'
 
 export const recorded = { open: new Set<ReadableSpan>(), ended: [] as ReadableSpan[], failsAt: '' }
@@ -23,7 +23,7 @@ const processor = {
   async forceFlush() {},
   async shutdown() {},
 }
-trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [processor] }))
+trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [processor] }))
 context.setGlobalContextManager(new AsyncLocalStorageContextManager())
 
 const CLIENT_SPAN = 'b7ad6b7169203331'

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { STATUSES, statusRank } from '../../../gossip/agreement/lifecycle.ts'
 import {
   expireRemovals,
@@ -119,8 +119,8 @@ function content(state: MeshState): object {
   }
 }
 
-test('merging is commutative', () => {
-  fc.assert(
+test('merging is commutative', async () => {
+  await fc.assert(
     fc.property(anyState, anyState, (a, b) => {
       assert.deepEqual(plain(merge(a, b)), plain(merge(b, a)))
     }),
@@ -128,8 +128,8 @@ test('merging is commutative', () => {
   )
 })
 
-test('merging is associative', () => {
-  fc.assert(
+test('merging is associative', async () => {
+  await fc.assert(
     fc.property(anyState, anyState, anyState, (a, b, c) => {
       assert.deepEqual(content(merge(merge(a, b), c)), content(merge(a, merge(b, c))))
     }),
@@ -137,8 +137,8 @@ test('merging is associative', () => {
   )
 })
 
-test('a member counts as having seen a merged state only if it had seen exactly that state before', () => {
-  fc.assert(
+test('a member counts as having seen a merged state only if it had seen exactly that state before', async () => {
+  await fc.assert(
     fc.property(anyState, anyState, anyState, (a, b, c) => {
       const merged = merge(merge(a, b), c)
       const digest = stateDigest(merged)
@@ -149,8 +149,8 @@ test('a member counts as having seen a merged state only if it had seen exactly 
   )
 })
 
-test('merging is idempotent', () => {
-  fc.assert(
+test('merging is idempotent', async () => {
+  await fc.assert(
     fc.property(anyState, anyState, (a, b) => {
       assert.deepEqual(plain(merge(a, a)), plain(a))
       const both = merge(a, b)
@@ -160,8 +160,8 @@ test('merging is idempotent', () => {
   )
 })
 
-test('equal contents have equal digests, whether updated incrementally or recomputed', () => {
-  fc.assert(
+test('equal contents have equal digests, whether updated incrementally or recomputed', async () => {
+  await fc.assert(
     fc.property(anyState, anyState, (a, b) => {
       const merged = merge(a, b)
       assert.equal(stateDigest(merged), stateDigest(merge(b, a)))
@@ -172,8 +172,8 @@ test('equal contents have equal digests, whether updated incrementally or recomp
   )
 })
 
-test('only the parts reported by a merge differ', () => {
-  fc.assert(
+test('only the parts reported by a merge differ', async () => {
+  await fc.assert(
     fc.property(anyState, anyState, (a, b) => {
       const { state, touched } = mergeContent(a, b)
       for (const id of IDS) {
@@ -188,8 +188,8 @@ test('only the parts reported by a merge differ', () => {
   )
 })
 
-test('no member of a merged state has a removal record in it, and no record refers to unknown members', () => {
-  fc.assert(
+test('no member of a merged state has a removal record in it, and no record refers to unknown members', async () => {
+  await fc.assert(
     fc.property(anyState, anyState, (a, b) => {
       const { members, removals, reachability, version } = merge(a, b)
       for (const one of members.values()) assert.ok((removals.get(one.id)?.generation ?? 0) < one.generation)
@@ -269,8 +269,8 @@ const anyClock = fc
   .dictionary(fc.constantFrom('a 1', 'b 1', 'c 2'), fc.integer({ min: 1, max: 3 }))
   .map((entries) => new Map(Object.entries(entries)))
 
-test('clocks are ordered by their entries, and a merge is their least upper bound', () => {
-  fc.assert(
+test('clocks are ordered by their entries, and a merge is their least upper bound', async () => {
+  await fc.assert(
     fc.property(anyClock, anyClock, anyClock, (a, b, c) => {
       const mirrored = { same: 'same', before: 'after', after: 'before', concurrent: 'concurrent' }
       assert.equal(relation(b, a), mirrored[relation(a, b)])
@@ -303,8 +303,8 @@ test('a restarted process has its own clock entry, and entries of ended processe
 
 // Rosters and seen sets
 
-test('a seen set behaves like a set of names', () => {
-  fc.assert(
+test('a seen set behaves like a set of names', async () => {
+  await fc.assert(
     fc.property(
       fc.uniqueArray(fc.nat(60), { maxLength: 40 }),
       fc.array(fc.nat(60)),

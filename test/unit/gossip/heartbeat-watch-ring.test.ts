@@ -1,7 +1,7 @@
 /* The watch ring: a deterministic ring on which every member is watched by enough others. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { compareOnRing, ringHash, ringOrder, watchedBy } from '../../../gossip/heartbeats/watch-ring.ts'
 
 const everyone = () => true
@@ -55,8 +55,8 @@ const ringArbitrary = fc.record({
   count: fc.integer({ min: 1, max: 12 }),
 })
 
-test('each member is watched by at least `count` others, or by all if there are fewer', () => {
-  fc.assert(
+test('each member is watched by at least `count` others, or by all if there are fewer', async () => {
+  await fc.assert(
     fc.property(ringArbitrary, ({ ids, count }) => {
       const ring = ringOrder(ids)
       const watchers = new Map(ring.map((id) => [id, 0]))
@@ -68,8 +68,8 @@ test('each member is watched by at least `count` others, or by all if there are 
   )
 })
 
-test('each member has at least `count` reachable watchers if that many exist, however many are unreachable', () => {
-  fc.assert(
+test('each member has at least `count` reachable watchers if that many exist, however many are unreachable', async () => {
+  await fc.assert(
     fc.property(ringArbitrary, ({ ids, silentBits, count }) => {
       const ring = ringOrder(ids)
       const isReachable = (id: string) => ((silentBits >> BigInt(ring.indexOf(id))) & 1n) === 0n

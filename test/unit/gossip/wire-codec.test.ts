@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Packr, pack } from 'msgpackr'
 import { isFlag, isListOf, type Message, type MessageSpec } from '../../../gossip/messages.ts'
 import {
@@ -47,8 +47,8 @@ const field: fc.Arbitrary<unknown> = fc.letrec((tie) => ({
   ),
 })).value
 
-test('messages round-trip through the codec', () => {
-  fc.assert(
+test('messages round-trip through the codec', async () => {
+  await fc.assert(
     fc.property(fc.array(field, { minLength: 1, maxLength: 20 }), (fields) => {
       const messages = fields.map((value): Message => [1, value])
       assert.deepEqual(codec.decode(codec.encode(messages)), messages)
@@ -57,7 +57,7 @@ test('messages round-trip through the codec', () => {
   )
 })
 
-test('computes the exact size of a message before encoding it', () => {
+test('computes the exact size of a message before encoding it', async () => {
   const edges = [
     ...[0, 127, 128, 255, 256, 65535, 65536, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1],
     ...[-1, -32, -33, -128, -129, -32768, -32769, -(2 ** 31), -(2 ** 31) - 1, 0.5],
@@ -72,7 +72,7 @@ test('computes the exact size of a message before encoding it', () => {
     ]),
   ]
   for (const value of edges) assert.equal(encodedSize([value]), plain.pack([value]).length)
-  fc.assert(
+  await fc.assert(
     fc.property(field, (value) => {
       assert.equal(codec.sizeOf([1, value]), plain.pack([1, value]).length)
     }),

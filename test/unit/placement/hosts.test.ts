@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { locationsOf } from '../../../src/membership/locations.ts'
 import { fairShares } from '../../../src/placement/fair-share.ts'
 import type { PlacementMember } from '../../../src/placement/placement.ts'
@@ -88,7 +88,7 @@ test('hosts change nothing if each has one member, or one has all', () => {
   }
 })
 
-test('no copy could move to a less crowded host of its zone', () => {
+test('no copy could move to a less crowded host of its zone', async () => {
   const location = fc.tuple(fc.nat(1), fc.nat(1), fc.constantFrom(0, 0, 0, 1, 2))
   const property = fc.property(
     fc.array(location, { minLength: 2, maxLength: 30, size: 'max' }),
@@ -113,5 +113,5 @@ test('no copy could move to a less crowded host of its zone', () => {
       }
     },
   )
-  fc.assert(property, { numRuns: sized(8, 200) })
+  await fc.assert(property, { numRuns: sized(8, 200) })
 })

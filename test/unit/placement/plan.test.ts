@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Placement } from '../../../src/placement/placement.ts'
 import { planOf } from '../../../src/placement/plan.ts'
 import { placementOf } from '../../../src/placement/ring.ts'
@@ -97,9 +97,9 @@ test('a second member gains a copy of every slot and becomes primary of half of 
   assert.ok(Math.abs(plan.primariesChanged - SLOT_COUNT / 2) <= SLOT_COUNT / 100)
 })
 
-test('a plan changes the former owners into the new ones for every slot, in maximal ranges', () => {
+test('a plan changes the former owners into the new ones for every slot, in maximal ranges', async () => {
   const names = fc.uniqueArray(fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f', 'g'), { maxLength: 7 })
-  fc.assert(
+  await fc.assert(
     fc.property(names, names, (idsBefore, idsAfter) => {
       const [before, after] = [idsBefore, idsAfter].map((ids) =>
         placementOf(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { fairShares } from '../../../src/placement/fair-share.ts'
 import type { Placement, PlacementMember } from '../../../src/placement/placement.ts'
 import { planOf } from '../../../src/placement/plan.ts'
@@ -132,8 +132,8 @@ test('with few points the balance is kept, with fewer ranges', () => {
   assert.ok(placement.ranges().length <= 110)
 })
 
-test('the placement does not depend on the order of the members', () => {
-  fc.assert(
+test('the placement does not depend on the order of the members', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 12 }),
       fc.integer({ min: 1, max: 4 }),
@@ -151,8 +151,8 @@ test('the placement does not depend on the order of the members', () => {
   )
 })
 
-test('a slot has as many distinct owners as possible, all with nonzero weight', () => {
-  fc.assert(
+test('a slot has as many distinct owners as possible, all with nonzero weight', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.record({ weight: fc.constantFrom(0, 0.3, 1, 5), zone: fc.integer({ min: 0, max: 3 }) }), {
         maxLength: 14,
@@ -188,8 +188,8 @@ function expectEven(copies: number[], sizes: number[]): void {
   for (const [group, count] of copies.entries()) assert.ok(count >= Math.min(sizes[group]!, most - 1))
 }
 
-test('copies of a slot are spread evenly across data centers, and across the zones of each', () => {
-  fc.assert(
+test('copies of a slot are spread evenly across data centers, and across the zones of each', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.record({ zone: fc.integer({ min: 0, max: 3 }), dc: fc.integer({ min: 0, max: 2 }) }), {
         minLength: 1,

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { createCounters } from '../../../src/replication/raft/counters.ts'
 import { Hints } from '../../../src/replication/raft/log/hints.ts'
 import { commonIndex, type History, termAt } from '../../../src/replication/raft/log/history.ts'
@@ -94,11 +94,11 @@ test('all hints are dropped and counted once the oldest is too old, and later on
   assert.deepEqual(stateAt(3, 7101), [0, 3, 3])
 })
 
-test('slot sets behave like sets of numbers', () => {
+test('slot sets behave like sets of numbers', async () => {
   const all = Array.from({ length: 12 }, (_, slot) => slot)
   const setOf = (slots: readonly number[]): SlotSet =>
     SlotSet.of(...slots.map((slot) => ({ start: slot, end: slot + 1 })))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.subarray(all), fc.subarray(all), (a, b) => {
       const common = a.filter((slot) => b.includes(slot))
       assert.deepEqual(

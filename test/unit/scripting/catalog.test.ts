@@ -3,18 +3,18 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Catalog, TOMBSTONES_MAX } from '../../../src/scripting/catalog.ts'
 
 const newCatalog = (): Catalog => new Catalog({ onChanged() {} })
 
-test('the order of changes and flushes does not matter', () => {
+test('the order of changes and flushes does not matter', async () => {
   const version = fc.integer({ min: 1, max: 6 })
   const change = fc.oneof(
     version,
     fc.record({ version, name: fc.constantFrom('a', 'b'), source: fc.constantFrom('x', 'y', null) }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change), (changes) => {
       const [one, other] = [changes, changes.toReversed()].map((order) => {
         const catalog = newCatalog()
