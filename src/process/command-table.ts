@@ -102,7 +102,9 @@ export function createProgram({ err, out }: Pick<Terminal, 'out' | 'err'>, run: 
 function usageError(message: string): string {
   const name = /unknown option '--(.*)'$/.exec(message)?.[1]
   const hint = name === undefined || findSpelling(name) !== undefined ? '' : suggestion(name)
-  const withoutCredentials = message.replace(/:\/\/.*@/, '://')
+  // An excess argument may be the second word of an unquoted password.
+  const withoutExcess = message.replace(/^(error: too many arguments.*? but got \d+):.*/s, '$1.')
+  const withoutCredentials = withoutExcess.replace(/:\/\/.*@/, '://')
   return printable(withoutCredentials.replace(/^error: /, '')) + hint
 }
 
