@@ -78,6 +78,33 @@ test(
   () => withMesh(3, [], (mesh) => underLoad(mesh, () => restartAll(mesh))),
 )
 
+test(
+  'ioredis 6 is handed off during a rolling restart, and its counter is exact',
+  { timeout: 180_000 },
+  (context) =>
+    withMesh(3, [], async (mesh) => {
+      const client = new Redis(mesh.at(0).port, '127.0.0.1')
+      context.after(() => client.disconnect())
+      // ioredis cannot move a connection that is still in its handshake.
+      await client.ping()
+      const disruptions: string[] = []
+      client.on('error', (error) => disruptions.push(error.message))
+      client.on('reconnecting', () => disruptions.push('the connection was lost'))
+      let acknowledged = 0
+      let isOver = false
+      const increment = async (): Promise<void> => {
+        while (!isOver) {
+          await client.incr('counter')
+          acknowledged++
+        }
+      }
+      const loops = Promise.all(Array.from({ length: LOOPS }, increment))
+      await Promise.all([loops, restartAll(mesh).finally(() => (isOver = true))])
+      assert.deepEqual(disruptions, [])
+      assert.equal(await client.get('counter'), String(acknowledged))
+    }),
+)
+
 /** A write and a read command for each kind of state that a node persists. */
 const KEPT: readonly (readonly [write: string, read: string])[] = [
   ['SET|string|v|EX|100000', 'PEXPIRETIME|string'],
@@ -250,24 +277,33 @@ test(
     ),
 )
 
-test('a client without handoff support gets replies to all writes that a stopping node has forwarded', () =>
-  withMesh(3, [], async (mesh) => {
-    const [primary, stopping] = await mesh.primaryAndReplicas()
-    const keys = Array.from({ length: LOOPS }, (_, loop) => `counter:${loop}`)
-    const counts = keys.map(() => 0)
-    const work = async (key: string, loop: number): Promise<string> => {
-      const client = new Redis(stopping.port, { retryStrategy: null }).on('error', () => {})
-      try {
-        for (;;) counts[loop] = await client.incr(key)
-      } catch (error) {
-        client.disconnect()
-        return (error as Error).message
+test(
+  'a client without handoff support gets replies to all writes that a stopping node has forwarded',
+  {
+    timeout: 180_000,
+  },
+  () =>
+    withMesh(3, [], async (mesh) => {
+      const [primary, stopping] = await mesh.primaryAndReplicas()
+      const keys = Array.from({ length: LOOPS }, (_, loop) => `counter:${loop}`)
+      const counts = keys.map(() => 0)
+      const work = async (key: string, loop: number): Promise<string> => {
+        const client = new Redis(stopping.port, { retryStrategy: null, maintNotifications: 'disabled' }).on(
+          'error',
+          () => {},
+        )
+        try {
+          for (;;) counts[loop] = await client.incr(key)
+        } catch (error) {
+          client.disconnect()
+          return (error as Error).message
+        }
       }
-    }
-    const loops = Promise.all(keys.map(work))
-    await eventually('all clients write', () => counts.every((count) => count > 0))
-    assert.equal(await stopping.server.stop(), 0)
-    assert.deepEqual(new Set(await loops), new Set(['Connection is closed.']))
-    const reader = new Redis(primary.port)
-    assert.deepEqual(await reader.mget(keys).finally(() => reader.disconnect()), counts.map(String))
-  }))
+      const loops = Promise.all(keys.map(work))
+      await eventually('all clients write', () => counts.every((count) => count > 0))
+      assert.equal(await stopping.server.stop(), 0)
+      assert.deepEqual(new Set(await loops), new Set(['Connection is closed.']))
+      const reader = new Redis(primary.port)
+      assert.deepEqual(await reader.mget(keys).finally(() => reader.disconnect()), counts.map(String))
+    }),
+)
