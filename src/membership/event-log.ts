@@ -55,6 +55,7 @@ export class MeshEventLog implements OperatorLog {
   #factor: number | undefined
   #hasMode = false
   #hasChanges = true
+  #hasDeparted = false
   #lastPollMs = 0
   #busyLoggedMs = Number.NEGATIVE_INFINITY
   #lists: OwnerLists | undefined
@@ -75,6 +76,8 @@ export class MeshEventLog implements OperatorLog {
   }
 
   report(level: MessageLevel, event: string, message: string, fields?: LogFields): void {
+    // When a whole mesh stops, each node sees the others vanish while it closes its sockets. That is no news.
+    if (this.#hasDeparted) return
     this.#recordEvent(message, level === 'verbose')
     this.#deps.node.log.report(level, event, message, fields)
   }
@@ -153,6 +156,7 @@ export class MeshEventLog implements OperatorLog {
       keys,
       slots,
     })
+    this.#hasDeparted = true
   }
 
   #onGossip(event: GossipEvent): void {

@@ -130,6 +130,15 @@ test('a killed, partitioned or frozen node, or a lost majority, produces only a 
   assert.deepEqual(mesh.faults, [])
 })
 
+test('a node that has logged its departure does not warn about the nodes that stop with it', () => {
+  const night = new Night(3)
+  night.read()
+  night.mesh.nodes[2]!.mesh.eventLog.logDeparture(0)
+  for (const number of [0, 1]) night.mesh.crash(number, false)
+  night.pass(10_000)
+  assert.deepEqual(night.read().n2, ['nothing to hand over, shutting down'])
+})
+
 test('losing a third of a larger mesh produces only a few lines', () => {
   const night = new Night(12)
   night.read()
