@@ -22,6 +22,8 @@ export class Connection {
       port,
       lazyConnect: true,
       retryStrategy: null,
+      // A handoff to another node would replace the connection too.
+      maintNotifications: 'disabled',
       autoResendUnfulfilledCommands: false,
       enableOfflineQueue: false,
       // The check would wait inside ioredis while a node loads its disk. The caller retries instead.
