@@ -140,7 +140,7 @@ function isCounter(value: unknown): boolean {
 
 function encodeRows(records: Records): WireRow[] {
   const rows: WireRow[] = []
-  for (let start = 0; start < records.length; ) {
+  for (let start = 0; start < records.length;) {
     const end = rowEnd(records, start)
     const { observerId, version } = records[start]!
     const subjects: (string | boolean)[] = []

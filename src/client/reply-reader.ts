@@ -56,7 +56,7 @@ export class ReplyReader {
     if (this.#missingBytes > 0) return
     const bytes = this.#partial.length === 1 ? chunk : Buffer.concat(this.#partial)
     this.#partial = []
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = this.#element(bytes, at)
       this.#missingBytes = end - bytes.length
       if (end > bytes.length) this.#partial.push(bytes.subarray(at))

@@ -220,7 +220,7 @@ export class Disk implements NodeDisk {
     const records = scan(this.#ports.directory, this.manifest.current!)
     const progress = this.#progress
     const step = (): void => {
-      for (const until = progress.bytes + this.limits.loadBytes; progress.bytes < until; ) {
+      for (const until = progress.bytes + this.limits.loadBytes; progress.bytes < until;) {
         const next = records.next()
         if (next.done) return done(next.value)
         progress.bytes += HEADER_BYTES + next.value.end - next.value.start

@@ -61,7 +61,7 @@ function findValuesInReplies(body: Buffer, onValue: OnValue): void {
 
 /** RESP consists of lines, except for length-prefixed strings. */
 function findValuesInResp(body: Buffer, from: number, onValue: OnValue): void {
-  for (let at = from; at >= 0 && at < body.length; ) {
+  for (let at = from; at >= 0 && at < body.length;) {
     const start = body.indexOf(LINE_FEED, at) + 1
     if (start === 0) return
     const isString = body[at] === BULK_STRING || body[at] === VERBATIM_STRING
@@ -76,7 +76,7 @@ function findValuesInResp(body: Buffer, from: number, onValue: OnValue): void {
  * Scans a sequence of effects. Stops at the first bytes that are something else.
  */
 function findValuesInEffects(body: Buffer, onValue: OnValue): void {
-  for (let at = 0; at + EFFECT_HEADER_BYTES <= body.length; ) {
+  for (let at = 0; at + EFFECT_HEADER_BYTES <= body.length;) {
     const [verb, count] = [body[at]!, argumentCountAt(viewOf(body), at)]
     if (verb < EFFECT_RUN || verb > EFFECT_EDIT) return
     at += EFFECT_HEADER_BYTES

@@ -11,7 +11,7 @@ const INITIAL_PARENT = process.ppid
 
 /** Looks for npm by its process title, because it may have exited before this process could record its ID. */
 function hasNpmAncestor() {
-  for (let pid = process.ppid; pid !== 0; ) {
+  for (let pid = process.ppid; pid !== 0;) {
     const [, title, parent] = /^\d+ \((.*)\) \S (\d+)/s.exec(readFileSync(`/proc/${pid}/stat`, 'latin1'))
     if (title.startsWith('npm')) return true
     pid = Number(parent)

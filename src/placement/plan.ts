@@ -35,7 +35,7 @@ export function planOf(before: Placement, after: Placement): Plan {
   let copiesGained = 0
   let copiesLost = 0
   let primariesChanged = 0
-  for (let start = 0, endBefore = 0; start < SLOT_COUNT; ) {
+  for (let start = 0, endBefore = 0; start < SLOT_COUNT;) {
     if (endBefore === start) endBefore = rangeEnd(before, start)
     const slot = rangeEnd(after, start, endBefore) - 1
     if (!isUnchanged(before, after, slot, numbers)) {

@@ -118,7 +118,7 @@ class RealFile implements DiskFile {
   write(bytes: Buffer, length: number, position: number): boolean {
     this.#unsyncedBytes += length
     try {
-      for (let at = 0; at < length; )
+      for (let at = 0; at < length;)
         at += this.#directory.calls.run(() =>
           fs.writeSync(this.#descriptor, bytes, at, Math.min(length - at, WRITE_BYTES_MAX), position + at),
         )
@@ -208,7 +208,7 @@ export class RealDirectory implements DataDirectory {
   make(): void {
     try {
       const first = fs.mkdirSync(this.path, { recursive: true, mode: DIRECTORY_MODE })
-      for (let path = this.path; first !== undefined && path.length >= first.length; ) {
+      for (let path = this.path; first !== undefined && path.length >= first.length;) {
         path = resolve(path, '..')
         if (process.platform === 'win32') return
         const descriptor = fs.openSync(path, 'r')

@@ -91,7 +91,7 @@ export class KeyspaceSnapshot implements SnapshotHooks {
   /** Returns the next chunk, or the error. */
   read(keysMax = SCAN_KEYS): SnapshotChunk | string {
     const output = this.#output
-    for (let keyCount = 0; this.#isScanning && keyCount < keysMax && output.length < SCAN_BYTES; )
+    for (let keyCount = 0; this.#isScanning && keyCount < keysMax && output.length < SCAN_BYTES;)
       keyCount += this.#scan(SCAN_BYTES - output.length)
     if (this.error !== undefined) return this.error
     const bytes = output.take(CHUNK_BYTES_MAX)
@@ -268,7 +268,7 @@ class RecordBuffer {
   take(bytesMax: number): Buffer {
     for (const run of this.#openRuns.values()) this.#finish(run)
     const bytes = Buffer.allocUnsafe(Math.min(bytesMax, this.length))
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const first = this.#finished[0]!
       const count = first.bytes.copy(bytes, at)
       at += count

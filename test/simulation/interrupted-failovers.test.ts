@@ -12,7 +12,7 @@ function createFixture() {
   const { at, mesh, other } = fixture
   /** Keeps the mesh out of idle mode, in which failures are detected later. */
   const writeFor = (durationMs: number): void => {
-    for (const endMs = mesh.world.nowMs + durationMs; mesh.world.nowMs < endMs; ) {
+    for (const endMs = mesh.world.nowMs + durationMs; mesh.world.nowMs < endMs;) {
       const client = at(other)
       client.send('INCR counter')
       mesh.world.runFor(200)

@@ -369,7 +369,7 @@ test('a scrub does not overflow a running export, and a key that it repairs stay
   const id = snapshots.begin(new Uint8Array(SLOT_COUNT).fill(1), false, THIS_NODE) as number
   assert.equal(scenario.deepRepair(primary).counts['replica-replaced'], 1)
   let exported = ''
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     const chunk = snapshots.read(id, THIS_NODE, exported.length)
     if (typeof chunk === 'string') assert.fail(chunk)
     exported += chunk.bytes.toString('latin1')

@@ -20,7 +20,7 @@ const RUN_MS_MAX = 3
 function starve({ world }: DataMesh, address: string, prng: Prng): void {
   const endMs = world.nowMs + STARVATION_MS
   const pauseMsMax = 1 + prng.below(PAUSE_MS_MAX)
-  for (let atMs = world.nowMs; atMs < endMs; ) {
+  for (let atMs = world.nowMs; atMs < endMs;) {
     atMs += prng.below(RUN_MS_MAX)
     world.at(atMs, () => world.pause(address))
     atMs += 1 + prng.below(pauseMsMax)

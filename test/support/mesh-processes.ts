@@ -188,7 +188,7 @@ export class MeshProcesses {
     const clients = await Promise.all(this.members.map((member) => member.connect()))
     const deadline = Date.now() + DEADLINE_MS
     try {
-      for (let cleanRounds = 0; cleanRounds < CLEAN_ROUNDS; ) {
+      for (let cleanRounds = 0; cleanRounds < CLEAN_ROUNDS;) {
         let refused = 0
         for (const client of clients) {
           for (let i = 0; i < PROBES; i++) client.command('SET', `probe:${i}`, 'x')

@@ -135,7 +135,7 @@ function readRequest(call: Call, ref: number, form: Form, mayStore: boolean): bo
   request.storeAt = form === 'search-store' ? 1 : 0
   if (form === 'coordinates' && !(readPoint(call, 2, area.center) && readRadius(call, 4))) return false
   if (form === 'member' && ref !== 0 && !(readMember(call, ref, 2) && readRadius(call, 3))) return false
-  for (let i = OPTIONS_AT[form]; i < call.args.count; ) {
+  for (let i = OPTIONS_AT[form]; i < call.args.count;) {
     const consumed =
       readOption(call, i) || (isSearch ? readArea(call, ref, i, mayStore) : readStore(call.args, i, mayStore))
     if (consumed <= 0) return consumed === 0 && refuse(call, SYNTAX_ERROR)

@@ -114,7 +114,7 @@ export class JsonDocument {
     const children: Match[] = []
     const isObject = bytes[start] === OPEN_OBJECT
     if (!isObject && bytes[start] !== OPEN_ARRAY) return children
-    for (let at = start + 1; at < end - 1; ) {
+    for (let at = start + 1; at < end - 1;) {
       const valueStart = isObject ? endOfString(bytes, at) + 1 : at
       const valueEnd = endOfValue(bytes, valueStart)
       this.#work.add(WORK_PER_VALUE + valueEnd - at)

@@ -140,7 +140,7 @@ function readQuery(call: Call, i: number, options: Options): Query | undefined {
     }
     query.sources.push(source)
   }
-  for (let at = i + 1 + keyCount; at < args.count; ) {
+  for (let at = i + 1 + keyCount; at < args.count;) {
     const consumed = readOption(call, at, options, query)
     if (consumed === 0) return undefined
     at += consumed

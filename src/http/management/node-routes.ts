@@ -72,7 +72,7 @@ function keyPageOf(
   const end = (query.slot === undefined ? SLOT_COUNT : query.slot + 1) * HASH_RANGE
   const keys: ValueOf<typeof LISTED_KEY>[] = []
   let cursor = Math.max(query.cursor ?? 0, (query.slot ?? 0) * HASH_RANGE)
-  for (let visits = 0; cursor < end && keys.length < limit && visits < VISITS_MAX; ) {
+  for (let visits = 0; cursor < end && keys.length < limit && visits < VISITS_MAX;) {
     const slot = Math.floor(cursor / HASH_RANGE)
     const refs: number[] = []
     const wanted = limit - keys.length

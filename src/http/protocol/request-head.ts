@@ -65,7 +65,7 @@ export function areFieldLines(text: string, start: number): boolean {
 /** The values of a repeated header are joined by commas (RFC 9110 5.3). */
 function headersOf(text: string, first: number): Map<string, string> {
   const headers = new Map<string, string>()
-  for (let at = first; at < text.length; ) {
+  for (let at = first; at < text.length;) {
     const colon = text.indexOf(':', at)
     const name = text.slice(at, colon).toLowerCase()
     let start = colon + 1

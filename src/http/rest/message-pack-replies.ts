@@ -16,7 +16,7 @@ export function packReplies(replies: Buffer, isList: boolean): Buffer {
     let count = 0
     for (let at = 0; at < replies.length; count++) at = replyEnd(replies, at)
     writer.array(count)
-    for (let at = 0; at < replies.length; ) at = packReply(replies, at, writer)
+    for (let at = 0; at < replies.length;) at = packReply(replies, at, writer)
   }
   return writer.bytes
 }

@@ -304,7 +304,7 @@ class Parser {
 
   #suffixed(): Expression {
     const lexer = this.#lexer
-    for (let target = this.#prefix(); ; ) {
+    for (let target = this.#prefix(); ;) {
       const { token } = lexer
       if (token === '(' || token === '<string>' || token === '{') target = this.#call(target, undefined)
       else if (token === '[') target = { kind: 'index', key: this.#bracketed(), line: lexer.lastLine, target }

@@ -60,7 +60,7 @@ function encodeTable(table: Table, depth: number, out: StringBuilder): void {
     return
   }
   out.add(count < 16 ? tagged(FIX_MAP + count) : shortest(MAP_16, 2, count))
-  for (const cursor = new TableCursor(table); cursor.advance(); ) {
+  for (const cursor = new TableCursor(table); cursor.advance();) {
     encode(cursor.key, depth, out)
     encode(cursor.value, depth, out)
   }

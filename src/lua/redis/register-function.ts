@@ -31,7 +31,7 @@ export function readRegistration(args: Value[]): Registration {
 
 function readFields(fields: Table): Registration {
   const found: Partial<Registration> = {}
-  for (const cursor = new TableCursor(fields); cursor.advance(); ) {
+  for (const cursor = new TableCursor(fields); cursor.advance();) {
     const { value } = cursor
     const key =
       toText(cursor.key)?.toLowerCase() ??

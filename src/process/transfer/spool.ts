@@ -83,7 +83,7 @@ export class Spool {
     try {
       if (this.#writeAt + bytes.length > this.#bytesMax)
         throw new Error('it would take half of the free space')
-      for (let at = 0; at < bytes.length; )
+      for (let at = 0; at < bytes.length;)
         at += writeSync(this.#file, bytes, at, undefined, this.#writeAt + at)
       this.#writeAt += bytes.length
     } catch (error) {

@@ -43,7 +43,7 @@ function* requestsOf(key: Buffer, entry: ByteWriter): Iterable<Request> {
   yield* groups
   const input = editsOf(entry)
   let isEmpty = true
-  for (let next = readEntry(input); next !== undefined || claims.length > 0; ) {
+  for (let next = readEntry(input); next !== undefined || claims.length > 0;) {
     const pendingId = claims.at(-1)?.id
     // XCLAIM ignores an id whose entry was deleted, so a placeholder stands in for that entry meanwhile.
     const isDeleted = pendingId !== undefined && (next === undefined || pendingId.compare(next.id) < 0)

@@ -266,7 +266,7 @@ function* batchesOf({ expiryMs, name }: DumpedKey, entry: ByteWriter): Iterable<
 
 function* collectionBatchesOf(name: Buffer, elements: EntryElements): Iterable<Request[]> {
   const { bytes, isExpiring, type } = elements
-  for (let hasMore = elements.next(); hasMore; ) {
+  for (let hasMore = elements.next(); hasMore;) {
     const args: Argument[] = [ADD_COMMANDS[type]!, name]
     const requests = [args]
     const { start: first } = elements

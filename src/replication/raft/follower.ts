@@ -65,7 +65,7 @@ export class Follower {
     if (!this.#isIntactAt(position)) return
     const { limits, store } = this.#state.host
     const images: Image[] = []
-    for (let bytes = 0; images.length < keys.length && bytes < limits.messageBytes; ) {
+    for (let bytes = 0; images.length < keys.length && bytes < limits.messageBytes;) {
       const image = store.imageOf(keys[images.length]!)
       images.push(image)
       bytes += image.key.length + image.bytes.length

@@ -133,7 +133,7 @@ export class RemoteWaits {
       'waits-queued',
       (from, { bytes, correlation, end, fields: [shardId, index], start }) => {
         from.reply(correlation, [])
-        for (const ids = new ByteReader(bytes, start, end); !ids.isAtEnd && !ids.isBroken; ) {
+        for (const ids = new ByteReader(bytes, start, end); !ids.isAtEnd && !ids.isBroken;) {
           const wait = this.#byId.get(ids.f64())
           const shard = wait?.peerId === from.peer.id ? deps.roles.shardAt(wait.slots[0]!) : undefined
           if (shard?.id === shardId) wait!.mark = { shardId, slots: shard.slots, index }

@@ -412,7 +412,7 @@ export class Eviction {
       if (entries.expiryOf(ref) !== 0) return ref
     }
     // Few entries in this slot have an expiry. Take the first one after a random hash, wrapping around at the end.
-    for (let from = this.#random32() >>> 0; ; ) {
+    for (let from = this.#random32() >>> 0; ;) {
       this.#walked.length = 0
       from = index.walk(slot, from, VOLATILE_WALK_COUNT, this.#walked)
       for (const ref of this.#walked) if (entries.expiryOf(ref) !== 0) return ref

@@ -226,7 +226,7 @@ export function prettyPrint(
     for (let level = 0; level < depth && indent.length > 0 && out.length <= bytesMax; level++)
       out.raw(indent, 0, indent.length)
   }
-  for (let at = 0; at < bytes.length && out.length <= bytesMax; ) {
+  for (let at = 0; at < bytes.length && out.length <= bytesMax;) {
     const byte = bytes[at]
     const opens = byte === OPEN_ARRAY || byte === OPEN_OBJECT
     const isEmpty = opens && endsScalar(bytes[at + 1])

@@ -81,7 +81,7 @@ export function runErase(
   let at = start
   if (fromTail) {
     at = end
-    for (let found = 0; at > start && found < countMax; ) {
+    for (let found = 0; at > start && found < countMax;) {
       at = runPrevious(buffer, at)
       if (packedEquals(buffer, at, bytes, wantedStart, wantedEnd)) found++
     }

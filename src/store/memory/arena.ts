@@ -177,7 +177,7 @@ export class Arena {
     const byLive = this.#pagesByLive
     byLive.fill(0, 0, cells + 1)
     let freeCellCount = 0
-    for (let page = this.#classHead[sizeClass]!; page !== 0; ) {
+    for (let page = this.#classHead[sizeClass]!; page !== 0;) {
       const nextPage = next[page]!
       const live = this.#pageLive[page]!
       if (this.#pageClass[page] !== sizeClass || live >= cells)
@@ -192,7 +192,7 @@ export class Arena {
         freeCellCount -= this.#pageLive[page]!
     this.#classHead[sizeClass] = 0
     for (let live = 0; live <= cells; live++) {
-      for (let page = byLive[live]!; page !== 0; ) {
+      for (let page = byLive[live]!; page !== 0;) {
         const nextPage = next[page]!
         if (count > 0 && cells <= freeCellCount && live <= cells * SPARSE_OCCUPANCY_MAX) {
           count--

@@ -43,7 +43,7 @@ export class IdTable {
     this.#block = block
     this.#row = 0
     if (block === counts.length) return false
-    for (let end = counts[block]! - 1; this.#row < end; ) {
+    for (let end = counts[block]! - 1; this.#row < end;) {
       const middle = (this.#row + end) >>> 1
       if (this.#idAt(block, middle, probed).compare(id) < 0) this.#row = middle + 1
       else end = middle

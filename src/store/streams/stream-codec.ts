@@ -250,7 +250,7 @@ export function* writeInSteps(stream: Stream, out: ByteWriter): Generator<number
     yield 1
     for (const consumer of group.consumers.values()) {
       const from = new StreamId()
-      for (let hasMore = true; hasMore; ) {
+      for (let hasMore = true; hasMore;) {
         edits.group(group)
         hasMore = writeConsumer(edits, group, consumer, from, PENDING_PER_STEP)
         yield Math.min(consumer.pending.size + 1, PENDING_PER_STEP)

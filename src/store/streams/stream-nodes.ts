@@ -37,7 +37,7 @@ export class StreamNodes {
   /** The last node that begins at or before the id, or else 0. */
   indexOf(id: StreamId): number {
     let low = 0
-    for (let high = this.count - 1; low < high; ) {
+    for (let high = this.count - 1; low < high;) {
       const middle = (low + high + 1) >>> 1
       if (this.at(middle).first.compare(id) <= 0) low = middle
       else high = middle - 1

@@ -44,7 +44,7 @@ export class CacheClient {
   async #run(): Promise<void> {
     const value = 'w'.repeat(VALUE_BYTES)
     let socket = await this.#entry.connect()
-    for (let sinceMs = performance.now(); ; ) {
+    for (let sinceMs = performance.now(); ;) {
       const key = `key:${String(this.#random.below(this.#keys)).padStart(12, '0')}`
       const isRead = this.#random.chance(READ_FRACTION)
       const reply = await (isRead ? socket.call('GET', key) : socket.call('SET', key, value))

@@ -56,7 +56,7 @@ async function runCycle(client: RespSocket): Promise<Counters> {
 
 /** Runs repair cycles until a cycle finds no difference. */
 async function untilClean(client: RespSocket): Promise<Counters> {
-  for (let before = await countersOf(client); ; ) {
+  for (let before = await countersOf(client); ;) {
     const now = await runCycle(client)
     if (now.clean > before.clean) return now
     before = now

@@ -228,7 +228,7 @@ test('a blocked client outlasts a long series of failovers', () => {
   const { addresses, world } = scene.mesh
   const client = scene.connect(standby)
   client.send('BLPOP queue 0')
-  for (const endMs = world.nowMs + 12_000; world.nowMs < endMs; ) {
+  for (const endMs = world.nowMs + 12_000; world.nowMs < endMs;) {
     const { primary } = scene
     world.pause(addresses[primary]!)
     scene.awaitService(standby)

@@ -304,7 +304,7 @@ export class Differential {
     const reproduced = await this.runAlone(commands, found.protocol)
     if (reproduced === undefined) return { ...found, text: `${text}\n  (not seen again when run alone)` }
     for (let size = Math.ceil(commands.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-      for (let at = 0; at < commands.length; ) {
+      for (let at = 0; at < commands.length;) {
         const fewer = [...commands.slice(0, at), ...commands.slice(at + size)]
         const remainingDifference = await this.runAlone(fewer, found.protocol)
         if (remainingDifference === undefined) at += size

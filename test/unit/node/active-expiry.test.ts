@@ -54,7 +54,7 @@ class World extends NodeHarness {
   /** Runs the node's timer while the wall clock stands still. Returns the total and the longest time of its callbacks. */
   runTimer(durationMs: number): { totalUs: number; longestUs: number } {
     const busy = { totalUs: 0, longestUs: 0 }
-    for (const endUs = this.monotonicUs + durationMs * 1000; this.monotonicUs < endUs; ) {
+    for (const endUs = this.monotonicUs + durationMs * 1000; this.monotonicUs < endUs;) {
       this.monotonicUs += Math.ceil(this.timer.delayMs() * 1000)
       const startUs = this.monotonicUs
       this.timer.run()

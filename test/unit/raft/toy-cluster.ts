@@ -250,7 +250,7 @@ export class ToyCluster implements World {
   }
 
   runFor(ms: number): void {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) this.tick()
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) this.tick()
   }
 
   runUntil(what: string, isDone: () => boolean, msMax = 30_000, beforeTick = (): void => {}): void {

@@ -48,7 +48,7 @@ function run(bytes: Buffer, cut: () => number, isAuthenticated: boolean): string
   const parser = new RequestParser(defaultParserLimits())
   const args = new Args()
   let log = ''
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = Math.min(bytes.length, at + cut())
     parser.feed(Buffer.from(bytes.subarray(at, end)))
     at = end

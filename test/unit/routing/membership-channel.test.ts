@@ -51,7 +51,7 @@ class Harness {
   }
 
   pass(ms: number): void {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
       this.nowMs += TICK_MS
       this.channel.onTick(this.nowMs)
     }

@@ -48,7 +48,7 @@ test('a stream of frames is read the same, however it is cut into chunks', () =>
     const scratch = Buffer.alloc(cut)
     // Only a part of the long stream is sent byte by byte.
     const end = cut < 100 ? 40000 : stream.length
-    for (let at = 0; at < end; ) {
+    for (let at = 0; at < end;) {
       const length = Math.min(end - at, 1 + Math.floor(random() * cut))
       stream.copy(scratch, 0, at, at + length)
       assert.equal(reader.onBytes(scratch.subarray(0, length), sink), true)

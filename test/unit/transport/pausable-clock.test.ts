@@ -9,7 +9,7 @@ class Time {
   readonly clock = new PausableClock(() => this.nowMs)
 
   pass(ms: number, isAnyBusy = false): void {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
       this.nowMs += 50
       this.clock.onTick(this.nowMs, 0, isAnyBusy)
     }

@@ -73,7 +73,7 @@ async function startNode(context: TestContext, id: string, proofs: Proofs) {
     await wires.destroy()
   })
   const tick = (ms: number): void => {
-    for (const endMs = nowMs + ms; nowMs < endMs; ) pool.onTick((nowMs += 50))
+    for (const endMs = nowMs + ms; nowMs < endMs;) pool.onTick((nowMs += 50))
   }
   /** Resolves with the outcome of the dial. */
   const dial = async (to: string): Promise<string> => {

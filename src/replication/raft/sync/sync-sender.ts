@@ -323,7 +323,7 @@ export class SyncSender {
     const { keysPerMessage, merkleFanOut } = limits
     const stack = this.#rangesToSend
     const taken: Range[] = []
-    for (let room = keysPerMessage; stack.length > 0; ) {
+    for (let room = keysPerMessage; stack.length > 0;) {
       const range = stack.pop()!
       const { keyCount } = store.summarize(range)
       if (!isLeaf(range, keyCount, keysPerMessage)) {
