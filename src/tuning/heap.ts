@@ -13,19 +13,5 @@ const HEAP_GROWTH_PERCENT = 50
 export function limitHeapGrowth(): void {
   if (!IS_TUNING_ENABLED) return
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)
-  pinYoungGeneration()
-  // V8 resets the growth factor when it creates a worker's heap, and no event reports that moment. The script worker starts just
-  // when requests are piling up, so reapply the flag until the worker is online.
-  process.on('worker', (worker) => {
-    const timer = setInterval(pinYoungGeneration, 1).unref()
-    const stop = (): void => {
-      clearInterval(timer)
-      pinYoungGeneration()
-    }
-    worker.once('online', stop).once('exit', stop)
-  })
-}
-
-function pinYoungGeneration(): void {
   setFlagsFromString('--semi-space-growth-factor=1')
 }

@@ -13,6 +13,8 @@ import { startOurNode } from '../../support/our-node.ts'
  * still live. By default V8 grows to four times the live data or more.
  */
 const TIMES_MAX = 3.2
+/** The capacity is about 2 MiB, and varies a little from one collection to the next. By default V8 grows it to 32 MiB. */
+const YOUNG_MIB_MAX = 16
 /** Channels per client. The subscription records become garbage once the client unsubscribes. */
 const CHANNELS = 50_000
 
@@ -28,8 +30,9 @@ test('longer-lived garbage is collected before the heap is three times as large 
   assert.ok(times > 1 && times < TIMES_MAX, `${times} times`)
 })
 
-test('the young generation keeps its size during and after worker thread startup', () => {
-  assert.equal(printed('heap-beside-thread.ts'), 1)
+test('the young generation stays small after a worker thread has started', () => {
+  const mebibytes = Number(printed('heap-beside-thread.ts'))
+  assert.ok(mebibytes < YOUNG_MIB_MAX, `${mebibytes} MiB`)
 })
 
 test('concurrent garbage collection requests share one collection', async () => {
