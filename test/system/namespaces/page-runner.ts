@@ -260,13 +260,20 @@ export class PageRunner {
       const terminal = new Terminal(host, this.#directory, command)
       const code = await terminal.exited
       const matchesPage = output === undefined || patternOf(output).test(`${terminal.output.trimEnd()}\n`)
-      if (code === 0 && matchesPage) return
+      if (code === 0 && matchesPage) return this.#awaitShutdown(command)
       if (!RETRYABLE.test(command) || Date.now() > deadline)
         assert.fail(
           `${command}\n--- ended with ${code}:\n${terminal.output}\n--- the page says:\n${output ?? ''}`,
         )
       await new Promise((resolve) => setTimeout(resolve, retryDelayMs))
     }
+  }
+
+  /** After SHUTDOWN, an operator waits for the node to exit before starting another on its ports. */
+  async #awaitShutdown(command: string): Promise<void> {
+    const port = /^redis-cli -p (\d+) shutdown$/.exec(command)?.[1]
+    if (port === undefined) return
+    await this.#longRunning.findLast((terminal) => terminal.command.includes(`start --port ${port} `))?.exited
   }
 
   async #startInBackground(host: NodeLocation, command: string, ready: RegExp): Promise<void> {

@@ -272,7 +272,8 @@ test(
         await restartAll(mesh)
         assert.equal(await ownersCount(), 5)
         await change(3)
-        assert.equal(await ownersCount(), 3)
+        // The command does not wait for the surplus replicas to be removed.
+        await until(ownersCount, (count) => count === 3)
       }),
     ),
 )
