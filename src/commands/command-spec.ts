@@ -180,3 +180,16 @@ export class CommandSpec {
 function noHandler(call: Call): void {
   call.reply.error(arityError(call.spec.name))
 }
+
+/**
+ * Whether the command costs little more than producing its reply. False for scripts, SORT, and multi-key computations
+ * such as SUNION and LCS.
+ */
+export function isSimpleCommand({ findKeys, keys, script, crossNode }: CommandSpec): boolean {
+  if (script !== undefined) return false
+  return (
+    crossNode === 'by-slot' ||
+    crossNode === 'one-slot' ||
+    (keys.first === keys.last && findKeys === undefined)
+  )
+}

@@ -27,7 +27,6 @@ import { endCaching, trackForwarded } from './connection/client-tracking.ts'
 import type { Executor } from './execute.ts'
 import { printable } from './printable.ts'
 import { estimateReplyBytes } from './request-size.ts'
-import { TOO_EXPENSIVE_TO_RESEND } from './resend-budget.ts'
 import { needsWriteQuorum } from './scripting/script-lookup.ts'
 import { hasLongerArgument, STRING_TOO_LONG } from './strings/string-limit.ts'
 import { runQueue } from './transactions/transactions.ts'
@@ -232,7 +231,6 @@ export class Dispatch {
     if (router !== null && !this.#route(router, session, spec, args)) return
     if (session.isProxied && router !== null && this.#rejectIfFrameOverBudget(router, session, spec, args))
       return
-    if (session.isResent && this.#rejectIfUnsafeToResend(session, spec)) return
     const mayRefuse = router !== null && (node.disk !== null || node.replicasMin !== 0)
     if (mayRefuse && this.#rejectIfNotWritable(session, spec, args)) return
     space.keepsExpired = node.pausedUntilMs !== 0 && (spec.flags & READONLY) !== 0
@@ -278,18 +276,6 @@ export class Dispatch {
     const isRefused = spec.name === 'exec' || spec.mayWrite(args)
     if (isRefused) this.#reject(session, spec, FRAME_OVER_BUDGET)
     return isRefused
-  }
-
-  /** Rejects a resent request, and returns true, if rule 4 or 5 of resend-budget.ts keeps it from starting. */
-  #rejectIfUnsafeToResend(session: Session, spec: CommandSpec): boolean {
-    if (spec.name === 'multi') return false
-    const { ports, scripting } = this.#node
-    const needsRollback = spec.script !== undefined || spec.name === 'exec'
-    const isReversible = !needsRollback || scripting.peers?.rollback.isPossible
-    if (isReversible && !this.#executor.resendAllowance.isSpent(ports.monotonicUs())) return false
-    session.transaction = null
-    session.writer.error(TOO_EXPENSIVE_TO_RESEND)
-    return true
   }
 
   /** ACL and configuration changes are also rejected while loading, because the disk may hold newer values. */

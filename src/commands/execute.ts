@@ -22,8 +22,6 @@ import type { CommandSpec } from './command-spec.ts'
 import { trackRead } from './connection/client-tracking.ts'
 import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
 import { isAbortable, ReplyLimit } from './reply-limit.ts'
-import { CommandStopped } from './request-budget.ts'
-import { hasLargeInput, RESENT_US_MAX, ResendAllowance, TOO_EXPENSIVE_TO_RESEND } from './resend-budget.ts'
 import { hasLongerArgument, STRING_TOO_LONG, stringBytesMax } from './strings/string-limit.ts'
 
 const TIMING_BATCH_CALLS_MAX = 256
@@ -42,12 +40,9 @@ interface Reclaimer {
 export class Executor {
   readonly call: Call
   readonly replyLimit: ReplyLimit
-  readonly resendAllowance = new ResendAllowance()
   /** The first (0 if none yet) and latest clock readings of the current turn: one batch of a client's requests. */
   firstUs = 0
   lastUs = 0
-  /** When the running request began, unless it is timed in a batch. */
-  requestStartUs = 0
   readonly #node: NodeState
   readonly #reclaimer: Reclaimer
   #batchSpec: CommandSpec | null = null
@@ -138,7 +133,6 @@ export class Executor {
     if (tracking.isOn) tracking.writer = session.caller ?? session
     if (spec.maySpanSlots || isNested) this.#node.guard?.onCommand(session, spec, args, isNested)
     try {
-      if (session.isResent) this.#checkResent(session, spec, args, isNested)
       if (spec.isTimedInBatches && this.#depth === 0 && this.#isSmall(args))
         this.#executeBatchTimed(call, spec, args)
       else if (
@@ -150,19 +144,12 @@ export class Executor {
       else this.#executeTimed(call, spec, args)
     } catch (error) {
       if (!this.replyLimit.handleAbort(error, before)) throw error
-      if (isNested && (session.isResent || spec.mayWrite(args))) call.budget.isExceeded = true
+      if (isNested && spec.mayWrite(args)) call.budget.isExceeded = true
     }
     if (writer.length > before && writer.bytes[before] === ERROR_PREFIX)
       this.#countError(spec, session, before)
     if (tracking.isOn) this.#track(session, spec, args)
     return !call.isBlocked
-  }
-
-  /** Stops a command that exceeds the budget of resend-budget.ts. A script checks its own time. */
-  #checkResent(session: Session, spec: CommandSpec, args: Args, isNested: boolean): void {
-    const isLate = session.caller === null && this.lastUs > this.requestStartUs + RESENT_US_MAX
-    if ((isNested && (isLate || this.call.budget.isExceeded)) || hasLargeInput(this.call, spec, args))
-      throw new CommandStopped(TOO_EXPENSIVE_TO_RESEND)
   }
 
   #recordHotKeys({ database, isInspecting }: Session, spec: CommandSpec, args: Args, slowUs: number): void {
@@ -222,7 +209,7 @@ export class Executor {
     if (this.authorizeQueued(session, spec, args) && this.#checkBudget(session, spec, args))
       this.serve(session, spec, args, false)
     const changesLibrary = spec.group === 'scripting' && (spec.flags & WRITE) !== 0
-    if (changesLibrary && session.writer.bytes[before] !== ERROR_PREFIX) call.budget.isReversible = false
+    if (changesLibrary && session.writer.bytes[before] !== ERROR_PREFIX) call.budget.hasChangedLibrary = true
     if (!isAbortable(spec, args)) call.budget.countOutput(session.writer.length - before)
     call.args = outerArgs
     call.spec = outerSpec
@@ -296,8 +283,7 @@ export class Executor {
     const startUs = this.#readUs()
     if (this.#depth++ === 0 && !this.#isSuspended) {
       call.versionBeforeRequest = call.space.hlc.last
-      call.budget.beginRequest(session.isResent)
-      this.requestStartUs = startUs
+      call.budget.beginRequest()
     }
     try {
       this.#invoke(call, spec, args)
@@ -305,7 +291,6 @@ export class Executor {
       this.#depth--
     }
     const elapsedUs = this.#readUs() - startUs
-    if (session.isResent && this.#depth === 0) this.resendAllowance.charge(elapsedUs, this.lastUs)
     if (!call.isBlocked) this.#count(isForwarded(session), spec, 1, elapsedUs)
     else if (spec.script !== undefined) return
     this.#recordDuration(session, spec, args, elapsedUs)

@@ -7,7 +7,6 @@ import type { Args, GrowthLimit, ReplyWriter } from '../../resp/index.ts'
 import type { Call, RunningSpec } from './call.ts'
 import { ADMIN, READONLY, WRITE } from './command.ts'
 import { CommandStopped } from './request-budget.ts'
-import { TOO_EXPENSIVE_TO_RESEND } from './resend-budget.ts'
 
 export const REPLY_TOO_LONG = 'ERR the reply would be longer than proto-max-reply-len allows'
 /** A reduced limit for HTTP clients (on whichever node the request runs) and for requests that have failed over. */
@@ -52,9 +51,9 @@ export class ReplyLimit implements GrowthLimit {
   handleAbort(error: unknown, replyFrom: number): boolean {
     this.isRunning = false
     if (!(error instanceof CommandStopped)) return false
-    const { reply, session } = this.#call
+    const { reply } = this.#call
     reply.truncate(replyFrom)
-    reply.error(session.isResent ? TOO_EXPENSIVE_TO_RESEND : error.message)
+    reply.error(error.message)
     return true
   }
 }
@@ -69,7 +68,7 @@ export function isAbortable(spec: RunningSpec, args: Args): boolean {
 }
 
 function hasReducedReplyLimit({ session }: Call): boolean {
-  return session.hasFailedOver || session.isResent || (session.caller ?? session).isHttp
+  return session.hasFailedOver || (session.caller ?? session).isHttp
 }
 
 export function replyBytesMax(call: Call): number {

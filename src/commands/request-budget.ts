@@ -14,8 +14,8 @@
  *    an error.
  * 4. A transaction or script is one request. Before each of its commands, the executor measures usage so far as the
  *    largest of: store growth, effects awaiting replication, and output (published messages and replies that rule 2
- *    could not abort). Once one write is refused, so are all later ones, and a mesh rolls the request back if that is
- *    safe (scripting/runaway-script.ts).
+ *    could not abort). Once one write is refused, so are all later ones. The earlier ones stay, as after any other error
+ *    in a transaction or script.
  * 5. Requests forwarded in one frame run back to back, with no flush in between. Once their replies exceed the same
  *    limit, or their effects half of it, the frame's remaining writes get -TRYAGAIN (dispatch.ts).
  * 6. Only the primary enforces limits. Replicas and log replay have none and build no replies (replay.ts).
@@ -23,7 +23,7 @@
  *    so the executor checks resident memory between commands (node/memory-reclaimer.ts).
  *
  * Example with a 32 MB budget: MULTI, ten `COPY big copy:N` of 10 MB each, EXEC. The fourth COPY finds 30 MB used and
- * cannot reserve another 10 MB. It changes nothing, the remaining six do not run, and the first three are rolled back.
+ * cannot reserve another 10 MB. It changes nothing, the remaining six do not run, and the first three copies stay.
  *
  * test/unit/commands/memory-attacks.ts generates attacks from the command table, so a new command that violates rule 3
  * fails a test.
@@ -34,11 +34,7 @@ import type { EffectLog } from '../store/effects/effect-log.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 
 const OVER_BUDGET = 'ERR the request needs more memory than request-memory-limit allows: split it'
-/** A rollback replaces the whole reply, so a client that sees this error knows that the earlier writes were kept. */
 const OVER_BUDGET_AFTER_WRITES = `${OVER_BUDGET}. The earlier writes of this transaction or script were applied`
-
-/** The budget of a request that is sent again after a failover (resend-budget.ts). */
-export const RESENT_BYTES_MAX = 16 * 2 ** 20
 
 /** Heap overhead of a Buffer object and one reference to it, excluding its contents. */
 export const BUFFER_BYTES = 128
@@ -52,14 +48,13 @@ export class RequestBudget {
   reservedBytes = 0
   /** A write of the current transaction or script was rejected for exceeding the budget. */
   isExceeded = false
-  /** False once a transaction has changed a function library: a rollback restores only keys. */
-  isReversible = true
+  /** The current transaction has changed a function library, which is not in the log. */
+  hasChangedLibrary = false
   readonly #space: Keyspace
   readonly #effects: EffectLog
   /** The bytes used by the earlier commands of a transaction or script. */
   #usedBytes = 0
   #hasEarlierWrites = false
-  #isResent = false
   #outputBytes = 0
   #storeBytesAtStart = 0
   #changesAtStart = 0
@@ -72,16 +67,7 @@ export class RequestBudget {
   }
 
   get remainingBytes(): number {
-    return this.#bytesMax - this.#usedBytes - this.reservedBytes
-  }
-
-  get #bytesMax(): number {
-    const { memoryBytesMax } = this.limits
-    return this.#isResent ? Math.min(memoryBytesMax, RESENT_BYTES_MAX) : memoryBytesMax
-  }
-
-  get hasWritten(): boolean {
-    return this.#space.changes !== this.#changesAtStart
+    return this.limits.memoryBytesMax - this.#usedBytes - this.reservedBytes
   }
 
   /** The error message for a command that exceeds the budget. */
@@ -92,14 +78,13 @@ export class RequestBudget {
   /** A cheaper `beginRequest`, for requests that are neither transactions nor scripts. */
   beginSingleCommand(): void {
     this.#usedBytes = 0
-    this.#hasEarlierWrites = this.#isResent = false
+    this.#hasEarlierWrites = false
   }
 
-  beginRequest(isResent: boolean): void {
+  beginRequest(): void {
     this.beginSingleCommand()
-    this.#isResent = isResent
     this.isExceeded = false
-    this.isReversible = true
+    this.hasChangedLibrary = false
     this.#outputBytes = 0
     this.#storeBytesAtStart = this.#space.usedBytes()
     this.#changesAtStart = this.#space.changes
@@ -108,12 +93,12 @@ export class RequestBudget {
 
   /** Call before each command of a transaction or script. Returns false if the budget is exhausted. */
   checkBeforeCommand(): boolean {
-    if (this.#bytesMax === Number.POSITIVE_INFINITY) return true
+    if (this.limits.memoryBytesMax === Number.POSITIVE_INFINITY) return true
     const growthBytes = this.#space.usedBytes() - this.#storeBytesAtStart
     const effectBytes = this.#effects.recordedBytes - this.#effectBytesAtStart
     this.#usedBytes = Math.max(growthBytes, effectBytes, this.#outputBytes)
-    this.#hasEarlierWrites = this.hasWritten
-    return !this.isExceeded && this.#usedBytes <= this.#bytesMax
+    this.#hasEarlierWrites = this.#space.changes !== this.#changesAtStart
+    return !this.isExceeded && this.#usedBytes <= this.limits.memoryBytesMax
   }
 
   /** Charges a published message, or a reply exempt from the reply limit, to the current transaction or script. */

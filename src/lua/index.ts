@@ -112,9 +112,7 @@ class LuaProgram implements Program {
       return isCountedError(result)
     } catch (thrown) {
       if (replyStart !== -1) reply.truncate(replyStart)
-      const failure = failureOf(thrown)
-      if (failure instanceof Abort) host.onAborted?.()
-      return this.#report(failure, reply)
+      return this.#report(failureOf(thrown), reply)
     }
   }
 

@@ -34,7 +34,6 @@ import {
   HAS_VOTE,
   headOf,
   IS_FILL,
-  IS_RESENT,
   isDeferred,
   replyEndsOf,
   writeHead,
@@ -47,7 +46,6 @@ import {
   Frame,
   isFailover,
   NO_TRIES,
-  needsResendBudget,
   newItem,
   type Tries,
 } from './forwarding/forward-frame.ts'
@@ -514,8 +512,7 @@ export class Forwards {
     const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), isFirstRetry)
     const vote = this.#ports.votesFor(peerId, item.slot) ? HAS_VOTE : 0
     const fill = item.isFill && item.tries === NO_TRIES ? IS_FILL : 0
-    const resent = needsResendBudget(item.tries, item.isPlain) ? IS_RESENT : 0
-    writeHead(head | vote | fill | resent, item.clientFlags, frame.heads)
+    writeHead(head | vote | fill, item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder
     frame.items.push(item)
     this.#ports.tracer?.onAttempt(peerId, item)

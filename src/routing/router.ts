@@ -17,8 +17,8 @@ import { type Args, ERROR_PREFIX } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
 import { ADMIN, ALLOW_BUSY, PUBSUB, READONLY, WRITE } from '../commands/command.ts'
 import type { CommandSpec } from '../commands/command-spec.ts'
+import { isSimpleCommand } from '../commands/command-spec.ts'
 import { hasExpiredFields } from '../commands/hashes/expired-fields.ts'
-import { isSimpleCommand } from '../commands/resend-budget.ts'
 import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
 import { ELSEWHERE, NO_PRIMARY, RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
 import { stricter } from '../session/consistency-level.ts'
@@ -607,7 +607,6 @@ export class Router implements RequestRouter {
     item.isOneKey = spec.keys.first !== 0 && spec.keys.first === spec.keys.last && spec.findKeys === undefined
     // In sharded mode, `#keys` is already loaded for any multi-key request.
     item.isOneSlot = !item.isOneKey && !roles.isSinglePrimary && isOneSlot(this.#keys.slots, slot)
-    item.isPlain = isSimpleCommand(spec) && !isPublishCommand(spec)
     item.isFullyLogged = spec.script === undefined ? !isPublishCommand(spec) : session.writeLevel !== 'one'
     if (session.replyMode === 'on') {
       item.placeholder = session.connection.reserveReply()

@@ -151,8 +151,6 @@ export class Session {
   isNodeScope = false
   /** The current request may have crashed another primary, so it runs only if it is known to be cheap. */
   hasFailedOver = false
-  /** The current request is a write that may have crashed another primary (commands/resend-budget.ts). */
-  isResent = false
   /**
    * The current request has not run, and its error is a signal for the coordinator to retry
    * (routing/forwarding/signals.ts).

@@ -379,42 +379,23 @@ for (const [where, number] of [
 }
 
 for (const placement of ['single-primary', 'sharded'])
-  test(`a transaction or script that exceeds request-memory-limit is rolled back (${placement})`, () => {
+  test(`a request that exceeds request-memory-limit keeps its earlier writes, and its primary (${placement})`, () => {
     const scenario = new Scenario({ placement })
-    const { key } = scenario
+    const { key, mesh } = scenario
+    const termsNow = (): number[] => mesh.up.map((node) => node.mesh.core.replica.termOf(0))
+    const terms = termsNow()
     scenario.stepUs = 0
     assert.deepEqual(scenario.say(1, 'CONFIG SET request-memory-limit 1mb'), ['OK'])
-    scenario.mesh.world.runFor(100)
-    const writes = [
-      `RPUSH ${key} half`,
-      `DEL ${key}old`,
-      ...[1, 2, 3, 4].map((n) => `SETRANGE ${key}${n} 400000 x`),
-    ]
+    mesh.world.runFor(100)
+    const writes = [`RPUSH ${key} half`, ...[1, 2, 3, 4].map((n) => `SETRANGE ${key}${n} 400000 x`)]
     const script = writes.map((write) => `redis.call('${write.replaceAll(' ', "','")}')`).join('')
-    for (const requests of [['MULTI', ...writes, 'EXEC'], [`EVAL ${script} 1 ${key}`]]) {
-      assert.match(scenario.say(1, ...requests).at(-1)!, /request-memory-limit allows\. Nothing was written/)
-      const reads = [`LLEN ${key}`, `GET ${key}old`, `EXISTS ${key}1 ${key}2 ${key}3`]
-      assert.deepEqual(scenario.say(2, ...reads), ['1', '1', '0'])
-      runUntilStable(scenario.mesh)
-    }
+    assert.match(scenario.say(1, `EVAL ${script} 1 ${key}`)[0]!, /request-memory-limit.*were applied/)
+    assert.deepEqual(scenario.say(2, `LLEN ${key}`, `EXISTS ${key}1`, `EXISTS ${key}4`), ['2', '1', '0'])
+    scenario.say(1, `DEL ${key}1 ${key}2`, 'MULTI', ...writes, 'EXEC')
+    assert.deepEqual(scenario.say(2, `LLEN ${key}`, `EXISTS ${key}1`, `EXISTS ${key}4`), ['3', '1', '0'])
+    runUntil(mesh, 'the owners are equal', () => mesh.slotsThatDiffer().length === 0, 1000)
+    assert.deepEqual(termsNow(), terms)
   })
-
-test('a transaction over its budget is reported as discarded only if all its changes were undone', () => {
-  const scenario = new Scenario({ placement: 'single-primary' })
-  const { key } = scenario
-  scenario.stepUs = 0
-  scenario.say(1, 'CONFIG SET request-memory-limit 1mb')
-  scenario.mesh.world.runFor(100)
-  const writes = [1, 2, 3, 4].map((n) => `SETRANGE ${key}${n} 400000 x`)
-  const execWith = (first: string): string => scenario.say(1, 'MULTI', first, ...writes, 'EXEC').at(-1)!
-  for (const first of ['FLUSHALL', 'SWAPDB 0 1', `RENAME ${key}old ${key}new`]) {
-    assert.match(execWith(first), /Nothing was written/, first)
-    assert.deepEqual(scenario.say(2, `GET ${key}old`, `EXISTS ${key}1 ${key}new`), ['1', '0'], first)
-    runUntilStable(scenario.mesh)
-  }
-  assert.doesNotMatch(execWith('FUNCTION FLUSH'), /EXECABORT/)
-  assert.deepEqual(scenario.say(2, `EXISTS ${key}1`, `EXISTS ${key}4`), ['1', '0'])
-})
 
 /** A client of a replica runs a script that has passed busy-reply-threshold. `clients` use a replica and an edge node. */
 function busyPrimary() {

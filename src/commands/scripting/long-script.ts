@@ -19,13 +19,7 @@ import type { RunningScript } from '../../session/scripting.ts'
 import type { Session } from '../../session/session.ts'
 import type { CommandSpec } from '../command-spec.ts'
 import type { Executor } from '../execute.ts'
-import {
-  ROLLED_BACK,
-  ROLLED_BACK_OVER_BUDGET,
-  rollBack,
-  rollBackIfOverBudget,
-  timeoutMsOf,
-} from './runaway-script.ts'
+import { ROLLED_BACK, rollBack, timeoutMsOf } from './runaway-script.ts'
 import type { ScriptCalls } from './script-calls.ts'
 
 const KILLED = 'ERR Script killed by user with SCRIPT KILL...'
@@ -167,11 +161,6 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     if (this.#isReported)
       log.notice('the slow script has finished', { ...this.#fields, ms: Math.floor(this.elapsedMs) })
     if (this.#isRollingBack) rollBack(this.#executor, session, this.script)
-    // EXEC rolls back its transaction as a whole.
-    const isOverBudget =
-      !this.#isRollingBack &&
-      session.transaction === null &&
-      rollBackIfOverBudget(this.#executor.call, session)
     scripting.long = null
     pause.stage = 'off'
     this.#calls.replies.reset(true)
@@ -179,7 +168,6 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
       const start = session.writer.mark()
       // The script may have finished on its own before it was killed.
       if (this.#isRollingBack) session.writer.error(ROLLED_BACK)
-      else if (isOverBudget) session.writer.error(ROLLED_BACK_OVER_BUDGET)
       else session.writer.raw(reply, 0, reply.length)
       this.#executor.endScript(session, this.#spec, this.args, isErrorCounted)
       this.#executor.countResumed(this.#spec, this.#startUs, start)

@@ -48,7 +48,6 @@ export class ScriptCalls implements ScriptScope {
     if (session.writeLevel !== caller.writeLevel) session.writeLevel = caller.writeLevel
     session.isReadonly = caller.isReadonly
     session.isProxied = caller.isProxied
-    session.isResent = caller.isResent
     this.flags = flags
     this.slot = slot
     this.hasWritten = false

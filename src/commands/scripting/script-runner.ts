@@ -20,17 +20,9 @@ import type { NodeState } from '../../session/node-state.ts'
 import { READONLY } from '../command.ts'
 import type { CommandSpec } from '../command-spec.ts'
 import type { Executor } from '../execute.ts'
-import { RESENT_US_MAX, reducedScriptLimits, TOO_EXPENSIVE_TO_RESEND } from '../resend-budget.ts'
 import { outOfSpaceError } from '../write-refusals.ts'
 import { LongScript } from './long-script.ts'
-import {
-  ROLLED_BACK,
-  ROLLED_BACK_OVER_BUDGET,
-  rollBack,
-  rollBackIfOverBudget,
-  rollBackIfOverResendBudget,
-  timeoutMsOf,
-} from './runaway-script.ts'
+import { ROLLED_BACK, rollBack, timeoutMsOf } from './runaway-script.ts'
 import { ScriptCalls } from './script-calls.ts'
 
 const MAIN_THREAD_US = 100_000
@@ -53,13 +45,12 @@ const TOO_SLOW =
   "ERR Script killed: it ran longer than 'busy-reply-threshold' and could not be moved to a thread"
 
 export class ScriptRunner implements ScriptHost {
-  limits: ScriptLimits
+  readonly limits: ScriptLimits
   readonly replies: ReplyWriter
   readonly #node: NodeState
   readonly #executor: Executor
   readonly #calls: ScriptCalls
   #canMoveToWorker = false
-  #isResent = false
   #startUs = 0
   #deadlineUs = 0
   #callCount = 0
@@ -86,15 +77,10 @@ export class ScriptRunner implements ScriptHost {
       ((script.flags & NO_SHEBANG) === 0 ? this.#checkFlags(script.flags, spec, args) : undefined)
     if (refusal !== undefined) return reply.error(refusal)
     const startUs = executor.lastUs
-    const { isResent } = session
-    this.#isResent = isResent
-    this.#canMoveToWorker = session.maySuspend && ports.lua.thread !== null && !isResent
-    this.limits = isResent ? reducedScriptLimits(scripting.limits) : scripting.limits
+    this.#canMoveToWorker = session.maySuspend && ports.lua.thread !== null
     this.#startUs = startUs
     const allowanceUs = this.#canMoveToWorker ? MAIN_THREAD_US : 1000 * timeoutMsOf(this.#node)
-    this.#deadlineUs = isResent
-      ? executor.requestStartUs + RESENT_US_MAX
-      : startUs + Math.min(allowanceUs, 1000 * scripting.busyAfterMs)
+    this.#deadlineUs = startUs + Math.min(allowanceUs, 1000 * scripting.busyAfterMs)
     this.#callCount = 0
     this.#graceCount = 0
     this.#hasTicked = false
@@ -107,7 +93,6 @@ export class ScriptRunner implements ScriptHost {
     this.#calls.begin(session, script.flags | ((spec.flags & READONLY) === 0 ? 0 : NO_WRITES), slot)
     // The engine enforces the reply limit itself, even after a write.
     executor.replyLimit.isRunning = false
-    const replyStart = reply.mark()
     const isErrorCounted = script.program.run(this, args, keyCount, reply)
     executor.endScript(session, spec, args, isErrorCounted)
     if (script.kind === 'FUNCTION') scripting.libraries.onRun(!this.#hasTicked)
@@ -116,12 +101,6 @@ export class ScriptRunner implements ScriptHost {
     } else if (this.#interruption === ROLLED_BACK) {
       scripting.peers!.refuse(script)
       rollBack(executor, session, script)
-    } else if (session.transaction === null && rollBackIfOverResendBudget(executor.call, session)) {
-      reply.truncate(replyStart)
-      reply.error(TOO_EXPENSIVE_TO_RESEND)
-    } else if (session.transaction === null && rollBackIfOverBudget(executor.call, session)) {
-      reply.truncate(replyStart)
-      reply.error(ROLLED_BACK_OVER_BUDGET)
     }
     if (this.replies.bytes.length > slabBytes) this.replies.reset(true)
   }
@@ -145,10 +124,6 @@ export class ScriptRunner implements ScriptHost {
     return this.#interruption
   }
 
-  onAborted(): void {
-    if (this.#isResent) this.#executor.call.budget.isExceeded = true
-  }
-
   #checkTime(nowUs: number): void {
     if (nowUs < this.#deadlineUs) return
     if (this.#canMoveToWorker && this.#mayStayOnMainThread(nowUs)) this.#deadlineUs = nowUs + GRACE_US
@@ -156,7 +131,6 @@ export class ScriptRunner implements ScriptHost {
       this.#graceCount++
       this.#deadlineUs = nowUs + GRACE_US
     } else if (this.#canMoveToWorker) this.#interruption = ABANDONED
-    else if (this.#isResent) this.#interruption = TOO_EXPENSIVE_TO_RESEND
     else if (!this.#calls.hasWritten) this.#interruption = TOO_SLOW
     else if (this.#mayRollBack(nowUs)) this.#interruption = ROLLED_BACK
     else this.#deadlineUs = nowUs + ROLLBACK_INTERVAL_US

@@ -21,14 +21,10 @@ import {
   WRITE,
 } from '../command.ts'
 import { holdUntilCountsPropagate } from '../mesh-scope.ts'
-import { TOO_EXPENSIVE_TO_RESEND } from '../resend-budget.ts'
-import { rollBackIfOverBudget, rollBackIfOverResendBudget } from '../scripting/runaway-script.ts'
 
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.'
 const ROLLED_BACK =
   'EXECABORT Transaction discarded because one of its scripts wrote data and did not finish. Nothing was written. Fix the script.'
-const OVER_BUDGET =
-  'EXECABORT Transaction discarded because it needs more memory than request-memory-limit allows. Nothing was written. Split it.'
 
 const pool = new ObjectPool(64, () => new Transaction(0, WRITE | MAY_REPLICATE))
 
@@ -91,20 +87,12 @@ export function runQueue(call: Call, session: Session, transaction: Transaction,
   session.transaction = null
   // Clear the prefetched key lookups: the next transaction reuses this buffer, with different keys at the same offsets.
   node.space.lookAhead.forgetKeysIn(transaction.bytes)
-  const error = rollbackErrorOf(call, session, transaction)
-  if (error !== undefined) {
+  if (transaction.isRolledBack) {
     reply.truncate(start)
-    reply.error(error)
+    reply.error(ROLLED_BACK)
   }
   if (transaction.hasChangedSubscriptions) holdUntilCountsPropagate(call, session, start)
-  if (error === undefined) recycleTransaction(transaction)
-}
-
-/** Rolls back a finished transaction that has exceeded its budget. Returns the reply if it was rolled back, now or earlier. */
-function rollbackErrorOf(call: Call, session: Session, transaction: Transaction): string | undefined {
-  if (transaction.isRolledBack) return ROLLED_BACK
-  if (rollBackIfOverResendBudget(call, session)) return TOO_EXPENSIVE_TO_RESEND
-  return rollBackIfOverBudget(call, session) ? OVER_BUDGET : undefined
+  if (!transaction.isRolledBack) recycleTransaction(transaction)
 }
 
 /** Drops the open transaction, its queue and its watched keys. */

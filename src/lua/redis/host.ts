@@ -41,8 +41,6 @@ export interface ScriptHost {
    * cannot catch.
    */
   interruption(): string | undefined
-  /** Called if the run has ended at an interruption, or at one of the limits. */
-  onAborted?(): void
 }
 
 /** The host during library loading, when commands cannot be run. */

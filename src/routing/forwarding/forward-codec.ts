@@ -32,8 +32,6 @@ const IS_FIRST_RETRY = 32
 export const HAS_VOTE = 256
 /** Header flag: the coordinator wants to cache the reply (reply-cache/fill-trailer.ts). */
 export const IS_FILL = 512
-/** Header flag: the write was lost with a primary, and may be expensive (commands/resend-budget.ts). */
-export const IS_RESENT = 1024
 const DEFERRED = 0xffffffff
 
 const PROTOCOL_3 = 1

@@ -34,11 +34,6 @@ export function isFailover({ unresponsiveId }: Tries, nodeId: string): boolean {
   return unresponsiveId !== undefined && unresponsiveId !== nodeId
 }
 
-/** Whether the request must run under the budget of commands/resend-budget.ts. */
-export function needsResendBudget({ lostById }: Tries, isPlain: boolean): boolean {
-  return lostById !== undefined && !isPlain
-}
-
 /** Receives the reply. Either a client connection or an object that merges several replies. */
 export interface ReplyReceiver extends Pick<SessionConnection, 'fillReply'> {
   /** Like `fillReply` for replies[start, end), which avoids allocating a Buffer view for each small reply. */
@@ -64,8 +59,6 @@ export interface ForwardItem {
   isOneKey: boolean
   /** The request may have several keys, but all of them are in `slot`. */
   isOneSlot: boolean
-  /** The request is unlikely to crash a process (see commands/resend-budget.ts) and publishes no message. */
-  isPlain: boolean
   /** Whatever the request changes or publishes is in its log entry. Without a receipt, it has had no effect. */
   isFullyLogged: boolean
   /** The receiver wants to cache the reply. Only the first attempt is a fill, because a retry may go to another node. */
@@ -98,7 +91,6 @@ export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
     isWrite: false,
     isOneKey: false,
     isOneSlot: false,
-    isPlain: false,
     isFullyLogged: false,
     isFill: false,
     database: 0,
@@ -121,7 +113,7 @@ export function clearItem(item: ForwardItem): void {
   item.origin = null
   item.tries = NO_TRIES
   item.trace = undefined
-  item.isPlain = item.isFullyLogged = item.isFill = item.isOneKey = item.isOneSlot = item.isDone = false
+  item.isFullyLogged = item.isFill = item.isOneKey = item.isOneSlot = item.isDone = false
   item.placeholder = item.request = item.order = 0
 }
 

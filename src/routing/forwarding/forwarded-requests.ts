@@ -36,7 +36,6 @@ import {
   hasFailedOver,
   headAt,
   IS_FILL,
-  IS_RESENT,
   isFirstRetry,
   isHttp,
   isNoTouch,
@@ -454,7 +453,6 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (session.user !== this.#user) session.user = this.#user
     session.isSignalling = false
     session.hasFailedOver = hasFailedOver(head)
-    session.isResent = (head & IS_RESENT) !== 0
     session.isFill = (head & IS_FILL) !== 0
     session.writer.protocol = protocolOf(clientFlags)
     session.isNoTouch = isNoTouch(clientFlags)

@@ -12,8 +12,8 @@
  *      because one that is parked or held checks its permit again before it runs.
  *   5. If the log has been trimmed past the index, the search hits a limit (receipt-searches.ts), or no primary replies in
  *      time, the outcome stays unknown.
- *   6. A write without a receipt is sent again, unless it may have had effects outside the log. A script or an expensive command
- *      then runs under a small budget (commands/resend-budget.ts).
+ *   6. A write without a receipt is sent again, unless it may have had effects outside the log. It may be what has killed the
+ *      primary, so it is not sent to a third one.
  *   7. The same holds for a blocking pop (blocking/remote-waits.ts). It may wait for longer than the log reaches back, so the
  *      primary regularly tells the coordinator a later index at which it was still waiting.
  *   8. Each shard is resolved by itself. Requests to different shards have no order, like those to different primaries.

@@ -5,15 +5,8 @@
  */
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
 import type { KeyGroups } from '../../store/index/key-groups.ts'
-import { clientOf, headOf, IS_RESENT, rawRequestsOffset, replyOf, requestBody } from './forward-codec.ts'
-import {
-  type ForwardItem,
-  isFailover,
-  NO_TRIES,
-  needsResendBudget,
-  type ReplyReceiver,
-  type Tries,
-} from './forward-frame.ts'
+import { clientOf, headOf, rawRequestsOffset, replyOf, requestBody } from './forward-codec.ts'
+import { type ForwardItem, isFailover, NO_TRIES, type ReplyReceiver, type Tries } from './forward-frame.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from './forwarded-requests.ts'
 import { OUTCOME_UNKNOWN, UNREACHABLE } from './refusals.ts'
 import type { RequestWriter } from './request-writer.ts'
@@ -26,7 +19,6 @@ export interface SubRequest {
   /** Any slot of the sub-request. */
   readonly slot: number
   readonly isWrite: boolean
-  readonly isPlain?: boolean
   readonly isFullyLogged?: boolean
   readonly isFill?: boolean
   /** All its keys are in `slot`. */
@@ -89,7 +81,6 @@ export class SubRequestSender {
     item.placeholder = index
     item.slot = request.slot
     item.isWrite = request.isWrite
-    item.isPlain = request.isPlain === true
     item.isFullyLogged = request.isFullyLogged === true
     item.isFill = request.isFill === true
     item.isOneSlot = request.isOneSlot === true
@@ -102,8 +93,7 @@ export class SubRequestSender {
   #runLocally(request: SubRequest, receiver: SubRequestReceiver, index: number, tries: Tries): boolean {
     const { clock, forwards, selfId } = this.#deps
     const head = headOf(request.database, request.isWrite, isFailover(tries, this.#deps.selfId))
-    const resent = needsResendBudget(tries, request.isPlain === true) ? IS_RESENT : 0
-    const body = requestBody(head | resent, request.clientFlags, request.raw)
+    const body = requestBody(head, request.clientFlags, request.raw)
     const forwarded = new Forwarded(this.#host, clock.wallMs(), (response, length) => {
       const reply = response === undefined ? undefined : replyOf(response, length)
       if (reply === undefined) receiver.fillReply(index, request.isWrite ? OUTCOME_UNKNOWN : UNREACHABLE)

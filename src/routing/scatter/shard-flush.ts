@@ -62,7 +62,7 @@ export class ShardFlush implements SubRequestReceiver {
       else if (primaryId === undefined) this.fillReply(index, UNREACHABLE)
       else {
         const raw = requestInShard(shard, this.#raw)
-        const flags = { isWrite: true, isOneSlot: true, isPlain: true, isFullyLogged: true }
+        const flags = { isWrite: true, isOneSlot: true, isFullyLogged: true }
         sender.send(primaryId, { ...this.#caller, ...flags, raw, slot }, this, index, tries)
       }
     }

@@ -17,7 +17,6 @@ import { readInteger } from '../../commands/arguments.ts'
 import { MAY_WRITE, WRITE } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { finishForwardedTracking } from '../../commands/connection/client-tracking.ts'
-import { isSimpleCommand } from '../../commands/resend-budget.ts'
 import { recycleTransaction } from '../../commands/transactions/transactions.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
@@ -234,9 +233,6 @@ class ForwardedTransaction implements SubRequestReceiver {
       slot,
       isWrite: transaction.some(mustRunOnce),
       isOneSlot: !isSinglePrimary(deps.roles),
-      isPlain: (transaction.commands as CommandSpec[]).every(
-        (spec) => isSimpleCommand(spec) && !isPublishCommand(spec),
-      ),
       isFullyLogged: isFullyLogged(session, transaction),
       database: session.database,
       clientFlags: clientFlagsOf(session),

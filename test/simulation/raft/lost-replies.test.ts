@@ -305,61 +305,14 @@ test('transactions and multi-key computations are sent again', () => {
 const INCREMENT = "redis.call('INCR', 'n') redis.call('PUBLISH', 'news', 'x')"
 const script = (body: string): string[] => ['EVAL', `${INCREMENT} ${body}`, '0']
 
-/** Simulated time stands still while a script runs, so each reading of a node's precise clock must advance it. */
-function withRunningClock({ node }: DataNode): void {
-  const { ports } = node.state
-  const { monotonicUs } = ports
-  let aheadUs = 0
-  ports.monotonicUs = () => monotonicUs() + (aheadUs += 1000)
-}
-
-/** Each of these might have killed the first primary. All but the last are sent before the failover. */
-const EXPENSIVE: Record<string, (string | string[])[]> = {
-  'a script that never ends': [script('while true do end')],
-  'a script that needs much memory': [script("return #string.rep('x', 2^25)")],
-  'a script that writes much': [
-    script("for i = 1, 64 do redis.pcall('SETRANGE', 'large' .. i, 2^19, 'x') end"),
-  ],
-  'a script that computes on a large key': [script("redis.pcall('SUNIONSTORE', 'copy', 'set')")],
-  'a computation on a large key': ['SUNIONSTORE copy set'],
-  'a transaction that computes on a large key': [
-    'MULTI',
-    'INCR n',
-    'PUBLISH news x',
-    'SUNIONSTORE copy set',
-    'EXEC',
-  ],
-}
-
-for (const [name, requests] of Object.entries(EXPENSIVE)) {
-  test(`${name} is refused by the second primary, and leaves no trace`, () => {
-    const scene = new Scene({ ...WITH_STANDBY, onNode: withRunningClock })
-    const standby = scene.roles[3]!
-    const [client, subscriber] = [scene.connect(standby), scene.connect(standby)]
-    subscriber.call('SUBSCRIBE news')
-    client.call('SET n 7')
-    client.call(['SADD', 'set', ...['a', 'b', 'c'].map((letter) => letter.repeat(400_000))])
-    for (const request of requests.slice(0, -1)) client.call(request)
-    loseWithPrimary(scene, () => client.send(requests.at(-1)!))
-    assert.match(client.take(), /^-TRYAGAIN .* too expensive/)
-    assert.deepEqual(['GET n', 'EXISTS large1 copy'].map(client.call), ['"7"', ':0'])
-    scene.assertNothingLost(standby)
-    assert.deepEqual(subscriber.replies, [])
-    // The budget ends with the request.
-    assert.equal(client.call('SUNIONSTORE copy set'), ':3')
-  })
-}
-
-test('many resent scripts together get no more time than two of them', () => {
-  const scene = new Scene({ ...WITH_STANDBY, onNode: withRunningClock })
-  const clients = Array.from({ length: 20 }, () => scene.connect(scene.roles[3]!))
-  loseWithPrimary(scene, () => {
-    for (const client of clients) client.send(['EVAL', 'while true do end', '0'])
-  })
-  for (const client of clients) assert.match(client.take(), /^-TRYAGAIN .* too expensive/)
-  const { ports } = scene.nodeAt(scene.primary).node.state
-  const runMs = ports.monotonicUs() / 1000 - scene.nodeAt(scene.primary).mesh.clock.monotonicMs()
-  assert.ok(runMs < 3000, `${runMs} ms`)
+test('a script that flushes and writes much is sent again, and runs once', () => {
+  const scene = new Scene(WITH_STANDBY)
+  const client = scene.connect(scene.roles[3]!)
+  client.call('SET old 1')
+  const refill = "redis.call('FLUSHDB') for i = 1, 20 do redis.call('SETRANGE', 'large' .. i, 2^20, 'x') end"
+  loseWithPrimary(scene, () => client.send(['EVAL', `${refill} return redis.call('INCR', 'n')`, '0']))
+  assert.equal(client.take(), ':1')
+  assert.deepEqual(['EXISTS old', 'DBSIZE'].map(client.call), [':0', ':21'])
 })
 
 test('the replies to earlier pops do not crowd out those that are in doubt', () => {
@@ -383,14 +336,14 @@ test('the replies to earlier pops do not crowd out those that are in doubt', () 
   assert.equal(writer!.take(), ':1')
 })
 
-test('a script is not sent again to a primary that could not roll it back', () => {
+test('a script is sent again to a primary without replicas', () => {
   const scene = new Scene({ size: 2, replicationFactor: 1, directives: { appendonly: 'yes' } })
   const [primary, standby] = scene.roles
   const client = scene.connect(standby)
   loseWithPrimary(scene, () => client.send(script('')))
   scene.mesh.start(primary)
-  assert.match(client.take(), /^-TRYAGAIN .* too expensive/)
-  assert.equal(client.call('GET n'), '(nil)')
+  assert.equal(client.take(), '(nil)')
+  assert.equal(client.call('GET n'), '"1"')
 })
 
 for (const [name, requests] of Object.entries({

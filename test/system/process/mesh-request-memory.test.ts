@@ -32,15 +32,17 @@ test(
       [/proto-max-reply-len/, ['JSON.ARRPOP', 'document', `$[${times(600, () => 0)}]`]],
       [/proto-max-reply-len/, ['HGETEX', 'hash', 'EX', '999', 'FIELDS', '600', ...times(600, () => 'f')]],
       [
-        /Nothing was written/,
+        /request-memory-limit.*were applied/,
         ['EVAL', "for i = 1, 99 do redis.call('setrange', 'large' .. i, 16e6, 'x') end", '0'],
       ],
     ]
     for (const [error, request] of refused) assert.match(String((await small.call(...request)).value), error)
     const copies = times(600, (i) => ['COPY', 'hash', `copy${i}`])
-    assert.match(String((await small.send('MULTI', [['MULTI'], ...copies, ['EXEC']])).value), /^EXECABORT/)
+    await small.send('MULTI', [['MULTI'], ...copies, ['EXEC']])
+    assert.equal((await small.call('EXISTS', 'copy1', 'copy599')).value, '1')
+    const keyCount = (await small.call('DBSIZE')).value
     await small.restart()
-    assert.equal((await small.call('DBSIZE')).value, '3')
+    assert.equal((await small.call('DBSIZE')).value, keyCount)
     t.diagnostic(`peaks: ${small.watcher.describe()}`)
   },
 )

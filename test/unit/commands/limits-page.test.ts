@@ -212,7 +212,7 @@ const OTHERS: readonly (readonly [
   [
     'memory that a command, transaction or script allocates',
     '`request-memory-limit`',
-    'refused; a mesh rolls back the earlier writes of a transaction or script',
+    'refused; the earlier writes of a transaction or script stay',
     'unit/commands/request-budget',
     'no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated',
   ],

@@ -59,7 +59,7 @@ function harness(ports: Partial<ForwardPorts> = {}) {
     forwards.forward(
       'p',
       args,
-      newItem({ receiver, slot: 1, isPlain: true, isFullyLogged: true, isWrite, clientFlags: 1 << 8 }),
+      newItem({ receiver, slot: 1, isFullyLogged: true, isWrite, clientFlags: 1 << 8 }),
     )
   }
   const wait = (): number => {

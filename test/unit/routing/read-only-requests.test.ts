@@ -14,9 +14,6 @@ const DEAF_MS = 5000
 function requestWithUnresponsivePrimary(...requests: string[]): { reply: string; resolvedCount: number } {
   const harness = new MeshHarness(3)
   const node = harness.nodes[0]!
-  const { core, node: primary } = harness.nodes[1]!
-  // A transaction is sent again only if it could be rolled back.
-  primary.state.scripting.peers = { rollback: core.createRollback() } as typeof primary.state.scripting.peers
   const client = node.client()
   client.request(`RPUSH ${LIST} 2 1`, `SET ${TEXT} a`)
   node.dropsFramesTo.add('node-1')
