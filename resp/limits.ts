@@ -19,7 +19,10 @@ export interface ConnectionLimits {
   outputResumeBytes: number
   /** A blocked connection stops reading from its socket above this much buffered input. */
   inputPauseBytes: number
-  /** Maximum number of pending replies per connection. Further requests wait. */
+  /**
+   * Maximum number of pending replies per connection. Further requests stay in the socket. This also bounds the work that
+   * a client leaves behind when it disconnects. A deeper pipeline needs more than one round trip to another node.
+   */
   pendingMax: number
   /** A partial request must complete or grow by `partialRequestBytes` within this time. */
   partialRequestMs: number
@@ -47,7 +50,7 @@ export function defaultConnectionLimits(): ConnectionLimits {
     outputPauseBytes: 33554432,
     outputResumeBytes: 1048576,
     inputPauseBytes: 1048576,
-    pendingMax: 100000,
+    pendingMax: 8192,
     partialRequestMs: 30000,
     partialRequestBytes: 65536,
     unauthenticatedMs: 10000,

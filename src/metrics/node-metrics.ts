@@ -254,7 +254,8 @@ export const nodeMetrics: readonly Metric[] = [
     labelNames: ['state'],
     help: 'Connected clients, and how many of them are blocked or subscribed.',
     read: ({ node }) => {
-      const { blocked, connected, subscribed } = node.clients.stats()
+      const { blockedCount: blocked, count: connected } = node.clients
+      const subscribed = node.channels.subscriberCount
       return labeledSamples('state', Object.entries({ connected, blocked, subscribed }))
     },
   },

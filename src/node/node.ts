@@ -274,6 +274,7 @@ export class Node {
     state.waiters.onTick(monotonicMs)
     if (state.waiters.readyCount !== 0) this.dispatch.serveWaiters()
     if (state.tracking.isOn) state.tracking.flush()
+    state.clients.onCycle(monotonicMs)
     this.#evictClients()
     state.memory.clients.onTick(this.#cycleDelayMs)
     this.snapshots.closeIdle()

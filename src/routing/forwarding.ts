@@ -439,7 +439,7 @@ export class Forwards {
       // A late fetch may have delivered the reply in the meantime, and the item may have been reused for another
       // request.
       if (item.isDone || item.order !== order) return
-      this.#recover(resolution, frame, frame.items.indexOf(item))
+      this.#recover(resolution, frame, item.index)
       if (!item.isDone) {
         this.#onNoReply(frame, item, outcome)
         this.#complete(item, frame)
@@ -514,7 +514,7 @@ export class Forwards {
     const fill = item.isFill && item.tries === NO_TRIES ? IS_FILL : 0
     writeHead(head | vote | fill, item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder
-    frame.items.push(item)
+    item.index = frame.items.push(item) - 1
     this.#ports.tracer?.onAttempt(peerId, item)
     this.count++
     this.bytes += end - start

@@ -50,6 +50,8 @@ interface Listeners {
 type MessageType = 'message' | 'pmessage' | 'smessage'
 
 export class Channels {
+  /** Number of sessions with at least one subscription. */
+  subscriberCount = 0
   readonly slow = new SlowSubscribers()
   readonly remote = new RemoteSubscribers()
   /** Messages have been published while this node had no relay. */
@@ -92,6 +94,7 @@ export class Channels {
   subscribe(session: Session, kind: Kind, name: string): void {
     if (session.subscriptions === null) {
       session.subscriptions = new Subscriptions()
+      this.subscriberCount++
       session.connection.setListening(true)
     }
     const subscriptions = session.subscriptions
@@ -115,6 +118,7 @@ export class Channels {
     this.onChange(kind, name)
     if (subscriptions.count !== 0) return
     session.subscriptions = null
+    this.subscriberCount--
     session.connection.setListening(session.isMonitor)
   }
 
@@ -323,16 +327,16 @@ export const WAIT_MS_MAX = 1000
  * applies, as in Redis.
  */
 class SlowSubscribers {
-  /** When each subscriber fell behind; NaN until the next tick. */
-  readonly #behind = new Map<Session, number>()
+  readonly #behind = new Set<Session>()
+  /** The subscribers for which publishers still wait, and when each fell behind; NaN until the next tick. */
+  readonly #awaited = new Map<Session, number>()
   #waiting: (() => void)[] = []
-  #isThrottling = false
 
   /** A long message was written to this session. */
   onWritten(session: Session): void {
     if (session.connection.queuedBytes < BEHIND_BYTES || this.#behind.has(session)) return
-    this.#behind.set(session, Number.NaN)
-    this.#isThrottling = true
+    this.#behind.add(session)
+    this.#awaited.set(session, Number.NaN)
   }
 
   /** Called when some of the session's output has been flushed to the kernel. */
@@ -342,37 +346,31 @@ class SlowSubscribers {
 
   /** The session has closed or caught up. */
   forget(session: Session): void {
-    if (this.#behind.delete(session)) this.#updateBackpressure()
+    if (this.#behind.delete(session)) this.#stopAwaiting(session)
   }
 
   onTick(nowMs: number): void {
-    if (this.#behind.size === 0) return
-    for (const [session, sinceMs] of this.#behind) {
-      if (Number.isNaN(sinceMs)) this.#behind.set(session, nowMs)
-      else if (nowMs - sinceMs >= WAIT_MS_MAX) this.#behind.set(session, Number.NEGATIVE_INFINITY)
+    for (const [session, sinceMs] of this.#awaited) {
+      if (Number.isNaN(sinceMs)) this.#awaited.set(session, nowMs)
+      else if (nowMs - sinceMs >= WAIT_MS_MAX) this.#stopAwaiting(session)
     }
-    this.#updateBackpressure()
   }
 
   /** Stops reading from a publisher until all slow subscribers have caught up or used up their time. */
   holdBack(publisher: Session): void {
-    if (!this.#isThrottling) return
+    if (this.#awaited.size === 0) return
     publisher.connection.hold()
     this.whenCaughtUp(() => publisher.connection.release())
   }
 
   /** Calls `done`, now or later, when publishers need not wait for any subscriber. */
   whenCaughtUp(done: () => void): void {
-    if (this.#isThrottling) this.#waiting.push(done)
+    if (this.#awaited.size > 0) this.#waiting.push(done)
     else done()
   }
 
-  #updateBackpressure(): void {
-    this.#isThrottling = false
-    for (const sinceMs of this.#behind.values()) {
-      if (sinceMs !== Number.NEGATIVE_INFINITY) this.#isThrottling = true
-    }
-    if (this.#isThrottling) return
+  #stopAwaiting(session: Session): void {
+    if (!this.#awaited.delete(session) || this.#awaited.size > 0) return
     const waiting = this.#waiting
     this.#waiting = []
     for (const done of waiting) done()

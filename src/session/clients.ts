@@ -18,16 +18,8 @@ export interface ClientFilter {
   readonly createdUntilMs: number | undefined
 }
 
-export interface ClientStats {
-  connected: number
-  blocked: number
-  subscribed: number
-  watching: number
-  inputBytesMax: number
-  outputBytesMax: number
-  inputBytes: number
-  outputBytes: number
-}
+/** How often the buffers of all clients are measured. */
+const BUFFER_SAMPLE_INTERVAL_MS = 1000
 
 /** Runs a request that was held. */
 export type Resume = (session: Session, args: Args) => void
@@ -42,6 +34,10 @@ export class Clients {
    * not overlap.
    */
   idBase = 0
+  /** The largest buffers of any client at the last sample. As in Redis, INFO reports them without visiting a client. */
+  readonly recentMax = { inputBytes: 0, outputBytes: 0 }
+  #nextSampleMs = 0
+  readonly #blocked = { count: 0 }
 
   /** RESP and HTTP clients share one sequence, because other nodes tell clients apart by the low bits of their ids. */
   get nextId(): number {
@@ -50,6 +46,10 @@ export class Clients {
 
   get count(): number {
     return this.#byId.size
+  }
+
+  get blockedCount(): number {
+    return this.#blocked.count
   }
 
   /** Sessions whose request waits for the end of a pause. */
@@ -61,11 +61,13 @@ export class Clients {
     this.#byId.set(session.id, session)
     this.latestId = session.id
     session.publicId = this.idBase + session.id
+    session.countBlockedIn(this.#blocked)
   }
 
   remove(session: Session): void {
     this.#byId.delete(session.id)
     this.#held.delete(session)
+    session.countBlockedIn(null)
   }
 
   get(id: number): Session | undefined {
@@ -82,33 +84,21 @@ export class Clients {
   }
 
   matching(filter: ClientFilter): Session[] {
-    const found: Session[] = []
-    for (const session of this.#byId.values()) if (matches(session, filter)) found.push(session)
-    return found
+    const candidates = filter.id === undefined ? [...this.all()] : [this.withPublicId(filter.id)]
+    return candidates.filter(
+      (session): session is Session => session !== undefined && matches(session, filter),
+    )
   }
 
-  stats(): ClientStats {
-    const stats = {
-      connected: this.#byId.size,
-      blocked: 0,
-      subscribed: 0,
-      watching: 0,
-      inputBytesMax: 0,
-      outputBytesMax: 0,
-      inputBytes: 0,
-      outputBytes: 0,
+  onCycle(monotonicMs: number): void {
+    if (monotonicMs < this.#nextSampleMs) return
+    this.#nextSampleMs = monotonicMs + BUFFER_SAMPLE_INTERVAL_MS
+    const max = this.recentMax
+    max.inputBytes = max.outputBytes = 0
+    for (const { connection } of this.all()) {
+      max.inputBytes = Math.max(max.inputBytes, connection.bufferBytes)
+      max.outputBytes = Math.max(max.outputBytes, connection.queuedBytes)
     }
-    for (const session of this.#byId.values()) {
-      const { bufferBytes, queuedBytes } = session.connection
-      if (session.isBlocked) stats.blocked++
-      if (session.subscriptions !== null) stats.subscribed++
-      if (session.watches?.keyCount) stats.watching++
-      stats.inputBytes += bufferBytes
-      stats.outputBytes += queuedBytes
-      stats.inputBytesMax = Math.max(stats.inputBytesMax, bufferBytes)
-      stats.outputBytesMax = Math.max(stats.outputBytesMax, queuedBytes)
-    }
-    return stats
   }
 
   /**
@@ -154,7 +144,6 @@ export class Clients {
 
 function matches(session: Session, filter: ClientFilter): boolean {
   return (
-    (filter.id === undefined || session.publicId === filter.id) &&
     (filter.address === undefined || session.connection.remoteAddress === filter.address) &&
     (filter.localAddress === undefined || session.connection.localAddress === filter.localAddress) &&
     (filter.type === undefined || typeOfSession(session) === filter.type) &&

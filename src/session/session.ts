@@ -116,7 +116,6 @@ export class Session {
   requestCount = 0
   /** Offset in `writer` of the current request's reply. */
   replyStart = 0
-  isBlocked = false
   isMonitor = false
   isNoEvict = false
   isNoTouch = false
@@ -186,6 +185,8 @@ export class Session {
   /** MESH TRACE: the parent of the spans of the following requests. */
   traceparent: Traceparent | null = null
   tracer: SessionTracer | null = null
+  #isBlocked = false
+  #blockedClients: { count: number } | null = null
 
   constructor(id: number, writer: ReplyWriter, connection: SessionConnection, nowMs: number) {
     this.id = id
@@ -198,6 +199,24 @@ export class Session {
 
   get protocol(): 2 | 3 {
     return this.writer.protocol
+  }
+
+  get isBlocked(): boolean {
+    return this.#isBlocked
+  }
+
+  set isBlocked(isBlocked: boolean) {
+    if (this.#blockedClients !== null)
+      this.#blockedClients.count += Number(isBlocked) - Number(this.#isBlocked)
+    this.#isBlocked = isBlocked
+  }
+
+  /** From now on, `counter` includes this session whenever it is blocked. Any previous counter no longer does. */
+  countBlockedIn(counter: { count: number } | null): void {
+    const { isBlocked } = this
+    this.isBlocked = false
+    this.#blockedClients = counter
+    this.isBlocked = isBlocked
   }
 
   /** A REST request with `No-Touch: yes`, as the web UI sends. It is left out of the totals and the hot keys. */

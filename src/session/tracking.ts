@@ -89,7 +89,8 @@ export class Tracking {
   readonly keys = new QueueMap<string, number | Set<number>>()
   /** For BCAST: the sessions of each prefix. */
   readonly prefixes = new Map<string, Set<Session>>()
-  #prefixLengths: number[] = []
+  /** The number of prefixes of each length. */
+  readonly #prefixLengths = new Map<number, number>()
   #bytes = 0
   #hasSubscribers = false
   #isCached = false
@@ -124,9 +125,10 @@ export class Tracking {
     this.sessions.add(session)
     for (const prefix of prefixes) {
       tracker.prefixes.add(prefix)
+      if (!this.prefixes.has(prefix)) this.#countPrefix(prefix, 1)
       this.prefixes.set(prefix, (this.prefixes.get(prefix) ?? new Set()).add(session))
     }
-    this.#onSessionsChanged(prefixes.length > 0)
+    this.#onSessionsChanged()
     return tracker
   }
 
@@ -135,24 +137,26 @@ export class Tracking {
     if (tracker === null) return
     for (const prefix of tracker.prefixes) {
       const sessions = this.prefixes.get(prefix)!
-      if (sessions.delete(session) && sessions.size === 0) this.prefixes.delete(prefix)
+      if (!sessions.delete(session) || sessions.size > 0) continue
+      this.prefixes.delete(prefix)
+      this.#countPrefix(prefix, -1)
     }
     session.tracker = null
     this.sessions.delete(session)
     if (this.sessions.size === 0) this.#forgetKeys()
-    this.#onSessionsChanged(tracker.prefixes.size > 0)
+    this.#onSessionsChanged()
   }
 
   /** Sets whether other nodes are subscribed to this node's changes. */
   setSubscribed(hasSubscribers: boolean): void {
     this.#hasSubscribers = hasSubscribers
-    this.#onSessionsChanged(false)
+    this.#onSessionsChanged()
   }
 
   /** Sets whether other nodes may have cached this node's replies. */
   setCached(isCached: boolean): void {
     this.#isCached = isCached
-    this.#onSessionsChanged(false)
+    this.#onSessionsChanged()
   }
 
   onRead({ id }: Session, name: string): void {
@@ -223,7 +227,7 @@ export class Tracking {
   onChanged(name: string, writer: Session | null, isRemote: boolean): void {
     if (this.#invalidatesAll) return
     this.#invalidate(name, writer, isRemote)
-    for (const length of this.#prefixLengths) {
+    for (const length of this.#prefixLengths.keys()) {
       const prefix = name.slice(0, length)
       if (length > name.length || !this.prefixes.has(prefix)) continue
       const names = this.#broadcasts.get(prefix) ?? new Map<string, Session | null>()
@@ -379,11 +383,15 @@ export class Tracking {
     this.readerCount = this.#bytes = 0
   }
 
-  #onSessionsChanged(havePrefixesChanged: boolean): void {
+  #onSessionsChanged(): void {
     const isOn = this.sessions.size > 0 || this.#hasSubscribers || this.#isCached
     this.#space.watcherCount += Number(isOn) - Number(this.isOn)
     this.isOn = isOn
-    if (havePrefixesChanged)
-      this.#prefixLengths = [...new Set(Array.from(this.prefixes.keys(), ({ length }) => length))]
+  }
+
+  #countPrefix({ length }: string, change: 1 | -1): void {
+    const count = (this.#prefixLengths.get(length) ?? 0) + change
+    if (count === 0) this.#prefixLengths.delete(length)
+    else this.#prefixLengths.set(length, count)
   }
 }

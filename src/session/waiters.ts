@@ -18,6 +18,8 @@ export const NO_MEMORY_TO_BLOCK =
 
 /** Measured heap usage of a waiter, of the state that a forwarded one needs in addition, and of each key. */
 const [WAITER_BYTES, FORWARDED_WAITER_BYTES, WAITED_KEY_BYTES] = [1024, 5120, 480]
+/** A key of a waiter with a condition may need another Map and Set. */
+const CONDITION_QUEUE_BYTES = 340
 /** Larger waiters may fill only a share of the limit, so that ordinary ones are not refused because of them. */
 const LARGE_WAITER_BYTES = 16 * 1024
 const LARGE_WAITERS_SHARE = 1 / 3
@@ -25,8 +27,12 @@ const LARGE_WAITERS_SHARE = 1 / 3
 /** Reruns a parked request. Returns true if it replied, or false if it would block again. */
 export type RunAgain<Spec> = (session: Session, spec: Spec, args: Args, database: number) => boolean
 
-/** Whether to rerun the request, given the current entry of one of its keys (0 if missing). */
-export type WaitCondition = (ref: number) => boolean
+export interface WaitCondition {
+  /** Conditions with the same name are equivalent, so once one fails, the others on that key need not be evaluated. */
+  readonly name: string
+  /** Whether to rerun the request, given the current entry of one of its keys (0 if missing). */
+  holds(ref: number): boolean
+}
 
 /** Returns an error if a blocked request must not wait any longer. */
 export type WaitCheck = (spec: unknown, args: Args) => string | undefined
@@ -60,17 +66,18 @@ interface Waiter<Spec> extends DetachedWaiter<Spec> {
   database: number
 }
 
-/** A key with waiters, in order of arrival. */
+/** A key with waiters. Each queue is in order of arrival. */
 interface WaitedKey<Spec> {
   readonly database: number
   readonly hash: number
   readonly bytes: Buffer
+  /** The waiters without a condition. */
   readonly waiters: Set<Waiter<Spec>>
+  /** The others, by the name of their condition. Null if there are none. */
+  byCondition: Map<string, Set<Waiter<Spec>>> | null
   /** The next key with the same hash. */
   next: WaitedKey<Spec> | undefined
   isReady: boolean
-  /** A waiter with a condition has joined this queue. */
-  hasConditions: boolean
 }
 
 export class Waiters<Spec = unknown> {
@@ -78,6 +85,8 @@ export class Waiters<Spec = unknown> {
   count = 0
   /** Number of different keys with waiters. */
   keyCount = 0
+  /** Number of keys whose removal would wake a waiter. */
+  conditionalKeyCount = 0
   /** Keys that are ready but not served yet. */
   readyCount = 0
   /** The estimated memory of all waiters. */
@@ -90,7 +99,6 @@ export class Waiters<Spec = unknown> {
   readonly #bySession = new Map<Session, Waiter<Spec>>()
   readonly #byHash = new Map<number, WaitedKey<Spec>>()
   readonly #countOfType = new Uint32Array(16)
-  #conditionCount = 0
   #ready: WaitedKey<Spec>[] = []
   #isWaking = false
   #isServing = false
@@ -124,7 +132,7 @@ export class Waiters<Spec = unknown> {
     options = PLAIN_WAIT,
   ): boolean {
     if (this.#bySession.has(session)) return true
-    const bytes = waiterBytes(session, args, last - first + 1)
+    const bytes = waiterBytes(session, args, last - first + 1, options)
     if (this.bytes + bytes > this.limits.bytesMax * (bytes > LARGE_WAITER_BYTES ? LARGE_WAITERS_SHARE : 1)) {
       this.counters.refused++
       return false
@@ -149,22 +157,11 @@ export class Waiters<Spec = unknown> {
     this.count++
     this.#space.watcherCount++
     this.#countOfType[type]!++
-    if (options.condition !== null) this.#conditionCount++
     this.#enlist(waiter, false)
     if (deadlineMs < this.#nextDeadlineMs) this.#nextDeadlineMs = deadlineMs
     session.isBlocked = true
     session.connection.block()
     return true
-  }
-
-  /** Number of keys whose removal would wake a waiter. */
-  countConditionalKeys(): number {
-    let count = 0
-    for (const head of this.#byHash.values()) {
-      for (let key: WaitedKey<Spec> | undefined = head; key !== undefined; key = key.next)
-        if (key.hasConditions && [...key.waiters].some(({ options }) => options.condition !== null)) count++
-    }
-    return count
   }
 
   /** True while a request runs again because one of its keys is ready. */
@@ -179,17 +176,17 @@ export class Waiters<Spec = unknown> {
 
   /** An entry of `type` changed: its key becomes ready if a client waits for it. Called in the middle of commands. */
   onKeyChanged(database: number, ref: number, type: number): void {
-    if (this.#countOfType[type] !== 0 || this.#conditionCount !== 0) this.#makeEntryReady(database, ref)
+    if (this.#countOfType[type] !== 0 || this.conditionalKeyCount !== 0) this.#makeEntryReady(database, ref)
   }
 
   /** The entry is about to be removed. */
   onKeyRemoved(database: number, ref: number): void {
-    if (this.#conditionCount !== 0) this.#makeEntryReady(database, ref)
+    if (this.conditionalKeyCount !== 0) this.#makeEntryReady(database, ref)
   }
 
   /** Rechecks all conditional waiters, because a flush does not report individual keys. */
   onClearing(): void {
-    if (this.#conditionCount === 0) return
+    if (this.conditionalKeyCount === 0) return
     for (const waiter of this.#bySession.values())
       if (waiter.options.condition !== null) this.#enlist(waiter, true)
   }
@@ -286,13 +283,19 @@ export class Waiters<Spec = unknown> {
 
   #serve(key: WaitedKey<Spec>, runAgain: RunAgain<Spec>): void {
     key.isReady = false
+    this.#serveQueue(key, key.waiters, runAgain)
+    if (key.byCondition !== null)
+      for (const queue of key.byCondition.values()) this.#serveQueue(key, queue, runAgain)
+  }
+
+  #serveQueue(key: WaitedKey<Spec>, queue: Set<Waiter<Spec>>, runAgain: RunAgain<Spec>): void {
     const space = this.#space
     let ref = space.peek(key.database, key.bytes, 0, key.bytes.length)
-    for (const waiter of key.waiters) {
-      if (ref === 0 && !key.hasConditions) return
-      const shouldWake =
-        waiter.options.condition?.(ref) ?? (ref !== 0 && space.entries.typeOf(ref) === waiter.type)
-      if (!shouldWake || waiter.session.connection.tryPostponeWake?.() === true) continue
+    for (const waiter of queue) {
+      const { condition } = waiter.options
+      if (condition === null ? ref === 0 : !condition.holds(ref)) return
+      if (condition === null && space.entries.typeOf(ref) !== waiter.type) continue
+      if (waiter.session.connection.tryPostponeWake?.() === true) continue
       this.#isWaking = true
       const hasReplied = runAgain(waiter.session, waiter.spec, waiter.args, waiter.database)
       this.#isWaking = false
@@ -325,7 +328,6 @@ export class Waiters<Spec = unknown> {
     this.bytes -= waiter.bytes
     this.#space.watcherCount--
     this.#countOfType[waiter.type]!--
-    if (waiter.options.condition !== null) this.#conditionCount--
     this.#delist(waiter)
     if (this.count === 0) this.#nextDeadlineMs = Number.POSITIVE_INFINITY
   }
@@ -344,15 +346,14 @@ export class Waiters<Spec = unknown> {
           hash,
           bytes: args.copy(i),
           waiters: new Set(),
+          byCondition: null,
           next,
           isReady: false,
-          hasConditions: false,
         }
         this.#byHash.set(hash, key)
         this.keyCount++
       }
-      key.waiters.add(waiter)
-      key.hasConditions ||= waiter.options.condition !== null
+      this.#enqueue(key, waiter)
       if (isReady) this.#makeReady(key)
     }
   }
@@ -365,10 +366,31 @@ export class Waiters<Spec = unknown> {
       const hash = hashOf(this.#secret, args.bytes, start, end)
       const key = this.#find(hash, database, args.bytes, start, end)
       // A key that is named twice was already removed the first time.
-      if (key === undefined || !key.waiters.delete(waiter) || key.waiters.size > 0) continue
+      if (key === undefined) continue
+      this.#dequeue(key, waiter)
+      if (key.waiters.size > 0 || key.byCondition !== null) continue
       this.#unlink(key)
       this.keyCount--
     }
+  }
+
+  #enqueue(key: WaitedKey<Spec>, waiter: Waiter<Spec>): void {
+    const name = waiter.options.condition?.name
+    if (name === undefined) return void key.waiters.add(waiter)
+    if (key.byCondition === null) this.conditionalKeyCount++
+    key.byCondition ??= new Map()
+    key.byCondition.set(name, (key.byCondition.get(name) ?? new Set()).add(waiter))
+  }
+
+  #dequeue(key: WaitedKey<Spec>, waiter: Waiter<Spec>): void {
+    const name = waiter.options.condition?.name
+    if (name === undefined) return void key.waiters.delete(waiter)
+    const queue = key.byCondition?.get(name)
+    if (!queue?.delete(waiter) || queue.size > 0) return
+    key.byCondition!.delete(name)
+    if (key.byCondition!.size > 0) return
+    key.byCondition = null
+    this.conditionalKeyCount--
   }
 
   #unlink(key: WaitedKey<Spec>): void {
@@ -407,10 +429,16 @@ export class Waiters<Spec = unknown> {
 }
 
 /** The request is copied once as a whole and once key by key. A forwarded one also keeps the frame that it came in. */
-function waiterBytes({ isProxied }: Session, args: Args, keyCount: number): number {
+function waiterBytes(
+  { isProxied }: Session,
+  args: Args,
+  keyCount: number,
+  { condition }: WaitOptions,
+): number {
   const requestBytes = args.requestEnd - args.requestStart
   const forwardedBytes = isProxied ? FORWARDED_WAITER_BYTES + requestBytes : 0
-  return WAITER_BYTES + forwardedBytes + 2 * requestBytes + keyCount * WAITED_KEY_BYTES
+  const keyBytes = WAITED_KEY_BYTES + (condition === null ? 0 : CONDITION_QUEUE_BYTES)
+  return WAITER_BYTES + forwardedBytes + 2 * requestBytes + keyCount * keyBytes
 }
 
 function bytesEqual(copy: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {

@@ -20,6 +20,8 @@ export class Watches {
   readonly #space: Keyspace
   /** Name (a character for the database, then the key as latin1) -> sessions. */
   readonly #watchers = new Map<string, Set<Session>>()
+  /** The sessions that watch at least one key, here or on another node. */
+  readonly #sessions = new Set<Session>()
   readonly #filter = new Uint32Array(FILTER_SIZE)
   readonly #keyState: KeyState
 
@@ -30,6 +32,10 @@ export class Watches {
 
   get keyCount(): number {
     return this.#watchers.size
+  }
+
+  get sessionCount(): number {
+    return this.#sessions.size
   }
 
   /** Returns an error if the additional keys would exceed the session's limits. */
@@ -50,6 +56,7 @@ export class Watches {
     const { presence, term, version } = this.#keyState
     list.names.set(name, { presence, term, version })
     list.bytes += name.length
+    this.#sessions.add(session)
     this.#filter[filterIndexOf(end - start, key[end - 1]!)]!++
     const watchers = this.#watchers.get(name)
     if (watchers !== undefined) watchers.add(session)
@@ -63,6 +70,7 @@ export class Watches {
     if (session.watches === null) session.watches = new WatchList()
     session.watches.remote.push(watched)
     session.watches.bytes += watched.key.length
+    this.#sessions.add(session)
   }
 
   /** Replaces the session's local watches by the versions that their keys had, for another primary to compare. */
@@ -86,6 +94,7 @@ export class Watches {
     if (session.watches === null) return
     this.#release(session, session.watches)
     session.watches = null
+    this.#sessions.delete(session)
   }
 
   /** Was a watched key touched, expiry included? Called by EXEC. */
@@ -171,6 +180,7 @@ export class Watches {
     }
     list.names.clear()
     list.bytes = 0
+    if (list.keyCount === 0) this.#sessions.delete(session)
   }
 }
 

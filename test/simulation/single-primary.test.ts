@@ -564,6 +564,23 @@ test('WAIT waits for replicas, and returns the current count on timeout', () => 
   }
 })
 
+test('clients that WAIT for a missing replica share their queries', () => {
+  const { mesh, primary, successor } = fourNodes()
+  const { counters } = mesh.nodes[primary]!.mesh.pool.context
+  const framesWhileWaiting = (clientCount: number): number => {
+    const clients = Array.from({ length: clientCount }, () => new Client(mesh, successor))
+    for (const client of clients) client.send('WAIT 3 2000')
+    mesh.world.runFor(500)
+    const before = counters.framesOut
+    mesh.world.runFor(1000)
+    const frameCount = counters.framesOut - before
+    for (const client of clients) assert.deepEqual(client.take(1), [':2'])
+    return frameCount
+  }
+  const [few, many] = [framesWhileWaiting(10), framesWhileWaiting(200)]
+  assert.ok(many < 5 * few, `${few} frames for 10 clients, and ${many} for 200`)
+})
+
 test('WAIT counts a new owner only once it has the keys, and CLIENT UNBLOCK ends it', () => {
   const { mesh, replica, standby, successor } = fourNodes()
   const [client, other] = [new Client(mesh, successor), new Client(mesh, successor)]

@@ -1,5 +1,8 @@
 /**
  * INFO: returns the requested sections, deduplicated and in a fixed order.
+ *
+ * Libraries send INFO whenever they connect, and thousands of clients reconnect after a failover. No field may therefore
+ * visit the clients, their subscriptions or their blocked requests.
  */
 
 import { availabilityZoneOf } from '../../config/roles.ts'
@@ -141,21 +144,21 @@ function server(call: Call): string[] {
 }
 
 function clients({ node }: Call): string[] {
-  const usage = node.clients.stats()
+  const { blockedCount, count, recentMax } = node.clients
   return [
-    `connected_clients:${usage.connected}`,
+    `connected_clients:${count}`,
     'cluster_connections:0',
     `maxclients:${node.config.number('maxclients')}`,
-    `client_recent_max_input_buffer:${usage.inputBytesMax}`,
-    `client_recent_max_output_buffer:${usage.outputBytesMax}`,
-    `blocked_clients:${usage.blocked}`,
+    `client_recent_max_input_buffer:${recentMax.inputBytes}`,
+    `client_recent_max_output_buffer:${recentMax.outputBytes}`,
+    `blocked_clients:${blockedCount}`,
     `tracking_clients:${node.tracking.sessions.size}`,
-    `pubsub_clients:${usage.subscribed}`,
-    `watching_clients:${usage.watching}`,
+    `pubsub_clients:${node.channels.subscriberCount}`,
+    `watching_clients:${node.watches.sessionCount}`,
     'clients_in_timeout_table:0',
     `total_watched_keys:${node.watches.keyCount}`,
     `total_blocking_keys:${node.waiters.keyCount}`,
-    `total_blocking_keys_on_nokey:${node.waiters.countConditionalKeys()}`,
+    `total_blocking_keys_on_nokey:${node.waiters.conditionalKeyCount}`,
   ]
 }
 
@@ -433,7 +436,8 @@ const infoSections: readonly InfoSection[] = [
   {
     name: 'mesh',
     title: 'Mesh',
-    isDefault: true,
+    // It would double the size and the cost of the INFO that libraries send on every new connection.
+    isDefault: false,
     lines: ({ node }) => node.mesh.stats().map(([name, value]) => `${name}:${value}`),
   },
   {

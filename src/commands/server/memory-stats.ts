@@ -30,7 +30,6 @@ export function memoryStats(node: NodeState): MemoryStats {
   const usedBytes = space.usedBytes()
   statistics.notePeak(usedBytes)
   const host = node.ports.readProcess()
-  const clients = node.clients.stats()
   let keyCount = 0
   for (const count of space.keyCount) keyCount += count
   const indexBytes = space.index.arena.usedBytes
@@ -41,7 +40,7 @@ export function memoryStats(node: NodeState): MemoryStats {
     overheadBytes,
     indexBytes,
     datasetBytes: usedBytes - overheadBytes,
-    clientBytes: clients.inputBytes + clients.outputBytes,
+    clientBytes: node.memory.clients.usedBytes,
     keyCount,
     held: heldMemory(space),
     residentBytes: host.residentBytes,

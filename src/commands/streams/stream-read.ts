@@ -286,12 +286,13 @@ function resolveDollarIds(call: Call): Args | null {
 
 /** A new entry goes to only one consumer in a group. This condition avoids re-executing the other consumers' requests. */
 function groupCondition(space: Keyspace, name: string): WaitCondition {
-  return (ref) => {
+  const holds = (ref: number): boolean => {
     if (!isStream(space, ref)) return true
     const stream = streamOf(space, ref)
     const group = stream.groups.get(name)
     return group === undefined || stream.topId.compare(group.lastId) > 0
   }
+  return { name, holds }
 }
 
 function isStream(space: Keyspace, ref: number): boolean {

@@ -74,6 +74,8 @@ export interface ForwardItem {
   request: number
   /** Sequence number among all forwarded requests. */
   order: number
+  /** The position in its frame's `items`. */
+  index: number
   isDone: boolean
   /** The raw request is bytes [start, end) of its frame's `raws`. */
   start: number
@@ -99,6 +101,7 @@ export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
     origin: null,
     request: 0,
     order: 0,
+    index: 0,
     isDone: false,
     start: 0,
     end: 0,

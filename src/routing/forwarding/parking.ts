@@ -267,8 +267,10 @@ export class Parking {
   /** Resumes requests parked as NO_CAPACITY, in order, while capacity lasts. */
   releaseOnCapacity(hasCapacity: () => boolean): void {
     this.#failFastSlots.delete(NO_CAPACITY)
-    for (const parked of this.#parkedInOrder()) {
-      if (parked.slot !== NO_CAPACITY) continue
+    // The queue is not copied, because each call may resume only a few of thousands.
+    for (const session of this.#queue) {
+      const parked = this.#bySession.get(session)
+      if (parked?.slot !== NO_CAPACITY) continue
       if (!hasCapacity()) return
       this.#resume(parked, () => this.#run(parked.session, parked.args))
     }

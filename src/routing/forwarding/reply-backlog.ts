@@ -216,6 +216,7 @@ export class ReplyBacklog {
 
   /** Responds to the client's fetches in order, until one of them has to wait for a batch. */
   #serveFetches(peerId: string, client: number, backlog: Backlog, hasJustRun: boolean): void {
+    if (backlog.isClientClosed) return this.#cancel(peerId, client, backlog, hasJustRun)
     while (backlog.fetches.length > 0 && !backlog.isRunning && !backlog.isYielding) {
       const fetch = backlog.fetches[0]!
       if (!this.#needsBatch(backlog, fetch)) this.#respond(peerId, client, backlog)
@@ -224,9 +225,7 @@ export class ReplyBacklog {
         fetch.startedMs ??= this.clock.monotonicMs()
         // Only a reply that is sent first, and therefore immediately, may exceed `heldBytes`.
         const lengthMax = backlog.replies.length === 0 ? fetch.lengthMax : 0
-        this.#run(peerId, client, backlog, fetch.bytes - backlog.unsentBytes, lengthMax, () =>
-          this.#serveFetches(peerId, client, backlog, true),
-        )
+        this.#run(peerId, client, backlog, fetch.bytes - backlog.unsentBytes, lengthMax)
       }
     }
   }
@@ -308,18 +307,14 @@ export class ReplyBacklog {
     if (backlogs.size === 0) this.#byPeer.delete(peerId)
   }
 
-  #run(
-    peerId: string,
-    client: number,
-    backlog: Backlog,
-    bytes: number,
-    lengthMax: number,
-    done: () => void,
-  ): void {
+  #run(peerId: string, client: number, backlog: Backlog, bytes: number, lengthMax: number): void {
     if (backlog.isRunning) assertionFailed('The deferred requests of a client run in order.', { client })
     const countMax = this.#ports.distanceMs(peerId) > 0 ? DISTANT_RUN_COUNT_MAX : RUN_COUNT_MAX
-    const batch = takeBatch(backlog.requests, countMax)
-    this.#countRequests(batch, -1)
+    const taken = takeBatch(backlog.requests, countMax)
+    this.#countRequests(taken, -1)
+    const batch = backlog.isClientClosed ? taken.filter(({ head }) => !isRead(head)) : taken
+    this.counters.cancelled += taken.length - batch.length
+    if (batch.length === 0) return this.#serveFetches(peerId, client, backlog, true)
     backlog.isRunning = true
     backlog.runningFrame = batch[0]?.frame
     const flow = new BatchFlowControl(this, backlog, batch, bytes, lengthMax)
@@ -328,26 +323,21 @@ export class ReplyBacklog {
       backlog.runningFrame = undefined
       if (backlog.isLinkDown) return this.#dropReplies(backlog)
       const remaining = batch.slice(flow.runCount)
-      backlog.requests = [...remaining, ...backlog.requests]
+      backlog.requests.unshift(...remaining)
       this.#countRequests(remaining, 1)
-      done()
-      if (backlog.isClientClosed && !backlog.isRunning) this.#cancel(peerId, client, backlog)
+      this.#serveFetches(peerId, client, backlog, true)
     })
   }
 
-  /** Cancels the client's reads. Its writes still run, as long as the permit of the last fetch is valid. */
-  #cancel(peerId: string, client: number, backlog: Backlog): void {
+  /** Drains the backlog batch by batch, skipping its reads. Its writes run as long as the permit of the last fetch is valid. */
+  #cancel(peerId: string, client: number, backlog: Backlog, hasJustRun = false): void {
     backlog.isClientClosed = true
     this.#dropReplies(backlog)
-    if (backlog.isRunning) return
+    if (backlog.isRunning || backlog.isYielding) return
     for (const { callback } of backlog.fetches.splice(0)) callback(body.bytes, 0)
-    const writes = backlog.requests.filter(({ head }) => !isRead(head))
-    this.counters.cancelled += backlog.requests.length - writes.length
-    this.#countRequests(backlog.requests, -1)
-    this.#countRequests(writes, 1)
-    backlog.requests = writes
-    if (writes.length === 0) this.#removeIfEmpty(peerId, client, backlog)
-    else this.#run(peerId, client, backlog, this.limits.replyBytes, 0, () => {})
+    if (backlog.requests.length === 0) this.#removeIfEmpty(peerId, client, backlog)
+    else if (hasJustRun) this.#yield(peerId, client, backlog)
+    else this.#run(peerId, client, backlog, this.limits.replyBytes, 0)
   }
 
   #dropReplies(backlog: Backlog): void {
@@ -506,7 +496,7 @@ interface DeferredReply {
 
 /** All deferred requests and replies of one client. */
 class Backlog {
-  requests: DeferredRequest[] = []
+  readonly requests: DeferredRequest[] = []
   replies: DeferredReply[] = []
   /** Oldest first. Only the first is being served. */
   readonly fetches: PendingFetch[] = []

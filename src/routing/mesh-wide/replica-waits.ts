@@ -4,7 +4,7 @@
  * all slots.
  *
  * - The coordinator waits for the client's earlier requests to complete (router.ts), then requests one more replica
- *   than it has counted so far.
+ *   than it has counted so far. Clients that need the same count at the same time share one query.
  * - The primary queries its replicas after sending its latest writes. It replies once it reaches the requested count
  *   or all replicas have responded.
  * - Each replica acknowledges those writes and reports whether it has fully synced all its slots.
@@ -62,6 +62,8 @@ const NEVER = Number.POSITIVE_INFINITY
 export class ReplicaWaits implements ReplicaCounter {
   readonly #deps: ReplicaWaitsDeps
   readonly #waits = new Map<Session, Wait>()
+  /** The waits for the next queries, grouped by what they ask for. */
+  readonly #nextQueries = new Map<string, Wait[]>()
   /** Clients that have completed a WAIT since the last primary change. */
   #waitedSinceChange = new WeakSet<Session>()
   /** Clients with ids up to this one connected before that change. */
@@ -129,16 +131,14 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   wait(session: Session, wanted: number, timeoutMs: number, needsFsync = false, noDiskError?: string): void {
-    const { clock, node, soon } = this.#deps
+    const { clock } = this.#deps
     const placeholder = new ReplyPlaceholder(session)
     const untilMs = timeoutMs > 0 ? clock.monotonicMs() + timeoutMs : NEVER
     const wait = { session, placeholder, wanted, needsFsync, noDiskError, untilMs, dueMs: NEVER, count: 0 }
     placeholder.hold()
     this.#waits.set(session, wait)
     this.#scheduleTick()
-    // Deferred, because the current batch must stay open for the connection's replies that are yet to be attached to
-    // it.
-    soon(() => node.pause.run('data', () => this.#request(wait)))
+    this.#request(wait)
   }
 
   unblock(session: Session, withError: boolean): boolean {
@@ -148,35 +148,55 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   #request(wait: Wait): void {
+    const { node, soon } = this.#deps
+    wait.dueMs = NEVER
+    // Deferred, because the current batch must stay open for the connection's replies that are yet to be attached to
+    // it.
+    if (this.#nextQueries.size === 0) soon(() => node.pause.run('data', () => this.#sendQueries()))
+    this.#nextQueries.getOrInsert(`${wait.count} ${wait.needsFsync}`, []).push(wait)
+  }
+
+  #sendQueries(): void {
+    const queries = [...this.#nextQueries.values()]
+    this.#nextQueries.clear()
+    for (const waits of queries) this.#query(waits)
+  }
+
+  #query(waits: readonly Wait[]): void {
     const { pool, roles, selfId, wake } = this.#deps
     const primaryIds = roles.hasAllPrimaries ? roles.primaryIds : []
-    const next = wait.count + 1
+    const { count: knownCount, needsFsync } = waits[0]!
+    const next = knownCount + 1
     let [remaining, minCount] = [primaryIds.length, NEVER]
     const onCount = (count: number): void => {
       minCount = Math.min(minCount, count)
-      if (--remaining <= 0) this.#onCount(wait, minCount)
+      if (--remaining <= 0) for (const wait of waits) this.#onCount(wait, minCount)
     }
-    wait.dueMs = NEVER
     if (remaining === 0) onCount(0)
     for (const id of primaryIds) {
-      if (id === selfId) this.#count(next, wait.needsFsync, onCount)
+      if (id === selfId) this.#count(next, needsFsync, onCount)
       else {
         pool.request(
           id,
           verbs.countReplicas,
-          [this.#fingerprint, next, wait.needsFsync],
+          [this.#fingerprint, next, needsFsync],
           EMPTY_BODY,
           PRIMARY_DEADLINE_MS,
           (outcome) => {
             if (outcome.kind !== 'reply') return onCount(0)
             const [count, hasDisk] = outcome.fields
-            if (hasDisk || wait.noDiskError === undefined) onCount(count)
-            else if (this.#waits.get(wait.session) === wait) this.#end(wait, errorReply(wait.noDiskError))
+            if (!hasDisk) for (const wait of waits) this.#failWithoutDisk(wait)
+            onCount(count)
           },
         )
       }
     }
     wake()
+  }
+
+  #failWithoutDisk(wait: Wait): void {
+    if (wait.noDiskError !== undefined && this.#waits.get(wait.session) === wait)
+      this.#end(wait, errorReply(wait.noDiskError))
   }
 
   #onCount(wait: Wait, count: number): void {

@@ -69,7 +69,7 @@ test('JSON with too many values is not parsed, and brackets in a string do not c
 test('reply memory is bounded across in-flight requests, and the largest consumer fails', () =>
   withHarness({}, { repliesBytesMax: 5000 }, async (harness) => {
     const blocked = (count: number) =>
-      eventually(`${count} blocked`, () => harness.node.state.clients.stats().blocked === count)
+      eventually(`${count} blocked`, () => harness.node.state.clients.blockedCount === count)
     const pipeline = (bytes: number) => [
       ['echo', 'x'.repeat(bytes)],
       ['blpop', 'list', 0],
@@ -102,7 +102,7 @@ async function blockedReads(harness: HttpHarness, lengths: readonly number[]) {
   const clients = await Promise.all(
     lengths.map((length) => harness.connect(`${head} ${length}\r\n\r\n${read.padEnd(length)}`)),
   )
-  await eventually('all are blocked', () => harness.node.state.clients.stats().blocked === lengths.length)
+  await eventually('all are blocked', () => harness.node.state.clients.blockedCount === lengths.length)
   return clients
 }
 
@@ -110,7 +110,7 @@ test('a small body is accepted even if blocked requests have exhausted the budge
   withHarness({}, { bodiesBytesMax: 200_000 }, async (harness) => {
     const readers = await blockedReads(harness, [100_000, 100_000])
     assert.equal((await harness.request('POST', '/', ['set', 'a', 'b'])).status, 200)
-    assert.equal(harness.node.state.clients.stats().blocked, 2)
+    assert.equal(harness.node.state.clients.blockedCount, 2)
     for (const { socket } of readers) socket.destroy()
   }))
 
@@ -119,6 +119,6 @@ test('a large body evicts the largest blocked request', () =>
     const [other, largest] = await blockedReads(harness, [90_000, 110_000])
     assert.equal((await harness.request('POST', '/', ['set', 'a', 'b'.repeat(100_000)])).status, 200)
     await largest!.until(/^HTTP\/1\.1 400 .*TIMEOUT/s)
-    assert.equal(harness.node.state.clients.stats().blocked, 1)
+    assert.equal(harness.node.state.clients.blockedCount, 1)
     other!.socket.destroy()
   }))

@@ -381,7 +381,7 @@ test('an event stream ends if its client does not read, or if a message is too l
 test('a blocking command waits, and pops nothing after its client disconnects', () =>
   withHarness({}, {}, async (harness) => {
     const blocked = (count: number) =>
-      eventually(`${count} blocked`, () => harness.node.state.clients.stats().blocked === count)
+      eventually(`${count} blocked`, () => harness.node.state.clients.blockedCount === count)
     const leaver = await harness.connect('POST /blpop/list/0 HTTP/1.1\r\nhost: localhost\r\n\r\n')
     await blocked(1)
     const waiting = rest(harness, '/blpop/list/0')

@@ -189,6 +189,13 @@ const OTHERS: readonly (readonly [
     'clients that never read cost no more than the output limit',
   ],
   [
+    'requests per client that wait for a quorum or another node',
+    CONNECTION.pendingMax,
+    'further requests stay in the socket',
+    'unit/resp/connection',
+    'by default, a pipeline whose replies are pending stays in its socket after a few thousand requests',
+  ],
+  [
     'buffered output bytes per client before backpressure',
     CONNECTION.outputPauseBytes,
     'request processing pauses for that client',

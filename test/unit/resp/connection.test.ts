@@ -217,6 +217,17 @@ test('a connection with too many pending replies is not read until half of them 
   assert.equal(sink.isPaused, false)
 })
 
+test('by default, a pipeline whose replies are pending stays in its socket after a few thousand requests', () => {
+  const { join, runTurns } = createHarness()
+  const { connection, sink, say } = join()
+  for (let chunks = 0; chunks < 200 && !sink.isPaused; chunks++) {
+    say('LATE\r\n'.repeat(1000))
+    runTurns()
+  }
+  assert.equal(connection.requests, 8192)
+  assert.ok(sink.isPaused)
+})
+
 test('closing waits for pending replies', () => {
   const { join, turns } = createHarness()
   const { connection, sink, places, say, received } = join()

@@ -103,6 +103,43 @@ test('after a client has disconnected, its deferred reads do not run and its wri
   requireNothingLeft(near, far)
 })
 
+test('the backlog of a disconnected client is drained in linear time, and other work runs between its batches', (t) => {
+  const WRITE_COUNT = 8000
+  const { far, mesh, near } = setup()
+  const client = near.client()
+  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+  let visitCount = 0
+  const keepRequest = far.backlog.keepRequest.bind(far.backlog)
+  far.backlog.keepRequest = (peerId, request) => {
+    const get = (_: unknown, name: keyof typeof request) => {
+      if (name === 'head') visitCount++
+      return request[name]
+    }
+    keepRequest(peerId, new Proxy<typeof request>(request, { get }))
+  }
+  client.unsentBytes = 5000
+  client.send(`GET ${BIG}`, `GET ${BIG}`, ...new Array<string>(WRITE_COUNT).fill(`INCR ${SMALL}`))
+  mesh.advance(10)
+  assert.equal(far.backlog.count, WRITE_COUNT)
+
+  let [lastCount, stepMax] = [WRITE_COUNT, 0]
+  const deliver = mesh.deliver.bind(mesh)
+  t.mock.method(mesh, 'deliver', (run: () => void) =>
+    deliver(() => {
+      run()
+      stepMax = Math.max(stepMax, lastCount - far.backlog.count)
+      lastCount = far.backlog.count
+    }),
+  )
+  visitCount = 0
+  client.disconnect()
+  mesh.settle(() => far.backlog.count === 0)
+  assert.ok(visitCount <= 8 * WRITE_COUNT, `${visitCount / WRITE_COUNT} visits per request`)
+  assert.equal(stepMax, 256, 'requests run without yielding')
+  assert.equal(near.client().request(`GET ${SMALL}`), `$4\r\n${WRITE_COUNT}\r\n`)
+  requireNothingLeft(near, far)
+})
+
 test('deferred requests are kept for five minutes: then writes without a permit fail, and the reads behind them are refused', () => {
   const { far, mesh, near } = setup()
   const [client, other] = [near.client(), near.client()]
