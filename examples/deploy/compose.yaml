@@ -1,11 +1,26 @@
-# A cache of three nodes. Write the five files in ./secrets, then: docker compose up --wait
+# A mesh of three nodes. Write the five files in ./secrets, then: docker compose up --wait
 # More: docs/operations/deployment.md
+
+# The preset "cache" evicts old keys, and gives up lost nodes by itself. It can lose acknowledged writes if a second node fails or
+# the network is partitioned, and loses all keys if all nodes stop. Do not use it for queues, locks or exact counters.
+x-cache: &cache
+  HYPERCACHE_MAXMEMORY_POLICY: allkeys-lru
+  HYPERCACHE_FORGET_AFTER: "30"
+
+# The preset "durable" keeps every acknowledged write on two disks, and refuses writes when it is full. It needs an operator, and can
+# lose writes, only if a second machine is lost for good before the first has been replaced.
+# A backup: docker compose exec cache-1 hypercache export /data/backup.rdb, then docker compose cp cache-1:/data/backup.rdb .
+x-durable: &durable
+  HYPERCACHE_APPENDONLY: "yes"
+  HYPERCACHE_DIR: /data
 
 x-node: &node
   build:
     context: ../..
     dockerfile: examples/deploy/Dockerfile
   environment:
+    # The preset: *cache or *durable.
+    <<: *cache
     # Give each mesh its own name.
     HYPERCACHE_MESH_NAME: &mesh-name my-cache
     HYPERCACHE_SEEDS: cache-1:16379,cache-2:16379,cache-3:16379
@@ -21,12 +36,6 @@ x-node: &node
     #tls HYPERCACHE_TLS_CERT_FILE: "/run/tls/tls.crt"
     #tls HYPERCACHE_TLS_KEY_FILE: "/run/tls/tls.key"
     #tls HYPERCACHE_TLS_AUTH_CLIENTS: "no"
-    # To keep the keys through "docker compose down", remove "#disk " from all lines of this file.
-    # A backup: docker compose exec cache-1 hypercache export /data/backup.rdb, then docker compose cp cache-1:/data/backup.rdb .
-    #disk HYPERCACHE_APPENDONLY: "yes"
-    #disk HYPERCACHE_DIR: /data
-    # A full cache evicts old keys. Remove this line if the mesh holds queues or locks.
-    HYPERCACHE_MAXMEMORY_POLICY: allkeys-lru
   secrets: [mesh-secret, requirepass, http-token, http-read-token, http-metrics-token]
   # maxmemory follows this limit.
   mem_limit: 512m

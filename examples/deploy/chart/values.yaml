@@ -1,5 +1,12 @@
 # More: docs/operations/deployment.md
 
+# The preset "cache" evicts old keys, and gives up lost nodes by itself. It can lose acknowledged writes if a second node fails or
+# the network is partitioned, and loses all keys if all nodes stop. Do not use it for queues, locks or exact counters.
+# The preset "durable" keeps every acknowledged write on two disks, and refuses writes when it is full. It needs an operator, and can
+# lose writes, only if a second machine is lost for good before the first has been replaced.
+# Kubernetes refuses to change the preset after the installation, because only "durable" has volumes.
+preset: durable
+
 # At least 3. Change it with Helm, not with "kubectl scale": a hook lets surplus pods hand over their keys first.
 replicas: 3
 
@@ -16,7 +23,7 @@ imagePullSecrets: []
 # Set it if a tool such as Argo CD runs "helm template", which cannot read the secret that it generated earlier.
 existingSecret: ""
 
-# Directives (docs/reference/configuration.md). A full mesh refuses writes: for a cache, set "maxmemory-policy: allkeys-lru".
+# Directives (docs/reference/configuration.md). They can override maxmemory-policy and forget-after of the preset.
 # mesh-name defaults to SERVICE.NAMESPACE.
 config: {}
 
@@ -25,9 +32,8 @@ resources:
   requests: { cpu: 500m, memory: 1Gi }
   limits: { memory: 1Gi }
 
-# Without volumes, the keys are gone when all pods stop at once. Kubernetes refuses to change these values after the installation.
+# The volumes of the preset "durable". Kubernetes refuses to change these values after the installation.
 persistence:
-  enabled: true
   # At least twice the memory limit.
   size: 4Gi
   # Empty: the default class.

@@ -15,7 +15,7 @@ const DRAIN_TIMEOUT_MS = 120_000
 /** These errors promise that the request had no effect. */
 const REFUSALS: readonly string[] = ['CLUSTERDOWN', 'LOADING', 'NOREPLICAS', 'OOM', 'TRYAGAIN']
 
-export type ClientEndpoint = Pick<RedisOptions, 'host' | 'port' | 'tls'>
+export type ClientEndpoint = Pick<RedisOptions, 'host' | 'password' | 'port' | 'tls'>
 
 export interface Outcome {
   readonly reply?: unknown
@@ -27,24 +27,34 @@ export interface Outcome {
 
 interface Client {
   readonly redis: Redis
-  inFlightCount: number
+  /** The requests in flight, each by the function that fails it. */
+  readonly inFlight: Set<(error: Error) => void>
   connectCount: number
 }
 
 export class Clients {
   /** By error code. */
   readonly errorCounts: Record<string, number> = {}
-  readonly #clients: readonly Client[]
+  #clients: readonly Client[] = []
   #turn = 0
 
   constructor(endpoints: readonly ClientEndpoint[]) {
-    this.#clients = endpoints.map((endpoint) => {
-      const client = { redis: new Redis(endpoint), inFlightCount: 0, connectCount: 0 }
-      client.redis.on('ready', () => client.connectCount++)
-      // Connection errors are expected, and ioredis reconnects by itself.
-      client.redis.on('error', () => {})
-      return client
-    })
+    for (const endpoint of endpoints) this.add(endpoint)
+  }
+
+  /** Returns a function that removes the client again, for a node that will not return. Its open requests get `no-reply`. */
+  add(endpoint: ClientEndpoint): () => void {
+    const client: Client = { redis: new Redis(endpoint), inFlight: new Set(), connectCount: 0 }
+    client.redis.on('ready', () => client.connectCount++)
+    // Connection errors are expected, and ioredis reconnects by itself.
+    client.redis.on('error', () => {})
+    this.#clients = [...this.#clients, client]
+    return () => {
+      this.#clients = this.#clients.filter((other) => other !== client)
+      client.redis.disconnect()
+      // A client that was waiting to reconnect never settles its requests.
+      for (const fail of client.inFlight) fail(new Error('the client was removed'))
+    }
   }
 
   get hasCapacity(): boolean {
@@ -57,16 +67,17 @@ export class Clients {
     const client = available[this.#turn++ % available.length]!
     const connectCountBefore = client.connectCount
     const resendCount = (): number => client.connectCount - connectCountBefore
-    client.inFlightCount++
+    const { promise, reject, resolve } = Promise.withResolvers()
+    client.inFlight.add(reject)
+    client.redis.call(command!, ...args).then(resolve, reject)
     try {
-      const reply = await client.redis.call(command!, ...args)
-      return { reply, unknownAttempts: resendCount() }
+      return { reply: await promise, unknownAttempts: resendCount() }
     } catch (failure) {
       const error = failure instanceof ReplyError ? (failure as Error).message.split(' ', 1)[0]! : 'no-reply'
       this.errorCounts[error] = (this.errorCounts[error] ?? 0) + 1
       return { error, unknownAttempts: resendCount() + (REFUSALS.includes(error) ? 0 : 1) }
     } finally {
-      client.inFlightCount--
+      client.inFlight.delete(reject)
     }
   }
 
@@ -79,7 +90,7 @@ export class Clients {
   }
 
   drained(): Promise<void> {
-    const isDrained = (): boolean => this.#clients.every(({ inFlightCount }) => inFlightCount === 0)
+    const isDrained = (): boolean => this.#clients.every(({ inFlight }) => inFlight.size === 0)
     return eventually('all requests have completed', isDrained, DRAIN_TIMEOUT_MS)
   }
 
@@ -94,6 +105,6 @@ export class Clients {
   }
 }
 
-function isAvailable({ inFlightCount, redis }: Client): boolean {
-  return redis.status === 'ready' && inFlightCount < IN_FLIGHT_PER_NODE_MAX
+function isAvailable({ inFlight, redis }: Client): boolean {
+  return redis.status === 'ready' && inFlight.size < IN_FLIGHT_PER_NODE_MAX
 }

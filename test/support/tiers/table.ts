@@ -128,6 +128,8 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       'jepsen:disk': jepsen(randomSeed, '--appendonly'),
       'jepsen:sharded': jepsen(randomSeed, '--placement=sharded'),
       'jepsen:sharded-disk': jepsen(randomSeed, '--placement=sharded', '--appendonly'),
+      'templates:cache': unattended(randomSeed, 'cache'),
+      'templates:durable': unattended(randomSeed, 'durable'),
       'soak:saturation': [
         'test/perf/soak/false-failovers.ts',
         '--mode=saturation',
@@ -151,6 +153,15 @@ function soak(seed: number, minutes: number, ...options: string[]): string[] {
   // At the default interval, a short run would have only a few of the faults.
   const interval = minutes < 60 ? ['--fault-interval=30'] : []
   return ['test/perf/soak/run.ts', `--minutes=${minutes}`, ...interval, `--seed=${seed}`, ...options]
+}
+
+function unattended(seed: number, preset: string): string[] {
+  return [
+    'test/system/deploy/unattended/run.ts',
+    `--preset=${preset}`,
+    `--minutes=${sized(20, 60)}`,
+    `--seed=${seed}`,
+  ]
 }
 
 function jepsen(seed: number, ...options: string[]): string[] {

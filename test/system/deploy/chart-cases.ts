@@ -122,8 +122,8 @@ class Application {
 }
 
 async function rollingUpdate(application: Application): Promise<void> {
-  await application.upgrade({ config: { 'maxmemory-policy': 'allkeys-lru' } })
-  assert.match(String(await application.call('INFO', 'memory')), /maxmemory_human:384.*allkeys-lru/s)
+  await application.upgrade({ config: { 'maxmemory-policy': 'allkeys-lfu' } })
+  assert.match(String(await application.call('INFO', 'memory')), /maxmemory_human:384.*allkeys-lfu/s)
 }
 
 /** Scrapes metrics the way the ServiceMonitor configures Prometheus to. */
@@ -234,14 +234,14 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
     await application.check()
   },
 
-  async 'the chart without volumes keeps all writes when it is scaled and updated, but not when all pods are deleted'(
+  async 'the chart as a cache keeps all writes when it is scaled and updated, but not when all pods are deleted'(
     cluster,
   ) {
     const application = new Application(cluster)
     addCertificate(cluster)
     await cluster.apply({
       replicas: 4,
-      persistence: { enabled: false },
+      preset: 'cache',
       tls: { existingSecret: 'certificate' },
       serviceMonitor: { enabled: true },
     })

@@ -18,6 +18,7 @@ import { parse } from 'yaml'
 import { loadConfig } from '../../../src/config/index.ts'
 import { VERSION } from '../../../src/config/version.ts'
 import { readText } from '../../support/repository.ts'
+import { PRESET_DIRECTIVES, PRESETS, presetDirectivesOf } from './deployments.ts'
 import { helm, NAME, NEEDS_HELM, rendered } from './helm.ts'
 
 const MODELS = { CronJob, Deployment, Job, NetworkPolicy, PodDisruptionBudget, Secret, Service, StatefulSet }
@@ -62,7 +63,7 @@ test(
   'the chart passes helm lint, and its objects match their schemas and refer to each other',
   NEEDS_HELM,
   async () => {
-    for (const values of [{}, EVERYTHING, { persistence: { enabled: false } }]) {
+    for (const values of [{}, EVERYTHING, { preset: 'cache' }]) {
       await helm(['lint', '--strict'], values)
       const { ServiceMonitor: monitor, ...release } = await rendered(values)
       for (const object of Object.values(release)) new MODELS[object.kind as 'Job'](object).validate()
@@ -174,6 +175,36 @@ test('data and edge nodes get a mesh-name that is unique to the release', NEEDS_
     )
   }
 })
+
+/** The directives of the data nodes that the presets are about, and whether the nodes have volumes. */
+async function presetOf(values: object) {
+  const { template, volumeClaimTemplates } = (await rendered(values)).StatefulSet.spec
+  const variables = [...template.spec.containers[0].env].filter(({ name }) => name !== 'HYPERCACHE_ROLES')
+  const environment = Object.fromEntries(variables.map(({ name, value }) => [name, value]))
+  assert.equal(Object.keys(environment).length, variables.length, 'no variable is set twice')
+  const { config, errors } = loadConfig({ argv: [], environment, readFile: (path) => path })
+  assert.deepEqual(errors, [])
+  return { ...presetDirectivesOf(config), hasVolumes: volumeClaimTemplates !== undefined }
+}
+
+test(
+  'the chart has the same presets as the other templates, and config overrides them',
+  NEEDS_HELM,
+  async () => {
+    for (const preset of PRESETS)
+      assert.deepEqual(await presetOf({ preset }), {
+        ...PRESET_DIRECTIVES[preset],
+        hasVolumes: preset === 'durable',
+      })
+    const config = { 'maxmemory-policy': 'noeviction', 'forget-after': 0 }
+    assert.deepEqual(await presetOf({ preset: 'cache', config }), {
+      ...PRESET_DIRECTIVES.cache,
+      'maxmemory-policy': 'noeviction',
+      'forget-after': '0',
+      hasVolumes: false,
+    })
+  },
+)
 
 test('the sidecar example matches the Kubernetes schema', () => {
   new Deployment(parse(readText('examples/deploy/sidecar.yaml'))).validate()
@@ -294,7 +325,9 @@ test('bad values are refused, and the error names them', NEEDS_HELM, async () =>
     [{ backup: { restoreFile: 'a; rm b' } }, /restoreFile/],
     [{ terminationGracePeriodSeconds: 10 }, /terminationGracePeriodSeconds/],
     [{ config: { requirepass: 'x' } }, /config.requirepass .* use existingSecret/],
-    [{ config: { appendonly: false } }, /use persistence/],
+    [{ config: { appendonly: false } }, /use preset/],
+    [{ preset: 'fast' }, /preset/],
+    [{ persistence: { enabled: false } }, /enabled/],
   ]
   for (const [values, error] of cases) await assert.rejects(rendered(values), error)
   await assert.rejects(helm(['template', 'x'.repeat(34)], {}), /choose another release name/)

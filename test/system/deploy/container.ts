@@ -30,8 +30,7 @@ import { instruction, type NodeSpec, type Probe } from './deployments.ts'
 export function buildImage(image: string): void {
   const cwd = join(image, 'build')
   const run = (command: string) => execFileSync('sh', ['-c', command], { cwd, stdio: 'pipe' })
-  chmodSync(image, 0o755)
-  for (const name of ['build', 'bin', 'node_modules', 'root', 'etc']) mkdirSync(join(image, name))
+  mkdirSync(cwd)
   const [, stage, lastStage] = readText('examples/deploy/Dockerfile').split(/^FROM .*$/m)
   for (const [, verb, rest] of stage!.matchAll(/^(COPY|RUN) (.*)$/gm)) {
     const args = rest!.split(' ')
@@ -42,10 +41,24 @@ export function buildImage(image: string): void {
     } else if (rest === 'npm ci') symlinkSync(join(ROOT, 'node_modules'), join(cwd, 'node_modules'))
     else run(rest!.startsWith('npm install') ? `tar -xzf ${last} -C ..` : rest!)
   }
+  installPackage(image)
+  run(`PATH=${image}/bin:$PATH ${/^RUN (hypercache .*)$/m.exec(lastStage!)![1]}`)
+}
+
+/** Like `buildImage`, but much faster, because it takes the bundle in dist. */
+export function imageFromBundle(image: string): void {
+  for (const name of ['package.json', 'dist/src'])
+    cpSync(join(ROOT, name), join(image, 'package', name), { recursive: true })
+  installPackage(image)
+}
+
+/** Adds what a container needs beside the directory `package`. */
+function installPackage(image: string): void {
+  chmodSync(image, 0o755)
+  for (const name of ['bin', 'node_modules', 'root', 'etc']) mkdirSync(join(image, name))
   const program = join(image, 'package', JSON.parse(readText('package.json')).bin.hypercache)
   chmodSync(program, 0o755)
   symlinkSync(program, join(image, 'bin/hypercache'))
-  run(`PATH=${image}/bin:$PATH ${/^RUN (hypercache .*)$/m.exec(lastStage!)![1]}`)
   writeFileSync(join(image, 'bin/node'), '')
   writeFileSync(join(image, 'etc/host.conf'), 'multi on\n')
   writeFileSync(join(image, 'etc/nsswitch.conf'), 'hosts: files\n')
@@ -128,6 +141,10 @@ export class Container {
     for (const stream of [this.#child.stdout!, this.#child.stderr!])
       stream.on('data', (text) => (this.output += text))
     this.#closed = once(this.#child, 'close')
+  }
+
+  get hasExited(): boolean {
+    return this.#child.exitCode !== null || this.#child.signalCode !== null
   }
 
   /** Runs another command with the same network, files and variables. */

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { parse } from 'yaml'
+import type { Config } from '../../../src/config/config.ts'
 import { readText } from '../../support/repository.ts'
 
 export const SECRETS = { MESH_SECRET: '5f0c7a1e94d2b86350ae17cf', CACHE_PASSWORD: 'a-long-password' }
@@ -34,17 +35,47 @@ export interface NodeSpec {
   readonly files?: Readonly<Record<string, string>>
 }
 
-/** `hasOptions` enables the commented-out TLS and persistence lines. */
-export type Deployment = (index: number, address: string, hasOptions?: boolean) => NodeSpec
+export const PRESETS = ['cache', 'durable'] as const
+export type Preset = (typeof PRESETS)[number]
 
-const read = (name: string, hasOptions = false): string =>
-  readText(`examples/deploy/${name}`).replace(hasOptions ? /^( *)#(?:tls|disk) /gm : /^()/, '$1')
+/** What the documentation says about each preset. */
+export const PRESET_DIRECTIVES = {
+  cache: { 'maxmemory-policy': 'allkeys-lru', 'forget-after': '30', appendonly: 'no', appendfsync: 'always' },
+  durable: {
+    'maxmemory-policy': 'noeviction',
+    'forget-after': '0',
+    appendonly: 'yes',
+    appendfsync: 'always',
+  },
+} as const
+
+export const presetDirectivesOf = (config: Config): Record<string, string> =>
+  Object.fromEntries(Object.keys(PRESET_DIRECTIVES.cache).map((name) => [name, config.get([name])[1]!]))
+
+/** The edits that the comments in a template offer. Without any, it has the preset `cache`. */
+export interface Choices {
+  readonly preset?: Preset
+  readonly hasTls?: boolean
+}
+
+export type Deployment = (index: number, address: string, choices?: Choices) => NodeSpec
+
+function read(name: string, { hasTls, preset }: Choices = {}): string {
+  const original = readText(`examples/deploy/${name}`)
+  const text = hasTls ? original.replace(/^( *)#tls /gm, '$1') : original
+  if (preset !== 'durable') return text
+  return text
+    .replace('<<: *cache', '<<: *durable')
+    .replace(/ \$CACHE$/m, ' $DURABLE')
+    .replace(/^#durable /gm, '')
+}
+
 export const bytesOf = (size: string): number => Number.parseInt(size, 10) * 2 ** (/g/i.test(size) ? 30 : 20)
 const variableOf = (text: string): Record<string, string> => Object.fromEntries([text.split(/=(.*)/)])
 
 /** Returns the rest of the line that starts with `keyword`: an instruction's arguments or a key's value. */
-function after(file: string, keyword: string, hasOptions = false): string {
-  const found = new RegExp(`^${keyword}[ =]+(.*)$`, 'm').exec(read(file, hasOptions).replaceAll('\\\n', ''))
+function after(file: string, keyword: string, choices?: Choices): string {
+  const found = new RegExp(`^${keyword}[ =]+(.*)$`, 'm').exec(read(file, choices).replaceAll('\\\n', ''))
   return found?.[1] ?? assert.fail(`${file} has no ${keyword}`)
 }
 
@@ -81,8 +112,8 @@ export function dockerRun(
   }
 }
 
-export const compose: Deployment = (index, _address, hasOptions) => {
-  const { services } = parse(read('compose.yaml', hasOptions), { merge: true })
+export const compose: Deployment = (index, _address, choices) => {
+  const { services } = parse(read('compose.yaml', choices), { merge: true })
   const dnsName = Object.keys(services)[index]!
   const service = services[dnsName]
   return {
@@ -95,7 +126,8 @@ export const compose: Deployment = (index, _address, hasOptions) => {
 
 /** An edge node of the compose file. */
 export function composeEdge(name: string, edgeKey: string): NodeSpec {
-  const { command, environment, secrets } = parse(read('compose.yaml', true), { merge: true }).services[name]
+  const { command, environment, secrets } = parse(read('compose.yaml', { hasTls: true }), { merge: true })
+    .services[name]
   const files = { 'edge-key': edgeKey, 'edge-password': SECRETS.CACHE_PASSWORD }
   assert.deepEqual(secrets, Object.keys(files))
   return withSecrets({ ...dockerRun(environment, command), files }, '/run/secrets', secrets)
@@ -118,23 +150,27 @@ export function flyEdges(edgeKey: string): Record<'remote' | 'sidecar', NodeSpec
 }
 
 /** Uses the configuration file shown in the docs. */
-export const systemd: Deployment = (index, _address, hasOptions) => {
-  const setting = (name: string): string => after('hypercache.service', name)
+export const systemd: Deployment = (index, _address, choices) =>
+  systemdUnit('hypercache.service', index, choices)
+
+export function systemdUnit(file: string, index: number, choices?: Choices): NodeSpec {
+  const setting = (name: string): string => after(file, name, choices)
   const dnsName = `cache-${index + 1}`
   const all = (name: string): string[] =>
-    [...read('hypercache.service', hasOptions).matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(
-      ([, value]) => value!,
-    )
+    [...read(file, choices).matchAll(new RegExp(`^${name}="?(.*?)"?$`, 'gm'))].map(([, value]) => value!)
   const credentials = all('LoadCredential').map((entry) => entry.split(':')[0]!)
+  const environment: Record<string, string> = Object.assign(
+    {},
+    ...all('Environment').map((entry) => variableOf(entry.replace('%S', '/data'))),
+  )
   const spec = {
+    // systemd splits the value of a variable without braces into words.
     command: setting('ExecStart')
       .replace(/\$\{CREDENTIALS_DIRECTORY\}/, '.')
+      .replace(/\$(\w+)/g, (_, name) => environment[name] ?? assert.fail(`${file} does not set ${name}`))
       .replace('%H', dnsName)
       .split(' '),
-    environment: Object.assign(
-      {},
-      ...all('Environment').map((entry) => variableOf(entry.replace('%S', '/data'))),
-    ),
+    environment,
     dnsName,
     memoryMax: bytesOf(setting('MemoryMax')),
     probes: [{ port: 8379, path: '/readyz' }],
@@ -149,9 +185,9 @@ export const systemd: Deployment = (index, _address, hasOptions) => {
   return withSecrets(spec, '%d', credentials)
 }
 
-export const fly: Deployment = (index, address, hasOptions) => {
-  const setting = (name: string) => JSON.parse(after('fly.toml', name, hasOptions))
-  const variables = read('fly.toml', hasOptions).match(/^HYPERCACHE_\w+/gm)!
+export const fly: Deployment = (index, address, choices) => {
+  const setting = (name: string) => JSON.parse(after('fly.toml', name, choices))
+  const variables = read('fly.toml', choices).match(/^[A-Z_]+(?= = )/gm)!
   return {
     ...dockerRun({
       ...Object.fromEntries(variables.map((name) => [name, setting(name)])),

@@ -152,13 +152,10 @@ const CASES: Readonly<Record<string, (namespace: RestrictedNamespace, directory:
       await namespace.admit([deployment, podOf(deployment)])
     },
 
-    async 'installs a release without volumes, and refuses to add them later'(namespace) {
-      await namespace.helm('install', { persistence: { enabled: false } })
+    async 'installs a cache, and refuses to make it durable later'(namespace) {
+      await namespace.helm('install', { preset: 'cache' })
       assert.deepEqual(await namespace.admittedWorkloads(), [NAME, 'scale-down'])
-      await assert.rejects(
-        namespace.helm('upgrade', { persistence: { enabled: true } }),
-        /StatefulSet.* is invalid/,
-      )
+      await assert.rejects(namespace.helm('upgrade', { preset: 'durable' }), /StatefulSet.* is invalid/)
     },
 
     async 'refuses pods that may run as root'(namespace) {

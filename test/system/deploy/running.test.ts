@@ -16,6 +16,7 @@ import { Cluster, POD_ADDRESSES } from './cluster.ts'
 import { buildImage, Container, volumeIn } from './container.ts'
 import {
   backupCommand,
+  type Choices,
   compose,
   composeEdge,
   type Deployment,
@@ -23,6 +24,8 @@ import {
   fly,
   flyEdges,
   type NodeSpec,
+  PRESET_DIRECTIVES,
+  type Preset,
   render,
   SECRET_FILES,
   SECRETS,
@@ -73,8 +76,8 @@ class Platform {
     return volumeIn(this.#image, files)
   }
 
-  start(deployment: Deployment, index: number, hasOptions = false): Container {
-    const bare = deployment(index, this.#addresses[index]!, hasOptions)
+  start(deployment: Deployment, index: number, choices?: Choices): Container {
+    const bare = deployment(index, this.#addresses[index]!, choices)
     const mounts = { '/data': this.volume(), '/run/tls': this.volume(TLS_FILES) }
     const spec = { ...bare, mounts, files: { ...bare.files, ...TLS_FILES } }
     const hostsFile = join(this.#image, `hosts-${this.#machines[0]}`)
@@ -107,7 +110,11 @@ async function ready(node: Container): Promise<Container> {
 }
 
 /** Checks that the nodes act as one cache and that the first node shuts down gracefully. */
-async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number): Promise<void> {
+async function servesAndStops(
+  nodes: readonly Container[],
+  preset: Preset,
+  maxmemoryMb: number,
+): Promise<void> {
   for (const node of nodes) {
     await ready(node)
     await eventually(
@@ -115,10 +122,8 @@ async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number):
       async () => (await call(node, 'CLUSTER', 'SHARDS')).match(/online/g)?.length === nodes.length,
       DEADLINE_MS,
     )
-    assert.match(
-      await call(node, 'INFO', 'memory'),
-      new RegExp(`maxmemory:${maxmemoryMb * MB}\\s.*allkeys-lru`, 's'),
-    )
+    for (const [name, value] of Object.entries({ ...PRESET_DIRECTIVES[preset], maxmemory: maxmemoryMb * MB }))
+      assert.equal(await call(node, 'CONFIG', 'GET', name), `${name},${value}`)
     assert.doesNotMatch(node.output, /there is no directive/)
   }
   const isAllowed = async (token: string, path: string): Promise<boolean> => {
@@ -153,9 +158,10 @@ async function edgeServes(platform: Platform, spec: NodeSpec, cache: 'on' | 'off
   assert.equal(await edge.stop(), 0)
 }
 
-/** Starts three nodes with the TLS and persistence settings enabled. */
-const three = (platform: Platform, deployment: Deployment) =>
-  [0, 1, 2].map((i) => platform.start(deployment, i, true))
+const DURABLE_WITH_TLS: Choices = { preset: 'durable', hasTls: true }
+
+const three = (platform: Platform, deployment: Deployment, choices?: Choices) =>
+  [0, 1, 2].map((i) => platform.start(deployment, i, choices))
 
 const BACKED_UP = new RegExp(
   `Verified ${KEYS.length + 1} keys.*backup.rdb is a (?:per-slot )?point-in-time snapshot of the mesh`,
@@ -185,10 +191,14 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
   },
 
   async 'the services of the compose file form a mesh, and a node without one is not healthy'(platform) {
-    const early = platform.start(compose, 2, true)
+    const early = platform.start(compose, 2, DURABLE_WITH_TLS)
     await logs(early, /maxmemory is/)
     assert.deepEqual(await early.probe(), [false])
-    await servesAndStops([platform.start(compose, 0, true), platform.start(compose, 1, true), early], 128)
+    await servesAndStops(
+      [platform.start(compose, 0, DURABLE_WITH_TLS), platform.start(compose, 1, DURABLE_WITH_TLS), early],
+      'durable',
+      128,
+    )
     assert.match(await early.exec(backupCommand('compose.yaml')), BACKED_UP)
     const edgeKey = await edgeKeyOf(early)
     await edgeServes(platform, composeEdge('sidecar', edgeKey), 'off')
@@ -198,8 +208,8 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
   },
 
   async 'three machines with the systemd unit form a mesh'(platform) {
-    const nodes = three(platform, systemd)
-    await servesAndStops(nodes, 384)
+    const nodes = three(platform, systemd, DURABLE_WITH_TLS)
+    await servesAndStops(nodes, 'durable', 384)
     // An operator's shell has none of the systemd unit's environment variables.
     const shell = {
       environment: {},
@@ -213,13 +223,13 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
 
   async 'with the settings for Render a new instance joins before the old one stops'(platform) {
     const old = await Promise.all(three(platform, render).map(ready))
-    await servesAndStops([old[0]!, platform.start(render, 3), ...old.slice(1)], 0)
+    await servesAndStops([old[0]!, platform.start(render, 3), ...old.slice(1)], 'cache', 0)
   },
 
   async 'the machines of fly.toml find each other by one DNS name, over IPv6 only'(platform) {
     platform.useIpv6()
-    const nodes = three(platform, fly)
-    await servesAndStops(nodes, 350)
+    const nodes = three(platform, fly, DURABLE_WITH_TLS)
+    await servesAndStops(nodes, 'durable', 350)
     assert.match(await nodes[2]!.exec(backupCommand('fly.toml')), BACKED_UP)
     const { remote, sidecar } = flyEdges(await edgeKeyOf(nodes[2]!))
     await edgeServes(platform, remote, 'on')

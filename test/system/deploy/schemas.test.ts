@@ -1,12 +1,23 @@
 // Checks that the files in examples/deploy pass their tools' validators and are consistent with the application.
 
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import test from 'node:test'
 import { loadConfig } from '../../../src/config/index.ts'
 import { GLIBC_TUNABLES } from '../../../src/tuning/malloc.ts'
 import { ROOT } from '../../support/repository.ts'
-import { compose, SECRET_FILES, systemd } from './deployments.ts'
+import {
+  compose,
+  type Deployment,
+  fly,
+  type NodeSpec,
+  PRESET_DIRECTIVES,
+  PRESETS,
+  presetDirectivesOf,
+  SECRET_FILES,
+  systemd,
+  systemdUnit,
+} from './deployments.ts'
 
 for (const [program, ...argv] of [
   ['systemd-analyze', 'verify', '--recursive-errors=no', './hypercache.service', './hypercache-mesh.service'],
@@ -20,9 +31,9 @@ for (const [program, ...argv] of [
   })
 }
 
-test('each deployment reads its five secrets from files, and its TLS and persistence settings are valid directives', () => {
+test('each deployment reads its five secrets from files, and its TLS settings are valid directives', () => {
   for (const deployment of [compose, systemd]) {
-    const { environment } = deployment(0, '10.0.0.1', true)
+    const { environment } = deployment(0, '10.0.0.1', { hasTls: true })
     const { config, errors, notices } = loadConfig({
       argv: [],
       environment,
@@ -41,9 +52,40 @@ test('each deployment reads its five secrets from files, and its TLS and persist
       [config.number('tls-port'), config.text('tls-key-file').endsWith('/tls.key')],
       [6380, true],
     )
-    assert.deepEqual([config.is('appendonly'), config.source('dir')], [true, 'environment'])
   }
 })
+
+/** The arguments after `hypercache COMMAND`. */
+function argumentsOf({ command, environment }: NodeSpec): string[] {
+  if (command[0] !== 'sh') return command.slice(command.indexOf('hypercache') + 2)
+  const script = command[2]!.replace(/^exec hypercache \w+/, 'echo')
+  return execFileSync('/bin/sh', ['-c', script], { env: environment, encoding: 'utf8' }).trim().split(' ')
+}
+
+const TEMPLATES: Readonly<Record<string, Deployment>> = {
+  'compose.yaml': compose,
+  'fly.toml': fly,
+  'hypercache.service': systemd,
+  'hypercache-mesh.service': (index, _address, choices) =>
+    systemdUnit('hypercache-mesh.service', index, choices),
+}
+
+for (const [file, deployment] of Object.entries(TEMPLATES)) {
+  test(`${file} has both presets`, () => {
+    for (const preset of PRESETS) {
+      const spec = deployment(0, '10.0.0.1', { preset })
+      const { config, errors, notices } = loadConfig({
+        argv: argumentsOf(spec),
+        environment: spec.environment,
+        readFile: (path) => spec.files![path.slice(2)]!,
+        ownFlags: ['nodes'],
+      })
+      assert.deepEqual([...errors, ...notices], [])
+      assert.deepEqual(presetDirectivesOf(config), PRESET_DIRECTIVES[preset])
+      assert.equal(config.text('dir').startsWith('/data'), preset === 'durable')
+    }
+  })
+}
 
 test('the container image and systemd unit tune the allocator like hypercache mesh', () => {
   for (const deployment of [compose, systemd])

@@ -197,6 +197,17 @@ export class Namespaces {
     this.#drop(index, '-s', this.observer)
   }
 
+  /** The machine falls silent, also for the test. Its peers get neither a FIN nor an RST when its processes end. */
+  unplug(index: number): void {
+    run('ip', '-n', this.#switch, 'link', 'del', `${this.#name(index)}s`)
+  }
+
+  /** Gives the address of an unplugged machine to a new one, which knows nothing of the old connections. */
+  replaceMachine(index: number): void {
+    run('ip', 'netns', 'del', this.#name(index))
+    this.#createMachine(index)
+  }
+
   /** Ends all packet loss and cuts. */
   heal(): void {
     for (let index = 0; index < this.#count; index++) this.#runIn(index, 'iptables', '-F', 'INPUT')
@@ -238,17 +249,21 @@ export class Namespaces {
     run('ip', 'netns', 'add', this.#switch)
     run('ip', '-n', this.#switch, 'link', 'add', 'br0', 'type', 'bridge')
     run('ip', '-n', this.#switch, 'link', 'set', 'br0', 'up')
-    for (let index = 0; index < this.#count; index++) {
-      const name = this.#name(index)
-      run('ip', 'netns', 'add', name)
-      this.#attachToBridge(`${name}s`, ['netns', name])
-      this.#bringUp(['-n', name], 'eth0', this.#address(index))
-      run('ip', '-n', name, 'link', 'set', 'lo', 'up')
-      // Fail early if the iptables filter table is unavailable.
-      this.#runIn(index, 'iptables', '-F', 'INPUT')
-    }
+    for (let index = 0; index < this.#count; index++) this.#createMachine(index)
     this.#attachToBridge(`${this.#prefix}s`, [])
     this.#bringUp([], `${this.#prefix}o`, this.observer)
+  }
+
+  #createMachine(index: number): void {
+    const name = this.#name(index)
+    // A replacement gets the same MAC address, or the ARP caches would hide it for half a minute.
+    const mac = `02:00:00:00:00:${index.toString(16).padStart(2, '0')}`
+    run('ip', 'netns', 'add', name)
+    this.#attachToBridge(`${name}s`, ['address', mac, 'netns', name])
+    this.#bringUp(['-n', name], 'eth0', this.#address(index))
+    run('ip', '-n', name, 'link', 'set', 'lo', 'up')
+    // Fail early if the iptables filter table is unavailable.
+    this.#runIn(index, 'iptables', '-F', 'INPUT')
   }
 
   /** Creates a veth pair from the bridge to `eth0` in the given namespace, or to an interface on the host. */

@@ -4,11 +4,15 @@
 {{- $cures := dict
   "(mesh-secret|requirepass|http(-read|-metrics)?-token)(-file)?" "use existingSecret"
   "tls-(port|cert-file|key-file|ca-cert-file|auth-clients)" "use tls"
-  "appendonly|dir" "use persistence"
+  "appendonly|dir" "use preset"
   "shutdown-timeout" "use terminationGracePeriodSeconds"
   "id|advertise|seeds|roles|mesh|http|((bus|https?)-)?port" "remove it"
 }}
 {{- $config := set (omit .Values.config "mesh-name") "mesh-name" (include "hypercache.meshName" .) }}
+{{- $isDurable := eq .Values.preset "durable" }}
+{{- if not $isDurable }}
+{{- $config = mergeOverwrite (dict "maxmemory-policy" "allkeys-lru" "forget-after" 30) $config }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -23,7 +27,7 @@ spec:
   selector:
     matchLabels:
       {{- include "hypercache.nodeLabels" . | nindent 6 }}
-  {{- if .Values.persistence.enabled }}
+  {{- if $isDurable }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
@@ -88,7 +92,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: HYPERCACHE_ROLES, value: "zone-$(ZONE),host-$(NODE_NAME)" }
             - { name: HYPERCACHE_SHUTDOWN_TIMEOUT, value: "{{ sub .Values.terminationGracePeriodSeconds 20 }}" }
-            {{- if .Values.persistence.enabled }}
+            {{- if $isDurable }}
             - { name: HYPERCACHE_APPENDONLY, value: "yes" }
             - { name: HYPERCACHE_DIR, value: /data }
             {{- end }}
@@ -100,7 +104,7 @@ spec:
             - { name: gossip, containerPort: 16379, protocol: UDP }
           volumeMounts:
             - { name: secrets, mountPath: /run/hypercache, readOnly: true }
-            {{- if .Values.persistence.enabled }}
+            {{- if $isDurable }}
             - { name: data, mountPath: /data }
             {{- end }}
           resources: {{ toJson .Values.resources }}
