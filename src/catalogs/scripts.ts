@@ -85,9 +85,13 @@ export class MeshScripts implements ScriptPeers {
     return node.users.may(requests.userOf(peerId), command)
   }
 
-  refuse(script: Script): void {
+  mayBlockFor(durationMs: number): boolean {
+    return this.#deps.busy.mayBlockFor(durationMs)
+  }
+
+  refuse(script: Script, request: Args): void {
     const { node, pool, wake } = this.#deps
-    const fields = [idOf(script), REFUSED_MS] as const
+    const fields = [idOf(script, request), REFUSED_MS] as const
     node.scripting.refused.add(...fields)
     for (const peerId of this.#linked) pool.send(peerId, verbs.refusedScript, fields, EMPTY_BODY)
     wake()

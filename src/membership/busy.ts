@@ -47,7 +47,7 @@ export interface MeshBusyDeps
   > {
   readonly datagrams: MeshDatagrams
   readonly pausableClock: PausableClock
-  readonly edgeLinks: { relayBusyNotice(notice: BusyNotice): void }
+  readonly edgeLinks: { readonly count: number; relayBusyNotice(notice: BusyNotice): void }
 }
 
 export class MeshBusy {
@@ -136,6 +136,29 @@ export class MeshBusy {
     if (address === undefined || !this.#notifier.isWatching() || !this.#notifier.notifies(address))
       return false
     return this.#plan.peers.some((peer) => peer.address === address)
+  }
+
+  /**
+   * Whether every peer would wait for this node if its event loop stayed blocked for `durationMs` in all. Time for which it is
+   * blocked already counts, because many commands can run between two ticks.
+   */
+  mayBlockFor(durationMs: number): boolean {
+    const { edgeLinks, peerStatuses, pool } = this.#deps
+    const peers = [...peerStatuses.all()].filter(({ id, isAlive }) => isAlive || pool.isUp(id))
+    // Edge nodes get the notices from other data nodes.
+    if (peers.length === 0) return edgeLinks.count === 0
+    if (this.#plan.limitMs <= durationMs || this.#notifier.awakeMs() >= durationMs) return false
+    return peers.every(({ id }) => this.#receivesNotices(id))
+  }
+
+  /** An idle node sends no probes on its links, so only gossip may have noticed that UDP is blocked. */
+  #receivesNotices(peerId: string): boolean {
+    const { membership, pool } = this.#deps
+    return (
+      this.hasWatchdogFor(peerId) &&
+      pool.upLink(peerId)?.detector?.repliesToProbes === true &&
+      !membership.generation.swim.isUdpBlocked(peerId)
+    )
   }
 
   isBusy(id: string): boolean {

@@ -1,7 +1,10 @@
 /**
- * A temporary blocklist of scripts and functions that wrote and then failed to terminate. Every node refuses them, so
- * that a retrying client cannot stall one primary after another.
+ * A temporary blocklist of script and function calls that wrote and then failed to terminate. Every node refuses them, so
+ * that a retrying client cannot stall one primary after another. The same script may run with other keys or arguments,
+ * because one script often serves a whole application, such as all queues of a job library.
  */
+import { createHash } from 'node:crypto'
+import type { Args } from '../../resp/index.ts'
 import { setBounded } from '../scheduling/bounded-map.ts'
 import type { Script } from './script.ts'
 import { shaOf } from './script-cache.ts'
@@ -9,10 +12,21 @@ import { shaOf } from './script-cache.ts'
 export const REFUSED_MS = 5 * 60_000
 export const REFUSED_COUNT_MAX = 256
 
+/** The arguments before this one are the command and the script, which EVAL and EVALSHA name differently. */
+const KEY_COUNT_AT = 2
+
 const functionIds = new WeakMap<Script, string>()
 
+/** Identifies a call: the script, its keys and its arguments. */
+export function idOf(script: Script, request: Args): string {
+  const hash = createHash('sha1').update(scriptIdOf(script))
+  for (let i = KEY_COUNT_AT; i < request.count; i++)
+    hash.update(` ${request.length(i)} `).update(request.bytes.subarray(request.starts[i], request.ends[i]))
+  return hash.digest('hex')
+}
+
 /** A function's id depends on its library's source, so a corrected library can run immediately. */
-export function idOf(script: Script): string {
+function scriptIdOf(script: Script): string {
   if (script.kind === 'SCRIPT') return script.name
   if (!functionIds.has(script)) functionIds.set(script, shaOf(`${script.name} ${script.body}`))
   return functionIds.get(script)!
@@ -20,7 +34,7 @@ export function idOf(script: Script): string {
 
 export class RefusedScripts {
   droppedCount = 0
-  /** Expiry time by script id, oldest first. */
+  /** Expiry time by call id, oldest first. */
   readonly #untilMs = new Map<string, number>()
   readonly #monotonicMs: () => number
 
@@ -45,10 +59,10 @@ export class RefusedScripts {
   }
 
   /** The error reply, or undefined if the script may run. */
-  refusalOf(script: Script): string | undefined {
+  refusalOf(script: Script, request: Args): string | undefined {
     if (this.#untilMs.size === 0) return undefined
-    const remainingMs = (this.#untilMs.get(idOf(script)) ?? 0) - this.#monotonicMs()
+    const remainingMs = (this.#untilMs.get(idOf(script, request)) ?? 0) - this.#monotonicMs()
     if (remainingMs <= 0) return undefined
-    return `ERR Script refused: an earlier run wrote data and did not finish. Nothing was run. Fix the script, or try again in ${Math.ceil(remainingMs / 1000)} seconds.`
+    return `ERR Script refused: an earlier run with these arguments wrote data and did not finish. Nothing was run. Fix the script, or try again in ${Math.ceil(remainingMs / 1000)} seconds.`
   }
 }

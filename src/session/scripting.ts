@@ -73,8 +73,10 @@ export interface ScriptPeers {
   readonly rollback: Rollback
   /** Called repeatedly while this node's clients get -BUSY. */
   announceBusy(): void
-  /** Makes all nodes temporarily refuse this script. */
-  refuse(script: Script): void
+  /** Whether this node's event loop can be blocked for this long without a peer taking that for a failure. */
+  mayBlockFor(durationMs: number): boolean
+  /** Makes all nodes temporarily refuse this script with the arguments of the request. */
+  refuse(script: Script, request: Args): void
   /** Returns an error if a library change could not reach a majority of the nodes. */
   libraryChangeError(): string | undefined
   /** Sends local changes to a catalog to all peers. */

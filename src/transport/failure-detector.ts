@@ -93,6 +93,11 @@ export class FailureDetector {
     )
   }
 
+  /** Whether datagrams reach the peer: it has replied to every recent check, except perhaps the one in flight. */
+  get repliesToProbes(): boolean {
+    return this.#missedChecks <= 1
+  }
+
   get isNeeded(): boolean {
     return this.#ports.dependsOn(this.#peer.id)
   }

@@ -135,12 +135,20 @@ for (const options of [{}, { placement: 'single-primary' }, { hasThread: false }
     assert.match(reply!, ROLLED_BACK)
     assert.equal(length, '1')
     scenario.assertRolledBack(1)
-    for (const number of [0, 1, 2]) {
-      const key = options.placement === undefined ? keyAt(scenario.mesh, number) : 'any'
-      assert.match(scenario.say(1, `EVALSHA ${shaOf(WRITER)} 1 ${key}`)[0]!, REFUSED)
-    }
+    assert.match(scenario.say(1, `EVALSHA ${shaOf(WRITER)} 1 ${scenario.key}`)[0]!, REFUSED)
+    for (const { node } of scenario.mesh.up) assert.equal(node.state.scripting.refused.list().length, 1)
   })
 }
+
+test('a runaway call does not ban its script for other keys or arguments', () => {
+  const scenario = new Scenario({ placement: 'single-primary' })
+  const script = `redis.call('set',KEYS[1],1)if\tARGV[1]=='bad'then\t${LOOP}\tend\treturn\t7`
+  assert.match(scenario.say(1, `EVAL ${script} 1 k bad call`)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
+  for (const rest of ['1 k good call', '1 k ba dcall', '2 k bad call'])
+    assert.deepEqual(scenario.say(1, `EVAL ${script} ${rest}`), ['7'])
+  assert.match(scenario.say(2, `EVAL ${script} 1 k bad call`)[0]!, REFUSED)
+})
 
 for (const load of ['idle', 'under load']) {
   const startWriters = (mesh: DataMesh): Writer[] =>
@@ -215,7 +223,8 @@ test('a restarted node also refuses the function, until its library changes or t
   mesh.crash(1, false)
   mesh.start(1)
   runUntilStable(mesh)
-  assert.match(scenario.say(1, `FCALL f 1 ${keyAt(mesh, 1)}`)[0]!, REFUSED)
+  assert.equal(mesh.nodes[1]!.node.state.scripting.refused.list().length, 1)
+  assert.match(scenario.say(1, `FCALL f 1 ${key}`)[0]!, REFUSED)
   load('return 7')
   assert.deepEqual(scenario.say(1, `FCALL f 1 ${key}`), ['7'])
   load(WRITER)

@@ -144,7 +144,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     this.isOverdue = true
     if (isReportDue) {
       this.#overdueReportedMs = ms
-      peers.refuse(this.script)
+      peers.refuse(this.script, this.args)
     }
     this.#isRollingBack ||= peers.rollback.isPossible
     if (this.#isRollingBack) return this.#kill(ROLLED_BACK)

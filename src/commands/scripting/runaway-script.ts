@@ -27,7 +27,7 @@ export function rollBack(executor: Executor, session: Session, script: Script): 
   scripting.peers!.rollback.run(executor.call.versionBeforeRequest)
   if (session.transaction !== null) session.transaction.isRolledBack = true
   log.warning(
-    'a script wrote data and did not finish: it was rolled back, and the mesh refuses it for five minutes',
+    'a script wrote data and did not finish: it was rolled back, and the mesh refuses it with these arguments for five minutes',
     {
       ...requestFields(session),
       script: script.name,

@@ -28,13 +28,13 @@ import { ScriptCalls } from './script-calls.ts'
 const MAIN_THREAD_US = 100_000
 /** Each call extends the main-thread allowance by roughly what it would cost from the worker on a busy machine. */
 const US_PER_CALL = 100
-/**
- * Must stay below the peers' failure timeouts (the default `suspect-timeout`, `PRESENCE_MS` and the minimum
- * `busy-timeout`), because some peers may not learn that this node is only busy.
- */
-const IN_MESH_US_MAX = 800_000
 /** Must stay below the 5 s timeout of the health checks in examples/deploy, whose failures lead to a restart. */
-const STANDALONE_US_MAX = 3_000_000
+const MAIN_THREAD_MS_MAX = 3000
+/**
+ * Applies instead if a peer may not learn that this node is only busy. Must stay below the peers' failure timeouts: the
+ * default `suspect-timeout`, `LINK_SILENCE_MS` and the minimum `busy-timeout`.
+ */
+const UNANNOUNCED_MS_MAX = 800
 /** An overdue script gets several grace periods of this length, since a short script may simply have been descheduled. */
 const GRACE_US = 2000
 const GRACE_PERIODS_MAX = 5
@@ -73,7 +73,7 @@ export class ScriptRunner implements ScriptHost {
     const spec = executor.call.spec as CommandSpec
     const { ports, scripting } = this.#node
     const refusal =
-      scripting.refused.refusalOf(script) ??
+      scripting.refused.refusalOf(script, args) ??
       ((script.flags & NO_SHEBANG) === 0 ? this.#checkFlags(script.flags, spec, args) : undefined)
     if (refusal !== undefined) return reply.error(refusal)
     const startUs = executor.lastUs
@@ -99,7 +99,7 @@ export class ScriptRunner implements ScriptHost {
     if (this.#interruption === ABANDONED) {
       new LongScript(executor, this.#calls, script, startUs).start(keyCount, this.#fingerprint)
     } else if (this.#interruption === ROLLED_BACK) {
-      scripting.peers!.refuse(script)
+      scripting.peers!.refuse(script, args)
       rollBack(executor, session, script)
     }
     if (this.replies.bytes.length > slabBytes) this.replies.reset(true)
@@ -138,15 +138,13 @@ export class ScriptRunner implements ScriptHost {
 
   /** The node can only reply -BUSY or query other owners for a rollback once the script has moved to the worker. */
   #mayStayOnMainThread(nowUs: number): boolean {
-    const { router, scripting } = this.#node
-    const { busyAfterMs, peers } = scripting
-    const allowanceUs = MAIN_THREAD_US + this.#callCount * US_PER_CALL
-    const limitUs = Math.min(
-      allowanceUs,
-      router === null ? STANDALONE_US_MAX : IN_MESH_US_MAX,
-      1000 * busyAfterMs,
-    )
-    return nowUs - this.#startUs < limitUs && !peers?.rollback.hasTooManyEffects
+    const { busyAfterMs, peers } = this.#node.scripting
+    const elapsedMs = (nowUs - this.#startUs) / 1000
+    const allowanceMs = (MAIN_THREAD_US + this.#callCount * US_PER_CALL) / 1000
+    if (elapsedMs >= Math.min(allowanceMs, MAIN_THREAD_MS_MAX, busyAfterMs)) return false
+    if (peers === null) return true
+    if (peers.rollback.hasTooManyEffects) return false
+    return elapsedMs < UNANNOUNCED_MS_MAX || peers.mayBlockFor(MAIN_THREAD_MS_MAX)
   }
 
   #mayRollBack(nowUs: number): boolean {

@@ -359,12 +359,12 @@ export const routingVerbs = {
     fields: [],
     reply: { fields: tuple<[error: string]>(isText(256)), bodyBytesMax: 0 },
   },
-  /** Makes every node refuse a script (refused-scripts.ts). */
+  /** Makes every node refuse a call of a script (refused-scripts.ts). */
   refusedScript: {
     ...notice,
     number: 73,
     name: 'refused-script',
-    fields: tuple<[scriptId: string, durationMs: number]>(isName(40), isU32),
+    fields: tuple<[callId: string, durationMs: number]>(isName(40), isU32),
   },
   /** MONITOR lines for the receiver's monitors (monitor-relay.ts). */
   monitorLines: {

@@ -4,8 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { Args } from '../../../resp/index.ts'
 import { Pause } from '../../../src/scheduling/pause.ts'
-import { REFUSED_COUNT_MAX, REFUSED_MS } from '../../../src/scripting/refused-scripts.ts'
+import { idOf, REFUSED_COUNT_MAX, REFUSED_MS } from '../../../src/scripting/refused-scripts.ts'
+import type { Script } from '../../../src/scripting/script.ts'
 import { EVICTABLE_BYTES_MAX, EVICTABLE_COUNT_MAX, shaOf } from '../../../src/scripting/script-cache.ts'
 import { NodeHarness } from '../commands/node-harness.ts'
 
@@ -43,9 +45,11 @@ test('loading is refused above script-cache-limit, and works again after a flush
 test('the list of refused scripts drops the oldest', () => {
   const harness = new NodeHarness()
   const { refused } = harness.node.state.scripting
-  for (let i = 0; i <= REFUSED_COUNT_MAX; i++) refused.add(shaOf(`return ${i}`), REFUSED_MS)
-  assert.equal(harness.run('EVAL', 'return 0', '0'), ':0\r\n')
-  assert.match(harness.run('EVAL', 'return 1', '0'), /^-ERR Script refused/)
+  const script = { kind: 'SCRIPT', name: shaOf('return 0') } as Script
+  for (let i = 0; i <= REFUSED_COUNT_MAX; i++)
+    refused.add(idOf(script, Args.from('EVAL', 'return 0', '0', String(i))), REFUSED_MS)
+  assert.equal(harness.run('EVAL', 'return 0', '0', '0'), ':0\r\n')
+  assert.match(harness.run('EVAL', 'return 0', '0', '1'), /^-ERR Script refused/)
   assert.equal(refused.list().length, REFUSED_COUNT_MAX)
 })
 

@@ -20,7 +20,7 @@ function msUntilMove(script: string, settings = {}, hasTooManyEffects = false): 
   const monotonicUs = (): number => US_PER_CALL * statistics.commandsProcessed + US_PER_READING * ++readings
   Object.assign(ports, { monotonicUs })
   Object.assign(ports.lua, { thread: { start() {} } })
-  Object.assign(scripting, { peers: { rollback: { hasTooManyEffects } } })
+  Object.assign(scripting, { peers: hasTooManyEffects ? { rollback: { hasTooManyEffects } } : null })
   harness.session.maySuspend = true
   harness.run('EVAL', script, '0')
   return Math.floor(scripting.long!.elapsedMs / 50) * 50
