@@ -147,15 +147,21 @@ function readMemoryUsage(): typeof lastMemoryUsage {
   return lastMemoryUsage
 }
 
-function readProcess(): ProcessStats {
+let lastReading: { readonly atMs: number; readonly stats: ProcessStats } | undefined
+
+function readProcess(ageMsMax = 0): ProcessStats {
+  const atMs = performance.now()
+  if (lastReading !== undefined && atMs - lastReading.atMs < ageMsMax) return lastReading.stats
   // V8 only subtracts freed external memory from its stats when a buffer is allocated, which an idle process never
   // does.
   void new ArrayBuffer(1)
   const memory = readMemoryUsage()
-  return {
+  const stats = {
     residentBytes: memory.rss,
     heapUsedBytes: memory.heapUsed,
     heapTotalBytes: memory.heapTotal,
     externalBytes: memory.external,
   }
+  lastReading = { atMs, stats }
+  return stats
 }

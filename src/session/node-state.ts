@@ -56,7 +56,8 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   every(intervalMs: () => number, run: () => void): () => void
   readonly host: HostInfo
   /** Measures the memory of the process, which takes several system calls. */
-  readProcess(): ProcessStats
+  /** May return an earlier reading that is younger than `ageMsMax`. */
+  readProcess(ageMsMax?: number): ProcessStats
   readCpuTime(): CpuTime
   /** Returns bytes as latin1, one character each. */
   readFile(path: string): string

@@ -6,6 +6,9 @@ import type { NodeState } from '../../session/node-state.ts'
 import { HEADER_BYTES } from '../../store/entry.ts'
 import { type HeldMemory, heldMemory } from '../../store/memory/held-memory.ts'
 
+/** Reading the memory of the process would take a third of INFO's time. Redis samples it too, every 100 ms. */
+const PROCESS_AGE_MS_MAX = 10
+
 export interface MemoryStats {
   readonly usedBytes: number
   readonly peakBytes: number
@@ -29,7 +32,7 @@ export function memoryStats(node: NodeState): MemoryStats {
   const { space, statistics } = node
   const usedBytes = space.usedBytes()
   statistics.notePeak(usedBytes)
-  const host = node.ports.readProcess()
+  const host = node.ports.readProcess(PROCESS_AGE_MS_MAX)
   let keyCount = 0
   for (const count of space.keyCount) keyCount += count
   const indexBytes = space.index.arena.usedBytes

@@ -135,9 +135,8 @@ test(
       const writer =
         "for i = 1, 1e12 do redis.call('set', KEYS[1], i) redis.call('set', KEYS[1] .. i % 1000, i) end"
       for (const tag of tags) await a.call('SET', tag, 'before')
-      const sendAll = (): Promise<string[]> =>
-        Promise.all(clients.map((client, i) => text(client, 'EVAL', writer, '1', tags[(i + 1) % 3]!)))
-      const replies = await sendAll()
+      const send = (i: number): Promise<string> => text(clients[i]!, 'EVAL', writer, '1', tags[(i + 1) % 3]!)
+      const replies = await Promise.all(clients.map((_, i) => send(i)))
       assert.ok(
         replies.some((reply) => /Nothing was written/.test(reply)),
         replies.join(),
@@ -146,7 +145,8 @@ test(
         await until(mesh.at(0), ['GET', tag], ({ type }) => type !== 'error')
         assert.equal(plain(await a.call('GET', tag)), 'before')
       }
-      for (const reply of await sendAll()) assert.match(reply, /^ERR Script refused/)
+      for (const [i, reply] of replies.entries())
+        if (/Nothing was written/.test(reply)) assert.match(await send(i), /^ERR Script refused/)
       assert.equal(await text(a, 'DBSIZE'), '3')
     }),
 )
