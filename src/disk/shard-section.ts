@@ -42,7 +42,6 @@ const shardsLayout = list(
       term: u32,
       votedFor: nullable(layouts.member),
       isWhole: flag,
-      isDamaged: flag,
     }),
     tail: nullable(record<LogTail>({ base: layouts.logBase, uncommitted: list(layouts.entry) })),
   }),

@@ -182,11 +182,11 @@ export class MeshReplication implements ReplicationCore {
   }
 
   createRollback(): Rollback {
-    const onDamaged = (): void => {
+    const onRolledBack = (): void => {
       this.#roleTracker.update('all')
       this.host.requestTick()
     }
-    return new ShardRollback({ ...this.#deps, writer: this.batches, onDamaged })
+    return new ShardRollback({ ...this.#deps, writer: this.batches, onRolledBack })
   }
 
   // State

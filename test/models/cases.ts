@@ -84,6 +84,13 @@ export const CASES = {
     holds('rollback', 'NODES=3 TERMS=4 ENTRIES=4'),
     holds('rollback', 'NODES=5 TERMS=2 ENTRIES=2'),
     holds('rollback', 'NODES=3 TERMS=4 ENTRIES=4 SETTLE'),
+    holds('rollback', 'NODES=3 TERMS=3 ENTRIES=4 SETTLE DAMAGE'),
+    mutant(
+      'rollback',
+      'NODES=3 TERMS=3 ENTRIES=3 DAMAGE',
+      'DAMAGE_DROPS_LOG',
+      'a damaged copy votes with its position',
+    ),
     mutant(
       'rollback',
       'NODES=3 TERMS=3 ENTRIES=3',

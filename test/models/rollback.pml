@@ -6,6 +6,11 @@
  * primary, by a sync. While a sync overwrites a copy, that copy is syncing, and useless if the primary dies. The rules
  * must ensure that every majority still contains a whole copy that can be elected.
  *
+ * With DAMAGE, a copy can also stop being whole at any position: a script is rolled back, data is corrupt, or the buffer
+ * of a sync overflows. It keeps its log, and passes its entries on to any whole copy that the log continues. No rule can
+ * then promise an electable copy, because the data may be gone. But no election may lose a committed entry. A member
+ * that gives up restarts as a new one, which members.pml has.
+ *
  * What is modelled. Whatever a primary has sent can arrive at any later time, also after it was deposed. Entries
  * arrive one by one. A member can begin a sync at any time, even a needless one, abandon it, or end it at any position
  * that the primary has passed. Acknowledgements stay valid after their sender has moved on.
@@ -16,22 +21,28 @@
  * Invariants.
  *   I1  No term has two primaries.
  *   I2  The winner of an election has every committed entry, and commits never diverge.
- *   I4  Every majority contains a whole copy that can win, and its best log has every committed entry.
+ *   I4  Every majority contains a whole copy that can win, except with DAMAGE, and its best log has every
+ *       committed entry.
  *   I6  A refused write never commits. Checked only with SETTLE.
  *
  * Bounds. NODES is 3 or 5. TERMS and ENTRIES are at most 4.
  *
  * Options.
+ *   DAMAGE   See above. For three nodes.
  *   SETTLE   Node 0, once deposed, refuses its last write of term 1 if a later primary lacks it.
  *
  * Mutants. Each is defined next to the rule that it removes, and cases.ts describes them: NO_GATE, GATE_BY_INDEX,
- * WITNESS, SYNC_OUTLIVES_TERM, END_BEHIND, COMMIT_OLD_TERM and SETTLE_BEFORE_START.
+ * WITNESS, SYNC_OUTLIVES_TERM, END_BEHIND, COMMIT_OLD_TERM, SETTLE_BEFORE_START and DAMAGE_DROPS_LOG.
  */
 #include "sets.pml"
 #include "logs.pml"
 
 #ifndef SETTLE
 #define SETTLE false
+#endif
+
+#ifndef DAMAGE
+#define DAMAGE false
 #endif
 
 #define MAJORITY_SIZE (NODES / 2 + 1)
@@ -116,6 +127,13 @@ hidden int node, other, nodeSet, prefix, bestLog, newTerm, ackCount, canWin;
 #define MAY_SETTLE_IN(t) (LAST_TERM(committed) == t)
 #endif
 
+/* A damaged copy still votes with the position of its log. */
+#ifdef DAMAGE_DROPS_LOG
+#define LOG_AFTER_DAMAGE 0
+#else
+#define LOG_AFTER_DAMAGE logOf[me]
+#endif
+
 /* ---- Terms and elections ---- */
 
 inline observeTerm(n, observed) {
@@ -177,7 +195,8 @@ inline tryElection(majority) {
 /* ---- The log ---- */
 
 /* A primary changes no key until its `start` has committed. */
-#define CAN_WRITE (isPrimary[me] && LENGTH(logOf[me]) < ENTRIES && LAST_TERM(committed) >= term[me])
+#define CAN_WRITE \
+  (isPrimary[me] && !isSyncing[me] && LENGTH(logOf[me]) < ENTRIES && LAST_TERM(committed) >= term[me])
 
 inline executeWrite() {
   appendAsPrimary();
@@ -256,6 +275,26 @@ inline tryEndSync(index) {
   fi
 }
 
+/* ---- Damage ---- */
+
+inline damage() {
+  isSyncing[me] = true;
+  logOf[me] = LOG_AFTER_DAMAGE;
+  printf("n%d is damaged\n", me)
+}
+
+#define CAN_CATCH_UP_FROM(n) \
+  (DAMAGE && isSyncing[n] && !isSyncing[me] && !isPrimary[me] && logOf[me] != logOf[n] && IS_PREFIX(logOf[me], logOf[n]))
+
+/* Nobody acknowledges the entry. It ends a buffered sync, as any append does. */
+inline catchUpFrom(source) {
+  newTerm = term[source];
+  observeTerm(me, newTerm);
+  syncTerm[me] = 0;
+  logOf[me] = FIRST_ENTRIES(logOf[source], LENGTH(logOf[me]) + 1);
+  printf("n%d catches up from n%d: %o\n", me, source, logOf[me])
+}
+
 /* ---- Invariants ---- */
 
 inline checkInvariants() {
@@ -273,7 +312,7 @@ inline checkInvariants() {
       for (node : 0 .. NODES - 1) {
         canWin = canWin || (HAS(nodeSet, node) && IS_ELECTABLE(node))
       };
-      assert(canWin);
+      assert(canWin || DAMAGE);
       assert(IS_PREFIX(committed, bestLog))
     :: else
     fi
@@ -331,6 +370,9 @@ active [NODES] proctype voter() {
   :: advanceToIndex(4)
   :: d_step { CAN_WRITE -> executeWrite() }
   :: d_step { syncTerm[me] && !isSyncing[me] && IS_GATE_OPEN && MAY_BECOME_SYNCING -> overwrite() }
+  :: d_step { DAMAGE && !isSyncing[me] -> damage() }
+  :: d_step { CAN_CATCH_UP_FROM((me + 1) % NODES) -> catchUpFrom((me + 1) % NODES) }
+  :: d_step { CAN_CATCH_UP_FROM((me + 2) % NODES) -> catchUpFrom((me + 2) % NODES) }
   /* A sync can be abandoned at any time. */
   :: d_step { syncTerm[me] -> syncTerm[me] = 0 }
   :: d_step { me == 0 -> checkInvariants() }

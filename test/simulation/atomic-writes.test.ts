@@ -171,7 +171,7 @@ test('a replica reads several keys for a READONLY client only while its copy is 
   scenario.loseTransfer('s0', 's1')
   assert.equal(isForwarded(read), false)
   const resume = ignoreMessages(replica, ({ type }) => type === 'sync')
-  replica.mesh.core.host.shards.at(scenario.slot)!.state.markDamaged(null)
+  replica.mesh.core.host.shards.at(scenario.slot)!.state.isWhole = false
   assert.equal(isForwarded(read), true)
   resume()
   scenario.until(() => replica.mesh.core.replica.isReadable(scenario.slot))

@@ -6,6 +6,7 @@
  *
  * Sizes, faults, requests and latencies all derive from the seed, so the seed alone reproduces a failure.
  */
+
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { type ClientOptions, DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -17,6 +18,7 @@ import { formatOperation, type Operation } from './history.ts'
 import { Operator } from './operator.ts'
 import { DEFAULT_FAULTS, FAST_PACING, type FaultKind, type Pacing, RandomFaults } from './random-faults.ts'
 import { drawPersistence, drawPlacement, type PlacementMode } from './run-configuration.ts'
+import { allowRunaways } from './runaways.ts'
 import { type Scenario, ScriptedFaults } from './scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from './strategies.ts'
 import { type Request, SingleKeys, type Workload } from './workload.ts'
@@ -161,6 +163,7 @@ class DataRun {
       onNode: (node: DataNode) => {
         // Runs are short, and merges must happen during the faults.
         node.mesh.core.host.directory.desired.limits.quietMs = MERGE_AFTER_MS
+        allowRunaways(() => this.mesh, node)
         const adapt = options.without === undefined ? options.onNode : disableRule(options.without)
         adapt?.(node)
       },

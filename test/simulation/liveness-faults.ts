@@ -1,13 +1,14 @@
 /*
  * Injects the seeded faults of a liveness run (liveness.ts), and records which nodes and links remain healthy.
  *
- * Faults never heal during the run. Only `restart`, `join`, `leave` and `failover` are events that end by themselves.
+ * Faults never heal during the run. Only `restart`, `join`, `leave`, `failover` and `rollback` are events that end by themselves.
  */
 import { DISK_FAULTS, type DiskFault } from '../support/simulated-disk.ts'
 import type { SimulatedRandom } from '../support/simulated-random.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import type { GroundTruth } from './liveness-oracle.ts'
 import { allPairs, type NodePair, PermanentFaults } from './permanent-faults.ts'
+import { sendRunaway } from './runaways.ts'
 
 /** Faults that take at least one node out. A kind is listed repeatedly to make it more likely. */
 export const NODE_FAULTS = [
@@ -18,6 +19,7 @@ export const LIVENESS_FAULTS = [
   ...NODE_FAULTS,
   ...(['graph', 'graph', 'graph', 'graph', 'link', 'link', 'far', 'clock'] as const),
   ...(['restart', 'restart', 'restart', 'join', 'join', 'leave', 'failover', 'failover'] as const),
+  ...(['rollback', 'rollback', 'rollback', 'rollback'] as const),
 ]
 export type LivenessFault = (typeof LIVENESS_FAULTS)[number]
 
@@ -118,6 +120,7 @@ export class LivenessFaults implements GroundTruth {
     clock: (number) => this.#shiftClock(number),
     disk: (number) => this.#breakDisk(number, this.#pick(DISK_FAULTS)),
     restart: (number) => this.#restart(number),
+    rollback: (number) => sendRunaway(this.mesh, number, (text) => this.network.note(text)),
     join: () => this.#join(),
     leave: (number) => this.#leave(number),
     failover: (number) => this.#failOver(number),

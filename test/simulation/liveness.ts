@@ -9,6 +9,7 @@ import { type RunOptions, type RunReport, runData } from './data.ts'
 import { LivenessChecker } from './liveness-checker.ts'
 import { LIVENESS_FAULTS, type LivenessFault, LivenessFaults, NODE_FAULTS } from './liveness-faults.ts'
 import { allPairs, type NodePair } from './permanent-faults.ts'
+import { fixLimits, SMALL_SYNC_BUFFER } from './raft/scene.ts'
 import { SingleKeys } from './workload.ts'
 
 const SETUP_SALT = -40
@@ -43,7 +44,12 @@ export function runLiveness(options: RunOptions, kindNames?: readonly string[]):
   const size = [3, 3, 4, 5, 5, 5][rng.below(6)]!
   const kinds = drawKinds(rng, options.size ?? size, kindNames)
   const isPersistent = options.isPersistent ?? (kinds.includes('disk') || undefined)
-  return runScript({ size, ...options, isPersistent }, SERVE_WITHIN_MS, (faults, runFor) => {
+  const limits = rng.chance(0.5) ? SMALL_SYNC_BUFFER : {}
+  const onNode: RunOptions['onNode'] = (node) => {
+    fixLimits(node.mesh.core.host, limits)
+    options.onNode?.(node)
+  }
+  return runScript({ size, ...options, isPersistent, onNode }, SERVE_WITHIN_MS, (faults, runFor) => {
     for (const [at, kind] of kinds.entries()) {
       runFor(rng.between(0, at === 0 ? WARM_UP_MS : GAPS_MS_MAX[rng.below(GAPS_MS_MAX.length)]!))
       faults.inject(kind)

@@ -9,6 +9,7 @@ import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { isPrimary } from './data-helpers.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import { LocalConnection } from './local-reads/connection.ts'
+import { sendRunaway } from './runaways.ts'
 
 const PAUSE_MS_MAX = 9000
 /** Interval at which a node's background thread sends busy notices. */
@@ -65,6 +66,8 @@ export type FaultKind =
   | 'frames'
   /** Links between running nodes are reset, and often only one end notices. */
   | 'reset'
+  /** A primary rolls back a script or transaction (runaways.ts). Often another node has just crashed. */
+  | 'rollback'
   | 'clock'
   | 'slow'
   | 'join'
@@ -116,7 +119,7 @@ const SEAL_WAIT_MS = 5000
 const FAILOVER_MS = 40
 
 export function isFaultKind(name: string): name is FaultKind {
-  const others: FaultKind[] = ['switch', 'deaf', 'long-split', 'client-pause']
+  const others: FaultKind[] = ['switch', 'deaf', 'long-split', 'client-pause', 'rollback']
   return [...MEMBERSHIP_FAULTS, ...BUSY_FAULTS, ...LINK_STALL_FAULTS, ...others].some((kind) => kind === name)
 }
 
@@ -193,6 +196,7 @@ export class RandomFaults {
     if (kind === 'kill' || kind === 'power') this.#crash(number, kind === 'power')
     else if (kind === 'freeze' || kind === 'busy') this.#freeze(number, kind === 'busy')
     else if (kind === 'client-pause') this.#pauseClients(number)
+    else if (kind === 'rollback') this.#rollBack(number)
     else if (kind === 'clock') this.#shiftClock(number)
     else if (kind === 'slow') this.#slow(number)
     else if (kind === 'loss' || kind === 'delay') this.#degradeLinks(kind)
@@ -208,6 +212,12 @@ export class RandomFaults {
     else if (kind === 'join') this.#join()
     else if (kind === 'leave') this.#leave(number)
     else this.#partition(kind === 'alone' ? [number] : this.#randomNodes())
+  }
+
+  #rollBack(number: number): void {
+    const { rng } = this.#world
+    if (rng.chance(0.3)) this.#crash(rng.below(this.#mesh.addresses.length), false)
+    sendRunaway(this.#mesh, number, (text) => this.#logEvent(text))
   }
 
   #switch(number: number): void {

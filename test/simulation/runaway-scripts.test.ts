@@ -160,17 +160,15 @@ for (const load of ['idle', 'under load']) {
         )
 
   for (const hasThread of [true, false]) {
-    test(`a runaway script is rolled back without an election while a replica is down: ${hasThread ? 'in' : 'without'} a thread (${load})`, () => {
+    test(`a runaway script is rolled back while a replica is down: ${hasThread ? 'in' : 'without'} a thread (${load})`, () => {
       const scenario = new Scenario({ placement: 'single-primary', hasThread })
       const { key, mesh } = scenario
-      const { replica } = mesh.nodes[0]!.mesh.core
-      const term = replica.termOf(0)
       const writers = startWriters(mesh)
       mesh.crash(2, false)
       mesh.world.runFor(100)
       const [reply, length] = scenario.say(1, `EVAL ${WRITER} 1 ${key}`, `LLEN ${key}`)
       assert.match(reply!, ROLLED_BACK)
-      assert.deepEqual([length, replica.termOf(0)], ['1', term])
+      assert.equal(length, '1')
       mesh.start(2)
       assertCountedExactly(scenario.mesh, writers, 0)
       scenario.assertRolledBack(1)

@@ -72,7 +72,7 @@ export function describeShards(mesh: MeshNode): string {
 }
 
 function describeShard({ eventLog, core, roles }: MeshNode, shard: Shard): string {
-  const { configuration, damage, descriptor, isWhole, log, term } = shard.state
+  const { configuration, descriptor, isWhole, log, term } = shard.state
   const namesOf = (members: typeof configuration.voters): string =>
     members
       .map(
@@ -86,7 +86,6 @@ function describeShard({ eventLog, core, roles }: MeshNode, shard: Shard): strin
     !configuration.isCommitted && 'uncommitted',
     configuration.awaitsSecondCopy && 'awaits a second copy',
     !isWhole && 'syncing',
-    damage !== null && 'damaged',
     shard.primary?.writeObstacle,
   ]
     .filter(Boolean)

@@ -318,7 +318,8 @@ export class ShardHost {
     const { shardId, term } = message.header
     const { type } = message.body
     const shard = this.table.shardWithId(shardId)
-    if ((type === 'append' || type === 'sync') && shard !== undefined && term >= shard.state.term) {
+    const changesKeys = type === 'append' || type === 'sync' || type === 'catch-up'
+    if (changesKeys && shard !== undefined && term >= shard.state.term) {
       if (!this.#sharesSecretWith(peer)) return
       this.#listeners.beforeReceive(peer.nodeId, message, envelope)
     }
@@ -378,6 +379,15 @@ export class ShardHost {
     this.#listensUntilMs ??= nowMs + LISTEN_MS
     if (nowMs >= this.#listensUntilMs) this.table.tick()
     this.#followTable()
+    if (this.shards.all.some(({ hasGivenUp }) => hasGivenUp)) this.#giveUp()
+  }
+
+  /** Keeps the logs, so that the copies in the other shards still count in a forced election. */
+  #giveUp(): void {
+    this.#deps.node.log.warning(
+      'the latest writes are in no whole copy that is left: this node continues as a new member, so that the best remaining copy can be elected',
+    )
+    this.renew(true)
   }
 
   #divideLimits(): void {

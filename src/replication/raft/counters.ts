@@ -34,8 +34,6 @@ export function createCounters() {
     readRepairs: 0,
     /** Entries that did not fit this member's copy, although their position did. */
     entriesNotApplied: 0,
-    /** This primary has kept a damaged copy, because no member had a better one. */
-    damageKept: 0,
   }
 }
 

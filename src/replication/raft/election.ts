@@ -6,7 +6,7 @@
  *
  * RULES.
  *   1. An ordinary election needs a quorum of the voters. A vote requires a position and a configuration that are at least
- *      as new as the voter's. Only whole voters stand, and a syncing one votes with the position that it had when it was whole.
+ *      as new as the voter's. Only whole voters win, and a syncing one votes with the position of its log (orphaned-log.ts).
  *   2. An election is forced if the voters that are not gone are no quorum. It needs the vote of every data node. With
  *      fewer, empty nodes could outvote the survivor, or an outdated survivor could miss that the shard has moved.
  *   3. Any node may stand in it. The latest whole copy wins, or else the syncing copy with the most keys.
@@ -30,6 +30,7 @@ import { type ConfigurationStamp, compareStamps, membersOf } from './descriptor.
 import { comparePositions, NO_POSITION } from './log/position.ts'
 import { type Member, type NodeId, nodeOf } from './member.ts'
 import type { Ballot, Credentials, ElectionKind, VoteReply, VoteRequest } from './messages.ts'
+import { mustGiveUp } from './orphaned-log.ts'
 import { hasQuorum } from './quorum.ts'
 import type { ShardState } from './shard-state.ts'
 import { keyCountOf } from './store.ts'
@@ -37,7 +38,10 @@ import { keyCountOf } from './store.ts'
 /** The kind of election in which this member could stand, if any. */
 export function eligibilityOf(state: ShardState): 'ordinary' | 'forced' | null {
   if (!state.hasSurvivingMajority) return 'forced'
-  return state.isWhole && state.isVoter ? 'ordinary' : null
+  const { configuration, host, isVoter, isWhole } = state
+  const isAccountedFor = (voter: Member): boolean => state.isReachable(voter) || host.membership.isGone(voter)
+  // A syncing voter only asks whether it must give up, which takes everybody's reply.
+  return isVoter && (isWhole || configuration.voters.every(isAccountedFor)) ? 'ordinary' : null
 }
 
 export class Election {
@@ -73,11 +77,16 @@ export class Election {
     if (this.awaitsDisk) return false
     if (this.kind === 'forced')
       return this.#isEverybodyAsked && this.#electorate.every(hasGranted) && this.lostDisks?.length === 0
+    if (!this.#state.isWhole) return false
     const isUnanimous = voters.every((voter) => hasGranted(voter) || host.membership.isGone(voter))
     return hasQuorum(
       configuration,
       (voter) => hasGranted(voter) && (isUnanimous || !this.#ballots.get(voter)!.isProvisional),
     )
+  }
+
+  get showsLostData(): boolean {
+    return this.kind === 'ordinary' && !this.#state.isWhole && mustGiveUp(this.#state, this.#ballots)
   }
 
   /** Rule 7: the nodes of which the operator must give up at least one. Undefined while replies are outstanding. */
@@ -130,7 +139,7 @@ export class Election {
 
 export function ballotOf({ host, isWhole, log, provisionalUntilMs }: ShardState, isGranted: boolean): Ballot {
   const copy = !isWhole ? 'syncing' : log.lastIndex > 0 ? 'whole' : 'empty'
-  return { isGranted, isProvisional: host.monotonicMs() < provisionalUntilMs, copy }
+  return { isGranted, isProvisional: host.monotonicMs() < provisionalUntilMs, copy, position: log.last }
 }
 
 /** Includes the nodes of the configuration, which gossip may have removed or not yet added. */
@@ -144,9 +153,9 @@ function everyDataNode({ configuration, host }: ShardState): (Member | undefined
   ]
 }
 
-/** A forced election declares the winner's keys to be right, so a damaged copy ranks with the syncing ones. */
-function credentialsOf({ descriptor, host, isIntact, log }: ShardState, kind: ElectionKind): Credentials {
-  if (kind !== 'forced' || isIntact) return { position: log.last, keyCount: 0 }
+/** A forced election declares the winner's keys to be right, so the position of a syncing copy counts for nothing. */
+function credentialsOf({ descriptor, host, isWhole, log }: ShardState, kind: ElectionKind): Credentials {
+  if (kind !== 'forced' || isWhole) return { position: log.last, keyCount: 0 }
   return { position: NO_POSITION, keyCount: keyCountOf(host.store, descriptor.slots) }
 }
 

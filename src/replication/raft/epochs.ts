@@ -99,16 +99,20 @@ export function inheritCopy(host: Host, { origin, slots }: Descriptor, retired: 
     const parent = retired.find(({ descriptor }) => descriptor.id === origin.parentId)?.state
     if (origin.kind === 'forced') {
       // The new shard may reuse later terms, of which its voters never heard, so such positions would be ambiguous.
-      if (parent?.isIntact && parent.log.last.term < origin.term) return { log: parent.log, isWhole: true }
+      if (parent?.isWhole && parent.log.last.term < origin.term) return { log: parent.log, isWhole: true }
       if (origin.winner === host.self) {
         // An interrupted sync may have left a part of a large value, which no client has ever written.
         host.store.removePartialValues(slots)
         return wholeCopyAtBase(host, origin.term)
       }
-    } else if (parent?.isIntact && parent.log.contains(origin.seal)) {
+    } else if (parent?.log.contains(origin.seal)) {
       // Every voter had the source's `freeze` before the `merge` was appended. A learner may have joined the target later.
       const hasAllSlots = origin.kind === 'split' || parent.configuration.voters.includes(host.self)
-      if (hasAllSlots) return wholeCopyAtBase(host, origin.term)
+      // A syncing copy inherits the position too. It may have helped to commit the seal, and must not vote for a copy without it.
+      const isWhole = retired.every(
+        ({ descriptor, state }) => state.isWhole || !descriptor.slots.overlaps(slots),
+      )
+      if (hasAllSlots) return { ...wholeCopyAtBase(host, origin.term), isWhole }
     }
   }
   return { log: new Log(host), isWhole: keyCountOf(host.store, slots) === 0 }

@@ -3,12 +3,12 @@
  */
 import { checksumOf } from './checksum.ts'
 import { membersOf } from './descriptor.ts'
+import type { Entry } from './log/entry.ts'
 import { Log } from './log/log.ts'
 import { comparePositions, type Position } from './log/position.ts'
 import { type Member, nodeOf } from './member.ts'
-import type { Append, Check, Fetch, Sync } from './messages.ts'
+import type { Append, CatchUp, Check, Sync } from './messages.ts'
 import type { ShardState } from './shard-state.ts'
-import type { Image } from './store.ts'
 import { SyncReceiver } from './sync/sync-receiver.ts'
 
 /** Lives for one term. */
@@ -30,51 +30,51 @@ export class Follower {
     const { host, log } = state
     const { entries, previous, sequence } = append
     this.workingPrimary = append.isClaim ? from : null
-    const isAccepted = this.#isIntactAt(previous) && log.isContinuedBy(entries)
+    const isAccepted = this.#tryAppend(previous, entries)
     if (isAccepted) {
-      for (const entry of entries) {
-        if (entry.kind === 'batch' && !host.store.applyBatch(entry.bytes, state.descriptor.slots)) {
-          host.counters.entriesNotApplied++
-          state.markDamaged(null)
-        }
-        state.append(entry)
-        // A buffered sync was computed against the copy as it was.
-        this.#sync = null
-      }
       log.commitThrough(Math.min(commit.index, log.lastIndex))
       state.provisionalUntilMs = Number.NEGATIVE_INFINITY
       this.replicatedIndex = append.replicatedIndex
       log.trimToFit(host.limits, this.replicatedIndex)
     }
-    const { isIntact } = state
+    const { isWhole } = state
     state.send(from, {
       type: 'ack',
       sequence,
-      isAccepted: isAccepted && isIntact,
+      isAccepted: isAccepted && isWhole,
       position: log.last,
-      isWhole: isIntact,
+      isWhole,
     })
   }
 
   onCheck(from: Member, { keys, position, round }: Check): void {
-    const checksum = this.#isIntactAt(position) ? checksumOf(this.#state, keys) : null
+    const checksum = this.#isWholeAt(position) ? checksumOf(this.#state, keys) : null
     this.#state.send(from, { type: 'check-reply', round, checksum })
   }
 
-  onFetch(from: Member, { keys, position }: Fetch): void {
-    if (!this.#isIntactAt(position)) return
-    const { limits, store } = this.#state.host
-    const images: Image[] = []
-    for (let bytes = 0; images.length < keys.length && bytes < limits.messageBytes;) {
-      const image = store.imageOf(keys[images.length]!)
-      images.push(image)
-      bytes += image.key.length + image.bytes.length
-    }
-    this.#state.send(from, { type: 'fetch-reply', position, images })
+  /** Returns whether the entries were appended. */
+  onCatchUp({ entries, previous }: CatchUp): boolean {
+    return this.#tryAppend(previous, entries)
   }
 
-  #isIntactAt(position: Position): boolean {
-    return this.#state.isIntact && comparePositions(position, this.#state.log.last) === 0
+  #tryAppend(previous: Position, entries: readonly Entry[]): boolean {
+    const state = this.#state
+    const { descriptor, host, log } = state
+    if (!this.#isWholeAt(previous) || !log.isContinuedBy(entries)) return false
+    for (const entry of entries) {
+      if (entry.kind === 'batch' && !host.store.applyBatch(entry.bytes, descriptor.slots)) {
+        host.counters.entriesNotApplied++
+        state.isWhole = false
+      }
+      state.append(entry)
+      // A buffered sync was computed against the copy as it was.
+      this.#sync = null
+    }
+    return true
+  }
+
+  #isWholeAt(position: Position): boolean {
+    return this.#state.isWhole && comparePositions(position, this.#state.log.last) === 0
   }
 
   onSync(from: Member, sync: Sync, commit: Position): void {
@@ -105,7 +105,6 @@ export class Follower {
     if (!state.hasSurvivingMajority || this.#mayReplacePredecessor) return
     state.isWhole = host.store.clearGradually(state.descriptor.slots)
     if (state.log.lastIndex > 0) state.log = new Log(host)
-    state.damage = null
     this.#sync = null
   }
 

@@ -26,7 +26,8 @@ interface HeldMessage {
   readonly message: ShardMessage
 }
 
-const FROM_PRIMARY = new Set<Body['type']>(['append', 'sync', 'check', 'fetch', 'take-over', 'withdraw'])
+/** A primary's messages, and entries that a voter passes on. They promise nothing. */
+const NEVER_HELD = new Set<Body['type']>(['append', 'sync', 'check', 'catch-up', 'take-over', 'withdraw'])
 /** Retries keep arriving while a disk hangs. The oldest replies are dropped, because the later ones repeat them. */
 export const HELD_MESSAGES_MAX = 4096
 
@@ -45,7 +46,7 @@ export class HeldMessages {
   }
 
   send(to: Member, message: ShardMessage): void {
-    if (FROM_PRIMARY.has(message.body.type)) return this.#host.send(to, message)
+    if (NEVER_HELD.has(message.body.type)) return this.#host.send(to, message)
     if (this.#queue.push({ lsn: this.#disk.lsn, to, message }) > HELD_MESSAGES_MAX) this.#queue.shift()
     this.release()
   }

@@ -14,7 +14,7 @@ export interface Limits {
   readonly inFlightMessages: number
   /** How much of a sync a member buffers before it overwrites its copy. */
   readonly syncBufferBytes: number
-  /** How much it buffers if it must not overwrite its copy yet. */
+  /** How much it buffers while an election may still need its copy. */
   readonly syncBufferBytesMax: number
   /** Names in one message, and so the size of a leaf of the Merkle tree. */
   readonly keysPerMessage: number

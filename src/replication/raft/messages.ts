@@ -75,11 +75,19 @@ export interface Ballot {
   /** The voter has just restarted, so its vote counts only if all voters agree (election.ts). */
   readonly isProvisional: boolean
   readonly copy: 'whole' | 'syncing' | 'empty'
+  readonly position: Position
 }
 
 export interface VoteReply extends Ballot {
   readonly type: 'vote-reply'
   readonly round: number
+}
+
+/** Entries for a candidate, from a voter that has a better log but cannot lead (orphaned-log.ts). */
+export interface CatchUp {
+  readonly type: 'catch-up'
+  readonly previous: Position
+  readonly entries: readonly Entry[]
 }
 
 export interface RangeDigest {
@@ -147,22 +155,8 @@ export interface Check {
 export interface CheckReply {
   readonly type: 'check-reply'
   readonly round: number
-  /** Null if the member was not intact at that position. */
+  /** Null if the member was not whole at that position. */
   readonly checksum: number | null
-}
-
-/** A damaged primary asks for keys as they are at this position (primary/restoration.ts). */
-export interface Fetch {
-  readonly type: 'fetch'
-  readonly position: Position
-  readonly keys: readonly Key[]
-}
-
-/** Has as many of the keys as fit into a message. */
-export interface FetchReply {
-  readonly type: 'fetch-reply'
-  readonly position: Position
-  readonly images: readonly Image[]
 }
 
 export type Body =
@@ -173,12 +167,11 @@ export type Body =
   | Outdated
   | VoteRequest
   | VoteReply
+  | CatchUp
   | Sync
   | SyncReply
   | Check
   | CheckReply
-  | Fetch
-  | FetchReply
 
 /** The sender's state when it sent the message. An encoding needs to repeat only what has changed on its link. */
 export interface Header {

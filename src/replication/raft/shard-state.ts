@@ -13,7 +13,6 @@ import { comparePositions, laterPosition, type Position } from './log/position.t
 import type { Member, NodeId } from './member.ts'
 import type { Body, ShardMessage } from './messages.ts'
 import { hasQuorum } from './quorum.ts'
-import type { Key } from './store.ts'
 import type { MovePacing } from './sync/move-pacing.ts'
 
 /** What a shard needs from the node's table of shards. */
@@ -29,18 +28,9 @@ export interface Copy {
   readonly log: Log
   /**
    * A whole copy is exactly the result of the history up to its position. Otherwise the copy is *syncing*: its data is being
-   * overwritten, and its position serves only for voting.
+   * overwritten, or must be. It serves nothing and acknowledges no entry, but keeps its log for elections (orphaned-log.ts).
    */
   readonly isWhole: boolean
-}
-
-/**
- * A whole copy is *damaged* if some keys are not what its log says: a script was rolled back, or data is corrupt. Its log is
- * intact, so it still votes and may be elected to pass that on. But it serves no request and acknowledges no entry.
- */
-export interface Damage {
-  /** Null if any key may be wrong. */
-  readonly keys: Set<Key> | null
 }
 
 export class ShardState implements Copy {
@@ -51,7 +41,6 @@ export class ShardState implements Copy {
   votedFor: Member | null = null
   log: Log
   isWhole: boolean
-  damage: Damage | null = null
   /** The latest position known to be committed. Unlike `log.commitIndex`, it may lie beyond this copy. */
   commit: Position
   /** After a restart as the same member: until when its votes are provisional, unless it follows a primary sooner. */
@@ -81,11 +70,6 @@ export class ShardState implements Copy {
     return this.configuration.voters.includes(this.host.self)
   }
 
-  /** Whole and not damaged. */
-  get isIntact(): boolean {
-    return this.isWhole && this.damage === null
-  }
-
   /** False if so many voters are gone that only a forced election can help. */
   get hasSurvivingMajority(): boolean {
     return hasQuorum(this.configuration, (voter) => !this.host.membership.isGone(voter))
@@ -108,11 +92,6 @@ export class ShardState implements Copy {
   isReachable(member: Member): boolean {
     const { host } = this
     return member === host.self || (host.isLinked(member) && !host.membership.isGone(member))
-  }
-
-  /** `keys` is null if they are not known. */
-  markDamaged(keys: Set<Key> | null): void {
-    this.damage = { keys: this.damage === null ? keys : null }
   }
 
   /** The store must have applied the entry. */

@@ -96,7 +96,6 @@ export class ShardTable {
       state.term = stored.term
       state.votedFor = stored.votedFor
       state.provisionalUntilMs = host.monotonicMs() + graceMs
-      if (stored.isDamaged) state.markDamaged(null)
       this.#shards.set(stored.descriptor.id, new Shard(state))
     }
   }

@@ -27,7 +27,8 @@ import { Follower } from './follower.ts'
 import { termAt } from './log/history.ts'
 import type { Position } from './log/position.ts'
 import { type Member, type NodeId, nodeOf } from './member.ts'
-import type { Body, ElectionKind, Header, VoteReply, VoteRequest } from './messages.ts'
+import type { Body, CatchUp, ElectionKind, Header, VoteReply, VoteRequest } from './messages.ts'
+import { offerEntries } from './orphaned-log.ts'
 import { Primary } from './primary/primary.ts'
 import type { ShardState } from './shard-state.ts'
 
@@ -42,6 +43,8 @@ export class Shard {
   primary: Primary | null = null
   /** The table replaces a shard whose forced election has been won. */
   hasWonForcedElection = false
+  /** The node must become a new member (orphaned-log.ts). */
+  hasGivenUp = false
   /** The nodes whose lost disks keep a forced election from being won, until the operator gives one of them up. */
   lostDisks: readonly NodeId[] = []
   #follower: Follower
@@ -165,7 +168,7 @@ export class Shard {
 
   /** Stands without a pre-vote. The caller must know that no primary relies on the promises of the voters. */
   takeOver(): void {
-    if (eligibilityOf(this.state) === 'ordinary') this.#stand('transfer')
+    if (this.state.isWhole && eligibilityOf(this.state) === 'ordinary') this.#stand('transfer')
   }
 
   /** Becomes a follower. A primary can return only in a new term. */
@@ -199,18 +202,23 @@ export class Shard {
       if (body.type === 'ack') this.primary.onAck(from, body, configuration)
       else if (body.type === 'sync-reply') this.primary.onSyncReply(from, body)
       else if (body.type === 'check-reply') this.primary.antiEntropy.onReply(from, body)
-      else if (body.type === 'fetch-reply') this.primary.onFetchReply(body)
       return
     }
     if (body.type === 'withdraw') this.#follower.endClaimOf(from)
     else if (body.type === 'check') this.#follower.onCheck(from, body)
-    else if (body.type === 'fetch') this.#follower.onFetch(from, body)
+    else if (body.type === 'catch-up') this.#onCatchUp(body)
     else if (body.type === 'take-over') this.takeOver()
     else if (body.type === 'append' || body.type === 'sync') {
       if (this.#election !== null) this.#cancelElection()
       if (body.type === 'append') this.#follower.onAppend(from, body, commit)
       else this.#follower.onSync(from, body, commit)
     }
+  }
+
+  #onCatchUp(catchUp: CatchUp): void {
+    if (this.role !== 'pre-candidate' || !this.#follower.onCatchUp(catchUp)) return
+    this.#cancelElection()
+    this.#electionDueMs = this.state.host.monotonicMs()
   }
 
   /** A member that is cut off from a working primary, or has been removed, must not depose it (dissertation, 4.2.3). */
@@ -237,9 +245,10 @@ export class Shard {
       this.#cancelElection()
       this.#electionDueMs = nowMs + TIMINGS.candidateWaitMs + this.#randomTimeoutMs()
     } else if (isPreVote && mayStandAgain && hasBetterCopy(state, request)) {
-      // Candidates fetch no entries, so waiting for better-ranked voters that lag would only lengthen the outage.
+      // A whole voter passes on no entries, so waiting for better-ranked voters that lag would only lengthen the outage.
       this.#electionDueMs = nowMs
     } else if (isGranted && request.kind === 'ordinary') this.#deferTo(from, nowMs)
+    offerEntries(state, from, request)
     state.send(from, { type: 'vote-reply', round, ...ballotOf(state, isGranted) })
   }
 
@@ -288,11 +297,11 @@ export class Shard {
     if (isCommitted && primary !== null && nodeOf(primary) === preferred) transferBackoff.reset()
   }
 
-  /** The number of reachable nodes that are preferred as primary. All are preferred to a damaged copy. */
+  /** The number of reachable nodes that are preferred as primary. All are preferred to a syncing copy. */
   get #rank(): number {
-    const { configuration, damage, descriptor, host } = this.state
+    const { configuration, descriptor, host, isWhole } = this.state
     const desired = host.membership.desiredOwners(descriptor)
-    const position = damage === null ? desired.indexOf(nodeOf(host.self)) : -1
+    const position = isWhole ? desired.indexOf(nodeOf(host.self)) : -1
     const preferred =
       position === -1 ? [...desired, ...configuration.voters.map(nodeOf)] : desired.slice(0, position)
     const mayStand = (member: Member | undefined): boolean =>
@@ -326,6 +335,7 @@ export class Shard {
   #advanceElection(): void {
     const preVote = this.#election?.isPreVote ? this.#election : null
     this.lostDisks = preVote?.lostDisks ?? this.lostDisks
+    this.hasGivenUp ||= preVote?.showsLostData === true
     if (preVote?.isWon && !this.#candidacy?.isWon) this.#requestVotes(preVote)
     const election = this.#candidacy
     if (election === null || !election.isWon) return

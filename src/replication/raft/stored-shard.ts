@@ -14,7 +14,6 @@ export interface HardState {
   readonly term: number
   readonly votedFor: Member | null
   readonly isWhole: boolean
-  readonly isDamaged: boolean
 }
 
 export interface StoredShard extends HardState {
@@ -28,8 +27,8 @@ export interface LogTail {
 }
 
 /** The result shares the log with the shard. */
-export function storedShardOf({ damage, descriptor, isWhole, log, term, votedFor }: ShardState): StoredShard {
-  return { descriptor, term, votedFor, isWhole, isDamaged: damage !== null, log }
+export function storedShardOf({ descriptor, isWhole, log, term, votedFor }: ShardState): StoredShard {
+  return { descriptor, term, votedFor, isWhole, log }
 }
 
 /** Whether nothing has changed since `storedShardOf`, except that the log has grown or been trimmed. */
@@ -39,8 +38,7 @@ export function isStored(state: ShardState, stored: StoredShard | undefined): bo
     state.descriptor === stored.descriptor &&
     state.term === stored.term &&
     state.votedFor === stored.votedFor &&
-    state.isWhole === stored.isWhole &&
-    (state.damage !== null) === stored.isDamaged
+    state.isWhole === stored.isWhole
   )
 }
 

@@ -5,9 +5,17 @@
 import type { ShardHost } from '../../../src/replication/host/shard-host.ts'
 import type { Limits } from '../../../src/replication/raft/limits.ts'
 import type { DataNode } from '../data-node.ts'
-import { fixLimits } from '../raft/scene.ts'
+import { fixLimits, SMALL_SYNC_BUFFER } from '../raft/scene.ts'
 
-export const LIMITS = ['tombstones', 'hint-count', 'hint-age', 'transfer-rate', 'window', 'frames'] as const
+export const LIMITS = [
+  'tombstones',
+  'hint-count',
+  'hint-age',
+  'transfer-rate',
+  'window',
+  'frames',
+  'sync-buffer',
+] as const
 export type Limit = (typeof LIMITS)[number]
 
 const DIRECTIVES: Partial<Record<Limit, Readonly<Record<string, string>>>> = {
@@ -38,6 +46,7 @@ function shrinkShardLimits(host: ShardHost, limits: readonly Limit[], valueBytes
     }),
     ...(limits.includes('hint-count') && { hintBytes: 500 }),
     ...(limits.includes('transfer-rate') && { syncBufferBytes: 200 }),
+    ...(limits.includes('sync-buffer') && SMALL_SYNC_BUFFER),
     ...(limits.includes('frames') && { messageBytes: 200, keysPerMessage: 4, merkleFanOut: 8 }),
   }
   fixLimits(host, shrunk)

@@ -44,6 +44,7 @@ const FAULTS: readonly Fault[] = [
     'leave',
     'failover',
     'edge',
+    'rollback',
   ] as const),
 ]
 
@@ -79,7 +80,10 @@ export function drawSwarm(seed: number, fixed: Partial<Swarm>): Swarm {
   const subset = <Item>(items: readonly Item[], share: number): Item[] =>
     items.filter(() => rng.chance(share))
   const firstFault = pick(rng.chance(0.75) ? PARTITIONS : FAULTS)
-  const faults = [...new Set([firstFault, ...subset(FAULTS, pick([0, 0.1, 0.3]))])]
+  // A rollback needs other faults to become difficult, so it is in more runs than any of them.
+  const faults = [
+    ...new Set([firstFault, ...subset(FAULTS, pick([0, 0.1, 0.3])), ...subset<Fault>(['rollback'], 0.25)]),
+  ]
   return {
     faults,
     features: subset(FEATURES, pick([0.3, 0.5, 0.8])),

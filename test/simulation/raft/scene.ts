@@ -22,6 +22,9 @@ export interface SceneOptions extends Partial<DataMeshOptions> {
 const FILL = "for i = ARGV[2], ARGV[3] do redis.call('SET', ARGV[1] .. i, ARGV[4]) end return 1"
 const FILL_STEP = 200
 
+/** A few keys overflow it. */
+export const SMALL_SYNC_BUFFER = { syncBufferBytes: 200, syncBufferBytesMax: 500 }
+
 export class Scene {
   readonly mesh: DataMesh
   /** One at each node of a loaded scene. */

@@ -232,11 +232,8 @@ test('a member whose disk hangs holds a bounded number of replies, and drops the
 test('a damaged copy does not win a forced election against an intact one', () => {
   const cluster = new DiskScenario()
   cluster.write('A', ['set', X, 1])
-  const { state } = cluster.shard('A')
   cluster.cut('A')
-  cluster.invariants.check = () => {}
-  state.host.store.remove(X)
-  state.markDamaged(new Set([X]))
+  cluster.damage('A', [X])
   cluster.tick()
   cluster.losePower('ABC')
   cluster.heal()

@@ -10,13 +10,13 @@ import { type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
 import type { Message } from '../../../src/replication/raft/messages.ts'
 import type { Shard } from '../../../src/replication/raft/shard.ts'
 import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
-import type { Key } from '../../../src/replication/raft/store.ts'
+import { type Key, pointsOf } from '../../../src/replication/raft/store.ts'
 import { Prng } from '../../support/prng.ts'
-import { ALL_SLOT_NUMBERS, slotNumbersOf, type Write } from './invariants.ts'
+import { ALL_SLOT_NUMBERS, SMALL_SYNC_BUFFER_BYTES, slotNumbersOf, type Write } from './invariants.ts'
 import { type CheckedRun, ProgressChecks } from './progress-checks.ts'
 import { type Images, type Restart, TICK_MS, ToyCluster } from './toy-cluster.ts'
 import type { Delivery } from './toy-network.ts'
-import type { Plan } from './toy-node.ts'
+import type { Plan, ToyNode } from './toy-node.ts'
 import { type Command, slotOf } from './toy-store.ts'
 import { describeMessage } from './transcript.ts'
 
@@ -56,7 +56,15 @@ const FAULTS = {
     for (const { primary, state } of run.cluster.node(id).table.shards)
       primary?.transferTo(run.prng.pick(state.configuration.voters))
   },
-
+  rollBack(run) {
+    for (const node of run.cluster.nodes.values())
+      for (const shard of node.table.shards)
+        if (shard.primary !== null && run.prng.chance(0.5)) run.damage(node, shard)
+  },
+  corrupt(run, id) {
+    const node = run.cluster.node(id)
+    for (const shard of node.table.shards) if (run.prng.chance(0.5)) run.damage(node, shard)
+  },
   check(run, id) {
     for (const { primary } of run.cluster.node(id).table.shards) primary?.antiEntropy.checkAll()
   },
@@ -136,7 +144,7 @@ class FuzzRun implements CheckedRun {
     this.cluster.latencyMs = (from, to) =>
       prng.between(0, latencyMsMax) + (from === distantId || to === distantId ? 160 : 0)
     this.#faults = (Object.keys(FAULTS) as Fault[]).filter((fault) =>
-      prng.chance(fault === 'forget' ? 0.1 : 0.4),
+      prng.chance(fault === 'forget' || fault === 'corrupt' ? 0.1 : 0.4),
     )
     this.#faults.push(prng.pick(['isolate', 'partition', 'restart', 'reshard', 'move']))
     this.#faultsPerSecond = prng.pick([0.5, 1, 3, 8])
@@ -196,6 +204,17 @@ class FuzzRun implements CheckedRun {
     return true
   }
 
+  /** Removes some keys of the copy, or all of them, as the rollback of a flush does. */
+  damage({ id, store }: ToyNode, { descriptor: { slots } }: Shard): void {
+    const share = this.prng.pick([0.1, 1])
+    const keys = pointsOf(slots).flatMap((points) => [...store.keysIn(points)])
+    this.cluster.damage(
+      id,
+      keys.filter(() => this.prng.chance(share)),
+      slots.first,
+    )
+  }
+
   /** Draws new owners. The nodes learn of the plan later, one by one. */
   replan(change: Partial<Plan> = {}): void {
     const { cluster, prng } = this
@@ -250,6 +269,7 @@ class FuzzRun implements CheckedRun {
     cluster.desire({ withdrawn: [] })
     new ProgressChecks(this).checkAll()
     if (cluster.invariants.forcedElectionCount > 0) this.#count('run with a forced election')
+    if (cluster.giveUpCount > 0) this.#count('run with a member that gives up')
     if (cluster.hasDisks) this.#checkLostHistory(earlierImages)
   }
 
@@ -358,7 +378,7 @@ function randomLimits(prng: Prng, seed: number): Limits {
     messageBytes: prng.pick([1, 1000, 16_000]),
     inFlightMessages: prng.pick([1, 3, 16]),
     syncBufferBytes: prng.pick([0, 0, 1000, 20_000]),
-    syncBufferBytesMax: prng.pick([2000, 1_000_000]),
+    syncBufferBytesMax: prng.pick([200, SMALL_SYNC_BUFFER_BYTES, 1_000_000, 1_000_000]),
     keysPerMessage: prng.pick([2, 8, 64]),
     merkleFanOut: prng.pick([2, 4, 16]),
     throttleMsMax: prng.pick([100, 2000]),
@@ -378,5 +398,5 @@ function rareEventOf(message: Message): string | null {
   if (body.type === 'sync')
     return body.frame.kind === 'begin' || body.frame.kind === 'end' ? `sync ${body.frame.kind}` : null
   if (body.type === 'sync-reply') return typeof body.result === 'string' ? `sync ${body.result}` : null
-  return body.type === 'take-over' ? body.type : null
+  return body.type === 'take-over' || body.type === 'catch-up' ? body.type : null
 }

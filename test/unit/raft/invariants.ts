@@ -12,7 +12,7 @@ import {
   type ShardId,
 } from '../../../src/replication/raft/descriptor.ts'
 import { comparePositions, NO_POSITION, type Position } from '../../../src/replication/raft/log/position.ts'
-import type { Member } from '../../../src/replication/raft/member.ts'
+import { type Member, type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
 import type { Primary, ReadIndex } from '../../../src/replication/raft/primary/primary.ts'
 import { hasQuorum } from '../../../src/replication/raft/quorum.ts'
 import type { Outcome, Shard } from '../../../src/replication/raft/shard.ts'
@@ -22,6 +22,9 @@ import type { ToyNode } from './toy-node.ts'
 import { SLOT_COUNT } from './toy-store.ts'
 
 export const ALL_SLOT_NUMBERS = Array.from({ length: SLOT_COUNT }, (_, slot) => slot)
+
+/** A sync can overflow a buffer of this size, and then overwrites a copy that an election may need. */
+export const SMALL_SYNC_BUFFER_BYTES = 2000
 
 export interface Write {
   readonly number: number
@@ -69,8 +72,9 @@ export class Invariants {
   readonly #checksumsByPosition = new Map<string, string>()
   /** Every state of a slot that a primary has produced. */
   readonly #legalStates = new Set(ALL_SLOT_NUMBERS.map((slot) => `${slot} 0`))
+  readonly #damagedIds = new Set<NodeId>()
   readonly #descriptors = new Map<ShardId, string>()
-  readonly #checked = new WeakMap<Shard, { changeCount: number; position: Position }>()
+  readonly #checked = new WeakMap<Shard, { changeCount: number; position: Position; isWhole: boolean }>()
 
   constructor(nodes: ReadonlyMap<string, ToyNode>) {
     this.#nodes = nodes
@@ -114,7 +118,15 @@ export class Invariants {
     }
   }
 
-  /** I4: every set of running nodes that is a quorum of its newest configuration has a whole copy at its best position. */
+  /** The node has lost a whole copy although the gate may have been closed. */
+  onDamaged(id: NodeId): void {
+    this.#damagedIds.add(id)
+  }
+
+  /**
+   * I4: every set of running nodes that is a quorum of its newest configuration has a whole copy at its best position, unless a
+   * damaged copy has that position.
+   */
   checkElectable(): void {
     const all = this.#allShards()
     for (const id of new Set(
@@ -134,7 +146,8 @@ export class Invariants {
           .sort(comparePositions)
           .at(-1)!
         const isElectable = voting.some(
-          ({ isWhole, log }) => isWhole && comparePositions(log.last, best) === 0,
+          ({ host, isWhole, log }) =>
+            (isWhole || this.#damagedIds.has(nodeOf(host.self))) && comparePositions(log.last, best) === 0,
         )
         assert.ok(isElectable, `I4: ${voting.map(({ host }) => host.self)} cannot elect a primary`)
       }
@@ -247,8 +260,11 @@ export class Invariants {
     const { descriptor, isWhole, log } = shard.state
     const { changeCount } = node.store
     const checked = this.#checked.get(shard)
-    if (checked?.changeCount === changeCount && checked.position === log.last) return
-    this.#checked.set(shard, { changeCount, position: log.last })
+    if (checked?.changeCount === changeCount && checked.position === log.last && checked.isWhole === isWhole)
+      return
+    this.#checked.set(shard, { changeCount, position: log.last, isWhole })
+    const mayOverflow = node.limits.syncBufferBytesMax <= SMALL_SYNC_BUFFER_BYTES
+    if (checked?.isWhole && !isWhole && mayOverflow && !shard.state.mayOverwriteCopy) this.onDamaged(node.id)
     if (!isWhole) return
     const slots = slotNumbersOf(descriptor.slots)
     for (const slot of slots) {

@@ -41,18 +41,54 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a damaged primary serves',
-    edits: [['primary/primary.ts', "if (this.#state.damage !== null) return 'restoring'", '']],
+    edits: [['primary/primary.ts', "if (!this.#state.isWhole) return 'syncing'", '']],
     test: ['damage', 'a damaged primary serves nothing'],
   },
   {
     name: 'a damaged primary syncs',
-    edits: [['primary/progress.ts', ' && this.#state.damage === null', '']],
+    edits: [['primary/progress.ts', ' && this.#state.isWhole', '']],
     test: ['damage', 'a damaged primary sends no sync'],
   },
   {
-    name: 'a damaged replica acknowledges',
-    edits: [['shard-state.ts', 'this.isWhole && this.damage === null', 'this.isWhole']],
-    test: ['damage', 'a damaged replica acknowledges nothing'],
+    name: 'a damaged primary stays',
+    edits: [['primary/primary.ts', ' || isUseless', '']],
+    test: ['damage', 'a copy that is not whole passes its entries on'],
+  },
+  {
+    name: 'a full buffer stops a sync',
+    edits: [
+      [
+        'sync/sync-receiver.ts',
+        '    this.#limitBuffer()',
+        "if (this.#copy.bytes > 100 && !this.#state.mayOverwriteCopy && this.#state.isWhole) return 'aborted'",
+      ],
+    ],
+    test: ['sync', 'a rollback that does not fit into the buffer'],
+  },
+  {
+    name: 'DAMAGE_DROPS_LOG',
+    edits: [['election.ts', "kind !== 'forced' || isWhole", 'isWhole']],
+    test: ['damage', 'a majority waits for the silent voter'],
+  },
+  {
+    name: 'a syncing voter keeps its entries to itself',
+    edits: [['shard.ts', 'offerEntries(state, from, request)', '']],
+    test: ['damage', 'a copy that is not whole passes its entries on'],
+  },
+  {
+    name: 'giving up although a candidate can catch up',
+    edits: [['orphaned-log.ts', '!isContinued(state, ballot.position)', 'true']],
+    test: ['damage', 'a copy that is not whole does not give up'],
+  },
+  {
+    name: 'never giving up',
+    edits: [['shard.ts', 'preVote?.showsLostData === true', 'false']],
+    test: ['damage', 'once the data of the best log is lost'],
+  },
+  {
+    name: 'a syncing copy forgets its position in a split',
+    edits: [['epochs.ts', 'if (hasAllSlots)', 'if (hasAllSlots && isWhole)']],
+    test: ['damage', 'a syncing copy that has helped to commit a split'],
   },
   {
     name: 'an outvoted primary wins',
@@ -96,25 +132,23 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'NO_GATE',
-    edits: [['sync/sync-receiver.ts', '!state.mayOverwriteCopy', 'false']],
+    edits: [['sync/sync-receiver.ts', 'state.mayOverwriteCopy', 'true']],
     test: ['sync', 'a member stays whole during a rollback'],
   },
   {
     name: 'GATE_BY_INDEX',
-    edits: [
-      ['sync/sync-receiver.ts', '!state.mayOverwriteCopy', 'state.log.lastIndex >= this.#log.lastIndex'],
-    ],
+    edits: [['sync/sync-receiver.ts', 'state.mayOverwriteCopy', 'state.log.lastIndex < this.#log.lastIndex']],
     test: ['sync', 'a member stays whole during a rollback'],
   },
   {
     name: 'WITNESS',
-    edits: [['follower.ts', 'this.#state.isIntact && comparePositions', 'comparePositions']],
+    edits: [['follower.ts', 'this.#state.isWhole && comparePositions', 'comparePositions']],
     test: ['sync', 'a syncing member acknowledges no entry'],
   },
   {
     name: 'a syncing candidate',
-    edits: [['election.ts', 'state.isWhole && state.isVoter', 'state.isVoter']],
-    test: ['sync', 'a syncing member votes, but does not stand'],
+    edits: [['election.ts', 'if (!this.#state.isWhole) return false', '']],
+    test: ['damage', 'a copy that is not whole does not give up'],
   },
   {
     name: 'REPLICA_EXPIRES',
@@ -317,7 +351,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'WHOLE_WITHOUT_SEAL',
-    edits: [['epochs.ts', 'parent?.isIntact && parent.log.contains(origin.seal)', 'true']],
+    edits: [['epochs.ts', 'parent?.log.contains(origin.seal)', 'true']],
     test: ['resharding', 'a member that has missed a split is not whole'],
   },
   {
@@ -480,7 +514,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a damaged copy wins a forced election',
-    edits: [['election.ts', "kind !== 'forced' || isIntact", 'true']],
+    edits: [['election.ts', "kind !== 'forced' || isWhole", 'true']],
     test: ['disks', 'a damaged copy does not win'],
   },
   {

@@ -1,16 +1,19 @@
 /*
  * Checks that a cluster makes progress once the faults of the fuzzer (fuzzer.ts) have stopped, in three phases:
  *
- *   1. Only some nodes are healed. Every shard that has a majority among them must commit, under load.
- *   2. All nodes are healed. Every voter must become whole, under load.
+ *   1. Only some nodes are healed. Every shard that has a majority among them must commit, under load, unless only an
+ *      absent voter has its data.
+ *   2. All nodes are healed. Every voter must become whole, under a load that slowly falls.
  *   3. The load ends. The cluster must reach the plan, fall silent, and free its logs.
  */
 
 import assert from 'node:assert/strict'
-import { compareStamps } from '../../../src/replication/raft/descriptor.ts'
+import { compareStamps, type Descriptor } from '../../../src/replication/raft/descriptor.ts'
+import { comparePositions } from '../../../src/replication/raft/log/position.ts'
 import type { NodeId } from '../../../src/replication/raft/member.ts'
 import { hasQuorum } from '../../../src/replication/raft/quorum.ts'
 import type { Shard } from '../../../src/replication/raft/shard.ts'
+import type { ShardState } from '../../../src/replication/raft/shard-state.ts'
 import { TIMINGS } from '../../../src/scheduling/timings.ts'
 import type { Prng } from '../../support/prng.ts'
 import { ALL_SLOT_NUMBERS, type Write } from './invariants.ts'
@@ -19,6 +22,11 @@ import type { ToyCluster } from './toy-cluster.ts'
 const PROGRESS_MS_MAX = 60_000
 /** For a transfer that keeps advancing, which can take minutes through the smallest window at the longest latency. */
 const TRANSFER_MS_MAX = 10 * PROGRESS_MS_MAX
+/**
+ * A sync that no commit needs may take only half of the writers' time. The links of some seeds carry a small fraction of the load, so
+ * such a sync ends only once the load has fallen.
+ */
+const LOAD_HALVES_MS = 10_000
 const BACKLOG_ENTRIES_MIN = 20
 
 export interface CheckedRun {
@@ -58,12 +66,6 @@ export class ProgressChecks {
       if (this.#run.hasGarbledLinks) cluster.cut(id, ids.join(''))
     }
     cluster.heal(ids.join(''))
-    // The links of some seeds carry a fraction of the load, so their syncs end only if writers may be slowed without limit.
-    cluster.limits = {
-      ...cluster.limits,
-      syncBufferBytesMax: Number.POSITIVE_INFINITY,
-      throttleMsMax: Number.POSITIVE_INFINITY,
-    }
   }
 
   /** I7: a connected majority commits although the other nodes stay away. */
@@ -78,7 +80,6 @@ export class ProgressChecks {
     const running = [...cluster.nodes.keys()]
     for (const id of running.filter((other) => !ids.includes(other) && this.#run.prng.chance(0.5)))
       this.#reconnect([id, this.#run.prng.pick(running)])
-    const members = ids.map((id) => cluster.node(id).self)
     const probes = new Map<number, Write | null>()
     const isServedOrExcused = (slot: number): boolean => {
       if (probes.get(slot)?.outcome === 'committed') return true
@@ -88,7 +89,10 @@ export class ProgressChecks {
         .sort((a, b) => a.epoch - b.epoch || compareStamps(a.configuration, b.configuration))
         .at(-1)
       if (newest === undefined || newest.configuration.awaitsSecondCopy) return true
-      return !hasQuorum(newest.configuration, (voter) => members.includes(voter))
+      const states = shards.map(({ state }) => state)
+      const members = states.map(({ host }) => host.self)
+      if (!hasQuorum(newest.configuration, (voter) => members.includes(voter))) return true
+      return lacksData(newest, states)
     }
     const probe = (): void => {
       for (const slot of ALL_SLOT_NUMBERS) {
@@ -134,9 +138,11 @@ export class ProgressChecks {
         )
       })
     const unrestored = new Set(ALL_SLOT_NUMBERS)
+    const startMs = cluster.nowMs
     const step = (): void => {
       for (const slot of unrestored) if (isRestored(slot)) unrestored.delete(slot)
-      this.#run.load()
+      if (this.#run.prng.chance(2 ** -Math.floor((cluster.nowMs - startMs) / LOAD_HALVES_MS)))
+        this.#run.load()
     }
     this.#runWhileSyncsAdvance('all voters are whole', () => unrestored.size === 0, step)
     this.#drainBacklog()
@@ -168,4 +174,18 @@ export class ProgressChecks {
       for (const { state } of table.shards)
         assert.equal(state.log.bytes + state.log.hints.bytes, 0, 'a log was not freed')
   }
+}
+
+/** Whether these members need an absent one, because none of their whole copies could get the entries to be elected. */
+function lacksData({ configuration, id }: Descriptor, states: readonly ShardState[]): boolean {
+  const voters = states.filter(({ host }) => configuration.voters.includes(host.self))
+  if (voters.some(({ descriptor }) => descriptor.id !== id)) return false
+  const mayWin = ({ isWhole, log: { last } }: ShardState): boolean => {
+    const supporters = voters.filter(
+      ({ log }) =>
+        comparePositions(log.last, last) <= 0 || (last.index >= log.baseIndex && log.contains(last)),
+    )
+    return isWhole && hasQuorum(configuration, (voter) => supporters.some(({ host }) => host.self === voter))
+  }
+  return !voters.some(mayWin)
 }

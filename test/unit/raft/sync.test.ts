@@ -255,16 +255,15 @@ test('a member stays whole during a rollback until it is known to be below a com
   assert.equal(cluster.node('C').store.get(X), 1)
 })
 
-test('a rollback that does not fit into memory waits for another voter', () => {
+test('a rollback that does not fit into the buffer overwrites the copy, and ends', () => {
   const cluster = new Scenario({ limits: { syncBufferBytes: 0, syncBufferBytesMax: 100 } })
   cluster.writeAlone('A', ['set', X, 1])
   cluster.lose('B', 'C', /append/)
   cluster.runUntilPrimary('B')
   cluster.heal('AB')
-  const attempts = cluster.record(() => cluster.runFor(5000), /sync begin/).length
-  assert.ok(attempts > 1 && attempts < 10, `${attempts} attempts`)
-  assert.equal(cluster.shard('A').state.isWhole, true)
-  recordSync(cluster)
+  const attempts = cluster.record(() => cluster.runFor(5000), /B > A .*sync begin/).length
+  assert.deepEqual([attempts, cluster.shard('B').state.commit.term > 1], [1, true])
+  assert.equal(cluster.node('A').store.get(X), undefined)
 })
 
 function withSyncingC(): Scenario {

@@ -7,10 +7,10 @@ import { type Member, type NodeId, nodeOf } from '../../../src/replication/raft/
 import type { Message } from '../../../src/replication/raft/messages.ts'
 import type { Shard } from '../../../src/replication/raft/shard.ts'
 import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
-import { keyCountOf } from '../../../src/replication/raft/store.ts'
+import { type Key, keyCountOf } from '../../../src/replication/raft/store.ts'
 import { Prng } from '../../support/prng.ts'
 import { historyKeyOf, Invariants, lastWriteIn, type Read, slotNumbersOf, type Write } from './invariants.ts'
-import type { DiskImage } from './toy-disk.ts'
+import { type DiskImage, imageOf } from './toy-disk.ts'
 import { pairOf, ToyNetwork } from './toy-network.ts'
 import { type Plan, startOf, ToyNode, type World } from './toy-node.ts'
 import { type Command, SLOT_COUNT, type SliceCounts, slotOf } from './toy-store.ts'
@@ -54,6 +54,7 @@ export type Images = Map<NodeId, DiskImage | undefined>
 
 export class ToyCluster implements World {
   nowMs = 0
+  giveUpCount = 0
   limits: Limits
   /** Without latency, a message is answered within the tick in which it was sent. */
   latencyMs: (from: NodeId, to: NodeId) => number = () => 0
@@ -229,8 +230,27 @@ export class ToyCluster implements World {
       node.table.tick()
       this.#flush(node)
     }
+    this.#renewThoseThatGaveUp()
     this.deliverAll()
     this.invariants.checkElectable()
+  }
+
+  /** As `ShardHost.renew` does it: the new member keeps the keys and logs, also without a disk. */
+  #renewThoseThatGaveUp(): void {
+    for (const node of [...this.nodes.values()]) {
+      if (node.isFrozen || ![...node.table.shards].some(({ hasGivenUp }) => hasGivenUp)) continue
+      this.giveUpCount++
+      this.stop(node.id)
+      this.images.set(node.id, imageOf(node))
+      this.start(node.id, 'new member')
+    }
+  }
+
+  /** What a rollback or corruption leaves behind: a copy that lacks these keys, and knows that it is wrong. */
+  damage(id: NodeId, keys: readonly Key[], slot = 0): void {
+    for (const key of keys) this.node(id).store.remove(key)
+    this.shard(id, slot).state.isWhole = false
+    this.invariants.onDamaged(id)
   }
 
   /** Delivers the messages that are due, and those that they cause. */

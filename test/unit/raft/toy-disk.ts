@@ -65,14 +65,18 @@ export class ToyDisk implements Disk {
   }
 
   #takeImage(): DiskImage {
-    const { gone, self, store, table } = this.#node
-    const shards = Array.from(table.shards, ({ state }) => ({
-      ...storedShardOf(state),
-      tail: tailOf(state.log),
-    }))
-    this.#written = new Map(shards.map((shard) => [shard.descriptor.id, shard]))
-    this.#writtenChangeCount = store.changeCount
+    const image = imageOf(this.#node)
+    this.#written = new Map(image.shards.map((shard) => [shard.descriptor.id, shard]))
+    this.#writtenChangeCount = this.#node.store.changeCount
     this.#hasEntries = false
-    return { self, store: store.clone(), shards, gone: [...gone] }
+    return image
   }
+}
+
+export function imageOf({ gone, self, store, table }: ToyNode): DiskImage {
+  const shards = Array.from(table.shards, ({ state }) => ({
+    ...storedShardOf(state),
+    tail: tailOf(state.log),
+  }))
+  return { self, store: store.clone(), shards, gone: [...gone] }
 }

@@ -71,7 +71,8 @@ const BODIES: Body[] = [
     electorate: [A],
     gone: [B],
   },
-  { type: 'vote-reply', round: 2, isGranted: true, isProvisional: true, copy: 'syncing' },
+  { type: 'vote-reply', round: 2, isGranted: true, isProvisional: true, copy: 'syncing', position },
+  { type: 'catch-up', previous: position, entries },
   ...FRAMES.map((frame): Body => ({ type: 'sync', session: 1, number: 2, answered: 1, frame })),
   { type: 'sync-reply', session: 1, number: 2, result: 'aborted' },
   {
@@ -82,8 +83,6 @@ const BODIES: Body[] = [
   },
   { type: 'check', round: 1, position, keys: null },
   { type: 'check-reply', round: 1, checksum: 17 },
-  { type: 'fetch', position, keys },
-  { type: 'fetch-reply', position, images: [] },
 ]
 
 const descriptor = {

@@ -37,8 +37,8 @@ export class ReplicaView implements ReplicaState {
   /** Entries of earlier terms do not count, because the primary's log may have others at the same indexes. */
   receivedUpTo(primaryId: string): number {
     if (!this.followsInAllSlots(primaryId)) return 0
-    const { isIntact, log, term } = this.#host.shards.sole!.state
-    return isIntact && log.last.term === term ? log.lastIndex : 0
+    const { isWhole, log, term } = this.#host.shards.sole!.state
+    return isWhole && log.last.term === term ? log.lastIndex : 0
   }
 
   hasApplied(primaryId: string, index: number): boolean {
@@ -52,5 +52,5 @@ export class ReplicaView implements ReplicaState {
 
 /** An empty copy at position 0 is whole too, but says nothing about any key. */
 export function hasReadableCopy({ state }: Shard): boolean {
-  return state.isIntact && state.log.lastIndex > 0
+  return state.isWhole && state.log.lastIndex > 0
 }

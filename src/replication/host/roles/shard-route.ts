@@ -2,7 +2,7 @@
  * Decides this node's role in one shard, and where it sends the shard's requests.
  *
  *   the primary, and may change its store                SERVING
- *   the primary, but starting, transferring or damaged   RECOVERING: requests are parked
+ *   the primary, but starting, transferring or syncing   RECOVERING: requests are parked
  *   another node is the primary                          ELSEWHERE
  *   otherwise                                            NO_PRIMARY: requests are refused
  *

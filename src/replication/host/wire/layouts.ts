@@ -260,13 +260,13 @@ const rareBody = union<Exclude<Body, Append | Ack>, 'type'>('type', {
     isGranted: flag,
     isProvisional: flag,
     copy: oneOf('whole', 'syncing', 'empty'),
+    position,
   },
+  'catch-up': { previous: position, entries },
   sync: { session: count, number: count, answered: count, frame: syncFrame },
   'sync-reply': { session: count, number: count, result: syncResult },
   check: { round: count, position, keys: nullable(list(key)) },
   'check-reply': { round: count, checksum: nullable(count) },
-  fetch: { position, keys: list(key) },
-  'fetch-reply': { position, images: list(image) },
 })
 
 export const [APPEND, ACK] = [0, 1]

@@ -129,7 +129,7 @@ function readConfiguration(input: ByteReader, own: Configuration | undefined): C
 }
 
 function lastTermIn(body: Body): number {
-  if (body.type === 'append') return lastTermOf(body.entries)
+  if (body.type === 'append' || body.type === 'catch-up') return lastTermOf(body.entries)
   if (body.type !== 'sync') return 0
   const { frame } = body
   if (frame.kind === 'begin') return frame.base.history.terms.at(-1)?.term ?? 0

@@ -263,7 +263,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     } else {
       // The router prevents this, but DEBUG commands bypass it. No other copy will ever have these changes.
       this.counters.strayWrites++
-      shard.state.markDamaged(null)
+      shard.state.isWhole = false
     }
     out.clear()
     messages.out.clear()

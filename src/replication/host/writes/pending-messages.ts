@@ -125,7 +125,7 @@ export class PendingMessages {
     this.#inheritedCommitIndex = this.#shard.state.log.commitIndex
   }
 
-  /** Rule 3. A primary that resumes after restoring damaged keys continues where it has stopped. */
+  /** Rule 3. A primary that resumes after a failed transfer continues where it has stopped. */
   beforeServing(): void {
     if (this.#inheritedCommitIndex === undefined) return
     const { descriptor, log } = this.#shard.state

@@ -1,8 +1,11 @@
 /**
  * Rolls back the writes of a script or transaction that must be aborted.
  *
- * Its effects are still in the open batch, so no other node has seen them. The primary cuts them off, drops the keys that they
- * changed, and gets those keys back from a replica (replication/raft/primary/restoration.ts).
+ * Its effects are still in the open batch, so no other node has seen them. The primary cuts them off, but has no copy of the old
+ * values. Its own copy is therefore no longer whole: it hands over to a replica, and is synced like any other member.
+ *
+ * It also removes the keys that the script has changed. If all other copies are lost and a forced election picks this one, it then
+ * lacks those keys, which is reported, but has no partial writes.
  */
 
 import type { Rollback } from '../../../session/scripting.ts'
@@ -11,7 +14,6 @@ import { payloadBytesMax } from '../../../transport/frame.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { MeshContext } from '../../ownership/context.ts'
 import { nodeOf } from '../../raft/member.ts'
-import type { Key } from '../../raft/store.ts'
 import { effectsIn, flushedDatabaseOf } from '../store/encoded-effect.ts'
 import type { LogWriter } from './log-writer.ts'
 
@@ -19,13 +21,11 @@ export interface ShardRollbackDeps extends Pick<MeshContext, 'node'> {
   readonly writer: LogWriter
   readonly pool: Pick<Pool, 'upLink'>
   /** Keeps the following requests from running. */
-  onDamaged(): void
+  onRolledBack(): void
 }
 
 /** A script that repeatedly updates one small key can produce more effect bytes than a small node has data. */
 const EFFECT_BYTES_MIN = 64 * 2 ** 20
-/** More names would take too much of the JavaScript heap. A Merkle descent finds the keys then. */
-const KEYS_MAX = 100_000
 
 export class ShardRollback implements Rollback {
   readonly #deps: ShardRollbackDeps
@@ -40,17 +40,20 @@ export class ShardRollback implements Rollback {
     return writer.openBytes > Math.min(bytesMax, payloadBytesMax)
   }
 
-  /** The core is paused during a long script, so only the pool knows whether a link has failed meanwhile. */
+  /** Whether another voter can take over. The core is paused during a long script, so only the pool knows of failed links. */
   get isPossible(): boolean {
-    const followers = [...(this.#deps.writer.requestBatch?.shard.primary?.followers ?? [])]
-    return followers.some(
+    const { pool, writer } = this.#deps
+    const { primary, state } = writer.requestBatch?.shard ?? {}
+    return [...(primary?.followers ?? [])].some(
       ({ isReplicating, member }) =>
-        isReplicating && this.#deps.pool.upLink(nodeOf(member))?.hasDeferredClose === false,
+        isReplicating &&
+        state!.configuration.voters.includes(member) &&
+        pool.upLink(nodeOf(member))?.hasDeferredClose === false,
     )
   }
 
   run(after: number): void {
-    const { node, onDamaged, writer } = this.#deps
+    const { node, onRolledBack, writer } = this.#deps
     const batch = writer.requestBatch
     if (batch === undefined) return
     const { state } = batch.shard
@@ -59,21 +62,16 @@ export class ShardRollback implements Rollback {
     if (keptBytes === out.length) return
     // The write-ahead log must get the earlier requests before the removals, as the keyspace did.
     writer.proposePrefix(batch, keptBytes)
-    let keys: Set<Key> | null = new Set()
     const flushedDatabases = new Set<number>()
     for (const effect of effectsIn(out.bytes, keptBytes, out.length)) {
-      if (effect.kind === 'flush' || keys?.size === KEYS_MAX) keys = null
       if (effect.kind === 'flush') flushedDatabases.add(flushedDatabaseOf(effect.bytes))
-      else {
-        keys?.add(effect.key)
-        state.host.store.remove(effect.key)
-      }
+      else state.host.store.remove(effect.key)
     }
     out.clear()
-    state.markDamaged(keys)
+    state.isWhole = false
     // The sync that follows repairs what is missing in memory, so the same must be missing on disk.
     for (const database of flushedDatabases) node.space.journal?.onFlushed(database, node.space.hlc.last)
-    onDamaged()
+    onRolledBack()
   }
 }
 

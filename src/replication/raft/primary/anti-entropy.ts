@@ -8,7 +8,7 @@
  *   1. A check follows the entries on the link, so the member computes its checksum at the primary's position, even under load.
  *   2. Anti-entropy checks all keys. Read repair checks only those that were read at level ALL.
  *   3. A member that differs gets a sync, whose Merkle descent finds the keys.
- *   4. If a majority of the voters agrees on another checksum, the primary is the damaged one (restoration.ts).
+ *   4. If a majority of the voters agrees on another checksum, the primary is the damaged one, and its copy is no longer whole.
  *
  * EXAMPLE. A is the primary, and has lost a key. B and C both reply 17, and A has computed 4. A transfers leadership to B, and
  * is then synced like any other member.
@@ -64,7 +64,7 @@ export class AntiEntropy {
 
   /** Call after the entries have been sent. */
   flush(): void {
-    if (this.#round !== null || !this.isActive || this.#state.damage !== null) return
+    if (this.#round !== null || !this.isActive || !this.#state.isWhole) return
     const state = this.#state
     const { counters } = state.host
     const keys = this.#isFullCheckDue ? null : [...this.#readKeys]
@@ -111,7 +111,7 @@ export class AntiEntropy {
     const isOutvoted = differing.some(([, other]) =>
       hasMajority(state.configuration.voters, (voter) => replies.get(voter) === other),
     )
-    if (isOutvoted) state.markDamaged(null)
+    if (isOutvoted) state.isWhole = false
     else for (const [member] of differing) this.#followers.get(member)?.repair()
   }
 }

@@ -14,7 +14,7 @@ import { type Configuration, type ConfigurationStamp, compareStamps, membersOf }
 import type { EntryContent } from '../log/entry.ts'
 import type { Position } from '../log/position.ts'
 import { type Member, type NodeId, nodeOf } from '../member.ts'
-import type { Ack, FetchReply, SyncReply } from '../messages.ts'
+import type { Ack, SyncReply } from '../messages.ts'
 import { hasQuorum, reachedByQuorum } from '../quorum.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Payload } from '../store.ts'
@@ -22,14 +22,13 @@ import { AntiEntropy } from './anti-entropy.ts'
 import { OwnProgress } from './own-progress.ts'
 import { type Appender, Progress } from './progress.ts'
 import { type MemberHealth, nextLearners, nextVoters } from './reconfiguration.ts'
-import { Restoration } from './restoration.ts'
 
 /** Why a request must wait, or be refused, before it is executed. */
 export type Obstacle =
   | 'starting'
   | 'no-quorum'
   | 'resharding'
-  | 'restoring'
+  | 'syncing'
   | 'awaiting-second-copy'
   | 'transferring'
   | 'backpressure'
@@ -61,7 +60,6 @@ export class Primary implements Appender, MemberHealth {
   readonly #own: OwnProgress
   readonly #followers = new Map<Member, Progress>()
   readonly #syncBackoffs = new Map<NodeId, Backoff>()
-  readonly #restoration: Restoration
   #sequence = 0
   /** The configuration is committed once a quorum of its voters has this stamp and the entries up to this index. */
   #barrier: ConfigurationStamp & { readonly index: number }
@@ -81,7 +79,6 @@ export class Primary implements Appender, MemberHealth {
     this.#nodeId = nodeOf(host.self)
     this.#own = new OwnProgress(state)
     this.antiEntropy = new AntiEntropy(state, this.#followers)
-    this.#restoration = new Restoration(state, this.#followers)
     host.counters.electionsWon++
     this.#tenureEndMs = host.monotonicMs() + TIMINGS.tenureMs
     this.#startIndex = this.append({ kind: 'start' }).index
@@ -107,14 +104,14 @@ export class Primary implements Appender, MemberHealth {
    * do not concern expiry and eviction.
    */
   get mayPropose(): boolean {
-    const { damage, log, seal } = this.#state
-    return log.commitIndex >= this.#startIndex && seal === null && damage === null && this.#transfer === null
+    const { isWhole, log, seal } = this.#state
+    return log.commitIndex >= this.#startIndex && seal === null && isWhole && this.#transfer === null
   }
 
   get readObstacle(): Obstacle | null {
     if (!this.isClaiming) return 'no-quorum'
     if (this.#state.seal !== null) return 'resharding'
-    if (this.#state.damage !== null) return 'restoring'
+    if (!this.#state.isWhole) return 'syncing'
     return this.#state.log.commitIndex < this.#startIndex ? 'starting' : null
   }
 
@@ -146,7 +143,7 @@ export class Primary implements Appender, MemberHealth {
 
   /** Whether a flush may have something to send. */
   get hasUnsent(): boolean {
-    if (this.#transfer !== null || this.#state.damage !== null) return true
+    if (this.#transfer !== null) return true
     for (const progress of this.#followers.values()) if (progress.hasUnsent) return true
     return false
   }
@@ -278,10 +275,6 @@ export class Primary implements Appender, MemberHealth {
     this.#advanceCommit()
   }
 
-  onFetchReply(reply: FetchReply): void {
-    this.#restoration.onReply(reply)
-  }
-
   onLinkChanged(member: Member): void {
     this.#followers.get(member)?.onLinkChanged()
     this.#updateClaim()
@@ -291,6 +284,7 @@ export class Primary implements Appender, MemberHealth {
     this.#updateClaim()
     const transfer = this.#transfer
     if (transfer !== null && !transfer.isTakeOverSent && nowMs >= transfer.deadlineMs) this.#transfer = null
+    else if (!this.#state.isWhole) this.#transferToAnybody()
     // A change of configuration would make the voters refuse the target of a transfer.
     if (this.#state.seal === null && this.#transfer === null && !this.isMergePending) this.#reconfigure()
     if (nowMs >= this.#tenureEndMs && this.#state.transferBackoff.isDue(nowMs))
@@ -310,7 +304,8 @@ export class Primary implements Appender, MemberHealth {
     // A `take-over` may arrive at any later time, so this term must not resume.
     const hasTransferFailed = this.#transfer !== null && nowMs >= this.#transfer.deadlineMs
     const hasBeenStuck = nowMs - this.#lastProgress.atMs >= TIMINGS.stuckPrimaryMs
-    return hasTransferFailed || hasBeenStuck || !this.#state.hasSurvivingMajority
+    const isUseless = !this.#state.isWhole && this.#transfer === null && !this.hasLeaseHolders
+    return hasTransferFailed || hasBeenStuck || isUseless || !this.#state.hasSurvivingMajority
   }
 
   /**
@@ -332,7 +327,6 @@ export class Primary implements Appender, MemberHealth {
     const { configuration, log } = state
     this.#own.update()
     this.#advanceCommit()
-    if (state.damage !== null) this.#restore()
     for (const progress of this.#followers.values())
       progress.flush(configuration.voters.includes(progress.member))
     this.antiEntropy.flush()
@@ -354,8 +348,10 @@ export class Primary implements Appender, MemberHealth {
     }
   }
 
-  #restore(): void {
-    this.#restoration.flush((member) => this.transferTo(member))
+  /** The successor syncs this copy. Unlike stepping down, a transfer first ends the leases and commits the pending writes. */
+  #transferToAnybody(): void {
+    const followers = [...this.#followers.values()].sort((a, b) => b.matchIndex - a.matchIndex)
+    followers.some(({ member }) => this.transferTo(member))
   }
 
   #advanceCommit(): void {

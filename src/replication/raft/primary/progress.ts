@@ -239,7 +239,7 @@ export class Progress {
     const isConfirmationWanted = isVoter && !isLagging && this.#sentSequence < this.#primary.wantedSequence
     if (this.#isAppendDue || isConfirmationWanted || this.#sent.isClaim !== this.#primary.isClaiming)
       this.#sendAppend(this.mode === 'probe' ? this.#probeEntries : NO_ENTRIES)
-    if (this.mode === 'sync' && this.#state.damage === null && !isWithdrawn) this.#flushSync()
+    if (this.mode === 'sync' && this.#state.isWhole && !isWithdrawn) this.#flushSync()
   }
 
   /** After an election, most members lack only `start`. Sending it at once saves a round trip of the failover. */

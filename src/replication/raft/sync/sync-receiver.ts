@@ -9,8 +9,10 @@
  *   1. A member overwrites its copy only if its position is below one that is known to be committed. Every majority then has a
  *      better copy. Until then it buffers the changes and stays whole, and applies them in one step at the end.
  *   2. It buffers the beginning of every sync, so that this path is in daily use, and a short sync never costs a whole copy.
- *   3. While it overwrites, it keeps its old position for voting, never stands, and acknowledges no entry.
+ *   3. While it overwrites, it keeps its old position for voting, is never elected, and acknowledges no entry.
  *   4. A sync never moves a position backward, because the member may have acknowledged it.
+ *   5. If the buffer is full, the member overwrites its copy despite rule 1. The commit that it waits for may need this very copy,
+ *      so waiting would be a certain outage. Overwriting risks one only if the primary dies too (../orphaned-log.ts).
  */
 import { bytesOf, type Entry } from '../log/entry.ts'
 import { commonIndex, type History } from '../log/history.ts'
@@ -74,7 +76,7 @@ export class SyncReceiver {
     log.commitThrough(Math.min(commit.index, log.lastIndex))
     log.trimToFit(this.#state.host.limits, 0)
     if (result !== undefined) return result
-    if (!this.#limitBuffer()) return 'aborted'
+    this.#limitBuffer()
     this.#replies.set(number, needs)
     return needs
   }
@@ -108,9 +110,9 @@ export class SyncReceiver {
 
   /** Only this member knows which keys its own entries after the common position have changed. */
   #onBegin(history: History, needs: GrowingNeeds): void {
-    const { descriptor, host, isIntact, log } = this.#state
+    const { descriptor, host, isWhole, log } = this.#state
     const common = commonIndex(log, history)
-    const ownKeys = isIntact && log.lastIndex > 0 ? log.keysChanged(common, log.lastIndex)?.takeAll() : null
+    const ownKeys = isWhole && log.lastIndex > 0 ? log.keysChanged(common, log.lastIndex)?.takeAll() : null
     // By the time that a descent got to them, the streamed entries would have put a key into most slots.
     needs.emptyRanges = emptySlotsOf(host.store, descriptor.slots)
     if (!ownKeys) return
@@ -212,7 +214,6 @@ export class SyncReceiver {
     state.isWhole = needs.differingRanges.length + needs.emptyRanges.length === 0
     if (!state.isWhole) return undefined
     state.log = this.#log
-    state.damage = null
     return 'whole'
   }
 
@@ -222,15 +223,12 @@ export class SyncReceiver {
     needs.missingKeys.push(key)
   }
 
-  /** Returns false if the buffer is full and the copy must not be overwritten. */
-  #limitBuffer(): boolean {
+  #limitBuffer(): void {
     const state = this.#state
     const { syncBufferBytes, syncBufferBytesMax } = state.host.limits
-    const bytes = this.#copy.bytes + this.#entryBytes
-    if (!this.#copy.isBuffering || bytes <= syncBufferBytes) return true
-    if (!state.mayOverwriteCopy) return bytes <= syncBufferBytesMax
+    const bytesMax = state.mayOverwriteCopy ? syncBufferBytes : syncBufferBytesMax
+    if (!this.#copy.isBuffering || this.#copy.bytes + this.#entryBytes <= bytesMax) return
     state.isWhole = false
     this.#copy.apply()
-    return true
   }
 }
