@@ -52,7 +52,18 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a damaged primary stays',
     edits: [['primary/primary.ts', ' || isUseless', '']],
-    test: ['damage', 'a copy that is not whole passes its entries on'],
+    test: ['damage', 'a damaged primary whose transfer stalls'],
+  },
+  {
+    name: 'a damaged source is whole after a merge',
+    edits: [
+      [
+        'epochs.ts',
+        'state.isWhole || !descriptor.slots.overlaps(slots)',
+        'state !== parent || state.isWhole',
+      ],
+    ],
+    test: ['resharding', 'a voter whose frozen source is damaged'],
   },
   {
     name: 'a full buffer stops a sync',
@@ -456,8 +467,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       [
         'sync/sync-receiver.ts',
-        'state.isWhole = false\n',
-        'state.isWhole = false\nstate.host.store.clear(state.descriptor.slots)\n',
+        'this.#log = new Log(state.host, base)',
+        'this.#log = new Log(state.host, base)\nstore.clear(state.descriptor.slots)',
       ],
     ],
     test: ['resharding', 'a voter whose frozen source is being synced'],

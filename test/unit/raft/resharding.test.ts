@@ -202,18 +202,30 @@ test('a voter whose frozen source is being synced is whole in the merged shard',
   cluster.desireOwners('ABC')
   cluster.runFor(100)
 
-  // C misses the `start` of the source's next term, so it needs a sync, which overwrites at once and never ends.
+  // C misses the `start` of the source's next term, so it needs a sync, which has no buffer and never ends.
   cluster.limits = { ...cluster.limits, logBytes: 0, syncBufferBytes: -1 }
   const isLostToC = (message: Message): boolean =>
     message.type === 'shard' && /merge|start|sync end/.test(describeBody(message.body))
   cluster.network.channel('A', 'C').isLost = isLostToC
   cluster.shard('A', HIGH_SLOT).stepDown()
-  cluster.runUntil('C is syncing', () => !cluster.shard('C', HIGH_SLOT).state.isWhole)
+  const followers = () => [...(cluster.shard('A', HIGH_SLOT).primary?.followers ?? [])]
+  cluster.runUntil('C is being synced', () => followers().some(({ sync }) => sync?.method))
 
   cluster.network.channel('A', 'C').isLost = (message) =>
     message.type === 'shard' && message.header.shardId === sourceId
   cluster.runUntil('the shards have merged', () => `${epochsAt(cluster, 'C')}` === '3')
   assert.deepEqual([cluster.shard('C').state.isWhole, cluster.node('C').store.get(HIGH_KEY)], [true, 2])
+})
+
+test('a voter whose frozen source is damaged is not whole in the merged shard', () => {
+  const cluster = withTwoShards()
+  cluster.hold('A', 'C', /merge/)
+  cluster.desireOwners('ABC')
+  cluster.runUntil('A has merged', () => `${epochsAt(cluster, 'A')}` === '3')
+  cluster.damage('C', [HIGH_KEY], HIGH_SLOT)
+  cluster.heal()
+  cluster.converge()
+  assert.equal(cluster.node('C').store.get(HIGH_KEY), 2)
 })
 
 test('a sealed shard keeps its voters', () => {

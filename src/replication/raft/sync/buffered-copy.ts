@@ -41,6 +41,10 @@ export class BufferedCopy {
     return this.#changes !== null
   }
 
+  get hasBufferedChanges(): boolean {
+    return (this.#changes?.length ?? 0) > 0
+  }
+
   apply(): void {
     for (const change of this.#changes ?? []) change()
     this.#changes = null

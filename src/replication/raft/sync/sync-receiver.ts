@@ -227,7 +227,8 @@ export class SyncReceiver {
     const state = this.#state
     const { syncBufferBytes, syncBufferBytesMax } = state.host.limits
     const bytesMax = state.mayOverwriteCopy ? syncBufferBytes : syncBufferBytesMax
-    if (!this.#copy.isBuffering || this.#copy.bytes + this.#entryBytes <= bytesMax) return
+    // A merge needs a whole copy of its frozen source, whose sync has no key to change.
+    if (!this.#copy.hasBufferedChanges || this.#copy.bytes + this.#entryBytes <= bytesMax) return
     state.isWhole = false
     this.#copy.apply()
   }
