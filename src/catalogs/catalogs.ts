@@ -1,7 +1,7 @@
 /**
  * Keeps this node's catalogs in sync with its peers, and reports whether a change has reached a majority. Each
- * component registers its catalog in its constructor, with its own message type (verb). Edge nodes get the catalogs
- * too.
+ * component registers its catalog in its constructor. Edge nodes get the catalogs too. Any node may change a
+ * last-writer-wins catalog, but only one primary changes an ordered one (ordered-changes.ts).
  *
  * In this majority, each node is weighted by the slots that it stores. If nodes counted equally, the loss of a host that
  * runs most of them would stop changes, and logins at restarted nodes, although every key still has its quorum.
@@ -9,15 +9,28 @@
 
 import type { MeshServices } from '../membership/services.ts'
 import { CatalogSync, type CatalogSyncPorts } from '../replication/catalog-sync.ts'
+import { type OrderedCatalogPorts, OrderedCatalogSync } from '../replication/ordered-catalog-sync.ts'
 import { errorReply } from '../routing/forwarding/refusals.ts'
-import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
+import type { OrderedCatalog } from '../scripting/ordered-catalog.ts'
 import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { Session } from '../session/session.ts'
 import { isPossibleVersion, wallMsOf } from '../store/hybrid-logical-clock.ts'
+import type { Link } from '../transport/link.ts'
 
 export type CatalogsDeps = Pick<
   MeshServices,
-  'roles' | 'clock' | 'forwards' | 'handlers' | 'members' | 'meshTime' | 'node' | 'pool' | 'settings' | 'wake'
+  | 'roles'
+  | 'clock'
+  | 'core'
+  | 'forwards'
+  | 'handlers'
+  | 'membership'
+  | 'meshTime'
+  | 'node'
+  | 'pool'
+  | 'settings'
+  | 'wake'
 >
 
 /** A client's request that changes a catalog. */
@@ -27,12 +40,19 @@ export interface ChangeRequest {
   readonly name: string
   /** False inside a transaction, where a reply cannot wait for other nodes. */
   readonly mayWait: boolean
-  /** An extra precondition that the change waits for, along with the majority. */
-  isReady?(): boolean
+  /** Returns an error while something other than the lack of a majority prevents the change. */
+  obstacle?(): string | undefined
 }
 
-/** Changes the catalog of this node. Returns the entries and the reply, or only an error reply. */
-type MakeChange = () => { readonly entries: readonly CatalogEntry[]; readonly reply: Buffer } | Buffer
+interface Change {
+  readonly entries: readonly CatalogEntry[]
+  readonly reply: Buffer
+  /** A further step, which follows when the other nodes have the entries. Its error replaces the reply. */
+  readonly next?: ((done: (error: Buffer | undefined) => void) => void) | undefined
+}
+
+/** Changes the catalog of this node, or returns an error reply. */
+type MakeChange = () => Change | Buffer
 
 /** Wait for a majority as long as a key request would, because the node may have just started. */
 const [WAIT_MS, POLL_INTERVAL_MS] = [3000, 100]
@@ -48,13 +68,24 @@ const EDGE_LEAD_MS_MAX = 120_000
 export class MeshCatalogs {
   readonly #deps: CatalogsDeps
   readonly #syncs = new Map<Catalog, CatalogSync>()
+  /** Indexed by the number that names the catalog in frames. */
+  readonly #ordered: OrderedCatalogSync[] = []
   /** Linked data nodes. */
   readonly linkedDataNodes = new Set<string>()
   /** Linked edge nodes: they get every change, but no reply waits for them. */
   readonly #edges = new Set<string>()
 
   constructor(deps: CatalogsDeps) {
+    const { core, handlers } = deps
     this.#deps = deps
+    handlers.bind('catalog', (from, frame) => {
+      const error = this.#ordered[frame.fields[0]]!.onUpdate(from, frame)
+      if (error !== undefined) from.onProtocolError(error)
+    })
+    handlers.bind('catalog-position', (from, { correlation, fields }) =>
+      from.reply(correlation, this.#ordered[fields[0]]!.catalog.position),
+    )
+    core.beforeEntries((link) => this.#sendOrdered(link))
   }
 
   /** True if a change could reach a majority now. */
@@ -77,9 +108,20 @@ export class MeshCatalogs {
     this.#syncs.set(catalog, new CatalogSync(catalog, { ...ports, frameBytes, peers, handlers, isTooNew }))
   }
 
+  addOrdered(
+    catalog: OrderedCatalog,
+    ports: Pick<OrderedCatalogPorts, 'filterForPeer' | 'isValid' | 'onUpdated'>,
+  ): void {
+    const { clock, membership, pool, settings, wake } = this.#deps
+    const common = { clock, pool, wake, isEdge: settings.isEdge, meshId: () => membership.identity.meshId }
+    this.#ordered.push(new OrderedCatalogSync(catalog, { ...ports, ...common, number: this.#ordered.length }))
+  }
+
+  /** The ordered catalogs come first, so that a peer has the users when it gets their file (users.ts). */
   onLinkUp(peerId: string, isEdge: boolean): void {
     if (isEdge) this.#edges.add(peerId)
     else this.linkedDataNodes.add(peerId)
+    this.#sendOrdered(this.#deps.pool.upLink(peerId))
     for (const sync of this.#syncs.values()) sync.onLinkUp(peerId)
   }
 
@@ -91,10 +133,22 @@ export class MeshCatalogs {
 
   repair(): void {
     for (const sync of this.#syncs.values()) sync.repair()
+    for (const peerId of [...this.linkedDataNodes, ...this.#edges])
+      for (const sync of this.#ordered) sync.repair(this.#deps.pool.upLink(peerId))
   }
 
-  sendChanges(catalog: Catalog, peerId: string): void {
-    this.#syncs.get(catalog)!.sendChanges(peerId)
+  sendChanges(catalog: Catalog | OrderedCatalog, peerId: string): void {
+    if (catalog instanceof Catalog) this.#syncs.get(catalog)!.sendChanges(peerId)
+    else this.#syncOf(catalog).send(this.#deps.pool.upLink(peerId))
+  }
+
+  broadcast(catalog: OrderedCatalog): void {
+    for (const peerId of [...this.linkedDataNodes, ...this.#edges]) this.sendChanges(catalog, peerId)
+  }
+
+  /** Like `share`, for a change that the primary has made and sent to this node. */
+  confirm(catalog: OrderedCatalog, done: (isCommitted: boolean) => void): void {
+    this.#awaitDataNodes((peerId, onOutcome) => this.#syncOf(catalog).confirm(peerId, onOutcome), done)
   }
 
   /**
@@ -104,33 +158,37 @@ export class MeshCatalogs {
   share(catalog: Catalog, entries: readonly CatalogEntry[], done: (isCommitted: boolean) => void): void {
     const sync = this.#syncs.get(catalog)!
     for (const peerId of this.#edges) sync.send(peerId, entries, () => {})
-    const { disk, pause } = this.#deps.node
-    if (this.linkedDataNodes.size === 0) {
-      if (disk === null || disk.isWithdrawn || pause.isOn) return done(this.hasMajority)
-      return disk.whenCommitted(() => done(this.hasMajority))
-    }
     // Earlier requests of a pipeline must reach their primary before the change does.
-    this.#deps.forwards.flush()
-    const acked = new Set<string>()
-    let pendingCount = this.linkedDataNodes.size
-    for (const peerId of this.linkedDataNodes) {
-      sync.send(peerId, entries, (digest) => {
-        if (digest !== undefined) acked.add(peerId)
-        if (--pendingCount > 0) return
-        if (disk?.isWithdrawn) done(this.isMajority(acked, false))
-        else if (disk === null || pause.isOn) done(this.isMajority(acked))
-        else disk.whenSynced(() => done(this.isMajority(acked)))
-      })
-    }
+    if (this.linkedDataNodes.size > 0) this.#deps.forwards.flush()
+    this.#awaitDataNodes(
+      (peerId, onOutcome) => sync.send(peerId, entries, (digest) => onOutcome(digest !== undefined)),
+      done,
+    )
   }
 
   /** Makes a change once a majority is reachable, and replies when the other nodes have it. */
-  change({ isReady, mayWait, name, session }: ChangeRequest, catalog: Catalog, make: MakeChange): void {
-    const { clock, node, settings, wake } = this.#deps
-    if (settings.edgeUser !== undefined)
-      return session.writer.error(
-        `NOPERM this node has only an edge key, so it cannot change users or settings of the mesh: send ${name} to a data node`,
+  change(request: ChangeRequest, catalog: Catalog, make: MakeChange): void {
+    const { mayWait, name, session } = request
+    if (this.#deps.settings.edgeUser !== undefined) return session.writer.error(edgeKeyError(name))
+    this.whenPossible(request, (reply) => {
+      const result = make()
+      if (Buffer.isBuffer(result)) return reply(result)
+      const { entries, next = (done) => done(undefined) } = result
+      const timeoutError = `TIMEOUT ${name} has changed this node, but no majority has acknowledged it in time: send it again`
+      this.share(catalog, entries, (isCommitted) =>
+        next((error) => reply(isCommitted ? (error ?? result.reply) : errorReply(timeoutError))),
       )
+      this.#deps.wake()
+      if (!mayWait) reply(result.reply)
+    })
+  }
+
+  /** Calls `start` once a majority is reachable, and holds the client until that has replied. Only the first reply counts. */
+  whenPossible(
+    { mayWait, name, obstacle, session }: ChangeRequest,
+    start: (reply: (bytes: Buffer) => void) => void,
+  ): void {
+    const { clock, node } = this.#deps
     const untilMs = clock.monotonicMs() + (mayWait ? WAIT_MS : 0)
     let placeholder: ReplyPlaceholder | undefined
     let hasReplied = false
@@ -141,21 +199,11 @@ export class MeshCatalogs {
       else placeholder.fill(bytes)
     }
     const attempt = (): void => {
-      if (this.hasMajority && isReady?.() !== false) {
-        const result = make()
-        if (Buffer.isBuffer(result)) return reply(result)
-        const timeoutError = `TIMEOUT ${name} has changed this node, but no majority has acknowledged it in time: send it again`
-        this.share(catalog, result.entries, (isCommitted) =>
-          reply(isCommitted ? result.reply : errorReply(timeoutError)),
-        )
-        wake()
-        if (!mayWait) reply(result.reply)
-      } else if (clock.monotonicMs() >= untilMs)
-        reply(
-          errorReply(
-            `NOREPLICAS ${name} changes all nodes, and no majority of them is reachable: nothing was changed. Run hypercache status`,
-          ),
-        )
+      const error = this.hasMajority
+        ? obstacle?.()
+        : `NOREPLICAS ${name} changes all nodes, and no majority of them is reachable: nothing was changed. Run hypercache status`
+      if (error === undefined) start(reply)
+      else if (clock.monotonicMs() >= untilMs) reply(errorReply(error))
       // Stop if the client has disconnected: it may have sent a newer change on another connection.
       else clock.after(POLL_INTERVAL_MS, () => node.clients.get(session.id) === session && attempt())
     }
@@ -170,4 +218,38 @@ export class MeshCatalogs {
     const { roles, settings } = this.#deps
     return roles.lists.hasMostCopies((id) => (countsSelf && id === settings.id) || peerIds.has(id))
   }
+
+  #awaitDataNodes(
+    ask: (peerId: string, onOutcome: (hasIt: boolean) => void) => void,
+    done: (isCommitted: boolean) => void,
+  ): void {
+    const { disk, pause } = this.#deps.node
+    if (this.linkedDataNodes.size === 0) {
+      if (disk === null || disk.isWithdrawn || pause.isOn) return done(this.hasMajority)
+      return disk.whenCommitted(() => done(this.hasMajority))
+    }
+    const acked = new Set<string>()
+    let pendingCount = this.linkedDataNodes.size
+    for (const peerId of this.linkedDataNodes) {
+      ask(peerId, (hasIt) => {
+        if (hasIt) acked.add(peerId)
+        if (--pendingCount > 0) return
+        if (disk?.isWithdrawn) done(this.isMajority(acked, false))
+        else if (disk === null || pause.isOn) done(this.isMajority(acked))
+        else disk.whenSynced(() => done(this.isMajority(acked)))
+      })
+    }
+  }
+
+  #sendOrdered(link: Link | undefined): void {
+    for (let at = 0; at < this.#ordered.length; at++) this.#ordered[at]!.send(link)
+  }
+
+  #syncOf(catalog: OrderedCatalog): OrderedCatalogSync {
+    return this.#ordered.find((sync) => sync.catalog === catalog)!
+  }
+}
+
+export function edgeKeyError(command: string): string {
+  return `NOPERM this node has only an edge key, so it cannot change users or settings of the mesh: send ${command} to a data node`
 }

@@ -24,12 +24,12 @@ import { verbs } from '../transport/verbs.ts'
 import { checkPassword } from '../users/user.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 import { type ConfigRecord, decodeRecord, encodeRecord, nextRecord, UNSET } from './config-precedence.ts'
+import type { OrderedChanges } from './ordered-changes.ts'
 
 export interface DirectivesDeps
   extends Pick<MeshServices, 'clock' | 'members' | 'membership' | 'node' | 'pool' | 'settings'> {
   readonly catalogs: MeshCatalogs
-  /** Replicates the ACL entries that a new `requirepass` has changed. */
-  shareUsers(entries: readonly CatalogEntry[]): void
+  readonly order: OrderedChanges
 }
 
 const MEMBERSHIP_TIMES = [
@@ -40,6 +40,11 @@ const MEMBERSHIP_TIMES = [
   'cross-dc-heartbeat-interval',
   'cross-dc-acceptable-pause',
 ] as const
+
+const PASSWORD_RETRY_MS = 1000
+const PASSWORD_UNKNOWN = errorReply(
+  'TIMEOUT CONFIG SET has changed requirepass, but the primary has not confirmed the password of the default user: send it again',
+)
 
 /** Number of former members' records kept per directive, in case they return. */
 export const FORMER_RECORDS_MAX = 64
@@ -70,18 +75,21 @@ export class MeshDirectives implements DirectivePeers {
   }
 
   set(session: Session, pairs: readonly string[], isLocal: boolean, mayWait: boolean): void {
-    const { catalogs, clock, node, shareUsers } = this.#deps
-    const { config } = node
-    catalogs.change({ session, name: 'CONFIG SET', mayWait }, this.catalog, () => {
+    const { catalogs, clock, node, order } = this.#deps
+    const { config, users } = node
+    const setsPassword = replicatedDirectivesOf(pairs).some(({ name }) => name === 'requirepass')
+    // Only the primary can change the password of a default user that has rules of its own.
+    const obstacle = () => (setsPassword && users.hasOwnDefault ? order.obstacle : undefined)
+    const next = (done: (error: Buffer | undefined) => void): void =>
+      order.followRequirepass((isDone) => done(isDone ? undefined : PASSWORD_UNKNOWN))
+    catalogs.change({ session, name: 'CONFIG SET', mayWait, obstacle }, this.catalog, () => {
       const refusal = config.setMany(pairs, isLocal)
       if (refusal !== undefined) return errorReply(`ERR ${refusal.replace(/[\r\n]/g, ' ')}`)
       const entries = replicatedDirectivesOf(pairs).map((directive) =>
         this.catalog.put(directive.name, config.requested(directive), clock.wallMs()),
       )
       this.adopt()
-      if (entries.some(({ name }) => name === 'requirepass'))
-        shareUsers(node.users.followRequirepass(clock.wallMs()))
-      return { entries, reply: OK }
+      return { entries, reply: OK, next: setsPassword ? next : undefined }
     })
   }
 
@@ -177,15 +185,21 @@ export class MeshDirectives implements DirectivePeers {
   }
 
   #onSuperseded(directive: Directive, override: CatalogEntry): void {
-    const { clock, node } = this.#deps
-    const { config, log, users } = node
+    const { config, log } = this.#deps.node
     log.notice('the configuration has changed and overrides an older CONFIG SET', {
       directive: directive.name,
     })
-    if (directive.name !== 'requirepass' || config.text('requirepass') === '') return
-    // If the default user has ACL rules of its own, CONFIG SET has put the old password there too.
-    if (checkPassword(users.default, Buffer.from(override.source!, 'latin1')))
-      this.#deps.shareUsers(users.followRequirepass(clock.wallMs()))
+    if (directive.name === 'requirepass' && config.text('requirepass') !== '')
+      this.#replacePassword(Buffer.from(override.source!, 'latin1'))
+  }
+
+  /** If the default user has ACL rules of its own, CONFIG SET has put the old password there too. */
+  #replacePassword(old: Buffer): void {
+    const { clock, node, order } = this.#deps
+    if (!checkPassword(node.users.default, old)) return
+    order.followRequirepass((isDone) => {
+      if (!isDone) clock.after(PASSWORD_RETRY_MS, () => this.#replacePassword(old))
+    })
   }
 
   /** Records are persisted, so secrets use the same key stretching as the mesh key. */

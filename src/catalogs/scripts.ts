@@ -10,10 +10,9 @@ import type { Executor } from '../commands/execute.ts'
 import type { MeshBusy } from '../membership/busy.ts'
 import type { MeshServices } from '../membership/services.ts'
 
-import type { ChangeKind } from '../replication/catalog-sync.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
-import { errorReply, TOO_FEW_OWNERS, UNCOMMITTED } from '../routing/forwarding/refusals.ts'
-import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import { errorReply } from '../routing/forwarding/refusals.ts'
+import type { CatalogEntry } from '../scripting/catalog.ts'
 import { idOf, REFUSED_MS } from '../scripting/refused-scripts.ts'
 import type { Script } from '../scripting/script.ts'
 import { shaOf } from '../scripting/script-cache.ts'
@@ -53,33 +52,18 @@ export class MeshScripts implements ScriptPeers {
     this.#deps = deps
     this.#busyPrimary = new BusyPrimary(deps)
     const { cache, libraries, refused } = deps.node.scripting
-    deps.catalogs.add(libraries.catalog, {
-      verb: verbs.libraries,
-      isValid: isLibrary,
-      mayChange: this.#permissionCheck('function|load', 'function|delete', 'function|flush'),
-    })
+    deps.catalogs.addOrdered(libraries.catalog, { isValid: isLibrary })
     deps.catalogs.add(cache.catalog, {
       verb: verbs.scripts,
       isValid: isScript,
-      mayChange: this.#permissionCheck('evalsha', 'script|flush', 'script|flush'),
+      mayChange: (peerId, kind) => this.#allows(peerId, kind === 'put' ? 'evalsha' : 'script|flush'),
     })
     handlers.bind('running-script', (from, frame) => this.#onRunningScript(from, frame))
     handlers.bind('refused-script', (_from, { fields }) => refused.add(...fields))
     this.rollback = deps.core.createRollback()
   }
 
-  /**
-   * Builds the permission check for edge (forwarding-only) nodes whose credential limits them to one ACL user. Each
-   * argument names the command that this user must be allowed to run for that kind of change.
-   */
-  #permissionCheck(
-    put: string,
-    remove: string,
-    flush: string,
-  ): (peerId: string, kind: ChangeKind) => boolean {
-    return (peerId, kind) => this.#allows(peerId, { put, remove, flush }[kind])
-  }
-
+  /** An edge key limits its node to the commands of one ACL user. */
   #allows(peerId: string, command: string): boolean {
     const { node, requests } = this.#deps
     return node.users.may(requests.userOf(peerId), command)
@@ -122,18 +106,11 @@ export class MeshScripts implements ScriptPeers {
     this.#deps.node.scripting.refused.dropOld()
   }
 
-  libraryChangeError(): string | undefined {
-    return this.#deps.catalogs.hasMajority ? undefined : TOO_FEW_OWNERS
-  }
-
-  share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void {
+  share(entries: readonly CatalogEntry[], reply: PendingReply | null): void {
     const { catalogs, node } = this.#deps
     const release = reply === null || this.#linked.size === 0 ? undefined : deferReply(reply)
-    // Scripts are a cache: a client that gets -NOSCRIPT sends its script again.
-    const isCache = catalog === node.scripting.cache.catalog
-    catalogs.share(catalog, entries, (isCommitted) =>
-      release?.(isCache || isCommitted ? undefined : UNCOMMITTED),
-    )
+    // Scripts are a cache, and need no majority: a client that gets -NOSCRIPT sends its script again.
+    catalogs.share(node.scripting.cache.catalog, entries, () => release?.(undefined))
   }
 
   queryRunning(command: string, reply: PendingReply): void {

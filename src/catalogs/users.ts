@@ -1,19 +1,16 @@
 /**
- * Replicates the ACL users to all nodes (users/users.ts). They are stored in a catalog. A change needs a majority, and
- * the users are sent on every new link before any data.
+ * Replicates the ACL users to all nodes (users/users.ts). Their changes are ordered (ordered-changes.ts), and
+ * they are sent on every new link before any data.
  *
- * A starting node considers its users up to date once such a majority has sent its catalogs. Some of those nodes
+ * A starting node considers its users up to date once a majority (catalogs.ts) has sent its catalogs. Some of those nodes
  * may have missed a change, so it briefly waits for the remaining live nodes too.
  */
 
 import type { Dispatch } from '../commands/dispatch.ts'
 import type { MeshServices } from '../membership/services.ts'
-import { errorReply } from '../routing/forwarding/refusals.ts'
-import type { CatalogEntry } from '../scripting/catalog.ts'
-import type { UserPeers } from '../session/node-state.ts'
-import type { Session } from '../session/session.ts'
+import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import type { OrderedCatalog } from '../scripting/ordered-catalog.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { UsersChange } from '../users/users.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 
 export interface UsersDeps
@@ -27,7 +24,7 @@ export interface UsersDeps
 
 const STRAGGLER_WAIT_MS = 2000
 
-export class MeshUsers implements UserPeers {
+export class MeshUsers {
   readonly #deps: UsersDeps
   readonly #receivedFrom = new Set<string>()
   #majorityMs = Number.POSITIVE_INFINITY
@@ -41,18 +38,22 @@ export class MeshUsers implements UserPeers {
     // Edge (forwarding-only) nodes start frequently, always with the files from their image, so those files must not
     // override the mesh's users.
     users.restart(node.startedMs, !settings.isEdge)
-    catalogs.add(users.catalog, {
-      verb: verbs.users,
-      isValid: (entry) => users.isValid(entry),
-      filterForPeer: (peerId, entry) =>
+    const common = {
+      isValid: (entry: CatalogEntry) => users.isValid(entry),
+      filterForPeer: (peerId: string, entry: CatalogEntry) =>
         pool.isTrusted(peerId) ? entry : users.redactedFor(pool.edgeUserOf(peerId), entry),
-      onMerged: () => {
-        users.refresh()
-        // A caching node checks permissions itself, and may not reach the node that made the change. It must get the
-        // change before its next freshness proof.
-        for (const peerId of node.tracking.caches?.peerIds() ?? [])
-          catalogs.sendChanges(users.catalog, peerId)
-      },
+    }
+    const onChanged = (catalog: Catalog | OrderedCatalog): void => {
+      users.refresh()
+      // A caching node checks permissions itself, and may not reach the node that made the change. It must get the
+      // change before its next freshness proof.
+      for (const peerId of node.tracking.caches?.peerIds() ?? []) catalogs.sendChanges(catalog, peerId)
+    }
+    catalogs.addOrdered(users.catalog, { ...common, onUpdated: () => onChanged(users.catalog) })
+    catalogs.add(users.file, {
+      ...common,
+      verb: verbs.userFile,
+      onMerged: () => onChanged(users.file),
       onReceived: (peerId) => {
         if (!users.isKnown) this.#receivedFrom.add(peerId)
         this.checkSynced()
@@ -79,7 +80,7 @@ export class MeshUsers implements UserPeers {
     const entries = users.supersedeFutureFile(clock.wallMs())
     users.refresh()
     clock.after(0, () => {
-      this.share(entries)
+      if (entries.length > 0) catalogs.share(users.file, entries, () => {})
       dispatch.retryHeld()
     })
   }
@@ -87,27 +88,5 @@ export class MeshUsers implements UserPeers {
   /** The users of the former mesh must not reach the new one. */
   onMeshChanged(nowMs: number): void {
     this.#deps.node.users.restart(nowMs, false)
-  }
-
-  change(
-    session: Session,
-    make: (nowMs: number) => UsersChange,
-    replyOf: (count: number) => string,
-    mayWait: boolean,
-  ): void {
-    const { catalogs, clock, node } = this.#deps
-    const { users } = node
-    const request = { session, name: 'ACL', mayWait, isReady: () => users.isKnown }
-    catalogs.change(request, users.catalog, () => {
-      const entries = make(clock.wallMs())
-      if (typeof entries === 'string') return errorReply(`ERR ${entries.replace(/[\r\n]/g, ' ')}`)
-      return { entries, reply: Buffer.from(replyOf(entries.length)) }
-    })
-  }
-
-  /** Replicates entries without waiting for acknowledgment. */
-  share(entries: readonly CatalogEntry[]): void {
-    const { catalogs, node } = this.#deps
-    if (entries.length > 0) catalogs.share(node.users.catalog, entries, () => {})
   }
 }

@@ -53,6 +53,7 @@ export class CommandSpec {
   readonly serve: ((call: Call) => void) | undefined
   /** Whether the command may run on behalf of another node's client. Other commands are for local clients only. */
   readonly isForwardable: boolean
+  readonly changesCatalog: boolean
   readonly actsAsClient: boolean
   readonly isBulkPop: boolean
   readonly handler: (call: Call) => void
@@ -90,7 +91,8 @@ export class CommandSpec {
     this.findTimeoutMs = command.findTimeoutMs
     this.run = command.run
     this.serve = command.serve
-    this.isForwardable = command.run !== undefined || command.isForwardable === true
+    this.changesCatalog = command.changesCatalog === true
+    this.isForwardable = command.run !== undefined || command.isForwardable === true || this.changesCatalog
     this.actsAsClient = command.actsAsClient === true
     this.isBulkPop = command.isBulkPop === true
     this.subcommands = (command.subcommands ?? []).map((sub) => new CommandSpec(sub, command.name, numbers))
@@ -150,8 +152,10 @@ export class CommandSpec {
     const handlers = (this.run ? 1 : 0) + (this.serve ? 1 : 0)
     if (handlers > 1) fail('has both run and serve')
     if (handlers === 0 && this.subcommands.length === 0) fail('has neither handler nor subcommands')
-    if (this.isForwardable && (this.flags & ADMIN) !== 0 && this.keys.first === 0)
-      fail('is an admin command, but may be forwarded')
+    // The users belong to the whole mesh, unlike the subjects of other admin commands.
+    const isAboutNode =
+      (this.flags & ADMIN) !== 0 && this.keys.first === 0 && !this.fullName.startsWith('acl|')
+    if (this.isForwardable && isAboutNode) fail('is an admin command, but may be forwarded')
     if (this.arity === 0) fail('arity must not be 0')
     if (this.summary === '' || this.since === '' || this.complexity === '') fail('lacks its documentation')
     const hasKeys = this.keys.first > 0 || this.findKeys !== undefined

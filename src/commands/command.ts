@@ -156,6 +156,8 @@ export interface Command {
   readonly serve?: (call: Call) => void
   /** Session commands only: may run on another node inside a transaction. Peers may send only these and data commands. */
   readonly isForwardable?: true
+  /** Changes the users or the functions, so it runs on the primary of slot 0. Implies `isForwardable`. */
+  readonly changesCatalog?: true
   /**
    * Session commands only: accesses its keys by issuing requests as a local client. Those requests are routed and
    * committed instead of this one.

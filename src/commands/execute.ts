@@ -208,8 +208,8 @@ export class Executor {
     const before = session.writer.length
     if (this.authorizeQueued(session, spec, args) && this.#checkBudget(session, spec, args))
       this.serve(session, spec, args, false)
-    const changesLibrary = spec.group === 'scripting' && (spec.flags & WRITE) !== 0
-    if (changesLibrary && session.writer.bytes[before] !== ERROR_PREFIX) call.budget.hasChangedLibrary = true
+    if (spec.changesCatalog && session.writer.bytes[before] !== ERROR_PREFIX)
+      call.budget.hasChangedCatalog = true
     if (!isAbortable(spec, args)) call.budget.countOutput(session.writer.length - before)
     call.args = outerArgs
     call.spec = outerSpec

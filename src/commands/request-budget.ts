@@ -48,8 +48,8 @@ export class RequestBudget {
   reservedBytes = 0
   /** A write of the current transaction or script was rejected for exceeding the budget. */
   isExceeded = false
-  /** The current transaction has changed a function library, which is not in the log. */
-  hasChangedLibrary = false
+  /** The current transaction has changed a user or a function library, which are not in the log. */
+  hasChangedCatalog = false
   readonly #space: Keyspace
   readonly #effects: EffectLog
   /** The bytes used by the earlier commands of a transaction or script. */
@@ -84,7 +84,7 @@ export class RequestBudget {
   beginRequest(): void {
     this.beginSingleCommand()
     this.isExceeded = false
-    this.hasChangedLibrary = false
+    this.hasChangedCatalog = false
     this.#outputBytes = 0
     this.#storeBytesAtStart = this.#space.usedBytes()
     this.#changesAtStart = this.#space.changes

@@ -32,7 +32,13 @@ import {
 import { applyOperations, type EntryReplay, type Section } from './operations.ts'
 import { HEADER_BYTES, type RecordReader, RecordWriter } from './records.ts'
 import { type ScanResult, scan, truncateLog } from './scan.ts'
-import { type CatalogCodec, catalogSection, databasesSection, expiriesSection } from './sections.ts'
+import {
+  type CatalogCodec,
+  catalogSection,
+  databasesSection,
+  expiriesSection,
+  orderedCatalogSection,
+} from './sections.ts'
 import { Snapshot } from './snapshot.ts'
 import { WriteAheadLog } from './write-ahead-log.ts'
 
@@ -139,8 +145,13 @@ export class Disk implements NodeDisk {
       expiriesSection(space, () => (this.isFull || this.log.isStuck ? 0 : limits.expiriesBytesMax)),
     )
     this.addCatalog('scripts', scripting.cache.catalog)
-    this.addCatalog('libraries', scripting.libraries.catalog)
-    this.addCatalog('users', users.catalog, () => users.refresh())
+    this.addCatalog('user-file', users.file, () => users.refresh())
+    this.sections.push(
+      orderedCatalogSection('libraries', scripting.libraries.catalog),
+      orderedCatalogSection('users', users.catalog, () => users.refresh()),
+    )
+    for (const { catalog } of [scripting.libraries, users])
+      catalog.onChanged = () => this.isLoading || this.log.onChanged()
     this.#applyFsyncPolicy()
     config.onChange('appendfsync', () => this.#applyFsyncPolicy())
     this.#progress.sinceMs = ports.wallMs()

@@ -2,7 +2,7 @@
  * Integrates persistence with the mesh: the settings, the sync mark, and what happens if the disk is bad. raft-disk.ts stores
  * the state of the shards.
  *
- * Also holds back frames that depend on state which is not synced yet, such as the reply to a change of the users. A held frame
+ * Also holds back frames that depend on state which is not synced yet, such as the reply to CONFIG SET. A held frame
  * blocks the later frames on its link, which to the protocols looks like a slow network. Replicated writes are not held, so that
  * all owners sync in parallel, and their acknowledgments wait outside the link.
  */

@@ -40,6 +40,7 @@ const SECTION_NUMBERS = {
   libraries: 4,
   users: 5,
   directives: 6,
+  'user-file': 7,
   expiries: 9,
   member: 11,
   shards: 12,

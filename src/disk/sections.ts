@@ -2,7 +2,9 @@
  * The state other than keys that every node persists. raft-disk.ts adds the sections specific to mesh members.
  */
 import { decodeEntries, encodeEntries } from '../replication/catalog-sync.ts'
+import { decodeUpdate, encodeUpdate } from '../replication/ordered-catalog-sync.ts'
 import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
+import { OrderedCatalog } from '../scripting/ordered-catalog.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'
 import type { Keyspace } from '../store/keyspace.ts'
@@ -75,6 +77,41 @@ export function expiriesSection(space: Keyspace, bytesMax: () => number): Sectio
   }
 }
 
+/** Persists the users or the function libraries as a series of updates (ordered-catalog-sync.ts). */
+export function orderedCatalogSection(
+  name: Section['name'],
+  catalog: OrderedCatalog,
+  onLoaded = () => {},
+): Section {
+  const stored = Object.assign(new OrderedCatalog(), { tombstonesMax: catalog.tombstonesMax })
+  let written = catalog.position
+  return {
+    name,
+    get hasChanged() {
+      return written !== catalog.position
+    },
+    write(out, isFull) {
+      const update = encodeUpdate(catalog.updateFrom(isFull ? undefined : written))
+      out.sized(update, 0, update.length)
+      if (!isFull) written = catalog.position
+    },
+    read(input) {
+      input.sized()
+      const update = decodeUpdate(input.bytes.subarray(input.start, input.stop))
+      // A whole catalog may have a lower position, if the node has joined another mesh.
+      if (update?.sinceIndex === 0) stored.replace(update.position, update.entries)
+      else if (update !== undefined) stored.apply(update)
+      else input.isBroken = true
+    },
+    onLoaded() {
+      catalog.apply(stored.updateFrom(undefined))
+      stored.clear()
+      written = catalog.position
+      onLoaded()
+    },
+  }
+}
+
 /** For catalogs whose entries are encoded differently on disk. */
 export interface CatalogCodec {
   encode(entry: CatalogEntry): CatalogEntry
@@ -98,8 +135,7 @@ export function catalogSection(
   onMerged: () => void,
   codec = IDENTITY_CODEC,
 ): Section {
-  const emptyCatalog = (): Catalog =>
-    Object.assign(new Catalog({ onChanged() {} }), { tombstonesMax: catalog.tombstonesMax })
+  const emptyCatalog = (): Catalog => new Catalog({ onChanged() {} })
   let stored = emptyCatalog()
   let { changeCount, clearCount } = catalog
   return {

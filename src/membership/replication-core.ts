@@ -6,6 +6,7 @@ import type { ReadConfirmations } from '../replication/ports.ts'
 import type { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import type { Scrubber } from '../replication/scrub/scrubber.ts'
 import type { Rollback } from '../session/scripting.ts'
+import type { Link } from '../transport/link.ts'
 
 /** Anti-entropy, as an operator watches it. */
 export interface RepairControl {
@@ -73,5 +74,7 @@ export interface ReplicationCore {
   acknowledge(primaryId: string): void
   /** Called when the mesh-wide settings name a new preferred primary. */
   onPreferred(nodeId: string): void
+  /** Sets what runs before entries or a sync are sent on a link. */
+  beforeEntries(run: (link: Link) => void): void
   createRollback(): Rollback
 }

@@ -15,6 +15,7 @@
 import type { Address, Membership } from '../../gossip/index.ts'
 import { MeshCatalogs } from '../catalogs/catalogs.ts'
 import { MeshDirectives } from '../catalogs/directives.ts'
+import { OrderedChanges } from '../catalogs/ordered-changes.ts'
 import { MeshScripts } from '../catalogs/scripts.ts'
 import { UsedSignatures } from '../catalogs/used-signatures.ts'
 import { MeshUsers } from '../catalogs/users.ts'
@@ -127,6 +128,7 @@ export class MeshNode {
   readonly pubsub: MeshPubsub
   readonly observers: MeshObservers
   readonly catalogs: MeshCatalogs
+  readonly #orderedChanges: OrderedChanges
   readonly directives: MeshDirectives
   readonly users: MeshUsers
   readonly signatures: UsedSignatures
@@ -195,9 +197,9 @@ export class MeshNode {
     const observers = (this.observers = new MeshObservers(deps, ports.after))
     const pubsub = (this.pubsub = new MeshPubsub({ ...deps, ...this.#pubsubPorts() }))
     const catalogs = (this.catalogs = new MeshCatalogs(deps))
-    // Catalogs are sent in this order: configuration before ACLs, so a peer never has users without requirepass.
-    this.directives = new MeshDirectives({ ...deps, catalogs, shareUsers: (acl) => this.users.share(acl) })
-    this.users = new MeshUsers({ ...deps, catalogs })
+    const order = (this.#orderedChanges = new OrderedChanges({ ...deps, catalogs }))
+    this.directives = new MeshDirectives({ ...deps, catalogs, order })
+    this.users = new MeshUsers({ ...deps, catalogs }) // Second, so logins never precede requirepass.
     this.signatures = new UsedSignatures(deps.node.memory, ports.wallMs, { ...deps, catalogs })
     const scripts = (this.scripts = new MeshScripts({ ...deps, busy, catalogs }))
     this.replicaWaits = new ReplicaWaits(deps)
@@ -238,7 +240,7 @@ export class MeshNode {
     state.clients.idBase = Number.parseInt(state.runId.slice(0, 12), 16)
     state.slowLog.offsetUs = state.clients.idBase % 1000
     state.directivePeers = this.directives
-    state.userPeers = this.users
+    state.catalogOrder = this.#orderedChanges
     pause.onEnd = () => this.flush()
     if (spans !== null) {
       spans.nodeName = this.settings.name
@@ -382,6 +384,7 @@ export class MeshNode {
     this.relayedLinks.onTick(nowMs)
     this.users.checkSynced()
     this.directives.onTick()
+    this.#orderedChanges.onTick()
     this.readiness.onTick(nowMs)
     this.sentinelClients.onTick(nowMs)
     this.#announcer.onTick(nowMs)
@@ -468,7 +471,8 @@ export class MeshNode {
     space.reset()
     this.disk?.core.onMeshChanged()
     applyOrder(state, INITIAL_ORDER)
-    for (const { catalog } of [state.scripting.cache, state.scripting.libraries]) catalog.clear(nowMs)
+    state.scripting.cache.catalog.clear(nowMs)
+    state.scripting.libraries.catalog.clear()
     this.directives.onMeshChanged(nowMs)
     this.users.onMeshChanged(nowMs)
     this.otherMeshes.onMeshChanged()

@@ -181,6 +181,10 @@ export class MeshReplication implements ReplicationCore {
     }
   }
 
+  beforeEntries(run: (link: Link) => void): void {
+    this.host.links.beforeEntries = run
+  }
+
   createRollback(): Rollback {
     const onRolledBack = (): void => {
       this.#roleTracker.update('all')

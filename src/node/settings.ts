@@ -145,10 +145,11 @@ const SETTINGS: readonly Setting[] = [
       scripting.busyAfterMs = config.number('busy-reply-threshold') || Number.POSITIVE_INFINITY
       scripting.limits.memoryBytesMax = config.number('lua-memory-limit')
       const isScaled = config.source('script-cache-limit') === 'default'
-      for (const { catalog } of [scripting.cache, scripting.libraries]) {
+      for (const { catalog } of [scripting.cache, scripting.libraries])
         catalog.bytesMax = config.number('script-cache-limit')
-        catalog.peerBytesMax = isScaled ? Number(findDirective('script-cache-limit')!.default) : 0
-      }
+      scripting.cache.catalog.peerBytesMax = isScaled
+        ? Number(findDirective('script-cache-limit')!.default)
+        : 0
     },
   },
   {

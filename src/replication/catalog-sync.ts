@@ -1,5 +1,5 @@
 /**
- * Synchronizes one catalog across all nodes.
+ * Synchronizes one last-writer-wins catalog across all nodes.
  *
  * A node broadcasts its own changes immediately. To cover nodes that join or were offline, and senders that die
  * mid-broadcast, each node also compares digests with every peer that has not acknowledged its latest change. If they
@@ -19,7 +19,7 @@ import type { Verbs } from '../transport/verb-handlers.ts'
 import type { Verb } from '../transport/verbs.ts'
 import type { PeerPort } from './peer-port.ts'
 
-type CatalogVerb = 'scripts' | 'libraries' | 'directives' | 'users'
+type CatalogVerb = 'scripts' | 'directives' | 'user-file'
 
 export interface CatalogSyncPorts {
   readonly peers: PeerPort
@@ -44,7 +44,7 @@ export interface CatalogSyncPorts {
   mayChange?(peerId: string, kind: ChangeKind): boolean
 }
 
-export type ChangeKind = 'put' | 'remove' | 'flush'
+export type ChangeKind = 'put' | 'flush'
 
 interface PeerProgress {
   /** The peer has all changes of this node's catalog up to this count. */
@@ -137,9 +137,7 @@ export class CatalogSync {
   #isAuthorized(peerId: string, entries: readonly CatalogEntry[], flushVersion: number): boolean {
     const isAllowed = (kind: ChangeKind): boolean => this.#ports.mayChange?.(peerId, kind) === true
     if (flushVersion > this.catalog.flushVersion && !isAllowed('flush')) return false
-    return entries.every(
-      (entry) => !this.catalog.isNewer(entry) || isAllowed(entry.source === null ? 'remove' : 'put'),
-    )
+    return isAllowed('put') || !entries.some((entry) => this.catalog.isNewer(entry))
   }
 
   #catchUp(peerId: string, progress: PeerProgress, comparesFirst: boolean): void {

@@ -2,6 +2,7 @@
  * What routing needs from replication, which is in a higher layer. A *batch* is a log entry with the writes of one event loop
  * iteration, and its number is its index.
  */
+import type { PrimaryTerm } from '../scripting/ordered-catalog.ts'
 import type { Barrier } from './writes/reply-barrier.ts'
 
 /** The writes that have been executed here, but are not committed yet. */
@@ -18,6 +19,10 @@ export interface PendingWrites {
    * the request's messages and for a rollback, which need not follow a write.
    */
   requestSlot: number
+  /** Identifies this node as the primary of the slot. Undefined if it cannot write there now. */
+  termAt(slot: number): PrimaryTerm | undefined
+  /** Makes the current request depend on the next entry of the slot's log, even if that has no effects. */
+  requireEntry(slot: number): void
   forgetTouched(): void
   /** For a request at level ONE: forgets the writes that it has touched, unless even that level must wait for them. */
   skipCommit(): void

@@ -41,7 +41,7 @@ export class ScriptRouting {
     script.useCount++
     // Use at most half of the replicated script store (`catalog`), leaving the rest for SCRIPT LOAD.
     if (2 * (cache.catalog.bytes + memoryOf(script.source)) > cache.catalog.bytesMax) return
-    peers?.share(cache.catalog, [cache.catalog.put(script.sha, script.source, nowMs)], null)
+    peers?.share([cache.catalog.put(script.sha, script.source, nowMs)], null)
   }
 
   /** Returns an error if a command called from a script cannot run on this node now. */

@@ -1,7 +1,7 @@
 /**
- * A last-writer-wins map from names to source text, replicated to every node. A node has four catalogs: loaded scripts,
- * function libraries, users, and mesh-wide directives. The highest version of a name wins, and a flush removes
- * everything up to its version, so replicas converge once they have seen the same changes in any order.
+ * A last-writer-wins map from names to source text, replicated to every node. It holds the loaded scripts, the mesh-wide
+ * directives, or the users from a file. The highest version of a name wins, and a flush removes everything up to its
+ * version, so replicas converge once they have seen the same changes in any order. See also ordered-catalog.ts.
  */
 import { createHash } from 'node:crypto'
 import type { RegisteredFunction } from '../lua/redis/host.ts'
@@ -41,7 +41,6 @@ export class Catalog {
   bytesMax = Number.POSITIVE_INFINITY
   /** The limit of a node with more memory, if that is higher. What it has accepted must not be lost here. */
   peerBytesMax = 0
-  tombstonesMax = TOMBSTONES_MAX
   bytes = 0
   /** Number of sources refused because of the memory limit. */
   refusedCount = 0
@@ -79,8 +78,8 @@ export class Catalog {
   }
 
   /** Applies a change from a local client. Returns the entry to replicate. */
-  put(name: string, source: string | null, nowMs: number, contents?: LibraryContents): CatalogEntry {
-    const entry = { name, source, contents, version: this.#nextVersion(nowMs) }
+  put(name: string, source: string | null, nowMs: number): CatalogEntry {
+    const entry = { name, source, version: this.#nextVersion(nowMs) }
     this.#store(entry)
     return entry
   }
@@ -139,16 +138,16 @@ export class Catalog {
     return this.#clock.next(this.meshTimeMs() ?? wallMs, 0)
   }
 
-  #store({ contents, name, source, version }: CatalogEntry): void {
+  #store({ name, source, version }: CatalogEntry): void {
     this.#remove(name)
     const hash = createHash('sha1').update(`${name} ${version} ${source}`, 'latin1').digest().readUInt32LE(0)
-    const entry = { name, source, contents, version, hash, change: ++this.changeCount }
+    const entry = { name, source, version, hash, change: ++this.changeCount }
     this.#entries.set(name, entry)
     this.bytes += bytesOf(entry)
     this.digest = (this.digest ^ hash) >>> 0
     if (source === null) this.#tombstones.add(name)
-    if (this.#tombstones.size > this.tombstonesMax) this.#remove(this.#tombstones.values().next().value!)
-    this.#observer.onChanged(name, source, contents)
+    if (this.#tombstones.size > TOMBSTONES_MAX) this.#remove(this.#tombstones.values().next().value!)
+    this.#observer.onChanged(name, source)
     this.onChanged()
   }
 

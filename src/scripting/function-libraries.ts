@@ -8,7 +8,8 @@
  */
 import type { Log } from '../log/log.ts'
 import type { Collection, RegisteredFunction, ScriptLimits } from '../lua/redis/host.ts'
-import { bytesOf, CATALOG_FULL, Catalog, type CatalogEntry, type LibraryContents } from './catalog.ts'
+import { bytesOf, CATALOG_FULL, type LibraryContents } from './catalog.ts'
+import { OrderedCatalog } from './ordered-catalog.ts'
 import type { LuaPorts, Script } from './script.ts'
 import { logForScript } from './script-log.ts'
 import { readLibraryShebang } from './shebang.ts'
@@ -51,7 +52,7 @@ const SMALL_RUNS_PER_CHECK = 16
 const GARBAGE_BYTES = 32 * 2 ** 20
 
 export class FunctionLibraries {
-  readonly catalog = new Catalog({ onChanged: (...args) => this.#onCatalog(...args) })
+  readonly catalog = new OrderedCatalog({ onChanged: (...args) => this.#onCatalog(...args) })
   readonly #ports: LibraryPorts
   readonly #limits: ScriptLimits
   readonly #log: Log
@@ -59,11 +60,8 @@ export class FunctionLibraries {
   readonly #loaded = new Map<string, LoadedLibrary>()
   /** Libraries that failed to load, with the memory limit in effect at the time. */
   readonly #failures = new Map<string, { readonly error: string; readonly memoryBytesMax: number }>()
-  /**
-   * Maps lowercase function names to libraries. Two nodes can concurrently accept the same function name; the library
-   * that sorts first wins.
-   */
-  readonly #libraryNames = new Map<string, string[]>()
+  /** Maps lowercase function names to libraries. */
+  readonly #libraryNames = new Map<string, string>()
   #smallRunCount = 0
   /** The smallest heap size observed, excluding the memory known to be retained by loaded libraries. */
   #baseBytes = Number.POSITIVE_INFINITY
@@ -98,14 +96,14 @@ export class FunctionLibraries {
   /** Must not be called while a script is running on this thread, because the engine is not reentrant. */
   findFunction(name: string): Script | string | undefined {
     const key = name.toLowerCase()
-    const libraryName = this.#libraryNames.get(key)?.[0]
+    const libraryName = this.#libraryNames.get(key)
     if (libraryName === undefined) return undefined
     const library = this.#loaded.get(libraryName) ?? this.#loadAccepted(this.#libraries.get(libraryName)!)
     return typeof library === 'string' ? library : library.scripts.get(key)
   }
 
-  /** Installs all libraries or none. Returns the entries for the other nodes. */
-  install(sources: readonly string[], policy: InstallPolicy, nowMs: number): CatalogEntry[] | string {
+  /** Installs all libraries or none. Returns the error, if any. */
+  install(sources: readonly string[], policy: InstallPolicy): string | undefined {
     const libraries = this.#loadAll(sources)
     if (typeof libraries === 'string') return libraries
     const conflict =
@@ -119,12 +117,12 @@ export class FunctionLibraries {
       return LIBRARY_MEMORY_EXCEEDED
     const freedBytes = policy === 'FLUSH' ? this.catalog.bytes : sum(replaced, bytesOf)
     if (!this.catalog.tryReserve(sum(libraries, bytesOf) - freedBytes)) return CATALOG_FULL
-    if (policy === 'FLUSH') this.catalog.flush(nowMs)
-    return libraries.map((library) => {
-      const entry = this.catalog.put(library.name, library.source, nowMs, library.contents)
+    if (policy === 'FLUSH') this.catalog.flush()
+    for (const library of libraries) {
+      this.catalog.put(library.name, library.source, library.contents)
       this.#keep(library)
-      return entry
-    })
+    }
+    return undefined
   }
 
   /** Checks heap growth after a function has run on this thread, since it may have added values to its library. */
@@ -208,10 +206,7 @@ export class FunctionLibraries {
     return { name, source, scripts, contents: accepted ?? contentsOf(functions, keptBytes) }
   }
 
-  /**
-   * Unloads the other libraries if this one does not fit. That can happen if other nodes accept libraries concurrently
-   * or have a higher limit.
-   */
+  /** Unloads the other libraries if this one does not fit, which can happen if the primary has a higher limit. */
   #keep(library: LoadedLibrary): LoadedLibrary {
     if (this.#limits.keptBytes + keptBytesOf(library) > this.#keptBytesMax) this.#unloadAll()
     this.#loaded.set(library.name, library)
@@ -230,7 +225,7 @@ export class FunctionLibraries {
     if (duplicate !== undefined) return `ERR Library ${duplicate.name} already exists`
     const replaced = new Set(libraries.map(({ name }) => name))
     for (const { name } of libraries.flatMap(({ contents }) => contents.functions)) {
-      const existing = this.#libraryNames.get(name.toLowerCase())?.[0]
+      const existing = this.#libraryNames.get(name.toLowerCase())
       if (existing !== undefined && !replaced.has(existing)) return `ERR Function ${name} already exists`
     }
     return undefined
@@ -239,18 +234,14 @@ export class FunctionLibraries {
   #onCatalog(name: string, source: string | null, contents?: LibraryContents): void {
     for (const fn of this.#libraries.get(name)?.contents.functions ?? []) {
       const key = fn.name.toLowerCase()
-      const others = this.#libraryNames.get(key)?.filter((other) => other !== name) ?? []
-      if (others.length === 0) this.#libraryNames.delete(key)
-      else this.#libraryNames.set(key, others)
+      // The same change may have moved the function to another library.
+      if (this.#libraryNames.get(key) === name) this.#libraryNames.delete(key)
     }
     this.#limits.keptBytes -= this.#loaded.get(name)?.contents.keptBytes ?? 0
     for (const map of [this.#libraries, this.#loaded, this.#failures]) map.delete(name)
     if (source === null || contents === undefined) return
     this.#libraries.set(name, { name, source, contents })
-    for (const fn of contents.functions) {
-      const key = fn.name.toLowerCase()
-      this.#libraryNames.set(key, [...(this.#libraryNames.get(key) ?? []), name].sort())
-    }
+    for (const fn of contents.functions) this.#libraryNames.set(fn.name.toLowerCase(), name)
   }
 }
 

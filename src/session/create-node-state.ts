@@ -42,7 +42,7 @@ import { Watches } from './watches.ts'
 /** Hooks that the mesh installs later (mesh/node.ts). */
 const WITHOUT_MESH = {
   directivePeers: null,
-  userPeers: null,
+  catalogOrder: null,
   router: null,
   guard: null,
   replicas: null,

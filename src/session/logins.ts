@@ -104,8 +104,9 @@ export function revalidateSessions(node: NodeState, wasKnown: boolean): void {
       !mayStayConnected(node, session, user)
     session.user = mustDisconnect ? denyAllUser(old.name) : user
     // A user may have deleted itself, alone or in a transaction.
-    if (mustDisconnect)
-      disconnect(node, session, session.lastCommand.startsWith('acl|') || session.connection.isReplying)
+    const { connection, isBlocked, lastCommand } = session
+    const mayBeCause = lastCommand.startsWith('acl|') || (lastCommand === 'exec' && isBlocked)
+    if (mustDisconnect) disconnect(node, session, mayBeCause || connection.isReplying)
     else if (session.isBlocked) node.reauthorizeBlocked(session)
   }
 }

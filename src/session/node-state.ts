@@ -12,6 +12,7 @@ import type { Clock } from '../scheduling/clock.ts'
 import type { IdleMode } from '../scheduling/idle-mode.ts'
 import type { Pause } from '../scheduling/pause.ts'
 import type { Pressure } from '../scheduling/pressure.ts'
+import type { OrderedCatalog } from '../scripting/ordered-catalog.ts'
 import type { LuaPorts } from '../scripting/script.ts'
 import type { History } from '../stats/history.ts'
 import type { HotKeys } from '../stats/hot-keys.ts'
@@ -23,7 +24,7 @@ import type { Keyspace } from '../store/keyspace.ts'
 import type { Defragmentation } from '../store/memory/defragmentation.ts'
 import type { Spans, TracerPort } from '../tracing/spans.ts'
 import type { Certificates } from '../transport/certificates.ts'
-import type { Users, UsersChange } from '../users/users.ts'
+import type { Users } from '../users/users.ts'
 import type { Channels, MessageRelay } from './channels.ts'
 import type { ClientHandoff } from './client-handoff.ts'
 import type { Clients } from './clients.ts'
@@ -106,15 +107,31 @@ export interface DirectivePeers {
   onRewrite(): void
 }
 
-/** Propagates ACL changes to the other nodes. */
-export interface UserPeers {
-  /** Calls `make` if a majority is reachable and writes the reply, asynchronously if `mayWait`. */
-  change(
-    session: Session,
-    make: (nowMs: number) => UsersChange,
-    replyOf: (count: number) => string,
-    mayWait: boolean,
-  ): void
+/** A client's request that changes the users or the functions. */
+export interface CatalogChange {
+  readonly session: Session
+  /** The command, for errors. */
+  readonly name: string
+  /** False inside a transaction. */
+  readonly mayWait: boolean
+  readonly catalog: OrderedCatalog
+  /** Makes the change on this node, and writes the reply. */
+  apply(): void
+  /** What the primary gets instead (routing/internal-commands/catalog-requests.ts). The bytes are copied. */
+  readonly request: readonly [kind: 'request' | 'file', bytes: Buffer]
+  /** Called if that request has succeeded. */
+  onAcknowledged?(): void
+}
+
+/** Orders the changes of users and functions in a mesh (catalogs/ordered-changes.ts). */
+export interface CatalogOrder {
+  /** Whether this node may make such changes now. */
+  readonly isPrimary: boolean
+  /** Whether the request was forwarded by a node that has only an edge key. */
+  isEdgeKey(session: Session): boolean
+  change(change: CatalogChange): void
+  /** Calls `apply`, or writes an error. The reply then waits like that of a write. */
+  changeHere(session: Session, catalog: OrderedCatalog, apply: () => void): void
 }
 
 /** The credentials that a client sent, as latin1 strings. */
@@ -139,7 +156,7 @@ export interface NodeState {
   readonly memory: MemoryBudget
   readonly users: Users
   /** Null on a node without a mesh. */
-  userPeers: UserPeers | null
+  catalogOrder: CatalogOrder | null
   /** Provided by an application that embeds the node. */
   authenticator: AuthenticatorPort | null
   /** Null where the node cannot open connections, as in the simulator. */

@@ -4,7 +4,7 @@
  */
 import type { Args } from '../../resp/index.ts'
 import type { ScriptLimits } from '../lua/redis/host.ts'
-import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import type { CatalogEntry } from '../scripting/catalog.ts'
 import type { FunctionLibraries } from '../scripting/function-libraries.ts'
 import type { RefusedScripts } from '../scripting/refused-scripts.ts'
 import type { Script } from '../scripting/script.ts'
@@ -77,10 +77,8 @@ export interface ScriptPeers {
   mayBlockFor(durationMs: number): boolean
   /** Makes all nodes temporarily refuse this script with the arguments of the request. */
   refuse(script: Script, request: Args): void
-  /** Returns an error if a library change could not reach a majority of the nodes. */
-  libraryChangeError(): string | undefined
-  /** Sends local changes to a catalog to all peers. */
-  share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void
+  /** Sends local changes of the loaded scripts to all peers. */
+  share(entries: readonly CatalogEntry[], reply: PendingReply | null): void
   /** Passes a KILL or STATS request to all peers. If a peer runs a script, its reply replaces that of this node. */
   queryRunning(command: string, reply: PendingReply): void
 }

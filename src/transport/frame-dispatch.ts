@@ -33,8 +33,6 @@ export interface ReceivingLink extends PeerChannel {
   onPing(): ReplyFields<'ping'>
   onGoodbye(): void
   onMesh(fields: VerbFields<'mesh'>): void
-  /** Logs the error and closes the link. */
-  onProtocolError(error: string): void
 }
 
 /** Returns false if the frame cannot be decoded, in which case no further bytes may be read. */

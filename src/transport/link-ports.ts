@@ -215,6 +215,8 @@ export interface PeerChannel {
   ): void
   /** Set `mayHaveExecuted` if the request may have been partially executed. */
   fail(correlation: number, detail: string, mayHaveExecuted?: boolean): void
+  /** Logs the error and closes the link. */
+  onProtocolError(error: string): void
   /** Writes queued output immediately instead of at the next scheduled flush. */
   flush(): void
   /** True after `flush` if the output is buffered until the end of this event loop iteration, as can happen with TLS. */

@@ -1,9 +1,8 @@
 /**
- * This node's view of the mesh-wide ACL users. They are stored in a catalog, like functions and directives. A user's
- * definition comes from the first of these sources that has it:
+ * This node's view of the mesh-wide ACL users. A user's definition comes from the first of these sources that has it:
  *
- * 1. The user's own catalog entry, written by ACL SETUSER or ACL LOAD, or its tombstone if it was deleted.
- * 2. The catalog entry that holds all users from a file. Every node with users in its files writes this entry at
+ * 1. The user's own entry in `catalog`, written by ACL SETUSER or ACL LOAD, or its tombstone if it was deleted.
+ * 2. The entry in `file`, which holds all users from a file. Every node with users in its files writes this entry at
  *    startup, so the most recently started node wins: a rolling restart applies an edited file and removes the users
  *    missing from it.
  * 3. For the default user, requirepass.
@@ -13,11 +12,11 @@
  * local machine.
  */
 
-import { assertionFailed } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
 import { fromLatin1, splitTokens } from '../config/tokens.ts'
 import type { AclSummary } from '../config/weaknesses.ts'
 import { bytesOf, Catalog, type CatalogEntry } from '../scripting/catalog.ts'
+import { OrderedCatalog } from '../scripting/ordered-catalog.ts'
 import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import { AclLog } from './acl-log.ts'
 import { type CommandNames, SPACE } from './selector.ts'
@@ -47,11 +46,9 @@ const LOCKOUT =
   'This change would leave no user who can log in and run ACL SETUSER. Create another administrator first'
 const FULL = 'The mesh has reached its user limit. Delete some'
 
-/** The changed catalog entries, or an error message. */
-export type UsersChange = readonly CatalogEntry[] | string
-
 export class Users {
-  readonly catalog = new Catalog({ onChanged() {} })
+  readonly catalog = new OrderedCatalog()
+  readonly file = new Catalog({ onChanged() {} })
   readonly log = new AclLog()
   /** False until this node has received the mesh's users. */
   isKnown = true
@@ -109,7 +106,7 @@ export class Users {
    * authentication.
    */
   lastKnown(name: string): User | undefined {
-    const text = this.#linesOf(this.catalog.changedSince(0)).get(name)
+    const text = this.#linesOf(this.#entries()).get(name)
     return text === undefined ? this.#all.get(name) : this.#parse(name, text, this.#parsed)
   }
 
@@ -163,9 +160,10 @@ export class Users {
    * mesh.
    */
   restart(nowMs: number, sharesFile: boolean): void {
-    this.catalog.clear(nowMs)
+    this.catalog.clear()
+    this.file.clear(nowMs)
     this.#sharesFile = sharesFile && this.#localUsers.size > 0
-    if (this.#sharesFile) this.catalog.put(FILE, fileTextOf(this.#localUsers.values()), nowMs)
+    if (this.#sharesFile) this.file.put(FILE, fileTextOf(this.#localUsers.values()), nowMs)
     this.refresh()
   }
 
@@ -175,15 +173,15 @@ export class Users {
    * entries to replicate.
    */
   supersedeFutureFile(wallMs: number): readonly CatalogEntry[] {
-    const shared = this.catalog.changedSince(0).find(({ name }) => name === FILE)
+    const shared = this.file.changedSince(0).find(({ name }) => name === FILE)
     if (!this.#sharesFile || shared === undefined) return []
     const text = fileTextOf(this.#localUsers.values())
     if (shared.source === text || wallMsOf(shared.version) <= wallMs) return []
-    return [this.catalog.put(FILE, text, wallMs)]
+    return [this.file.put(FILE, text, wallMs)]
   }
 
-  /** ACL SETUSER. */
-  set(name: string, rules: readonly string[], nowMs: number): UsersChange {
+  /** ACL SETUSER. Returns the error, if any. */
+  set(name: string, rules: readonly string[]): string | undefined {
     if (SPACE.test(name)) return "Usernames can't contain spaces or null characters"
     const old = this.#all.get(name)
     const user = this.#storableUserOf(name, old === undefined ? rules : [...textOf(old).split(' '), ...rules])
@@ -193,53 +191,70 @@ export class Users {
       return `The name and the rules of a user may have at most ${TEXT_LENGTH_MAX} bytes`
     if (this.#locksOut(new Map(this.#all).set(name, user))) return LOCKOUT
     if (old === undefined && !this.catalog.tryReserve(bytesOf(entry))) return FULL
-    return this.#put([entry], nowMs)
+    this.#put([entry])
+    return undefined
   }
 
-  /** ACL DELUSER. */
-  remove(names: readonly string[], nowMs: number): UsersChange {
+  /** ACL DELUSER. Returns the number of deleted users, or an error. */
+  remove(names: readonly string[]): number | string {
     if (names.includes(DEFAULT_USER)) return "The 'default' user cannot be removed"
     const rest = new Map(this.#all)
     const entries = names.filter((name) => rest.delete(name)).map((name) => ({ name, source: null }))
-    return this.#locksOut(rest) ? LOCKOUT : this.#put(entries, nowMs)
+    if (this.#locksOut(rest)) return LOCKOUT
+    this.#put(entries)
+    return entries.length
+  }
+
+  /** Returns the users in this node's file as `load` takes them, or an error. */
+  readFile(readFile: (path: string) => string): { readonly text: string } | string {
+    const users = this.#readFiles(readFile)
+    return typeof users === 'string'
+      ? `${users}. WARNING: no ACL changes have been made`
+      : { text: fileTextOf(users.values()) }
   }
 
   /** ACL LOAD: the users of the file replace all others. Each gets an entry, so that no node brings back its older file. */
-  load(readFile: (path: string) => string, nowMs: number): UsersChange {
-    const users = this.#readFiles(readFile)
-    if (typeof users === 'string') return `${users}. WARNING: no ACL changes have been made`
+  load(text: string): string | undefined {
+    const users = new Map<string, User>()
+    for (const [name, rules] of this.#linesOf([{ name: FILE, source: text, version: 0 }])) {
+      const user = SPACE.test(name) ? 'invalid user name' : this.#storableUserOf(name, rules.split(' '))
+      if (typeof user === 'string') return user
+      users.set(name, user)
+    }
     const all = new Map([[DEFAULT_USER, this.#byRequirepass()], ...users])
     if (this.#locksOut(all)) return LOCKOUT
     const changes = [...new Set([...users.keys(), ...this.toSave().map(({ name }) => name)])].map((name) => {
       const user = all.get(name)
       return { name, source: user === undefined ? null : textOf(user) }
     })
-    const entries = this.#put(changes, nowMs)
-    this.onSaved()
-    return entries
+    this.#put(changes)
+    return undefined
   }
 
-  /**
-   * Applies a local CONFIG SET requirepass. As in Redis, it replaces the passwords of an explicitly defined default
-   * user.
-   */
-  followRequirepass(nowMs: number): readonly CatalogEntry[] {
-    if (!this.hasOwnDefault) return []
-    const { needsNoPassword, passwords } = this.#byRequirepass()
+  /** This node's requirepass, as `setDefaultPassword` takes it. */
+  get requirepassRule(): string {
+    const [hash] = this.#byRequirepass().passwords
+    return hash === undefined ? 'nopass' : `#${hash}`
+  }
+
+  /** As in Redis, CONFIG SET requirepass replaces the passwords of an explicitly defined default user. */
+  setDefaultPassword(rule: string): string | undefined {
+    const ruled = this.#userOf(DEFAULT_USER, [rule])
+    if (typeof ruled === 'string') return ruled
+    const { needsNoPassword, passwords } = ruled
     const source = textOf({ ...this.#all.get(DEFAULT_USER)!, needsNoPassword, passwords })
-    return this.#put([{ name: DEFAULT_USER, source }], nowMs)
+    if (this.hasOwnDefault) this.#put([{ name: DEFAULT_USER, source }])
+    return undefined
   }
 
   /** False if the default user is derived from requirepass alone. */
   get hasOwnDefault(): boolean {
-    return this.#linesOf(this.catalog.changedSince(0)).has(DEFAULT_USER)
+    return this.#linesOf(this.#entries()).has(DEFAULT_USER)
   }
 
   isValid({ name, source }: CatalogEntry): boolean {
     if (name !== FILE && (SPACE.test(name) || source?.includes('\n'))) return false
-    if (source === null) return name !== FILE && name !== DEFAULT_USER
-    const lines = this.#linesOf([{ name, source, version: 0 }])
-    return [...lines].every(([userName, text]) => this.#parse(userName, text, this.#parsed) !== undefined)
+    return source !== null || (name !== FILE && name !== DEFAULT_USER)
   }
 
   /**
@@ -249,7 +264,7 @@ export class Users {
   redactedFor(edgeUser: string | undefined, entry: CatalogEntry): CatalogEntry {
     if (entry.source === null) return entry
     const users = [...this.#linesOf([entry])].map(([name, text]) => {
-      const user = this.#parse(name, text, this.#parsed)!
+      const user = this.#stored(name, text)
       const keepsPasswords = name === edgeUser && name !== DEFAULT_USER && !this.isAdministrator(user)
       return keepsPasswords ? user : { ...user, needsNoPassword: false, passwords: [] }
     })
@@ -258,7 +273,7 @@ export class Users {
 
   /** Call when the catalog, requirepass, `isKnown` or `edgeUser` has changed. */
   refresh(): void {
-    const entries = this.catalog.changedSince(0)
+    const entries = this.#entries()
     const isFileShared = entries.some(({ name }) => name === FILE)
     const all = new Map([
       [DEFAULT_USER, this.#byRequirepass()],
@@ -266,8 +281,7 @@ export class Users {
     ])
     const parsed = new Map<string, User>()
     for (const [name, text] of this.isKnown ? this.#linesOf(entries) : []) {
-      const user = this.#parse(name, text, this.#parsed)
-      if (user === undefined) assertionFailed('The catalog holds only valid users.', { name })
+      const user = this.#stored(name, text)
       parsed.set(`${name} ${text}`, user)
       all.set(name, user)
     }
@@ -278,10 +292,18 @@ export class Users {
     this.onChanged()
   }
 
-  #put(entries: readonly Omit<CatalogEntry, 'version'>[], nowMs: number): CatalogEntry[] {
-    const stored = entries.map(({ name, source }) => this.catalog.put(name, source, nowMs))
+  #entries(): CatalogEntry[] {
+    return [...this.file.changedSince(0), ...this.catalog.entries()]
+  }
+
+  #put(entries: readonly Omit<CatalogEntry, 'version'>[]): void {
+    for (const { name, source } of entries) this.catalog.put(name, source)
     this.refresh()
-    return stored
+  }
+
+  /** A node cannot refuse what the primary has accepted. A user whose rules it does not understand is disabled here. */
+  #stored(name: string, text: string): User {
+    return this.#parse(name, text, this.#parsed) ?? (this.#userOf(name, []) as User)
   }
 
   /** Returns the rule text of each user in these entries. A user's own entry overrides the file entry. */

@@ -75,7 +75,7 @@ function rolledBack(after: (scenario: DiskFixture) => void): Scenario {
 const SCENARIOS: Readonly<Record<keyof typeof DISK_RULES, Scenario>> = {
   'acknowledgements-wait': syncedOnce('SET a new', 'primary', 'primary'),
   'own-vote': syncedOnce('SET a new', 'primary', 'replica'),
-  'frames-wait': syncedOnce('ACL SETUSER ada on', 'primary', 'primary'),
+  'frames-wait': syncedOnce('CONFIG SET timeout 77', 'primary', 'primary'),
   'forgetting-is-logged': rolledBack((scenario) => scenario.restart()),
 
   'taken-values-are-logged'(createScenario) {

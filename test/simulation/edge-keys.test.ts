@@ -49,7 +49,7 @@ test("revoking a user closes its edge key's links, and a new link is refused wit
     mesh.world.runFor(3000)
     const { scripting, users } = late.node.state
     assert.deepEqual(
-      [linkCounts(), users.catalog.changedSince(0), scripting.cache.catalog.changedSince(0)],
+      [linkCounts(), users.catalog.entries(), scripting.cache.catalog.changedSince(0)],
       [[0, 0, 0], [], []],
     )
     for (const node of mesh.up) assert.ok(node.mesh.pool.context.counters.refusals.user > 0)
@@ -122,7 +122,8 @@ test('a node with an edge key gets the password hashes of its own user only', ()
   admin.call('ACL SETUSER later on >of-later +ping')
   admin.call('ACL SETUSER open on nopass +ping')
   mesh.world.runFor(50)
-  const entries = edge.node.state.users.catalog.changedSince(0)
+  const { catalog, file } = edge.node.state.users
+  const entries = [...catalog.entries(), ...file.changedSince(0)]
   assert.equal(entries.length, 5)
   assert.deepEqual(
     entries.filter(({ source }) => /#|nopass/.test(source!)).map(({ name }) => name),

@@ -210,16 +210,17 @@ test('after NAT mappings are lost, requests are delayed, and a write runs once',
 
 test('a blocked client of a frozen node leaves the wait queue and rejoins it after the thaw', () => {
   const { atData, atEdge, edges, world } = createScenario(1)
-  for (const [pushMs, length] of [
-    [0, ':0'],
-    [5000, ':1'],
+  // Only the log proves that the second wait has popped nothing, so that freeze ends before the push is trimmed.
+  for (const [pushMs, thawMs, length] of [
+    [0, 30_000, ':0'],
+    [5000, 5000, ':1'],
   ] as const) {
     atEdge.send('BLPOP jobs 0')
     world.runFor(IMMEDIATE_MS)
     edges.freeze()
     world.runFor(pushMs)
     atData.call('RPUSH jobs one')
-    world.runFor(30_000)
+    world.runFor(thawMs)
     assert.equal(atData.call('LLEN jobs'), length)
     edges.thaw()
     assert.match(atEdge.take(300), /"one"/)

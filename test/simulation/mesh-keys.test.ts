@@ -86,15 +86,13 @@ test('a catalog version far ahead of the clock is refused', () => {
   const [sender, receiver] = [mesh.up[0]!, mesh.up[1]!]
   const kinds: string[] = []
   const { id } = receiver.mesh.settings
-  sender.mesh.pool.request<VerbSpec>(id, verbs.libraries, [2 ** 53 - 1], Buffer.alloc(0), 1000, ({ kind }) =>
+  sender.mesh.pool.request<VerbSpec>(id, verbs.scripts, [2 ** 53 - 1], Buffer.alloc(0), 1000, ({ kind }) =>
     kinds.push(kind),
   )
   mesh.world.runFor(500)
   assert.deepEqual(kinds, ['failed'])
-  assert.deepEqual(
-    [call(mesh, sender, 'FUNCTION', 'LOAD', LIBRARY), call(mesh, receiver, 'FCALL', 'seven', '0')],
-    ['lib', '7'],
-  )
+  const sha = call(mesh, sender, 'SCRIPT', 'LOAD', 'return 7')
+  assert.equal(call(mesh, receiver, 'EVALSHA', sha, '0'), '7')
 })
 
 test('with tls-cluster, datagram keys are exchanged over links, even after a restart, and plaintext datagrams are dropped', () => {

@@ -12,7 +12,7 @@ import { runPower } from './power.ts'
 
 /**
  * Found with 32 slots. Code changes alter what a seed does, so the search continues with later seeds of the same theme.
- * `frames-wait` protects users, scripts and settings, which no random workload changes.
+ * `frames-wait` protects scripts and settings, which no random workload changes.
  */
 const FIRST_SEEDS: Readonly<Record<Exclude<keyof typeof DISK_RULES, 'frames-wait'>, number>> = {
   'acknowledgements-wait': 54,

@@ -8,13 +8,13 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { ADMIN, NO_AUTH, NOSCRIPT } from '../../src/commands/command.ts'
 import type { CommandSpec } from '../../src/commands/command-spec.ts'
-import { findDirective } from '../../src/config/directives.ts'
 import { CatalogSync } from '../../src/replication/catalog-sync.ts'
 import { headOf, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Catalog } from '../../src/scripting/catalog.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { isOpenToEdgeKeys, type VerbSpec, verbs } from '../../src/transport/verbs.ts'
 import { textOf } from '../../src/users/user.ts'
+import { giveAclFile } from './catalog-changes.ts'
 import { connect, createClientFixture } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
@@ -155,12 +155,10 @@ test('the file of the most recently started node defines the users on all nodes'
 })
 
 test('a node that was away during ACL LOAD does not bring back its older file', () => {
-  const { mesh, other, replica } = createClientFixture(() => ({ user: 'a on >p\nb on >p' }))
+  const { at, mesh, other, replica } = createClientFixture(() => ({ user: 'a on >p\nb on >p' }))
   mesh.crash(other, false)
-  const { config, users } = mesh.nodes[replica]!.node.state
-  config.assign(findDirective('user')!, 'b on nopass', 'file')
-  users.load(() => '', mesh.nodes[replica]!.mesh.clock.wallMs())
-  mesh.world.runFor(2000)
+  giveAclFile(mesh.nodes[replica]!, 'user b on nopass')
+  assert.equal(at(replica).call('ACL LOAD'), '+OK')
   mesh.start(other)
   runUntilStable(mesh)
   assert.deepEqual(mesh.up.map(namesAt), ['b,default', 'b,default', 'b,default'])
@@ -283,23 +281,42 @@ test('data nodes check every request of a link with an edge key against its user
   mesh.world.runFor(50)
   assert.deepEqual(received, ['c'])
 
-  for (const verb of [verbs.libraries, verbs.scripts]) {
-    const catalog = new Catalog({ onChanged() {} })
-    const sync = new CatalogSync(catalog, {
-      peers: edge.mesh.pool,
-      handlers: new Verbs(),
-      verb,
-      isValid: () => true,
-      isTooNew: () => false,
-      frameBytes: Number.POSITIVE_INFINITY,
-    })
-    catalog.flush(edge.mesh.clock.wallMs())
-    let isTaken: boolean | undefined
-    sync.send(primaryId, [], (digest) => void (isTaken = digest !== undefined))
-    runUntil(mesh, 'the outcome', () => isTaken !== undefined)
-    assert.equal(isTaken, false, verb.name)
-  }
-  for (const verb of [verbs.users, verbs.shard, verbs.shardIdentify, verbs.outcome, verbs.clientName])
+  assert.match(forwarded('MESH-CATALOG', 'request', bytes('FUNCTION', 'FLUSH')), /NOPERM/)
+  const catalog = new Catalog({ onChanged() {} })
+  const sync = new CatalogSync(catalog, {
+    peers: edge.mesh.pool,
+    handlers: new Verbs(),
+    verb: verbs.scripts,
+    isValid: () => true,
+    isTooNew: () => false,
+    frameBytes: Number.POSITIVE_INFINITY,
+  })
+  catalog.flush(edge.mesh.clock.wallMs())
+  let isTaken: boolean | undefined
+  sync.send(primaryId, [], (digest) => void (isTaken = digest !== undefined))
+  runUntil(mesh, 'the outcome', () => isTaken !== undefined)
+  assert.equal(isTaken, false)
+
+  // Not even the key of an administrator reads or changes the users.
+  admin.call('ACL SETUSER lambda +@all')
+  for (const args of [
+    ['ACL', 'LIST'],
+    ['ACL', 'GETUSER', 'boss'],
+    ['ACL', 'SETUSER', 'x'],
+    ['MESH-TRANSACTION', bytes('ACL', 'DELUSER', 'boss')],
+    ['MESH-CATALOG', 'request', bytes('ACL', 'SETUSER', 'x')],
+    ['MESH-CATALOG', 'file', 'x on nopass +@all'],
+    ['MESH-CATALOG', 'password', 'nopass'],
+  ])
+    assert.match(forwarded(...args), /NOPERM .* only an edge key/, String(args))
+  for (const verb of [
+    verbs.catalog,
+    verbs.userFile,
+    verbs.shard,
+    verbs.shardIdentify,
+    verbs.outcome,
+    verbs.clientName,
+  ])
     assert.equal(isOpenToEdgeKeys(verb), false, verb.name)
 })
 

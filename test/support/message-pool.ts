@@ -130,6 +130,10 @@ class MessageLink implements PeerChannel {
     this.remote = remote ?? new MessageLink(peerPool, pool, this)
   }
 
+  onProtocolError(error: string): void {
+    throw new Error(error)
+  }
+
   send(verb: VerbSpec, fields: readonly unknown[], body = EMPTY_BODY, start = 0, end = body.length): boolean {
     this.#send(0, verb, fields, body.subarray(start, end))
     return true

@@ -1,5 +1,5 @@
 /**
- * Implements the ACL command. Changes require a majority and are replicated to all nodes (catalogs/users.ts). The user
+ * Implements the ACL command. Changes are made by one primary and replicated to all nodes (catalogs/users.ts). The user
  * model is in src/users.
  */
 
@@ -7,9 +7,9 @@ import { Args, splitArray } from '../../../resp/index.ts'
 import { fromLatin1 } from '../../config/tokens.ts'
 import type { Selector } from '../../users/selector.ts'
 import { flagsOf, textOf, type User } from '../../users/user.ts'
-import type { UsersChange } from '../../users/users.ts'
 import { arityError, NOT_AN_INTEGER } from '../arguments.ts'
 import type { Call } from '../call.ts'
+import { changeCatalog } from '../catalog-change.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { commandTableOf } from '../command-table.ts'
 import { ACL_CATEGORIES, categoriesOf } from '../documentation/command-info.ts'
@@ -50,7 +50,9 @@ const NO_FILE =
   'ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.'
 const BAD_BITS =
   'ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096'
-const OK = (): string => '+OK\r\n'
+const LOAD_IN_TRANSACTION =
+  'ERR ACL LOAD reads the file of this node, so it cannot be part of a transaction that runs on another: send it alone'
+const NOT_FOR_EDGE_KEYS = 'NOPERM a node that has only an edge key cannot read the users of other nodes'
 
 function argsFrom({ args }: Call, first: number): string[] {
   return Array.from({ length: args.count - first }, (_, i) => args.text(first + i))
@@ -67,38 +69,57 @@ function checkAtMostOneArgument({ args, reply }: Call): boolean {
   return args.count <= 3
 }
 
-/** Runs `apply` once a majority is reachable. `replyOf` builds the reply from the number of users changed. */
-function changeUsers(
-  call: Call,
-  apply: (nowMs: number) => UsersChange,
-  replyOf: (count: number) => string,
-): void {
-  const { node, reply, session } = call
-  if (node.userPeers !== null) return node.userPeers.change(session, apply, replyOf, call.mayBlock)
-  const entries = apply(call.nowMs)
-  if (typeof entries === 'string') return reply.error(`ERR ${entries}`)
-  const bytes = Buffer.from(replyOf(entries.length))
-  reply.raw(bytes, 0, bytes.length)
+function writeOutcome({ reply }: Call, error: string | undefined): void {
+  if (error === undefined) reply.ok()
+  else reply.error(`ERR ${error}`)
 }
 
 function setUser(call: Call): void {
+  const { users } = call.node
   const [name, ...rules] = argsFrom(call, 2)
-  changeUsers(call, (nowMs) => call.node.users.set(name!, rules, nowMs), OK)
+  changeCatalog(call, {
+    name: 'ACL',
+    catalog: users.catalog,
+    apply: () => writeOutcome(call, users.set(name!, rules)),
+  })
 }
 
 function deleteUsers(call: Call): void {
-  const names = argsFrom(call, 2)
-  changeUsers(
-    call,
-    (nowMs) => call.node.users.remove(names, nowMs),
-    (count) => `:${count}\r\n`,
-  )
+  const { users } = call.node
+  const apply = (): void => {
+    const count = users.remove(argsFrom(call, 2))
+    if (typeof count === 'string') writeOutcome(call, count)
+    else call.reply.integer(count)
+  }
+  changeCatalog(call, { name: 'ACL', catalog: users.catalog, apply })
 }
 
 function load(call: Call): void {
-  const { config, ports, users } = call.node
-  if (config.text('aclfile') === '') call.reply.error(NO_FILE)
-  else changeUsers(call, (nowMs) => users.load((path) => ports.readFile(path), nowMs), OK)
+  const { catalogOrder, config, ports, users } = call.node
+  if (config.text('aclfile') === '') return call.reply.error(NO_FILE)
+  if (!call.mayBlock && catalogOrder?.isPrimary === false) return call.reply.error(LOAD_IN_TRANSACTION)
+  const file = users.readFile((path) => ports.readFile(path))
+  if (typeof file === 'string') return writeOutcome(call, file)
+  const apply = (): void => {
+    const error = users.load(file.text)
+    if (error === undefined) users.onSaved()
+    writeOutcome(call, error)
+  }
+  const request = ['file', Buffer.from(file.text, 'latin1')] as const
+  changeCatalog(call, {
+    name: 'ACL',
+    catalog: users.catalog,
+    apply,
+    request,
+    onAcknowledged: () => users.onSaved(),
+  })
+}
+
+/** Lets a command that reads the users go to the primary with its transaction, so that it runs in order with the changes. */
+function forwardable(read: (call: Call) => void): Pick<Command, 'isForwardable' | 'serve'> {
+  const serve = (call: Call): void =>
+    call.node.catalogOrder?.isEdgeKey(call.session) ? call.reply.error(NOT_FOR_EDGE_KEYS) : read(call)
+  return { serve, isForwardable: true }
 }
 
 export function userLines(users: readonly User[]): string[] {
@@ -248,16 +269,16 @@ const names = (call: Call): string[] => call.node.users.all().map(({ name }) => 
 // biome-ignore format: one definition per line
 const subcommands: readonly Command[] = [
   { ...FOR_ALL, name: 'cat', arity: -2, serve: categories, syntax: '[categoryname]', summary: 'Lists the ACL categories, or the commands in a category' },
-  { ...FOR_ADMINS, name: 'deluser', arity: -3, serve: deleteUsers, syntax: 'username [username ...]', summary: 'Deletes users on all nodes, and closes their connections' },
-  { ...FOR_ADMINS, name: 'dryrun', arity: -4, serve: dryRun, since: '7.0.0', complexity: 'O(1)', syntax: 'username command [arg [arg ...]]', summary: 'Returns whether a user may send a request, without running it' },
+  { ...FOR_ADMINS, name: 'deluser', arity: -3, serve: deleteUsers, changesCatalog: true, syntax: 'username [username ...]', summary: 'Deletes users on all nodes, and closes their connections' },
+  { ...FOR_ADMINS, name: 'dryrun', arity: -4, ...forwardable(dryRun), since: '7.0.0', complexity: 'O(1)', syntax: 'username command [arg [arg ...]]', summary: 'Returns whether a user may send a request, without running it' },
   { ...FOR_ALL, name: 'genpass', arity: -2, serve: generatePassword, syntax: '[bits]', summary: 'Returns a random password' },
-  { ...FOR_ADMINS, name: 'getuser', arity: 3, serve: getUser, complexity: 'O(N) for N rules', syntax: 'username', summary: 'Returns the rules of a user' },
-  { ...FOR_ADMINS, name: 'list', arity: 2, serve: (call) => writeTexts(call, userLines(call.node.users.all().map(withPayloadFlag))), syntax: '', summary: 'Returns all users as the lines of an ACL file' },
+  { ...FOR_ADMINS, name: 'getuser', arity: 3, ...forwardable(getUser), complexity: 'O(N) for N rules', syntax: 'username', summary: 'Returns the rules of a user' },
+  { ...FOR_ADMINS, name: 'list', arity: 2, ...forwardable((call) => writeTexts(call, userLines(call.node.users.all().map(withPayloadFlag)))), syntax: '', summary: 'Returns all users as the lines of an ACL file' },
   { ...FOR_ADMINS, name: 'load', arity: 2, serve: load, syntax: '', summary: 'Replaces the users of all nodes by those in the ACL file of this node' },
   { ...FOR_ADMINS, name: 'log', arity: -2, serve: showLog, complexity: 'O(N) for N entries', syntax: '[count|RESET]', summary: 'Returns the latest denied requests and failed logins of all nodes' },
   { ...FOR_ADMINS, name: 'save', arity: 2, serve: save, syntax: '', summary: 'Writes all users into the ACL file of this node' },
-  { ...FOR_ADMINS, name: 'setuser', arity: -3, serve: setUser, syntax: 'username [rule [rule ...]]', summary: 'Creates or changes a user on all nodes' },
-  { ...FOR_ADMINS, name: 'users', arity: 2, serve: (call) => writeTexts(call, names(call)), syntax: '', summary: 'Returns the names of all users' },
+  { ...FOR_ADMINS, name: 'setuser', arity: -3, serve: setUser, changesCatalog: true, syntax: 'username [rule [rule ...]]', summary: 'Creates or changes a user on all nodes' },
+  { ...FOR_ADMINS, name: 'users', arity: 2, ...forwardable((call) => writeTexts(call, names(call))), syntax: '', summary: 'Returns the names of all users' },
   { ...FOR_ALL, name: 'whoami', arity: 2, serve: ({ reply, session }) => reply.bulkText(session.user.name), syntax: '', summary: 'Returns the user of this connection' },
   { ...FOR_ALL, name: 'help', arity: 2, flags: LOADING | STALE, serve: ({ reply }) => writeHelp(reply, 'ACL', HELP), syntax: '', summary: 'Lists the subcommands of ACL' },
 ]

@@ -10,22 +10,23 @@ import type { InstallPolicy, Library } from '../../scripting/function-libraries.
 import { readLibraryShebang } from '../../scripting/shebang.ts'
 import type { RunningScript } from '../../session/scripting.ts'
 import type { Call } from '../call.ts'
+import { changeCatalog } from '../catalog-change.ts'
 import { ALLOW_BUSY, type Command, DENYOOM, LOADING, NOSCRIPT, STALE, WRITE } from '../command.ts'
 import { writeStatusSet } from '../documentation/command-info.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { isFlushMode } from '../keys/databases.ts'
 import { printable } from '../printable.ts'
-import { kill, queryOtherNodes, replyWhenPropagated } from './mesh-wide.ts'
+import { kill, queryOtherNodes } from './mesh-wide.ts'
 
 const POLICIES: readonly InstallPolicy[] = ['APPEND', 'REPLACE', 'FLUSH']
 
-/** Libraries are mesh-wide state, so a minority partition must not change them. */
-function withMajority(change: (call: Call) => void): (call: Call) => void {
-  return (call) => {
-    const refusal = call.node.scripting.peers?.libraryChangeError()
-    if (refusal === undefined) change(call)
-    else call.reply.error(refusal)
-  }
+function ordered(change: (call: Call) => void): (call: Call) => void {
+  return (call) =>
+    changeCatalog(call, {
+      name: 'FUNCTION',
+      catalog: call.node.scripting.libraries.catalog,
+      apply: () => change(call),
+    })
 }
 
 function load(call: Call): void {
@@ -56,26 +57,26 @@ function restore(call: Call): void {
 }
 
 function install(call: Call, sources: readonly string[], policy: InstallPolicy, name?: string): void {
-  const { libraries } = call.node.scripting
-  const entries = libraries.install(sources, policy, call.nowMs)
-  if (typeof entries === 'string') call.reply.error(entries)
-  else replyWhenPropagated(call, libraries.catalog, entries, name)
+  const error = call.node.scripting.libraries.install(sources, policy)
+  if (error !== undefined) call.reply.error(error)
+  else if (name === undefined) call.reply.ok()
+  else call.reply.bulkText(name)
 }
 
 function remove(call: Call): void {
   const { libraries } = call.node.scripting
   const name = call.args.text(2)
   if (!libraries.has(name)) return call.reply.error('ERR Library not found')
-  replyWhenPropagated(call, libraries.catalog, [libraries.catalog.put(name, null, call.nowMs)])
+  libraries.catalog.put(name, null)
+  call.reply.ok()
 }
 
 function flush(call: Call): void {
   const { args, reply } = call
   if (args.count > 3) return reply.error(subcommandSyntaxError('FUNCTION', args.text(1)))
   if (!isFlushMode(call.args, 2)) return reply.error('ERR FUNCTION FLUSH only supports SYNC|ASYNC option')
-  const { catalog } = call.node.scripting.libraries
-  catalog.flush(call.nowMs)
-  replyWhenPropagated(call, catalog, [])
+  call.node.scripting.libraries.catalog.flush()
+  reply.ok()
 }
 
 function dump({ node, reply }: Call): void {
@@ -180,10 +181,10 @@ const PER_FUNCTION = 'O(N) for N functions'
 
 // biome-ignore format: one definition per line
 const SUBCOMMANDS: readonly Command[] = [
-  { ...COMMON, name: 'load', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(load), isForwardable: true, complexity: 'O(N) for code of N bytes', syntax: '[REPLACE] function-code', summary: 'Creates a library on all nodes' },
-  { ...COMMON, name: 'delete', arity: 3, flags: WRITE | NOSCRIPT, serve: withMajority(remove), isForwardable: true, syntax: 'library-name', summary: 'Removes a library from all nodes' },
-  { ...COMMON, name: 'flush', arity: -2, flags: WRITE | NOSCRIPT, serve: withMajority(flush), isForwardable: true, complexity: PER_FUNCTION, syntax: '[ASYNC|SYNC]', summary: 'Removes all libraries from all nodes' },
-  { ...COMMON, name: 'restore', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(restore), isForwardable: true, complexity: PER_FUNCTION, syntax: 'serialized-value [FLUSH|APPEND|REPLACE]', summary: 'Restores libraries from a FUNCTION DUMP payload on all nodes' },
+  { ...COMMON, name: 'load', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: ordered(load), changesCatalog: true, complexity: 'O(N) for code of N bytes', syntax: '[REPLACE] function-code', summary: 'Creates a library on all nodes' },
+  { ...COMMON, name: 'delete', arity: 3, flags: WRITE | NOSCRIPT, serve: ordered(remove), changesCatalog: true, syntax: 'library-name', summary: 'Removes a library from all nodes' },
+  { ...COMMON, name: 'flush', arity: -2, flags: WRITE | NOSCRIPT, serve: ordered(flush), changesCatalog: true, complexity: PER_FUNCTION, syntax: '[ASYNC|SYNC]', summary: 'Removes all libraries from all nodes' },
+  { ...COMMON, name: 'restore', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: ordered(restore), changesCatalog: true, complexity: PER_FUNCTION, syntax: 'serialized-value [FLUSH|APPEND|REPLACE]', summary: 'Restores libraries from a FUNCTION DUMP payload on all nodes' },
   { ...COMMON, name: 'dump', arity: 2, serve: dump, isForwardable: true, complexity: PER_FUNCTION, summary: 'Returns all libraries as a payload that Redis can read too' },
   { ...COMMON, name: 'list', arity: -2, serve: list, isForwardable: true, complexity: PER_FUNCTION, syntax: '[LIBRARYNAME library-name-pattern] [WITHCODE]', summary: 'Lists the libraries and their functions' },
   { ...COMMON, name: 'stats', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: stats, summary: 'Describes the running function and counts the libraries' },

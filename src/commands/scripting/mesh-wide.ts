@@ -1,8 +1,8 @@
 /**
- * The parts of SCRIPT and FUNCTION that involve all nodes: propagating changes to a catalog and finding the node that
+ * The parts of SCRIPT and FUNCTION that involve all nodes: propagating loaded scripts and finding the node that
  * is executing a long-running script.
  */
-import type { Catalog, CatalogEntry } from '../../scripting/catalog.ts'
+import type { CatalogEntry } from '../../scripting/catalog.ts'
 import type { ScriptKind } from '../../scripting/script.ts'
 import type { PendingReply } from '../../session/scripting.ts'
 import type { Call } from '../call.ts'
@@ -17,16 +17,11 @@ function pendingReply({ mayBlock, session }: Call, start: number): PendingReply 
 }
 
 /** Replies with `name`, or OK, once the other nodes have received the changes. */
-export function replyWhenPropagated(
-  call: Call,
-  catalog: Catalog,
-  entries: readonly CatalogEntry[],
-  name?: string,
-): void {
+export function replyWhenPropagated(call: Call, entries: readonly CatalogEntry[], name?: string): void {
   const pending = pendingReply(call, call.reply.mark())
   if (name === undefined) call.reply.ok()
   else call.reply.bulkText(name)
-  call.node.scripting.peers?.share(catalog, entries, pending)
+  call.node.scripting.peers?.share(entries, pending)
 }
 
 /**

@@ -13,7 +13,7 @@ function load(call: Call): void {
   const script = cache.add(call.args.text(2))
   const entry = typeof script === 'string' ? script : cache.load(script, call.nowMs)
   if (typeof entry === 'string') call.reply.error(entry)
-  else replyWhenPropagated(call, cache.catalog, [entry], entry.name)
+  else replyWhenPropagated(call, [entry], entry.name)
 }
 
 function exists({ args, node, reply }: Call): void {
@@ -25,7 +25,7 @@ function flush(call: Call): void {
   if (!isFlushMode(call.args, 2)) return call.reply.error('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
   const { catalog } = call.node.scripting.cache
   catalog.flush(call.nowMs)
-  replyWhenPropagated(call, catalog, [])
+  replyWhenPropagated(call, [])
 }
 
 const HELP = [

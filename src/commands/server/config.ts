@@ -44,7 +44,7 @@ function set(call: Call): void {
   const refusal = node.config.setMany(pairs, isLocal)
   if (refusal !== undefined) return call.reply.error(`ERR ${refusal}`)
   if (replicatedDirectivesOf(pairs).some(({ name }) => name === 'requirepass'))
-    node.users.followRequirepass(call.nowMs)
+    node.users.setDefaultPassword(node.users.requirepassRule)
   call.reply.ok()
 }
 

@@ -28,7 +28,11 @@ function maxOverLinks(
   return mesh.pool.describe().reduce((max, link) => Math.max(max, measure(link)), 0)
 }
 
-function readCatalog({ bytes, bytesMax, refusedCount }: Catalog): Reading {
+function readCatalog({
+  bytes,
+  bytesMax,
+  refusedCount,
+}: Pick<Catalog, 'bytes' | 'bytesMax' | 'refusedCount'>): Reading {
   return [bytes, bytesMax, refusedCount]
 }
 

@@ -41,6 +41,10 @@ export function allNodesError(name: string): string {
   return `CROSSSLOT ${name} affects the keys of all nodes, so it cannot be part of a transaction: send it alone, or ${SINGLE_PRIMARY_ADVICE}`
 }
 
+export function catalogError(name: string): string {
+  return `CROSSSLOT ${name} runs on the primary of slot 0, so it cannot be in one transaction with keys: send it separately, or ${SINGLE_PRIMARY_ADVICE}`
+}
+
 /** Starts with the same text as the error of Redis Cluster. */
 export const SWAP_REFUSED = `ERR SWAPDB is not allowed in cluster mode: ${SINGLE_PRIMARY_ADVICE}`
 

@@ -185,7 +185,7 @@ export class TurnBarriers {
  * its session or this node, for example with SELECT.
  */
 function isIrreversible({ budget, spec }: Call, { isProxied, writeLevel }: Session): boolean {
-  if (spec.name === 'exec') return !isProxied || writeLevel === 'one' || budget.hasChangedLibrary
+  if (spec.name === 'exec') return !isProxied || writeLevel === 'one' || budget.hasChangedCatalog
   return spec.script !== undefined && writeLevel === 'one'
 }
 

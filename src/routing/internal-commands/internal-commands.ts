@@ -7,6 +7,7 @@
  *   sources       key [key ...]                     -> like entries, once this node's earlier writes have committed
  *   store         (conditional-store.ts)            -> sets the key to a given entry
  *   shard         (shard-requests.ts)               -> the reply to DBSIZE, FLUSHALL or a similar command, for one shard
+ *   catalog       (catalog-requests.ts)             -> the reply to a change of the users or functions
  *   transaction   {database key version}* requests  -> the EXEC reply
  *
  * They arrive in forwarded frames, so they are parked, rerouted and committed like any other request. A transaction's
@@ -34,6 +35,7 @@ import { writePermitOf } from '../forwarding/forwarded-requests.ts'
 import { POSTPONED, tryAwaitWriteQuorum } from '../forwarding/parking.ts'
 import {
   allNodesError,
+  catalogError,
   crossSlot,
   DOWN,
   FENCED,
@@ -46,6 +48,7 @@ import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isSignalError, refuseOrSignal } from '../forwarding/signals.ts'
 import { findCrossSlotPattern, isSinglePrimary } from '../forwarding/slot-rule.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
+import { CATALOG, runCatalogRequest } from './catalog-requests.ts'
 import { ConditionalStore, STORE } from './conditional-store.ts'
 import { FETCHED_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
 import { IN_SHARD, runInShard } from './shard-requests.ts'
@@ -131,6 +134,8 @@ export class InternalCommands {
     else if (args.is(0, STORE) && args.count > 3)
       this.#write(session, args, () => writes.store(session, args))
     else if (args.is(0, TRANSACTION)) this.#runTransaction(session, args)
+    else if (args.is(0, CATALOG))
+      runCatalogRequest(this.#deps, session, args, this.checkAdmission(session, args, [0], true))
     else if (args.is(0, IN_SHARD))
       runInShard(this.#deps, session, args, (slots, isWrite) =>
         this.checkAdmission(session, args, slots, isWrite),
@@ -200,6 +205,8 @@ export class InternalCommands {
     const { roles, space } = this.#deps
     if (isSinglePrimary(roles)) return undefined
     if (this.queued.allNodesCommand !== undefined) return allNodesError(this.queued.allNodesCommand)
+    if (this.queued.catalogCommand !== undefined && slots.length > 1)
+      return catalogError(this.queued.catalogCommand)
     const queued =
       slots.length > 1 || this.queued.hasUndeclaredKeys ? this.queued.crossSlotKeys(session.transaction!) : []
     if (slots.length <= 1 && queued.length < 2) return undefined
@@ -211,12 +218,17 @@ export class InternalCommands {
   /** `checkAdmission` for the transaction loaded in `queued`. If it may access undeclared keys, it waits for all slots. */
   checkExecAdmission(session: Session, args: Args, slots: readonly number[]): string | 'parked' | undefined {
     const { parking, roles } = this.#deps
-    const { followsWrites, hasUndeclaredKeys } = this.queued
+    const { catalogCommand, followsWrites, hasUndeclaredKeys } = this.queued
     const mayOvertake = followsWrites && session.isProxied && roles.roles[0] !== SERVING
     const needsAll = (hasUndeclaredKeys || mayOvertake) && isSinglePrimary(roles)
     const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
     const { flags, commands: specs } = session.transaction!
-    const blocker = this.checkAdmission(session, args, needed, (flags & MAY_WRITE) !== 0)
+    const blocker = this.checkAdmission(
+      session,
+      args,
+      needed,
+      (flags & MAY_WRITE) !== 0 || catalogCommand !== undefined,
+    )
     if (blocker !== undefined || session.maySuspend) return blocker
     const hasScript = specs.some((spec) => (spec as CommandSpec).script !== undefined)
     return hasScript && parking.tryPostpone(session, args) ? 'parked' : undefined
@@ -403,9 +415,11 @@ export class QueuedKeys {
   #areSlotsEquivalent = false
   /** The name of a queued command that operates on the keys of all nodes, if any. */
   allNodesCommand: string | undefined = undefined
+  /** The name of a queued command that changes the users or functions, if any. It counts as a key in slot 0. */
+  catalogCommand: string | undefined = undefined
   /** Some request may touch keys that are not among its arguments. */
   hasUndeclaredKeys = false
-  /** Some request may run only at the client's node, or changes the database of the client. */
+  /** Some request may run only at the client's node, or may change the database or the user of the client. */
   needsSession = false
   /** Some request has no keys, but must follow the writes before it: PUBLISH, WAIT. */
   followsWrites = false
@@ -422,7 +436,7 @@ export class QueuedKeys {
     empty(this.slots)
     if (this.#known.size > 0) this.#known.clear()
     this.#areSlotsEquivalent = areSlotsEquivalent
-    this.allNodesCommand = undefined
+    this.allNodesCommand = this.catalogCommand = undefined
     this.hasUndeclaredKeys = false
     this.needsSession = false
     this.followsWrites = false
@@ -434,13 +448,15 @@ export class QueuedKeys {
       if (spec.crossNode === 'all-nodes') this.allNodesCommand = spec.upperName
       if (spec.crossNode === 'all-nodes' || spec.indirectKeys !== undefined || spec.script !== undefined)
         this.hasUndeclaredKeys = true
-      if (!spec.isForwardable || spec.name === 'select') this.needsSession = true
+      if (spec.changesCatalog) this.catalogCommand = spec.fullName.replace('|', ' ').toUpperCase()
+      if (!spec.isForwardable || spec.name === 'select' || spec.changesCatalog) this.needsSession = true
       if (spec.name === 'publish' || spec.name === 'wait') this.followsWrites = true
       // Their arguments are channels, not keys.
       if (isSubscribing(spec) || (areSlotsEquivalent && this.slots.length > 0)) continue
       keys.read(spec, args)
       for (const slot of keys.slots) this.addSlot(slot)
     }
+    if (this.catalogCommand !== undefined) this.addSlot(0)
     transaction.rewind()
   }
 

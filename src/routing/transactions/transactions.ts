@@ -8,13 +8,13 @@
  *
  * If a watched key has another primary, WATCH fetches the key's version from it. The version is sent with EXEC and
  * compared by the node that runs it. Session commands are forwarded only if their definition allows it. Subscription
- * and admin commands run on the coordinator after the primary has run the rest, and their replies are inserted at the
+ * and most admin commands run on the coordinator after the primary has run the rest, and their replies are inserted at the
  * right positions.
  */
 
 import { type Args, splitArray } from '../../../resp/index.ts'
 import { readInteger } from '../../commands/arguments.ts'
-import { MAY_WRITE, WRITE } from '../../commands/command.ts'
+import { MAY_WRITE } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { finishForwardedTracking } from '../../commands/connection/client-tracking.ts'
 import { recycleTransaction } from '../../commands/transactions/transactions.ts'
@@ -289,19 +289,17 @@ class ForwardedTransaction implements SubRequestReceiver {
 /** A publish counts as a write, so that retries cannot deliver it twice. */
 function mustRunOnce(queued: QueuedCommand, args: Args): boolean {
   const spec = queued as CommandSpec
-  return spec.mayWrite(args) || isPublishCommand(spec)
+  return spec.mayWrite(args) || spec.changesCatalog || isPublishCommand(spec)
 }
 
 /**
- * Function libraries are outside the log. So are messages at level ONE, and those of a transaction without writes, because that
+ * Users and function libraries are outside the log. So are messages at level ONE, and those of a transaction without writes, because that
  * also runs on a primary without a quorum.
  */
 function isFullyLogged({ writeLevel }: Session, { commands, flags }: Transaction): boolean {
   const logsMessages = writeLevel !== 'one' && (flags & MAY_WRITE) !== 0
   return (commands as CommandSpec[]).every((spec) =>
-    spec.script !== undefined || isPublishCommand(spec)
-      ? logsMessages
-      : spec.group !== 'scripting' || (spec.flags & WRITE) === 0,
+    spec.script !== undefined || isPublishCommand(spec) ? logsMessages : !spec.changesCatalog,
   )
 }
 

@@ -14,6 +14,15 @@ const catalog = {
   reply: { fields: tuple<[digest: number]>(isU32), bodyBytesMax: 0 },
 } as const
 
+const isOrderedCatalog = (value: unknown): value is number => value === 0 || value === 1
+const catalogPosition = tuple<[era: number, epoch: number, shard: number, term: number, index: number]>(
+  isCount,
+  isCount,
+  isCount,
+  isCount,
+  isCount,
+)
+
 export const controlVerbs = {
   /** Body: one gossip packet. */
   gossip: {
@@ -93,7 +102,24 @@ export const controlVerbs = {
     fields: tuple<[id: number]>(isU32),
   },
   scripts: { ...catalog, number: 70, name: 'scripts', isForEdgeKeys: true },
-  libraries: { ...catalog, number: 71, name: 'libraries', isForEdgeKeys: true },
+  /** The users or the function libraries. Body: an update (ordered-catalog-sync.ts). */
+  catalog: {
+    ...notice,
+    number: 71,
+    name: 'catalog',
+    fields: tuple<[catalog: number, meshId: number]>(isOrderedCatalog, isCount),
+    bodyBytesMax: longBodyBytesMax,
+  },
+  /** Reply: the position that the receiver has stored. */
+  catalogPosition: {
+    ...catalog,
+    number: 74,
+    name: 'catalog-position',
+    isForEdgeKeys: true,
+    fields: tuple<[catalog: number]>(isOrderedCatalog),
+    bodyBytesMax: 0,
+    reply: { fields: catalogPosition, bodyBytesMax: 0 },
+  },
   /** Membership update for an edge node. Body: the members. */
   members: {
     number: 90,
@@ -166,8 +192,8 @@ export const controlVerbs = {
   datagram: { ...notice, number: 102, name: 'datagram', isRoutine: true, fields: [], bodyBytesMax: 2 ** 16 },
   /** Mesh-wide values set with CONFIG SET (catalogs/directives.ts). */
   directives: { ...catalog, number: 93, name: 'directives' },
-  /** The ACL users (catalogs/users.ts). */
-  users: { ...catalog, number: 94, name: 'users' },
+  /** The users from the files of the node that has started last (catalogs/users.ts). */
+  userFile: { ...catalog, number: 94, name: 'user-file' },
   /** The signature of an HTTP request (catalogs/used-signatures.ts). Reply: whether it is new to the receiver. */
   signature: {
     ...notice,

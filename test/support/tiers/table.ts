@@ -353,6 +353,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: [
       'test/simulation/address-reuse.test.ts',
       'test/simulation/automatic-failover.test.ts',
+      'test/simulation/catalog-faults.test.ts',
       'test/simulation/credential-shares.test.ts',
       'test/simulation/failover.test.ts',
       'test/simulation/failure-domains.test.ts',

@@ -15,8 +15,7 @@ import { type HttpHarness, withHarness } from './http-harness.ts'
 const TOKEN = 'a-token-of-sixteen-characters'
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` })
 const APP = bearer('app:p')
-const setUser = (harness: HttpHarness, rules: string) =>
-  harness.node.state.users.set('app', rules.split(' '), Date.now())
+const setUser = (harness: HttpHarness, rules: string) => harness.node.state.users.set('app', rules.split(' '))
 
 test('a user without permission is denied every command over REST', () =>
   withHarness({ user: 'app on >p ~* &*' }, {}, async (harness) => {
@@ -270,7 +269,7 @@ test('an event stream closes without further events when its user, password or t
     harness.node.state.config.setMany(['http-admin-token', `new-${TOKEN}`])
   const withToken = { 'http-admin-token': TOKEN }
   const cases: [Record<string, string>, token: string, revoke: (harness: HttpHarness) => unknown][] = [
-    [withToken, 'app:p', (harness) => harness.node.state.users.remove(['app'], Date.now())],
+    [withToken, 'app:p', (harness) => harness.node.state.users.remove(['app'])],
     [withToken, 'app:p', (harness) => setUser(harness, 'off')],
     [withToken, 'app:p', (harness) => setUser(harness, 'resetpass >q')],
     [withToken, 'app:p', (harness) => setUser(harness, '-@all resetchannels')],

@@ -74,6 +74,30 @@ test('scripts and functions reach all nodes, including one that was down or join
   }),
 )
 
+test('of two concurrent changes of a user or a library, each sees the other, in 50 tries', TEST_TIMEOUT, () =>
+  withMesh(3, [], async (mesh) => {
+    const clients = await Promise.all(mesh.members.map((member) => member.connect()))
+    const counts = { lostChanges: 0, loadedTwice: 0 }
+    for (let round = 0; round < 50; round++) {
+      const [a, b, c] = [0, 1, 2].map((step) => clients[(round + step) % 3]) as Three<RespSocket>
+      const name = `n${round}`
+      await text(c, 'ACL', 'SETUSER', name, 'on', '>secret', '+get')
+      const replies = await Promise.all([
+        text(a, 'ACL', 'SETUSER', name, 'off'),
+        text(b, 'ACL', 'SETUSER', name, '+set'),
+      ])
+      assert.deepEqual(replies, ['OK', 'OK'])
+      if (!/^flags,off,.*\+get \+set/.test(await text(c, 'ACL', 'GETUSER', name))) counts.lostChanges++
+      const loads = await Promise.all(
+        [a, b].map((client, at) => text(client, 'FUNCTION', 'LOAD', library(name, `v${at}`))),
+      )
+      if (!loads.includes(`ERR Library '${name}' already exists`)) counts.loadedTwice++
+      else assert.equal(await text(c, 'FCALL', name, '0'), `v${loads.indexOf(name)}`)
+    }
+    assert.deepEqual(counts, { lostChanges: 0, loadedTwice: 0 })
+  }),
+)
+
 test('a long script can be killed from any node, and no owner exposes its partial writes', TEST_TIMEOUT, () =>
   withMesh(3, [...SHARDED_FLAGS, '--lua-time-limit', '10'], async (mesh) => {
     const { clients, tags } = await connectWithTags(mesh)

@@ -44,11 +44,14 @@ function requestOf(spec: CommandSpec): string[] {
   return [...args, ...new Array<string>(Math.max(0, Math.abs(spec.arity) - args.length)).fill('1')]
 }
 
-/** PFDEBUG has the `admin` flag but takes a key, so it must run on that key's node. */
+/** These have the `admin` flag, but must run on another node: that of their key, or the one that changes the users. */
+const SENT_TO_PRIMARY = /^(?:pfdebug|acl\|(?:setuser|deluser|getuser|list|users|dryrun))$/
+
 function specsOf(harness: MeshHarness): readonly CommandSpec[] {
   const rows = harness.nodes[0]!.node.table.byNumber
   return rows.filter(
-    ({ name, run, serve }) => name !== 'pfdebug' && (run !== undefined || serve !== undefined),
+    ({ fullName, run, serve }) =>
+      !SENT_TO_PRIMARY.test(fullName) && (run !== undefined || serve !== undefined),
   )
 }
 

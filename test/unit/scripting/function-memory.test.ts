@@ -18,8 +18,8 @@ function libraryRetaining(name: string, bytes: number): string {
 function peerOf(harnesses: readonly NodeHarness[], settings = LIMITS): NodeHarness {
   const peer = new NodeHarness(settings)
   for (const { node } of harnesses)
-    for (const entry of node.state.scripting.libraries.catalog.changedSince(0))
-      peer.node.state.scripting.libraries.catalog.merge(entry)
+    for (const { contents, name, source } of node.state.scripting.libraries.catalog.entries())
+      peer.node.state.scripting.libraries.catalog.put(name, source, contents)
   return peer
 }
 

@@ -15,6 +15,7 @@
  */
 
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
+import type { Link } from '../../../transport/link.ts'
 import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../../transport/link-ports.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import { verbs } from '../../../transport/verbs.ts'
@@ -75,6 +76,8 @@ export class MemberLinks {
   readonly counters = { malformed: 0 }
   readonly limits = { fragmentBytes: 16 * 2 ** 20 }
   storageId: number
+  /** Runs before a message that may advance the receiver's log (catalogs/ordered-changes.ts). */
+  beforeEntries: (link: Link) => void = () => {}
   readonly #deps: MemberLinksDeps
   readonly #listeners: LinkListeners
   /** The data nodes with a link, and the request to each that is in flight. */
@@ -155,6 +158,7 @@ export class MemberLinks {
   send(peer: LinkedMember, message: Message, { isAwaited, stableIndex }: Envelope): void {
     const link = this.#deps.pool.upLink(peer.nodeId)
     if (link === undefined || !link.isUsable) return
+    if (carriesEntries(message)) this.beforeEntries(link)
     const out = this.#out
     const { fragmentBytes } = this.limits
     const { key0, key1 } = this.#deps.space.secret
@@ -310,6 +314,10 @@ export class MemberLinks {
     peer.received.set(header.shardId, header)
     peer.lastShardId = header.shardId
   }
+}
+
+function carriesEntries(message: Message): boolean {
+  return message.type === 'shard' && (message.body.type === 'append' || message.body.type === 'sync')
 }
 
 function isCheck(message: Message): boolean {

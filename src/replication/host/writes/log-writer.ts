@@ -10,6 +10,7 @@
 
 import type { ReceiptWriter } from '../../../routing/forwarding/receipts.ts'
 import { empty } from '../../../scheduling/reused-lists.ts'
+import type { PrimaryTerm } from '../../../scripting/ordered-catalog.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { EffectRoute } from '../../../store/effects/effect-log.ts'
 import { writeRemovalOf } from '../../../store/effects/full-entries.ts'
@@ -152,6 +153,18 @@ export class LogWriter implements EffectRoute, PendingWrites {
     return this.#open(batch, slot)
   }
 
+  termAt(slot: number): PrimaryTerm | undefined {
+    const shard = this.#deps.shards.at(slot)
+    if (!shard?.primary?.mayPropose) return undefined
+    const { epoch, id } = shard.descriptor
+    return [epoch, Number.parseInt(id.slice(0, 12), 16), shard.state.term]
+  }
+
+  requireEntry(slot: number): void {
+    this.writerFor(slot)
+    this.batchAt(slot)!.isRequired = true
+  }
+
   haveSameOwners(slot: number, other: number): boolean {
     const { shards } = this.#deps
     return shards.at(slot) === shards.at(other)
@@ -253,7 +266,9 @@ export class LogWriter implements EffectRoute, PendingWrites {
     if (length + batch.messages.out.length > 0) this.#propose(batch, prefix)
   }
 
-  #propose({ messages, receipts, shard }: OpenBatch, out: ByteWriter): void {
+  #propose(batch: OpenBatch, out: ByteWriter): void {
+    const { messages, receipts, shard } = batch
+    batch.isRequired = false
     const effectBytes = out.length
     finishBatch(out, messages.out, receipts.out)
     if (shard.primary?.mayPropose) {

@@ -11,6 +11,8 @@ export class OpenBatch {
   readonly effects = new ByteWriter()
   readonly receipts = new ReceiptWriter()
   readonly messages: PendingMessages
+  /** The batch becomes an entry even if it is empty. */
+  isRequired = false
 
   constructor(shard: Shard, deps: PendingMessagesDeps) {
     this.shard = shard
@@ -18,7 +20,7 @@ export class OpenBatch {
   }
 
   get bytes(): number {
-    return this.effects.length + this.messages.out.length
+    return this.effects.length + this.messages.out.length + (this.isRequired ? 1 : 0)
   }
 
   /** The index of the shard's last entry, counting this batch unless it is empty. */
