@@ -2,13 +2,14 @@
  * Runs the three services of compose.yaml as an orchestrator would: each in a container on a machine of its own, with a DNS name that
  * resolves while it runs. It stops, kills and replaces them, but never sends a command that an operator would.
  *
- * Beside the name of a node and its memory limit, every setting comes from the template.
+ * Except for the name, the host and the memory limit of a node, every setting comes from the template.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from '../../../resp/index.ts'
+import type { Overview } from '../../../src/mesh/management/reports.ts'
 import { eventually } from '../../support/eventually.ts'
 import type { Namespaces } from '../namespaces/namespaces.ts'
 import { Container, get, imageFromBundle, volumeIn } from './container.ts'
@@ -144,6 +145,18 @@ export class Fleet {
     await this.#until(() => `the mesh serves with ${this.running.length} nodes: ${problem}`, isServing)
   }
 
+  /** Waits until the report of `hypercache status` meets the condition at every running node. */
+  async untilStatus(what: string, condition: (overview: Overview) => boolean): Promise<void> {
+    for (const node of this.running) {
+      let overview!: Overview
+      const check = async (): Promise<boolean> => {
+        overview = JSON.parse((await request(node, '/cluster/overview')).body)
+        return condition(overview)
+      }
+      await this.#until(() => `${node.name} reports ${what}: ${overview.summary}`, check)
+    }
+  }
+
   /** Synchronous, so that it can run when the process exits. */
   close(): void {
     for (const { container } of this.history) void container.kill()
@@ -195,7 +208,7 @@ export async function call({ host }: FleetNode, ...args: [string, ...string[]]) 
   return client.call(...args).finally(() => client.close())
 }
 
-export function request({ host }: FleetNode, path: string) {
+function request({ host }: FleetNode, path: string) {
   const headers = { authorization: `Bearer ${SECRET_FILES['http-read-token']}` }
   return get(false, { host, port: 8379, path, headers, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) })
 }

@@ -6,6 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Overview } from '../../../../src/mesh/management/reports.ts'
 import type { Prng } from '../../../support/prng.ts'
 import type { Preset } from '../deployments.ts'
 import { type Ending, type Fleet, type FleetNode, SERVICES } from '../fleet.ts'
@@ -20,7 +21,7 @@ const SHORT_GAP_MS_MAX = 3000
 const LONG_GAP_MS = [10_000, 45_000] as const
 const LONG_GAP_CHANCE = 0.2
 const OVERLAPPING_FAULTS_MAX = 4
-const VERBS = { stop: 'SIGTERM for', kill: 'SIGKILL for', lose: 'the machine is lost of' } as const
+const VERBS = { stop: 'stopping', kill: 'killing', lose: 'losing the machine of' } as const
 
 export class Faults {
   /** By kind of fault. */
@@ -60,13 +61,22 @@ export class Faults {
     else await this.#singleFault()
   }
 
+  completeRollout(): Promise<void> {
+    const fleet = this.#fleet
+    return this.#restartInTurn(fleet.running.filter(({ memoryBytes }) => memoryBytes !== fleet.memoryBytes))
+  }
+
   /** The rollout may be abandoned halfway, which leaves the nodes with different limits until their next restarts. */
   async #rollOutMemoryLimit(): Promise<void> {
     const fleet = this.#fleet
     fleet.memoryBytes = this.#random.pick(MEMORY_LIMITS.filter((limit) => limit !== fleet.memoryBytes))
     this.#count('memory')
     this.#log(`the memory limit changes to ${fleet.memoryBytes / MB} MB`)
-    for (const node of this.#random.shuffled(fleet.running).slice(this.#random.pick([0, 0, 1, 2]))) {
+    await this.#restartInTurn(this.#random.shuffled(fleet.running).slice(this.#random.pick([0, 0, 1, 2])))
+  }
+
+  async #restartInTurn(nodes: readonly FleetNode[]): Promise<void> {
+    for (const node of nodes) {
       await this.#end(node, 'stop')
       await this.#start(node.service)
       await this.#untilServing()
@@ -82,8 +92,10 @@ export class Faults {
       await this.#pause()
       await this.#untilServing()
     }
-    await this.#start(victim.service)
+    const successor = await this.#start(victim.service)
     await this.#untilServing()
+    // Under a new name, it is ready as a standby, and gets its copy only once the mesh has removed the lost node.
+    if (successor.name !== victim.name) await this.#fleet.untilStatus('all copies', hasAllCopies)
   }
 
   async #overlappingFaults(): Promise<void> {
@@ -120,7 +132,7 @@ export class Faults {
       assert.ok(code === 0, `${node.name} exited with ${code} after SIGTERM`)
   }
 
-  async #start(service: number): Promise<void> {
+  async #start(service: number): Promise<FleetNode> {
     // A data directory belongs to the name of its node.
     const mayRename = this.#preset === 'cache' || this.#away.get(service) === 'lose'
     const changes = {
@@ -134,6 +146,7 @@ export class Faults {
     const node = await this.#fleet.start(service, changes)
     this.#load.attach(node)
     this.#log(`${node.name} has started at ${node.host}, with ${node.memoryBytes / MB} MB`)
+    return node
   }
 
   async #untilServing(): Promise<void> {
@@ -156,4 +169,12 @@ export class Faults {
   #count(kind: string): void {
     this.counts[kind] = (this.counts[kind] ?? 0) + 1
   }
+}
+
+/** Like the state `ok`, except that the nodes may have different memory limits. */
+function hasAllCopies({ nodes, problems }: Overview): boolean {
+  return (
+    problems.every(({ check }) => check !== 'keys') &&
+    nodes.every(({ state }) => state === 'serving' || state === 'lost')
+  )
 }

@@ -5,13 +5,11 @@ import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Overview } from '../../../../src/mesh/management/reports.ts'
-import { eventually } from '../../../support/eventually.ts'
 import { Prng, seedOf } from '../../../support/prng.ts'
 import { ROOT } from '../../../support/repository.ts'
 import { Namespaces } from '../../namespaces/namespaces.ts'
 import type { Preset } from '../deployments.ts'
-import { DEADLINE_MS, Fleet, MACHINE_COUNT, request } from '../fleet.ts'
+import { Fleet, MACHINE_COUNT } from '../fleet.ts'
 import { Faults } from './faults.ts'
 import { Load } from './load.ts'
 
@@ -49,7 +47,9 @@ export async function runUnattended(
       assertCleanLogs(fleet, preset)
       await sleep(random.below(REST_MS_MAX))
     }
-    await untilHealthy(fleet)
+    await faults.completeRollout()
+    // A mesh that serves, but still misses a node or a copy, would have left work for an operator.
+    await fleet.untilStatus('the state ok', ({ state }) => state === 'ok')
     await load.finish()
     assertCleanLogs(fleet, preset)
   } catch (error) {
@@ -60,18 +60,6 @@ export async function runUnattended(
     log(`faults: ${JSON.stringify(faults.counts)}`)
     log(`the longest wait for service: ${(faults.longestWaitMs / 1000).toFixed(1)} s`)
     log(`load: ${load.summary}`)
-  }
-}
-
-/** A mesh that serves, but still misses a node or a copy, would have left work for an operator. */
-async function untilHealthy(fleet: Fleet): Promise<void> {
-  for (const node of fleet.running) {
-    let overview!: Overview
-    const isHealthy = async (): Promise<boolean> => {
-      overview = JSON.parse((await request(node, '/cluster/overview')).body)
-      return overview.state === 'ok' && overview.nodes.length === fleet.running.length
-    }
-    await eventually(() => `${node.name} reports a healthy mesh: ${overview.summary}`, isHealthy, DEADLINE_MS)
   }
 }
 
