@@ -20,6 +20,7 @@ const LAYERS = [
   ['src/commands/'],
   ['src/routing/peer-status.ts', 'src/replication/peer-port.ts'],
   ['src/replication/ownership/', 'src/replication/catalog-sync.ts'],
+  ['src/replication/ordered-catalog-sync.ts'],
   ['src/replication/writes/'],
   ['src/replication/ports.ts'],
   ['src/replication/rebalance/', 'src/replication/scrub/'],

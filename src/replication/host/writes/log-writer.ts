@@ -263,7 +263,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     prefix.raw(batch.effects.bytes, 0, length)
     for (const other of this.batches)
       if (other !== batch && other.bytes > 0) this.#propose(other, other.effects)
-    if (length + batch.messages.out.length > 0) this.#propose(batch, prefix)
+    if (length + batch.messages.out.length > 0 || batch.isRequired) this.#propose(batch, prefix)
   }
 
   #propose(batch: OpenBatch, out: ByteWriter): void {
