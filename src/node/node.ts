@@ -209,7 +209,7 @@ export class Node {
         intervalMs: () => (isEvicting ? EVICTION_INTERVAL_MS : this.#cycleDelayMs),
         run: () => {
           const isOver = eviction.isOverLimit()
-          isEvicting = isOver && eviction.reclaimMemory(EVICTIONS_PER_STEP_MAX)
+          isEvicting = eviction.isNeeded && eviction.reclaimMemory(EVICTIONS_PER_STEP_MAX)
           memoryMessages.checkUsage(space.usedBytes(), eviction.settings)
           memoryMessages.poll(isOver && !isEvicting, eviction.settings, state.ports.monotonicUs() / 1000)
         },

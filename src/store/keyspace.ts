@@ -30,7 +30,7 @@ import type { SnapshotHooks } from './snapshot-hooks.ts'
 import type { Tombstones } from './tombstones.ts'
 
 /** Size of the per-slot arrays: table heads (doubled for growth), digest, expiry count, bounds and cell, term. */
-const FIXED_BYTES = SLOT_COUNT * (2 * 16 + 8 + 4 + 2 * 8 + 4 + 4)
+export const FIXED_BYTES = SLOT_COUNT * (2 * 16 + 8 + 4 + 2 * 8 + 4 + 4)
 
 /** In a mesh: the clock by which this node may remove the expired keys of a slot (primary-expiry.ts). */
 export interface ExpiryClock {

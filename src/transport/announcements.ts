@@ -34,6 +34,8 @@ const TOPICS = {
   ),
   /** Whether the node has run out of space, in which case its primaries must evict keys or refuse writes. */
   space: tuple<[isOutOfMemory: boolean, isDiskFull: boolean]>(isFlag, isFlag),
+  /** The node's `maxmemory`, within which its primaries keep their data. 0: no limit. */
+  memory: tuple<[maxmemory: number]>(isCount),
   /** The replication offset that INFO and ROLE report, and whether the receiver lacks some of the node's writes. */
   offset: tuple<[offset: number, isBehind: boolean]>(isCount, isFlag),
   /** The node's clocks, from which peers detect skew. `leadMs` is how far the receiver's clock is ahead. */

@@ -36,6 +36,7 @@ for (const staysFull of [false, true])
     for (const [number, { mesh: local, node }] of mesh.up.entries()) {
       let isFull = true
       node.eviction.isOverLimit = () => isFull
+      Object.defineProperty(node.eviction, 'isNeeded', { get: () => isFull })
       node.eviction.reclaimMemory = () => !isFull
       local.wake()
       mesh.world.runFor(1000)

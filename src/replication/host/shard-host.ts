@@ -26,6 +26,7 @@ import { type StoredShard, storedShardOf } from '../raft/stored-shard.ts'
 import { MemberDirectory } from './members/member-directory.ts'
 import { type KnownIdentities, MemberIdentities } from './members/member-identities.ts'
 import { type Envelope, type LinkedMember, MemberLinks } from './members/member-links.ts'
+import { MemoryLimits } from './members/memory-limits.ts'
 import { ALL_SLOTS, ShardMap } from './shard-map.ts'
 import { EMPTY_BATCH } from './store/batch-layout.ts'
 import { KeyspaceStore } from './store/keyspace-store.ts'
@@ -102,6 +103,7 @@ export class ShardHost {
   readonly shards = new ShardMap()
   readonly store: KeyspaceStore
   readonly directory: MemberDirectory
+  readonly memory: MemoryLimits
   readonly links: MemberLinks
   readonly outbox: Outbox
   readonly replies: PendingReplies
@@ -141,6 +143,7 @@ export class ShardHost {
       shards,
       idAt: (address) => (address === busAddress ? selfId : pool.idAt(address)),
     })
+    this.memory = new MemoryLimits({ ...deps, shards })
     this.links = new MemberLinks(
       {
         ...deps,
@@ -211,6 +214,7 @@ export class ShardHost {
   onTick(nowMs: number): void {
     this.#isTickDue = true
     this.store.onTick()
+    this.memory.onTick(nowMs)
     // Free slabs take the room that the logs leave. A full log needs a few too, between its trims and its appends.
     const { logBytes } = this.limits
     this.store.slabPool.onTick(nowMs, Math.max(logBytes - this.shards.logBytes, logBytes / 16))
@@ -257,6 +261,7 @@ export class ShardHost {
       store,
       disk: this.#disk,
       membership: directory,
+      memory: this.memory,
       monotonicMs: clock.monotonicMs,
       wallMs: clock.wallMs,
       random: () => pool.ports.random(),

@@ -30,14 +30,15 @@ export class Follower {
     const { host, log } = state
     const { entries, previous, sequence } = append
     this.workingPrimary = append.isClaim ? from : null
-    const isAccepted = this.#tryAppend(previous, entries)
+    const isAccepted = !state.isOverfullLearner && this.#tryAppend(previous, entries)
     if (isAccepted) {
       log.commitThrough(Math.min(commit.index, log.lastIndex))
       state.provisionalUntilMs = Number.NEGATIVE_INFINITY
       this.replicatedIndex = append.replicatedIndex
       log.trimToFit(host.limits, this.replicatedIndex)
     }
-    const { isWhole } = state
+    // A learner without memory is left to a sync, which waits for evictions and is retried with a backoff.
+    const isWhole = state.isWhole && !state.isOverfullLearner
     state.send(from, {
       type: 'ack',
       sequence,

@@ -47,6 +47,14 @@ export interface Membership {
   acceptsLossOf(nodeId: NodeId): boolean
 }
 
+/** What a primary knows about the memory of other nodes. */
+export interface MemberMemory {
+  /** True if the node's copies are known to fit. */
+  hasRoom(nodeId: NodeId): boolean
+  /** True while they do not fit yet, but this node is evicting keys to change that. */
+  isMakingRoom(nodeId: NodeId): boolean
+}
+
 /**
  * The node's write-ahead log. Its records are numbered by LSN, and each ends between two calls into the core. A record has the
  * changes to the store, the appended entries, and whatever else has changed of a `StoredShard` (stored-shard.ts).
@@ -67,6 +75,7 @@ export interface Host {
   readonly disk: Disk | null
   readonly limits: Limits
   readonly membership: Membership
+  readonly memory: MemberMemory
   readonly counters: Counters
   monotonicMs(): number
   /** Used only to order histories that know nothing of each other (epochs.ts). */

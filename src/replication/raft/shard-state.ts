@@ -89,6 +89,19 @@ export class ShardState implements Copy {
     return this.log.lastIndex === 0 || comparePositions(this.log.last, this.commit) < 0
   }
 
+  /**
+   * Whether a sync must stop for lack of memory. A primary can evict nothing until it has committed an entry, which may take this
+   * voter's acknowledgment. Until then, exceeding the limit is the only way to end the outage.
+   */
+  get isOutOfMemory(): boolean {
+    return this.host.store.isFull && (!this.isVoter || this.commit.term === this.term)
+  }
+
+  /** Such a learner must not be promoted. A voter takes every entry, because the deletions that would help it are among them. */
+  get isOverfullLearner(): boolean {
+    return this.host.store.isFull && !this.isVoter
+  }
+
   isReachable(member: Member): boolean {
     const { host } = this
     return member === host.self || (host.isLinked(member) && !host.membership.isGone(member))

@@ -3,6 +3,7 @@
  *
  * Above maxmemory, candidates are sampled from all local keys (store/eviction/eviction.ts). If a candidate has another
  * primary, that node is asked to evict the same number of bytes, in small batches, until usage is below the limit.
+ * Clients can outpace these requests, so a primary also limits itself to its smallest replica (host/members/memory-limits.ts).
  *
  * If nothing can be evicted, or the disk is full, the node announces that. Primaries then refuse writes that would grow this
  * node, because a replica that cannot store a write would leave it uncommitted. A full disk has this effect only if
@@ -53,9 +54,7 @@ export class MeshEviction implements RemoteEvictor {
     deps.handlers.bind('evict', (from, { correlation, fields }) => {
       const [bytes] = fields
       const slots = this.#slotsSharedWith(from.peer.id)
-      const freedBytes = eviction.evictFor(slots, bytes)
-      eviction.limitGrowth(freedBytes)
-      from.reply(correlation, [freedBytes])
+      from.reply(correlation, [eviction.evictFor(slots, bytes)])
     })
     this.#topic = deps.announcements.register('space', {
       describe: () => [this.#isFull, this.#isDiskFull],
@@ -121,7 +120,7 @@ export class MeshEviction implements RemoteEvictor {
   /** Called at the end of each event loop iteration. */
   flush(): void {
     const eviction = this.#eviction
-    const isOver = eviction.isOverLimit() && this.#sharesEvictions()
+    const isOver = eviction.isNeeded && this.#sharesEvictions()
     this.#setFull(isOver && !eviction.makeRoom())
     if (this.pendingBytes === 0) return
     for (const [id, debt] of this.#debts) {

@@ -4,7 +4,7 @@
  *
  * An eviction is replicated as a delete. In a mesh, only a slot's primary evicts
  * its keys; otherwise the owners would diverge. A node therefore samples all keys it holds and, if another node is the
- * slot's primary, asks that node to evict (`remote`).
+ * slot's primary, asks that node to evict (`remote`). A primary also stays within the memory of its replicas (`limitTo`).
  */
 import { ByteWriter } from '../byte-writer.ts'
 import type { EffectLog } from '../effects/effect-log.ts'
@@ -20,8 +20,8 @@ const SAMPLES_MAX = 64
 const VOLATILE_TRIES = 16
 /** Hard limit, as a multiple of maxmemory, up to which a node accepts replicated keys from other primaries. */
 const CEILING_RATIO = 1.25
-/** Above this multiple of maxmemory, a write evicts local keys immediately instead of waiting for other primaries. */
-const URGENT_RATIO = 1.1
+/** A full cache stays within this multiple of its limit. Above it, a write evicts local keys instead of waiting for other primaries. */
+export const TOLERATED_RATIO = 1.1
 const URGENT_EVICTIONS = 2
 /** Usage may exceed a small maxmemory by this much before eviction blocks clients. */
 const OVERSHOOT_BYTES_MIN = 8 * 2 ** 20
@@ -29,8 +29,6 @@ const OVERSHOOT_BYTES_MIN = 8 * 2 ** 20
 const DRAWS_MAX = 16
 /** Caps the work per remote eviction request, which blocks clients. The requester retries if it needs more. */
 const EVICTIONS_PER_REQUEST_MAX = 128
-/** A limit on growth ends once no replica has asked for an eviction for this long. */
-const GROWTH_LIMIT_MS = 2000
 /** Backoff after finding nothing to evict. */
 const EMPTY_BACKOFF_MS = 100
 /** Batch size when scanning for an entry with an expiry. */
@@ -85,9 +83,8 @@ export class Eviction {
   /** The limit at the last `refresh`, and the usage after the last `#stopOvershoot`. */
   #maxmemoryBytes = 0
   #toleratedBytes = Number.POSITIVE_INFINITY
-  /** The usage that the replicas can bear (`limitGrowth`), and the wall time of their last request. */
-  #growthLimitBytes = Number.POSITIVE_INFINITY
-  #growthLimitedAtMs = 0
+  /** See `limitTo`. */
+  #replicaLimitBytes = Number.POSITIVE_INFINITY
   /** Wall time at which to search again after finding nothing to evict. */
   #backoffUntilMs = 0
   /** The parsed policy: its ranking criterion, and whether it evicts only entries with an expiry. */
@@ -120,10 +117,8 @@ export class Eviction {
     space.accessClock = lruClock(nowMs)
     const { policy, lfuDecayMinutes, lfuLogFactor } = this.settings
     if (policy !== this.#policy) this.#applyPolicy(policy)
-    if (this.settings.maxmemoryBytes !== this.#maxmemoryBytes || !this.#mayEvict())
-      this.#toleratedBytes = this.#growthLimitBytes = Number.POSITIVE_INFINITY
-    if (Math.abs(nowMs - this.#growthLimitedAtMs) > GROWTH_LIMIT_MS)
-      this.#growthLimitBytes = Number.POSITIVE_INFINITY
+    if (this.settings.maxmemoryBytes !== this.#maxmemoryBytes || !this.mayEvict)
+      this.#toleratedBytes = Number.POSITIVE_INFINITY
     this.#maxmemoryBytes = this.settings.maxmemoryBytes
     if (!policy.endsWith('lfu')) space.nextLfuState = null
     else if (space.nextLfuState === null) {
@@ -153,7 +148,7 @@ export class Eviction {
    * Returns the bytes freed, or 0 if there is nothing to evict.
    */
   evictFor(slots: Uint8Array | null, bytes: number): number {
-    if (!this.#mayEvict()) return 0
+    if (!this.mayEvict) return 0
     this.#restrictToSlots(slots)
     const usedBefore = this.#space.usedBytes()
     let freed = 0
@@ -165,30 +160,40 @@ export class Eviction {
     return Math.max(0, freed)
   }
 
-  /**
-   * Call after `evictFor`, if replicas cannot refuse a write. They ask for one batch of evictions per round trip, which clients
-   * can outpace. So while they keep asking, this node treats its usage at the first request as a limit, and lowers that by
-   * what each further request has freed. A request that frees nothing sets no limit: it may be older than a flush, and the
-   * usage then says nothing about what the replica can hold.
-   */
-  limitGrowth(freedBytes: number): void {
-    const space = this.#space
-    if (freedBytes === 0) return
-    if (this.#growthLimitBytes === Number.POSITIVE_INFINITY)
-      this.#growthLimitBytes = withOvershoot(space.usedBytes())
-    else this.#growthLimitBytes -= freedBytes
-    this.#growthLimitedAtMs = space.nowMs
+  /** Makes this node evict above `bytes` although it has more memory, because a replica has less. Infinity ends that. */
+  limitTo(bytes: number): void {
+    if (bytes !== this.#replicaLimitBytes) this.#toleratedBytes = Number.POSITIVE_INFINITY
+    this.#replicaLimitBytes = bytes
   }
 
   /** Whether a write must call `makeRoom` first. */
   get isNeeded(): boolean {
-    return this.isOverLimit() || this.#hasOutgrownReplicas
+    return this.#space.usedBytes() > this.#targetBytes
+  }
+
+  /** The usage above which keys are evicted. */
+  get #targetBytes(): number {
+    return Math.min(this.settings.maxmemoryBytes || Number.POSITIVE_INFINITY, this.#replicaLimitBytes)
   }
 
   /** Returns false if this node is still full. A replica that is still full reports that itself. */
   makeRoom(): boolean {
-    if (this.#hasOutgrownReplicas && this.#mayEvict()) this.#evictDownTo(this.#growthLimitBytes)
-    return !this.isOverLimit() || this.reclaimMemory() || this.#canEvictLater
+    return !this.isNeeded || this.reclaimMemory() || !this.isOverLimit() || this.#canEvictLater
+  }
+
+  /** Eviction is disabled during an import, which must fail rather than lose keys when the mesh is full. */
+  get mayEvict(): boolean {
+    if (this.settings.policy !== this.#policy) this.#applyPolicy(this.settings.policy)
+    return this.#policy !== 'noeviction' && !this.#space.isExpirySuspended
+  }
+
+  get isVolatileOnly(): boolean {
+    return this.#isVolatileOnly
+  }
+
+  /** Whether this node is the primary of a key that it may evict. */
+  get canEvict(): boolean {
+    return this.mayEvict && this.#hasCandidates() && this.#drawSlot() !== -1
   }
 
   /**
@@ -197,13 +202,7 @@ export class Eviction {
    */
   get #canEvictLater(): boolean {
     const isExcessSmall = this.#space.usedBytes() <= withOvershoot(this.settings.maxmemoryBytes)
-    return this.remote !== null && isExcessSmall && this.#mayEvict() && this.#hasCandidates()
-  }
-
-  get #hasOutgrownReplicas(): boolean {
-    return (
-      this.#growthLimitBytes !== Number.POSITIVE_INFINITY && this.#space.usedBytes() > this.#growthLimitBytes
-    )
+    return this.remote !== null && isExcessSmall && this.mayEvict && this.#hasCandidates()
   }
 
   /**
@@ -211,9 +210,9 @@ export class Eviction {
    * reached. Returns false if memory is full and nothing can be evicted.
    */
   reclaimMemory(evictionsMax = EVICTIONS_PER_CALL_MAX): boolean {
-    if (!this.#mayEvict()) return this.#freeDeleted()
+    if (!this.mayEvict) return this.#freeDeleted()
     this.#stopOvershoot()
-    if (this.remote !== null && this.#isOver(URGENT_RATIO))
+    if (this.remote !== null && this.#space.usedBytes() > this.#targetBytes * TOLERATED_RATIO)
       for (let done = 0; done < URGENT_EVICTIONS && this.#evictOne(); done++);
     for (let done = 0; done < evictionsMax; done++) {
       const excessBytes = this.#excessBytes()
@@ -231,15 +230,10 @@ export class Eviction {
    * settings is still worked off in the background.
    */
   #stopOvershoot(): void {
-    const limit = this.settings.maxmemoryBytes
-    if (limit === 0) return
-    this.#evictDownTo(Math.max(withOvershoot(limit), this.#toleratedBytes))
-    this.#toleratedBytes = this.#space.usedBytes()
-  }
-
-  #evictDownTo(bytesMax: number): void {
     const space = this.#space
+    const bytesMax = Math.max(withOvershoot(this.#targetBytes), this.#toleratedBytes)
     while (space.usedBytes() > bytesMax && (space.entries.large.lazyFree.step() || this.#evictOne()));
+    this.#toleratedBytes = space.usedBytes()
   }
 
   /**
@@ -252,21 +246,14 @@ export class Eviction {
     return false
   }
 
-  /** Eviction is disabled during an import, which must fail rather than lose keys when the mesh is full. */
-  #mayEvict(): boolean {
-    if (this.settings.policy !== this.#policy) this.#applyPolicy(this.settings.policy)
-    return this.#policy !== 'noeviction' && !this.#space.isExpirySuspended
-  }
-
   #isOver(ratio: number): boolean {
     const limit = this.settings.maxmemoryBytes
     return limit !== 0 && this.#space.usedBytes() > limit * ratio
   }
 
-  /** Bytes above maxmemory that remain once other primaries have freed what they were asked to. */
+  /** Bytes above the limit that remain once other primaries have freed what they were asked to. */
   #excessBytes(): number {
-    const limit = this.settings.maxmemoryBytes
-    return limit === 0 ? 0 : this.#space.usedBytes() - (this.remote?.pendingBytes ?? 0) - limit
+    return this.#space.usedBytes() - (this.remote?.pendingBytes ?? 0) - this.#targetBytes
   }
 
   /** Evicts one entry, locally or at its primary. Slots are chosen in proportion to the number of keys held here. */
@@ -473,5 +460,5 @@ class EvictionPool {
 }
 
 function withOvershoot(limitBytes: number): number {
-  return Math.max(limitBytes * URGENT_RATIO, limitBytes + OVERSHOOT_BYTES_MIN)
+  return Math.max(limitBytes * TOLERATED_RATIO, limitBytes + OVERSHOOT_BYTES_MIN)
 }

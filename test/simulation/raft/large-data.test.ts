@@ -165,25 +165,10 @@ test('a distant replica with less memory is not overrun, although it cannot ask 
     assert.equal(client.call(`SET key${count} ${value}`), '+OK')
     peakBytes = Math.max(peakBytes, space.usedBytes())
   }
-  // Of the 30 MB that were written, a primary may keep 8 MiB more than it had at the first request.
+  // Of the 30 MB that were written, a primary may keep 8 MiB more than the replica's limit.
   assert.ok(peakBytes < 13 * 2 ** 20, `${peakBytes} bytes`)
   scene.runUntil('the replica is within its limit', () => !scene.nodeAt(replica).node.eviction.isOverLimit())
   scene.assertHealed()
-})
-
-test('a request for evictions that a flush has overtaken does not limit the next load', () => {
-  const scene = new Scene({ directives: { 'maxmemory-policy': 'allkeys-lru' } })
-  const [primary, replica] = scene.roles
-  const { addresses, world } = scene.mesh
-  limitMemory(scene, replica, 300_000)
-  world.setLink(addresses[replica]!, addresses[primary]!, { latencyMsMin: 40, latencyMsMax: 41 })
-  scene.fill('old', 400, VALUE)
-  scene.runFor(10)
-  scene.call(primary, 'FLUSHALL')
-  scene.nodeAt(replica).node.state.config.set('maxmemory', '0')
-  scene.runFor(100)
-  scene.fill('new', 1000, VALUE.repeat(12))
-  assert.equal(scene.call(primary, 'DBSIZE'), ':1000')
 })
 
 testIdleAndLoaded(

@@ -3,7 +3,7 @@
  */
 import { createCounters } from '../../../src/replication/raft/counters.ts'
 import type { Descriptor } from '../../../src/replication/raft/descriptor.ts'
-import type { Host, Membership } from '../../../src/replication/raft/host.ts'
+import type { Host, MemberMemory, Membership } from '../../../src/replication/raft/host.ts'
 import type { Limits } from '../../../src/replication/raft/limits.ts'
 import { type Member, memberOf, type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
 import type { Message } from '../../../src/replication/raft/messages.ts'
@@ -37,12 +37,13 @@ export interface World {
   /** Every node that has ever joined. */
   readonly nodeIds: readonly NodeId[]
   random(): number
+  readonly nodes: ReadonlyMap<NodeId, ToyNode>
   send(from: ToyNode, to: Member, message: Message): void
 }
 
 export const RESTART_GRACE_MS = 2000
 
-export class ToyNode implements Host, Membership {
+export class ToyNode implements Host, Membership, MemberMemory {
   readonly id: NodeId
   /** The storage ID counts the members that the node has been. */
   readonly self: Member
@@ -50,6 +51,7 @@ export class ToyNode implements Host, Membership {
   readonly disk: ToyDisk | null
   readonly gone: Set<Member>
   readonly membership: Membership = this
+  readonly memory: MemberMemory = this
   readonly counters = createCounters()
   readonly table: ShardTable
   plan: Plan
@@ -183,6 +185,15 @@ export class ToyNode implements Host, Membership {
 
   isWithdrawn(nodeId: NodeId): boolean {
     return this.plan.withdrawn?.includes(nodeId) === true
+  }
+
+  hasRoom(nodeId: NodeId): boolean {
+    return this.#world.nodes.get(nodeId)?.store.isFull !== true
+  }
+
+  /** The toy store evicts nothing. */
+  isMakingRoom(): boolean {
+    return false
   }
 
   isSlow(nodeId: NodeId): boolean {

@@ -23,6 +23,7 @@ import { Throttle } from './throttle.ts'
 /** The state of the primary that its appends carry. */
 export interface Appender {
   readonly isClaiming: boolean
+  readonly mayPropose: boolean
   readonly replicatedIndex: number
   /** Every voter must be sent an append with at least this sequence number. */
   readonly wantedSequence: number
@@ -254,7 +255,9 @@ export class Progress {
     const nowMs = host.monotonicMs()
     const pacing = this.isMove ? table.moves : null
     if (this.#sync === null) {
-      if (!this.#syncBackoff.isDue(nowMs) || pacing?.admitMove() === false) return
+      if (!this.#syncBackoff.isDue(nowMs)) return
+      if (this.#primary.mayPropose && host.memory.isMakingRoom(this.nodeId)) return
+      if (pacing?.admitMove() === false) return
       this.#sync = new SyncSender(this.#state, this.member, this.#primary.nextSequence(), this.#isDamaged)
       this.syncBaseIndex = log.commitIndex
       this.#lastProgressMs = nowMs

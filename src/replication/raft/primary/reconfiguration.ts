@@ -6,7 +6,8 @@
  *   2. A change must leave a quorum that can acknowledge entries. A primary never removes itself: it transfers first.
  *   3. A copy moves by adding a learner, syncing it, promoting it, and only then removing the old voter.
  *   4. A learner is promoted once a majority of the data nodes knows of it, so that a forced election will ask for its vote.
- *      One that restores a missing copy need not be synced first if the majority does not grow, as from two voters to three.
+ *      One that restores a missing copy need not be synced first if the majority does not grow, as from two voters to three,
+ *      and if the data is known to fit. A voter that can never be synced would keep the next primary from committing anything.
  *   5. A voter that is gone is removed at once. A silent one is removed once it is no longer desired, as long as two remain.
  *      Otherwise, with one of three nodes dead, the restart of another would stop the shard for good.
  *   6. A silent voter that may return with its disk is removed only for a replacement that has caught up. Otherwise its return
@@ -74,7 +75,10 @@ function promotions(state: ShardState, health: MemberHealth): VoterChange[] {
   const { learners, voters } = state.configuration
   const isMajorityUnchanged = majorityOf(voters.length + 1) === majorityOf(voters.length)
   const maySkipSync = (learner: Member): boolean =>
-    isMajorityUnchanged && state.isReachable(learner) && state.lacksCopies
+    isMajorityUnchanged &&
+    state.isReachable(learner) &&
+    state.lacksCopies &&
+    state.host.memory.hasRoom(nodeOf(learner))
   const ready = learners.filter((learner) => health.isCaughtUp(learner) || maySkipSync(learner))
   const isFarthest = (learner: Member): boolean =>
     ready.every(

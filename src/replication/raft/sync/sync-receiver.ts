@@ -59,10 +59,11 @@ export class SyncReceiver {
     this.#state = state
     this.#copy = new BufferedCopy(store, state.descriptor.slots)
     this.#log = new Log(state.host, base)
+    // Keys from a sync that ran out of memory, or from before maxmemory was lowered, would stay in the way even if the data fits by now.
+    if (state.isOutOfMemory && state.mayOverwriteCopy) state.isWhole = false
     if (state.isWhole) return
     this.#copy.apply()
-    // The last sync has run out of memory. Its keys would stay in the way of this one, even if the data fits by now.
-    if (store.isFull) store.clear(state.descriptor.slots)
+    if (state.isOutOfMemory) store.clear(state.descriptor.slots)
   }
 
   /** Returns the reply, or null for a frame that is out of order. */
@@ -163,8 +164,8 @@ export class SyncReceiver {
   }
 
   #onImages(images: readonly Image[]): 'aborted' | undefined {
-    const { counters, store } = this.#state.host
-    if (store.isFull) return this.#abortForMemory()
+    const { counters } = this.#state.host
+    if (this.#state.isOutOfMemory) return this.#abortForMemory()
     for (const image of images) {
       this.#copy.install(image)
       this.#missingKeys.delete(image.key)
@@ -175,8 +176,8 @@ export class SyncReceiver {
   }
 
   #onChunk(chunk: Chunk): 'aborted' | undefined {
-    const { counters, store } = this.#state.host
-    if (store.isFull) return this.#abortForMemory()
+    const { counters } = this.#state.host
+    if (this.#state.isOutOfMemory) return this.#abortForMemory()
     this.#copy.installChunk(chunk)
     counters.keysReceived += chunk.keyCount
     counters.bytesReceived += chunk.bytes.length
@@ -184,8 +185,8 @@ export class SyncReceiver {
   }
 
   #onSlices(key: Key, batches: readonly Payload[], isLast: boolean): 'aborted' | undefined {
-    const { counters, store } = this.#state.host
-    if (store.isFull) return this.#abortForMemory()
+    const { counters } = this.#state.host
+    if (this.#state.isOutOfMemory) return this.#abortForMemory()
     for (const batch of batches) {
       if (!this.#copy.extend(key, batch)) return 'aborted'
       counters.bytesReceived += batch.length
@@ -214,7 +215,7 @@ export class SyncReceiver {
     state.isWhole = needs.differingRanges.length + needs.emptyRanges.length === 0
     if (!state.isWhole) return undefined
     state.log = this.#log
-    return 'whole'
+    return state.isOverfullLearner ? this.#abortForMemory() : 'whole'
   }
 
   #reportMissing(key: Key, needs: GrowingNeeds): void {
