@@ -89,7 +89,8 @@ export class MeshMember {
   }
 
   /** Starts the process and waits until it replies to PING. It may not have discovered its peers yet. */
-  async start(seeds: readonly string[]): Promise<void> {
+  /** `changed` has names and values of flags that differ for this process only. */
+  async start(seeds: readonly string[], changed: Readonly<Record<string, string>> = {}): Promise<void> {
     const { host, name, port } = this
     const baseFlags = [
       '--port',
@@ -101,7 +102,9 @@ export class MeshMember {
       '--mesh',
       'yes',
     ]
-    const args = [...nodeCommand(), 'start', ...baseFlags, '--seeds', seeds.join(','), ...this.#flags]
+    const kept = this.#flags.filter((flag, at, all) => !(flag in changed || (all[at - 1] ?? '') in changed))
+    const flags = [...kept, ...Object.entries(changed).flat()]
+    const args = [...nodeCommand(), 'start', ...baseFlags, '--seeds', seeds.join(','), ...flags]
     const [command, argv] = this.#location.launch(process.execPath, args)
     const environment = { ...process.env, ...this.#environment }
     this.#server = await ChildServer.start(name, command, () => argv, environment, port, host)
@@ -248,9 +251,12 @@ export class MeshProcesses {
   }
 
   /** Restarts a dead node, empty, with its name and port. */
-  async restart(member: MeshMember): Promise<void> {
+  async restart(member: MeshMember, changed: Readonly<Record<string, string>> = {}): Promise<void> {
     const others = this.running.filter((item) => item !== member)
-    await member.start(others.map(({ bus }) => bus))
+    await member.start(
+      others.map(({ bus }) => bus),
+      changed,
+    )
   }
 
   /**

@@ -54,7 +54,7 @@ export class LocalCopies {
     const { roles, shards } = this.#deps
     for (const shard of shards.all) {
       const role = roles.roles[shard.descriptor.slots.first]
-      if (role === SERVING || (role === ELSEWHERE && isCompleteVoter(shard) && hasEntryOfTerm(shard)))
+      if (role === SERVING || (role === ELSEWHERE && isCompleteVoter(shard) && shard.isApplyingEntries))
         return true
     }
     return false

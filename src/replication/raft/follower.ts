@@ -17,6 +17,8 @@ export class Follower {
   workingPrimary: Member | null = null
   /** All members have the entries up to this index. */
   replicatedIndex = 0
+  /** Whether the primary's entries are being applied. Not while this member has or awaits a sync. */
+  isApplying = false
   readonly #state: ShardState
   #sync: SyncReceiver | null = null
   #lastSession = 0
@@ -31,6 +33,7 @@ export class Follower {
     const { entries, previous, sequence } = append
     this.workingPrimary = append.isClaim ? from : null
     const isAccepted = !state.isOverfullLearner && this.#tryAppend(previous, entries)
+    this.isApplying = isAccepted
     if (isAccepted) {
       log.commitThrough(Math.min(commit.index, log.lastIndex))
       state.provisionalUntilMs = Number.NEGATIVE_INFINITY
@@ -80,6 +83,7 @@ export class Follower {
 
   onSync(from: Member, sync: Sync, commit: Position): void {
     const { frame, number, session } = sync
+    this.isApplying = false
     if (session > this.#lastSession && frame.kind === 'begin') {
       this.#lastSession = session
       this.#sync = new SyncReceiver(this.#state, frame.base)

@@ -81,6 +81,11 @@ export class Shard {
     return this.#election.isPreVote ? 'pre-candidate' : 'candidate'
   }
 
+  /** Whether this member has accepted the last append of the current term, and so gets the primary's changes. */
+  get isApplyingEntries(): boolean {
+    return this.#follower.isApplying
+  }
+
   get hasWorkingPrimary(): boolean {
     return this.primary?.isClaiming ?? this.followedPrimary !== null
   }

@@ -189,21 +189,24 @@ test('a node that has loaded more than fits as a new member is not promoted, and
   assert.equal(cache.call(primary, 'SET new value'), '+OK')
 })
 
-test('a voter that returns with more large values than fit, and has missed a write, catches up', () => {
-  const cache = new Cache({ ...LRU, ...DISK }, { limits: { logBytes: 100_000 } })
-  const [primary, replica] = cache.roles
-  const write = (key: string): void =>
-    assert.equal(cache.call(primary, ['SET', key, VALUE.repeat(100)]), '+OK')
-  for (let count = 0; count < 15; count++) write(`old${count}`)
-  cache.runFor(100)
-  cache.mesh.crash(replica, false)
-  cache.runFor(2000)
-  for (const key of ['new1', 'new2']) write(key)
-  cache.restartWith(replica, HALF_BYTES)
-  cache.awaitReady(replica)
-  cache.assertHealed()
-  assert.ok(cache.usedAt(replica) <= HALF_BYTES)
-})
+for (const policy of ['allkeys-lru', 'noeviction']) {
+  test(`a voter that returns with more large values than fit, and has missed writes, catches up (${policy})`, () => {
+    const cache = new Cache({ ...DISK, 'maxmemory-policy': policy }, { limits: { logBytes: 100_000 } })
+    const [primary, replica] = cache.roles
+    const write = (key: string): void =>
+      assert.equal(cache.call(primary, ['SET', key, VALUE.repeat(100)]), '+OK')
+    for (let count = 0; count < 15; count++) write(`old${count}`)
+    cache.runFor(100)
+    cache.mesh.crash(replica, false)
+    cache.runFor(2000)
+    if (policy === 'noeviction')
+      for (let count = 0; count < 8; count++) cache.call(primary, `DEL old${count}`)
+    for (const key of ['new1', 'new2']) write(key)
+    cache.restartWith(replica, HALF_BYTES)
+    cache.awaitReady(replica)
+    cache.assertHalved()
+  })
+}
 
 test('a primary that cannot evict before a smaller voter has been synced still commits', () => {
   const cache = new Cache({ ...LRU, ...DISK })

@@ -54,3 +54,32 @@ test(
       client.destroy()
     }),
 )
+
+test(
+  'a rolling restart halves the memory of a full cache, although the primary is killed meanwhile',
+  { timeout: 240_000 },
+  () =>
+    withMesh(3, [...FLAGS, '--enable-debug-command', 'local'], async (mesh) => {
+      const [primary, replica, other] = await mesh.primaryAndReplicas()
+      const client = await other.connect()
+      for (let at = 0; at < KEYS; at += PIPELINE) {
+        for (let i = at; i < at + PIPELINE; i++) client.command('SET', `key:${i}`, VALUE)
+        await client.take(PIPELINE)
+      }
+      client.destroy()
+      const restartSmaller = async (member: MeshMember): Promise<void> => {
+        await member.kill()
+        await mesh.restart(member, { '--maxmemory': String(MAXMEMORY / 2) })
+      }
+      await restartSmaller(replica)
+      await restartSmaller(primary)
+      await mesh.formed(3)
+      await restartSmaller(other)
+      await mesh.formed(3)
+      await eventually('all owners hold the same', async () => new Set(await digests(mesh)).size === 1)
+      for (const member of mesh.members) {
+        const bytes = await usedBytes(member)
+        assert.ok(bytes > MAXMEMORY * 0.3 && bytes <= MAXMEMORY * 0.55, `${member.name} uses ${bytes}`)
+      }
+    }),
+)

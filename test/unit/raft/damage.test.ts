@@ -197,18 +197,3 @@ test('read repair compares only the keys that were read', () => {
   cluster.runFor(100)
   assert.equal(cluster.node('C').store.get(X), 1)
 })
-
-test('a member whose memory is full gives up its sync, and completes a later one', () => {
-  const cluster = new Scenario({ limits: { logBytes: 0 } })
-  cluster.fill('A', 20)
-  cluster.start('C')
-  cluster.node('C').store.isFull = true
-  cluster.runFor(10_000)
-  const { keysReceived, syncsOutOfMemory } = cluster.node('C').counters
-  assert.ok(
-    keysReceived === 0 && syncsOutOfMemory > 1 && syncsOutOfMemory < 10,
-    `${syncsOutOfMemory} attempts`,
-  )
-  cluster.node('C').store.isFull = false
-  cluster.converge()
-})

@@ -288,6 +288,21 @@ export const MUTANTS: readonly Mutant[] = [
     test: ['replacements', 'a voter that is gone stays until the replacement has ended'],
   },
   {
+    name: 'promoting before a sync that may not fit',
+    edits: [['primary/reconfiguration.ts', 'state.host.memory.hasRoom(nodeOf(learner))', 'true']],
+    test: ['memory', 'a member whose memory is full stays a learner'],
+  },
+  {
+    name: 'promoting a learner whose whole copy does not fit',
+    edits: [['shard-state.ts', 'return this.host.store.isFull && !this.isVoter', 'return false']],
+    test: ['memory', 'a learner that has caught up by the log'],
+  },
+  {
+    name: 'refusing the sync that a first commit needs',
+    edits: [['shard-state.ts', ' && (!this.isVoter || this.commit.term === this.term)', '']],
+    test: ['memory', 'a voter exceeds its memory'],
+  },
+  {
     name: 'promoting without a joint configuration',
     edits: [['primary/reconfiguration.ts', 'isMajorityUnchanged || mayGrow(state)', 'true']],
     test: ['replacements', 'a shard survives the loss of any host at any step'],
