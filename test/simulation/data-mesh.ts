@@ -62,6 +62,8 @@ export class DataMesh {
   readonly disks: SimulatedDisk[] = []
   /** Keys (as latin1) that a test corrupted on purpose. Divergent values for any other key are an error. */
   readonly corruptedKeys = new Set<string>()
+  /** By node number. They take effect at the node's next start, and override all others. */
+  readonly changedDirectives = new Map<number, Readonly<Record<string, string>>>()
   readonly powerLossesMs: number[] = []
   /** Called when a node exits because of a disk failure. If unset, the failure is recorded in `faults`. */
   onDiskFailure: ((number: number, message: string) => void) | undefined
@@ -156,6 +158,7 @@ export class DataMesh {
     const directives: Record<string, string> = {
       ...deployment?.directivesOf(number),
       ...directivesOf?.(number),
+      ...this.changedDirectives.get(number),
     }
     const name = nameOf(number)
     this.addresses[number] = address

@@ -1,12 +1,13 @@
 /*
  * Injects the seeded faults of a liveness run (liveness.ts), and records which nodes and links remain healthy.
  *
- * Faults never heal during the run. Only `restart`, `join`, `leave`, `failover` and `rollback` are events that end by themselves.
+ * Faults never heal during the run. Only `restart`, `resize`, `join`, `leave`, `failover` and `rollback` are events that end by themselves.
  */
 import { DISK_FAULTS, type DiskFault } from '../support/simulated-disk.ts'
 import type { SimulatedRandom } from '../support/simulated-random.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import type { GroundTruth } from './liveness-oracle.ts'
+import { hasSpareCopies, startResized } from './memory-changes.ts'
 import { allPairs, type NodePair, PermanentFaults } from './permanent-faults.ts'
 import { sendRunaway } from './runaways.ts'
 
@@ -20,10 +21,12 @@ export const LIVENESS_FAULTS = [
   ...(['graph', 'graph', 'graph', 'graph', 'link', 'link', 'far', 'clock'] as const),
   ...(['restart', 'restart', 'restart', 'join', 'join', 'leave', 'failover', 'failover'] as const),
   ...(['rollback', 'rollback', 'rollback', 'rollback'] as const),
+  ...(['resize', 'resize'] as const),
 ]
 export type LivenessFault = (typeof LIVENESS_FAULTS)[number]
 
 const RESTART_MS_MAX = 15_000
+const RESIZE_MS_MAX = 2000
 const LEAVE_TIMEOUT_MS = 20_000
 const NODES_MIN = 3
 const NODES_MAX = 6
@@ -121,6 +124,7 @@ export class LivenessFaults implements GroundTruth {
     disk: (number) => this.#breakDisk(number, this.#pick(DISK_FAULTS)),
     restart: (number) => this.#restart(number),
     rollback: (number) => sendRunaway(this.mesh, number, (text) => this.network.note(text)),
+    resize: (number) => this.#resize(number),
     join: () => this.#join(),
     leave: (number) => this.#leave(number),
     failover: (number) => this.#failOver(number),
@@ -198,6 +202,25 @@ export class LivenessFaults implements GroundTruth {
     world.at(startMs, () => {
       this.network.note(`restart ${nameOf(number)}`)
       this.mesh.start(number)
+    })
+  }
+
+  /** A second restart may need a forced election, and so every node. It therefore happens only where all nodes are owners. */
+  #resize(number: number, canLoseNode = this.mesh.canLoseNode): void {
+    const { mesh } = this
+    if (!canLoseNode) return
+    this.network.note(`kill ${nameOf(number)}`)
+    mesh.crash(number, false)
+    const startMs = mesh.world.nowMs + this.#rng.between(100, RESIZE_MS_MAX)
+    this.lastEventMs = Math.max(this.lastEventMs, startMs)
+    mesh.world.at(startMs, () => {
+      const maxmemory = startResized(mesh, number, (primary) => {
+        if (!this.isHealthy(primary)) return
+        const mayRestart = mesh.nodes.length === NODES_MIN && hasSpareCopies(mesh, primary)
+        if (mayRestart && this.#rng.chance(0.6)) this.#resize(primary, true)
+        else this.inject('failover', primary)
+      })
+      this.network.note(`restart ${nameOf(number)} with maxmemory ${maxmemory}`)
     })
   }
 

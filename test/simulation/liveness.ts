@@ -8,6 +8,7 @@ import { SimulatedRandom } from '../support/simulated-random.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { LivenessChecker } from './liveness-checker.ts'
 import { LIVENESS_FAULTS, type LivenessFault, LivenessFaults, NODE_FAULTS } from './liveness-faults.ts'
+import { paddingWrite, RESIZED_CACHE } from './memory-changes.ts'
 import { allPairs, type NodePair } from './permanent-faults.ts'
 import { fixLimits, SMALL_SYNC_BUFFER } from './raft/scene.ts'
 import { SingleKeys } from './workload.ts'
@@ -24,6 +25,8 @@ const GAPS_MS_MAX = [500, 8000, 20_000]
 const SERVE_WITHIN_MS = 45_000
 /** Without datagrams, a link takes two seconds to time out. */
 const GRAPH_SERVE_WITHIN_MS = 5000
+/** A log that has all of the cache would replace the sync of a restarted node. */
+const CACHE_LOG_BYTES = 500_000
 const CLIENT_OPTIONS = { thinkMsMax: 1500, unknownWritesMax: 4 }
 /** The defaults would only lengthen each run. The scrub starts after healing, so that nodes can become idle. */
 const DIRECTIVES = { 'busy-timeout': '8', 'shard-after': '10', 'scrub-interval': '0' }
@@ -44,12 +47,17 @@ export function runLiveness(options: RunOptions, kindNames?: readonly string[]):
   const size = [3, 3, 4, 5, 5, 5][rng.below(6)]!
   const kinds = drawKinds(rng, options.size ?? size, kindNames)
   const isPersistent = options.isPersistent ?? (kinds.includes('disk') || undefined)
-  const limits = rng.chance(0.5) ? SMALL_SYNC_BUFFER : {}
+  const isFullCache = kinds.includes('resize')
+  const limits = {
+    ...(rng.chance(0.5) && SMALL_SYNC_BUFFER),
+    ...(isFullCache && { logBytes: CACHE_LOG_BYTES }),
+  }
   const onNode: RunOptions['onNode'] = (node) => {
     fixLimits(node.mesh.core.host, limits)
     options.onNode?.(node)
   }
-  return runScript({ size, ...options, isPersistent, onNode }, SERVE_WITHIN_MS, (faults, runFor) => {
+  const runOptions = { size, ...options, isFullCache, isPersistent, onNode }
+  return runScript(runOptions, SERVE_WITHIN_MS, (faults, runFor) => {
     for (const [at, kind] of kinds.entries()) {
       runFor(rng.between(0, at === 0 ? WARM_UP_MS : GAPS_MS_MAX[rng.below(GAPS_MS_MAX.length)]!))
       faults.inject(kind)
@@ -79,8 +87,16 @@ export function runGraph(options: RunOptions): RunReport {
 }
 
 /** Injects the faults of a script. Requests may fail for `serveWithinMs` after it has returned. */
-export function runScript(options: RunOptions, serveWithinMs: number, script: FaultScript): RunReport {
-  const directives = { ...DIRECTIVES, ...options.directives }
+export function runScript(
+  options: RunOptions & { readonly isFullCache?: boolean },
+  serveWithinMs: number,
+  script: FaultScript,
+): RunReport {
+  const directives = {
+    ...DIRECTIVES,
+    ...(options.isFullCache && RESIZED_CACHE.directives),
+    ...options.directives,
+  }
   let checker: LivenessChecker | undefined
   const createInjector: RunOptions['createInjector'] = (mesh, addClient) => {
     const faults = new LivenessFaults(mesh)
@@ -93,7 +109,12 @@ export function runScript(options: RunOptions, serveWithinMs: number, script: Fa
     }
     return { log: faults.network.log, end }
   }
-  const workload = new SingleKeys({ ...CLIENT_OPTIONS, isPaused: () => checker?.areClientsPaused === true })
+  const paddingCount = options.isFullCache ? RESIZED_CACHE.paddingCount : 0
+  const padding = Array.from({ length: paddingCount }, (_, number) => paddingWrite(number, '86400'))
+  const workload = new SingleKeys(
+    { ...CLIENT_OPTIONS, isPaused: () => checker?.areClientsPaused === true },
+    padding,
+  )
   const report = runData({ ...options, chaosMs: 0, createInjector, directives }, workload)
   return { ...report, violations: [...(checker?.violations ?? []), ...report.violations] }
 }

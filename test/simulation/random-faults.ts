@@ -9,9 +9,11 @@ import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { isPrimary } from './data-helpers.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import { LocalConnection } from './local-reads/connection.ts'
+import { hasSpareCopies, startResized } from './memory-changes.ts'
 import { sendRunaway } from './runaways.ts'
 
 const PAUSE_MS_MAX = 9000
+const RESIZE_MS_MAX = 3000
 /** Interval at which a node's background thread sends busy notices. */
 const NOTICE_MS = 200
 /** Maximum number of nodes added during a run. */
@@ -57,6 +59,8 @@ export type FaultKind =
   | 'flapping'
   | 'kill'
   | 'power'
+  /** A node of a full cache restarts with another `maxmemory`. Often the primary restarts or moves meanwhile. For `isolation` only. */
+  | 'resize'
   | 'freeze'
   /** A command blocks the event loop while the background thread sends busy notices. */
   | 'busy'
@@ -195,6 +199,7 @@ export class RandomFaults {
   #inject(kind: FaultKind, number = this.#pickVictim()): void {
     if (kind === 'kill' || kind === 'power') this.#crash(number, kind === 'power')
     else if (kind === 'freeze' || kind === 'busy') this.#freeze(number, kind === 'busy')
+    else if (kind === 'resize') this.#resize(number)
     else if (kind === 'client-pause') this.#pauseClients(number)
     else if (kind === 'rollback') this.#rollBack(number)
     else if (kind === 'clock') this.#shiftClock(number)
@@ -269,6 +274,26 @@ export class RandomFaults {
       this.#logEvent(`restart ${nameOf(number)}`)
       this.#mesh.start(number)
     })
+  }
+
+  #resize(number: number, canLoseNode = this.#mesh.canLoseNode): void {
+    const mesh = this.#mesh
+    if (!mesh.isActive(number) || !canLoseNode) return
+    this.#lossCount++
+    this.#logEvent(`kill ${nameOf(number)}`)
+    mesh.crash(number, false)
+    this.#scheduleUndo(
+      RESIZE_MS_MAX,
+      () => {
+        const maxmemory = startResized(mesh, number, (primary) => {
+          if (this.#isOver) return
+          if (hasSpareCopies(mesh, primary) && this.#world.rng.chance(0.6)) this.#resize(primary, true)
+          else this.#inject(this.#world.rng.chance(0.5) ? 'failover' : 'alone', primary)
+        })
+        this.#logEvent(`restart ${nameOf(number)} with maxmemory ${maxmemory}`)
+      },
+      0,
+    )
   }
 
   #join(): void {

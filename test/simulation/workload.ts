@@ -38,6 +38,7 @@ export interface Workload {
 /** Rarely written, so that no write hides their loss (early-expiry.ts). */
 const LONG_LIVED_KEYS = ['t1', 'x1']
 const KEYS = ['r1', 'r2', 'd1', 'm1', 'c1', 'c2', 's1', 's2', 'l1', ...LONG_LIVED_KEYS]
+const VOLATILE_KEYS = ['m1', 't1']
 const MEMBERS = 8
 const CLIENTS = [
   { readLevel: 'quorum' },
@@ -50,12 +51,23 @@ const CLIENTS = [
 export class SingleKeys implements Workload {
   readonly directives = {}
   readonly clients: Workload['clients']
-  readonly firstRequests = LONG_LIVED_KEYS.map((key) => longLivedWrite(key, 'v0'))
+  readonly firstRequests: readonly Request[]
+  readonly #keys: readonly string[]
   readonly lastRequests = KEYS.map(readOf)
   readonly #earlyExpiry = new EarlyExpiry(LONG_LIVED_KEYS)
   #values = 0
 
-  constructor(overrides: Partial<Pick<ClientOptions, 'isPaused' | 'thinkMsMax' | 'unknownWritesMax'>> = {}) {
+  /** `padding` fills a cache that evicts volatile keys. The checked keys then have no TTL. */
+  constructor(
+    overrides: Partial<Pick<ClientOptions, 'isPaused' | 'thinkMsMax' | 'unknownWritesMax'>> = {},
+    padding: readonly Request[] = [],
+  ) {
+    const isUsed = (key: string): boolean => padding.length === 0 || !VOLATILE_KEYS.includes(key)
+    this.#keys = KEYS.filter(isUsed)
+    this.firstRequests = [
+      ...LONG_LIVED_KEYS.filter(isUsed).map((key) => longLivedWrite(key, 'v0')),
+      ...padding,
+    ]
     this.clients = CLIENTS.map((options) => ({
       ...options,
       ...overrides,
@@ -73,7 +85,7 @@ export class SingleKeys implements Workload {
   }
 
   #request(random: () => number): readonly string[] {
-    const key = KEYS[Math.floor(random() * KEYS.length)]!
+    const key = this.#keys[Math.floor(random() * this.#keys.length)]!
     const isWrite = random() < (LONG_LIVED_KEYS.includes(key) ? 0.03 : 0.6)
     const kind = random()
     if (!isWrite) return readOf(key)

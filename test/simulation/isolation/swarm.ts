@@ -36,6 +36,7 @@ const FAULTS: readonly Fault[] = [
   ...([
     'kill',
     'power',
+    'resize',
     'freeze',
     'busy',
     'client-pause',

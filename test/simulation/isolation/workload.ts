@@ -9,6 +9,7 @@ import { type AddClient, type RunOptions, type RunReport, runData } from '../dat
 import type { ClientOptions, DataClient, Level } from '../data-client.ts'
 import type { DataMesh } from '../data-mesh.ts'
 import { formatOperation } from '../history.ts'
+import { PADDING, paddingWrite, RESIZED_CACHE } from '../memory-changes.ts'
 import { RandomFaults } from '../random-faults.ts'
 import { drawPlacement } from '../run-configuration.ts'
 import type { Request, Workload } from '../workload.ts'
@@ -31,12 +32,13 @@ const BURST_DELAY_MS_MAX = 200
 const SPONTANEOUS_BURST_SHARE = 0.02
 const REPORTED_PER_KIND_MAX = 2
 const FINAL_READS_MS = 60_000
+/** With every Nth seed, the monotonic clocks drift apart as fast as the fault model allows. */
+const [DRIFT_EVERY, CLOCK_RATE_SPREAD] = [3, 0.02]
 
 /** Padding keeps the memory full. The keys without a TTL, including the large one, always fit. */
 const MAXMEMORY_BYTES = 1_440_000
-/** A full copy of the other nodes exceeds this, but not its ceiling, so the node can still be synced. */
+/** Only a little less, so that the node is synced at once. The fault `resize` has larger differences. */
 const SMALL_MAXMEMORY_BYTES = 1_340_000
-const PADDING = 'x'.repeat(24_000)
 const PADDING_SHARE = 0.15
 
 /** After a flush or swap with an unknown outcome, another one would explain whatever the first does later. */
@@ -50,8 +52,9 @@ export function runIsolation(options: RunOptions, fixed: Partial<Swarm> = {}): I
   const placement = options.placement ?? drawPlacement(options.seed)
   const drawn = drawSwarm(options.seed, fixed)
   const isSharded = placement === 'sharded'
+  const isResized = drawn.faults.includes('resize')
   // Flushes and swaps are not atomic across shards.
-  const features = drawn.features.filter(
+  const features = [...new Set([...drawn.features, ...(isResized ? (['eviction'] as const) : [])])].filter(
     (feature) => !isSharded || (feature !== 'flush' && feature !== 'swap'),
   )
   const swarm = { ...drawn, features }
@@ -60,6 +63,7 @@ export function runIsolation(options: RunOptions, fixed: Partial<Swarm> = {}): I
   const workload = new Isolation(options.seed, swarm, isSharded)
   const report = runData(
     {
+      clockRateSpread: options.seed % DRIFT_EVERY === 0 ? CLOCK_RATE_SPREAD : 0,
       ...options,
       placement,
       chaosMs,
@@ -67,6 +71,7 @@ export function runIsolation(options: RunOptions, fixed: Partial<Swarm> = {}): I
       directivesOf: (number) => ({
         ...options.directivesOf?.(number),
         ...(features.includes('eviction') && evictionOf(number === smallNode)),
+        ...(isResized && RESIZED_CACHE.directives),
       }),
       hasEdgeFaults: faults.includes('edge'),
       onNode: (node) => {
@@ -111,11 +116,14 @@ class Isolation implements Workload {
   #areFaultsOver = false
   #paddingCount = 0
 
-  constructor(seed: number, { features, limits }: Swarm, isSharded: boolean) {
+  constructor(seed: number, { faults, features, limits }: Swarm, isSharded: boolean) {
     this.#rng = new SimulatedRandom(seed, WORKLOAD_SALT)
     this.#features = features
     this.#planner = new Planner(this.#rng, features, isSharded)
-    const paddingCount = features.includes('eviction') ? MAXMEMORY_BYTES / PADDING.length : 0
+    const fullCount = faults.includes('resize')
+      ? RESIZED_CACHE.paddingCount
+      : MAXMEMORY_BYTES / PADDING.length
+    const paddingCount = features.includes('eviction') ? fullCount : 0
     this.firstRequests = Array.from({ length: paddingCount }, () => this.#padding())
     this.directives = {
       // With `placement auto`, a mesh must not shard under transactions that span slots.
@@ -205,7 +213,7 @@ class Isolation implements Workload {
   }
 
   #padding(): Request {
-    return ['SET', `padding:${++this.#paddingCount}`, PADDING, 'EX', TTL_SECONDS]
+    return paddingWrite(++this.#paddingCount, TTL_SECONDS)
   }
 
   /** Flushes and swaps have their own clients, which stop when the faults end so that they excuse no later loss. */

@@ -68,6 +68,9 @@ const FAULTS = {
   check(run, id) {
     for (const { primary } of run.cluster.node(id).table.shards) primary?.antiEntropy.checkAll()
   },
+  fillMemory(run, id) {
+    run.cluster.node(id).store.isFull = true
+  },
   /** No link does this, but safety must not depend on the order of messages. */
   garble(run, id) {
     const { queue } = run.cluster.network.channel(id, run.anyNode())
@@ -317,6 +320,7 @@ class FuzzRun implements CheckedRun {
     this.trace?.(`${cluster.nowMs} REPAIR ${id}`)
     if (!cluster.nodes.has(id)) this.start(id)
     cluster.resume(id)
+    if (prng.chance(0.3)) cluster.node(id).store.isFull = false
     if (cluster.plan.withdrawn?.includes(id)) cluster.plan = { ...cluster.plan, withdrawn: [] }
     cluster.heal(prng.chance(0.4) ? undefined : id + this.someNodes().join(''))
     for (const { item, queue } of this.delayed.splice(0)) if (!item.link.isBroken) queue.push(item)
@@ -373,8 +377,8 @@ function randomLimits(prng: Prng, seed: number): Limits {
   return {
     logBytes: prng.pick([500, 2500, 13_000, 160_000]),
     hintBytes: prng.pick([0, 400, 100_000]),
-    hintCount: Number.POSITIVE_INFINITY,
-    hintAgeMs: Number.POSITIVE_INFINITY,
+    hintCount: seed % 4 === 1 ? 5 : Number.POSITIVE_INFINITY,
+    hintAgeMs: seed % 5 === 2 ? 1000 : Number.POSITIVE_INFINITY,
     messageBytes: prng.pick([1, 1000, 16_000]),
     inFlightMessages: prng.pick([1, 3, 16]),
     syncBufferBytes: prng.pick([0, 0, 1000, 20_000]),

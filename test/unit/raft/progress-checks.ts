@@ -63,6 +63,8 @@ export class ProgressChecks {
     const { cluster } = this.#run
     for (const id of ids) {
       cluster.resume(id)
+      // I7 is only about nodes whose data fits.
+      cluster.node(id).store.isFull = false
       if (this.#run.hasGarbledLinks) cluster.cut(id, ids.join(''))
     }
     cluster.heal(ids.join(''))
