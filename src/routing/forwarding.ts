@@ -225,7 +225,11 @@ export class Forwards {
   constructor(ports: ForwardPorts) {
     this.#ports = ports
     this.flow = new FlowControl({ ...ports, monotonicMs: ports.clock.monotonicMs })
-    this.order = new ClientOrder({ ...ports, oldestInFlight: () => this.#oldestInFlight() })
+    this.order = new ClientOrder({
+      ...ports,
+      oldestInFlight: () => this.#oldestInFlight(),
+      pendingCount: () => this.count,
+    })
     this.fetcher = new ReplyFetcher({
       ...ports,
       fetchReplies: (peerId, client, bytes, lengthMax, callback) => {

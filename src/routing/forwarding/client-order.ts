@@ -22,6 +22,8 @@ export interface ClientOrderPorts {
   primaryId(slot: number): string | undefined
   /** Maps each client to the sequence number of its oldest in-flight request. */
   oldestInFlight(): ReadonlyMap<number, number>
+  /** The number of forwarded requests without a reply. */
+  pendingCount(): number
 }
 
 export interface Retry {
@@ -42,6 +44,11 @@ interface HeldClient {
 
 /** Replies that arrive within this interval are handled by a single check. */
 const CHECK_DELAY_MS = 1
+/**
+ * A check visits every held client and every request in flight. The interval grows by a millisecond for this many of each, so
+ * that checks take a bounded share of the time, and each one settles more clients.
+ */
+const [CLIENTS_PER_MS, REQUESTS_PER_MS] = [250, 10_000]
 
 export class ClientOrder {
   readonly #ports: ClientOrderPorts
@@ -105,7 +112,8 @@ export class ClientOrder {
   scheduleCheck(): void {
     if (this.#held.size === 0 || this.#isCheckScheduled) return
     this.#isCheckScheduled = true
-    this.#ports.clock.after(CHECK_DELAY_MS, () => this.#check())
+    const extraMs = this.#held.size / CLIENTS_PER_MS + this.#ports.pendingCount() / REQUESTS_PER_MS
+    this.#ports.clock.after(CHECK_DELAY_MS + Math.floor(extraMs), () => this.#check())
   }
 
   #hold(client: number): HeldClient {
