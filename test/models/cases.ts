@@ -409,6 +409,32 @@ export const CASES = {
   ],
   histories: [
     holds('histories', 'EPOCHS=5'),
+    holds('histories', 'EPOCHS=4 WRITES=1'),
+    holds('histories', 'EPOCHS=4 WRITES=1 UNATTENDED=1'),
+    mutant(
+      'histories',
+      'EPOCHS=3 WRITES=1',
+      'ERASES_LATER_COPY',
+      'a copy beyond the winner of a forced election disputes it',
+    ),
+    mutant(
+      'histories',
+      'EPOCHS=3 WRITES=1',
+      'OVERRULED_KEEPS_SERVING',
+      'a node that disputes an election stops',
+    ),
+    mutant(
+      'histories',
+      'EPOCHS=3 WRITES=1 UNATTENDED=1',
+      'BOTH_SIDES_YIELD',
+      'a fixed order picks the history to discard',
+    ),
+    reaches(
+      'histories',
+      'EPOCHS=3 WRITES=1',
+      'REACH_BOTH_STOP',
+      'two sides that have forgotten each other both stop',
+    ),
     mutant(
       'histories',
       'EPOCHS=5',
