@@ -436,13 +436,6 @@ export class Membership {
     })
   }
 
-  /** Sends only the leave message, so the leader removes this node as a failed one. `self_left` is the last event. */
-  quit(): void {
-    if (this.#phase !== 'running' || this.#generation.isOver) return this.#onLeft()
-    this.#phase = 'leaving'
-    this.#generation.swim.leave()
-  }
-
   /** Stops immediately, without a leave message. */
   stop(): void {
     if (this.#phase === 'stopped') return

@@ -121,7 +121,7 @@ export class DiskFailover {
   }
 
   #isExclusionDue(nowMs: number): boolean {
-    const { members, node, peerStatuses } = this.#deps
+    const { members, node, peerStatuses, roles, selfId } = this.#deps
     const evictMs =
       node.config.number('dead-timeout') +
       stableAfterFor(members.agreed.size, splitBrainSettings(node.config))
@@ -129,14 +129,6 @@ export class DiskFailover {
     const isReady = (id: string): boolean => peerStatuses.mayBePrimary(id)
     if ([...members.agreed.keys()].filter(isReady).length < members.replicationFactor) return false
     // Without a quorum, the new owners could not recover the slots, and this node's copy would no longer be complete.
-    return this.isDiskDispensable
-  }
-
-  /** Whether this disk is stalled, while the other owners of each of its slots are a ready quorum. */
-  get isDiskDispensable(): boolean {
-    const { peerStatuses, roles, selfId } = this.#deps
-    if (this.#stalledSinceMs === NEVER) return false
-    const isReady = (id: string): boolean => peerStatuses.mayBePrimary(id)
     return roles.lists.all.every((owners) => !owners.includes(selfId) || hasMajority(owners, isReady))
   }
 

@@ -12,7 +12,7 @@ import { type DataDirectory, DiskFailure, unlessOutOfDescriptors } from './data-
 import type { Roster } from './roster.ts'
 
 /** Format version of all files in the directory, including the encoding of effects and full entries. */
-const FORMAT = 5
+const FORMAT = 6
 export const MANIFEST_NAMES = ['manifest.1', 'manifest.2'] as const
 /** File name prefix of quarantined files. */
 export const DAMAGED_PREFIX = 'damaged.'

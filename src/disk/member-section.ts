@@ -2,7 +2,7 @@
  * Stores which member this node is, and what it knows of the identities of the others, as JSON.
  *
  * A node may restart as the same member only if it still has everything that it has acknowledged. `isDurable` is the promise
- * that it has. It is withdrawn, and that is synced, before the node acknowledges anything without a sync or leaves the mesh.
+ * that it has. It is withdrawn, and that is synced, before the node acknowledges anything without a sync.
  */
 import type { KnownIdentities } from '../replication/host/members/member-identities.ts'
 import type { ShardHost } from '../replication/host/shard-host.ts'

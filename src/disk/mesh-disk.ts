@@ -20,7 +20,7 @@ import { SyncMark } from './sync-mark.ts'
 
 export interface MeshDiskDeps
   extends DiskFailoverDeps,
-    Pick<MeshServices, 'membership' | 'pool' | 'settings' | 'soon' | 'wake'> {
+    Pick<MeshServices, 'pool' | 'settings' | 'soon' | 'wake'> {
   readonly busAddress: string
   readonly directives: { readonly catalog: Catalog; adopt(cause: string): void }
 }
@@ -116,14 +116,6 @@ export class MeshDisk implements OutputGate {
     const load = (): void => this.disk.load(owner, () => this.#restore(done))
     if (former?.id !== owner.id || former.address === address) load()
     else this.#unlessRunningAt(former.address, load)
-  }
-
-  /** Calls `done` once this node may announce that it leaves. */
-  recordDeparture(done: () => void): void {
-    const { membership } = this.#deps
-    // Such a node has no mesh to notify.
-    if (!membership.isRunning || membership.detachment !== undefined) done()
-    else this.core.recordDeparture(done)
   }
 
   flush(): void {

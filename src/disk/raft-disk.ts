@@ -24,6 +24,7 @@ import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
 import type { ShardHost } from '../replication/host/shard-host.ts'
 import { ALL_SLOTS } from '../replication/host/shard-map.ts'
+import { EMPTY_LINEAGE } from '../replication/raft/lineage.ts'
 import { nodeOf } from '../replication/raft/member.ts'
 import type { EffectRoute } from '../store/effects/effect-log.ts'
 import type { Disk } from './disk.ts'
@@ -85,9 +86,8 @@ export class RaftDisk {
 
   /** A switch to `everysec` changes the setting first, and the log's behavior only once the result of this is synced. */
   get #isDurable(): boolean {
-    const { members, node } = this.#deps
-    const isAlways = this.#isStopping || node.config.text('appendfsync') === 'always'
-    return isAlways && this.#disk.log.syncsAlways && members.decommission.state === 'staying'
+    const isAlways = this.#isStopping || this.#deps.node.config.text('appendfsync') === 'always'
+    return isAlways && this.#disk.log.syncsAlways
   }
 
   beforeLoad(): void {
@@ -108,6 +108,7 @@ export class RaftDisk {
       storageId: isIntact ? stored.storageId : undefined,
       identities: stored?.identities,
       shards: isInMesh ? this.#shards.shards : [],
+      lineage: isInMesh ? this.#shards.lineage : EMPTY_LINEAGE,
     })
     if (!isInMesh) host.store.clear(ALL_SLOTS)
     if (roster !== null) this.#restoreGossip(roster)
@@ -145,11 +146,6 @@ export class RaftDisk {
 
   onSynced(): void {
     this.#deps.host.onDurable()
-  }
-
-  /** The others stop counting a node that leaves, and may go on with a forced election that its disk knows nothing of. */
-  recordDeparture(done: () => void): void {
-    this.#disk.log.whenSynced(done)
   }
 
   /** Clearing the roster makes a restart drop any keys that remain on disk. */

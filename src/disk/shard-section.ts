@@ -6,7 +6,7 @@
  * (entry-journal.ts), and ends by replacing the shard's log. So the WAL is never truncated for a rollback.
  *
  *   ENTRY     shard ID | f64 commit index | u32 bytes of effects that were applied | entry
- *   section   u32 count | { hard state | u8 1 if the log was replaced | its tail }*
+ *   section   u8 1 if the lineage has changed | the lineage | u32 count | { hard state | u8 1 if the log was replaced | its tail }*
  *
  * The layouts are those of the messages (replication/host/wire/layouts.ts).
  */
@@ -19,6 +19,7 @@ import { count, flag, list, nullable, record, reject, u32 } from '../replication
 import * as layouts from '../replication/host/wire/layouts.ts'
 import type { ShardId } from '../replication/raft/descriptor.ts'
 import type { Disk as ShardDisk } from '../replication/raft/host.ts'
+import { EMPTY_LINEAGE, type Lineage } from '../replication/raft/lineage.ts'
 import type { Entry } from '../replication/raft/log/entry.ts'
 import type { SlotSet } from '../replication/raft/slot-set.ts'
 import {
@@ -35,6 +36,14 @@ import { EFFECT_FLUSH } from '../store/effects/effect-header.ts'
 import { ENTRY, type EntryReplay, type Section } from './operations.ts'
 import type { WriteAheadLog } from './write-ahead-log.ts'
 
+const lineageLayout = nullable(
+  record<Lineage>({
+    elections: layouts.forcedElections,
+    overruledBy: nullable(layouts.forcedElections),
+    discardedIds: list(layouts.shardId),
+  }),
+)
+
 const shardsLayout = list(
   record<{ hardState: HardState; tail: LogTail | null }>({
     hardState: record<HardState>({
@@ -49,6 +58,8 @@ const shardsLayout = list(
 
 export class ShardSection implements Section, EntryReplay, ShardDisk {
   readonly name = 'shards'
+  /** As of the last time that the section was read or written. */
+  lineage = EMPTY_LINEAGE
   readonly #host: ShardHost
   readonly #wal: WriteAheadLog
   /** As of the last time that the section was read or written. */
@@ -92,6 +103,9 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
     const shards = Array.from(this.#host.table.shards, ({ state }) => storedShardOf(state))
     const needsTail = ({ descriptor, log }: StoredShard): boolean =>
       isFull || previous.get(descriptor.id)?.log !== log
+    const { lineage } = this.#host.table
+    lineageLayout.write(out, isFull || lineage !== this.lineage ? lineage : null)
+    this.lineage = lineage
     shardsLayout.write(
       out,
       shards.map((shard) => ({ hardState: shard, tail: needsTail(shard) ? tailOf(shard.log) : null })),
@@ -101,8 +115,10 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
 
   read(input: ByteReader): void {
     const previous = this.#stored
+    const lineage = lineageLayout.read(input)
     const shards = shardsLayout.read(input)
     if (input.isBroken) return
+    this.lineage = lineage ?? this.lineage
     this.#stored = new Map()
     for (const { hardState, tail } of shards) {
       const { id } = hardState.descriptor
@@ -147,7 +163,7 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
       if (!isStored(state, this.#stored.get(state.descriptor.id))) return true
       shardCount++
     }
-    return shardCount !== this.#stored.size
+    return shardCount !== this.#stored.size || this.#host.table.lineage !== this.lineage
   }
 
   /** A damaged copy stops at the effect that does not fit. The sync that repairs it sees only the memory, so the disk must agree. */

@@ -1,4 +1,5 @@
 /** Log lines and refusals about moving the primary role. */
+import { formatList } from './operator-log.ts'
 
 export const FAILOVER_REFUSALS = {
   notAMember: 'this node is not a member of the mesh: send the request to a data node',
@@ -56,9 +57,31 @@ export function forcedElection(winner: string): string {
   return `most copies of the data are gone, so the mesh continues from the best remaining one, on ${winner}: acknowledged writes may have been lost`
 }
 
-export function conflictingHistory(peer: string): string {
-  return `${peer} has a different history of the data than this node, so they cannot replicate to each other. One of them may have been restored from a backup, or kept running after it was forgotten. Restart the node with the unwanted history with an empty data directory`
+interface HistoryIds {
+  readonly historyId: string
+  readonly otherId: string
 }
+
+/** `namesWith` returns the nodes that are known to have a history. */
+export function conflictingHistories(
+  { historyId, otherId }: HistoryIds,
+  namesWith: (id: string) => readonly string[],
+): { text: string; advice: string } {
+  if (historyId === otherId)
+    return {
+      text: 'Some nodes have shards that contradict each other, as after backups from different times were restored.',
+      advice: 'Restart the nodes with the unwanted data with empty data directories.',
+    }
+  const describe = (id: string): string =>
+    namesWith(id).length === 0 ? id : `${id} on ${formatList(namesWith(id))}`
+  return {
+    text: `There are two histories of the data: ${describe(historyId)}, and ${describe(otherId)}. Nodes were forgotten that still had writes, or an old disk was restored. A side that the other has gone on without serves nothing, but keeps its data.`,
+    advice: `Choose the history to give up. Its nodes drop their keys, and copy those of the other: hypercache dissolve ${historyId}, or hypercache dissolve ${otherId}`,
+  }
+}
+
+export const HISTORY_DISCARDED =
+  'this node drops its keys, and continues with the other history of the data: acknowledged writes may have been lost'
 
 export const UNCONFIRMED_WRITES =
   'a primary has failed while clients were writing at level ONE, which does not wait for a replica: acknowledged writes may have been lost. Write at level QUORUM to prevent that'

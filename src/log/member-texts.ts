@@ -186,17 +186,12 @@ function subject(names: Names, singular: string, plural: string): string {
   return `${formatList(names)} ${names.length === 1 ? singular : plural}`
 }
 
-export function returnedAfterForget(name: string): { text: string; advice: string } {
-  return {
-    text: `${name} was still running when it was forgotten, and has returned. If both sides of the partition accepted writes to a key, those of one side are lost.`,
-    advice:
-      'Check the data that was written during the partition. Run hypercache forget only for a node that is powered off.',
-  }
-}
-
 export function forgottenAutomatically(name: string, afterMs: number): string {
   return `${name} has been silent for ${formatDuration(afterMs)} while other nodes could replace it, so forget-after gives it up: acknowledged writes may be lost`
 }
+
+export const MESH_DISCARDED =
+  'two meshes were bootstrapped, so forget-after makes this node drop its keys and join the other one: acknowledged writes may have been lost'
 
 export function possibleLoss(atMs: number): { text: string; advice: string } {
   return {

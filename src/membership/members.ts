@@ -55,12 +55,6 @@ export interface MembersCallbacks {
   epoch(): number
   /** True if no slot of this node is recovering or being copied. */
   hasRecovered(): boolean
-  /** Calls `done` once this node may announce that it leaves. */
-  recordDeparture(done: () => void): void
-  /** True if this node's disk is stalled, and the other owners can do without its data. */
-  isDiskDispensable(): boolean
-  /** The number of slots that this node owns. */
-  ownedCount(): number
   /** The number of slots that this node has yet to hand over. */
   migratingCount(): number
   /** The number of slots that this node has handed over, but not yet deleted. */
@@ -75,12 +69,10 @@ export interface MembersCallbacks {
   /** True while a conflict with another mesh keeps this node from serving. */
   hasMeshConflict(): boolean
   verifyMesh(meshId: number, address: Address): JoinVerdict
-  /** Stops waiting for a node's data. Returns false if no slot was waiting for it. */
-  markDataLost(id: string): boolean
-  /** An operator has abandoned a node's data. Returns false if nothing depended on that node. */
-  onForget(id: string): boolean
-  /** Whether the node has come back without its data, and the mesh waits for the operator to accept that. */
-  hasLostDisk(id: string): boolean
+  /** What forgetting this node would give up. */
+  forgettingOf(id: string): Forgetting
+  /** Returns false if no shard knew the node. */
+  onForget(forgetting: Forgetting): boolean
   /** The nodes of the voters and learners, each once. */
   shardMemberIds(): readonly string[]
   /** On an edge node: receives the epoch of the latest member list. */
@@ -97,6 +89,15 @@ export interface MembersCallbacks {
   onSettingsChanged(replicationFactor: number, mode: PlacementMode): void
   onSettingsMismatch(name: string, directives: readonly string[]): void
   forgetMesh(): void
+}
+
+/** Decided by the node that gets the command. By the time that another node hears of it, the ID may stand for a new member. */
+export interface Forgetting {
+  readonly id: string
+  /** The voters and learners that are gone from now on. */
+  readonly members: readonly string[]
+  /** The node has come back without its disk. Only its former data is given up, and the mesh needs it for a new copy. */
+  readonly keepsNode: boolean
 }
 
 export interface MembersDeps extends MembersCallbacks, Pick<MeshContext, 'handlers' | 'node' | 'wake'> {
@@ -212,16 +213,12 @@ export class MeshMembers {
     const deps = this.#deps
     return {
       monotonicMs: this.#ports.monotonicMs,
-      recordDeparture: (done) => deps.recordDeparture(done),
-      isDiskDispensable: () => deps.isDiskDispensable(),
       // A node that gossip has removed may still be a voter.
       leave: () => this.membership.leaveAfterHandover(),
       reset: () => this.membership.reset(),
       canReset: () => this.isUp || this.membership.detachment !== undefined,
       exit: () => this.membership.completeLeave(),
-      quit: () => this.membership.quit(),
       isOwner: () => this.placement.numberOf(this.#settings.id) >= 0,
-      ownedCount: () => deps.ownedCount(),
       pendingCount: () => deps.migratingCount(),
       droppingCount: () => deps.droppingCount(),
       owesReplies: () => deps.owesReplies(),
@@ -424,12 +421,9 @@ export class MeshMembers {
    * Declares a node permanently gone: the operator accepts losing any data that only it had. Returns false if the node
    * is unknown.
    */
-  forget(id: string): boolean {
-    const hasLostDisk = this.#deps.hasLostDisk(id)
-    const wasNeeded = this.#deps.onForget(id)
-    // Only its former data is given up. The node runs, and the mesh needs it for a new copy.
-    if (hasLostDisk) return true
-    return this.membership.forget(id) || wasNeeded
+  forget(id: string, forgetting = this.#deps.forgettingOf(id)): boolean {
+    const wasKnown = this.#deps.onForget(forgetting)
+    return forgetting.keepsNode || this.membership.forget(id) || wasKnown
   }
 
   #onEvicted(id: string): void {
@@ -468,6 +462,13 @@ export class MeshMembers {
   isMember(id: string): boolean {
     const status = this.agreed.get(id)?.status
     return id === this.#settings.id || status === 'up' || status === 'leaving' || status === 'exiting'
+  }
+
+  /** True if the node has announced that it leaves, whether or not it has been removed since. */
+  isLeaving(id: string): boolean {
+    const status = this.agreed.get(id)?.status
+    if (status !== undefined) return status === 'leaving' || status === 'exiting'
+    return this.membership.generation.agreement.state.removals.get(id)?.hasLeft === true
   }
 
   onTick(nowMs: number): void {
@@ -642,19 +643,13 @@ export class MeshMembers {
       case 'member_up':
       case 'member_left':
       case 'member_downed':
-        return this.onAgreed()
       case 'member_exited':
-        this.onAgreed()
-        return void this.#deps.markDataLost(event.member.id)
       case 'member_removed':
-        this.onAgreed()
-        if (event.previous === 'exiting') this.#deps.markDataLost(event.member.id)
-        return
+      case 'member_forgotten':
+        return this.onAgreed()
       case 'settings_changed':
         this.#deps.onSettingsChanged(this.replicationFactor, this.placementMode)
         return this.onAgreed()
-      case 'member_forgotten':
-        return void this.#deps.markDataLost(event.id)
       case 'mesh_changed':
         return event.formerMeshId === NO_MESH_ID ? undefined : this.#forgetMesh()
       case 'self_downed':
@@ -681,15 +676,11 @@ export class MeshMembers {
   }
 
   #forgetMesh(): void {
-    const { markDataLost, pool } = this.#deps
     this.isReady = false
-    for (const { id } of [...this.peerStatuses.all()]) {
-      if (this.membership.generation.swim.get(id) !== undefined) continue
-      markDataLost(id)
-      this.#onEvicted(id)
-    }
+    for (const { id } of [...this.peerStatuses.all()])
+      if (this.membership.generation.swim.get(id) === undefined) this.#onEvicted(id)
     this.onAgreed()
-    pool.closeLinks()
+    this.#deps.pool.closeLinks()
     this.#deps.forgetMesh()
   }
 

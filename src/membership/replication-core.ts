@@ -5,8 +5,10 @@ import type { PlacementMode } from '../config/placement-mode.ts'
 import type { ReadConfirmations } from '../replication/ports.ts'
 import type { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import type { Scrubber } from '../replication/scrub/scrubber.ts'
+import type { HistoryConflict } from '../session/mesh-interface.ts'
 import type { Rollback } from '../session/scripting.ts'
 import type { Link } from '../transport/link.ts'
+import type { Forgetting } from './members.ts'
 
 /** Anti-entropy, as an operator watches it. */
 export interface RepairControl {
@@ -46,6 +48,8 @@ export interface ReplicationCore {
   readonly droppingCount: number
   /** Absent nodes without which some slot cannot be served, besides its owners. */
   readonly awaitedIds: Iterable<string>
+  /** This node and the data nodes that it reaches, and how many of them have no vote in a shard that is not served. */
+  readonly runningNodes: { readonly count: number; readonly nonVoterCount: number }
   /** Running nodes that have lost their disks. The mesh waits until the operator brings one back or gives one up. */
   readonly lostDiskIds: readonly string[]
   /** On the primary: replicas that cannot keep up with the writes, and are no longer allowed to slow them. */
@@ -54,6 +58,7 @@ export interface ReplicationCore {
   readonly hasUnsettledWrites: boolean
   /** The error for all requests, if the core forbids serving whatever the roles say. */
   readonly refusal: string | undefined
+  readonly historyConflict: HistoryConflict | null
   /** Changes whenever this node learns that another one has been elected. */
   readonly electionCount: number
   /** Whole keys that were transferred outside the stream of writes. */
@@ -62,6 +67,10 @@ export interface ReplicationCore {
   /** Changes while this node is spending time on such transfers. */
   readonly transferProgress: number
 
+  /** What forgetting this node would give up. */
+  forgettingOf(id: string): Forgetting
+  /** Discards one of two conflicting histories. Returns false if this node knows of no such conflict. */
+  discardHistory(historyId: string): boolean
   isComplete(slot: number): boolean
   isMigrating(slot: number): boolean
   /** Whether both nodes are voters or learners of one shard. Every node depends on a sole shard, so that counts too. */

@@ -2,7 +2,12 @@
  * Tells the components that are built on replication when the role of this node or its databases change.
  */
 
-import { conflictingHistory, forcedElection, UNCONFIRMED_WRITES } from '../log/failover-messages.ts'
+import {
+  conflictingHistories,
+  forcedElection,
+  HISTORY_DISCARDED,
+  UNCONFIRMED_WRITES,
+} from '../log/failover-messages.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
 import type { Node } from '../node/node.ts'
@@ -54,9 +59,24 @@ export class CoreEvents {
     this.#mesh.routing.requests.fencing.onRecovered(slots)
   }
 
-  #reportPossibleLoss(event: 'forced-election' | 'unconfirmed-writes', text: string, nodes: string[]): void {
+  #reportPossibleLoss(
+    event: 'forced-election' | 'history-discarded' | 'unconfirmed-writes',
+    text: string,
+    nodes: string[],
+  ): void {
     this.#mesh.members.notePossibleLoss(this.#mesh.clock.wallMs())
     this.#mesh.eventLog.report('warning', event, text, { nodes })
+  }
+
+  #onConflictingHistory(nodeId: string): void {
+    const { core, eventLog, readiness } = this.#mesh
+    const conflict = core.historyConflict!
+    const name = eventLog.names.of(nodeId)
+    const { advice, text } = conflictingHistories(conflict, (id) => [
+      id === conflict.historyId ? 'this node' : name,
+    ])
+    eventLog.report('warning', 'conflicting-history', `${text} ${advice}`, { nodes: [name] })
+    readiness.refresh()
   }
 
   #onCaughtUp(): void {
@@ -104,11 +124,10 @@ export class CoreEvents {
         const name = this.#mesh.eventLog.names.of(winnerId)
         this.#reportPossibleLoss('forced-election', forcedElection(name), [name])
       },
-      onConflictingHistory: (nodeId) => {
-        const name = this.#mesh.eventLog.names.of(nodeId)
-        this.#mesh.eventLog.report('warning', 'conflicting-history', conflictingHistory(name), {
-          nodes: [name],
-        })
+      onConflictingHistory: (nodeId) => this.#onConflictingHistory(nodeId),
+      beforeDiscard: () => {
+        this.#reportPossibleLoss('history-discarded', HISTORY_DISCARDED, [])
+        this.#mesh.members.becomeUnready()
       },
       onUnconfirmedLoss: () => this.#reportPossibleLoss('unconfirmed-writes', UNCONFIRMED_WRITES, []),
       onCaughtUp: () => this.#onCaughtUp(),

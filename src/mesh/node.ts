@@ -62,7 +62,6 @@ import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import type { WireLayer, Wires } from '../transport/wires.ts'
 import { AutomaticForget } from './control/automatic-forget.ts'
-import { ForgottenNodes } from './control/forgotten-nodes.ts'
 import { OtherMeshes } from './control/other-meshes.ts'
 import { PlacementController } from './control/placement-controller.ts'
 import { MeshReadiness } from './control/readiness.ts'
@@ -113,7 +112,6 @@ export class MeshNode {
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
   readonly otherMeshes: OtherMeshes
-  readonly forgotten: ForgottenNodes
   readonly #automaticForget: AutomaticForget
   readonly busy: MeshBusy
   readonly detection: FailureDetection
@@ -216,7 +214,6 @@ export class MeshNode {
     const readiness = (this.readiness = new MeshReadiness({ ...control, disk: this.disk, otherMeshes }))
     this.sentinelClients = new SentinelClients({ ...deps, readiness })
     this.management = new Management(node.state, { ...control, otherMeshes, readiness, relayedLinks }, ports)
-    this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })
     this.#automaticForget = new AutomaticForget({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
     this.#slowOwner = new SlowOwner(control)
@@ -374,7 +371,6 @@ export class MeshNode {
     this.placementController.onTick(nowMs)
     this.#automaticFailover.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
-    this.forgotten.onTick()
     this.#automaticForget.onTick(nowMs)
     this.pubsub.onTick(nowMs)
     this.changedKeys.onTick(nowMs)
@@ -531,9 +527,6 @@ export class MeshNode {
     return {
       epoch: () => this.core.modeSwitch.epoch,
       hasRecovered: () => this.core.hasRecovered,
-      recordDeparture: (done) => (this.disk === undefined ? done() : this.disk.recordDeparture(done)),
-      isDiskDispensable: () => this.disk?.failover.isDiskDispensable === true,
-      ownedCount: () => this.roles.ownedCount,
       migratingCount: () => this.core.migratingCount,
       droppingCount: () => this.core.droppingCount,
       owesReplies: () => this.routing.requests.backlog.isBeingFetched,
@@ -542,21 +535,17 @@ export class MeshNode {
       areAllSlotsAvailable: () => this.readiness.areAllSlotsAvailable,
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
       verifyMesh: (meshId, address) => this.otherMeshes.seedCheck.verify(meshId, address),
-      markDataLost: (id) => this.core.markDataLost(id),
-      hasLostDisk: (id) => this.core.lostDiskIds.includes(id),
       shardMemberIds: () => this.core.memberIds,
-      onForget: (id) => {
-        this.forgotten.onForget(id)
-        return this.core.markDataLost(id)
-      },
+      forgettingOf: (id) => this.core.forgettingOf(id),
+      onForget: (forgetting) => this.core.forget(forgetting),
       onListedEpoch: (epoch) => this.core.modeSwitch.follow(epoch),
       beforePlacement: () => this.placementController.onSettings(),
       onPlacement: (previous, next) => this.core.rebalance.onPlaced(planOf(previous, next)),
       onMembers: (canDialChanged) => this.onMembers(canDialChanged),
       onGone: (id) => this.#onGone(id),
       onSelfRemoved: () => {
-        // A node that gossip has merely removed keeps its data and its votes.
-        if (this.membership.detachment !== undefined) this.core.forgetMesh()
+        // Only a reset has handed the data over. A node that was removed or forgotten may have the last copy.
+        if (this.membership.detachment === 'reset') this.core.forgetMesh()
       },
       onSettingsChanged: (replicationFactor, mode) => {
         this.eventLog.onFactor(replicationFactor)
@@ -601,9 +590,7 @@ export class MeshNode {
       linksToEdges: (): Iterable<Link> => this.edgeLinks.all(),
       syncMs: (): number => this.disk?.failover.monitor.syncMs ?? 0,
       possibleLossMs: (): number => this.members.possibleLossMs,
-      returnedAfterForget: (): readonly string[] => this.forgotten.returned,
-      onDissolving: (meshId: string): void =>
-        this.management.requestAll(this.node.state.mesh.nodes(), 'dissolve', { meshId }, () => {}),
+      onDissolving: (meshId: string): void => this.management.dissolveEverywhere(meshId, () => {}),
     }
   }
 

@@ -5,6 +5,7 @@
  * An edge node has the same parts, but never becomes a member. It only follows the primaries' notices.
  */
 
+import type { Forgetting } from '../membership/members.ts'
 import type { ReplicationCore } from '../membership/replication-core.ts'
 import { FIRST_EPOCH } from '../placement/epoch.ts'
 import { LocalCopies } from '../replication/host/local-copies.ts'
@@ -31,7 +32,8 @@ import { GrantedLeases } from '../replication/leases/granted-leases.ts'
 import { HeldLeases } from '../replication/leases/held-leases.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import type { ShardId } from '../replication/raft/descriptor.ts'
-import { nodeOf } from '../replication/raft/member.ts'
+import { historyIdOf } from '../replication/raft/lineage.ts'
+import { type Member, nodeOf } from '../replication/raft/member.ts'
 import type { ShardMessage } from '../replication/raft/messages.ts'
 import type { Progress } from '../replication/raft/primary/progress.ts'
 import type { Shard } from '../replication/raft/shard.ts'
@@ -39,8 +41,8 @@ import type { SlotSet } from '../replication/raft/slot-set.ts'
 import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import { Scrubber } from '../replication/scrub/scrubber.ts'
 import { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
-import { DOWN } from '../routing/forwarding/refusals.ts'
-import type { Hint } from '../session/mesh-interface.ts'
+import { DOWN, OVERRULED } from '../routing/forwarding/refusals.ts'
+import type { Hint, HistoryConflict } from '../session/mesh-interface.ts'
 import type { Rollback } from '../session/scripting.ts'
 import type { Link } from '../transport/link.ts'
 import { verbs } from '../transport/verbs.ts'
@@ -52,7 +54,7 @@ export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {}
 
 /** Calls to the components that are built on the core. None is made during construction. */
 export interface ReplicationListeners
-  extends Pick<HostListeners, 'needsLog' | 'onConflictingHistory'>,
+  extends Pick<HostListeners, 'beforeDiscard' | 'needsLog' | 'onConflictingHistory'>,
     Pick<RoleListeners, 'onSuspended'> {
   /** This node begins or resumes serving these slots. Called before the roles show that. */
   beforeServing(slots: SlotSet): void
@@ -233,6 +235,10 @@ export class MeshReplication implements ReplicationCore {
     return this.#deps.isEdge ? [] : this.host.awaitedIds
   }
 
+  get runningNodes(): ReplicationCore['runningNodes'] {
+    return this.host.runningNodes
+  }
+
   get memberIds(): string[] {
     return [...new Set(this.host.shards.members.map(nodeOf))]
   }
@@ -254,7 +260,18 @@ export class MeshReplication implements ReplicationCore {
   /** With the default strategy, only the voters decide who serves. An operator who chose another one wants it enforced. */
   get refusal(): string | undefined {
     const { members, node } = this.#deps
+    if (this.host.table.isOverruled) return OVERRULED
     return members.isDowned && node.config.text('split-brain-strategy') !== 'keep-majority' ? DOWN : undefined
+  }
+
+  get historyConflict(): HistoryConflict | null {
+    const { rivalElections, table } = this.host
+    if (rivalElections === undefined) return null
+    return {
+      historyId: table.historyId,
+      otherId: historyIdOf(rivalElections),
+      isOverruled: table.isOverruled,
+    }
   }
 
   /** This holds for at most one node, on a side of a partition that can commit in every shard. */
@@ -348,10 +365,25 @@ export class MeshReplication implements ReplicationCore {
     this.#deps.wake()
   }
 
-  /** Stops waiting for a node that has left or was forgotten. Returns false if nothing was waiting for it. */
-  markDataLost(nodeId: string): boolean {
+  forgettingOf(id: string): Forgetting {
+    const { directory, links } = this.host
+    const keepsNode = this.lostDiskIds.includes(id)
+    const members = directory
+      .knownMembersAt(id)
+      .filter((member) => !keepsNode || member !== links.memberAt(id))
+    return { id, members, keepsNode }
+  }
+
+  /** Returns false if no shard knew the node. */
+  forget({ id, keepsNode, members }: Forgetting): boolean {
+    const { directory } = this.host
     this.#requestTick()
-    return this.host.directory.onDeparture(nodeId)
+    for (const member of members) directory.markForgotten(member as Member)
+    return (!keepsNode && directory.forgetNode(id)) || members.length > 0
+  }
+
+  discardHistory(historyId: string): boolean {
+    return this.host.discardHistory(historyId)
   }
 
   /** Called when the members, the placement or the status of a peer have changed. */
@@ -379,7 +411,7 @@ export class MeshReplication implements ReplicationCore {
     this.#deps.wake()
   }
 
-  /** This node has left its mesh, or was told that the mesh has forgotten it. */
+  /** This node has left its mesh. */
   forgetMesh(): void {
     this.#shardIds.clear()
     this.modeSwitch.follow(FIRST_EPOCH)
@@ -540,6 +572,11 @@ export class MeshReplication implements ReplicationCore {
       beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
       onLinkChanged: () => this.lease.update(),
       onConflictingHistory: (nodeId) => this.#listeners.onConflictingHistory(nodeId),
+      beforeDiscard: () => {
+        // The forced elections of the other history are no news about this node's writes.
+        this.#shardIds.clear()
+        this.#listeners.beforeDiscard()
+      },
       needsLog: () => this.#listeners.needsLog(),
     }
   }

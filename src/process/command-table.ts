@@ -182,7 +182,9 @@ function addManagementCommands(add: AddCommand): void {
   overHttp(add('forget', 'Remove a node that will not return'))
     .argument('<NODE>')
     .option('--dry-run', 'Only report what may be lost')
-  overHttp(add('dissolve', 'Make one of two meshes drop its keys and join the other')).argument('<MESH>')
+  overHttp(add('dissolve', 'Make one of two meshes or histories drop its keys and join the other')).argument(
+    '<ID>',
+  )
   overHttp(add('replication-factor', 'Change the number of copies of each key')).argument('<NUMBER>')
   overHttp(add('placement', 'Show or change the placement mode'))
     .argument('[MODE]', 'auto, single-primary or sharded')

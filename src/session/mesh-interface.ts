@@ -254,6 +254,15 @@ export interface LocalMeshView {
   /** Nodes that the mesh has removed for being unresponsive. */
   readonly lost: readonly (NamedNode & { readonly address: string })[]
   readonly otherMesh: OtherMesh | null
+  readonly historyConflict: HistoryConflict | null
+}
+
+/** Some nodes of this mesh have another history of the data than this one (replication/raft/lineage.ts). */
+export interface HistoryConflict {
+  readonly historyId: string
+  readonly otherId: string
+  /** This node has stopped serving. */
+  readonly isOverruled: boolean
 }
 
 export const DOMAIN_KINDS = ['host', 'zone', 'data center'] as const

@@ -65,6 +65,7 @@ export class SingleNodeMesh implements MeshInterface {
       unservedSlots: 0,
       discovery: undefined,
       otherMesh: null,
+      historyConflict: null,
       ...none,
       ...copies,
     }

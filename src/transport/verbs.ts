@@ -21,7 +21,7 @@ import { shardVerbs } from './verbs/shard.ts'
 export type { VerbSpec }
 
 /** Peer protocol version. Peers with a different version are refused. */
-export const PROTOCOL = 5
+export const PROTOCOL = 6
 
 export const verbNumberMax = 127
 /** Verbs up to this number are handled by the link itself. */

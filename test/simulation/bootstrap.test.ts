@@ -1,21 +1,16 @@
 /*
  * Tests the operator actions that can cause divergent histories, and the safeguards that prevent or report them: empty
- * disks, a second mesh, and `forget` during a partition.
+ * disks and a second mesh. raft/gone-members.test.ts covers `forget` during a partition.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import {
-  FORGOTTEN_MAX,
-  ForgottenNodes,
-  type ForgottenNodesDeps,
-} from '../../src/mesh/control/forgotten-nodes.ts'
 import { dissolveProgress } from '../../src/process/operator/long-running.ts'
-import { connect, type Directives } from './client-fixture.ts'
-import { runUntil, runUntilStable } from './data-helpers.ts'
+import type { Directives } from './client-fixture.ts'
+import { runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { deploymentNamed } from './deployments.ts'
 import { DiskFixture } from './disk-fixture.ts'
-import { status, warningsOf } from './operator.ts'
+import { status } from './operator.ts'
 
 const SHAPE = {
   seed: Number(process.env.SEED ?? 1),
@@ -90,40 +85,3 @@ for (const name of ['readme', 'systemd', 'compose', 'kubernetes', 'fly', 'render
     runUntilStable(mesh)
   })
 }
-
-test('a forgotten node that was only cut off is reported when it returns, and one that has restarted is not', () => {
-  const lines: string[] = []
-  const onLine = (_name: string, line: string) => void lines.push(line)
-  const mesh = new DataMesh({ ...SHAPE, directivesOf: () => ({ placement: 'auto' }), onLine })
-  runUntilStable(mesh)
-  const setAt = (number: number): string => connect(mesh, mesh.nodes[number]!).call(`SET key ${number}`)
-  setAt(0)
-  mesh.isolate(mesh.addresses[2]!, true)
-  mesh.world.runFor(10_000)
-  forgetAwaited(mesh, 2)
-  mesh.world.runFor(10_000)
-  assert.deepEqual([setAt(0), setAt(2)], ['+OK', '+OK'])
-  mesh.crash(1, false)
-  mesh.start(1)
-  // A clock step must not make the node that kept running look restarted.
-  mesh.world.setSkew(mesh.addresses[0]!, { offsetMs: -3_600_000, driftPpm: 0 })
-  mesh.isolate(mesh.addresses[2]!, false)
-  runUntil(mesh, 'the sides have merged', () => mesh.isStable && mesh.isFullyConnected)
-  mesh.world.runFor(1000)
-  const RETURN = /n\d(?= was still running when it was forgotten)/g
-  assert.deepEqual(lines.join().match(RETURN), ['n0'])
-  assert.deepEqual(warningsOf(mesh, 0, 'keys').join().match(RETURN), ['n0'])
-})
-
-test('only the most recently forgotten nodes are tracked', () => {
-  const ids = Array.from({ length: FORGOTTEN_MAX + 1 }, (_, number) => `id${number}`)
-  const watched: string[] = []
-  const forgotten = new ForgottenNodes({
-    clock: { monotonicMs: () => 0 },
-    readiness: { awaited: ids.map((id) => ({ id, name: id })) },
-    pool: { isUp: (id: string) => void watched.push(id) },
-  } as unknown as ForgottenNodesDeps)
-  for (const id of ids) forgotten.onForget(id)
-  forgotten.onTick()
-  assert.deepEqual(watched, ids.slice(1))
-})

@@ -16,6 +16,7 @@ import { SimulatedWires } from '../support/simulated-wires.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 import { BUS_PORT, DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
+import { ElectionOracle } from './election-oracle.ts'
 import { ReplayOracle } from './replay-oracle.ts'
 import { areShardsSettled, describeShards, isMergeBlocked, shardFaultsOf } from './shard-oracle.ts'
 import { keysWithDifferentValues } from './value-oracle.ts'
@@ -65,6 +66,8 @@ export class DataMesh {
   /** By node number. They take effect at the node's next start, and override all others. */
   readonly changedDirectives = new Map<number, Readonly<Record<string, string>>>()
   readonly powerLossesMs: number[] = []
+  /** Set by a test that brings back an earlier image of a disk. */
+  hasRestoredDisk = false
   /** Called when a node exits because of a disk failure. If unset, the failure is recorded in `faults`. */
   onDiskFailure: ((number: number, message: string) => void) | undefined
   /** Called for each node that starts from now on. */
@@ -76,6 +79,7 @@ export class DataMesh {
   readonly #leftWithoutHandover = new Set<string>()
   readonly #isolated = new Set<string>()
   readonly #replayOracle = new ReplayOracle()
+  readonly #electionOracle = new ElectionOracle(this.nodes, (fault) => this.#faults.push(fault))
   #movesCount = 0
   /** An external lease service that is always reachable. */
   readonly #lease: MemoryLease
@@ -173,6 +177,7 @@ export class DataMesh {
       onDiskFailure: (failure) => this.#onDiskFailure(number, failure),
       onNode: (node) => {
         this.#replayOracle.watch(node)
+        this.#electionOracle.watch(node)
         this.options.onNode?.(node)
       },
       host: splitAddress(address).host,
@@ -221,8 +226,8 @@ export class DataMesh {
     const { members, settings } = this.nodes[number]!.mesh
     const onExit = (): void => {
       this.#departed.add(number)
-      const { isWaitingForDisk, leftMs, state } = members.decommission
-      if (state !== 'gone' || leftMs === 0 || isWaitingForDisk) this.#leftWithoutHandover.add(settings.id)
+      const { leftMs, state } = members.decommission
+      if (state !== 'gone' || leftMs === 0) this.#leftWithoutHandover.add(settings.id)
     }
     this.terminate(number, onExit, timeoutMs)
   }
@@ -258,6 +263,22 @@ export class DataMesh {
   /** Simulates an operator running CLUSTER FORGET for every node that left permanently without a handover. */
   forgetUncleanDepartures(): void {
     for (const id of this.#leftWithoutHandover) for (const { node } of this.up) node.state.mesh.forget(id)
+  }
+
+  /**
+   * Simulates an operator who runs `hypercache dissolve` for a history that has lost. Only `forget` or an old disk may cause two
+   * histories, so after other faults the mesh has to do without this.
+   */
+  discardOverruledHistory(): void {
+    if (!this.#electionOracle.hasForgotten && !this.hasRestoredDisk) return
+    const conflicting = this.up.filter(({ mesh }) => mesh.core.historyConflict !== null)
+    const supportOf = ({ mesh }: DataNode): number =>
+      mesh.core.historyConflict!.isOverruled
+        ? 0
+        : this.up.filter((other) => other.mesh.core.host.table.historyId === mesh.core.host.table.historyId)
+            .length
+    const [loser] = conflicting.sort((a, b) => supportOf(a) - supportOf(b))
+    loser?.mesh.management.dissolveEverywhere(loser.mesh.core.historyConflict!.historyId, () => {})
   }
 
   crash(number: number, isPowerLost: boolean): void {
@@ -297,7 +318,13 @@ export class DataMesh {
     let count = 0
     for (const [number, node] of this.nodes.entries()) {
       if (this.#departed.has(number)) continue
-      if (node === undefined || this.#leaving.has(number) || !isRecovered(node)) count++
+      if (
+        node === undefined ||
+        this.#leaving.has(number) ||
+        !isRecovered(node) ||
+        this.#electionOracle.isForgotten(node)
+      )
+        count++
     }
     return count
   }

@@ -256,6 +256,7 @@ class DataRun {
     this.#world.at(healedMs + STABILIZE_TIMEOUT_MS / 2, () => {
       if (!isSettled()) this.mesh.forgetUncleanDepartures()
     })
+    this.#world.at(healedMs + STABILIZE_TIMEOUT_MS / 4, () => this.mesh.discardOverruledHistory())
     const isStable = this.#waitFor('calm after the problems', STABILIZE_TIMEOUT_MS, () => {
       // Membership decisions may still be in flight, so the mesh must stay stable for a while.
       if (!isSettled() || !this.mesh.isFullyConnected || !this.#edges.areStable) stableSinceMs = Number.NaN

@@ -296,7 +296,7 @@ for (const moment of ['before', 'after'] as const)
     const disks = mesh.disks.slice(0, 2)
     drainWithHungDisks(scenario, [0, 1], moment)
     scenario.runFor(5000)
-    // Node 2 may continue alone only if the other disks record the drain.
+    // Node 2 may continue alone only once the removal of the others is committed.
     assert.match(scenario.at(2).call('SET a new'), moment === 'before' ? /^-CLUSTERDOWN/ : /^\+OK/)
     mesh.abandon(2)
     for (const disk of disks) {
@@ -309,7 +309,7 @@ for (const moment of ['before', 'after'] as const)
     assert.deepEqual(scenario.call('GET a'), ['"old"'])
   })
 
-test('a drained node whose disk hangs is removed as a failed node, and the others keep serving', () => {
+test('a drained node whose disk hangs hands over all the same, and the others keep serving', () => {
   const scenario = createScenario()
   scenario.mesh.disks[scenario.primary]!.impair('hung')
   scenario.mesh.leave(scenario.primary, 600_000)
@@ -317,10 +317,10 @@ test('a drained node whose disk hangs is removed as a failed node, and the other
   assert.equal(scenario.mesh.up.length, 2)
   assertResumes(scenario)
   assert.deepEqual(scenario.call('GET a', 'SET a new'), ['"old"', '+OK'])
-  assert.ok(scenario.mesh.hasDepartedVoter)
+  assert.ok(!scenario.mesh.hasDepartedVoter)
 })
 
-test('a reset that is waiting for the disk is canceled if the mesh removes the node', () => {
+test('a reset with a hung disk is canceled if the mesh removes the node', () => {
   const scenario = createScenario()
   const { mesh } = scenario
   const { decommission } = mesh.nodes[1]!.mesh.members

@@ -6,6 +6,7 @@
 import { DISK_FAULTS, type DiskFault } from '../support/simulated-disk.ts'
 import type { SimulatedRandom } from '../support/simulated-random.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
+import { LONG_SHUTDOWN_MS } from './departure-faults.ts'
 import type { GroundTruth } from './liveness-oracle.ts'
 import { hasSpareCopies, startResized } from './memory-changes.ts'
 import { allPairs, type NodePair, PermanentFaults } from './permanent-faults.ts'
@@ -20,7 +21,7 @@ export const LIVENESS_FAULTS = [
   ...NODE_FAULTS,
   ...(['graph', 'graph', 'graph', 'graph', 'link', 'link', 'far', 'clock'] as const),
   ...(['restart', 'restart', 'restart', 'join', 'join', 'leave', 'failover', 'failover'] as const),
-  ...(['rollback', 'rollback', 'rollback', 'rollback'] as const),
+  ...(['rollback', 'rollback', 'rollback', 'rollback', 'leave-together'] as const),
   ...(['resize', 'resize'] as const),
 ]
 export type LivenessFault = (typeof LIVENESS_FAULTS)[number]
@@ -127,6 +128,7 @@ export class LivenessFaults implements GroundTruth {
     resize: (number) => this.#resize(number),
     join: () => this.#join(),
     leave: (number) => this.#leave(number),
+    'leave-together': (number) => this.#leaveTogether(number),
     failover: (number) => this.#failOver(number),
   }
 
@@ -237,6 +239,15 @@ export class LivenessFaults implements GroundTruth {
     if (active.length <= NODES_MIN || !this.mesh.canLoseNode) return
     this.network.note(`leave ${nameOf(number)}`)
     this.mesh.leave(number, LEAVE_TIMEOUT_MS)
+  }
+
+  /** The other faults may keep the two from finishing until the run heals. */
+  #leaveTogether(first: number): void {
+    const active = [...this.mesh.nodes.keys()].filter((other) => this.mesh.isActive(other))
+    if (active.length <= NODES_MIN || !this.mesh.canLoseNode) return
+    const leavers = [first, this.#pick(active.filter((other) => other !== first))]
+    this.network.note(`leave ${leavers.map(nameOf).join(' ')} together`)
+    for (const number of leavers) this.mesh.leave(number, LONG_SHUTDOWN_MS)
   }
 
   #failOver(number: number): void {

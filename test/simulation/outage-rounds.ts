@@ -218,6 +218,7 @@ export class OutageRounds {
       if (backup !== undefined && rng.chance(hazards.includes('purge') ? 1 : 0.3)) {
         this.#logEvent('an old backup at', [victim])
         mesh.disks[victim]!.image = backup
+        mesh.hasRestoredDisk = true
         excludeFromMajorities(mesh, victim)
       } else damageDisk(mesh, victim, backup, this.#logEvent)
     }

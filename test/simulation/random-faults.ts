@@ -8,6 +8,7 @@ import type { MeshNode } from '../../src/mesh/node.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { isPrimary } from './data-helpers.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
+import { DepartureFaults } from './departure-faults.ts'
 import { LocalConnection } from './local-reads/connection.ts'
 import { hasSpareCopies, startResized } from './memory-changes.ts'
 import { sendRunaway } from './runaways.ts'
@@ -76,6 +77,12 @@ export type FaultKind =
   | 'slow'
   | 'join'
   | 'leave'
+  /** Most voters get SIGTERM at once while other nodes take over. Often they then stand still, or are cut off. */
+  | 'leave-together'
+  /** An operator forgets a node that is still running. */
+  | 'forget'
+  /** Both replicas lose their data, and an operator forgets their disks. Later the survivor is cut off. */
+  | 'wipe-replicas'
   /** An operator switches the placement. Often the primary fails while the mesh is sealed. */
   | 'switch'
   /** An operator moves the primary. Often a node fails during the move. */
@@ -98,7 +105,10 @@ export const DEFAULT_FAULTS: readonly FaultKind[] = [
 ]
 
 /** The default faults plus joins and leaves, so that slots change owners during other faults. */
-export const MEMBERSHIP_FAULTS: readonly FaultKind[] = ['join', 'leave', 'join', 'leave', ...DEFAULT_FAULTS]
+export const MEMBERSHIP_FAULTS: readonly FaultKind[] = [
+  ...(['join', 'leave', 'join', 'leave', 'leave-together', 'forget'] as const),
+  ...DEFAULT_FAULTS,
+]
 
 /** The default faults plus long-running commands. */
 export const BUSY_FAULTS: readonly FaultKind[] = ['busy', 'busy', 'busy', 'busy', ...DEFAULT_FAULTS]
@@ -123,7 +133,7 @@ const SEAL_WAIT_MS = 5000
 const FAILOVER_MS = 40
 
 export function isFaultKind(name: string): name is FaultKind {
-  const others: FaultKind[] = ['switch', 'deaf', 'long-split', 'client-pause', 'rollback']
+  const others: FaultKind[] = ['switch', 'deaf', 'long-split', 'client-pause', 'rollback', 'wipe-replicas']
   return [...MEMBERSHIP_FAULTS, ...BUSY_FAULTS, ...LINK_STALL_FAULTS, ...others].some((kind) => kind === name)
 }
 
@@ -134,6 +144,7 @@ export class RandomFaults {
   readonly #kinds: readonly FaultKind[]
   readonly #pace: Pacing
   readonly #primaryShare: number
+  readonly #departures: DepartureFaults
   #isOver = false
   #hasShiftedClocks = false
   #isInLongSplit = false
@@ -149,6 +160,16 @@ export class RandomFaults {
     this.#mesh = mesh
     this.#world = mesh.world
     this.#kinds = kinds
+    this.#departures = new DepartureFaults(mesh, {
+      isOver: () => this.#isOver,
+      onLoss: (text) => {
+        this.#lossCount++
+        this.#logEvent(text)
+      },
+      join: () => this.#join(),
+      freeze: (number) => this.#freeze(number, false),
+      partition: (side) => this.#partition(side),
+    })
     if (kinds.length > 0) this.#scheduleNext()
   }
 
@@ -216,6 +237,9 @@ export class RandomFaults {
     else if (kind === 'failover') this.#failOver(number)
     else if (kind === 'join') this.#join()
     else if (kind === 'leave') this.#leave(number)
+    else if (kind === 'leave-together') this.#departures.leaveTogether()
+    else if (kind === 'forget') this.#departures.forgetRunning(number)
+    else if (kind === 'wipe-replicas') this.#departures.wipeReplicas()
     else this.#partition(kind === 'alone' ? [number] : this.#randomNodes())
   }
 

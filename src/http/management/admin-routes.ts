@@ -110,7 +110,7 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
       const loss = `Writes that only ${name} and other absent or wiped nodes had acknowledged will be lost. Such keys may have an older value, or reappear after deletion.`
       const partitionWarning = isEmpty
         ? ''
-        : ` Make sure that ${name} is powered off. If it is only cut off, both sides of the partition may accept writes, and those of one side are lost when they reconnect.`
+        : ` Make sure that ${name} is powered off. If it is only cut off, both sides of the partition may accept writes, and you will have to discard those of one side.`
       const risk = missingNodes.some(isNamed)
         ? loss + partitionWarning
         : `No key depends on ${name}, so nothing will be lost.`
@@ -121,16 +121,26 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
 })
 
 const dissolve = operation('POST', '/cluster/dissolve', 'admin', {
-  summary: 'Resolves a conflict between two meshes: one drops all its keys and joins the other',
-  input: object({ mesh: text('The id of the mesh whose keys are dropped, as shown in the overview.') }),
+  summary:
+    'Resolves a conflict between two meshes or two histories: one side drops all its keys and joins the other',
+  input: object({
+    mesh: text('The id of the mesh or history whose keys are dropped, as shown in the overview.'),
+  }),
   output: MESSAGE,
-  run: ({ management, mesh, node, overviews }, { mesh: meshId }, done) => {
+  run: ({ management, mesh, overviews }, { mesh: meshId }, done) => {
     if (mesh === undefined) return done(NO_MESH)
-    overviews.next((overview) => {
-      if (overview.otherMesh === null || ![overview.meshId, overview.otherMesh.meshId].includes(meshId))
-        return done(problem(404, 'UNKNOWN_MESH', 'no conflicting mesh has this id: see hypercache status'))
-      management.requestAll(node.state.mesh.nodes(), 'dissolve', { meshId }, () =>
-        done({ message: `The nodes of mesh ${meshId} drop their keys, and join the other mesh.` }),
+    overviews.next(({ historyConflict, meshId: ownId, otherMesh }) => {
+      const isMesh = otherMesh !== null && [ownId, otherMesh.meshId].includes(meshId)
+      const isHistory =
+        historyConflict !== null &&
+        (historyConflict.historyId === meshId) !== (historyConflict.otherId === meshId)
+      if (!isMesh && !isHistory)
+        return done(
+          problem(404, 'UNKNOWN_MESH', 'no conflicting mesh or history has this id: see hypercache status'),
+        )
+      const kind = isMesh ? 'mesh' : 'history'
+      management.dissolveEverywhere(meshId, () =>
+        done({ message: `The nodes of ${kind} ${meshId} drop their keys, and join the other ${kind}.` }),
       )
     })
   },

@@ -4,18 +4,19 @@
  * The survivor of such a mesh cannot tell dead nodes from a partition, so by default it waits for `hypercache forget`. With this
  * directive, it runs that command itself once both of these have held for the configured time:
  *   1. Some keys are not served by any node that it can reach, because the mesh is waiting for silent nodes.
- *   2. There is a new data node for each of those. Former members do not count, or any side of a partition could qualify.
+ *   2. This side has a majority of the mesh's former size, and more nodes without a vote than the mesh had to spare. So a node has
+ *      been replaced or restarted. Otherwise the standbys would take any partition for a failure.
+ *
+ * If the silent nodes were running after all, one of the two histories is discarded when they meet (replication/raft/lineage.ts).
  */
 import { forgottenAutomatically } from '../../log/member-texts.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
-import type { MeshMembers } from '../../membership/members.ts'
 import type { MeshServices } from '../../membership/services.ts'
-import { weightOf } from '../../membership/settings.ts'
+import { majorityOf } from '../../placement/majority.ts'
 import type { Management } from '../management/management.ts'
 import type { MeshReadiness } from './readiness.ts'
 
-export interface AutomaticForgetDeps
-  extends Pick<MeshServices, 'members' | 'node' | 'peerStatuses' | 'settings'> {
+export interface AutomaticForgetDeps extends Pick<MeshServices, 'core' | 'members' | 'node' | 'settings'> {
   readonly eventLog: MeshEventLog
   readonly management: Pick<Management, 'forgetEverywhere'>
   readonly readiness: Pick<MeshReadiness, 'indispensable'>
@@ -23,8 +24,8 @@ export interface AutomaticForgetDeps
 
 export class AutomaticForget {
   readonly #deps: AutomaticForgetDeps
-  /** The members before the outage. Undefined on a node that has never been one, which cannot tell who is new. */
-  #formerMembers: MeshMembers['agreed'] | undefined
+  /** The number of members before the outage. 0 on a node that has never been one. */
+  #formerSize = 0
   /** By node ID: since when both conditions have held for it. */
   #sinceMs = new Map<string, number>()
 
@@ -37,8 +38,9 @@ export class AutomaticForget {
     const afterMs = 1000 * node.config.number('forget-after')
     if (afterMs === 0 || settings.isEdge) return this.#sinceMs.clear()
     const missing = readiness.indispensable
-    if (missing.length === 0 && members.isUp) this.#formerMembers = members.agreed
-    if (missing.length === 0 || this.#newNodeCount < missing.length) return this.#sinceMs.clear()
+    if (missing.length === 0 && members.isUp)
+      this.#formerSize = [...members.agreed.values()].filter(({ status }) => status === 'up').length
+    if (missing.length === 0 || !this.#hasReplacements) return this.#sinceMs.clear()
     const previous = this.#sinceMs
     this.#sinceMs = new Map()
     for (const { id, name } of missing) {
@@ -54,12 +56,10 @@ export class AutomaticForget {
     }
   }
 
-  get #newNodeCount(): number {
-    const formerMembers = this.#formerMembers
-    if (formerMembers === undefined) return 0
-    const isNew = (id: string): boolean => (formerMembers.get(id)?.upNumber ?? 0) === 0
-    const peers = [...this.#deps.peerStatuses.all()]
-    return peers.filter(({ id, isLinkUp, record }) => isLinkUp && weightOf(record.roles) > 0 && isNew(id))
-      .length
+  get #hasReplacements(): boolean {
+    const { core, members } = this.#deps
+    const { count, nonVoterCount } = core.runningNodes
+    const size = Math.max(this.#formerSize, members.replicationFactor)
+    return count >= majorityOf(size) && nonVoterCount > size - members.replicationFactor
   }
 }

@@ -11,6 +11,9 @@
  * running. The receiver ignores that weaker demand from a current or recent member of its own mesh: such a sender was
  * merely started with a stale data directory.
  *
+ * With `forget-after`, nobody waits for an operator. A node that has to stop leaves its mesh for the other one. So does a node of the
+ * older mesh if that has had no quorum for this long, and so cannot demand anything.
+ *
  * All of this applies only to meshes that were meant to be one (seed-check.ts). Any other mesh is logged and ignored.
  */
 import {
@@ -21,6 +24,7 @@ import {
   NO_MESH_ID,
 } from '../../../gossip/index.ts'
 import type { Holder } from '../../disk/roster.ts'
+import { MESH_DISCARDED } from '../../log/member-texts.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
 
@@ -32,7 +36,10 @@ import { areSameDeployment, mayFollowSeed, mayJoin, SeedCheck, type SeedCheckDep
 
 export interface OtherMeshesDeps
   extends SeedCheckDeps,
-    Pick<MeshServices, 'clock' | 'core' | 'forwards' | 'membership' | 'onMembers' | 'settings' | 'soon'> {
+    Pick<
+      MeshServices,
+      'clock' | 'core' | 'forwards' | 'membership' | 'node' | 'onMembers' | 'settings' | 'soon'
+    > {
   readonly eventLog: MeshEventLog
   readonly disk: { readonly holders: readonly Holder[] } | undefined
 
@@ -64,6 +71,8 @@ export class OtherMeshes implements MeshCheck {
   /** Another mesh that an operator has dissolved through a node of this one. */
   #meshToDissolve = { meshId: NO_MESH_ID, untilMs: 0 }
   #dissolveAtMs: number | undefined
+  /** Since when this node has seen another mesh, while its own has had no quorum. */
+  #stalledSinceMs: number | undefined
   #wasStopped = false
   #nextUnrelatedLogMs = Number.NEGATIVE_INFINITY
 
@@ -106,8 +115,12 @@ export class OtherMeshes implements MeshCheck {
     const { clock, disk, hasQuorum } = this.#deps
     const shouldDissolve = this.#foreignNodes.get(peer.id)?.meshId === this.#meshToDissolve.meshId
     if (shouldDissolve && clock.monotonicMs() < this.#meshToDissolve.untilMs) return 'dissolve'
-    if (hasQuorum() && this.#isRecentMember(peer)) return 'stop'
+    if (hasQuorum() && (this.#forgetAfterMs > 0 || this.#isRecentMember(peer))) return 'stop'
     return disk !== undefined && isAmong(peer, disk.holders) ? 'stop-if-unknown' : 'none'
+  }
+
+  get #forgetAfterMs(): number {
+    return 1000 * this.#deps.node.config.number('forget-after')
   }
 
   /** True if the node is a current or recent member of this mesh. */
@@ -168,6 +181,7 @@ export class OtherMeshes implements MeshCheck {
     for (const [id, { lastSeenMs }] of this.#foreignNodes) {
       if (nowMs - lastSeenMs > RETENTION_MS && this.#foreignNodes.delete(id)) this.#deps.onMembers(false)
     }
+    this.#dissolveIfUnattended(nowMs)
     // Wait for in-flight writes, which would otherwise carry over into the next mesh.
     const isIdle = !core.hasUnsettledWrites && forwards.count === 0
     if (!isIdle || nowMs < (this.#dissolveAtMs ?? Number.POSITIVE_INFINITY)) return
@@ -180,10 +194,21 @@ export class OtherMeshes implements MeshCheck {
     }
   }
 
+  #dissolveIfUnattended(nowMs: number): void {
+    const { eventLog, hasQuorum, membership } = this.#deps
+    if (this.#forgetAfterMs === 0 || this.#dissolveAtMs !== undefined) return
+    const { meshId } = membership.identity
+    const isStalled = !hasQuorum() && this.#foreignNodes.values().some((node) => node.meshId > meshId)
+    this.#stalledSinceMs = isStalled ? (this.#stalledSinceMs ?? nowMs) : undefined
+    if (this.refusal === undefined && nowMs - (this.#stalledSinceMs ?? nowMs) < this.#forgetAfterMs) return
+    eventLog.report('warning', 'mesh-discarded', MESH_DISCARDED)
+    this.dissolve(meshIdText(meshId))
+  }
+
   /** Also cancels a pending dissolve, which applied to the previous mesh. */
   onMeshChanged(): void {
     this.#foreignNodes.clear()
-    this.#dissolveAtMs = undefined
+    this.#dissolveAtMs = this.#stalledSinceMs = undefined
   }
 
   #onOtherMesh(peer: PeerIdentity, mesh: PeerMesh): void {

@@ -157,7 +157,7 @@ export class MeshReadiness {
     const { core, edge, eventLog, members, membership, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
-    if (membership.detachment !== undefined) return []
+    if (membership.detachment !== undefined || core.historyConflict?.isOverruled) return []
     if (core.lostDiskIds.length > 0) return core.lostDiskIds.map((id) => ({ ...named(id), isEmpty: true }))
     if (edge === undefined && !agreement.isMember) {
       const { members: absent } = membership.awaited
@@ -199,6 +199,7 @@ export class MeshReadiness {
         peerStatuses.mayHold(id) ? [] : { id, address, name: eventLog.names.of(id, address) },
       ),
       otherMesh: otherMeshes.first,
+      historyConflict: this.#deps.core.historyConflict,
     }
   }
 

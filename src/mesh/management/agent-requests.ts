@@ -35,7 +35,11 @@ export const AGENT_REQUESTS = {
   history: { kind: 'stats', input: object({ sinceMs: count() }), output: HISTORY },
   drain: { kind: 'admin', input: DEPARTURE, output: HANDOVER },
   leave: { kind: 'admin', input: DEPARTURE, output: HANDOVER },
-  forget: { kind: 'admin', input: object({ id: text() }), output: EMPTY },
+  forget: {
+    kind: 'admin',
+    input: object({ id: text(), members: listOf(text()), keepsNode: flag() }),
+    output: EMPTY,
+  },
   dissolve: { kind: 'admin', input: object({ meshId: text() }), output: object({ isKnown: flag() }) },
   repair: {
     kind: 'admin',
@@ -77,7 +81,6 @@ export const AGENT_REQUESTS = {
         text(),
         'Configured directives that are overridden by a persisted CONFIG SET value.',
       ),
-      returnedAfterForget: listOf(text(), 'Names of nodes that were running when they were forgotten here.'),
       weaknesses: listOf(object({ text: text(), advice: text() })),
       certificate: orNull(
         object({

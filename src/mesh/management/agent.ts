@@ -40,8 +40,6 @@ export interface ManagedMesh
   readonly eviction: { readonly isFull: boolean }
   readonly core: MeshServices['core']
 
-  /** The names of the nodes that were still running when an operator forgot them. */
-  returnedAfterForget(): readonly string[]
   possibleLossMs(): number
 }
 
@@ -79,13 +77,19 @@ export class Agent implements AgentMethods {
     return { points: this.#node.history.since(sinceMs) }
   }
 
-  forget({ id }: InputOf<'forget'>): OutputOf<'forget'> {
-    if (id !== this.#node.mesh.selfId) this.#mesh?.members.forget(id)
+  forget(forgetting: InputOf<'forget'>): OutputOf<'forget'> {
+    const { id, members } = forgetting
+    // The sender may know no descriptors, as on an edge node.
+    if (id !== this.#node.mesh.selfId)
+      this.#mesh?.members.forget(id, members.length > 0 ? forgetting : undefined)
     return {}
   }
 
   dissolve({ meshId }: InputOf<'dissolve'>): OutputOf<'dissolve'> {
-    return { isKnown: this.#mesh?.otherMeshes.dissolve(meshId) === true }
+    const mesh = this.#mesh
+    return {
+      isKnown: mesh !== undefined && (mesh.core.discardHistory(meshId) || mesh.otherMeshes.dissolve(meshId)),
+    }
   }
 
   get #state(): OutputOf<'report'>['state'] {
@@ -118,6 +122,7 @@ export class Agent implements AgentMethods {
       hasSeeds: mesh?.membership.hasSeeds !== false,
       configHashes: meshWideFingerprints(this.#node.config),
       otherMesh: mesh?.otherMeshes.first ?? null,
+      historyConflict: mesh?.core.historyConflict ?? null,
     }
   }
 
@@ -210,7 +215,6 @@ export class Agent implements AgentMethods {
       placement: mesh === undefined ? 'single-primary' : this.#node.config.text('placement'),
       unsaved: this.#node.config.unsaved,
       overridden: this.#node.config.overridden,
-      returnedAfterForget: mesh?.returnedAfterForget() ?? [],
       weaknesses: weaknessesOf(this.#node.config, this.#node.users.summary),
       certificate: this.#certificate(),
       keyIds: mesh?.pool.context.identity.keys.ids ?? [],

@@ -4,7 +4,7 @@
  */
 
 import { CLOCK_ADVICE, SKEW_MS_MAX } from '../../log/clock-messages.ts'
-import { factorMismatch, possibleLoss, returnedAfterForget } from '../../log/member-texts.ts'
+import { factorMismatch, possibleLoss } from '../../log/member-texts.ts'
 import { formatDuration, formatList, pluralize } from '../../log/operator-log.ts'
 import { placementMismatch, placementText } from '../../log/placement-messages.ts'
 import type { OutputOf } from './agent-requests.ts'
@@ -111,16 +111,9 @@ export function diagnose(diagnostics: Diagnostics, overview: Overview): Finding[
   })
 }
 
-function* absentNodes(
-  { examined }: Diagnostics,
-  { nodes, possibleLossMs, state: health }: Overview,
-): Iterable<Problem> {
+function* absentNodes(_: Diagnostics, { nodes, possibleLossMs, state: health }: Overview): Iterable<Problem> {
   if (possibleLossMs > 0) {
     const { advice, text } = possibleLoss(possibleLossMs)
-    yield ['warning', text, advice]
-  }
-  for (const name of new Set(examined.flatMap(({ facts }) => facts.returnedAfterForget))) {
-    const { advice, text } = returnedAfterForget(name)
     yield ['warning', text, advice]
   }
   for (const node of nodes) {

@@ -11,6 +11,7 @@
 
 import { differingDirectives } from '../../config/index.ts'
 import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from '../../log/clock-messages.ts'
+import { conflictingHistories } from '../../log/failover-messages.ts'
 import { formatList, pluralize } from '../../log/operator-log.ts'
 import type { LocalMeshView, OtherMesh } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -46,6 +47,7 @@ const RULES: readonly Rule[] = [
     find: ({ meshId, otherMesh }) => otherMesh && twoMeshes(meshId, otherMesh),
   },
   { state: 'down', check: 'keys', level: 'problem', find: unserved },
+  { state: 'degraded', check: 'keys', level: 'problem', find: twoHistories },
   { state: 'degraded', check: 'keys', level: 'problem', find: nodesNotServing },
   { state: 'degraded', check: 'disk', level: 'problem', find: withdrawnDisks },
   { state: 'degraded', check: 'keys', level: 'warning', find: underReplicated },
@@ -73,13 +75,15 @@ const LIMITS_RATIO_MAX = 1.25
 export function meshHealthOf(
   localView: LocalMeshView,
   present: readonly NodeHealthInput[],
-): Pick<Overview, 'state' | 'summary' | 'problems' | 'missingNodes' | 'otherMesh'> {
+): Pick<Overview, 'state' | 'summary' | 'problems' | 'missingNodes' | 'otherMesh' | 'historyConflict'> {
   const nodes = present.filter(isDataNode)
   const reported = nodes.flatMap(({ condition }) => condition?.awaited ?? [])
   const awaited = [...new Map([...reported, ...localView.awaited].map((node) => [node.id, node])).values()]
   const otherMesh =
     localView.otherMesh ?? nodes.find(({ condition }) => condition?.otherMesh)?.condition?.otherMesh ?? null
-  const mesh = { ...localView, awaited, otherMesh, nodes }
+  const historyConflict =
+    localView.historyConflict ?? nodes.flatMap(({ condition }) => condition?.historyConflict ?? [])[0] ?? null
+  const mesh = { ...localView, awaited, historyConflict, otherMesh, nodes }
   const found = RULES.flatMap(({ find, ...rule }) => {
     const text = find(mesh)
     return text ? [{ ...rule, ...text }] : []
@@ -92,7 +96,7 @@ export function meshHealthOf(
     // The reason for the outage may quote another problem, such as a bad disk.
     const distinct = texts.filter((text, at) => at === 0 || !texts[0]!.includes(text))
     const summary = [...distinct, ...(states === '' ? [] : [`${states}.`])].join(' ')
-    return { state: 'down', summary, problems, missingNodes: awaited, otherMesh }
+    return { state: 'down', summary, problems, missingNodes: awaited, otherMesh, historyConflict }
   }
   const isSlow = present.some(({ state }) => state === 'slow')
   const prefix =
@@ -106,6 +110,7 @@ export function meshHealthOf(
     problems,
     missingNodes: [],
     otherMesh,
+    historyConflict,
   }
 }
 
@@ -128,8 +133,17 @@ export function twoMeshes(ownId: string, { addresses, meshId }: OtherMesh): Text
   }
 }
 
-function unserved({ awaited, nodes, discovery, problem, unservedSlots }: Mesh): Text | undefined {
+function twoHistories({ historyConflict, nodes }: Mesh): Text | undefined {
+  if (historyConflict === null) return undefined
+  const namesWith = (id: string): string[] =>
+    nodes.filter(({ condition }) => condition?.historyConflict?.historyId === id).map(({ name }) => name)
+  return conflictingHistories(historyConflict, namesWith)
+}
+
+function unserved(mesh: Mesh): Text | undefined {
+  const { awaited, nodes, discovery, historyConflict, problem, unservedSlots } = mesh
   if (unservedSlots === 0) return undefined
+  if (historyConflict !== null) return twoHistories(mesh)
   if (problem?.cause === 'link') return { text: problem.text, advice: problem.advice }
   const prefix = `${unservedSlots === SLOT_COUNT ? 'No keys are' : 'Not all keys are'} served`
   const loading = nodes.filter(({ stats }) => (stats?.disk?.loadedPercent ?? 100) < 100)

@@ -116,15 +116,20 @@ export class Management {
     else this.#edgeReports.collect(done)
   }
 
-  /** Gossip's agreed state also propagates this, but does not reach a node that is currently outside the mesh. */
+  /** Tells the nodes that can be reached now. The others learn of it from gossip and the descriptors. */
   forgetEverywhere(id: string, done: () => void): void {
-    const ids = [this.node.mesh.selfId, ...(this.#mesh?.members.reachableIds ?? [])]
-    this.requestAll(
-      ids.map((targetId) => ({ id: targetId })),
-      'forget',
-      { id },
-      done,
-    )
+    const forgetting = this.#mesh?.core.forgettingOf(id) ?? { id, members: [], keepsNode: false }
+    this.requestAll(this.#reachableNodes, 'forget', forgetting, done)
+  }
+
+  /** Discards a mesh or a history. The two sides of a conflict need not have the same members. */
+  dissolveEverywhere(meshId: string, done: () => void): void {
+    this.requestAll(this.#reachableNodes, 'dissolve', { meshId }, done)
+  }
+
+  /** This node comes last, because the request may end its links. */
+  get #reachableNodes(): { id: string }[] {
+    return [...(this.#mesh?.members.reachableIds ?? []), this.node.mesh.selfId].map((id) => ({ id }))
   }
 
   #serve<Name extends RequestName>(name: Name, input: InputOf<Name>): OutputOf<Name> | 'silent' {

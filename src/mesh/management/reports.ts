@@ -68,6 +68,15 @@ export const NODE_STATS = object({
 export const NODE_NAME = { id: text(), name: text() }
 export const HEALTH = oneOf(['online', 'suspect', 'failed', 'loading'], 'As seen by the queried node.')
 
+const HISTORY_CONFLICT = orNull(
+  object({
+    historyId: text('The history of the reporting node.'),
+    otherId: text(),
+    isOverruled: flag('That node has stopped serving.'),
+  }),
+  'null: no node has another history of the data.',
+)
+
 const OTHER_MESH = orNull(
   object({ meshId: text(), addresses: listOf(text(), 'Bus addresses of its nodes.') }),
   'A mesh of the same name that was bootstrapped separately, and has data too.',
@@ -98,6 +107,7 @@ export const NODE_CONDITION = object({
   hasSeeds: flag(),
   configHashes: text('Hashes of the mesh-wide directives.'),
   otherMesh: OTHER_MESH,
+  historyConflict: HISTORY_CONFLICT,
 })
 
 const FINDING_FIELDS = {
@@ -190,6 +200,7 @@ export const OVERVIEW = object({
   name: text('mesh-name'),
   meshId: text('Generated each time a mesh is bootstrapped.'),
   otherMesh: OTHER_MESH,
+  historyConflict: HISTORY_CONFLICT,
   atMs: number(),
   state: oneOf(['ok', 'degraded', 'down'], 'ok: any one node may fail. down: some keys are not served.'),
   summary: text('A human-readable summary of the state.'),

@@ -135,9 +135,10 @@ export async function dissolve({ api, operand, terminal }: Invocation): Promise<
 
 /** The result of `dissolve`, or what it is waiting for. */
 export function dissolveProgress(json: Overview, dissolvedId: string): string | Result {
-  const { missingNodes, meshId, nodes, otherMesh, state, summary, problems } = json
+  const { historyConflict, missingNodes, meshId, nodes, otherMesh, state, summary, problems } = json
   if (meshId === dissolvedId || otherMesh !== null)
     return `the nodes of mesh ${dissolvedId} have yet to leave it`
+  if (historyConflict !== null) return `some nodes still have history ${dissolvedId}`
   const diagnosis = [summary, ...problems.map(({ advice }) => advice)].join(' ')
   // The nodes came back without data. Only the operator knows whether their old disks still exist.
   if (missingNodes.length > 0 && missingNodes.every(({ isEmpty }) => isEmpty))

@@ -15,9 +15,11 @@ import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { createCounters } from '../raft/counters.ts'
+import type { ForcedElection } from '../raft/descriptor.ts'
 import { compareStamps, type Descriptor, membersOf } from '../raft/descriptor.ts'
 import type { Disk, Host } from '../raft/host.ts'
 import type { Limits } from '../raft/limits.ts'
+import { EMPTY_LINEAGE, historyIdOf, type Lineage, withDiscarded } from '../raft/lineage.ts'
 import { type Member, type NodeId, nodeOf } from '../raft/member.ts'
 import type { Append, DescriptorsMessage, Message, ShardMessage } from '../raft/messages.ts'
 import type { Shard } from '../raft/shard.ts'
@@ -52,8 +54,10 @@ export interface HostListeners {
   afterReceive(peer: LinkedMember): void
   beforeAppend(nodeId: NodeId, shard: Shard, append: Append): void
   onLinkChanged(): void
-  /** That node's shards neither precede nor follow those of this node. Called once for each link. */
+  /** That node has another history than this one (raft/lineage.ts). Called once for each link. */
   onConflictingHistory(nodeId: NodeId): void
+  /** This node is about to drop its keys, and to continue with the other history. */
+  beforeDiscard(): void
   /** Whether this node must not leave writes out of the log even if it is the only member. */
   needsLog(): boolean
 }
@@ -64,6 +68,7 @@ export interface StoredHost {
   readonly storageId: number | undefined
   readonly identities: KnownIdentities | undefined
   readonly shards: readonly StoredShard[]
+  readonly lineage: Lineage
 }
 
 /** A node that has been in a mesh for this long without descriptors asks for them again, and then suspects that they are lost. */
@@ -142,6 +147,7 @@ export class ShardHost {
       linkedMember: (nodeId) => this.links.memberAt(nodeId),
       shards,
       idAt: (address) => (address === busAddress ? selfId : pool.idAt(address)),
+      addressOf: (nodeId) => (nodeId === selfId ? busAddress : pool.upLink(nodeId)?.peer.address),
     })
     this.memory = new MemoryLimits({ ...deps, shards })
     this.links = new MemberLinks(
@@ -155,7 +161,7 @@ export class ShardHost {
         onLinkUp: (member) => this.#onLinkUp(member),
         onLinkDown: ({ member }) => this.#onLinkChanged(() => this.table.onLinkDown(member)),
         onMessage: (peer, message, envelope) => this.#receive(peer, message, envelope),
-        onSelfGone: () => this.renew(this.#disk !== null && !this.#isSoleVoter),
+        onSelfGone: (isForgotten) => this.#onSelfGone(isForgotten),
       },
     )
     this.replies = new PendingReplies(clock)
@@ -174,7 +180,7 @@ export class ShardHost {
       holders: () => this.writer.holders,
       beforeAppend: listeners.beforeAppend,
     })
-    this.table = this.#createTable([])
+    this.table = this.#createTable([], EMPTY_LINEAGE)
     deps.members.membership.events.subscribe((event) => {
       if (event.type === 'mesh_changed')
         this.#isFounder = deps.members.membership.identity.stage !== 'joining'
@@ -182,11 +188,11 @@ export class ShardHost {
   }
 
   /** Called once the node's disk is loaded, and before it has any link. */
-  restore({ disk, identities, shards, storageId }: StoredHost): void {
+  restore({ disk, identities, lineage, shards, storageId }: StoredHost): void {
     this.#disk = disk
     this.links.storageId = storageId ?? this.links.storageId
     this.identities.restore(identities, this.#deps.pool.ports.random())
-    this.table = this.#createTable(shards)
+    this.table = this.#createTable(shards, lineage)
     this.#followTable()
     if (this.#isSoleVoter) this.#listensUntilMs = undefined
   }
@@ -236,22 +242,70 @@ export class ShardHost {
     this.#afterStep(isTickDue ? 'all' : undefined)
   }
 
+  /** The history that conflicts with this node's, if any. */
+  get rivalElections(): readonly ForcedElection[] | undefined {
+    const { conflicts, lineage } = this.table
+    return lineage.overruledBy ?? conflicts.values().next().value?.message.elections
+  }
+
+  /** Discards this node's history or its rival at an operator's request. Returns false if the ID is neither, or both. */
+  discardHistory(historyId: string): boolean {
+    const { rivalElections, table } = this
+    if (rivalElections === undefined) return false
+    const isOwn = table.historyId === historyId
+    if (isOwn === (historyIdOf(rivalElections) === historyId)) return false
+    if (isOwn) this.#discardOwn(withDiscarded(table.lineage, table.lineage.elections, rivalElections))
+    else {
+      // An overruled node has ignored its peers.
+      if (table.isOverruled) this.links.reset()
+      table.discardRival(rivalElections)
+      this.#afterStep('all')
+    }
+    return true
+  }
+
   /**
-   * Makes this node a new member, which has cast no votes. Without its logs, its keys are not a whole copy of anything. They
-   * still shorten its sync, and count in a forced election if nobody has a better copy.
+   * Makes this node a new member. Without its logs, its keys are not a whole copy of anything. They still shorten its sync, and
+   * count in a forced election if nobody has a better copy.
    */
   renew(keepsLogs = false): void {
     this.writer.propose()
-    const kept = keepsLogs ? Array.from(this.table.shards, ({ state }) => storedShardOf(state)) : []
+    const kept = Array.from(this.table.shards, ({ state }) => storedShardOf(state))
+    if (keepsLogs) this.#becomeNewMember(kept, this.table.lineage)
+    else this.#becomeNewMember([], EMPTY_LINEAGE)
+  }
+
+  /** A forgotten member may have the best copy, so it always keeps its logs. */
+  #onSelfGone(isForgotten: boolean): void {
+    if (isForgotten) this.identities.markForgotten(this.links.self)
+    this.renew(isForgotten || !this.#isSoleVoter)
+  }
+
+  /** Takes the descriptors of the rival at once. Otherwise a node of the discarded history could be the first to send its own. */
+  #discardOwn({ discardedIds }: Lineage, rival = this.table.conflicts.keys().next().value): void {
+    const message = rival && this.table.conflicts.get(rival)!.message
+    const peer = rival && this.links.get(rival)
+    this.writer.propose()
+    this.#listeners.beforeDiscard()
+    this.#becomeNewMember([], { ...EMPTY_LINEAGE, discardedIds })
+    this.store.clear(ALL_SLOTS)
+    if (!message || !peer) return
+    this.#adoptSecretOfMesh(peer, message)
+    this.table.receive(peer.member, { ...message, isConflicting: false })
+    this.#afterStep('all')
+  }
+
+  /** The new member has cast no votes. */
+  #becomeNewMember(shards: readonly StoredShard[], lineage: Lineage): void {
     for (const shard of this.table.shards) shard.retire()
     this.directory.markGone(this.links.self)
     this.links.renew()
-    this.table = this.#createTable(kept)
+    this.table = this.#createTable(shards, lineage)
     this.#setUnlogged(false)
     this.#afterStep('all')
   }
 
-  #createTable(shards: readonly StoredShard[]): ShardTable {
+  #createTable(shards: readonly StoredShard[], lineage: Lineage): ShardTable {
     const { clock, pool } = this.#deps
     const { counters, links, outbox, directory, store } = this
     const host: Host = {
@@ -263,14 +317,13 @@ export class ShardHost {
       membership: directory,
       memory: this.memory,
       monotonicMs: clock.monotonicMs,
-      wallMs: clock.wallMs,
       random: () => pool.ports.random(),
       linkedMember: links.memberAt,
       isLinked: (member) => links.get(member) !== undefined,
       send: (to, message) => outbox.send(to, message),
     }
     const table = new ShardTable(host)
-    table.restore(shards, LINK_SILENCE_MS)
+    table.restore(shards, lineage, LINK_SILENCE_MS)
     return table
   }
 
@@ -296,19 +349,20 @@ export class ShardHost {
   #receive(peer: LinkedMember, message: Message, envelope: Envelope): void {
     this.writer.propose()
     if (message.type === 'shard') return this.#receiveForShard(peer, message, envelope)
-    this.#adoptSecretOfMesh(peer, message)
-    if (message.isPartial && !message.descriptors.some((descriptor) => this.#changesOwnShard(descriptor))) {
+    if (message.type === 'descriptors') this.#adoptSecretOfMesh(peer, message)
+    else if (!message.descriptors.some((descriptor) => this.#changesOwnShard(descriptor))) {
       // A join changes hundreds of other nodes' shards, and every node replies. The next regular tick deals with all of that at once.
       this.table.receive(peer.member, message)
       return this.#afterStep(undefined)
     }
     const { members } = this.shards
-    const conflictCount = this.table.conflicting.size
-    this.table.receive(peer.member, message)
-    if (this.table.conflicting.size > conflictCount) this.#listeners.onConflictingHistory(peer.nodeId)
+    const { table } = this
+    const [hasConflicted, { lineage }] = [table.conflicts.has(peer.member), table]
+    table.receive(peer.member, message)
+    if (!hasConflicted && table.conflicts.has(peer.member)) this.#listeners.onConflictingHistory(peer.nodeId)
     this.requestTick()
     // Most descriptor messages are replies to a broadcast and change no configuration, so the routes need no update.
-    this.#afterStep(this.shards.members === members ? undefined : 'all')
+    this.#afterStep(this.shards.members === members && table.lineage === lineage ? undefined : 'all')
   }
 
   /** Whether the descriptor is news, and this node is a member by it or by the one that it replaces. */
@@ -371,8 +425,11 @@ export class ShardHost {
 
   #tick(): void {
     this.#isTickDue = false
-    this.directory.markPredecessorsGone(this.links.self)
+    if (this.identities.isForgotten(this.links.self)) this.#onSelfGone(true)
+    const winner = this.table.conflicts.keys().find((member) => this.table.mustYieldTo(member))
+    if (winner !== undefined) this.#discardOwn(this.table.lineage, winner)
     this.directory.refresh()
+    this.directory.markPredecessorsGone(this.links.self)
     if (this.#isFounder) this.#bootstrap()
     this.#updateLogging()
     this.#divideLimits()
@@ -518,6 +575,16 @@ export class ShardHost {
     return [...new Set(needed)].filter(
       (id) => id !== this.#deps.selfId && links.memberAt(id) === undefined && !directory.hasDeparted(id),
     )
+  }
+
+  /** Counts this node and the data nodes that it has links to, and those of them that have no vote in some unserved shard. */
+  get runningNodes(): { count: number; nonVoterCount: number } {
+    const running = [this.links.self, ...this.links.members]
+    const nonVoterCounts = this.shards.all
+      .filter((shard) => !this.#isServed(shard) || shard.state.configuration.awaitsSecondCopy)
+      .map(({ state }) => running.filter((member) => !state.configuration.voters.includes(member)).length)
+    const nonVoterCount = this.shards.all.length === 0 ? running.length : Math.max(0, ...nonVoterCounts)
+    return { count: running.length, nonVoterCount }
   }
 
   /** Other nodes than the voters know of a primary only by its notices. */

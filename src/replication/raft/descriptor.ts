@@ -70,6 +70,18 @@ export interface Descriptor {
   readonly configuration: Configuration
 }
 
+/** The record of a forced election, which outlives the shard that it has created (lineage.ts). */
+export interface ForcedElection {
+  /** The ID, slots and epoch of the shard that it has created. */
+  readonly id: ShardId
+  readonly slots: SlotSet
+  readonly epoch: number
+  /** The end of the winner's copy in the parent shard. */
+  readonly position: Position
+  /** It has gone ahead without members that were forgotten, and so may still be running. */
+  readonly hasForgotten: boolean
+}
+
 export function compareStamps(a: ConfigurationStamp, b: ConfigurationStamp): number {
   return a.term - b.term || a.version - b.version
 }

@@ -7,8 +7,9 @@
  * RULES.
  *   1. An ordinary election needs a quorum of the voters. A vote requires a position and a configuration that are at least
  *      as new as the voter's. Only whole voters win, and a syncing one votes with the position of its log (orphaned-log.ts).
- *   2. An election is forced if the voters that are not gone are no quorum. It needs the vote of every data node. With
- *      fewer, empty nodes could outvote the survivor, or an outdated survivor could miss that the shard has moved.
+ *   2. An election is forced if the voters that are not gone are no quorum. A member is gone only if a later process has replied
+ *      in its place, or if it was forgotten. The election needs the vote of every data node. With fewer, empty nodes could
+ *      outvote the survivor, or an outdated survivor could miss that the shard has moved.
  *   3. Any node may stand in it. The latest whole copy wins, or else the syncing copy with the most keys.
  *   4. Only the processes that granted the pre-vote are asked to vote, and only if all of them are linked to the same
  *      processes. Otherwise a node could act for the old shard, restart, and vote too.
@@ -93,13 +94,12 @@ export class Election {
   get lostDisks(): NodeId[] | undefined {
     const { configuration, host } = this.#state
     const { voters } = configuration
-    if (this.kind !== 'forced' || !this.#isEverybodyAsked) return []
+    if (this.kind !== 'forced' || !this.#isEverybodyAsked || !host.membership.hasHeldData()) return []
     if (this.#ballots.size < this.#electorate.length) return undefined
     const copies = new Map(Array.from(this.#ballots, ([member, { copy }]) => [nodeOf(member), copy]))
     const expected = voters
-      .filter((voter) => host.membership.hasDisk(voter))
+      .filter((voter) => host.membership.hasDisk(voter) && !host.membership.isForgotten(voter))
       .map(nodeOf)
-      .filter((nodeId) => !host.membership.acceptsLossOf(nodeId))
     const emptied = expected.filter((nodeId) => copies.get(nodeId) === 'empty')
     if (hasQuorum(configuration, (voter) => emptied.includes(nodeOf(voter)))) return emptied
     const hasWholeCopy = [...copies.values()].includes('whole')
@@ -154,7 +154,10 @@ function everyDataNode({ configuration, host }: ShardState): (Member | undefined
 }
 
 /** A forced election declares the winner's keys to be right, so the position of a syncing copy counts for nothing. */
-function credentialsOf({ descriptor, host, isWhole, log }: ShardState, kind: ElectionKind): Credentials {
+export function credentialsOf(
+  { descriptor, host, isWhole, log }: ShardState,
+  kind: ElectionKind,
+): Credentials {
   if (kind !== 'forced' || isWhole) return { position: log.last, keyCount: 0 }
   return { position: NO_POSITION, keyCount: keyCountOf(host.store, descriptor.slots) }
 }

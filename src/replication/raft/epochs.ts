@@ -3,7 +3,10 @@
  * new shards in a higher epoch. This file derives their descriptors, and what a member's data is worth in them.
  * resharding.ts decides when to split and merge.
  */
+
+import type { ForcedElection } from './descriptor.ts'
 import { type Descriptor, firstConfiguration, type ShardId } from './descriptor.ts'
+import { credentialsOf } from './election.ts'
 import type { Host } from './host.ts'
 import { Log } from './log/log.ts'
 import type { Member } from './member.ts'
@@ -73,17 +76,11 @@ export function successorsOf({ hasWonForcedElection, primary, state }: Shard): D
   return [{ id: seal.mergedId, slots: descriptor.slots.union(seal.source.slots), epoch, ...common }]
 }
 
-/**
- * The epoch is taken from the wall clock, because the parent need not be the newest shard that ever had these slots. All disks
- * may have lost their last second, and with it a split or another forced election. If a backup brings that history back, its epochs
- * must be lower, or it would block or replace the history that has served since. For the same reason, MongoDB's forced
- * reconfiguration raises the version by tens of thousands. With a clock that is behind, the epoch still exceeds the parent's.
- */
 function afterForcedElection({ descriptor, host, term }: ShardState): Descriptor {
   return {
     id: newShardId(host),
     slots: descriptor.slots,
-    epoch: Math.max(descriptor.epoch + 1, Math.floor(host.wallMs())),
+    epoch: descriptor.epoch + 1,
     origin: { kind: 'forced', parentId: descriptor.id, winner: host.self, term },
     databaseOrder: descriptor.databaseOrder,
     configuration: {
@@ -91,6 +88,15 @@ function afterForcedElection({ descriptor, host, term }: ShardState): Descriptor
       awaitsSecondCopy: host.membership.needsSecondCopy(),
     },
   }
+}
+
+/** The record of the forced election by which this member has replaced the shard. */
+export function forcedElectionOf(parent: ShardState, { epoch, id, slots }: Descriptor): ForcedElection {
+  const { voters } = parent.configuration
+  // A placeholder does not say who the voters were.
+  const hasForgotten =
+    voters.length === 0 || voters.some((voter) => parent.host.membership.isForgotten(voter))
+  return { id, slots, epoch, position: credentialsOf(parent, 'forced').position, hasForgotten }
 }
 
 /** This member's copy in a new shard. `retired` are the shards that it had until now. */

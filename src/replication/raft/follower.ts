@@ -114,12 +114,11 @@ export class Follower {
   }
 
   /**
-   * A node that has restarted as a new member has the copy of its predecessor. While that one is in the configuration, the copy
+   * A new member may have the copy of its predecessor, from its disk or because that was forgotten. While that one is in the configuration, the copy
    * has not been replaced, and may be the last. And if the node is about to be added again, it needs only what it has missed.
    */
   get #mayReplacePredecessor(): boolean {
     const { configuration, descriptor, host } = this.#state
-    if (host.disk === null) return false
     const nodeIds = [...membersOf(configuration).map(nodeOf), ...host.membership.desiredOwners(descriptor)]
     return nodeIds.includes(nodeOf(host.self))
   }

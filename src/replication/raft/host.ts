@@ -10,7 +10,7 @@ import type { Message } from './messages.ts'
 import type { SlotSet } from './slot-set.ts'
 import type { Store } from './store.ts'
 
-/** What gossip and the operator know. It may be wrong or differ between nodes, except that `isGone` is final. */
+/** What gossip and the operator know. It may be wrong or differ between nodes, except that `isGone` and `isForgotten` are final. */
 export interface Membership {
   /** `desiredOwners` may name more nodes than this while a shard waits for a split, or this node for its admission. */
   readonly replicationFactor: number
@@ -26,15 +26,19 @@ export interface Membership {
   desiredOwners(descriptor: Descriptor): readonly NodeId[]
   /** The more failure domains two nodes share, the higher. 0 if they share none, or if one of them is unknown. */
   proximity(a: NodeId, b: NodeId): number
-  /** True if the node has left the mesh, or the operator has forgotten it. */
+  /** True if the node is no longer part of the mesh, and all its members are gone. A forced election does not ask it. */
   hasDeparted(nodeId: NodeId): boolean
-  /** True if the member will never take part again: its node has departed, or has since started with another storage ID. */
+  /** True if the member must never take part again: a later process has replied in its place, or it was forgotten. */
   isGone(member: Member): boolean
+  /** True if the operator or `forget-after` has declared the member gone. It may still be running. */
+  isForgotten(member: Member): boolean
+  /** Makes `isForgotten` and `isGone` true. */
+  markForgotten(member: Member): void
   /** Makes `isGone` true. */
   markGone(member: Member): void
-  /** Makes `isGone` true for every earlier member of the same node, known or not. */
+  /** Makes `isGone` true for every member whose place this one has taken, known or not. */
   markPredecessorsGone(member: Member): void
-  /** False if one copy is desired, or if all other nodes have departed. */
+  /** False if one copy is desired, or if all other nodes are leaving or have departed. */
   needsSecondCopy(): boolean
   hasDisk(member: Member): boolean
   /** True if the member's node, after a crash, is expected to restart as the same member. */
@@ -43,8 +47,10 @@ export interface Membership {
   isWithdrawn(nodeId: NodeId): boolean
   /** True while the node is on probation because it keeps stalling or has slow links. */
   isSlow(nodeId: NodeId): boolean
-  /** True if the node's disk held no data, or the operator has given it up. */
-  acceptsLossOf(nodeId: NodeId): boolean
+  /** False if the mesh has never held data, so that a lost disk is not worth waiting for. */
+  hasHeldData(): boolean
+  /** True if a conflict between two histories is to be resolved without the operator (lineage.ts). */
+  mayDiscardHistory(): boolean
 }
 
 /** What a primary knows about the memory of other nodes. */
@@ -78,8 +84,6 @@ export interface Host {
   readonly memory: MemberMemory
   readonly counters: Counters
   monotonicMs(): number
-  /** Used only to order histories that know nothing of each other (epochs.ts). */
-  wallMs(): number
   /** In [0, 1). */
   random(): number
   /** The member at the other end of the link to this node, if there is one. */

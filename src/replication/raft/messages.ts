@@ -2,7 +2,7 @@
  * The messages of the consensus core. They may be lost, delayed, duplicated or reordered without harm to safety. Progress
  * assumes what a TCP link provides: a loss is followed, at both ends, by the end of the link.
  */
-import type { Configuration, Descriptor, ShardId } from './descriptor.ts'
+import type { Configuration, Descriptor, ForcedElection, ShardId } from './descriptor.ts'
 import type { Entry } from './log/entry.ts'
 import type { History } from './log/history.ts'
 import type { LogBase } from './log/log.ts'
@@ -193,8 +193,21 @@ export interface DescriptorsMessage {
   readonly type: 'descriptors'
   readonly descriptors: readonly Descriptor[]
   readonly isReplyWanted: boolean
-  /** The message has only the shards that have changed, and so has its reply. */
-  readonly isPartial?: boolean
+  /** The forced elections that they descend from (lineage.ts). */
+  readonly elections: readonly ForcedElection[]
+  /** The sender has refused the receiver's descriptors. That can be because of its log, which the receiver does not see. */
+  readonly isConflicting: boolean
+  /** The members that the sender knows to be forgotten, of those in these descriptors and in any that it has refused. */
+  readonly forgotten: readonly Member[]
 }
 
-export type Message = ShardMessage | DescriptorsMessage
+/** Only the shards that have changed, or the reply to that. */
+export interface ChangedDescriptorsMessage {
+  readonly type: 'changed-descriptors'
+  readonly descriptors: readonly Descriptor[]
+  readonly isReplyWanted: boolean
+  /** Stands for the sender's forced elections. */
+  readonly historyId: string
+}
+
+export type Message = ShardMessage | DescriptorsMessage | ChangedDescriptorsMessage

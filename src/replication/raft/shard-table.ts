@@ -5,8 +5,9 @@
  * half of a split or merge without the other.
  *
  * Nodes exchange all descriptors when a link comes up, and before the first message about a new shard. Otherwise only the author
- * of a change sends it, in a *partial* message. If every node passed it on, one join would cost each link the changes of all
- * shards. A node that cannot apply a partial message has missed an earlier change, and asks for all descriptors.
+ * of a change sends it, without the others. If every node passed it on, one join would cost each link the changes of all shards.
+ * A node that cannot apply a change has missed an earlier one, and asks for all descriptors. Only those show whether two nodes have
+ * different histories (lineage.ts).
  *
  * The node calls `receive`, `onLinkUp` and `onLinkDown` as things happen, `tick` every few milliseconds, and `flush` at the end
  * of each event loop iteration.
@@ -15,12 +16,29 @@
 import { assertionFailed } from '../../assertion.ts'
 import { majorityOf } from '../../placement/majority.ts'
 import { TIMINGS } from '../../scheduling/timings.ts'
+import type { ForcedElection } from './descriptor.ts'
 import { type Configuration, type Descriptor, membersOf, type ShardId } from './descriptor.ts'
-import { firstDescriptor, inheritCopy, placeholderDescriptor, successorsOf } from './epochs.ts'
+import {
+  firstDescriptor,
+  forcedElectionOf,
+  inheritCopy,
+  placeholderDescriptor,
+  successorsOf,
+} from './epochs.ts'
 import { HeldMessages } from './held-messages.ts'
 import type { Host } from './host.ts'
+import {
+  type Conflict,
+  conflictWith,
+  EMPTY_LINEAGE,
+  historyIdOf,
+  type Lineage,
+  withDiscarded,
+  withElections,
+  yieldsTo,
+} from './lineage.ts'
 import { type Member, type NodeId, nodeOf } from './member.ts'
-import type { DescriptorsMessage, Message } from './messages.ts'
+import type { ChangedDescriptorsMessage, DescriptorsMessage, Message } from './messages.ts'
 import { PausePacing } from './pause-pacing.ts'
 import { Resharding } from './resharding.ts'
 import { Shard } from './shard.ts'
@@ -31,7 +49,7 @@ import { MovePacing } from './sync/move-pacing.ts'
 
 export class ShardTable {
   /** The linked members whose descriptors belong to another history of the slots, and are ignored. */
-  readonly conflicting = new Set<Member>()
+  readonly conflicts = new Map<Member, Conflict>()
   /** Increases whenever shards are added or replaced. */
   version = 0
   /** Null without a disk. */
@@ -51,6 +69,8 @@ export class ShardTable {
   readonly #announced = new WeakSet<Descriptor>()
   /** When a broadcast last asked for all replies that are outstanding. */
   #askedMs = 0
+  #lineage = EMPTY_LINEAGE
+  #historyId = historyIdOf([])
 
   constructor(host: Host) {
     this.#host = host
@@ -73,6 +93,19 @@ export class ShardTable {
     return this.#shards.values()
   }
 
+  get lineage(): Lineage {
+    return this.#lineage
+  }
+
+  get historyId(): string {
+    return this.#historyId
+  }
+
+  /** An overruled node takes part in no shard. */
+  get isOverruled(): boolean {
+    return this.#lineage.overruledBy !== null
+  }
+
   shardWithId(id: ShardId): Shard | undefined {
     return this.#shards.get(id)
   }
@@ -88,9 +121,10 @@ export class ShardTable {
    * Continues with the shards from the node's disk, before any link is up. A new member keeps their logs too. `graceMs` is
    * the longest time for which the node may have promised a primary not to vote.
    */
-  restore(shards: readonly StoredShard[], graceMs: number): void {
+  restore(shards: readonly StoredShard[], lineage: Lineage, graceMs: number): void {
     const host = this.#host
     if (this.#shards.size > 0) assertionFailed('Only an empty table may be restored.')
+    this.#setLineage(lineage)
     for (const stored of shards) {
       const state = new ShardState(host, this.#ports, stored.descriptor, stored)
       state.term = stored.term
@@ -114,13 +148,15 @@ export class ShardTable {
 
   onLinkDown(member: Member): void {
     this.#links.delete(member)
-    this.conflicting.delete(member)
+    this.conflicts.delete(member)
     this.#onLinkChanged(member)
   }
 
   receive(from: Member, message: Message): void {
-    if (this.#host.membership.isGone(from)) return
     if (message.type === 'descriptors') return this.#onDescriptors(from, message)
+    if (this.#host.membership.isGone(from) || this.isOverruled) return
+    if (message.type === 'changed-descriptors') return this.#onChangedDescriptors(from, message)
+    if (this.conflicts.size > 0 && this.conflicts.has(from)) return
     const shard = this.#shards.get(message.header.shardId)
     // The sender would have sent a newer shard's descriptor first, so this shard has been retired.
     if (shard === undefined) return this.#inform(from)
@@ -128,7 +164,24 @@ export class ShardTable {
     this.#replaceIfFinished(shard)
   }
 
+  /** Rule 6 of lineage.ts: whether the node should discard its history for that of this member. Without data, it need not ask. */
+  mustYieldTo(member: Member): boolean {
+    const conflict = this.conflicts.get(member)
+    if (conflict === undefined || !yieldsTo(this.#lineage, conflict.message.elections)) return false
+    const hasNoData = [...this.shards].every(({ state }) => state.isWhole && state.log.lastIndex === 0)
+    return this.#host.membership.mayDiscardHistory() || (this.isOverruled && hasNoData)
+  }
+
+  /** Rule 5 of lineage.ts: the operator has discarded the history with these elections in favor of this node's. */
+  discardRival(elections: readonly ForcedElection[]): void {
+    this.#setLineage(withDiscarded(this.#lineage, elections, this.#lineage.elections))
+  }
+
   tick(): void {
+    // The operator has left the choice to the fixed order since.
+    if (this.isOverruled && this.#host.membership.mayDiscardHistory())
+      this.#setLineage({ ...this.#lineage, overruledBy: null })
+    if (this.isOverruled) return
     const nowMs = this.#host.monotonicMs()
     for (const shard of [...this.shards]) {
       shard.tick(nowMs)
@@ -197,32 +250,57 @@ export class ShardTable {
     return configuration.learners.some(isUnknown) ? [descriptor] : []
   }
 
+  /** A forgotten member is heard only about conflicts, because each side may have forgotten the other. */
   #onDescriptors(from: Member, message: DescriptorsMessage): void {
-    const { descriptors, isPartial, isReplyWanted } = message
-    if (isPartial) return this.#onPartialDescriptors(from, message)
-    if (!this.#replaceShards(descriptors)) return void this.conflicting.add(from)
-    this.conflicting.delete(from)
+    const { descriptors, elections, forgotten, isReplyWanted } = message
+    const { membership } = this.#host
+    if (membership.isGone(from) && !membership.isForgotten(from)) return
+    const states = Array.from(this.shards, ({ state }) => state)
+    const conflict = conflictWith(this.#lineage, states, message)
+    if (conflict !== null) return this.#onConflict(from, conflict)
+    if (membership.isForgotten(from) || this.isOverruled) return void this.conflicts.delete(from)
+    if (!this.#replaceShards(descriptors, elections))
+      return this.#onConflict(from, { message, isFoundHere: true, isOverruling: false })
+    const hasConflicted = this.conflicts.delete(from)
+    for (const member of forgotten) membership.markForgotten(member)
     this.#reports.delete(from)
     this.#adoptConfigurations(from, descriptors)
-    if (isReplyWanted) this.#sendDescriptors(from, false)
+    if (isReplyWanted || hasConflicted) this.#sendDescriptors(from, false)
     else if (descriptors.some(({ id }) => !this.#shards.has(id))) this.#inform(from)
   }
 
-  #onPartialDescriptors(from: Member, { descriptors, isReplyWanted }: DescriptorsMessage): void {
-    // Only all descriptors together show whether two histories conflict.
-    const mayApply = this.#shards.size > 0 && !this.conflicting.has(from)
+  /** Both ends must know of a conflict, and judge it by the other's latest elections. */
+  #onConflict(from: Member, conflict: Conflict): void {
+    const { isFoundHere, isOverruling, message } = conflict
+    const isNews = this.conflicts.get(from)?.isFoundHere !== isFoundHere
+    this.conflicts.set(from, conflict)
+    // Otherwise the fixed order decides, and may keep this side.
+    if (isOverruling && !this.#host.membership.mayDiscardHistory()) this.#stop(message.elections)
+    if (isNews || message.isReplyWanted) this.#sendDescriptors(from, false)
+  }
+
+  #stop(overruledBy: readonly ForcedElection[]): void {
+    this.#setLineage({ ...this.#lineage, overruledBy })
+    for (const shard of this.shards) {
+      shard.stepDown()
+      for (const member of this.#links.keys()) shard.onLinkChanged(member)
+    }
+  }
+
+  #setLineage(lineage: Lineage): void {
+    if (lineage.elections !== this.#lineage.elections) this.#historyId = historyIdOf(lineage.elections)
+    this.#lineage = lineage
+  }
+
+  #onChangedDescriptors(from: Member, message: ChangedDescriptorsMessage): void {
+    const { descriptors, historyId, isReplyWanted } = message
+    const mayApply = this.#shards.size > 0 && historyId === this.#historyId && !this.conflicts.has(from)
     if (!mayApply || !this.#replaceShards(descriptors)) return this.#sendDescriptors(from, true)
     this.#adoptConfigurations(from, descriptors)
     if (!isReplyWanted) return
     const known = descriptors.flatMap(({ id }) => this.#shards.get(id)?.descriptor ?? [])
     if (known.length < descriptors.length) this.#sendDescriptors(from, false)
-    else
-      this.#host.send(from, {
-        type: 'descriptors',
-        descriptors: known,
-        isReplyWanted: false,
-        isPartial: true,
-      })
+    else this.#sendChanged(from, known, false)
   }
 
   #adoptConfigurations(from: Member, descriptors: readonly Descriptor[]): void {
@@ -242,21 +320,25 @@ export class ShardTable {
     // Members that receive the seal before the descriptors enter the new shards with whole copies.
     const { primary } = shard
     primary?.flush()
-    if (!this.#replaceShards(successors)) assertionFailed('New shards must replace exactly their parents.')
-    this.#broadcast(successors, false)
+    const elections = shard.hasWonForcedElection ? [forcedElectionOf(shard.state, successors[0]!)] : []
+    if (!this.#replaceShards(successors, elections))
+      assertionFailed('New shards must replace exactly their parents.')
+    this.#broadcast(shard.hasWonForcedElection ? this.#descriptors : successors, false)
     // Its vote requests follow the descriptors, so no other voter stands, however slow the links are.
     if (primary !== null) for (const { id } of successors) this.#shards.get(id)!.takeOver()
   }
 
   /** Adopts the descriptors of higher epochs. Returns false, and changes nothing, if they contradict the known ones. */
-  #replaceShards(offered: readonly Descriptor[]): boolean {
+  #replaceShards(offered: readonly Descriptor[], elections: readonly ForcedElection[] = []): boolean {
     const known = this.#descriptors
     const unknown = offered.filter(({ id }) => !this.#shards.has(id))
     const added = unknown.filter((descriptor) => !isSuperseded(descriptor, known))
-    if (added.length === 0) return true
     const retired = [...this.shards].filter(({ descriptor }) => isSuperseded(descriptor, added))
     const replaced = retired.map(({ descriptor }) => descriptor)
-    if (known.length > 0 && !coverSameSlots(added, replaced)) return false
+    if (known.length > 0 && added.length > 0 && !coverSameSlots(added, replaced)) return false
+    // A primary that retires sends messages, and with them the new descriptors.
+    this.#setLineage(withElections(this.#lineage, elections))
+    if (added.length === 0) return true
     this.version++
     for (const { id } of replaced) this.#forget(id)
     for (const descriptor of added) {
@@ -285,19 +367,37 @@ export class ShardTable {
     for (const descriptor of descriptors) this.#announced.add(descriptor)
     for (const member of this.#links.keys()) {
       if (descriptors.length === this.#shards.size) this.#sendDescriptors(member, true)
-      else this.#host.send(member, { type: 'descriptors', descriptors, isReplyWanted, isPartial: true })
+      else this.#sendChanged(member, descriptors, isReplyWanted)
     }
+  }
+
+  #sendChanged(member: Member, descriptors: readonly Descriptor[], isReplyWanted: boolean): void {
+    const historyId = this.#historyId
+    this.#host.send(member, { type: 'changed-descriptors', descriptors, isReplyWanted, historyId })
   }
 
   #sendDescriptors(member: Member, isReplyWanted: boolean): void {
     const link = this.#links.get(member)
     if (link === undefined || this.#shards.size === 0) return
     link.informedVersion = this.version
-    this.#host.send(member, { type: 'descriptors', descriptors: this.#descriptors, isReplyWanted })
+    const descriptors = this.#descriptors
+    const conflict = this.conflicts.get(member)
+    const named = [...descriptors, ...(conflict?.message.descriptors ?? [])]
+    const members = new Set(named.flatMap(({ configuration }) => membersOf(configuration)))
+    this.#host.send(member, {
+      type: 'descriptors',
+      descriptors,
+      isReplyWanted,
+      elections: this.#lineage.elections,
+      isConflicting: conflict?.isFoundHere === true,
+      forgotten: [...members].filter((each) => this.#host.membership.isForgotten(each)),
+    })
   }
 
   #isWidelyKnown(shardId: ShardId, nodeId: NodeId): boolean {
     const { membership, self } = this.#host
+    // A node with another history would be a voter that never acknowledges anything.
+    if ([...this.conflicts.keys()].some((member) => nodeOf(member) === nodeId)) return false
     const namesNode = (configuration: Configuration | undefined): boolean =>
       configuration !== undefined && membersOf(configuration).some((member) => nodeOf(member) === nodeId)
     const reporters = [...this.#reports]

@@ -6,16 +6,12 @@
  *
  * A reset (CLUSTER RESET) has no timeout, and the node is `staying` again once it rejoins.
  *
- * The other nodes stop waiting for the data of a node that leaves, so a persistent node first records its departure
- * (disk/raft-disk.ts). If its disk cannot do that, it quits, and the mesh removes it as a failed node.
+ * Leaving proves nothing to the other nodes. A finished handover has removed this node from its shards, and after an unfinished
+ * one it is a silent voter like any other.
  */
 import type { Clock } from '../../scheduling/clock.ts'
 
 export interface DecommissionPorts extends Pick<Clock, 'monotonicMs'> {
-  /** Calls `done` once the departure is durable, which is immediately without persistence. */
-  recordDeparture(done: () => void): void
-  /** Whether the disk is stalled, and the other owners can do without its data. */
-  isDiskDispensable(): boolean
   /** Gives up all slots. The node stays reachable until `exit`. */
   leave(): void
   /** Like `leave`, but the node can rejoin later. */
@@ -23,11 +19,8 @@ export interface DecommissionPorts extends Pick<Clock, 'monotonicMs'> {
   /** False while the mesh is removing or readmitting this node. */
   canReset(): boolean
   exit(): void
-  /** Exits without having called `leave`. */
-  quit(): void
   /** Whether the local view of the placement still lists this node as an owner. */
   isOwner(): boolean
-  ownedCount(): number
   /** Number of slots whose new owners may still lack data held here. */
   pendingCount(): number
   /** Number of slots that have been handed over, but not yet deleted here. */
@@ -50,8 +43,6 @@ export class Decommission {
   readonly #ports: DecommissionPorts
   #deadlineMs: number | undefined
   #beforeExit: BeforeExit = exitImmediately
-  /** The announcement that is waiting for the disk. */
-  #announcement: (() => void) | undefined
 
   constructor(ports: DecommissionPorts) {
     this.#ports = ports
@@ -64,67 +55,42 @@ export class Decommission {
       : Math.max(0, this.#deadlineMs - this.#ports.monotonicMs())
   }
 
-  /** True until the departure is recorded. Stays true if the node quits. */
-  get isWaitingForDisk(): boolean {
-    return this.#announcement !== undefined
-  }
-
   /** Supersedes a reset. Repeated calls only replace `beforeExit`. */
   begin(timeoutMs: number, beforeExit = this.#beforeExit): void {
     this.#beforeExit = beforeExit
     if (this.#deadlineMs !== undefined) return
     this.state = 'handing-over'
     this.#deadlineMs = this.#ports.monotonicMs() + timeoutMs
-    this.#announce(this.#ports.leave)
+    this.#ports.leave()
   }
 
   beginReset(): void {
+    if (!this.#ports.canReset()) return
     this.state = 'handing-over'
-    this.#announce(() => {
-      if (this.#ports.canReset()) this.#ports.reset()
-      else this.state = 'staying'
-    })
-  }
-
-  #announce(send: () => void): void {
-    const announcement = (): void => {
-      if (this.#announcement !== announcement || this.state !== 'handing-over') return
-      this.#announcement = undefined
-      send()
-    }
-    this.#announcement = announcement
-    this.#ports.recordDeparture(announcement)
+    this.#ports.reset()
   }
 
   /** The mesh no longer lists this node, so it has nothing more to hand over. */
   onDetached(): void {
-    const isAboutToExit = this.isWaitingForDisk && this.#deadlineMs !== undefined
-    if (!isAboutToExit) this.state = 'gone'
+    this.state = 'gone'
   }
 
   onRejoining(): void {
-    if (this.#deadlineMs === undefined) {
-      this.state = 'staying'
-      this.#announcement = undefined
-    } else if (this.isWaitingForDisk) {
-      // The pending record covers only the previous generation.
-      this.#announce(this.#ports.leave)
-    }
+    if (this.#deadlineMs === undefined) this.state = 'staying'
   }
 
   onTick(nowMs: number): void {
     if (this.state !== 'handing-over') return
-    const { droppingCount, exit, isDiskDispensable, isOwner, ownedCount, pendingCount, quit } = this.#ports
-    const isHandedOver =
-      !this.isWaitingForDisk && !isOwner() && pendingCount() === 0 && !this.#ports.owesReplies()
+    const { droppingCount, exit, isOwner, owesReplies, pendingCount } = this.#ports
+    const isHandedOver = !isOwner() && pendingCount() === 0 && !owesReplies()
     // A node that is reset keeps running, so it also frees its memory first.
     const isDone =
       this.#deadlineMs === undefined
         ? isHandedOver && droppingCount() === 0
-        : isHandedOver || (this.isWaitingForDisk && isDiskDispensable()) || nowMs >= this.#deadlineMs
+        : isHandedOver || nowMs >= this.#deadlineMs
     if (!isDone) return
-    this.abandonedCount = pendingCount() + (this.isWaitingForDisk ? ownedCount() : 0)
+    this.abandonedCount = pendingCount()
     this.state = 'gone'
-    this.#beforeExit(this.isWaitingForDisk ? quit : exit)
+    this.#beforeExit(exit)
   }
 }

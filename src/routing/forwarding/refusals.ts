@@ -17,6 +17,8 @@ export const NOT_SERVED = 'CLUSTERDOWN Hash slot not served'
 export const NO_MESH = 'CLUSTERDOWN this node has just started and has not found its mesh yet'
 export const OTHER_MESH =
   'CLUSTERDOWN this node has bootstrapped a second mesh alongside an older one: run hypercache status'
+export const OVERRULED =
+  'CLUSTERDOWN the mesh has gone on without this node, which keeps its own history of the data: run hypercache status'
 export const WAS_RESET =
   'CLUSTERDOWN this node has left its mesh after CLUSTER RESET: use CLUSTER MEET to rejoin'
 export const WAS_FORGOTTEN =

@@ -44,8 +44,14 @@ export const shardVerbs = {
     name: 'shard-identify',
     isPausable: true,
     fields: tuple<
-      [storageId: number, addressee: number, isAddresseeGone: boolean, starts: readonly number[]]
-    >(isCount, isCount, isFlag, isStartList),
+      [
+        storageId: number,
+        addressee: number,
+        isAddresseeGone: boolean,
+        isAddresseeForgotten: boolean,
+        starts: readonly number[],
+      ]
+    >(isCount, isCount, isFlag, isFlag, isStartList),
     bodyBytesMax: 0,
     reply: {
       fields: tuple<[storageId: number, starts: readonly number[]]>(isCount, isStartList),

@@ -12,7 +12,7 @@ import type { Directives } from '../client-fixture.ts'
 import { keyAt, runUntilStable } from '../data-helpers.ts'
 import { BUS_PORT } from '../data-node.ts'
 import { DiskFixture } from '../disk-fixture.ts'
-import { status } from '../operator.ts'
+import { dissolveHistoryAt, status } from '../operator.ts'
 import { PermanentFaults } from '../permanent-faults.ts'
 import { Scene, type SceneOptions, testIdleAndLoaded } from './scene.ts'
 
@@ -606,7 +606,7 @@ test('a stalled disk that has the only copy makes its slots count as unserved, a
 })
 
 for (const placement of ['single-primary', 'sharded'])
-  test(`a backup with shards that all disks have forgotten rejoins the later history, in ${placement} mode`, () => {
+  test(`a backup with shards that all disks have forgotten is kept apart until it is discarded, in ${placement} mode`, () => {
     const scene = new Scene(withDisks({ ...EVERYSEC, placement }))
     const { disks } = scene.mesh
     const all = [0, 1, 2]
@@ -628,6 +628,10 @@ for (const placement of ['single-primary', 'sharded'])
     losePower(scene, [2])
     disks[2]!.image = backup
     start(scene, [2])
+    scene.runFor(10_000)
+    assert.equal(scene.call(0, 'GET key'), '"last"')
+    assert.match(scene.call(2, 'GET key'), /^-/)
+    dissolveHistoryAt(scene.mesh, 2)
     scene.assertHealed()
     assert.equal(scene.call(2, 'GET key'), '"last"')
   })
@@ -640,10 +644,17 @@ test('a node reports once that the shards of a peer contradict its own', () => {
   const { links, outbox } = scene.nodeAt(replica).mesh.core.host
   for (let repeat = 0; repeat < 2; repeat++) {
     const to = links.memberAt(scene.nodeAt(primary).mesh.settings.id)!
-    outbox.send(to, { type: 'descriptors', descriptors: [rival], isReplyWanted: false })
+    outbox.send(to, {
+      type: 'descriptors',
+      descriptors: [rival],
+      isReplyWanted: false,
+      elections: [],
+      isConflicting: false,
+      forgotten: [],
+    })
     scene.runFor(1000)
   }
-  const reports = scene.logLines.filter((line) => line.includes(`n${replica} has a different history`))
+  const reports = scene.logLines.filter((line) => line.includes('shards that contradict each other'))
   assert.equal(reports.length, 1)
   assert.equal(scene.call(primary, 'SET key value'), '+OK')
 })

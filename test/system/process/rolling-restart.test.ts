@@ -142,7 +142,7 @@ function assertOldDirectoryIsRefused(dir: string, port: number): void {
     encoding: 'utf8',
     timeout: REJOIN_MS,
   })
-  assert.match(stdout + stderr, /have format 2, .*hypercache export/)
+  assert.match(stdout + stderr, /have format 5, .*hypercache export/)
   assert.equal(status, 1)
   assert.deepEqual(filesIn(dir), before)
 }
@@ -174,7 +174,7 @@ function startPersistent(paths: readonly string[], program: () => string[]): Pro
 }
 
 /** Only export and import are promised from this release. Later ones promise a rolling upgrade. */
-const MIGRATED_RELEASE = '0.2.0'
+const MIGRATED_RELEASE = '0.3.0'
 
 async function upgradeFrom(release: string, context: TestContext): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'hypercache-upgrade-'))

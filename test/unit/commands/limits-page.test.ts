@@ -16,10 +16,10 @@ import { defaultConnectionLimits } from '../../../resp/limits.ts'
 import { FORMER_RECORDS_MAX } from '../../../src/catalogs/directives.ts'
 import { PREFIXES_MAX } from '../../../src/commands/connection/client-tracking.ts'
 import { BACKLOG_BYTES_MAX } from '../../../src/disk/disk.ts'
-import { FORGOTTEN_MAX } from '../../../src/mesh/control/forgotten-nodes.ts'
 import { FOREIGN_NODES_MAX } from '../../../src/mesh/control/other-meshes.ts'
 import { PREFIXES_MAX as SIZED_PREFIXES_MAX } from '../../../src/mesh/management/key-sizes.ts'
 import { limitsOf } from '../../../src/mesh/status/limits.ts'
+import { ELECTIONS_MAX } from '../../../src/replication/raft/lineage.ts'
 import { FrameOrder } from '../../../src/routing/forwarding/frame-order.ts'
 import { SUBSCRIPTIONS_MAX } from '../../../src/session/channels.ts'
 import { UNREAD_BYTES_MAX } from '../../../src/session/tracking.ts'
@@ -388,11 +388,11 @@ const OTHERS: readonly (readonly [
   ['addresses of missing nodes to contact', BEACON_TARGETS_MAX, 'not contacted', ...DISCOVERY_LIMITS_TEST],
   ['known nodes of other meshes', FOREIGN_NODES_MAX, 'not listed', ...DISCOVERY_LIMITS_TEST],
   [
-    'nodes removed with `hypercache forget` that trigger a warning if they return',
-    FORGOTTEN_MAX,
+    'forced elections that are recorded to detect two histories',
+    ELECTIONS_MAX,
     'the oldest is dropped',
-    'simulation/bootstrap',
-    'only the most recently forgotten nodes are tracked',
+    'unit/raft/histories',
+    'only the latest forced elections are recorded, and a dropped one causes no conflict',
   ],
   [
     'former members whose configuration is remembered, per directive',

@@ -11,7 +11,7 @@ import { writeFileSync } from 'node:fs'
 import test from 'node:test'
 import { Config } from '../../../src/config/index.ts'
 import { describeSplitBrainStrategy } from '../../../src/config/split-brain.ts'
-import { newPreferredPrimary, takingOver } from '../../../src/log/failover-messages.ts'
+import { conflictingHistories, newPreferredPrimary, takingOver } from '../../../src/log/failover-messages.ts'
 import type { MemberView, SeenNode } from '../../../src/log/member-texts.ts'
 import * as messages from '../../../src/log/member-texts.ts'
 import { MemoryMessages } from '../../../src/log/memory-messages.ts'
@@ -97,6 +97,11 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   waiting: output(waitingFor([{ id: '', name: 'node-3' }], NOT_SERVING)),
   'two-meshes': output(
     twoMeshes('0d65e3f2a41c07', { meshId: '0d65e4a0b3e911', addresses: ['10.0.0.1:16379'] }),
+  ),
+  'two-histories': output(
+    conflictingHistories({ historyId: '0'.repeat(16), otherId: '5f0c2b7e91d4a386' }, (id) =>
+      id.startsWith('0') ? ['node-1', 'node-2'] : ['node-3'],
+    ),
   ),
   'link-relayed': relayed('node-1', ['node-2']),
   'link-direct': directAgain('node-1', 45_000),

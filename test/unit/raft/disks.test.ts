@@ -180,13 +180,13 @@ test('a silent voter that may return is removed only once its replacement has ca
 test('a forced election waits for the operator if most disks are lost', () => {
   const cluster = new DiskScenario()
   cluster.write('A', ['set', X, 1])
-  cluster.desire({ acceptedLosses: [] })
+  cluster.desire({ waitsForLostDisks: true })
   cluster.start('B')
   cluster.start('C')
   cluster.runFor(5000)
   assert.equal(cluster.primaryAmong('ABC'), undefined)
   for (const id of 'ABC') assert.deepEqual(cluster.shard(id).lostDisks, ['B', 'C'])
-  cluster.desire({ acceptedLosses: ['B'] })
+  cluster.forget('ABC', 'B')
   cluster.converge()
   assert.equal(cluster.node('C').store.get(X), 1)
 })
@@ -194,7 +194,7 @@ test('a forced election waits for the operator if most disks are lost', () => {
 test('a forced election needs no operator if most nodes are new members with their data', () => {
   const cluster = new DiskScenario()
   cluster.write('A', ['set', X, 1])
-  cluster.desire({ acceptedLosses: [] })
+  cluster.desire({ waitsForLostDisks: true })
   cluster.losePower('ABC')
   cluster.start('A')
   for (const id of 'BC') cluster.start(id, 'new member')
@@ -248,7 +248,7 @@ test('a damaged copy does not win a forced election against an intact one', () =
 test('no disk is reported as lost while a node has not replied', () => {
   const cluster = new DiskScenario()
   cluster.write('A', ['set', X, 1])
-  cluster.desire({ acceptedLosses: [] })
+  cluster.desire({ waitsForLostDisks: true })
   cluster.start('B')
   cluster.start('C')
   cluster.runFor(3000)
@@ -257,7 +257,7 @@ test('no disk is reported as lost while a node has not replied', () => {
   assert.deepEqual(cluster.shard('B').lostDisks, [])
 })
 
-test('a backup from a forced election that all disks have forgotten follows the later one', () => {
+test('a backup from a forced election that all disks have forgotten neither replaces nor stops the later one', () => {
   const cluster = new DiskScenario()
   const images = cluster.durableImages
   const writeInNewHistory = (value: number): void => {
@@ -270,7 +270,12 @@ test('a backup from a forced election that all disks have forgotten follows the 
   writeInNewHistory(1)
   const backup = cluster.durableImages.get('C')
   writeInNewHistory(2)
+  cluster.invariants.allowsTwoHistories = true
   cluster.restore('C', backup)
+  cluster.runFor(1000)
+  assert.equal(cluster.write('A', ['set', Y, 1]).outcome, 'committed')
+  assert.equal(cluster.node('C').store.get(X), 1)
+  cluster.discardHistoryOf('C')
   cluster.converge()
   assert.equal(cluster.node('C').store.get(X), 2)
 })

@@ -3,8 +3,10 @@
  *
  * Each seed draws its own kinds of faults, pacing, latency and limits, because a uniform mix of everything hides the bugs that
  * need one fault many times. Faults also strike right after rare messages, such as a vote or a seal. Then progress is checked
- * (progress-checks.ts). Runs with disks end with the loss of recent history, part of which a backup then brings back.
+ * (progress-checks.ts). A run ends with two histories: a side that was forgotten keeps running (two-histories.ts), or all disks
+ * lose their recent history, part of which a backup then brings back.
  */
+import assert from 'node:assert/strict'
 import type { Limits } from '../../../src/replication/raft/limits.ts'
 import { type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
 import type { Message } from '../../../src/replication/raft/messages.ts'
@@ -19,6 +21,7 @@ import type { Delivery } from './toy-network.ts'
 import type { Plan, ToyNode } from './toy-node.ts'
 import { type Command, slotOf } from './toy-store.ts'
 import { describeMessage } from './transcript.ts'
+import { checkTwoHistories } from './two-histories.ts'
 
 const NODE_IDS = 'ABCDEFG'
 const CHAOS_MS = 20_000
@@ -45,6 +48,11 @@ const FAULTS = {
   },
   forget(run, id) {
     if (run.liveIds.length > 1 && run.crash(id)) run.replan({ departed: [...run.cluster.plan.departed, id] })
+  },
+  /** The member becomes a new one once it is told. two-histories.ts also leaves its node out of the elections. */
+  forgetRunning(run, id) {
+    const at = run.anyNode()
+    if (at !== id && run.cluster.nodes.has(at)) run.cluster.forget(at, id)
   },
   join(run) {
     const id = NODE_IDS[run.cluster.nodeIds.length]
@@ -147,7 +155,7 @@ class FuzzRun implements CheckedRun {
     this.cluster.latencyMs = (from, to) =>
       prng.between(0, latencyMsMax) + (from === distantId || to === distantId ? 160 : 0)
     this.#faults = (Object.keys(FAULTS) as Fault[]).filter((fault) =>
-      prng.chance(fault === 'forget' || fault === 'corrupt' ? 0.1 : 0.4),
+      prng.chance(fault.startsWith('forget') || fault === 'corrupt' ? 0.1 : 0.4),
     )
     this.#faults.push(prng.pick(['isolate', 'partition', 'restart', 'reshard', 'move']))
     this.#faultsPerSecond = prng.pick([0.5, 1, 3, 8])
@@ -251,7 +259,7 @@ class FuzzRun implements CheckedRun {
     let isChaos = true
     cluster.onDelivery = (from, to, message) => {
       this.messageCount++
-      if (message.type !== 'descriptors' && message.body.type === 'sync')
+      if (message.type === 'shard' && message.body.type === 'sync')
         this.longestSyncFrames = Math.max(this.longestSyncFrames, message.body.answered)
       this.trace?.(`${cluster.nowMs} ${describeMessage(from, to.self, message)}`)
       const event = rareEventOf(message)
@@ -273,12 +281,13 @@ class FuzzRun implements CheckedRun {
     new ProgressChecks(this).checkAll()
     if (cluster.invariants.forcedElectionCount > 0) this.#count('run with a forced election')
     if (cluster.giveUpCount > 0) this.#count('run with a member that gives up')
-    if (cluster.hasDisks) this.#checkLostHistory(earlierImages)
+    if (cluster.hasDisks && prng.chance(0.6)) this.#checkLostHistory(earlierImages)
+    else for (const event of checkTwoHistories(this)) this.#count(event)
   }
 
   /**
    * Takes all disks back to an earlier time, as a power loss does with `everysec`, so that the splits, merges and forced elections
-   * since then are forgotten. A backup that still knows of them must not disturb the history that follows.
+   * since then are forgotten. A backup that still knows of them must not replace the history that follows.
    */
   #checkLostHistory(earlierImages: Images): void {
     const { cluster, liveIds } = this
@@ -298,7 +307,16 @@ class FuzzRun implements CheckedRun {
     for (const id of liveIds) cluster.restore(id, earlierImages.get(id))
     serve()
     if (liveIds.length === 1) return
+    const { historyId } = cluster.node(restoredId).table
+    cluster.invariants.allowsTwoHistories = true
     cluster.restore(restoredId, backup)
+    cluster.runFor(2000)
+    if (cluster.node(restoredId).table.conflicts.size > 0) {
+      this.#count('backup with another history')
+      cluster.discardHistoryOf(restoredId)
+    }
+    for (const { id, table } of cluster.nodes.values())
+      assert.equal(table.historyId, historyId, `${id} has followed the backup`)
     serve()
   }
 
@@ -391,7 +409,7 @@ function randomLimits(prng: Prng, seed: number): Limits {
 }
 
 function rareEventOf(message: Message): string | null {
-  if (message.type === 'descriptors') return null
+  if (message.type !== 'shard') return null
   const { body, header } = message
   const { isCommitted, replacement } = header.configuration
   if (body.type === 'ack' && replacement !== null && !isCommitted) return 'joint configuration'

@@ -59,6 +59,8 @@ export function lastWriteIn(node: ToyNode, slot: number): number {
 
 export class Invariants {
   forcedElectionCount = 0
+  /** Set before a fault that makes two histories. The writes of a slot then no longer form one chain. */
+  allowsTwoHistories = false
   readonly #nodes: ReadonlyMap<string, ToyNode>
   readonly #writes: Write[] = []
   #pendingWrites: Write[] = []
@@ -74,6 +76,7 @@ export class Invariants {
   readonly #legalStates = new Set(ALL_SLOT_NUMBERS.map((slot) => `${slot} 0`))
   readonly #damagedIds = new Set<NodeId>()
   readonly #descriptors = new Map<ShardId, string>()
+  readonly #lastShards = new WeakMap<ToyNode, readonly Shard[]>()
   readonly #checked = new WeakMap<Shard, { changeCount: number; position: Position; isWhole: boolean }>()
 
   constructor(nodes: ReadonlyMap<string, ToyNode>) {
@@ -105,7 +108,10 @@ export class Invariants {
   }
 
   check(node: ToyNode): void {
-    assert.equal(node.table.conflicting.size, 0, 'I5: two histories of a slot have met')
+    assert.ok(
+      this.allowsTwoHistories || node.table.conflicts.size === 0,
+      'I5: two histories of a slot have met',
+    )
     this.#settleWrites(node)
     this.#settleReads()
     for (const shard of node.table.shards) {
@@ -116,6 +122,7 @@ export class Invariants {
       }
       this.#checkCopy(node, shard)
     }
+    this.#lastShards.set(node, [...node.table.shards])
   }
 
   /** The node has lost a whole copy although the gate may have been closed. */
@@ -155,13 +162,18 @@ export class Invariants {
   }
 
   assertHasRevealedWrites(node: ToyNode, slots: SlotSet): void {
-    for (const slot of slotNumbersOf(slots)) {
+    for (const slot of this.allowsTwoHistories ? [] : slotNumbersOf(slots)) {
       const revealed = this.#revealed[slot]!
       assert.ok(
         this.#includes(slot, lastWriteIn(node, slot), revealed),
         `I2: ${node.self} lacks write ${revealed}`,
       )
     }
+  }
+
+  /** Whether the node's copy of the slot reflects this write. */
+  hasWrite(node: ToyNode, slot: number, { number }: Write): boolean {
+    return this.#includes(slot, lastWriteIn(node, slot), number)
   }
 
   #allShards(): Shard[] {
@@ -172,7 +184,9 @@ export class Invariants {
     for (const write of this.#pendingWrites) {
       if (write.node === node) write.outcome = write.shard.outcomeOf(write.position)
       if (write.earlyReplyAt === node.self && hasAppendedInTerm(node, write)) write.outcome = 'committed'
-      for (const slot of write.outcome === 'pending' ? [] : write.previous.keys()) {
+      for (const slot of write.outcome === 'pending' || this.allowsTwoHistories
+        ? []
+        : write.previous.keys()) {
         if (write.outcome === 'committed') this.#reveal(slot, write.number)
         else if (write.outcome === 'lost')
           assert.ok(
@@ -193,7 +207,7 @@ export class Invariants {
     this.#pendingReads = this.#pendingReads.filter((read) => {
       if (read.shard.primary !== read.primary) return false
       read.isConfirmed = read.primary.isConfirmed(read.readIndex)
-      if (!read.isConfirmed) return true
+      if (!read.isConfirmed || this.allowsTwoHistories) return !read.isConfirmed
       assert.ok(
         this.#includes(read.slot, read.seen, read.required),
         `a read has missed write ${read.required}`,
@@ -300,7 +314,8 @@ export class Invariants {
     this.forcedElectionCount++
     const { last } = winner.shardOf(slots.first)!.state.log
     const wasSyncing = last.term === term
-    for (const { descriptor, primary, state } of this.#allShards()) {
+    this.#checkQuorumIsGone(winner, parentId)
+    for (const { descriptor, primary, state } of this.allowsTwoHistories ? [] : this.#allShards()) {
       if (descriptor.id === id || !descriptor.slots.overlaps(slots)) continue
       assert.ok(descriptor.id === parentId && primary === null, `${state.host.self} missed a forced election`)
       const isBetter = state.isWhole && comparePositions(state.log.last, wasSyncing ? NO_POSITION : last) > 0
@@ -313,7 +328,19 @@ export class Invariants {
       while (!this.#includes(slot, lastWriteIn(winner, slot), this.#revealed[slot]!))
         this.#revealed[slot] = this.#previous(slot, this.#revealed[slot]!)
     }
-    this.#pendingWrites = this.#pendingWrites.filter(({ shard }) => !shard.descriptor.slots.overlaps(slots))
+    if (!this.allowsTwoHistories)
+      this.#pendingWrites = this.#pendingWrites.filter(({ shard }) => !shard.descriptor.slots.overlaps(slots))
+  }
+
+  /** I8. */
+  #checkQuorumIsGone(winner: ToyNode, parentId: ShardId): void {
+    const parent = this.#lastShards.get(winner)?.find(({ descriptor }) => descriptor.id === parentId)
+    const isRunning = (voter: Member): boolean =>
+      this.#nodes.get(nodeOf(voter))?.self === voter && !winner.isForgotten(voter)
+    assert.ok(
+      !parent || !hasQuorum(parent.state.configuration, isRunning),
+      'I8: a running quorum was replaced',
+    )
   }
 }
 

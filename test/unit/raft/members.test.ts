@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { keyCountOf } from '../../../src/replication/raft/store.ts'
 import { assertTranscript, Scenario, X, Y } from './scenario.ts'
-import { ALL_SLOTS } from './toy-cluster.ts'
+import { ALL_SLOTS, descriptorsOf } from './toy-cluster.ts'
 
 /** The successive voters at the primary A until the cluster is as planned. */
 function stepsOf(cluster: Scenario): string[] {
@@ -177,10 +177,7 @@ test('empty nodes wait for the survivor, although they are a majority', () => {
   cluster.start('A')
   cluster.start('B')
   cluster.hold('C', 'AB', /./)
-  const descriptors = Array.from(cluster.node('C').table.shards, ({ descriptor }) => descriptor)
-  cluster
-    .node('A')
-    .table.receive(cluster.node('C').self, { type: 'descriptors', descriptors, isReplyWanted: false })
+  cluster.node('A').table.receive(cluster.node('C').self, descriptorsOf(cluster.node('C')))
   cluster.runFor(5000)
   assert.equal(cluster.invariants.forcedElectionCount, 0)
   cluster.heal()
@@ -277,7 +274,7 @@ test('after a forced vote, the descriptors of an earlier winner that has restart
   cluster.start('A')
   cluster.lose('A', 'BC', /descriptors/)
   cluster.runUntil('A wins', () => cluster.node('A').shardOf(0)?.descriptor.origin.kind === 'forced')
-  const late = { from: cluster.node('A').self, descriptors: [cluster.shard('A').descriptor] }
+  const late = { from: cluster.node('A').self, message: descriptorsOf(cluster.node('A')) }
   cluster.cut('A', 'C')
   cluster.start('A')
   cluster.heal('AB')
@@ -286,9 +283,7 @@ test('after a forced vote, the descriptors of an earlier winner that has restart
   cluster.lose('C', 'B', /pre-vote/)
   cluster.runUntil('B wins', () => cluster.shard('B').descriptor.origin.kind === 'forced')
   assert.equal(cluster.node('C').isGone(late.from), true)
-  cluster
-    .node('C')
-    .table.receive(late.from, { type: 'descriptors', descriptors: late.descriptors, isReplyWanted: false })
+  cluster.node('C').table.receive(late.from, late.message)
   assert.equal(cluster.shard('C').descriptor.epoch, 1)
 })
 

@@ -11,9 +11,7 @@ import { MUTANTS } from './mutants.ts'
 const ONLY_IN_MODELS: Record<string, string> = {
   NO_DIRTY_PARTS: 'Not built yet: a sync sends each value as one image, and not in parts.',
   KEEP_REPLACED: 'Not built yet: a sync sends each value as one image, and not in parts.',
-  NO_RECORDS: 'Not built yet: two histories are not detected.',
-  ONLY_NEWEST_RECORD: 'Not built yet: two histories are not detected.',
-  CONFLICT_PER_SLOT: 'Not built yet: two histories are not detected.',
+  CONFLICT_PER_SLOT: 'No check to remove: a conflict is one with a member, and not about a slot.',
   FORCE_IGNORES_EPOCH:
     'No check to remove: the table deletes a retired shard, so nothing is left that could vote.',
 }

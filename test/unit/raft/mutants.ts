@@ -530,7 +530,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a new member drops its copy',
-    edits: [['follower.ts', 'host.disk === null', 'true']],
+    edits: [['follower.ts', 'this.#mayReplacePredecessor) return', 'false) return']],
     test: ['disks', 'a new member keeps its copy'],
   },
   {
@@ -559,9 +559,44 @@ export const MUTANTS: readonly Mutant[] = [
     test: ['disks', 'a node outside of the shard keeps an old copy'],
   },
   {
-    name: 'reusing a forgotten epoch',
-    edits: [['epochs.ts', 'Math.floor(host.wallMs())', '0']],
+    name: 'NO_RECORDS',
+    edits: [['lineage.ts', 'hasReached(state.descriptor, election) || ', '']],
+    test: ['histories', 'a forgotten side that has reached a higher epoch'],
+  },
+  {
+    name: 'ONLY_NEWEST_RECORD',
+    edits: [['lineage.ts', '[...lineage.elections, ...added]', '[...added]']],
+    test: ['histories', 'a forgotten side is recognized although the other has forced another'],
+  },
+  {
+    name: 'ERASES_LATER_COPY',
+    edits: [['lineage.ts', ' || hasLaterCopy(state, election)', '']],
+    test: ['histories', 'a forgotten majority stops and keeps its writes'],
+  },
+  {
+    name: 'OVERRULED_KEEPS_SERVING',
+    edits: [['shard-table.ts', 'if (this.isOverruled) return\n', '']],
+    test: ['histories', 'an overruled side stays stopped after a restart'],
+  },
+  {
+    name: 'BOTH_SIDES_YIELD',
+    edits: [['lineage.ts', '(ownId === undefined || otherId < ownId)', 'true']],
+    test: ['histories', 'without an operator, exactly one of two forced elections'],
+  },
+  {
+    name: 'a side that the other has forgotten too keeps serving',
+    edits: [['lineage.ts', 'isVoterForgotten || disputedHere', 'disputedHere']],
+    test: ['histories', 'if each side has forgotten the other, both stop'],
+  },
+  {
+    name: 'a backup stops the mesh',
+    edits: [['lineage.ts', 'hasForgotten || !isDisputedThere', 'true']],
     test: ['disks', 'a backup from a forced election that all disks have forgotten'],
+  },
+  {
+    name: 'a discarded history overrules again',
+    edits: [['lineage.ts', 'if (isDiscarded(lineage, elections))', 'if (false)']],
+    test: ['histories', 'a node of a discarded history that returns later'],
   },
   {
     name: 'a transfer without a backlog',

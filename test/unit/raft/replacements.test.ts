@@ -117,7 +117,7 @@ test('a primary that is to be replaced undoes that if another voter is gone', ()
 
 test('a forced election waits for the operator if a joint quorum has lost its disks', () => {
   const cluster = inJointConfiguration('DBC', true)
-  cluster.desire({ acceptedLosses: [] })
+  cluster.desire({ waitsForLostDisks: true })
   cluster.runUntil(
     'it is committed',
     () => configurationAt(cluster, 'D').isCommitted && configurationAt(cluster, 'D').replacement !== null,

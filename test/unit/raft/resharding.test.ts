@@ -8,6 +8,7 @@ import type { Message } from '../../../src/replication/raft/messages.ts'
 import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
 import { TIMINGS } from '../../../src/scheduling/timings.ts'
 import { assertTranscript, Scenario, X } from './scenario.ts'
+import { descriptorsOf } from './toy-cluster.ts'
 import { describeBody, nameOf } from './transcript.ts'
 
 const [LOW, HIGH] = [SlotSet.of({ start: 0, end: 3 }), SlotSet.of({ start: 3, end: 6 })]
@@ -327,8 +328,8 @@ test('descriptors that do not fit the known ones are ignored', () => {
   const cluster = new Scenario()
   const { table } = cluster.node('B')
   const half = { ...cluster.shard('A').descriptor, id: 'other', slots: LOW, epoch: 5 }
-  table.receive(cluster.node('A').self, { type: 'descriptors', descriptors: [half], isReplyWanted: false })
-  assert.deepEqual([epochsAt(cluster, 'B'), table.conflicting.size], [[1], 1])
+  table.receive(cluster.node('A').self, { ...descriptorsOf(cluster.node('A')), descriptors: [half] })
+  assert.deepEqual([epochsAt(cluster, 'B'), table.conflicts.size], [[1], 1])
 })
 
 test('a node that is no member is sent only the shard that has changed, and only by its primary', () => {
@@ -337,7 +338,7 @@ test('a node that is no member is sent only the shard that has changed, and only
   cluster.converge()
   const received = new Set<string>()
   cluster.onDelivery = (from, to, message) => {
-    if (to !== cluster.node('D') || message.type !== 'descriptors') return
+    if (to !== cluster.node('D') || message.type === 'shard') return
     received.add(`${nameOf(from)}: ${message.descriptors.map(({ slots }) => slots).join(' and ')}`)
   }
   desireSplit(cluster, 'ABC', 'BAC')
@@ -367,7 +368,7 @@ test('a node that has missed a split asks for all descriptors when it hears of o
   cluster.lose('A', 'D', /descriptors/)
   desireSplit(cluster, 'ABC', 'BAC')
   cluster.runUntil('D knows both shards', () => epochsAt(cluster, 'D').length === 2, 5000)
-  assert.equal(cluster.node('D').table.conflicting.size, 0)
+  assert.equal(cluster.node('D').table.conflicts.size, 0)
 })
 
 test('a frozen source that cannot reach the primary of the target learns from others that the merge is off', () => {
@@ -380,7 +381,7 @@ test('a frozen source that cannot reach the primary of the target learns from ot
   cluster.stop('A')
   // C hears of the target only in replies to its own descriptors.
   cluster.network.channel('B', 'C').isLost = (message) =>
-    message.type === 'descriptors' ? message.isReplyWanted : message.header.shardId !== sourceId
+    message.type !== 'shard' ? message.isReplyWanted : message.header.shardId !== sourceId
   cluster.runUntilPrimary('C', HIGH_SLOT)
   cluster.runFor(100)
   const { configuration } = cluster.shard('B').state

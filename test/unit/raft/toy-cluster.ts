@@ -2,9 +2,11 @@
  * Runs toy nodes in simulated time, for both the scenario tests and the fuzzer. Nodes are named by one letter.
  */
 import assert from 'node:assert/strict'
+import { membersOf, type ShardId } from '../../../src/replication/raft/descriptor.ts'
 import type { Limits } from '../../../src/replication/raft/limits.ts'
+import { EMPTY_LINEAGE, withDiscarded } from '../../../src/replication/raft/lineage.ts'
 import { type Member, type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
-import type { Message } from '../../../src/replication/raft/messages.ts'
+import type { DescriptorsMessage, Message } from '../../../src/replication/raft/messages.ts'
 import type { Shard } from '../../../src/replication/raft/shard.ts'
 import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
 import { type Key, keyCountOf } from '../../../src/replication/raft/store.ts'
@@ -13,7 +15,7 @@ import { historyKeyOf, Invariants, lastWriteIn, type Read, slotNumbersOf, type W
 import { type DiskImage, imageOf } from './toy-disk.ts'
 import { pairOf, ToyNetwork } from './toy-network.ts'
 import { type Plan, startOf, ToyNode, type World } from './toy-node.ts'
-import { type Command, SLOT_COUNT, type SliceCounts, slotOf } from './toy-store.ts'
+import { type Command, SLOT_COUNT, type SliceCounts, slotOf, ToyStore } from './toy-store.ts'
 import { describeShard } from './transcript.ts'
 
 export const TICK_MS = 10
@@ -139,6 +141,62 @@ export class ToyCluster implements World {
     this.start(id, 'new member')
   }
 
+  /** Has each of these nodes forget the current members of the others. */
+  forget(at: string, ids: string): void {
+    for (const id of at) {
+      const node = this.node(id)
+      const members = [...node.table.shards].flatMap(({ state }) => membersOf(state.configuration))
+      for (const member of members) if (ids.includes(nodeOf(member))) node.markForgotten(member)
+    }
+  }
+
+  /** Does what `hypercache dissolve` does with the history of this node. */
+  discardHistoryOf(id: NodeId): void {
+    const { historyId, lineage } = this.node(id).table
+    const discarding = [...this.nodes.values()].filter(({ table }) => table.historyId === historyId)
+    const keeping = [...this.nodes.values()].filter((node) => !discarding.includes(node))
+    const rival = keeping.find(({ table }) => table.conflicts.size > 0) ?? keeping[0]!
+    for (const { table } of keeping) table.discardRival(lineage.elections)
+    const { discardedIds } = withDiscarded(lineage, lineage.elections, rival.table.lineage.elections)
+    for (const node of discarding) this.#discard(node, discardedIds, rival.self, descriptorsOf(rival))
+    for (const node of keeping)
+      for (const other of keeping) this.network.disconnect(node.id, other.id, () => 0)
+    this.#connectAll()
+  }
+
+  #discard(node: ToyNode, discardedIds: readonly ShardId[], from: Member, message: DescriptorsMessage): void {
+    const lineage = { ...EMPTY_LINEAGE, discardedIds }
+    this.#renew(node, { ...imageOf(node), store: new ToyStore(), shards: [], lineage })
+    this.node(node.id).table.receive(from, { ...message, isConflicting: false })
+  }
+
+  /** As `ShardHost.renew` does it: the new member keeps what the image has, also without a disk. */
+  #renew({ id, plan }: ToyNode, image: DiskImage): void {
+    this.stop(id)
+    this.images.set(id, image)
+    this.start(id, 'new member')
+    this.node(id).plan = plan
+  }
+
+  /** The host's part in conflicts, in forgetting and in giving up (src/replication/host/shard-host.ts). */
+  #renewIfDue(node: ToyNode): void {
+    const { self, table } = node
+    const winner = table.conflicts.keys().find((member) => table.mustYieldTo(member))
+    const isToldBy = (peer: ToyNode): boolean =>
+      peer.forgotten.has(self) &&
+      (peer === node ||
+        (!peer.isFrozen && !this.#cutPairs.has(pairOf(node.id, peer.id)) && node.isLinked(peer.self)))
+    if (winner !== undefined)
+      this.#discard(node, table.lineage.discardedIds, winner, table.conflicts.get(winner)!.message)
+    else if (this.nodes.values().some(isToldBy)) {
+      node.markForgotten(self)
+      this.#renew(node, imageOf(node))
+    } else if ([...table.shards].some(({ hasGivenUp }) => hasGivenUp)) {
+      this.giveUpCount++
+      this.#renew(node, imageOf(node))
+    }
+  }
+
   /** What all disks would hold after a power loss. */
   get durableImages(): Images {
     return new Map(this.nodeIds.map((id) => [id, this.nodes.get(id)?.disk?.durable ?? this.images.get(id)]))
@@ -225,25 +283,14 @@ export class ToyCluster implements World {
 
   tick(): void {
     this.nowMs += TICK_MS
+    for (const node of [...this.nodes.values()]) if (!node.isFrozen) this.#renewIfDue(node)
     for (const node of this.nodes.values()) {
       if (node.isFrozen) continue
       node.table.tick()
       this.#flush(node)
     }
-    this.#renewThoseThatGaveUp()
     this.deliverAll()
     this.invariants.checkElectable()
-  }
-
-  /** As `ShardHost.renew` does it: the new member keeps the keys and logs, also without a disk. */
-  #renewThoseThatGaveUp(): void {
-    for (const node of [...this.nodes.values()]) {
-      if (node.isFrozen || ![...node.table.shards].some(({ hasGivenUp }) => hasGivenUp)) continue
-      this.giveUpCount++
-      this.stop(node.id)
-      this.images.set(node.id, imageOf(node))
-      this.start(node.id, 'new member')
-    }
   }
 
   /** What a rollback or corruption leaves behind: a copy that lacks these keys, and knows that it is wrong. */
@@ -347,5 +394,17 @@ export class ToyCluster implements World {
     for (const a of this.nodes.values())
       for (const b of this.nodes.values())
         if (a.id < b.id && !this.#cutPairs.has(pairOf(a.id, b.id))) this.network.connect(a, b)
+  }
+}
+
+/** What a node sends on a new link. */
+export function descriptorsOf({ table }: ToyNode): DescriptorsMessage {
+  return {
+    type: 'descriptors',
+    descriptors: Array.from(table.shards, ({ descriptor }) => descriptor),
+    isReplyWanted: false,
+    elections: table.lineage.elections,
+    isConflicting: false,
+    forgotten: [],
   }
 }

@@ -3,6 +3,7 @@
  */
 import type { ShardId } from '../../../src/replication/raft/descriptor.ts'
 import type { Disk } from '../../../src/replication/raft/host.ts'
+import type { Lineage } from '../../../src/replication/raft/lineage.ts'
 import type { Member } from '../../../src/replication/raft/member.ts'
 import {
   isStored,
@@ -18,7 +19,24 @@ export interface DiskImage {
   readonly self: Member
   readonly store: ToyStore
   readonly shards: readonly (StoredShard & { readonly tail: LogTail })[]
+  readonly lineage: Lineage
   readonly gone: readonly Member[]
+  readonly forgotten: readonly Member[]
+}
+
+export function imageOf({ forgotten, gone, self, store, table }: ToyNode): DiskImage {
+  const shards = Array.from(table.shards, ({ state }) => ({
+    ...storedShardOf(state),
+    tail: tailOf(state.log),
+  }))
+  return {
+    self,
+    store: store.clone(),
+    shards,
+    lineage: table.lineage,
+    gone: [...gone],
+    forgotten: [...forgotten],
+  }
 }
 
 export class ToyDisk implements Disk {
@@ -31,6 +49,7 @@ export class ToyDisk implements Disk {
   readonly #node: ToyNode
   #written = new Map<ShardId, StoredShard>()
   #writtenChangeCount = -1
+  #writtenLineage: Lineage | undefined
   #hasEntries = false
 
   constructor(node: ToyNode, durable: DiskImage | undefined) {
@@ -61,6 +80,7 @@ export class ToyDisk implements Disk {
   get #isDirty(): boolean {
     const { store, table } = this.#node
     if (this.#hasEntries || store.changeCount !== this.#writtenChangeCount) return true
+    if (table.lineage !== this.#writtenLineage) return true
     return [...table.shards].some(({ state }) => !isStored(state, this.#written.get(state.descriptor.id)))
   }
 
@@ -68,15 +88,8 @@ export class ToyDisk implements Disk {
     const image = imageOf(this.#node)
     this.#written = new Map(image.shards.map((shard) => [shard.descriptor.id, shard]))
     this.#writtenChangeCount = this.#node.store.changeCount
+    this.#writtenLineage = image.lineage
     this.#hasEntries = false
     return image
   }
-}
-
-export function imageOf({ gone, self, store, table }: ToyNode): DiskImage {
-  const shards = Array.from(table.shards, ({ state }) => ({
-    ...storedShardOf(state),
-    tail: tailOf(state.log),
-  }))
-  return { self, store: store.clone(), shards, gone: [...gone] }
 }

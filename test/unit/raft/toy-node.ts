@@ -5,6 +5,7 @@ import { createCounters } from '../../../src/replication/raft/counters.ts'
 import type { Descriptor } from '../../../src/replication/raft/descriptor.ts'
 import type { Host, MemberMemory, Membership } from '../../../src/replication/raft/host.ts'
 import type { Limits } from '../../../src/replication/raft/limits.ts'
+import { EMPTY_LINEAGE } from '../../../src/replication/raft/lineage.ts'
 import { type Member, memberOf, type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
 import type { Message } from '../../../src/replication/raft/messages.ts'
 import type { Shard } from '../../../src/replication/raft/shard.ts'
@@ -17,7 +18,10 @@ import { type SliceCounts, ToyStore } from './toy-store.ts'
 /** What the operator and the placement want. Each process has its own, possibly outdated, version. */
 export interface Plan {
   readonly shards: readonly { readonly slots: SlotSet; readonly owners: readonly NodeId[] }[]
+  /** The nodes that have stopped for good, and were forgotten. */
   readonly departed: readonly NodeId[]
+  /** The nodes that gossip has removed, although they may be running. */
+  readonly unlisted?: readonly NodeId[]
   readonly needsSecondCopy: boolean
   readonly withdrawn?: readonly NodeId[]
   readonly slow?: readonly NodeId[]
@@ -25,8 +29,9 @@ export interface Plan {
   readonly replicationFactor?: number
   /** The nodes that share a host. */
   readonly hosts?: readonly (readonly NodeId[])[]
-  /** The nodes whose disks the operator has given up. By default, all. */
-  readonly acceptedLosses?: readonly NodeId[]
+  /** By default, a lost disk is given up at once. */
+  readonly waitsForLostDisks?: boolean
+  readonly mayDiscardHistory?: boolean
 }
 
 export interface World {
@@ -50,6 +55,7 @@ export class ToyNode implements Host, Membership, MemberMemory {
   readonly store: ToyStore
   readonly disk: ToyDisk | null
   readonly gone: Set<Member>
+  readonly forgotten: Set<Member>
   readonly membership: Membership = this
   readonly memory: MemberMemory = this
   readonly counters = createCounters()
@@ -69,10 +75,11 @@ export class ToyNode implements Host, Membership, MemberMemory {
     this.store = image?.store.clone() ?? new ToyStore()
     this.store.sliceCountOf = world.sliceCountOf
     this.gone = new Set(image?.gone)
+    this.forgotten = new Set(image?.forgotten)
     this.disk = world.hasDisks ? new ToyDisk(this, image) : null
     this.table = new ShardTable(this)
     const shards = image?.shards.map((shard) => ({ ...shard, log: logOf(this, shard.tail) }))
-    this.table.restore(shards ?? [], RESTART_GRACE_MS)
+    this.table.restore(shards ?? [], image?.lineage ?? EMPTY_LINEAGE, RESTART_GRACE_MS)
   }
 
   get limits(): Limits {
@@ -100,10 +107,6 @@ export class ToyNode implements Host, Membership, MemberMemory {
   }
 
   monotonicMs(): number {
-    return this.#world.nowMs
-  }
-
-  wallMs(): number {
     return this.#world.nowMs
   }
 
@@ -148,16 +151,25 @@ export class ToyNode implements Host, Membership, MemberMemory {
   }
 
   hasDeparted(nodeId: NodeId): boolean {
-    return this.plan.departed.includes(nodeId)
+    const { departed, unlisted = [] } = this.plan
+    return departed.includes(nodeId) || (unlisted.includes(nodeId) && !this.#links.has(nodeId))
   }
 
   isGone(member: Member): boolean {
     const nodeId = nodeOf(member)
     return (
       this.gone.has(member) ||
-      this.hasDeparted(nodeId) ||
+      this.isForgotten(member) ||
       startOf(member) < (this.#latestStarts.get(nodeId) ?? 0)
     )
+  }
+
+  isForgotten(member: Member): boolean {
+    return this.forgotten.has(member) || this.plan.departed.includes(nodeOf(member))
+  }
+
+  markForgotten(member: Member): void {
+    this.forgotten.add(member)
   }
 
   markGone(member: Member): void {
@@ -200,8 +212,12 @@ export class ToyNode implements Host, Membership, MemberMemory {
     return this.plan.slow?.includes(nodeId) === true
   }
 
-  acceptsLossOf(nodeId: NodeId): boolean {
-    return this.plan.acceptedLosses?.includes(nodeId) ?? true
+  hasHeldData(): boolean {
+    return this.plan.waitsForLostDisks === true
+  }
+
+  mayDiscardHistory(): boolean {
+    return this.plan.mayDiscardHistory === true
   }
 }
 

@@ -16,7 +16,7 @@ export function nameOf(member: Member): string {
 
 export function describeMessage(from: Member, to: Member, message: Message): string {
   const text =
-    message.type === 'descriptors'
+    message.type !== 'shard'
       ? `descriptors ${message.descriptors.map(({ epoch, slots }) => `${slots} in epoch ${epoch}`).join('; ')}`
       : `term ${message.header.term}  ${describeBody(message.body)}`
   return `${nameOf(from)} > ${nameOf(to)}  ${text}`

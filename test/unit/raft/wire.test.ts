@@ -93,9 +93,20 @@ const descriptor = {
   databaseOrder: 5,
   configuration,
 } as const
+const ALL_DESCRIPTORS = {
+  type: 'descriptors',
+  descriptors: [descriptor],
+  isReplyWanted: false,
+  elections: [
+    { id: SHARD_ID, slots: descriptor.slots, epoch: 2, position: { term: 1, index: 7 }, hasForgotten: true },
+  ],
+  isConflicting: false,
+  forgotten: [],
+} as const
+const CHANGED_DESCRIPTORS = { type: 'changed-descriptors', isReplyWanted: true, historyId: SHARD_ID } as const
 const MESSAGES: Message[] = [
-  { type: 'descriptors', descriptors: [descriptor], isReplyWanted: true },
-  { type: 'descriptors', descriptors: [descriptor], isReplyWanted: true, isPartial: true },
+  { ...ALL_DESCRIPTORS, isReplyWanted: true, isConflicting: true, forgotten: [B] },
+  { ...CHANGED_DESCRIPTORS, descriptors: [descriptor] },
   ...BODIES.map((body): Message => ({ type: 'shard', header, body })),
 ]
 
@@ -131,11 +142,11 @@ test('a configuration is left out if the receiver has it, and such a message is 
 test('descriptors are sent as differences, and a receiver notices if it has missed one', () => {
   const changed = { ...descriptor, configuration: { ...configuration, version: 3 } }
   const messages = [descriptor, descriptor, changed].map(
-    (only): Message => ({ type: 'descriptors', descriptors: [only], isReplyWanted: false }),
+    (only): Message => ({ ...ALL_DESCRIPTORS, descriptors: [only] }),
   )
   const [sender, receiver, restarted] = [0, 1, 2].map(() => new DescriptorDeltas())
   const [whole, unchanged, reconfigured] = messages.map((message) => encode(message, undefined, sender))
-  assert.ok(unchanged!.length < 20 && reconfigured!.length < whole!.length)
+  assert.ok(unchanged!.length < 26 && reconfigured!.length < whole!.length)
   assert.deepEqual(
     [whole, unchanged, reconfigured].map((bytes) => plain(decode(bytes!, undefined, receiver))),
     messages.map(plain),
@@ -159,9 +170,9 @@ test('a message whose entries or configuration are from a later term than its he
   assert.equal(decode(encode({ type: 'shard', header: older, body: append })), undefined)
 })
 
-test('a partial message needs descriptors, and they must not overlap', () => {
+test('a message with changes needs descriptors, and they must not overlap', () => {
   for (const descriptors of [[], [descriptor, { ...descriptor, id: 'f'.repeat(16) }]]) {
-    const message: Message = { type: 'descriptors', descriptors, isReplyWanted: false, isPartial: true }
+    const message: Message = { ...CHANGED_DESCRIPTORS, descriptors }
     assert.equal(decode(encode(message)), undefined)
   }
 })
@@ -170,14 +181,14 @@ test('a replacement is rejected unless it names two voters', () => {
   for (const incoming of [A, B]) {
     const replacement = { outgoing: A, incoming }
     const descriptors = [{ ...descriptor, configuration: { ...configuration, replacement } }]
-    assert.equal(decode(encode({ type: 'descriptors', descriptors, isReplyWanted: false })), undefined)
+    assert.equal(decode(encode({ ...ALL_DESCRIPTORS, descriptors })), undefined)
   }
 })
 
 test('terms that no election can have produced are rejected', () => {
   for (const term of [1, 2 ** 32 - 1]) {
     const descriptors = [{ ...descriptor, configuration: { ...configuration, term } }]
-    assert.equal(decode(encode({ type: 'descriptors', descriptors, isReplyWanted: false })), undefined)
+    assert.equal(decode(encode({ ...ALL_DESCRIPTORS, descriptors })), undefined)
   }
   const body: Body = { ...(BODIES[0] as Append), entries: [{ kind: 'start', term: 0, index: 1 }] }
   assert.equal(decode(encode({ type: 'shard', header, body })), undefined)

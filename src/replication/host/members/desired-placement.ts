@@ -198,7 +198,7 @@ export class DesiredPlacement {
     const away = voters
       .filter((voter) => this.#directory.mayReturn(voter) && !this.#directory.isGone(voter) && !isShrinking)
       .map(nodeOf)
-      .filter((id) => id !== selfId && !this.#isRunning(id))
+      .filter((id) => id !== selfId && !this.#isRunning(id) && !members.isLeaving(id))
     const candidates = new Set([...placed, ...rejoining, ...joining.map(({ id }) => id).sort(), ...away])
     return [...candidates].slice(0, replicationFactor)
   }
@@ -209,10 +209,8 @@ export class DesiredPlacement {
   }
 
   #isRejoining(id: NodeId): boolean {
-    const { agreed, membership } = this.#deps.members
-    const { removals } = membership.generation.agreement.state
-    const status = agreed.get(id)?.status ?? (removals.get(id)?.hasLeft ? 'exiting' : 'down')
-    return (status === 'down' || JOINING.includes(status)) && this.#isRunning(id)
+    const { members } = this.#deps
+    return members.agreed.get(id)?.status !== 'up' && !members.isLeaving(id) && this.#isRunning(id)
   }
 
   /** Every move of the primary pauses clients, so among equals, the primary of `kept` stays. */

@@ -21,6 +21,7 @@ import { type Member, type NodeId, nodeOf } from '../../raft/member.ts'
 export interface KnownIdentities {
   readonly starts: readonly number[]
   readonly gone: readonly Member[]
+  readonly forgotten: readonly Member[]
   readonly peerStarts: readonly PeerStart[]
 }
 
@@ -30,7 +31,7 @@ interface PeerStart {
 }
 
 /** Older records concern members that no configuration names any more. */
-const RECORDS_MAX = 4096
+export const RECORDS_MAX = 4096
 const RANDOM_STARTS = 2 ** 24
 
 export class MemberIdentities {
@@ -39,20 +40,28 @@ export class MemberIdentities {
   /** This node's recent starts, in ascending order. Empty without a disk. */
   starts: readonly number[] = []
   readonly #gone = new Set<Member>()
+  /** The part of `#gone` that may still be running. */
+  readonly #forgotten = new Set<Member>()
   readonly #peerStarts = new Map<NodeId, PeerStart>()
 
   get known(): KnownIdentities {
-    return { starts: this.starts, gone: [...this.#gone], peerStarts: [...this.#peerStarts.values()] }
+    return {
+      starts: this.starts,
+      gone: [...this.#gone],
+      forgotten: [...this.#forgotten],
+      peerStarts: [...this.#peerStarts.values()],
+    }
   }
 
   /** Continues with what the disk had, if anything, and adds the current start. `random` is in [0, 1). */
   restore(known: KnownIdentities | undefined, random: number): void {
-    const { gone = [], peerStarts = [], starts = [] } = known ?? {}
+    const { forgotten = [], gone = [], peerStarts = [], starts = [] } = known ?? {}
     const startCount = Math.floor((starts.at(-1) ?? 0) / RANDOM_STARTS) + 1
     this.starts = [...starts, startCount * RANDOM_STARTS + Math.floor(random * RANDOM_STARTS)].slice(
       -STARTS_MAX,
     )
     for (const member of gone) this.#gone.add(member)
+    for (const member of forgotten) this.#forgotten.add(member)
     for (const peerStart of peerStarts) this.#peerStarts.set(nodeOf(peerStart.member), peerStart)
     this.version++
   }
@@ -64,6 +73,17 @@ export class MemberIdentities {
   markGone(member: Member): void {
     if (this.#gone.has(member)) return
     remember(this.#gone, member)
+    this.version++
+  }
+
+  isForgotten(member: Member): boolean {
+    return this.#forgotten.has(member)
+  }
+
+  markForgotten(member: Member): void {
+    if (this.#forgotten.has(member)) return
+    remember(this.#gone, member)
+    remember(this.#forgotten, member)
     this.version++
   }
 
@@ -91,7 +111,7 @@ export function hasDisk(member: Member): boolean {
 }
 
 /** Adds to a set that keeps only the latest records. */
-export function remember<Item>(records: Set<Item>, item: Item): void {
-  records.add(item)
+function remember(records: Set<Member>, member: Member): void {
+  records.add(member)
   if (records.size > RECORDS_MAX) records.delete(records.values().next().value!)
 }

@@ -7,7 +7,8 @@
  * RULES.
  *   1. A link counts as up once the two ends have exchanged their storage IDs in `shard-identify`.
  *   2. Every frame names both storage IDs. A frame for or from another member is dropped, and the exchange is repeated.
- *   3. A member is gone once another member of its node replies to a request that was sent after the first one was known.
+ *   3. A member is gone once its successor replies to a request that was sent after the member was known. That is another
+ *      member of its node or, if it has no disk, any other process at its address.
  *   4. A member that is told that it is gone draws a new storage ID.
  *
  * EXAMPLE. B and C restart together, and connect to each other first. B' then receives a descriptor from A that names C. It
@@ -57,7 +58,7 @@ export interface LinkListeners {
   onLinkDown(peer: LinkedMember): void
   /** The envelope is valid only during the call. */
   onMessage(peer: LinkedMember, message: Message, envelope: Envelope): void
-  onSelfGone(): void
+  onSelfGone(isForgotten: boolean): void
 }
 
 export interface MemberLinksDeps
@@ -105,6 +106,10 @@ export class MemberLinks {
 
   /** The member at the other end of the link to this node. */
   readonly memberAt = (nodeId: NodeId): Member | undefined => this.#byNode.get(nodeId)?.member
+
+  get members(): Iterable<Member> {
+    return this.#byMember.keys()
+  }
 
   get(member: Member): LinkedMember | undefined {
     return this.#byMember.get(member)
@@ -203,11 +208,12 @@ export class MemberLinks {
     const known = this.#byNode.get(nodeId)
     const candidates = directory.rivalsOf(memberOf(nodeId, ''))
     const isGone = known !== undefined && directory.isGone(known.member)
+    const isForgotten = isGone && directory.isForgotten(known.member)
     connection.isAsked = true
     pool.request(
       nodeId,
       verbs.shardIdentify,
-      [this.storageId, known?.storageId ?? 0, isGone, identities.starts],
+      [this.storageId, known?.storageId ?? 0, isGone, isForgotten, identities.starts],
       EMPTY_BODY,
       IDENTIFY_TIMEOUT_MS,
       (outcome) => {
@@ -222,14 +228,14 @@ export class MemberLinks {
   }
 
   #onIdentify(from: PeerChannel, { correlation, fields }: FrameOf<'shard-identify'>): void {
-    const [storageId, addressee, isAddresseeGone, starts] = fields
+    const [storageId, addressee, isAddresseeGone, isAddresseeForgotten, starts] = fields
     const { generation, id } = from.peer
     const { identities, pool } = this.#deps
     this.reportChanges()
     // The late request of an earlier process lacks the latest start, and would pass for an old disk.
     const isCurrent = generation === pool.upLink(id)?.peer.generation
     if (!this.#connected.has(id) || !isCurrent) return from.fail(correlation, 'not a linked data node')
-    if (isAddresseeGone && addressee === this.storageId) this.#listeners.onSelfGone()
+    if (isAddresseeGone && addressee === this.storageId) this.#listeners.onSelfGone(isAddresseeForgotten)
     this.reportChanges()
     from.reply(correlation, [this.storageId, identities.starts])
     // The peer has started over, so it has dropped messages and forgotten any claim.

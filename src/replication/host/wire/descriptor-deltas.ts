@@ -2,40 +2,48 @@
  * Encodes the descriptors on one link as differences from the previous message in the same direction.
  *
  * The core sends all descriptors to the members of each new shard, and in single-primary mode for every change. Most of them are
- * the same as in the last such message. Partial messages do not pass through here.
+ * the same as in the last such message. The same goes for the forced elections.
  *
- *   u32 serial | u8 reply wanted | u32 count | for each:  u8 0 | descriptor
- *                                                         u8 1 | u32 index in the previous message
- *                                                         u8 2 | u32 index in the previous message | configuration
+ *   u32 serial | u8 reply wanted | u8 conflicting | forgotten members | u8 0, or u8 1 and the elections
+ *   u32 count | for each:  u8 0 | descriptor
+ *                          u8 1 | u32 index in the previous message
+ *                          u8 2 | u32 index in the previous message | configuration
  *
  * The first message has serial 0. A gap means that only one end has started over, so the link must be set up again.
  */
 
 import type { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
-import type { Descriptor } from '../../raft/descriptor.ts'
+import type { Descriptor, ForcedElection } from '../../raft/descriptor.ts'
 import type { DescriptorsMessage } from '../../raft/messages.ts'
-import { flag, reject } from './codec.ts'
+import { flag, nullable, reject } from './codec.ts'
 import * as layouts from './layouts.ts'
 
 const [NEW, UNCHANGED, RECONFIGURED] = [0, 1, 2]
 
+const changedElections = nullable(layouts.forcedElections)
+
 interface Direction {
   serial: number
   descriptors: readonly Descriptor[]
+  elections: readonly ForcedElection[]
 }
 
 export class DescriptorDeltas {
   /** A message has been missed or was malformed, so the following ones cannot be read. */
   isOutOfStep = false
-  readonly #sent: Direction = { serial: 0, descriptors: [] }
-  readonly #received: Direction = { serial: 0, descriptors: [] }
+  readonly #sent: Direction = { serial: 0, descriptors: [], elections: [] }
+  readonly #received: Direction = { serial: 0, descriptors: [], elections: [] }
 
-  write(out: ByteWriter, { descriptors, isReplyWanted }: DescriptorsMessage): void {
+  write(out: ByteWriter, message: DescriptorsMessage): void {
+    const { descriptors, elections } = message
     const previous = this.#sent.descriptors
     const indexes = new Map(previous.map(({ id }, at) => [id, at]))
     out.u32(this.#sent.serial)
-    flag.write(out, isReplyWanted)
+    flag.write(out, message.isReplyWanted)
+    flag.write(out, message.isConflicting)
+    layouts.members.write(out, message.forgotten)
+    changedElections.write(out, elections === this.#sent.elections ? null : elections)
     out.u32(descriptors.length)
     for (const descriptor of descriptors) {
       const at = indexes.get(descriptor.id)
@@ -49,7 +57,7 @@ export class DescriptorDeltas {
       out.u32(at)
       if (!isUnchanged) layouts.configuration.write(out, descriptor.configuration)
     }
-    advance(this.#sent, descriptors)
+    advance(this.#sent, message)
   }
 
   /** Sets `input.isBroken` if the message is malformed. */
@@ -57,12 +65,15 @@ export class DescriptorDeltas {
     const isNext = input.u32() === this.#received.serial
     const message = isNext || input.isBroken ? this.#readContent(input) : undefined
     if (message === undefined) this.isOutOfStep = true
-    else advance(this.#received, message.descriptors)
+    else advance(this.#received, message)
     return message
   }
 
   #readContent(input: ByteReader): DescriptorsMessage | undefined {
     const isReplyWanted = flag.read(input)
+    const isConflicting = flag.read(input)
+    const forgotten = layouts.members.read(input)
+    const elections = changedElections.read(input) ?? this.#received.elections
     const count = input.u32()
     if (count > SLOT_COUNT) reject(input)
     const descriptors: Descriptor[] = []
@@ -78,7 +89,9 @@ export class DescriptorDeltas {
       count === previous.length &&
       descriptors.every(({ slots }, at) => slots === previous[at]!.slots)
     if (!input.isAtEnd || !(hasSameSlots || layouts.coverEachSlotOnce(descriptors))) reject(input)
-    return input.isBroken ? undefined : { type: 'descriptors', descriptors, isReplyWanted }
+    return input.isBroken
+      ? undefined
+      : { type: 'descriptors', descriptors, isReplyWanted, elections, isConflicting, forgotten }
   }
 
   #readDescriptor(input: ByteReader): Descriptor | undefined {
@@ -93,7 +106,8 @@ export class DescriptorDeltas {
   }
 }
 
-function advance(direction: Direction, descriptors: readonly Descriptor[]): void {
+function advance(direction: Direction, { descriptors, elections }: DescriptorsMessage): void {
   direction.serial = (direction.serial + 1) >>> 0
   direction.descriptors = descriptors
+  direction.elections = elections
 }

@@ -6,7 +6,8 @@ import { ByteReader } from '../../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../../store/entry.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import { PARTIAL_TERM } from '../../../store/slices/slice-effect.ts'
-import type { Configuration, Descriptor, Origin, Replacement } from '../../raft/descriptor.ts'
+import type { Configuration, Descriptor, ForcedElection, Origin, Replacement } from '../../raft/descriptor.ts'
+import { ELECTIONS_MAX } from '../../raft/lineage.ts'
 import type { Entry, Seal } from '../../raft/log/entry.ts'
 import type { History } from '../../raft/log/history.ts'
 import type { LogBase } from '../../raft/log/log.ts'
@@ -16,8 +17,8 @@ import type {
   Ack,
   Append,
   Body,
+  ChangedDescriptorsMessage,
   Credentials,
-  DescriptorsMessage,
   Needs,
   RangeDigest,
   SyncFrame,
@@ -57,7 +58,10 @@ export const MEMBERS_MAX = 1024
 export const TERM_MAX = PARTIAL_TERM
 
 export const member = checked<string, Member>(text, (name) => /^[!-~]{1,128}\/[0-9a-f]{1,16}$/.test(name))
-const members = checked(list(member), (all) => all.length <= MEMBERS_MAX && new Set(all).size === all.length)
+export const members = checked(
+  list(member),
+  (all) => all.length <= MEMBERS_MAX && new Set(all).size === all.length,
+)
 export const shardId = checked(text, (id) => /^[0-9a-f]{16}$/.test(id))
 const position = record<Position>({ term: u32, index: count })
 const key = checked(text, (name) => name === ORDER_KEY || name.charCodeAt(0) < DATABASE_COUNT)
@@ -119,9 +123,15 @@ export function hasValidTerm({ configuration: { term }, origin }: Descriptor): b
   return term < TERM_MAX && (origin.kind === 'bootstrap' || origin.term <= term)
 }
 
-export const partialDescriptors = record<Pick<DescriptorsMessage, 'descriptors' | 'isReplyWanted'>>({
+export const forcedElections = checked(
+  list(record<ForcedElection>({ id: shardId, slots, epoch: count, position, hasForgotten: flag })),
+  ({ length }) => length <= ELECTIONS_MAX,
+)
+
+export const changedDescriptors = record<Omit<ChangedDescriptorsMessage, 'type'>>({
   descriptors: checked(list(descriptor), (all) => all.length > 0 && areDisjoint(all)),
   isReplyWanted: flag,
+  historyId: shardId,
 })
 
 function areDisjoint(all: readonly Descriptor[]): boolean {

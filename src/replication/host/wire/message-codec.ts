@@ -4,7 +4,7 @@
  *   u8 0 | all descriptors (descriptor-deltas.ts)
  *   u8 1 | shard ID | u32 term | commit position | u32 configuration term | u32 version | u8 0                 | body
  *                                                                                       | u8 1 | configuration | body
- *   u8 2 | some descriptors | u8 reply wanted
+ *   u8 2 | changed descriptors | u8 reply wanted | history ID
  *
  * Every message carries its sender's configuration, but only the stamp is sent if the receiver is known to be as up to date.
  * That knowledge comes from the receiver's own messages, so losing or repeating a frame does no harm.
@@ -20,7 +20,7 @@ import { count, flag, reject } from './codec.ts'
 import type { DescriptorDeltas } from './descriptor-deltas.ts'
 import * as layouts from './layouts.ts'
 
-const [DESCRIPTORS, SHARD, PARTIAL_DESCRIPTORS] = [0, 1, 2]
+const [DESCRIPTORS, SHARD, CHANGED_DESCRIPTORS] = [0, 1, 2]
 const SHARD_ID_BYTES = 16
 const TERM_AND_COMMIT_BYTES = 4 + 4 + 8
 const STAMP_BYTES = 4 + 4
@@ -33,8 +33,12 @@ export function encodeMessage(
   out: ByteWriter,
 ): void {
   if (message.type === 'descriptors') {
-    out.u8(message.isPartial ? PARTIAL_DESCRIPTORS : DESCRIPTORS)
-    return message.isPartial ? layouts.partialDescriptors.write(out, message) : deltas.write(out, message)
+    out.u8(DESCRIPTORS)
+    return deltas.write(out, message)
+  }
+  if (message.type === 'changed-descriptors') {
+    out.u8(CHANGED_DESCRIPTORS)
+    return layouts.changedDescriptors.write(out, message)
   }
   const { commit, configuration, shardId, term } = message.header
   const isKnown = received?.shardId === shardId && compareStamps(received.configuration, configuration) >= 0
@@ -62,9 +66,9 @@ export function decodeMessage(
 ): Message | undefined {
   const kind = input.u8()
   if (kind === DESCRIPTORS) return deltas.read(input)
-  if (kind === PARTIAL_DESCRIPTORS) {
-    const content = layouts.partialDescriptors.read(input)
-    return isComplete(input) ? { type: 'descriptors', ...content, isPartial: true } : undefined
+  if (kind === CHANGED_DESCRIPTORS) {
+    const content = layouts.changedDescriptors.read(input)
+    return isComplete(input) ? { type: 'changed-descriptors', ...content } : undefined
   }
   const shardId = readShardId(input, lastId)
   const term = input.u32()
