@@ -64,6 +64,9 @@ export class CoreEvents {
     text: string,
     nodes: string[],
   ): void {
+    const { decommission, placement } = this.#mesh.members
+    // The whole mesh is stopping, and no node is left for which the writes could be missing.
+    if (decommission.state !== 'staying' && placement.copies === 0) return
     this.#mesh.members.notePossibleLoss(this.#mesh.clock.wallMs())
     this.#mesh.eventLog.report('warning', event, text, { nodes })
   }

@@ -114,8 +114,9 @@ export class Follower {
   }
 
   /**
-   * A new member may have the copy of its predecessor, from its disk or because that was forgotten. While that one is in the configuration, the copy
-   * has not been replaced, and may be the last. And if the node is about to be added again, it needs only what it has missed.
+   * A new member may have the copy of its predecessor, from its disk or because that was forgotten. While the predecessor is in the
+   * configuration, the copy has not been replaced, and may be the last. And if the node is about to be added again, it needs only
+   * what it has missed.
    */
   get #mayReplacePredecessor(): boolean {
     const { configuration, descriptor, host } = this.#state

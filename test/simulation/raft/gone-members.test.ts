@@ -103,15 +103,20 @@ test('a drain that times out leaves a silent voter, for which the mesh waits if 
   assert.equal(scene.call(other, 'GET key'), '"value"')
 })
 
-test('nodes that leave all at once report no lost writes', () => {
-  const scene = new Scene({ isLoaded: true })
-  for (const number of scene.roles) {
-    scene.mesh.leave(number, 20_000)
-    scene.runFor(3)
-  }
-  scene.runUntil('all have exited', () => scene.mesh.up.length === 0)
-  assert.ok(!scene.hasReportedLoss)
-})
+for (const level of ['quorum', 'one'])
+  test(`nodes that leave all at once report no lost writes, at write level ${level}`, () => {
+    const scene = new Scene({ isLoaded: true, directives: { 'write-consistency': level, rebalance: 'no' } })
+    for (const { mesh } of scene.mesh.up) mesh.members.decommission.onTick = () => {}
+    for (const number of scene.roles) scene.mesh.leave(number, 20_000)
+    scene.runFor(1000)
+    // The others may take a moment longer to exit than the primary, and elect another one.
+    const primary = scene.mesh.up.findIndex(({ mesh }) => mesh.core.host.shards.led.length > 0)
+    scene.mesh.crash(primary, false)
+    scene.runUntil('another is elected', () =>
+      scene.mesh.up.some(({ mesh }) => mesh.core.host.shards.led.length > 0),
+    )
+    assert.ok(!scene.hasReportedLoss)
+  })
 
 /** A replica is cut off, and forgets the two others. Each side then writes a key of its own. */
 function withForgottenMajority(directives = {}): { scene: Scene; majority: number[]; alone: number } {

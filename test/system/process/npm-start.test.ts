@@ -73,7 +73,7 @@ const NPM_START = 'npm start -- --port $PORT'
 
 function assertDrained(output: string): void {
   for (const node of [1, 2, 3]) assert.match(output, new RegExp(`^\\[node-${node}\\].*shutting down`, 'm'))
-  assert.doesNotMatch(output, /did not stop cleanly/)
+  assert.doesNotMatch(output, /did not stop cleanly|may have been lost/)
 }
 
 test('the nodes run as long as npm does', async (suite) => {
