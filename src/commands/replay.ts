@@ -41,7 +41,6 @@ import { STRING_FLAGS, writeString } from '../store/strings/string.ts'
 import { Call } from './call.ts'
 import { WRITE } from './command.ts'
 import type { CommandTable } from './command-table.ts'
-import { isServed } from './keys/served-slots.ts'
 
 export type ReplayOutcome = 'applied' | 'base-mismatch' | 'broken'
 
@@ -101,9 +100,6 @@ export class Replay {
     this.#call.isReplay = true
     const touch = (database: number, ref: number): void => {
       if (node.watches.keyCount !== 0) node.watches.onEntryTouched(database, ref)
-      // A restoration may change a key at its primary.
-      if (node.tracking.isOn && isServed(node.servedSlots, node.space.slotOfRef(ref)))
-        node.tracking.onEntryChanged(ref, false)
     }
     this.#watchObserver = { onCreated: null, onChanged: touch, onRemoved: touch }
   }

@@ -75,7 +75,9 @@ export class Election {
     const { voters } = configuration
     const hasGranted = (member: Member): boolean =>
       this.#ballots.get(member)?.isGranted === true && !host.membership.isGone(member)
-    if (this.awaitsDisk) return false
+    // Votes for a whole copy do not count once it is damaged.
+    const isOutdated = this.#ballots.get(host.self)?.copy === 'whole' && !this.#state.isWhole
+    if (this.awaitsDisk || isOutdated) return false
     if (this.kind === 'forced')
       return this.#isEverybodyAsked && this.#electorate.every(hasGranted) && this.lostDisks?.length === 0
     if (!this.#state.isWhole) return false

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { nodeOf } from '../../../src/replication/raft/member.ts'
 import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
 import { assertTranscript, Scenario, X, Y } from './scenario.ts'
 import { SLOT_COUNT } from './toy-store.ts'
@@ -123,6 +124,19 @@ test('once the data of the best log is lost, a forced election picks the whole c
   cluster.converge()
   assert.deepEqual([cluster.giveUpCount, cluster.invariants.forcedElectionCount], [1, 1])
   assert.deepEqual([cluster.node('A').store.get(X), cluster.node('A').store.get(Y)], [1, 1])
+})
+
+test('a copy that is damaged during its forced election does not win it', () => {
+  const cluster = new Scenario({ nodes: 'ABCDE' })
+  cluster.write('A', ['set', X, 1])
+  cluster.onDelivery = (from, _to, message) => {
+    if (message.type !== 'shard' || message.body.type !== 'vote-request' || message.body.isPreVote) return
+    cluster.damage(nodeOf(from), [X])
+    cluster.onDelivery = () => {}
+  }
+  for (const id of 'CDE') cluster.start(id)
+  cluster.converge()
+  assert.equal(cluster.node('C').store.get(X), 1)
 })
 
 test('a syncing copy that has helped to commit a split does not vote for a copy without it', () => {

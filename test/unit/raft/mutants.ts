@@ -92,6 +92,11 @@ export const MUTANTS: readonly Mutant[] = [
     test: ['damage', 'a copy that is not whole does not give up'],
   },
   {
+    name: 'votes for a whole copy elect a damaged one',
+    edits: [['election.ts', ' || isOutdated', '']],
+    test: ['damage', 'a copy that is damaged during its forced election'],
+  },
+  {
     name: 'never giving up',
     edits: [['shard.ts', 'preVote?.showsLostData === true', 'false']],
     test: ['damage', 'once the data of the best log is lost'],
