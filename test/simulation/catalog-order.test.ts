@@ -133,6 +133,25 @@ test('a member gets the changes with the entries that follow them, even if it ha
   for (const number of missing) assert.match(catalogsAt(scene.nodeAt(number)).join('\n'), /^u off /m)
 })
 
+test('a voter that lacks an acknowledged change is not elected', () => {
+  const scene = new Scene()
+  const { mesh } = scene
+  const [primary, replica, other] = scene.roles
+  withoutRelays(mesh)
+  for (const { mesh: node } of mesh.up) node.catalogs.repair = () => {}
+  scene.call(primary, 'ACL SETUSER u on >p')
+  mesh.world.cut(mesh.addresses[primary]!, mesh.addresses[other]!)
+  assert.equal(scene.call(primary, 'ACL SETUSER u off'), '+OK')
+  // The other voter gets a head start.
+  const stopIgnoring = ignoreMessages(scene.nodeAt(replica), ({ type }) => type === 'vote-reply')
+  mesh.crash(primary, false)
+  scene.runFor(2000)
+  stopIgnoring()
+  scene.awaitService(other)
+  assert.equal(scene.call(other, 'ACL SETUSER u +set'), '+OK')
+  assertEverywhere(scene, /^u off .*\+set/m)
+})
+
 test('without a primary, users and functions stay as they are, but CONFIG SET works', () => {
   const scene = new Scene()
   const [primary, replica, other] = scene.roles

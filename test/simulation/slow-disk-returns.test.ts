@@ -50,7 +50,7 @@ test('a slow node that a quorum needs reports a failure while its disk makes lin
   assert.match(call('CLUSTER INFO'), /cluster_state:ok/)
 
   // The reply to the second change waits for two syncs, and blocks the link for longer than its timeout.
-  for (const request of ['SET a 1', 'ACL SETUSER u']) {
+  for (const request of ['SET a 1', 'SCRIPT LOAD return']) {
     fixture.at(primary).send(request)
     fixture.runFor(20)
   }

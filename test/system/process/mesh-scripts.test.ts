@@ -50,11 +50,14 @@ test('scripts and functions reach all nodes, including one that was down or join
     await a.call('EVALSHA', shaOf('return 7'), '1', tags[2])
     assert.equal(await text(a, 'EXEC'), '7')
 
-    mesh.at(2).freeze()
+    // This key is in slot 0, whose primary makes the changes.
+    const [primary] = await primariesOf(mesh.at(0), ['06S'])
+    const away = mesh.at(mesh.at(2).name === primary ? 1 : 2)
+    away.freeze()
     assert.equal(await text(a, 'FUNCTION', 'DELETE', 'gone'), 'OK')
     assert.equal(await text(a, 'FUNCTION', 'LOAD', 'REPLACE', library('kept', 'new')), 'kept')
-    mesh.at(2).thaw()
-    await until(mesh.at(2), ['FCALL', 'kept', '0'], ({ value }) => value === 'new')
+    away.thaw()
+    await until(away, ['FCALL', 'kept', '0'], ({ value }) => value === 'new')
     await mesh.add()
     await mesh.formed(4)
     for (const member of mesh.members) {
