@@ -148,12 +148,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'NO_GATE',
-    edits: [['sync/sync-receiver.ts', 'state.mayOverwriteCopy', 'true']],
+    edits: [['sync/sync-receiver.ts', 'state.mayOverwriteCopy ?', 'true ?']],
     test: ['sync', 'a member stays whole during a rollback'],
   },
   {
     name: 'GATE_BY_INDEX',
-    edits: [['sync/sync-receiver.ts', 'state.mayOverwriteCopy', 'state.log.lastIndex < this.#log.lastIndex']],
+    edits: [
+      ['sync/sync-receiver.ts', 'state.mayOverwriteCopy ?', 'state.log.lastIndex < this.#log.lastIndex ?'],
+    ],
     test: ['sync', 'a member stays whole during a rollback'],
   },
   {
