@@ -45,9 +45,11 @@ export class OrderedCatalogSync {
   readonly catalog: OrderedCatalog
   readonly #ports: OrderedCatalogPorts
   /** What the peer will have at least, once it has read the link. Frames on a link that was replaced may have been lost. */
-  #known = new WeakMap<PeerChannel, CatalogPosition>()
+  readonly #known = new WeakMap<PeerChannel, CatalogPosition>()
   readonly #asked = new WeakSet<PeerChannel>()
-  /** The mesh that the catalog belongs to. */
+  /** An edge node may have connected before this node had a mesh, and still have the catalog of a former one. */
+  readonly #sentMeshIds = new WeakMap<PeerChannel, number>()
+  /** On an edge node: the mesh that the catalog belongs to. */
   #meshId = NO_MESH_ID
 
   constructor(catalog: OrderedCatalog, ports: OrderedCatalogPorts) {
@@ -65,10 +67,7 @@ export class OrderedCatalogSync {
   /** Covers senders that have died in the middle of a broadcast. An unchanged catalog generates no traffic. */
   repair(link: Link | undefined): void {
     if (link === undefined || this.#ports.isEdge || this.#asked.has(link)) return
-    if (this.#meshId !== this.#ports.meshId()) {
-      this.#meshId = this.#ports.meshId()
-      this.#known = new WeakMap()
-    }
+    if (link.peer.isEdge && this.#sentMeshIds.get(link) !== this.#ports.meshId()) this.#known.delete(link)
     const { position } = this.catalog
     const known = this.#known.get(link)
     if (known === undefined) this.#sendUpdate(link, known)
@@ -126,6 +125,7 @@ export class OrderedCatalogSync {
     const entries = update.entries.map((entry) => filterForPeer?.(link.peer.id, entry) ?? entry)
     const body = encodeUpdate({ ...update, entries })
     this.#known.set(link, update.position)
+    if (update.sinceIndex === 0) this.#sentMeshIds.set(link, meshId())
     link.forceSend(verbs.catalog, [number, meshId()], body, body.length)
     wake()
   }
