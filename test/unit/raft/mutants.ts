@@ -497,7 +497,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'acks before the sync',
-    edits: [['held-messages.ts', 'FROM_PRIMARY.has(message.body.type)', 'true']],
+    edits: [['held-messages.ts', 'NEVER_HELD.has(message.body.type)', 'true']],
     test: ['disks', 'a replica acknowledges an entry only once'],
   },
   {
@@ -522,7 +522,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a candidate counts its vote in memory',
-    edits: [['election.ts', 'if (this.awaitsDisk) return false', '']],
+    edits: [['election.ts', 'this.awaitsDisk || isOutdated', 'isOutdated']],
     test: ['disks', 'a sole voter is not elected'],
   },
   {
