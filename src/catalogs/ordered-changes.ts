@@ -8,7 +8,7 @@
  * RULES.
  *   1. A primary puts its term into the position of a catalog before it changes it. The copy with the highest position replaces
  *      all others as a whole. So whatever a deposed primary does is void once its successor has made a change.
- *   2. A primary sends its catalogs ahead of its appends and syncs, on the same link. A member that has an entry of the log thus
+ *   2. A node sends its catalogs ahead of any entries of the log, on the same link. A member that has an entry of the log thus
  *      has the changes that were made before it, and has written them to its disk no later than the entry.
  *   3. The reply to a change waits for the commit of a later entry. Every future primary has that entry, and so the change.
  *   4. The coordinator then waits for all data nodes that it is linked to, because the client's next request may go to any of

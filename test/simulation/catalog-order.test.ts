@@ -152,6 +152,22 @@ test('a voter that lacks an acknowledged change is not elected', () => {
   assertEverywhere(scene, /^u off .*\+set/m)
 })
 
+test('a candidate gets the changes with the entries that a damaged copy passes on', () => {
+  const scene = new Scene()
+  const { mesh } = scene
+  const [primary, damaged, other] = scene.roles
+  withoutRelays(mesh)
+  for (const { mesh: node } of mesh.up) node.catalogs.repair = () => {}
+  scene.call(primary, 'ACL SETUSER u on >p')
+  mesh.world.cut(mesh.addresses[primary]!, mesh.addresses[other]!)
+  assert.equal(scene.call(primary, 'ACL SETUSER u off'), '+OK')
+  mesh.crash(primary, true)
+  scene.shardAt(damaged).state.isWhole = false
+  scene.awaitService(other)
+  assert.equal(scene.call(other, 'ACL SETUSER u +set'), '+OK')
+  assertEverywhere(scene, /^u off .*\+set/m)
+})
+
 test('without a primary, users and functions stay as they are, but CONFIG SET works', () => {
   const scene = new Scene()
   const [primary, replica, other] = scene.roles

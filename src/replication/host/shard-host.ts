@@ -21,7 +21,13 @@ import type { Disk, Host } from '../raft/host.ts'
 import type { Limits } from '../raft/limits.ts'
 import { EMPTY_LINEAGE, historyIdOf, type Lineage, withDiscarded } from '../raft/lineage.ts'
 import { type Member, type NodeId, nodeOf } from '../raft/member.ts'
-import type { Append, DescriptorsMessage, Message, ShardMessage } from '../raft/messages.ts'
+import {
+  type Append,
+  carriesEntries,
+  type DescriptorsMessage,
+  type Message,
+  type ShardMessage,
+} from '../raft/messages.ts'
 import type { Shard } from '../raft/shard.ts'
 import { ShardTable } from '../raft/shard-table.ts'
 import { type StoredShard, storedShardOf } from '../raft/stored-shard.ts'
@@ -377,8 +383,7 @@ export class ShardHost {
     const { shardId, term } = message.header
     const { type } = message.body
     const shard = this.table.shardWithId(shardId)
-    const changesKeys = type === 'append' || type === 'sync' || type === 'catch-up'
-    if (changesKeys && shard !== undefined && term >= shard.state.term) {
+    if (carriesEntries(message.body) && shard !== undefined && term >= shard.state.term) {
       if (!this.#sharesSecretWith(peer)) return
       this.#listeners.beforeReceive(peer.nodeId, message, envelope)
     }

@@ -173,6 +173,11 @@ export type Body =
   | Check
   | CheckReply
 
+/** Whether the message may advance the receiver's log, and so change its keys. */
+export function carriesEntries({ type }: Body): boolean {
+  return type === 'append' || type === 'sync' || type === 'catch-up'
+}
+
 /** The sender's state when it sent the message. An encoding needs to repeat only what has changed on its link. */
 export interface Header {
   readonly shardId: ShardId

@@ -23,7 +23,7 @@ import { verbs } from '../../../transport/verbs.ts'
 import type { MeshContext } from '../../ownership/context.ts'
 import type { Configuration, ShardId } from '../../raft/descriptor.ts'
 import { type Member, memberOf, type NodeId } from '../../raft/member.ts'
-import type { Header, Message } from '../../raft/messages.ts'
+import { carriesEntries, type Header, type Message } from '../../raft/messages.ts'
 import { borrowBatch, Slabs, Span } from '../store/span.ts'
 import { DescriptorDeltas } from '../wire/descriptor-deltas.ts'
 import { Fragments } from '../wire/fragments.ts'
@@ -163,7 +163,7 @@ export class MemberLinks {
   send(peer: LinkedMember, message: Message, { isAwaited, stableIndex }: Envelope): void {
     const link = this.#deps.pool.upLink(peer.nodeId)
     if (link === undefined || !link.isUsable) return
-    if (carriesEntries(message)) this.beforeEntries(link)
+    if (message.type === 'shard' && carriesEntries(message.body)) this.beforeEntries(link)
     const out = this.#out
     const { fragmentBytes } = this.limits
     const { key0, key1 } = this.#deps.space.secret
@@ -320,10 +320,6 @@ export class MemberLinks {
     peer.received.set(header.shardId, header)
     peer.lastShardId = header.shardId
   }
-}
-
-function carriesEntries(message: Message): boolean {
-  return message.type === 'shard' && (message.body.type === 'append' || message.body.type === 'sync')
 }
 
 function isCheck(message: Message): boolean {
