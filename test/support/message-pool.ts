@@ -125,7 +125,12 @@ class MessageLink implements PeerChannel {
   constructor(pool: MessagePool, peerPool: MessagePool, remote?: MessageLink) {
     const { context, ports } = peerPool
     this.pool = pool
-    this.peer = { ...noPeer, id: peerPool.selfId, generation: context.identity.generation }
+    this.peer = {
+      ...noPeer,
+      id: peerPool.selfId,
+      address: peerPool.selfId,
+      generation: context.identity.generation,
+    }
     this.fencing.onToken(context.fencingGeneration, ports.monotonicMs(), pool.ports.monotonicMs())
     this.remote = remote ?? new MessageLink(peerPool, pool, this)
   }

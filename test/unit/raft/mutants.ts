@@ -582,8 +582,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'OVERRULED_KEEPS_SERVING',
-    edits: [['shard-table.ts', 'if (this.isOverruled) return\n', '']],
-    test: ['histories', 'an overruled side stays stopped after a restart'],
+    edits: [['shard-table.ts', 'this.#stop(message.elections)', '{}']],
+    test: ['histories', 'a forgotten majority stops and keeps its writes'],
   },
   {
     name: 'BOTH_SIDES_YIELD',

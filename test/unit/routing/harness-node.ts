@@ -318,6 +318,7 @@ export class HarnessNode {
       isUp: true,
       isReady: true,
       hasOthers: agreed.size > 1,
+      isLeaving: () => false,
       epoch: harness.isSinglePrimary ? FIRST_EPOCH : FIRST_SHARDED_EPOCH,
       replicationFactor: harness.copies,
       preferredId: '',
