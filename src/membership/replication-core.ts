@@ -40,8 +40,8 @@ export interface ReplicationCore {
   readonly isStandby: boolean
   /** The number of slots that this node should store, but has no complete copy of. */
   readonly missingCount: number
-  /** How much more memory this node needs for those slots, or 0 if they fit as far as it knows. */
-  readonly missingBytes: number
+  /** True if this node has run out of memory while it copied those slots. */
+  readonly isTooSmall: boolean
   /** The number of slots that this node has yet to hand over. */
   readonly migratingCount: number
   /** The number of slots that this node has handed over, but not yet deleted. */

@@ -112,7 +112,7 @@ export class MeshReplication implements ReplicationCore {
   /** The shards that this node had after the last step, and the last IDs that it had in its current mesh. */
   #shards: readonly Shard[] = []
   #shardIds = new Set<ShardId>()
-  readonly #outOfMemory = { count: 0, excessBytes: 0 }
+  readonly #outOfMemory = { count: 0, isReported: false }
   #handover: Handover | undefined
   /** `ShardMap.partnerIds` as of the last tick. */
   #partnerIds: ReadonlySet<string> = new Set()
@@ -218,9 +218,8 @@ export class MeshReplication implements ReplicationCore {
     return this.localCopies.missingCount
   }
 
-  /** Nobody knows how large the copy would become, so this is the amount by which the last attempt exceeded `maxmemory`. */
-  get missingBytes(): number {
-    return this.missingCount === 0 ? 0 : this.#outOfMemory.excessBytes
+  get isTooSmall(): boolean {
+    return this.#outOfMemory.isReported && this.missingCount > 0
   }
 
   get migratingCount(): number {
@@ -425,7 +424,7 @@ export class MeshReplication implements ReplicationCore {
     this.held.onTick()
     this.#roleTracker.onTick()
     const hasCopies = this.missingCount === 0 && this.#deps.members.isReady
-    if (hasCopies) this.#outOfMemory.excessBytes = 0
+    if (hasCopies) this.#outOfMemory.isReported = false
     this.offsets.onTick(nowMs)
     if (this.#deps.isEdge) return
     this.#partnerIds = this.host.shards.partnerIds
@@ -550,10 +549,9 @@ export class MeshReplication implements ReplicationCore {
   #onOutOfMemory(): void {
     const { node, space } = this.#deps
     const [maxmemory, used] = [node.config.number('maxmemory'), Math.ceil(space.usedBytes())]
-    if (this.#outOfMemory.excessBytes === 0)
-      node.log.warning(INSUFFICIENT_CAPACITY_MESSAGE, { maxmemory, used })
+    if (!this.#outOfMemory.isReported) node.log.warning(INSUFFICIENT_CAPACITY_MESSAGE, { maxmemory, used })
     this.#outOfMemory.count = this.host.counters.syncsOutOfMemory
-    this.#outOfMemory.excessBytes = Math.max(1, used - maxmemory)
+    this.#outOfMemory.isReported = true
   }
 
   #updateWatchHistory(): void {

@@ -113,7 +113,7 @@ export class Agent implements AgentMethods {
       awaited: mesh?.readiness.awaited ?? [],
       isFull: mesh?.eviction.isFull === true,
       isImporting: this.#node.space.isExpirySuspended,
-      missingBytes: mesh?.core.missingBytes ?? 0,
+      isTooSmall: mesh?.core.isTooSmall === true,
       differingKeys: mesh?.core.scrub.unresolvedCount ?? 0,
       possibleLossMs: Math.floor(mesh?.possibleLossMs() ?? 0),
       laggingReplicas: mesh?.core.laggingIds.map((id) => mesh.eventLog.names.of(id)) ?? [],

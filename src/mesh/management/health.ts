@@ -15,6 +15,7 @@ import { conflictingHistories } from '../../log/failover-messages.ts'
 import { formatList, pluralize } from '../../log/operator-log.ts'
 import type { LocalMeshView, OtherMesh } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { FIXED_BYTES } from '../../store/keyspace.ts'
 import { diskProblem } from './disk-problems.ts'
 import {
   type HealthProblem,
@@ -24,7 +25,8 @@ import {
   type Overview,
 } from './reports.ts'
 
-export interface NodeHealthInput extends Pick<NodeOverview, 'name' | 'state' | 'virtualNodes' | 'stats'> {
+export interface NodeHealthInput
+  extends Pick<NodeOverview, 'name' | 'state' | 'virtualNodes' | 'totalSlots' | 'stats'> {
   readonly condition: NodeCondition | undefined
 }
 
@@ -71,6 +73,8 @@ export const MOVING = 'Slots are being rebalanced.'
 const BROKEN_LINKS_SHOWN = 3
 /** Tolerance for limits derived from container memory, which differ slightly. */
 const LIMITS_RATIO_MAX = 1.25
+/** A node with just enough memory for its keys would be full as soon as it is ready. */
+const HEADROOM_RATIO = 1.25
 
 export function meshHealthOf(
   localView: LocalMeshView,
@@ -255,12 +259,22 @@ function differingCopies({ nodes }: Mesh): Text | undefined {
   }
 }
 
+/** The node has seen only the part of its keys that fitted, so their size is estimated from the node with the largest slots. */
 function tooSmall({ nodes }: Mesh): Text | undefined {
-  const { condition, name } = nodes.find((node) => node.condition?.missingBytes) ?? {}
-  if (condition === undefined) return undefined
+  const small = nodes.find(({ condition }) => condition?.isTooSmall)
+  if (small === undefined) return undefined
+  const slotsOf = ({ stats, totalSlots }: NodeHealthInput): number =>
+    Math.min(totalSlots + stats!.slotsImporting, SLOT_COUNT)
+  const slotSizes = nodes
+    .filter((node) => node !== small && node.stats !== null && node.totalSlots > 0)
+    .map((node) => (node.stats!.usedBytes - FIXED_BYTES) / slotsOf(node))
+  const bytes = FIXED_BYTES + Math.max(0, ...slotSizes) * slotsOf(small)
+  const megabytes = Math.ceil((bytes * HEADROOM_RATIO) / 2 ** 20)
+  // Otherwise the reports do not explain the shortage, for example because the nodes with its keys have sent none.
+  const target = bytes > small.stats!.maxBytes ? ` to ${megabytes} MB or more` : ''
   return {
-    text: `${name} cannot hold its share of the keys, and will not become ready.`,
-    advice: `Raise its maxmemory by ${Math.ceil(condition.missingBytes / 2 ** 20)} MB or more, or add nodes.`,
+    text: `${small.name} cannot hold its share of the keys, and will not become ready.`,
+    advice: `Raise its maxmemory${target}, or add nodes.`,
   }
 }
 

@@ -95,7 +95,7 @@ export const NODE_CONDITION = object({
   awaited: listOf(MISSING_NODE),
   isFull: flag(),
   isImporting: flag('hypercache import has suspended expiry and eviction.'),
-  missingBytes: count('Approximate amount by which its maxmemory falls short of its share of the keys.'),
+  isTooSmall: flag('It has run out of memory while it copied its share of the keys.'),
   differingKeys: count('Keys of this primary whose copies the scrub found different, and has not repaired.'),
   laggingReplicas: listOf(text(), 'Replicas of this primary that cannot keep up with its writes.'),
   possibleLossMs: count('When it last saw a failure that may have lost acknowledged writes; 0: never.'),
