@@ -29,7 +29,7 @@ export class Transaction {
   hasError = false
   /** The queueing error, if it is mesh-specific. */
   refusal: string | undefined = undefined
-  /** One of its scripts failed to terminate, so all its writes were rolled back. */
+  /** One of its scripts failed to terminate, so its writes to keys were rolled back. */
   isRolledBack = false
   /** One of its commands has subscribed or unsubscribed, which the other nodes must know before EXEC returns. */
   hasChangedSubscriptions = false
@@ -63,6 +63,11 @@ export class Transaction {
 
   get count(): number {
     return this.commands.length
+  }
+
+  /** The commands that `next` has returned. */
+  get started(): QueuedCommand[] {
+    return this.commands.slice(0, this.#readIndex)
   }
 
   get hasWrites(): boolean {

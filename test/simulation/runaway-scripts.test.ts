@@ -238,6 +238,21 @@ for (const hasThread of [true, false]) {
     assert.match(scenario.say(1, transaction)[0]!, /^EXECABORT .*Nothing was written/)
     scenario.assertRolledBack(1)
   })
+
+  test(`a rolled-back transaction names the changes that stay, ${hasThread ? 'in' : 'without'} a thread`, () => {
+    const scenario = new Scenario({ hasThread, placement: 'single-primary' })
+    const { key } = scenario
+    const library = "#!lua\tname=l\nredis.register_function('f',function()end)"
+    const changes = ['ACL SETUSER a', 'ACL SETUSER b', `FUNCTION LOAD ${library}`, 'SCRIPT LOAD return']
+    const requests = [`RPUSH ${key} first`, ...changes, `EVAL ${WRITER} 1 ${key}`, 'ACL DELUSER a']
+    const [reply] = scenario.say(1, transactionOf(requests))
+    assert.match(
+      reply!,
+      /^EXECABORT .*No key was changed.* not rolled back: ACL SETUSER, FUNCTION LOAD, SCRIPT LOAD\. /,
+    )
+    scenario.assertRolledBack(1)
+    assert.deepEqual(scenario.say(2, 'ACL DELUSER a b', 'FUNCTION DELETE l'), ['2', 'OK'])
+  })
 }
 
 test('earlier writes in the same event loop iteration survive a rollback, and are acknowledged', () => {

@@ -9,6 +9,7 @@ import { Transaction } from '../../session/transaction.ts'
 import { denyAllUser } from '../../users/user.ts'
 import type { Call } from '../call.ts'
 import {
+  ADMIN,
   ALL_KEYS,
   ALLOW_BUSY,
   type Command,
@@ -20,11 +21,12 @@ import {
   STALE,
   WRITE,
 } from '../command.ts'
+import type { CommandSpec } from '../command-spec.ts'
 import { holdUntilCountsPropagate } from '../mesh-scope.ts'
 
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.'
 const ROLLED_BACK =
-  'EXECABORT Transaction discarded because one of its scripts wrote data and did not finish. Nothing was written. Fix the script.'
+  'EXECABORT Transaction discarded because one of its scripts wrote data and did not finish.'
 
 const pool = new ObjectPool(64, () => new Transaction(0, WRITE | MAY_REPLICATE))
 
@@ -72,8 +74,9 @@ function exec(call: Call): void {
 export function runQueue(call: Call, session: Session, transaction: Transaction, start: number): void {
   const { node } = call
   const reply = session.writer
-  for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-    if (transaction.isRolledBack) break
+  while (!transaction.isRolledBack) {
+    const queued = transaction.next()
+    if (queued === undefined) break
     const before = reply.mark()
     const { isClosing: wasClosing, user } = session
     node.runNested(session, queued.spec, queued.args)
@@ -89,10 +92,26 @@ export function runQueue(call: Call, session: Session, transaction: Transaction,
   node.space.lookAhead.forgetKeysIn(transaction.bytes)
   if (transaction.isRolledBack) {
     reply.truncate(start)
-    reply.error(ROLLED_BACK)
+    reply.error(rolledBackError(transaction))
   }
   if (transaction.hasChangedSubscriptions) holdUntilCountsPropagate(call, session, start)
   if (!transaction.isRolledBack) recycleTransaction(transaction)
+}
+
+/**
+ * A rollback covers only keys. Changes of users, functions, scripts and settings have been sent to the other nodes already, and a
+ * primary that is about to hand over cannot make sure that their reversal commits.
+ */
+function rolledBackError(transaction: Transaction): string {
+  const names = (transaction.started as CommandSpec[])
+    .filter(mayChangeMoreThanKeys)
+    .map(({ fullName }) => fullName.replace('|', ' ').toUpperCase())
+  if (names.length === 0) return `${ROLLED_BACK} Nothing was written. Fix the script.`
+  return `${ROLLED_BACK} No key was changed, but these commands ran before the script and were not rolled back: ${[...new Set(names)].join(', ')}. Fix the script.`
+}
+
+function mayChangeMoreThanKeys({ changesCatalog, flags, fullName }: CommandSpec): boolean {
+  return changesCatalog || (flags & ADMIN) !== 0 || fullName === 'script|load' || fullName === 'script|flush'
 }
 
 /** Drops the open transaction, its queue and its watched keys. */
