@@ -200,7 +200,7 @@ for (const policy of ['allkeys-lru', 'noeviction']) {
     cache.mesh.crash(replica, false)
     cache.runFor(2000)
     if (policy === 'noeviction')
-      for (let count = 0; count < 8; count++) cache.call(primary, `DEL old${count}`)
+      for (let count = 0; count < 10; count++) cache.call(primary, `DEL old${count}`)
     for (const key of ['new1', 'new2']) write(key)
     cache.restartWith(replica, HALF_BYTES)
     cache.awaitReady(replica)
