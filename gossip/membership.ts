@@ -14,6 +14,7 @@ import type { MeshState, StateMember } from './agreement/mesh-state.ts'
 import { AGREEMENT_MESSAGE_SPECS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
 import { assertionFailed } from './assertion.ts'
+import { Ban } from './ban.ts'
 import { BEACON, BEACON_MESSAGE_SPECS, Beacons } from './beacons.ts'
 import { type BootstrapWait, Discovery } from './discovery.ts'
 import { EventBus } from './events.ts'
@@ -114,6 +115,7 @@ export class Membership {
   #phase: 'new' | 'running' | 'leaving' | Detachment | 'stopped'
   /** Set by `reset` and `leaveAfterHandover`. Until `completeLeave`, a removal makes this node rejoin. */
   #handover: { readonly goal: 'reset' | 'leave'; isDone: boolean } | undefined
+  readonly #ban: Ban
   readonly #discovery: Discovery
   /** Members or seeds have changed since the last tick. */
   #hasChanges = true
@@ -128,6 +130,7 @@ export class Membership {
     this.#mesh = new LocalMesh(options.holdsData ?? (() => false), options.isMeshAlive)
     this.#ports = ports
     this.timings = { ...MEMBERSHIP_TIMINGS, ...timings }
+    this.#ban = new Ban(ports, this.timings.forgottenMs)
     this.events = new EventBus(options)
     this.keyring = new Keyring({
       onKeyExhausted: (keyId) => this.events.emit({ type: 'key_exhausted', keyId }),
@@ -331,6 +334,11 @@ export class Membership {
   forget(id: string): boolean {
     const wasAwaited = this.#discovery.bootstrap.forget(id)
     return this.#generation.agreement.forget(id) || wasAwaited
+  }
+
+  /** If this node has been forgotten by now, it rejoins at once, or as soon as it learns of that. */
+  waiveBan(): void {
+    this.#ban.waive()
   }
 
   /** Permanently abandons the mesh without notifying it, and joins the next mesh discovered. */
@@ -668,10 +676,7 @@ export class Membership {
     const known = generation.addresses
     generation.end()
     if (this.#options.isRejoining === false) return this.stop()
-    // A node that was partitioned or frozen may learn of its ban after it has ended.
-    const banMs = isForgotten
-      ? this.timings.forgottenMs - Math.max(0, removalTimeMs(this.#ports) - removal.removedWallMs)
-      : 0
+    const banMs = isForgotten ? this.#ban.remainingMs(removal.removedWallMs) : 0
     if (banMs > 0) return this.#onForgotten(known, banMs)
     this.#ports.after(this.timings.rejoinDelayMs, () => this.#startNextGeneration(generation, known))
   }
@@ -679,7 +684,7 @@ export class Membership {
   #onForgotten(known: readonly Address[], banMs: number): void {
     this.#detach('forgotten')
     const generation = this.#generation
-    this.#ports.after(banMs, () => {
+    this.#ban.serve(banMs, () => {
       if (this.#phase === 'forgotten' && this.#generation === generation)
         this.#attach(known, this.#mesh.meshId)
     })

@@ -10,6 +10,7 @@
 import type { MeshServices } from '../membership/services.ts'
 import { CatalogSync, type CatalogSyncPorts } from '../replication/catalog-sync.ts'
 import { type OrderedCatalogPorts, OrderedCatalogSync } from '../replication/ordered-catalog-sync.ts'
+import { historyIdOf } from '../replication/raft/lineage.ts'
 import { errorReply } from '../routing/forwarding/refusals.ts'
 import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
 import type { OrderedCatalog } from '../scripting/ordered-catalog.ts'
@@ -17,6 +18,7 @@ import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { Session } from '../session/session.ts'
 import { isPossibleVersion, wallMsOf } from '../store/hybrid-logical-clock.ts'
 import type { Link } from '../transport/link.ts'
+import { HeldUpdates } from './held-updates.ts'
 
 export type CatalogsDeps = Pick<
   MeshServices,
@@ -70,17 +72,26 @@ export class MeshCatalogs {
   readonly #syncs = new Map<Catalog, CatalogSync>()
   /** Indexed by the number that names the catalog in frames. */
   readonly #ordered: OrderedCatalogSync[] = []
+  readonly #held: HeldUpdates
   /** Linked data nodes. */
   readonly linkedDataNodes = new Set<string>()
   /** Linked edge nodes: they get every change, but no reply waits for them. */
   readonly #edges = new Set<string>()
 
   constructor(deps: CatalogsDeps) {
-    const { core, handlers } = deps
+    const { core, handlers, pool } = deps
     this.#deps = deps
-    handlers.bind('catalog', (from, frame) => {
-      const error = this.#ordered[frame.fields[0]]!.onUpdate(from, frame)
-      if (error !== undefined) from.onProtocolError(error)
+    this.#held = new HeldUpdates({
+      hasHistory: (historyId) => (core.historyId ?? historyId) === historyId,
+      closeLink: (peerId) => pool.upLink(peerId)?.close('dropped'),
+    })
+    handlers.bind('catalog', (from, { body, fields: [number, meshId, historyId] }) => {
+      // The transport reuses its buffer.
+      const bytes = Buffer.from(body)
+      this.#held.add(from, historyId, () => {
+        const error = this.#ordered[number]!.onUpdate(from, meshId, bytes)
+        if (error !== undefined) from.onProtocolError(error)
+      })
     })
     handlers.bind('catalog-position', (from, { correlation, fields }) =>
       from.reply(correlation, this.#ordered[fields[0]]!.catalog.position),
@@ -112,8 +123,15 @@ export class MeshCatalogs {
     catalog: OrderedCatalog,
     ports: Pick<OrderedCatalogPorts, 'filterForPeer' | 'isValid' | 'onUpdated'>,
   ): void {
-    const { clock, membership, pool, settings, wake } = this.#deps
-    const common = { clock, pool, wake, isEdge: settings.isEdge, meshId: () => membership.identity.meshId }
+    const { clock, core, membership, pool, settings, wake } = this.#deps
+    const common = {
+      clock,
+      pool,
+      wake,
+      isEdge: settings.isEdge,
+      meshId: () => membership.identity.meshId,
+      historyId: () => core.historyId ?? historyIdOf([]),
+    }
     this.#ordered.push(new OrderedCatalogSync(catalog, { ...ports, ...common, number: this.#ordered.length }))
   }
 
@@ -128,7 +146,12 @@ export class MeshCatalogs {
   onLinkDown(peerId: string): void {
     this.linkedDataNodes.delete(peerId)
     this.#edges.delete(peerId)
+    this.#held.onLinkDown(peerId)
     for (const sync of this.#syncs.values()) sync.onLinkDown(peerId)
+  }
+
+  onCompatibleHistory(peerId: string): void {
+    this.#held.onCompatible(peerId)
   }
 
   repair(): void {
@@ -148,7 +171,10 @@ export class MeshCatalogs {
 
   /** Like `share`, for a change that the primary has made and sent to this node. */
   confirm(catalog: OrderedCatalog, done: (isCommitted: boolean) => void): void {
-    this.#awaitDataNodes((peerId, onOutcome) => this.#syncOf(catalog).confirm(peerId, onOutcome), done)
+    this.#awaitDataNodes((peerId, onOutcome) => {
+      if (this.#deps.core.conflictsWith(peerId)) onOutcome(false)
+      else this.#syncOf(catalog).confirm(peerId, onOutcome)
+    }, done)
   }
 
   /**

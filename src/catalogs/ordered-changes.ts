@@ -15,6 +15,8 @@
  *      them. Those that reply must be a majority (catalogs.ts), since that is whom a starting node asks for the users.
  *   5. A primary changes nothing while a catalog is ahead of its term, because it has probably been deposed. If a majority
  *      confirms its term all the same, the epochs have gone back, and it begins a new era.
+ *   6. Two histories do not exchange their catalogs (held-updates.ts), but an edge node may have those of either. So once the
+ *      conflict is over, the primary begins a new era too.
  *
  * EXAMPLE. A is cut off, and grants a command to user u at position 1:5. Its entry cannot commit, so its client gets -TIMEOUT. B
  * is elected in term 2, and disables u at 2:6. When A is back, B's users replace its own.
@@ -49,6 +51,8 @@ export class OrderedChanges implements CatalogOrder {
   readonly #deps: OrderedChangesDeps
   readonly #catalogs: readonly OrderedCatalog[]
   #isConfirming = false
+  /** The catalogs that have yet to begin a new era after a conflict, with the era that they had. */
+  readonly #disputed = new Map<OrderedCatalog, number>()
 
   constructor(deps: OrderedChangesDeps) {
     this.#deps = deps
@@ -115,19 +119,27 @@ export class OrderedChanges implements CatalogOrder {
       )
   }
 
-  /** Rule 5. */
+  onConflictingHistory(): void {
+    for (const catalog of this.#catalogs) this.#disputed.set(catalog, catalog.era)
+  }
+
+  /** Rules 5 and 6. */
   onTick(): void {
     const term = this.#term
     if (term === undefined || this.#isConfirming) return
-    const catalog = this.#catalogs.find((other) => other.isAheadOf(term))
+    const catalog = this.#catalogs.find((other) => other.isAheadOf(term) || this.#hasOutlastedConflict(other))
     if (catalog === undefined) return
     const { position } = catalog
     this.#isConfirming = true
     this.#deps.core.readIndex.confirm([0], (isConfirmed) => {
       this.#isConfirming = false
       const isUnchanged = catalog.position === position && compare(this.#term ?? [-1], term) === 0
-      if (isConfirmed && isUnchanged) catalog.claim(term)
+      if (isConfirmed && isUnchanged) catalog.beginEra(term)
     })
+  }
+
+  #hasOutlastedConflict(catalog: OrderedCatalog): boolean {
+    return this.#disputed.get(catalog) === catalog.era && this.#deps.core.historyConflict === null
   }
 
   get #term(): PrimaryTerm | undefined {

@@ -80,8 +80,10 @@ export function conflictingHistories(
   }
 }
 
+export const FIXED_RULE = 'Because of forget-after, one of them is discarded now.'
+
 export const HISTORY_DISCARDED =
-  'this node drops its keys, and continues with the other history of the data: acknowledged writes may have been lost'
+  'this node drops its keys, users and functions, and continues with the other history of the data: acknowledged writes may have been lost'
 
 export const UNCONFIRMED_WRITES =
   'a primary has failed while clients were writing at level ONE, which does not wait for a replica: acknowledged writes may have been lost. Write at level QUORUM to prevent that'

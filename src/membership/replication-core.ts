@@ -58,6 +58,8 @@ export interface ReplicationCore {
   readonly hasUnsettledWrites: boolean
   /** The error for all requests, if the core forbids serving whatever the roles say. */
   readonly refusal: string | undefined
+  /** Stands for the forced elections that this node's shards descend from. Undefined while it has no shards. */
+  readonly historyId: string | undefined
   readonly historyConflict: HistoryConflict | null
   /** Changes whenever this node learns that another one has been elected. */
   readonly electionCount: number
@@ -69,6 +71,8 @@ export interface ReplicationCore {
 
   /** What forgetting this node would give up. */
   forgettingOf(id: string): Forgetting
+  /** Whether the peer is known to have another history. */
+  conflictsWith(peerId: string): boolean
   /** Discards one of two conflicting histories. Returns false if this node knows of no such conflict. */
   discardHistory(historyId: string): boolean
   isComplete(slot: number): boolean

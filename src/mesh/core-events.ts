@@ -2,8 +2,12 @@
  * Tells the components that are built on replication when the role of this node or its databases change.
  */
 
+import type { MeshCatalogs } from '../catalogs/catalogs.ts'
+import type { OrderedChanges } from '../catalogs/ordered-changes.ts'
+import type { MeshUsers } from '../catalogs/users.ts'
 import {
   conflictingHistories,
+  FIXED_RULE,
   forcedElection,
   HISTORY_DISCARDED,
   UNCONFIRMED_WRITES,
@@ -21,9 +25,12 @@ import type { MeshRouting } from './routing.ts'
 
 /** The mesh node. It is still under construction when the listeners are created, so they must not read it before they are called. */
 export interface CoreObservers
-  extends Pick<MeshServices, 'clock' | 'forwards' | 'members' | 'meshTime' | 'roles' | 'wake'> {
+  extends Pick<MeshServices, 'clock' | 'forwards' | 'members' | 'meshTime' | 'pool' | 'roles' | 'wake'> {
   readonly node: Node
   readonly core: MeshReplication
+  readonly catalogs: MeshCatalogs
+  readonly orderedChanges: OrderedChanges
+  readonly users: MeshUsers
   readonly changedKeys: ChangedKeys
   readonly eventLog: MeshEventLog
   readonly otherMeshes: OtherMeshes
@@ -72,14 +79,30 @@ export class CoreEvents {
   }
 
   #onConflictingHistory(nodeId: string): void {
-    const { core, eventLog, readiness } = this.#mesh
+    const { core, eventLog, members, node, orderedChanges, readiness } = this.#mesh
     const conflict = core.historyConflict!
     const name = eventLog.names.of(nodeId)
     const { advice, text } = conflictingHistories(conflict, (id) => [
       id === conflict.historyId ? 'this node' : name,
     ])
-    eventLog.report('warning', 'conflicting-history', `${text} ${advice}`, { nodes: [name] })
+    const isUnattended = node.state.config.number('forget-after') > 0
+    eventLog.report('warning', 'conflicting-history', `${text} ${isUnattended ? FIXED_RULE : advice}`, {
+      nodes: [name],
+    })
+    // The conflict keeps this node out from now on, and its resolution needs the links.
+    members.membership.waiveBan()
+    orderedChanges.onConflictingHistory()
     readiness.refresh()
+  }
+
+  #beforeDiscard(): void {
+    const { clock, members, node, pool, users } = this.#mesh
+    this.#reportPossibleLoss('history-discarded', HISTORY_DISCARDED, [])
+    members.becomeUnready()
+    // The peers drop the catalogs that they are holding, and send their own again (catalogs/held-updates.ts).
+    pool.closeLinks()
+    node.state.scripting.libraries.catalog.clear()
+    users.onMeshChanged(clock.wallMs())
   }
 
   #onCaughtUp(): void {
@@ -127,11 +150,9 @@ export class CoreEvents {
         const name = this.#mesh.eventLog.names.of(winnerId)
         this.#reportPossibleLoss('forced-election', forcedElection(name), [name])
       },
+      onCompatibleHistory: (nodeId) => this.#mesh.catalogs.onCompatibleHistory(nodeId),
       onConflictingHistory: (nodeId) => this.#onConflictingHistory(nodeId),
-      beforeDiscard: () => {
-        this.#reportPossibleLoss('history-discarded', HISTORY_DISCARDED, [])
-        this.#mesh.members.becomeUnready()
-      },
+      beforeDiscard: () => this.#beforeDiscard(),
       onUnconfirmedLoss: () => this.#reportPossibleLoss('unconfirmed-writes', UNCONFIRMED_WRITES, []),
       onCaughtUp: () => this.#onCaughtUp(),
     }

@@ -126,7 +126,7 @@ export class MeshNode {
   readonly pubsub: MeshPubsub
   readonly observers: MeshObservers
   readonly catalogs: MeshCatalogs
-  readonly #orderedChanges: OrderedChanges
+  readonly orderedChanges: OrderedChanges
   readonly directives: MeshDirectives
   readonly users: MeshUsers
   readonly signatures: UsedSignatures
@@ -195,7 +195,7 @@ export class MeshNode {
     const observers = (this.observers = new MeshObservers(deps, ports.after))
     const pubsub = (this.pubsub = new MeshPubsub({ ...deps, ...this.#pubsubPorts() }))
     const catalogs = (this.catalogs = new MeshCatalogs(deps))
-    const order = (this.#orderedChanges = new OrderedChanges({ ...deps, catalogs }))
+    const order = (this.orderedChanges = new OrderedChanges({ ...deps, catalogs }))
     this.directives = new MeshDirectives({ ...deps, catalogs, order })
     this.users = new MeshUsers({ ...deps, catalogs }) // Second, so logins never precede requirepass.
     this.signatures = new UsedSignatures(deps.node.memory, ports.wallMs, { ...deps, catalogs })
@@ -237,7 +237,7 @@ export class MeshNode {
     state.clients.idBase = Number.parseInt(state.runId.slice(0, 12), 16)
     state.slowLog.offsetUs = state.clients.idBase % 1000
     state.directivePeers = this.directives
-    state.catalogOrder = this.#orderedChanges
+    state.catalogOrder = this.orderedChanges
     pause.onEnd = () => this.flush()
     if (spans !== null) {
       spans.nodeName = this.settings.name
@@ -380,7 +380,7 @@ export class MeshNode {
     this.relayedLinks.onTick(nowMs)
     this.users.checkSynced()
     this.directives.onTick()
-    this.#orderedChanges.onTick()
+    this.orderedChanges.onTick()
     this.readiness.onTick(nowMs)
     this.sentinelClients.onTick(nowMs)
     this.#announcer.onTick(nowMs)

@@ -54,7 +54,7 @@ export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {}
 
 /** Calls to the components that are built on the core. None is made during construction. */
 export interface ReplicationListeners
-  extends Pick<HostListeners, 'beforeDiscard' | 'needsLog' | 'onConflictingHistory'>,
+  extends Pick<HostListeners, 'beforeDiscard' | 'needsLog' | 'onCompatibleHistory' | 'onConflictingHistory'>,
     Pick<RoleListeners, 'onSuspended'> {
   /** This node begins or resumes serving these slots. Called before the roles show that. */
   beforeServing(slots: SlotSet): void
@@ -261,6 +261,14 @@ export class MeshReplication implements ReplicationCore {
     const { members, node } = this.#deps
     if (this.host.table.isOverruled) return OVERRULED
     return members.isDowned && node.config.text('split-brain-strategy') !== 'keep-majority' ? DOWN : undefined
+  }
+
+  get historyId(): string | undefined {
+    return this.host.shards.all.length === 0 ? undefined : this.host.table.historyId
+  }
+
+  conflictsWith(peerId: string): boolean {
+    return this.host.table.conflicts.keys().some((member) => nodeOf(member) === peerId)
   }
 
   get historyConflict(): HistoryConflict | null {
@@ -569,6 +577,7 @@ export class MeshReplication implements ReplicationCore {
       afterReceive: ({ nodeId }) => this.#afterReceive(nodeId),
       beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
       onLinkChanged: () => this.lease.update(),
+      onCompatibleHistory: (nodeId) => this.#listeners.onCompatibleHistory(nodeId),
       onConflictingHistory: (nodeId) => this.#listeners.onConflictingHistory(nodeId),
       beforeDiscard: () => {
         // The forced elections of the other history are no news about this node's writes.

@@ -17,7 +17,7 @@ import {
   type OrderedCatalog,
 } from '../scripting/ordered-catalog.ts'
 import type { Link } from '../transport/link.ts'
-import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../transport/link-ports.ts'
+import { EMPTY_BODY, type PeerChannel } from '../transport/link-ports.ts'
 import type { Pool } from '../transport/pool.ts'
 import { verbs } from '../transport/verbs.ts'
 import { decodeEntries, encodeEntries } from './catalog-sync.ts'
@@ -29,6 +29,7 @@ export interface OrderedCatalogPorts {
   /** Names the catalog in frames. */
   readonly number: number
   meshId(): number
+  historyId(): string
   wake(): void
   isValid(entry: CatalogEntry): boolean
   /** Returns the entry as this peer should see it. */
@@ -100,10 +101,9 @@ export class OrderedCatalogSync {
   }
 
   /** Returns an error if the frame is invalid. The link must then be closed, because later frames rely on this one. */
-  onUpdate(from: PeerChannel, { body, fields }: FrameOf<'catalog'>): string | undefined {
+  onUpdate(from: PeerChannel, meshId: number, body: Buffer): string | undefined {
     const { catalog } = this
     const { isEdge, isValid, onUpdated } = this.#ports
-    const [, meshId] = fields
     const update = decodeUpdate(body)
     if (!update?.entries.every(isValid) || from.peer.isEdge) return 'malformed catalog entries'
     const { position } = catalog
@@ -119,14 +119,14 @@ export class OrderedCatalogSync {
   }
 
   #sendUpdate(link: Link, known: CatalogPosition | undefined): void {
-    const { filterForPeer, meshId, number, wake } = this.#ports
+    const { filterForPeer, historyId, meshId, number, wake } = this.#ports
     if (!link.isUsable) return
     const update = this.catalog.updateFrom(known)
     const entries = update.entries.map((entry) => filterForPeer?.(link.peer.id, entry) ?? entry)
     const body = encodeUpdate({ ...update, entries })
     this.#known.set(link, update.position)
     if (update.sinceIndex === 0) this.#sentMeshIds.set(link, meshId())
-    link.forceSend(verbs.catalog, [number, meshId()], body, body.length)
+    link.forceSend(verbs.catalog, [number, meshId(), historyId()], body, body.length)
     wake()
   }
 

@@ -7,7 +7,7 @@ import { bytesOf, type CatalogEntry, type CatalogObserver, type LibraryContents 
 
 /** Identifies one primary. Terms are comparable only within a shard, for which the second number stands. */
 export type PrimaryTerm = readonly [epoch: number, shard: number, term: number]
-/** Compared from left to right. The era changes only if the epochs of the mesh have gone back. */
+/** Compared from left to right. The era changes only if the epochs of the mesh have gone back, or may have. */
 export type CatalogPosition = readonly [era: number, ...PrimaryTerm, index: number]
 
 export interface CatalogUpdate {
@@ -42,6 +42,10 @@ export class OrderedCatalog {
     this.#observer = observer
   }
 
+  get era(): number {
+    return this.position[0]
+  }
+
   /** Includes the tombstones. */
   entries(): CatalogEntry[] {
     return [...this.#entries.values()]
@@ -62,7 +66,13 @@ export class OrderedCatalog {
   /** Called by a primary before it makes a change. From then on, the copies of its predecessors cannot replace this one. */
   claim(term: PrimaryTerm): void {
     const order = compare(this.position.slice(1), term)
-    if (order !== 0) this.#moveTo([this.position[0] + (order > 0 ? 1 : 0), ...term, this.#index + 1])
+    if (order > 0) this.beginEra(term)
+    else if (order < 0) this.#moveTo([this.era, ...term, this.#index + 1])
+  }
+
+  /** Makes this copy replace all others of its era, whatever their terms. */
+  beginEra(term: PrimaryTerm): void {
+    this.#moveTo([this.era + 1, ...term, this.#index + 1])
   }
 
   put(name: string, source: string | null, contents?: LibraryContents): void {

@@ -213,11 +213,13 @@ export function discoveryText(
   }
 }
 
-function underReplicated({ copies, isOn, nodes, replicationFactor, spareOwners }: Mesh): Text | undefined {
+function underReplicated(mesh: Mesh): Text | undefined {
+  const { copies, historyConflict, isOn, nodes, replicationFactor, spareOwners } = mesh
   if (!isOn || spareOwners > 0) return undefined
   const withdrawn = nodes.filter(({ stats }) => stats?.disk?.isWithdrawn)
   let advice = 'Start the missing node, or another one.'
   if (replicationFactor < 3) advice = 'Run hypercache replication-factor 3.'
+  else if (historyConflict !== null) advice = 'Resolve the conflict between the two histories.'
   else if (withdrawn.length > 0) advice = `Fix the disk of ${namesOf(withdrawn)}.`
   else if (
     nodes.length >= replicationFactor &&

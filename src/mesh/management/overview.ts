@@ -176,7 +176,7 @@ function stateOf(
   if (status in STATE_OF_STATUS) return STATE_OF_STATUS[status]!
   if (report === 'silent' || nodeState === 'busy') return 'slow'
   const cause = outputOf(report)?.condition.problem?.cause
-  if (health === 'loading' && cause !== 'disk') return 'catching up'
+  if (health === 'loading' && cause !== 'disk' && cause !== 'refusal') return 'catching up'
   if (cause === undefined) return 'serving'
   if (cause === 'starting') return 'catching up'
   return cause === 'quorum' ? 'no quorum' : 'not ready'

@@ -130,7 +130,14 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
 export async function dissolve({ api, operand, terminal }: Invocation): Promise<Result> {
   const { message } = await api.request('/cluster/dissolve', MESSAGE, { mesh: operand })
   terminal.err.write(`${printable(message)}\n`)
-  return pollUntilDone(terminal.err, async () => dissolveProgress(await api.overview(), operand))
+  return pollUntilDone(terminal.err, async () => {
+    const overview = await api.overview()
+    const { historyId, otherId } = overview.historyConflict ?? {}
+    // A node that could not be reached the first time has not discarded anything. The conflict may end before this arrives.
+    if (operand === historyId || operand === otherId)
+      await api.request('/cluster/dissolve', MESSAGE, { mesh: operand }).catch(() => {})
+    return dissolveProgress(overview, operand)
+  })
 }
 
 /** The result of `dissolve`, or what it is waiting for. */

@@ -60,6 +60,8 @@ export interface HostListeners {
   afterReceive(peer: LinkedMember): void
   beforeAppend(nodeId: NodeId, shard: Shard, append: Append): void
   onLinkChanged(): void
+  /** This node has accepted all descriptors of that one. */
+  onCompatibleHistory(nodeId: NodeId): void
   /** That node has another history than this one (raft/lineage.ts). Called once for each link. */
   onConflictingHistory(nodeId: NodeId): void
   /** This node is about to drop its keys, and to continue with the other history. */
@@ -365,7 +367,10 @@ export class ShardHost {
     const { table } = this
     const [hasConflicted, { lineage }] = [table.conflicts.has(peer.member), table]
     table.receive(peer.member, message)
-    if (!hasConflicted && table.conflicts.has(peer.member)) this.#listeners.onConflictingHistory(peer.nodeId)
+    if (table.conflicts.has(peer.member)) {
+      if (!hasConflicted) this.#listeners.onConflictingHistory(peer.nodeId)
+    } else if (message.type === 'descriptors' && !this.directory.isGone(peer.member))
+      this.#listeners.onCompatibleHistory(peer.nodeId)
     this.requestTick()
     // Most descriptor messages are replies to a broadcast and change no configuration, so the routes need no update.
     this.#afterStep(this.shards.members === members && table.lineage === lineage ? undefined : 'all')

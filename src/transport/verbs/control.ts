@@ -107,7 +107,7 @@ export const controlVerbs = {
     ...notice,
     number: 71,
     name: 'catalog',
-    fields: tuple<[catalog: number, meshId: number]>(isOrderedCatalog, isCount),
+    fields: tuple<[catalog: number, meshId: number, historyId: string]>(isOrderedCatalog, isCount, isId),
     bodyBytesMax: longBodyBytesMax,
   },
   /** Reply: the position that the receiver has stored. */

@@ -4,14 +4,18 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { HELD_UPDATES_MAX } from '../../../src/catalogs/held-updates.ts'
+import { catalogsAt } from '../catalog-changes.ts'
 import { runUntilStable } from '../data-helpers.ts'
+import type { DataNode } from '../data-node.ts'
 import { deploymentNamed } from '../deployments.ts'
+import { EdgeNodes } from '../edge-nodes.ts'
 import { dissolveHistoryAt, status } from '../operator.ts'
 import { Scene } from './scene.ts'
 
 const CACHE = { 'maxmemory-policy': 'allkeys-lru', 'forget-after': '5' }
-/** Longer than the time for which a forgotten node stays out of the mesh. */
-const BAN_MS = 70_000
+/** Enough to meet again, and far less than the time for which a forgotten node is banned. */
+const MEETING_MS = 15_000
 
 function setCut({ mesh }: Scene, side: readonly number[], action: 'cut' | 'mend'): void {
   for (const number of side)
@@ -28,6 +32,10 @@ function forget(scene: Scene, at: number, numbers: readonly number[]): void {
 
 function hasKey(scene: Scene, number: number, key: string): boolean {
   return scene.nodeAt(number).mesh.core.host.store.versionOf(`\0${key}`).term > 0
+}
+
+function usersAt(node: DataNode): string[] {
+  return ['majority', 'alone'].filter((name) => catalogsAt(node).some((line) => line.startsWith(`${name} `)))
 }
 
 test('three nodes that stand still during their handover to three new ones lose no key', () => {
@@ -118,32 +126,39 @@ for (const level of ['quorum', 'one'])
     assert.ok(!scene.hasReportedLoss)
   })
 
-/** A replica is cut off, and forgets the two others. Each side then writes a key of its own. */
-function withForgottenMajority(directives = {}): { scene: Scene; majority: number[]; alone: number } {
+/** A replica is cut off, and forgets the two others. Each side then writes a key, and creates a user of its own. */
+function withForgottenMajority(directives = {}) {
   const scene = new Scene({ directives })
   const [primary, replica, alone] = scene.roles
   scene.call(primary, 'SET key value', 'WAIT 2 0')
+  const edges = new EdgeNodes(scene.mesh, 1)
+  scene.runUntil('the edge node serves', () => edges.areStable)
   setCut(scene, [alone], 'cut')
   scene.runFor(10_000)
   forget(scene, alone, [primary, replica])
   scene.awaitService(alone)
   assert.deepEqual([scene.call(primary, 'SET majority 1'), scene.call(alone, 'SET alone 1')], ['+OK', '+OK'])
+  assert.deepEqual(
+    [scene.call(primary, 'ACL SETUSER majority'), scene.call(alone, 'ACL SETUSER alone')],
+    ['+OK', '+OK'],
+  )
   // No clock may matter.
   scene.mesh.world.setSkew(scene.mesh.addresses[primary]!, { offsetMs: 3_600_000, driftPpm: 0 })
   setCut(scene, [alone], 'mend')
-  return { scene, majority: [primary, replica], alone }
+  return { scene, majority: [primary, replica], alone, edge: edges.nodes[0]! }
 }
 
 for (const appendonly of ['no', 'yes'])
   for (const kept of ['majority', 'alone'] as const)
     test(`a forgotten majority stops and keeps its data, until the operator keeps the ${kept} side (appendonly ${appendonly})`, () => {
-      const { alone, majority, scene } = withForgottenMajority({ appendonly })
-      scene.runFor(BAN_MS)
+      const { alone, edge, majority, scene } = withForgottenMajority({ appendonly })
+      scene.runFor(MEETING_MS)
       if (appendonly === 'yes') for (const number of majority) scene.restart(number)
       scene.runFor(10_000)
       for (const number of majority) {
         assert.match(scene.call(number, 'GET key'), /^-CLUSTERDOWN the mesh has gone on without this node/)
         assert.ok(hasKey(scene, number, 'majority'))
+        assert.deepEqual(usersAt(scene.nodeAt(number)), ['majority'])
       }
       assert.equal(scene.call(alone, 'INCR alone'), ':2')
       for (const number of scene.mesh.nodes.keys()) {
@@ -161,10 +176,27 @@ for (const appendonly of ['no', 'yes'])
           ['key', 'majority', 'alone'].map((key) => hasKey(scene, number, key)),
           [true, kept === 'majority', kept === 'alone'],
         )
+      scene.runFor(3000)
+      for (const node of [...scene.mesh.up, edge]) assert.deepEqual(usersAt(node), [kept], node.name)
     })
+
+test('the side that serves can change its users any number of times during a conflict', () => {
+  const { alone, majority, scene } = withForgottenMajority()
+  scene.runFor(MEETING_MS)
+  const { pool, settings } = scene.nodeAt(alone).mesh
+  const linkToStopped = () => pool.upLink(scene.nodeAt(majority[0]!).mesh.settings.id)
+  const link = linkToStopped()
+  for (let count = 0; count <= HELD_UPDATES_MAX; count++)
+    assert.equal(scene.call(alone, `ACL SETUSER user${count}`), '+OK')
+  scene.runFor(5000)
+  assert.notEqual(linkToStopped(), link, `the link of ${settings.name} was closed`)
+  assert.deepEqual(usersAt(scene.nodeAt(majority[0]!)), ['majority'])
+})
 
 test('with forget-after, a forgotten majority gives up its history by itself', () => {
   const { alone, scene } = withForgottenMajority(CACHE)
+  scene.runFor(MEETING_MS)
+  for (const number of scene.mesh.nodes.keys()) assert.equal(scene.call(number, 'GET alone'), '"1"')
   scene.assertHealed()
   assert.equal(scene.call(alone, 'MGET majority alone'), '[(nil), "1"]')
   assert.match(scene.logLines.join('\n'), /continues with the other history/)
@@ -187,7 +219,7 @@ function withMutualForgetting(directives = {}): Scene {
 
 test('if each side has forgotten the other, both stop until one is discarded', () => {
   const scene = withMutualForgetting()
-  scene.runFor(BAN_MS)
+  scene.runFor(MEETING_MS)
   for (const number of [0, 1, 2, 3]) {
     assert.match(scene.call(number, 'GET side0'), /^-CLUSTERDOWN the mesh has gone on without/)
     assert.ok(hasKey(scene, number, number < 2 ? 'side0' : 'side2'))
@@ -199,7 +231,7 @@ test('if each side has forgotten the other, both stop until one is discarded', (
 
 test('with forget-after, exactly one of two sides that have forgotten each other remains', () => {
   const scene = withMutualForgetting(CACHE)
-  scene.runFor(BAN_MS)
+  scene.runFor(MEETING_MS)
   scene.assertHealed()
   assert.equal(scene.call(0, 'EXISTS side0 side2'), ':1')
 })
@@ -209,7 +241,7 @@ test('forgetting a majority that is still connected erases none of its writes', 
   const [primary, replica, other] = scene.roles
   forget(scene, other, [primary, replica])
   for (const writer of scene.writers) writer.isStopped = true
-  scene.runFor(BAN_MS)
+  scene.runFor(70_000)
   if (scene.nodeAt(other).mesh.core.historyConflict !== null) dissolveHistoryAt(scene.mesh, other)
   scene.assertHealed()
 })

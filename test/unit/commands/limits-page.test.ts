@@ -14,6 +14,7 @@ import { SEEDS_MAX } from '../../../gossip/swim/push-pull.ts'
 import { pooledBytesMax, pooledCountMax } from '../../../resp/index.ts'
 import { defaultConnectionLimits } from '../../../resp/limits.ts'
 import { FORMER_RECORDS_MAX } from '../../../src/catalogs/directives.ts'
+import { HELD_UPDATES_MAX } from '../../../src/catalogs/held-updates.ts'
 import { PREFIXES_MAX } from '../../../src/commands/connection/client-tracking.ts'
 import { BACKLOG_BYTES_MAX } from '../../../src/disk/disk.ts'
 import { FOREIGN_NODES_MAX } from '../../../src/mesh/control/other-meshes.ts'
@@ -387,6 +388,13 @@ const OTHERS: readonly (readonly [
   ['seeds', SEEDS_MAX, 'ignored', 'unit/gossip/swim-limits', 'seeds are limited'],
   ['addresses of missing nodes to contact', BEACON_TARGETS_MAX, 'not contacted', ...DISCOVERY_LIMITS_TEST],
   ['known nodes of other meshes', FOREIGN_NODES_MAX, 'not listed', ...DISCOVERY_LIMITS_TEST],
+  [
+    'updates of users or functions that are held for a peer with another history',
+    HELD_UPDATES_MAX,
+    'the link is closed and reopened',
+    'simulation/raft/gone-members',
+    'the side that serves can change its users any number of times during a conflict',
+  ],
   [
     'forced elections that are recorded to detect two histories',
     ELECTIONS_MAX,

@@ -351,7 +351,10 @@ export class HarnessNode {
   /** The components that the harness leaves out ignore every event. */
   #makeObservers(members: MeshMembers): CoreObservers {
     const ignoring = new Proxy({}, { get: () => () => {} })
-    const absent = ['changedKeys', 'meshTime', 'readiness', 'replicaWaits'].map((name) => [name, ignoring])
+    const absent = ['catalogs', 'changedKeys', 'meshTime', 'readiness', 'replicaWaits'].map((name) => [
+      name,
+      ignoring,
+    ])
     const eventLog = { names: { of: String }, onMembersChanged() {}, report() {} }
     return Object.assign(Object.create(this), Object.fromEntries(absent), { eventLog, members })
   }
