@@ -94,6 +94,7 @@ test('each of 30 nodes stays within its budgets when it starts, idles, serves, a
   mesh.addNode()
   assertChangeWithin('join', { frames: 2500, datagrams: 400, kilobytes: 2000, reports: 240, scans: 210 })
   mesh.crash(7, false)
-  assertChangeWithin('crash', { frames: 1200, datagrams: 400, kilobytes: 600, reports: 240, scans: 15 })
+  // A crash takes 6 to 18 scans, depending on the schedule. A rescan for each peer's report would take 58.
+  assertChangeWithin('crash', { frames: 1200, datagrams: 400, kilobytes: 600, reports: 240, scans: 25 })
   assert.deepEqual(mesh.faults, [])
 })
