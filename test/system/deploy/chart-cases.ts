@@ -208,12 +208,13 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
     await application.changeOldKeys()
     await rollingUpdate(application)
     await application.upgrade({ replicas: 4 })
-    const status = await cluster.pods.get(0)!.exec(['hypercache', 'status'])
-    assert.equal(
-      status.match(/-[12] +serving +\w+ +\d+ +16384 /g)?.length,
-      2,
-      `each zone has all slots: ${status}`,
-    )
+    let status = ''
+    const hasCopyInEachZone = async (): Promise<boolean> => {
+      // The command fails while a slot changes its primary, which may happen after the copies are complete.
+      status = await cluster.pods.get(0)!.exec(['hypercache', 'status']).catch(String)
+      return status.includes(' is ok.') && status.match(/-[12] +serving +\w+ +\d+ +16384 /g)?.length === 2
+    }
+    await eventually(() => `each zone has all slots: ${status}`, hasCopyInEachZone, DEADLINE_MS)
     await application.writeDuring(() => cluster.delete().then(() => cluster.reconcile()))
 
     await assert.rejects(cluster.runCronJob('restore'), /there is no backup/)
