@@ -105,13 +105,15 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
   // The node exits on timeout and cannot report it, so the outcome is inferred from its last report before then.
   const deadlineMs = performance.now() + timeoutSeconds * 1000 - 3 * POLL_INTERVAL_MS
   let outcome = COMPLETE
+  const shortfall = (): string =>
+    outcome.slots === 0
+      ? `${name} has stopped responding.`
+      : `${name} ${outcome.what} with about ${pluralize(outcome.slots, 'slot')} left.`
+  const jsonOf = (isConfirmed: boolean) => ({ id, name, isConfirmed, slotsAbandoned: outcome.slots })
   const resultOf = (isConfirmed: boolean, text: string): Result => ({
-    json: { id, name, isConfirmed, slotsAbandoned: outcome.slots },
+    json: jsonOf(isConfirmed),
     isOk: outcome.slots === 0,
-    text:
-      outcome.slots === 0
-        ? text
-        : `${name} ${outcome.what} with about ${pluralize(outcome.slots, 'slot')} left. Keys that only it had are lost.`,
+    text: outcome.slots === 0 ? text : `${shortfall()} Keys that only it had are lost.`,
   })
   return pollUntilDone(terminal.err, async () => {
     const overview = await (observer ?? api).overview().catch(failureOf)
@@ -123,6 +125,11 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
       )
     }
     outcome = handoverOutcomeOf(outcome, overview, id, performance.now() > deadlineMs)
+    // Nothing proves that the node has exited, so the mesh cannot go on without the operator.
+    if (overview.missingNodes.some((node) => node.id === id)) {
+      const advice = `The mesh is waiting for it. To give up the keys that only it has, run: hypercache forget ${name}`
+      return { json: jsonOf(false), isOk: false, text: `${shortfall()} ${advice}` }
+    }
     return drainProgress(overview, id) ?? resultOf(true, `${name} is drained. ${overview.summary}`)
   })
 }

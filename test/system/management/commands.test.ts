@@ -129,8 +129,10 @@ test('drain shows progress, and fails if the handover times out', async () => {
   await callApi(a, 'POST /cluster/rebalance')
   const { code, err, out } = await draining
   assert.match(err, /node-2 has yet to hand over \d+ slots/)
-  assert.match(out, /node-2 timed out/)
+  assert.match(out, /node-2 timed out.* run: hypercache forget node-2$/m)
   assert.equal(code, 1)
+  assert.equal((await hypercache(a, 'forget node-2')).code, 0)
+  await overviewWhen(a, ({ state }) => state !== 'down')
 })
 
 test('drain fails if the node dies during handover, and events do not report a graceful leave', async () => {
