@@ -204,7 +204,9 @@ for (const policy of ['allkeys-lru', 'noeviction']) {
     for (const key of ['new1', 'new2']) write(key)
     cache.restartWith(replica, HALF_BYTES)
     cache.awaitReady(replica)
-    cache.assertHalved()
+    if (policy !== 'noeviction') return cache.assertHalved()
+    assert.equal(cache.keyCountAt(replica), 7)
+    cache.assertHealed()
   })
 }
 
