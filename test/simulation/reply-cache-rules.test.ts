@@ -430,14 +430,17 @@ counterexample('16: an edge key that loses a right loses its cached replies', {
   rule: 'user-changes-reach-caches',
   directives: {
     'mesh-secret': 'a secret of the simulated mesh',
+    ...SHARDED,
     user: 'shop on >secret ~* +@all -@dangerous',
   },
   edgeUser: 'shop',
   results: ['-NOPERM', OLD],
   run(fixture) {
     fixture.atEdge.warm()
-    fixture.disconnect(fixture.edge, [fixture.replica])
-    assert.equal(fixture.connect(fixture.replica).call('ACL SETUSER shop resetkeys ~shop:*'), '+OK')
+    // The primary of slot 0 makes the change, and another node serves `k`.
+    const changing = fixture.mesh.up.find((node) => node.mesh.roles.roles[0] === SERVING)!
+    fixture.disconnect(fixture.edge, [changing])
+    assert.equal(fixture.connect(changing).call('ACL SETUSER shop resetkeys ~shop:*'), '+OK')
     fixture.world.runFor(ROUND_TRIP_MS)
     return errorCodeOf(fixture.atEdge.call('GET k'))
   },
