@@ -63,7 +63,7 @@ export const TIMINGS = {
   electionTimeoutMsMax: 1200,
   /** A primary asks again if a member has left a message unanswered for this long. */
   retryMs: 1000,
-  /** The longest that a leadership transfer pauses writes. */
+  /** The longest that a leadership transfer pauses writes, beyond the primary's round trip to a quorum. */
   transferTimeoutMs: 1000,
   /** How long a voter waits for the candidate that it has voted for, unless the link to it fails. */
   candidateWaitMs: 1000,

@@ -156,6 +156,7 @@ export class ShardHost {
       shards,
       idAt: (address) => (address === busAddress ? selfId : pool.idAt(address)),
       addressOf: (nodeId) => (nodeId === selfId ? busAddress : pool.upLink(nodeId)?.peer.address),
+      roundTripMs: (nodeId) => pool.upLink(nodeId)?.roundTrip.timeoutMs ?? 0,
     })
     this.memory = new MemoryLimits({ ...deps, shards })
     this.links = new MemberLinks(

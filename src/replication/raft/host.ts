@@ -47,6 +47,8 @@ export interface Membership {
   isWithdrawn(nodeId: NodeId): boolean
   /** True while the node is on probation because it keeps stalling or has slow links. */
   isSlow(nodeId: NodeId): boolean
+  /** What a timeout should allow for a round trip to the node. 0 without a link. */
+  roundTripMs(nodeId: NodeId): number
   /** False if the mesh has never held data, so that a lost disk is not worth waiting for. */
   hasHeldData(): boolean
   /** True if a conflict between two histories is to be resolved without the operator (lineage.ts). */

@@ -154,6 +154,19 @@ test('a transfer to a member that does not catch up is given up in the same term
   assert.equal(cluster.shard('A').state.term, 1)
 })
 
+test('a transfer waits for the acks of a quorum that is far away', () => {
+  const cluster = new Scenario()
+  const roundTripMs = 1.5 * TIMINGS.transferTimeoutMs
+  cluster.desire({ roundTripMs })
+  cluster.hold('B', 'A')
+  cluster.hold('C', 'A')
+  cluster.write('A', ['set', X, 1])
+  assert.equal(cluster.primary('A').transferTo(cluster.node('C').self), true)
+  cluster.runFor(roundTripMs)
+  cluster.heal()
+  cluster.runUntil('C is the primary', () => cluster.shard('C').primary !== null)
+})
+
 test('after sending take-over, a primary resumes only in a new term', () => {
   const cluster = new Scenario()
   cluster.hold('A', 'C', /take-over/)

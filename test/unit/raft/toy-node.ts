@@ -25,6 +25,7 @@ export interface Plan {
   readonly needsSecondCopy: boolean
   readonly withdrawn?: readonly NodeId[]
   readonly slow?: readonly NodeId[]
+  readonly roundTripMs?: number
   /** By default, the owners alone decide the number of copies. */
   readonly replicationFactor?: number
   /** The nodes that share a host. */
@@ -206,6 +207,10 @@ export class ToyNode implements Host, Membership, MemberMemory {
   /** The toy store evicts nothing. */
   isMakingRoom(): boolean {
     return false
+  }
+
+  roundTripMs(): number {
+    return this.plan.roundTripMs ?? 0
   }
 
   isSlow(nodeId: NodeId): boolean {

@@ -26,6 +26,7 @@ export interface DirectoryDeps extends DesiredPlacementDeps {
   idAt(address: string): NodeId | undefined
   /** The address of this node, or of one that it has a link to. */
   addressOf(nodeId: NodeId): string | undefined
+  roundTripMs(nodeId: NodeId): number
 }
 
 export class MemberDirectory implements Membership {
@@ -149,6 +150,10 @@ export class MemberDirectory implements Membership {
 
   isSlow(nodeId: NodeId): boolean {
     return this.#deps.members.peerStatuses.isSlow(nodeId)
+  }
+
+  roundTripMs(nodeId: NodeId): number {
+    return this.#deps.roundTripMs(nodeId)
   }
 
   hasHeldData(): boolean {

@@ -234,7 +234,8 @@ export class Primary implements Appender, MemberHealth {
     const isEligible =
       target !== host.self && configuration.voters.includes(target) && this.isCaughtUp(target)
     if (!isEligible || this.#transfer !== null || seal !== null) return false
-    const deadlineMs = host.monotonicMs() + TIMINGS.transferTimeoutMs
+    // The last entries must commit first, or a distant primary would keep its role for as long as clients write.
+    const deadlineMs = host.monotonicMs() + this.#quorumRoundTripMs + TIMINGS.transferTimeoutMs
     this.#transfer = { target, deadlineMs, isTakeOverSent: false }
     return true
   }
@@ -316,6 +317,16 @@ export class Primary implements Appender, MemberHealth {
     const { descriptor, host, log } = this.#state
     if (log.commitIndex >= this.#lastProgress.index || !this.isClaiming || this.hasLeaseHolders) return false
     return !this.#hasAdvancingSync && host.membership.desiredOwners(descriptor)[0] !== this.#nodeId
+  }
+
+  /** The round trip to the farthest voter of the nearest majority that is replicating. */
+  get #quorumRoundTripMs(): number {
+    const { configuration, host } = this.#state
+    const roundTripsMs = configuration.voters
+      .filter((voter) => this.isReplicating(voter))
+      .map((voter) => host.membership.roundTripMs(nodeOf(voter)))
+      .sort((a, b) => a - b)
+    return roundTripsMs[configuration.voters.length >> 1] ?? 0
   }
 
   get #hasAdvancingSync(): boolean {
