@@ -18,6 +18,7 @@ import {
   PeerReply,
 } from '../../src/transport/link-ports.ts'
 import { Pool, type PoolOptions } from '../../src/transport/pool.ts'
+import { RoundTrip } from '../../src/transport/round-trip.ts'
 import type { VerbSpec } from '../../src/transport/verbs.ts'
 
 /** For how long the reply to a ping promises that the peer will not time the link out. */
@@ -114,6 +115,7 @@ class MessageLink implements PeerChannel {
   readonly remote: MessageLink
   readonly peer: PeerIdentity
   readonly fencing = new LinkFencing()
+  readonly roundTrip = new RoundTrip()
   readonly queuedBytes = 0
   readonly isUsable = true
   readonly hasDeferredClose = false
