@@ -133,7 +133,8 @@ test('a member gets the changes with the entries that follow them, even if it ha
   for (const number of missing) assert.match(catalogsAt(scene.nodeAt(number)).join('\n'), /^u off /m)
 })
 
-test('a voter that lacks an acknowledged change is not elected', () => {
+/** The primary disables a user while it is cut off from `other`. No background repair delivers that change. */
+function withMissedChange() {
   const scene = new Scene()
   const { mesh } = scene
   const [primary, replica, other] = scene.roles
@@ -142,6 +143,11 @@ test('a voter that lacks an acknowledged change is not elected', () => {
   scene.call(primary, 'ACL SETUSER u on >p')
   mesh.world.cut(mesh.addresses[primary]!, mesh.addresses[other]!)
   assert.equal(scene.call(primary, 'ACL SETUSER u off'), '+OK')
+  return { mesh, other, primary, replica, scene }
+}
+
+test('a voter that lacks an acknowledged change is not elected', () => {
+  const { mesh, other, primary, replica, scene } = withMissedChange()
   // The other voter gets a head start.
   const stopIgnoring = ignoreMessages(scene.nodeAt(replica), ({ type }) => type === 'vote-reply')
   mesh.crash(primary, false)
@@ -153,14 +159,7 @@ test('a voter that lacks an acknowledged change is not elected', () => {
 })
 
 test('a candidate gets the changes with the entries that a damaged copy passes on', () => {
-  const scene = new Scene()
-  const { mesh } = scene
-  const [primary, damaged, other] = scene.roles
-  withoutRelays(mesh)
-  for (const { mesh: node } of mesh.up) node.catalogs.repair = () => {}
-  scene.call(primary, 'ACL SETUSER u on >p')
-  mesh.world.cut(mesh.addresses[primary]!, mesh.addresses[other]!)
-  assert.equal(scene.call(primary, 'ACL SETUSER u off'), '+OK')
+  const { mesh, other, primary, replica: damaged, scene } = withMissedChange()
   mesh.crash(primary, true)
   scene.shardAt(damaged).state.isWhole = false
   scene.awaitService(other)
