@@ -164,12 +164,11 @@ export class ShardTable {
     this.#replaceIfFinished(shard)
   }
 
-  /** Rule 6 of lineage.ts: whether the node should discard its history for that of this member. Without data, it need not ask. */
+  /** Rule 6 of lineage.ts: whether the node should discard its history for that of this member. */
   mustYieldTo(member: Member): boolean {
     const conflict = this.conflicts.get(member)
-    if (conflict === undefined || !yieldsTo(this.#lineage, conflict.message.elections)) return false
-    const hasNoData = [...this.shards].every(({ state }) => state.isWhole && state.log.lastIndex === 0)
-    return this.#host.membership.mayDiscardHistory() || (this.isOverruled && hasNoData)
+    if (conflict === undefined || !this.#host.membership.mayDiscardHistory()) return false
+    return yieldsTo(this.#lineage, conflict.message.elections)
   }
 
   /** Rule 5 of lineage.ts: the operator has discarded the history with these elections in favor of this node's. */

@@ -24,9 +24,9 @@ function partitioned(side: string, options?: ClusterOptions): Scenario {
 }
 
 /** The nodes of this side forget all others, and elect the first of them. */
-function goOnAlone(cluster: Scenario, side: string): void {
+function goOnAlone(cluster: Scenario, side: string, owners = side): void {
   const unlisted = cluster.nodeIds.filter((id) => !side.includes(id))
-  const shards = [{ slots: ALL_SLOTS, owners: [...side] }]
+  const shards = [{ slots: ALL_SLOTS, owners: [...owners] }]
   cluster.forget(side, unlisted.join(''))
   for (const id of side) cluster.node(id).plan = { ...cluster.plan, shards, unlisted, needsSecondCopy: false }
   cluster.runFor(3000)
@@ -152,6 +152,19 @@ test('if each side has forgotten the other, both stop until one is discarded', (
   cluster.discardHistoryOf('A')
   cluster.converge()
   assert.deepEqual(valuesIn(cluster), [3, 3, 3, 3])
+})
+
+test('a node without data waits for the operator too', () => {
+  const cluster = partitioned('BD', { nodes: 'ABCDE', owners: 'ABC' })
+  cluster.stop('A')
+  cluster.desire({ departed: ['A'] })
+  goOnAlone(cluster, 'BD', 'B')
+  goOnAlone(cluster, 'CE', 'C')
+  for (const id of 'BC') cluster.stop(id)
+  cluster.heal()
+  cluster.runFor(1000)
+  // If one gave up its history by itself, the other would stay stopped for a conflict that no running node has.
+  assert.equal(overruledIn(cluster), 'DE')
 })
 
 test('without an operator, exactly one of two forced elections remains', () => {
