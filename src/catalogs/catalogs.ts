@@ -86,9 +86,7 @@ export class MeshCatalogs {
       closeLink: (peerId) => pool.upLink(peerId)?.close('dropped'),
     })
     handlers.bind('catalog', (from, { body, fields: [number, meshId, historyId] }) => {
-      // The transport reuses its buffer.
-      const bytes = Buffer.from(body)
-      this.#held.add(from, historyId, () => {
+      this.#held.add(from, historyId, body, (bytes) => {
         const error = this.#ordered[number]!.onUpdate(from, meshId, bytes)
         if (error !== undefined) from.onProtocolError(error)
       })
@@ -156,7 +154,7 @@ export class MeshCatalogs {
 
   repair(): void {
     for (const sync of this.#syncs.values()) sync.repair()
-    for (const peerId of [...this.linkedDataNodes, ...this.#edges])
+    for (const peerId of this.#linkedPeerIds)
       for (const sync of this.#ordered) sync.repair(this.#deps.pool.upLink(peerId))
   }
 
@@ -166,7 +164,7 @@ export class MeshCatalogs {
   }
 
   broadcast(catalog: OrderedCatalog): void {
-    for (const peerId of [...this.linkedDataNodes, ...this.#edges]) this.sendChanges(catalog, peerId)
+    for (const peerId of this.#linkedPeerIds) this.sendChanges(catalog, peerId)
   }
 
   /** Like `share`, for a change that the primary has made and sent to this node. */
@@ -265,6 +263,10 @@ export class MeshCatalogs {
         else disk.whenSynced(() => done(this.isMajority(acked)))
       })
     }
+  }
+
+  get #linkedPeerIds(): string[] {
+    return [...this.linkedDataNodes, ...this.#edges]
   }
 
   #sendOrdered(link: Link | undefined): void {

@@ -31,26 +31,31 @@ export class HeldUpdates {
     this.#deps = deps
   }
 
-  /** Calls `apply` now, later or never. */
-  add(from: PeerChannel, historyId: string, apply: () => void): void {
+  /** Calls `apply` now, later or never. `body` is borrowed. */
+  add(from: PeerChannel, historyId: string, body: Buffer, apply: (body: Buffer) => void): void {
+    if (this.#deps.hasHistory(historyId)) {
+      this.#release(from)
+      return apply(body)
+    }
     const queue = this.#queues.getOrInsert(from, { updates: [], historyId })
+    const copy = Buffer.from(body)
     queue.historyId = historyId
-    queue.updates.push(apply)
-    if (this.#deps.hasHistory(historyId)) this.#release(from, queue)
-    else if (queue.updates.length > HELD_UPDATES_MAX) this.#deps.closeLink(from.peer.id)
+    queue.updates.push(() => apply(copy))
+    if (queue.updates.length > HELD_UPDATES_MAX) this.#deps.closeLink(from.peer.id)
   }
 
   /** This node has accepted the descriptors of that peer, and may have a new history ID. */
   onCompatible(peerId: string): void {
     for (const [from, queue] of this.#queues)
-      if (from.peer.id === peerId || this.#deps.hasHistory(queue.historyId)) this.#release(from, queue)
+      if (from.peer.id === peerId || this.#deps.hasHistory(queue.historyId)) this.#release(from)
   }
 
   onLinkDown(peerId: string): void {
     for (const from of this.#queues.keys()) if (from.peer.id === peerId) this.#queues.delete(from)
   }
 
-  #release(from: PeerChannel, { updates }: Queue): void {
+  #release(from: PeerChannel): void {
+    const updates = this.#queues.get(from)?.updates ?? []
     this.#queues.delete(from)
     for (const apply of updates) apply()
   }

@@ -133,8 +133,8 @@ export class OrderedChanges implements CatalogOrder {
     this.#isConfirming = true
     this.#deps.core.readIndex.confirm([0], (isConfirmed) => {
       this.#isConfirming = false
-      const isUnchanged = catalog.position === position && compare(this.#term ?? [-1], term) === 0
-      if (isConfirmed && isUnchanged) catalog.beginEra(term)
+      const isSameTerm = this.#term !== undefined && compare(this.#term, term) === 0
+      if (isConfirmed && isSameTerm && catalog.position === position) catalog.beginEra(term)
     })
   }
 

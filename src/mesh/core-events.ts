@@ -4,7 +4,6 @@
 
 import type { MeshCatalogs } from '../catalogs/catalogs.ts'
 import type { OrderedChanges } from '../catalogs/ordered-changes.ts'
-import type { MeshUsers } from '../catalogs/users.ts'
 import {
   conflictingHistories,
   FIXED_RULE,
@@ -30,13 +29,13 @@ export interface CoreObservers
   readonly core: MeshReplication
   readonly catalogs: MeshCatalogs
   readonly orderedChanges: OrderedChanges
-  readonly users: MeshUsers
   readonly changedKeys: ChangedKeys
   readonly eventLog: MeshEventLog
   readonly otherMeshes: OtherMeshes
   readonly readiness: MeshReadiness
   readonly replicaWaits: ReplicaWaits
   readonly routing: MeshRouting
+  forgetOrderedCatalogs(): void
 }
 
 export class CoreEvents {
@@ -79,13 +78,13 @@ export class CoreEvents {
   }
 
   #onConflictingHistory(nodeId: string): void {
-    const { core, eventLog, members, node, orderedChanges, readiness } = this.#mesh
+    const { core, eventLog, members, orderedChanges, readiness } = this.#mesh
     const conflict = core.historyConflict!
     const name = eventLog.names.of(nodeId)
     const { advice, text } = conflictingHistories(conflict, (id) => [
       id === conflict.historyId ? 'this node' : name,
     ])
-    const isUnattended = node.state.config.number('forget-after') > 0
+    const isUnattended = core.host.directory.mayDiscardHistory()
     eventLog.report('warning', 'conflicting-history', `${text} ${isUnattended ? FIXED_RULE : advice}`, {
       nodes: [name],
     })
@@ -96,13 +95,12 @@ export class CoreEvents {
   }
 
   #beforeDiscard(): void {
-    const { clock, members, node, pool, users } = this.#mesh
+    const { members, pool } = this.#mesh
     this.#reportPossibleLoss('history-discarded', HISTORY_DISCARDED, [])
     members.becomeUnready()
     // The peers drop the catalogs that they are holding, and send their own again (catalogs/held-updates.ts).
     pool.closeLinks()
-    node.state.scripting.libraries.catalog.clear()
-    users.onMeshChanged(clock.wallMs())
+    this.#mesh.forgetOrderedCatalogs()
   }
 
   #onCaughtUp(): void {

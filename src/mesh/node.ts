@@ -468,12 +468,17 @@ export class MeshNode {
     this.disk?.core.onMeshChanged()
     applyOrder(state, INITIAL_ORDER)
     state.scripting.cache.catalog.clear(nowMs)
-    state.scripting.libraries.catalog.clear()
     this.directives.onMeshChanged(nowMs)
-    this.users.onMeshChanged(nowMs)
+    this.forgetOrderedCatalogs()
     this.otherMeshes.onMeshChanged()
     this.placementController.onMeshChanged()
     this.readiness.onMeshChanged()
+  }
+
+  /** The users and functions belong to the history that this node gives up. */
+  forgetOrderedCatalogs(): void {
+    this.node.state.scripting.libraries.catalog.clear()
+    this.users.onMeshChanged(this.clock.wallMs())
   }
 
   readonly onMembers = (canDialChanged: boolean): void => {

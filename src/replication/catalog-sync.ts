@@ -54,7 +54,8 @@ interface PeerProgress {
   skipCount: number
 }
 
-const DEADLINE_MS = 4000
+/** How long a node waits for a peer to confirm a change of a catalog. */
+export const CONFIRMATION_TIMEOUT_MS = 4000
 /** Repair passes to skip after a failed send. A peer at capacity refuses every attempt, and each can be many megabytes. */
 const BACKOFF_PASSES = 10
 
@@ -107,7 +108,7 @@ export class CatalogSync {
     const body = encodeEntries(
       filterForPeer ? first.flatMap((entry) => filterForPeer(peerId, entry) ?? []) : first,
     )
-    peers.request(peerId, verb, [this.catalog.flushVersion], body, DEADLINE_MS, (outcome) => {
+    peers.request(peerId, verb, [this.catalog.flushVersion], body, CONFIRMATION_TIMEOUT_MS, (outcome) => {
       if (outcome.kind !== 'reply') callback(undefined)
       else if (first.length < entries.length) this.send(peerId, entries.slice(first.length), callback)
       else callback(outcome.fields[0])

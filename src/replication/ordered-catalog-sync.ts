@@ -7,6 +7,7 @@
  *
  *   update   f64 era | f64 epoch | f64 shard | f64 term | f64 index | f64 since index | entries (catalog-sync.ts)
  */
+
 import { isCount, NO_MESH_ID } from '../../gossip/index.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { CatalogEntry } from '../scripting/catalog.ts'
@@ -20,7 +21,7 @@ import type { Link } from '../transport/link.ts'
 import { EMPTY_BODY, type PeerChannel } from '../transport/link-ports.ts'
 import type { Pool } from '../transport/pool.ts'
 import { verbs } from '../transport/verbs.ts'
-import { decodeEntries, encodeEntries } from './catalog-sync.ts'
+import { CONFIRMATION_TIMEOUT_MS, decodeEntries, encodeEntries } from './catalog-sync.ts'
 
 export interface OrderedCatalogPorts {
   readonly pool: Pool
@@ -39,7 +40,6 @@ export interface OrderedCatalogPorts {
 }
 
 const HEADER_BYTES = 6 * 8
-const DEADLINE_MS = 4000
 const POLL_INTERVAL_MS = 20
 
 export class OrderedCatalogSync {
@@ -86,7 +86,7 @@ export class OrderedCatalogSync {
   confirm(peerId: string, done: (hasIt: boolean) => void): void {
     const { clock, pool } = this.#ports
     const { position } = this.catalog
-    const untilMs = clock.monotonicMs() + DEADLINE_MS
+    const untilMs = clock.monotonicMs() + CONFIRMATION_TIMEOUT_MS
     const attempt = (): void => {
       const link = pool.upLink(peerId)
       if (link === undefined || clock.monotonicMs() >= untilMs) return done(false)
@@ -131,8 +131,12 @@ export class OrderedCatalogSync {
   }
 
   #ask(link: Link, done: (reached: CatalogPosition | undefined) => void): void {
-    link.request(verbs.catalogPosition, [this.#ports.number], EMPTY_BODY, DEADLINE_MS, (outcome) =>
-      done(outcome.kind === 'reply' ? outcome.fields : undefined),
+    link.request(
+      verbs.catalogPosition,
+      [this.#ports.number],
+      EMPTY_BODY,
+      CONFIRMATION_TIMEOUT_MS,
+      (outcome) => done(outcome.kind === 'reply' ? outcome.fields : undefined),
     )
     this.#ports.wake()
   }

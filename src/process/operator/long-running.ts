@@ -142,7 +142,9 @@ export async function dissolve({ api, operand, terminal }: Invocation): Promise<
     const { historyId, otherId } = overview.historyConflict ?? {}
     // A node that could not be reached the first time has not discarded anything. The conflict may end before this arrives.
     if (operand === historyId || operand === otherId)
-      await api.request('/cluster/dissolve', MESSAGE, { mesh: operand }).catch(() => {})
+      await api.request('/cluster/dissolve', MESSAGE, { mesh: operand }).catch((error: unknown) => {
+        if (!(error instanceof Failure && error.code === 'UNKNOWN_MESH')) throw error
+      })
     return dissolveProgress(overview, operand)
   })
 }

@@ -93,7 +93,7 @@ export class MemoryLimits implements MemberMemory {
     const limitBytes = Math.min(...limits)
     eviction.limitTo(limitBytes)
     if (limitBytes === UNLIMITED) this.#reportedBytes = UNLIMITED
-    // Writes evict as they go, so a tick may never find the usage above the limit.
+    // Each write evicts down to the limit, so a tick may never find the usage above it. Warn when it is close.
     else if (space.usedBytes() * TOLERATED_RATIO > limitBytes)
       this.#warn(smaller[limits.indexOf(limitBytes)]!)
   }

@@ -319,14 +319,13 @@ export class Primary implements Appender, MemberHealth {
     return !this.#hasAdvancingSync && host.membership.desiredOwners(descriptor)[0] !== this.#nodeId
   }
 
-  /** The round trip to the farthest voter of the nearest majority that is replicating. */
+  /** The round trip to the farthest voter of the nearest quorum that is replicating, or 0 if there is none. */
   get #quorumRoundTripMs(): number {
     const { configuration, host } = this.#state
-    const roundTripsMs = configuration.voters
-      .filter((voter) => this.isReplicating(voter))
-      .map((voter) => host.membership.roundTripMs(nodeOf(voter)))
-      .sort((a, b) => a - b)
-    return roundTripsMs[configuration.voters.length >> 1] ?? 0
+    const nearnessOf = (voter: Member): number =>
+      this.isReplicating(voter) ? -host.membership.roundTripMs(nodeOf(voter)) : Number.NEGATIVE_INFINITY
+    const roundTripMs = -reachedByQuorum(configuration, nearnessOf)
+    return Number.isFinite(roundTripMs) ? roundTripMs : 0
   }
 
   get #hasAdvancingSync(): boolean {
