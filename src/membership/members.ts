@@ -24,14 +24,15 @@ import { Placement } from '../placement/placement.ts'
 import { PlacementCache } from '../placement/placement-cache.ts'
 import { REPLICATION_MAX } from '../placement/ring.ts'
 import type { MeshTime } from '../replication/clocks/mesh-time.ts'
-import type { MeshContext } from '../replication/ownership/context.ts'
 import { Decommission, type DecommissionPorts } from '../replication/rebalance/decommission.ts'
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
 import { hostOf, portOf } from '../session/announced-address.ts'
 import type { DiskStatus } from '../session/disk.ts'
+import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
 import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { Pool } from '../transport/pool.ts'
+import type { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
 import { EXCLUDED_NODES, encodeExcludedNodes, isProcessExcluded } from './excluded-nodes.ts'
 import { GroupAssignments, placementMembersOf, withGroups } from './group-assignments.ts'
@@ -100,7 +101,10 @@ export interface Forgetting {
   readonly keepsNode: boolean
 }
 
-export interface MembersDeps extends MembersCallbacks, Pick<MeshContext, 'handlers' | 'node' | 'wake'> {
+export interface MembersDeps extends MembersCallbacks {
+  readonly handlers: Verbs
+  readonly node: NodeState
+  wake(): void
   readonly busAddress: Address
   readonly datagrams: MeshDatagrams
   readonly meshTime: MeshTime

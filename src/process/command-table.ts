@@ -5,11 +5,11 @@
 import { findSpelling, suggestion } from '../config/directives.ts'
 import { helpText } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
+import { printable } from '../log/terminal.ts'
 import { CliCommand, type CommandArguments, ConfigOption } from './cli-command.ts'
 import { NODES_DEFAULT, NODES_MAX } from './local-mesh.ts'
 import type { Terminal } from './operator/invocation.ts'
 import type { OperatorCommand } from './operator/operator-commands.ts'
-import { printable } from './operator/views.ts'
 
 type RespCommand = 'import' | 'export' | 'ping'
 export type CommandName = OperatorCommand | RespCommand | 'mesh' | 'check' | 'secret' | 'version'

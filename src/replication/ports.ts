@@ -1,8 +1,13 @@
 /**
- * What routing needs from replication, which is in a higher layer. A *batch* is a log entry with the writes of one event loop
+ * What replication offers to routing. A *batch* is a log entry with the writes of one event loop
  * iteration, and its number is its index.
  */
+
+import type { ReceiptWriter } from '../routing/forwarding/receipts.ts'
+import type { MessagePosition } from '../routing/pubsub/message-codec.ts'
 import type { PrimaryTerm } from '../scripting/ordered-catalog.ts'
+import type { ByteWriter } from '../store/byte-writer.ts'
+import type { SlotSet } from './raft/slot-set.ts'
 import type { Barrier } from './writes/reply-barrier.ts'
 
 /** The writes that have been executed here, but are not committed yet. */
@@ -84,4 +89,51 @@ export interface LeaseHolders {
   awaits(peerId: string, number: number): boolean
   /** Returns the stable batch number to report to this peer. */
   stableFor(peerId: string): number
+}
+
+/** Delays messages until the log is committed. */
+export interface MessageLog {
+  /** Whether some messages wait for a commit. */
+  readonly hasPending: boolean
+  /** Gets encoded messages that are due, and their position if they are in the log. */
+  onReady: (messages: Buffer, position: MessagePosition | undefined) => void
+  /** Whether the open batch can take a message of this size. */
+  hasRoomFor(bytes: number): boolean
+  /** Returns where to encode a message of this size, or null if it is due now. `isLogged` means that it belongs in the log. */
+  writerFor(isLogged: boolean, bytes: number): ByteWriter | null
+  /** Drops the logged messages of the running request. */
+  discardRequest(): void
+}
+
+/** A committed position in the log of a shard. */
+export interface LogMark {
+  /** Empty if the shard is not known. */
+  shardId: string
+  slots: SlotSet
+  index: number
+}
+
+/** The encoded receipts of consecutive log entries. Undefined stands for an entry that is no longer available. */
+export type ReceiptBatches = Iterable<
+  { readonly bytes: Buffer; readonly start: number; readonly end: number } | undefined
+>
+
+export interface ReceiptLog {
+  /** The receipts of the batch that the current request has written to. Null while no effects are recorded. */
+  readonly writer: ReceiptWriter | null
+  /** The commit positions of the shards that this node leads. */
+  readonly ownMarks: LogMark[]
+  /** Sets `mark` to the latest position that this node knows to be committed in the shard of this slot. */
+  markCommit(mark: LogMark, slot: number): void
+  /** On the primary: whether the log of a successor may soon begin after the index, because of trimming or a sync. */
+  isOutdated(shardId: string, index: number): boolean
+  /** The encoded receipts of the entries after the index, or undefined if this node does not have all of them. */
+  after(shardId: string, index: number): ReceiptBatches | undefined
+}
+
+/** Detects changes that a key's version does not show (replication/host/reads/watch-history.ts). */
+export interface WatchTokens {
+  /** Returns the token for a WATCH of a key that has this version token now. */
+  extend(versionToken: string, slot: number): string
+  isTouched(database: number, key: Buffer, token: string, versionToken: string): boolean
 }

@@ -3,6 +3,7 @@
  * can come from a node's config file or environment.
  */
 import { type Config, loadConfig, type Sources } from '../../config/index.ts'
+import type { Output } from '../../log/terminal.ts'
 import type { CommandArguments } from '../cli-command.ts'
 import { EXIT, Failure, type NodeApi } from './node-api.ts'
 
@@ -10,11 +11,6 @@ import { EXIT, Failure, type NodeApi } from './node-api.ts'
 export interface Terminal extends Pick<Sources, 'environment' | 'readFile'> {
   readonly out: Output
   readonly err: Output
-}
-
-export interface Output {
-  readonly isTTY?: boolean
-  write(text: string): unknown
 }
 
 export interface CommandContext extends Pick<CommandArguments, 'operand' | 'flags'> {

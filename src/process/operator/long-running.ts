@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parsePlacementMode } from '../../config/placement-mode.ts'
 import { formatList, pluralize } from '../../log/operator-log.ts'
 import { placementText } from '../../log/placement-messages.ts'
+import { ERASE_LINE, type Output, printable } from '../../log/terminal.ts'
 import { AGENT_REQUESTS } from '../../mesh/management/agent-requests.ts'
 import { MOVING } from '../../mesh/management/health.ts'
 import {
@@ -17,15 +18,13 @@ import {
   type Overview,
   perNodeResults,
 } from '../../mesh/management/reports.ts'
-import type { Invocation, Output, Result } from './invocation.ts'
+import type { Invocation, Result } from './invocation.ts'
 import { EXIT, Failure, failureOf, type NodeApi } from './node-api.ts'
-import { printable } from './views.ts'
 
 const POLL_INTERVAL_MS = 200
 const STALLED_MS = 120_000
 /** Progress interval when the output is not a terminal. On a terminal, each line overwrites the previous one. */
 const LOG_EVERY_MS = 2000
-const ERASE_LINE = '\r\x1b[K'
 
 /** Calls `poll` until it returns a result, displaying the progress messages it returns in the meantime. */
 export async function pollUntilDone(err: Output, poll: () => Promise<string | Result>): Promise<Result> {

@@ -3,6 +3,7 @@
  * queries the others.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { printable, printableJson } from '../../log/terminal.ts'
 import { KEY_OWNERS, MEMBERS, MESSAGE, NEW_PRIMARY, TOP } from '../../mesh/management/reports.ts'
 import { nodeApiOf, parseRedisUrl } from './connection.ts'
 import { deepRepair } from './deep-repair.ts'
@@ -10,7 +11,7 @@ import { doctor } from './doctor.ts'
 import type { CommandContext, Invocation, Result } from './invocation.ts'
 import { changeFactor, dissolve, drain, placement, repair } from './long-running.ts'
 import { EXIT, failureOf } from './node-api.ts'
-import { membersText, ownersText, printable, printableJson, statusText, topText } from './views.ts'
+import { membersText, ownersText, statusText, topText } from './views.ts'
 
 const WATCH_MS = 1000
 /** The minimum sampling time for `top`, and the maximum time it waits for the nodes to scan all keys. */

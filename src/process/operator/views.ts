@@ -227,13 +227,3 @@ function tableOf<Row>(rows: readonly Row[], columns: Columns<Row>): string[] {
 function paragraphs(...parts: (readonly string[])[]): string {
   return parts.flatMap((lines) => (lines.length === 0 ? [] : lines.join('\n'))).join('\n\n')
 }
-
-/** Replaces control characters, since names and messages from the network must not inject terminal escapes. */
-export function printable(text: string): string {
-  return text.replace(/(?!\n)\p{Cc}/gu, '?')
-}
-
-/** JSON.stringify does not escape control characters above 0x7e, and terminals interpret some of them. */
-export function printableJson(json: object): string {
-  return JSON.stringify(json).replace(/\p{Cc}/gu, (control) => `\\u00${control.charCodeAt(0).toString(16)}`)
-}

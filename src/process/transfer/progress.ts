@@ -2,10 +2,8 @@
  * Displays the progress, rate and estimated remaining time of a transfer step.
  */
 import { formatDuration, pluralize } from '../../log/operator-log.ts'
-import type { Output } from '../operator/invocation.ts'
-import { printable } from '../operator/views.ts'
+import { ERASE_LINE, type Output, printable } from '../../log/terminal.ts'
 
-const ERASE_LINE = '\r\x1b[K'
 /** Update intervals. A terminal redraws one line, while a log gets a new line each time and is updated less often. */
 const [TERMINAL_MS, LOG_MS] = [500, 5000]
 

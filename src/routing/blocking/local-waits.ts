@@ -18,7 +18,9 @@
  *
  * While too many replies are unacknowledged, waits neither start nor wake (wait-replies.ts).
  */
+
 import type { Args } from '../../../resp/index.ts'
+import type { LogMark } from '../../replication/ports.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
 import { NOTHING } from '../../session/reply-placeholder.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
@@ -32,7 +34,6 @@ import {
   requestBody,
   withoutClient,
 } from '../forwarding/forward-codec.ts'
-import type { LogMark } from '../forwarding/forward-frame.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
 import { IS_BLOCKED, type ReceiptWriter, requestOfWait } from '../forwarding/receipts.ts'
 import { errorReply, NOT_PRIMARY, OUTCOME_UNKNOWN } from '../forwarding/refusals.ts'

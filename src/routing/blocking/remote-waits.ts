@@ -17,10 +17,12 @@
  * - The primary has been replaced, or has no reply to fetch: the log says whether there was a pop (forwarding/resolver.ts).
  * - WAIT_MS_MAX elapses: the outcome is reported as unknown.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import { readFloat, readInteger } from '../../commands/arguments.ts'
 import { timeoutError } from '../../commands/blocking.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
+import type { LogMark } from '../../replication/ports.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { UNBLOCKED_ERROR, type WaitCheck } from '../../session/waiters.ts'
@@ -29,7 +31,7 @@ import { NO_GENERATION } from '../../transport/link-fencing.ts'
 import { EMPTY_BODY, type OutcomeOf } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf, clientOf, headOf, writeLevelOf } from '../forwarding/forward-codec.ts'
-import { type LogMark, newMark } from '../forwarding/forward-frame.ts'
+import { newMark } from '../forwarding/forward-frame.ts'
 import {
   DISCARDED,
   errorReply,

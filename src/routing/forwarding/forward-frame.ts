@@ -3,6 +3,7 @@
  * replies.
  */
 
+import type { LogMark } from '../../replication/ports.ts'
 import { SlotSet } from '../../replication/raft/slot-set.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import type { Session, SessionConnection, SessionTracer } from '../../session/session.ts'
@@ -131,14 +132,6 @@ export interface ForwardTracer {
 export interface FrameTracer extends SessionTracer {
   /** `body` holds the early or final replies, or is undefined if the requests were malformed. */
   onReplies(body: Buffer | undefined, length: number): void
-}
-
-/** A committed position in the log of a shard. */
-export interface LogMark {
-  /** Empty if the shard is not known. */
-  shardId: string
-  slots: SlotSet
-  index: number
 }
 
 const NO_SLOTS = SlotSet.of()

@@ -4,7 +4,9 @@
  * Any peer may ask, and the log may be long, so the searches take turns and run in steps. A write without a receipt is sent
  * again, so a search that hits a limit has no result at all, rather than a partial one.
  */
+
 import type { MeshContext } from '../../replication/ownership/context.ts'
+import type { ReceiptBatches } from '../../replication/ports.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
 import {
   type FrameOrigin,
@@ -14,11 +16,6 @@ import {
   readReceipts,
   UNKNOWN_FRAME,
 } from './receipts.ts'
-
-/** The encoded receipts of consecutive log entries. Undefined stands for an entry that is no longer available. */
-export type ReceiptBatches = Iterable<
-  { readonly bytes: Buffer; readonly start: number; readonly end: number } | undefined
->
 
 /** Yields the cost of its work in bytes, and returns the encoded receipts. */
 type Scan = Generator<number, Buffer | undefined>

@@ -25,36 +25,16 @@
  */
 
 import type { MeshContext, StableWrites } from '../../replication/ownership/context.ts'
-import type { ReadConfirmations } from '../../replication/ports.ts'
+import type { LogMark, ReadConfirmations, ReceiptLog } from '../../replication/ports.ts'
 import { PRIMARY_WAIT_MS } from '../../scheduling/timings.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type PeerIdentity } from '../../transport/link-ports.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
-import type { Frame, LogMark } from './forward-frame.ts'
-import { type ReceiptBatches, ReceiptSearches, SEARCH_TIMEOUT_MS } from './receipt-searches.ts'
-import {
-  IS_BLOCKED,
-  type Receipt,
-  type ReceiptWriter,
-  readReceipts,
-  requestOfWait,
-  UNKNOWN_FRAME,
-} from './receipts.ts'
-
-export interface ReceiptLog {
-  /** The receipts of the batch that the current request has written to. Null while no effects are recorded. */
-  readonly writer: ReceiptWriter | null
-  /** The commit positions of the shards that this node leads. */
-  readonly ownMarks: LogMark[]
-  /** Sets `mark` to the latest position that this node knows to be committed in the shard of this slot. */
-  markCommit(mark: LogMark, slot: number): void
-  /** On the primary: whether the log of a successor may soon begin after the index, because of trimming or a sync. */
-  isOutdated(shardId: string, index: number): boolean
-  /** The encoded receipts of the entries after the index, or undefined if this node does not have all of them. */
-  after(shardId: string, index: number): ReceiptBatches | undefined
-}
+import type { Frame } from './forward-frame.ts'
+import { ReceiptSearches, SEARCH_TIMEOUT_MS } from './receipt-searches.ts'
+import { IS_BLOCKED, type Receipt, readReceipts, requestOfWait, UNKNOWN_FRAME } from './receipts.ts'
 
 export interface ResolverDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
   readonly pool: Pick<Pool, 'context' | 'isUp' | 'request'>

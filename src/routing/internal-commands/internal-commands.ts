@@ -21,7 +21,7 @@ import { MAY_WRITE } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import { RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { ServingLease } from '../../replication/ports.ts'
+import type { ServingLease, WatchTokens } from '../../replication/ports.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import type { Resume } from '../../session/clients.ts'
 import type { Session } from '../../session/session.ts'
@@ -82,13 +82,6 @@ const EQUIVALENTS = (
   ([name, requests, first, last]) =>
     [name, requests.map((request) => request.split(' ')), first, last] as const,
 )
-
-/** Detects changes that a key's version does not show (replication/host/reads/watch-history.ts). */
-export interface WatchTokens {
-  /** Returns the token for a WATCH of a key that has this version token now. */
-  extend(versionToken: string, slot: number): string
-  isTouched(database: number, key: Buffer, token: string, versionToken: string): boolean
-}
 
 export interface InternalCommandsDeps extends RoutingDeps {
   readonly lease: Pick<ServingLease, 'hasLapsed' | 'needsVotes'>

@@ -6,6 +6,7 @@
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../../gossip/index.ts'
 import type { MembershipMessage } from '../../membership/membership-message.ts'
 import type { MeshServices } from '../../membership/services.ts'
+import type { MessageLog } from '../../replication/ports.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { Channels } from '../../session/channels.ts'
 import type { Link } from '../../transport/link.ts'
@@ -14,7 +15,7 @@ import type { Parking } from '../forwarding/parking.ts'
 import { decodeNodeMeta } from '../peer-status.ts'
 import { HeldMessages } from '../pubsub/held-messages.ts'
 import type { Message } from '../pubsub/message-codec.ts'
-import { type MessageLog, PubsubRelay } from '../pubsub/pubsub-relay.ts'
+import { PubsubRelay } from '../pubsub/pubsub-relay.ts'
 import type { SubscriberCounts } from '../pubsub/subscriber-counts.ts'
 
 export interface MeshPubsubDeps

@@ -28,6 +28,7 @@
  */
 
 import type { Args } from '../../../resp/index.ts'
+import type { MessageLog } from '../../replication/ports.ts'
 import type { MessageRelay } from '../../session/channels.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
@@ -48,20 +49,6 @@ import { OutboundStreams, type OutboundStreamsDeps } from './outbound-streams.ts
 import { RelayLease } from './relay-lease.ts'
 import { RelayWitnesses, type RelayWitnessesDeps } from './relay-witnesses.ts'
 import type { SubscriberCounts } from './subscriber-counts.ts'
-
-/** Delays messages until the log is committed. */
-export interface MessageLog {
-  /** Whether some messages wait for a commit. */
-  readonly hasPending: boolean
-  /** Gets encoded messages that are due, and their position if they are in the log. */
-  onReady: (messages: Buffer, position: MessagePosition | undefined) => void
-  /** Whether the open batch can take a message of this size. */
-  hasRoomFor(bytes: number): boolean
-  /** Returns where to encode a message of this size, or null if it is due now. `isLogged` means that it belongs in the log. */
-  writerFor(isLogged: boolean, bytes: number): ByteWriter | null
-  /** Drops the logged messages of the running request. */
-  discardRequest(): void
-}
 
 export type PubsubRelayDeps = Omit<OutboundStreamsDeps, 'counts'> &
   Omit<MessageInboxDeps, 'counts' | 'ownTerm' | 'witnesses'> &

@@ -14,13 +14,13 @@
  * A tombstone has no part in replication: a sync removes whatever the primary does not have.
  */
 
-import type { WatchTokens } from '../../../routing/internal-commands/internal-commands.ts'
 import { DATABASE_COUNT } from '../../../store/entry.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import { KeyState } from '../../../store/key-state.ts'
 import type { DatabaseObserver } from '../../../store/keyspace-observer.ts'
 import type { Tombstones } from '../../../store/tombstones.ts'
 import type { MeshContext } from '../../ownership/context.ts'
+import type { WatchTokens } from '../../ports.ts'
 import type { SlotSet } from '../../raft/slot-set.ts'
 
 export interface WatchHistoryDeps extends Pick<MeshContext, 'clock' | 'node' | 'space'> {

@@ -1,8 +1,9 @@
 /**
  * Passes each pub/sub message to the log of the right shard (pending-messages.ts).
  */
-import type { MessageLog } from '../../../routing/pubsub/pubsub-relay.ts'
+
 import type { ByteWriter } from '../../../store/byte-writer.ts'
+import type { MessageLog } from '../../ports.ts'
 import type { OpenBatch } from './open-batch.ts'
 
 export interface BatchSource {

@@ -2,10 +2,8 @@
  * Gives the resolver (routing/forwarding/resolver.ts) access to the receipts in the log.
  */
 
-import type { LogMark } from '../../../routing/forwarding/forward-frame.ts'
-import type { ReceiptBatches } from '../../../routing/forwarding/receipt-searches.ts'
 import type { ReceiptWriter } from '../../../routing/forwarding/receipts.ts'
-import type { ReceiptLog } from '../../../routing/forwarding/resolver.ts'
+import type { LogMark, ReceiptBatches, ReceiptLog } from '../../ports.ts'
 import type { Primary } from '../../raft/primary/primary.ts'
 import type { Shard } from '../../raft/shard.ts'
 import type { RoleTracker } from '../roles/role-tracker.ts'

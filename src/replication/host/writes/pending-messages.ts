@@ -20,10 +20,10 @@
  */
 
 import type { MessagePosition } from '../../../routing/pubsub/message-codec.ts'
-import type { MessageLog } from '../../../routing/pubsub/pubsub-relay.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { MeshContext } from '../../ownership/context.ts'
 import { mayWrite, type ShardRole } from '../../ownership/slot-roles.ts'
+import type { MessageLog } from '../../ports.ts'
 import type { Shard } from '../../raft/shard.ts'
 import { messagesOf } from '../store/batch-layout.ts'
 import { spanOf } from '../store/span.ts'
