@@ -5,46 +5,33 @@ const { overrides } = require('./biome.json')
 const { dependencies } = require('./package.json')
 
 /**
- * The layers, lowest first. Each entry is the path prefix of a component. A file may import only from its own component and
- * from those on earlier lines.
+ * The layers, lowest first. A folder may import only from itself and from the folders on earlier lines. It includes its
+ * subfolders, except for those that are listed themselves. docs/internals/architecture.md draws them.
  */
 const LAYERS = [
-  ['resp/', 'gossip/', 'src/assertion.ts', 'src/runtime.ts'],
-  ['src/tuning/'],
-  ['src/config/', 'src/log/', 'src/scheduling/', 'src/lua/', 'src/tracing/'],
-  ['src/store/', 'src/transport/'],
-  ['src/rdb/'],
-  ['src/placement/', 'src/scripting/'],
-  ['src/users/', 'src/stats/', 'src/replication/raft/'],
-  ['src/session/'],
-  ['src/commands/'],
-  ['src/routing/peer-status.ts', 'src/replication/peer-port.ts'],
-  ['src/replication/ownership/', 'src/replication/catalog-sync.ts'],
-  ['src/replication/ordered-catalog-sync.ts'],
-  ['src/replication/writes/'],
-  ['src/replication/ports.ts'],
-  ['src/replication/rebalance/', 'src/replication/scrub/'],
-  ['src/replication/leases/'],
-  ['src/replication/clocks/'],
-  ['src/routing/forwarding', 'src/routing/slot-ranges.ts'],
-  ['src/routing/pubsub/', 'src/routing/blocking/'],
-  ['src/routing/internal-commands/'],
-  ['src/routing/scatter/'],
-  ['src/routing/cross-slot/', 'src/routing/transactions/', 'src/routing/reply-cache/'],
-  ['src/routing/scatter-gather.ts', 'src/routing/scripts.ts', 'src/routing/placement-guard.ts'],
-  ['src/routing/router.ts'],
-  ['src/membership/'],
-  ['src/routing/mesh-wide/', 'src/catalogs/', 'src/replication/host/'],
-  ['src/disk/'],
-  ['src/node/', 'src/client/'],
-  ['src/metrics/', 'src/next/'],
-  ['src/mesh/'],
+  ['resp/', 'gossip/', 'src/runtime/'],
+  ['src/runtime/log/', 'src/runtime/scheduling/', 'src/runtime/tracing/', 'src/runtime/tuning/'],
+  ['src/config/', 'src/store/', 'src/raft/'],
+  ['src/transport/'],
+  ['src/redis/lua/', 'src/redis/stats/'],
+  ['src/redis/scripting/'],
+  ['src/redis/users/'],
+  ['src/redis/session/'],
+  ['src/redis/commands/'],
+  ['src/mesh/placement/'],
+  ['src/mesh/membership/'],
+  ['src/mesh/replication/'],
+  ['src/mesh/routing/'],
+  ['src/mesh/services/'],
+  ['src/disk/', 'src/client/'],
+  ['src/node/', 'src/client/next/'],
   ['src/http/'],
+  ['src/process/script-thread/', 'src/process/transfer/'],
   ['src/process/'],
-  ['src/embedding/'],
-  ['src/server.ts'],
-  ['src/main.ts', 'src/index.ts', 'src/packaging/'],
+  ['src/process/cli/', 'src/process/embedding/'],
+  ['src/', 'src/packaging/'],
 ]
+const FOLDERS = LAYERS.flat()
 
 /** Adapters are the files that may do I/O. biome.json lists them, as the exceptions to its determinism rules. */
 const ADAPTERS = overrides
@@ -54,23 +41,23 @@ const ADAPTERS = overrides
 
 const startsWith = (prefixes) => prefixes.map((prefix) => `^${prefix.replaceAll('.', '\\.')}`)
 
-const layerRules = LAYERS.flatMap((components, level) =>
-  components.map((component) => ({
+/** Matches the files of the folder, but not those of its listed subfolders. */
+function filesOf(folder) {
+  const subfolders = FOLDERS.filter((other) => other !== folder && other.startsWith(folder))
+  return `^${subfolders.map((subfolder) => `(?!${subfolder})`).join('')}${folder}`
+}
+
+const layerRules = LAYERS.flatMap((folders, level) =>
+  folders.map((folder) => ({
     name: 'layers',
-    comment: 'Import only from the same component or a lower layer.',
-    from: { path: startsWith([component]) },
-    to: { dependencyTypes: ['local'], pathNot: startsWith([component, ...LAYERS.slice(0, level).flat()]) },
+    comment: 'Import only from the same folder or a lower layer. Add a new folder to LAYERS.',
+    from: { path: filesOf(folder) },
+    to: { dependencyTypes: ['local'], pathNot: [folder, ...LAYERS.slice(0, level).flat()].map(filesOf) },
   })),
 )
 
 const rules = [
   ...layerRules,
-  {
-    name: 'no-layer',
-    comment: 'Add the new component to LAYERS.',
-    from: { pathNot: startsWith(LAYERS.flat()) },
-    to: {},
-  },
   { name: 'no-cycles', from: {}, to: { circular: true } },
   { name: 'no-unresolved', from: {}, to: { couldNotResolve: true } },
   {

@@ -4,7 +4,7 @@
  * member.
  */
 
-/** The library cannot import src/assertion.ts, which recognizes this error by its name. */
+/** The library cannot import src/runtime/assertion.ts, which recognizes this error by its name. */
 export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure'
 }

@@ -4,9 +4,10 @@
  */
 /// <reference types="node" preserve="true" />
 /// <reference lib="esnext.disposable" preserve="true" />
-import type { EmbeddedMesh, EmbeddedNode } from './embedding/handles.ts'
-import type { Authenticator, MeshOptions, NodeOptions } from './embedding/options.ts'
-import type { MembershipMessage } from './membership/membership-message.ts'
+
+import type { MembershipMessage } from './mesh/membership/membership-message.ts'
+import type { EmbeddedMesh, EmbeddedNode } from './process/embedding/handles.ts'
+import type { Authenticator, MeshOptions, NodeOptions } from './process/embedding/options.ts'
 
 export type * from './client/api.ts'
 export { CacheError, createClient } from './client/index.ts'

@@ -27,7 +27,7 @@ async function main(args: readonly string[]): Promise<void> {
     const { runExec } = await import('./server.ts')
     await runExec(flags, args.slice(flagsEnd + 1))
   } else {
-    const { runCommand } = await import('./process/command-line.ts')
+    const { runCommand } = await import('./process/cli/command-line.ts')
     await runCommand(args)
   }
 }

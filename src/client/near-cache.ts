@@ -10,8 +10,8 @@
  * send these pings, so no timer is needed. All ages are measured by two clocks, because one of them stops during a suspension.
  */
 
-import { elapsedMs, type Instant } from '../scheduling/instant.ts'
-import { QueueMap } from '../scheduling/queue-map.ts'
+import { elapsedMs, type Instant } from '../runtime/scheduling/instant.ts'
+import { QueueMap } from '../runtime/scheduling/queue-map.ts'
 import type { CommandArgs } from './request.ts'
 import { TTL_NO_EXPIRY } from './wrap/store.ts'
 

@@ -2,7 +2,7 @@
  * Classifies error replies by whether the request may have run and whether a retry may succeed. This is the client side
  * of the contract in refusals.ts.
  */
-import * as refusals from '../routing/forwarding/refusals.ts'
+import * as refusals from '../mesh/routing/forwarding/refusals.ts'
 import { TRANSIENT } from './cache-error.ts'
 import type { Access } from './request.ts'
 

@@ -4,7 +4,7 @@
  */
 import { performance } from 'node:perf_hooks'
 import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'
-import type { Instant } from '../scheduling/instant.ts'
+import type { Instant } from '../runtime/scheduling/instant.ts'
 
 export { clearInterval, clearTimeout, performance, setImmediate, setInterval, setTimeout }
 

@@ -2,7 +2,7 @@
  * Validates client options, parses the seeds and applies defaults.
  */
 
-import { LEVELS } from '../session/consistency-level.ts'
+import { LEVELS } from '../redis/session/consistency-level.ts'
 import type { ClientOptions, NearCacheOptions, TlsOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
 import { codecOf } from './codecs.ts'

@@ -3,7 +3,7 @@
  */
 import net from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
-import { TLS_CLIENT_ERROR } from '../runtime.ts'
+import { TLS_CLIENT_ERROR } from '../runtime/engine.ts'
 import type { TlsOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
 

@@ -4,7 +4,7 @@
  * I/O.
  */
 
-import { TUNING_VARIABLE } from '../tuning/switch.ts'
+import { TUNING_VARIABLE } from '../runtime/tuning/switch.ts'
 import { type Assignment, emptyParsedSource, type ParsedSource, takesMultipleArgs } from './assignment.ts'
 import { Config, type Source } from './config.ts'
 import { constraintViolations } from './constraints.ts'

@@ -31,12 +31,12 @@
  */
 import { stableAfterFor } from '../../gossip/index.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
-import type { MeshEventLog } from '../membership/event-log.ts'
-import type { MeshServices } from '../membership/services.ts'
-import { hasMajority } from '../placement/majority.ts'
-import { NO_PRIMARY } from '../replication/ownership/slot-roles.ts'
-import { Probation } from '../scheduling/probation.ts'
-import type { DiskCondition } from '../session/disk.ts'
+import { NO_PRIMARY } from '../mesh/replication/roles/slot-roles.ts'
+import type { MeshEventLog } from '../mesh/services/event-log.ts'
+import type { MeshServices } from '../mesh/services/services.ts'
+import { hasMajority } from '../raft/majority.ts'
+import type { DiskCondition } from '../redis/session/disk.ts'
+import { Probation } from '../runtime/scheduling/probation.ts'
 import type { Disk } from './disk.ts'
 import { DiskMonitor } from './disk-monitor.ts'
 import {

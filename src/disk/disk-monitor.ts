@@ -5,7 +5,7 @@
  * paused process or a blocked event loop would look like a slow disk. Calls that block the event loop itself are timed
  * by the data directory.
  */
-import type { DiskCondition } from '../session/disk.ts'
+import type { DiskCondition } from '../redis/session/disk.ts'
 import type { Disk } from './disk.ts'
 
 /** A write may wait for two syncs and times out after two seconds, so a slower disk causes errors. */

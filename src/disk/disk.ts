@@ -9,13 +9,13 @@
  * The log holds effects and sections. The manifest's `roll` is the persisted membership. `pause` is on during a long
  * script.
  */
-import type { Replay } from '../commands/replay.ts'
-import type { Clock } from '../scheduling/clock.ts'
-import { dropFirst } from '../scheduling/reused-lists.ts'
-import type { Catalog } from '../scripting/catalog.ts'
-import type { DiskCondition, DiskStats, NodeDisk } from '../session/disk.ts'
-import type { NodeState } from '../session/node-state.ts'
-import type { Session, SessionConnection } from '../session/session.ts'
+import type { Replay } from '../redis/commands/replay.ts'
+import type { Catalog } from '../redis/scripting/catalog.ts'
+import type { DiskCondition, DiskStats, NodeDisk } from '../redis/session/disk.ts'
+import type { NodeState } from '../redis/session/node-state.ts'
+import type { Session, SessionConnection } from '../redis/session/session.ts'
+import type { Clock } from '../runtime/scheduling/clock.ts'
+import { dropFirst } from '../runtime/scheduling/reused-lists.ts'
 import { ByteReader } from '../store/byte-writer.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
 import { type DataDirectory, DiskFailure, unlessOutOfDescriptors } from './data-directory.ts'

@@ -2,7 +2,7 @@
  * Passes to the write-ahead log those changes of the keyspace that are in no entry of a shard's log: the work of syncs and
  * rollbacks. An entry is written as a whole instead (shard-section.ts).
  */
-import type { ShardHost } from '../replication/host/shard-host.ts'
+import type { ShardHost } from '../mesh/replication/shard-host.ts'
 import type { Journal } from '../store/journal.ts'
 import type { Disk } from './disk.ts'
 import type { Section } from './operations.ts'

@@ -4,9 +4,9 @@
  * A node may restart as the same member only if it still has everything that it has acknowledged. `isDurable` is the promise
  * that it has. It is withdrawn, and that is synced, before the node acknowledges anything without a sync.
  */
-import type { KnownIdentities } from '../replication/host/members/member-identities.ts'
-import type { ShardHost } from '../replication/host/shard-host.ts'
-import { text } from '../replication/host/wire/codec.ts'
+import type { KnownIdentities } from '../mesh/replication/members/member-identities.ts'
+import type { ShardHost } from '../mesh/replication/shard-host.ts'
+import { text } from '../mesh/replication/wire/codec.ts'
 import type { ByteReader, ByteWriter } from '../store/byte-writer.ts'
 import type { HashSecret } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'

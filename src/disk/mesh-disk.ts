@@ -6,8 +6,8 @@
  * blocks the later frames on its link, which to the protocols looks like a slow network. Replicated writes are not held, so that
  * all owners sync in parallel, and their acknowledgments wait outside the link.
  */
-import type { MeshServices } from '../membership/services.ts'
-import type { Catalog } from '../scripting/catalog.ts'
+import type { MeshServices } from '../mesh/services/services.ts'
+import type { Catalog } from '../redis/scripting/catalog.ts'
 import type { OutputGate } from '../transport/link-ports.ts'
 import { DiskFailure } from './data-directory.ts'
 import type { Disk } from './disk.ts'

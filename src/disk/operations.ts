@@ -17,8 +17,9 @@
  * - An incremental effect is applied if its base version is present. Otherwise the snapshot already has its result, or
  *   a later record removes the key.
  */
-import type { Replay } from '../commands/replay.ts'
-import { readEffect } from '../replication/host/store/encoded-effect.ts'
+
+import { readEffect } from '../mesh/replication/store/encoded-effect.ts'
+import type { Replay } from '../redis/commands/replay.ts'
 import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
 import { EFFECT_DATABASE_ORDER, EFFECT_FLUSH } from '../store/effects/effect-header.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'

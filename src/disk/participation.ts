@@ -5,8 +5,8 @@
  * decided. Two nodes therefore never defer to each other, and equally bad disks change nothing.
  */
 
-import { hasMajority } from '../placement/majority.ts'
-import { DISK_CONDITIONS, type DiskCondition } from '../session/disk.ts'
+import { hasMajority } from '../raft/majority.ts'
+import { DISK_CONDITIONS, type DiskCondition } from '../redis/session/disk.ts'
 
 /** The node stores no writes and casts no votes. */
 export const WITHDRAWN = 0

@@ -8,9 +8,9 @@
  *   1. A node restarts as the same member only if its files are intact, and say that it has acknowledged only what was synced
  *      (member-section.ts). That holds with `appendfsync always`, and after any clean shutdown.
  *   2. Otherwise it is a new member, whose predecessor is gone. It keeps its keys and its log, which are a valid older copy, so
- *      it needs only what it has missed. If most voters are gone, a forced election picks the best copy (replication/raft/election.ts).
+ *      it needs only what it has missed. If most voters are gone, a forced election picks the best copy (src/raft/election.ts).
  *   3. Peers remember the starts of a member, and so recognize a disk from before its last start
- *      (replication/host/members/member-identities.ts).
+ *      (src/mesh/replication/members/member-identities.ts).
  *   4. The stored descriptors alone decide who may serve. The roster only tells the node which mesh it is in, and whom to dial.
  *      Gossip forms its member list again afterward, as it does after a partition.
  *   5. Nothing is acknowledged until the roster has the mesh ID and every member. A node that believed itself alone could
@@ -20,12 +20,12 @@
  * before. Two seconds later they elect the one with the better log. C stays a voter until it returns, is replaced, or is forgotten.
  */
 import { NO_MESH_ID } from '../../gossip/index.ts'
-import type { MeshEventLog } from '../membership/event-log.ts'
-import type { MeshServices } from '../membership/services.ts'
-import type { ShardHost } from '../replication/host/shard-host.ts'
-import { ALL_SLOTS } from '../replication/host/shard-map.ts'
-import { EMPTY_LINEAGE } from '../replication/raft/lineage.ts'
-import { nodeOf } from '../replication/raft/member.ts'
+import type { ShardHost } from '../mesh/replication/shard-host.ts'
+import { ALL_SLOTS } from '../mesh/replication/shard-map.ts'
+import type { MeshEventLog } from '../mesh/services/event-log.ts'
+import type { MeshServices } from '../mesh/services/services.ts'
+import { EMPTY_LINEAGE } from '../raft/lineage.ts'
+import { nodeOf } from '../raft/member.ts'
 import type { EffectRoute } from '../store/effects/effect-log.ts'
 import type { Disk } from './disk.ts'
 import { EntryJournal } from './entry-journal.ts'

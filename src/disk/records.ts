@@ -9,7 +9,7 @@
  */
 
 import { withView } from '../../resp/index.ts'
-import { assertionFailed } from '../assertion.ts'
+import { assertionFailed } from '../runtime/assertion.ts'
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { hashBytes, hashText } from '../store/xxhash.ts'
 import type { DiskFile } from './data-directory.ts'

@@ -1,10 +1,10 @@
 /**
  * The state other than keys that every node persists. raft-disk.ts adds the sections specific to mesh members.
  */
-import { decodeEntries, encodeEntries } from '../replication/catalog-sync.ts'
-import { decodeUpdate, encodeUpdate } from '../replication/ordered-catalog-sync.ts'
-import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
-import { OrderedCatalog } from '../scripting/ordered-catalog.ts'
+import { decodeEntries, encodeEntries } from '../mesh/services/catalogs/catalog-sync.ts'
+import { decodeUpdate, encodeUpdate } from '../mesh/services/catalogs/ordered-catalog-sync.ts'
+import { Catalog, type CatalogEntry } from '../redis/scripting/catalog.ts'
+import { OrderedCatalog } from '../redis/scripting/ordered-catalog.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'
 import type { Keyspace } from '../store/keyspace.ts'

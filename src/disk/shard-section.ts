@@ -8,20 +8,20 @@
  *   ENTRY     shard ID | f64 commit index | u32 bytes of effects that were applied | entry
  *   section   u8 1 if the lineage has changed | the lineage | u32 count | { hard state | u8 1 if the log was replaced | its tail }*
  *
- * The layouts are those of the messages (replication/host/wire/layouts.ts).
+ * The layouts are those of the messages (src/mesh/replication/wire/layouts.ts).
  */
 
-import type { ShardHost } from '../replication/host/shard-host.ts'
-import { effectsEndOf } from '../replication/host/store/batch-layout.ts'
-import { readEffect } from '../replication/host/store/encoded-effect.ts'
-import { borrowBatch, spanOf } from '../replication/host/store/span.ts'
-import { count, flag, list, nullable, record, reject, u32 } from '../replication/host/wire/codec.ts'
-import * as layouts from '../replication/host/wire/layouts.ts'
-import type { ShardId } from '../replication/raft/descriptor.ts'
-import type { Disk as ShardDisk } from '../replication/raft/host.ts'
-import { EMPTY_LINEAGE, type Lineage } from '../replication/raft/lineage.ts'
-import type { Entry } from '../replication/raft/log/entry.ts'
-import type { SlotSet } from '../replication/raft/slot-set.ts'
+import type { ShardHost } from '../mesh/replication/shard-host.ts'
+import { effectsEndOf } from '../mesh/replication/store/batch-layout.ts'
+import { readEffect } from '../mesh/replication/store/encoded-effect.ts'
+import { borrowBatch, spanOf } from '../mesh/replication/store/span.ts'
+import { count, flag, list, nullable, record, reject, u32 } from '../mesh/replication/wire/codec.ts'
+import * as layouts from '../mesh/replication/wire/layouts.ts'
+import type { ShardId } from '../raft/descriptor.ts'
+import type { Disk as ShardDisk } from '../raft/host.ts'
+import { EMPTY_LINEAGE, type Lineage } from '../raft/lineage.ts'
+import type { Entry } from '../raft/log/entry.ts'
+import type { SlotSet } from '../raft/slot-set.ts'
 import {
   type HardState,
   isStored,
@@ -30,7 +30,7 @@ import {
   type StoredShard,
   storedShardOf,
   tailOf,
-} from '../replication/raft/stored-shard.ts'
+} from '../raft/stored-shard.ts'
 import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
 import { EFFECT_FLUSH } from '../store/effects/effect-header.ts'
 import { ENTRY, type EntryReplay, type Section } from './operations.ts'

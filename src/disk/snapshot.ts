@@ -7,8 +7,8 @@
  * There is no fork and no copy-on-write. The snapshot is fuzzy, and replaying the log from the start of the scan makes
  * it consistent (operations.ts). After a power loss at any step, the files in the manifest form a consistent state.
  */
-import { assertionFailed } from '../assertion.ts'
-import { empty } from '../scheduling/reused-lists.ts'
+import { assertionFailed } from '../runtime/assertion.ts'
+import { empty } from '../runtime/scheduling/reused-lists.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { writeLiveEntry } from '../store/effects/full-entries.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'

@@ -7,8 +7,8 @@
  * neither stores only the fact that there was a value.
  */
 import { findDirective } from '../config/directives.ts'
-import type { Log } from '../log/log.ts'
-import type { CatalogEntry } from '../scripting/catalog.ts'
+import type { CatalogEntry } from '../redis/scripting/catalog.ts'
+import type { Log } from '../runtime/log/log.ts'
 import { derive, type MeshKeys } from '../transport/mesh-keys.ts'
 import { CIPHERS, openDatagram, SALT_BYTES, sealDatagram } from '../transport/sealed-datagram.ts'
 import type { CatalogCodec } from './sections.ts'

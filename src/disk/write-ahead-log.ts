@@ -12,10 +12,10 @@
  *   record suffices, but only while no unsynced record is older than a second; otherwise a slow disk would put more
  *   than a second of writes at risk.
  */
-import { assertionFailed } from '../assertion.ts'
-import type { Clock } from '../scheduling/clock.ts'
-import type { Pause } from '../scheduling/pause.ts'
-import { dropFirst } from '../scheduling/reused-lists.ts'
+import { assertionFailed } from '../runtime/assertion.ts'
+import type { Clock } from '../runtime/scheduling/clock.ts'
+import type { Pause } from '../runtime/scheduling/pause.ts'
+import { dropFirst } from '../runtime/scheduling/reused-lists.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import type { EffectRoute } from '../store/effects/effect-log.ts'
 import { writeLiveEntry } from '../store/effects/full-entries.ts'

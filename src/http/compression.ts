@@ -6,8 +6,8 @@
  * lookups. `guard` wraps callbacks so that an exception stops only the node, not its host process.
  */
 import { Buffer } from 'node:buffer'
-import type { Guard } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
+import type { Guard } from '../runtime/assertion.ts'
 import { type Coding, codingOf } from './protocol/negotiation.ts'
 import type { HttpHead, HttpResponse, Respond } from './route.ts'
 

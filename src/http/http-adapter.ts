@@ -17,12 +17,12 @@ import {
   type TlsClient,
   TlsSink,
 } from '../../resp/index.ts'
-import { type OnRefused, TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../log/tls-refusals.ts'
-import type { TimerGroup } from '../scheduling/timers.ts'
+import { type OnRefused, TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../runtime/log/tls-refusals.ts'
+import type { TimerGroup } from '../runtime/scheduling/timers.ts'
+import { socketIo } from '../runtime/tuning/sockets.ts'
 import { ConnectionLimiter } from '../transport/connection-limiter.ts'
 import { CredentialShares } from '../transport/credential-shares.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
-import { socketIo } from '../tuning/sockets.ts'
 import { Compression } from './compression.ts'
 import { HttpRouter } from './http-router.ts'
 import { HttpConnection, type HttpConnectionContext } from './protocol/http-connection.ts'

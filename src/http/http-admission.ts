@@ -8,11 +8,11 @@
  * read-only.
  */
 
-import { SIGNATURE_WINDOW_MS, type UsedSignatures } from '../catalogs/used-signatures.ts'
 import { hasTokens, TOKENS } from '../config/http-tokens.ts'
-import { logFailedLogin, usersUnknownError, verifyCredentials } from '../session/logins.ts'
-import type { Credentials, NodeState } from '../session/node-state.ts'
-import { checkPassword, DEFAULT_USER, isPasswordless, trustedUser, type User } from '../users/user.ts'
+import { SIGNATURE_WINDOW_MS, type UsedSignatures } from '../mesh/services/catalogs/used-signatures.ts'
+import { logFailedLogin, usersUnknownError, verifyCredentials } from '../redis/session/logins.ts'
+import type { Credentials, NodeState } from '../redis/session/node-state.ts'
+import { checkPassword, DEFAULT_USER, isPasswordless, trustedUser, type User } from '../redis/users/user.ts'
 import { percentDecoded } from './json-bytes.ts'
 import { type Problem, problem } from './problem.ts'
 import {

@@ -4,7 +4,7 @@
  */
 
 import { Buffer } from 'node:buffer'
-import { NO_CERTIFICATE } from '../log/tls-refusals.ts'
+import { NO_CERTIFICATE } from '../runtime/log/tls-refusals.ts'
 import { HEALTH_ROUTES } from './health-routes.ts'
 import {
   BAD_SIGNATURE,

@@ -16,10 +16,10 @@ import {
   slabsForClients,
   TurnQueue,
 } from '../../resp/index.ts'
-import type { Node } from '../node/node.ts'
-import type { Clock } from '../scheduling/clock.ts'
-import type { Session } from '../session/session.ts'
-import { TRUSTED } from '../users/user.ts'
+import type { Node } from '../node/standalone/node.ts'
+import type { Session } from '../redis/session/session.ts'
+import { TRUSTED } from '../redis/users/user.ts'
+import type { Clock } from '../runtime/scheduling/clock.ts'
 
 export interface InProcessClientPorts extends Pick<Clock, 'wallMs' | 'after'> {
   /** Calls `run` at the end of the current event loop iteration. */

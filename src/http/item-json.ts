@@ -7,7 +7,7 @@
  *   DELETE /internal/del   ?key&consistency&database
  */
 import { Buffer } from 'node:buffer'
-import { LEVELS, type Level } from '../session/consistency-level.ts'
+import { LEVELS, type Level } from '../redis/session/consistency-level.ts'
 import { decodeBytes, encodeBytes, isEncoding } from './json-bytes.ts'
 import { badRequest, isProblem, type Problem } from './problem.ts'
 

@@ -4,7 +4,7 @@
  * Each request is translated into Redis commands at the requested consistency level.
  */
 import { Buffer } from 'node:buffer'
-import { isSelectable } from '../commands/connection/connection.ts'
+import { isSelectable } from '../redis/commands/connection/connection.ts'
 import type { InProcessRequest } from './in-process-client.ts'
 import {
   type GetRequest,

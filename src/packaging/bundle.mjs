@@ -73,7 +73,7 @@ async function bundleServer() {
   const part = { ...SELF_CONTAINED, plugins: [withoutRequire] }
   const parts = await Promise.all([
     // Its own copy of the shared modules keeps esbuild from initializing those lazily in the server too.
-    bundle('src/lua/index.ts', 'parts/lua.cjs', { ...part, sourcemap: true }),
+    bundle('src/redis/lua/index.ts', 'parts/lua.cjs', { ...part, sourcemap: true }),
     bundle('src/process/script-thread/worker.ts', 'parts/worker.cjs', part),
   ])
   const withLua = {
@@ -105,7 +105,7 @@ function bundleLibrary(options, extension) {
     }),
     bundle('src/client/index.ts', `client/index.${extension}`, options),
     bundle('src/client/fetch.ts', `client/fetch.${extension}`, options),
-    bundle('src/next/index.ts', `next/index.${extension}`, options),
+    bundle('src/client/next/index.ts', `next/index.${extension}`, options),
     bundle('gossip/index.ts', `gossip/index.${extension}`, options),
   ]
 }
@@ -115,10 +115,10 @@ rmSync('dist/src', { recursive: true, force: true })
 const results = await Promise.all([
   bundle('src/main.ts', 'main.js', PROGRAM, {
     './server.ts': './process/server.cjs',
-    './process/command-line.ts': './process/command-line.cjs',
+    './process/cli/command-line.ts': './process/command-line.cjs',
   }),
   bundleServer(),
-  bundle('src/process/command-line.ts', 'process/command-line.cjs', PROGRAM),
+  bundle('src/process/cli/command-line.ts', 'process/command-line.cjs', PROGRAM),
   ...bundleLibrary(ES_MODULE, 'mjs'),
   ...bundleLibrary(COMMON_JS, 'cjs'),
 ])

@@ -8,7 +8,7 @@ import { containerLimit } from '../config/container-memory.ts'
 import { helpText, type Loaded, loadConfig, redactArgs } from '../config/index.ts'
 import type { Sources } from '../config/load.ts'
 import { VERSION } from '../config/version.ts'
-import { RUNTIME } from '../runtime.ts'
+import { RUNTIME } from '../runtime/engine.ts'
 import type { Machine } from './supervision.ts'
 
 /** Returns the loaded configuration, or undefined after printing help, the version or usage errors. */

@@ -12,7 +12,6 @@ import * as fs from 'node:fs'
 import { createServer, type Server } from 'node:net'
 import { devNull, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import type { Guard } from '../assertion.ts'
 import {
   type DataDirectory,
   DiskFailure,
@@ -20,6 +19,7 @@ import {
   OutOfDescriptors,
   unlessOutOfDescriptors,
 } from '../disk/data-directory.ts'
+import type { Guard } from '../runtime/assertion.ts'
 import { BlockingCalls } from './blocking-calls.ts'
 import { isListening } from './unix-socket.ts'
 

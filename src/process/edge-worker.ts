@@ -4,9 +4,9 @@
  */
 import { isReplicatedDirective } from '../config/directive.ts'
 import { findDirective } from '../config/directives.ts'
-import type { WorkerSamples } from '../metrics/metric.ts'
-import { collectSamples, type Exposition, scrapeWorkers } from '../metrics/metrics.ts'
-import type { Node } from '../node/node.ts'
+import type { WorkerSamples } from '../node/metrics/metric.ts'
+import { collectSamples, type Exposition, scrapeWorkers } from '../node/metrics/metrics.ts'
+import type { Node } from '../node/standalone/node.ts'
 import type { FromWorker, ToWorker } from './worker-messages.ts'
 
 export class EdgeWorker {

@@ -3,12 +3,12 @@
  * engine and the source text of its worker are part of the server's one file, so that no bundler can lose them.
  */
 import { createRequire } from 'node:module'
-import type { ScriptEngine } from '../lua/redis/host.ts'
-import type { TimerGroup } from '../scheduling/timers.ts'
-import type { LuaPorts } from '../scripting/script.ts'
+import type { ScriptEngine } from '../redis/lua/redis/host.ts'
+import type { LuaPorts } from '../redis/scripting/script.ts'
+import type { TimerGroup } from '../runtime/scheduling/timers.ts'
 import { WorkerScriptThread } from './script-thread/thread.ts'
 
-type LuaModule = typeof import('../lua/index.ts')
+type LuaModule = typeof import('../redis/lua/index.ts')
 
 let engine: ScriptEngine | undefined
 
@@ -18,8 +18,8 @@ export function loadEngine(): ScriptEngine {
 }
 
 function loadModule(): LuaModule {
-  if (typeof BUILD_COMMONJS !== 'undefined') return require('../lua/index.ts')
-  return createRequire(import.meta.url)('../lua/index.ts')
+  if (typeof BUILD_COMMONJS !== 'undefined') return require('../redis/lua/index.ts')
+  return createRequire(import.meta.url)('../redis/lua/index.ts')
 }
 
 function workerCode(): string {

@@ -5,9 +5,9 @@
 import { createRequire } from 'node:module'
 import type * as Api from '@opentelemetry/api'
 import { VERSION } from '../config/version.ts'
-import type { Log } from '../log/log.ts'
-import type { Attributes, Span, SpanKind, TracerPort } from '../tracing/spans.ts'
-import { spanIdOf, type Traceparent, traceIdOf } from '../tracing/traceparent.ts'
+import type { Log } from '../runtime/log/log.ts'
+import type { Attributes, Span, SpanKind, TracerPort } from '../runtime/tracing/spans.ts'
+import { spanIdOf, type Traceparent, traceIdOf } from '../runtime/tracing/traceparent.ts'
 
 /** A collector that is down must not keep a node from exiting. */
 const FLUSH_MS = 2000

@@ -6,7 +6,7 @@ import { closeSync, constants, existsSync, openSync, readdirSync, readSync } fro
 import { join, resolve } from 'node:path'
 import type { Config } from '../config/index.ts'
 import { fromLatin1 } from '../config/tokens.ts'
-import { CONSISTENCY_FIELD } from '../rdb/rdb-file.ts'
+import { CONSISTENCY_FIELD } from '../store/rdb/rdb-file.ts'
 
 /** Covers the header and the first auxiliary field. In a file written by Redis, no key starts this early. */
 const EXPORT_PREFIX_BYTES = 48

@@ -6,9 +6,9 @@ import { performance } from 'node:perf_hooks'
 import type { Config } from '../config/index.ts'
 import { isTlsOnly } from '../config/ports.ts'
 import { fromLatin1 } from '../config/tokens.ts'
+import { connectToNode } from '../transport/tls-client.ts'
 import { hasSeeds, isMeshFormed, type LocalMesh, type PlannedNode, readyText } from './local-mesh.ts'
 import { Supervisor } from './supervisor.ts'
-import { connectToNode } from './tls-client.ts'
 
 const POLL_INTERVAL_MS = 100
 const REPLY_TIMEOUT_MS = 1000

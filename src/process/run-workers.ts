@@ -7,7 +7,7 @@
  */
 import cluster from 'node:cluster'
 import { type Config, withoutSecrets } from '../config/index.ts'
-import type { WorkerSamples } from '../metrics/metric.ts'
+import type { WorkerSamples } from '../node/metrics/metric.ts'
 import { missingFeatureError } from '../transport/runtime-support.ts'
 import { readMachine } from './arguments.ts'
 import { logFlags, shareMemory, withFlags } from './supervision.ts'

@@ -2,7 +2,7 @@
  * Sends signals to child processes. Under Deno, `ChildProcess.kill` ignores every call after the first.
  */
 import type { ChildProcess } from 'node:child_process'
-import { RUNTIME } from '../runtime.ts'
+import { RUNTIME } from '../runtime/engine.ts'
 
 /** Does nothing unless the child is running, because its process ID may have been reused. */
 export function signalChild(child: ChildProcess | undefined, signal: NodeJS.Signals): void {

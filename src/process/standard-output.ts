@@ -4,7 +4,7 @@
  */
 import type { Buffer } from 'node:buffer'
 import { constants, fstatSync, openSync, writeSync } from 'node:fs'
-import { LineSink } from '../log/line-sink.ts'
+import { LineSink } from '../runtime/log/line-sink.ts'
 
 const RETRY_MS = 100
 const RETRY_MS_MAX = 5000

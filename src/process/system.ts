@@ -15,9 +15,9 @@ import {
 } from 'node:fs'
 import { totalmem } from 'node:os'
 import { monotonicMs } from '../../gossip/index.ts'
-import { collectGarbage } from '../lua/runtime/v8.ts'
-import { TimerGroup } from '../scheduling/timers.ts'
-import type { CpuTime, NodePorts, ProcessStats } from '../session/node-state.ts'
+import { collectGarbage } from '../redis/lua/runtime/v8.ts'
+import type { CpuTime, NodePorts, ProcessStats } from '../redis/session/node-state.ts'
+import { TimerGroup } from '../runtime/scheduling/timers.ts'
 import { luaPorts } from './lua.ts'
 import { OpenTelemetryTracer } from './opentelemetry.ts'
 

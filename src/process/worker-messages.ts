@@ -2,7 +2,7 @@
  * The IPC messages between the workers of an edge node (edge-worker.ts) and their supervisor (run-workers.ts). Workers are
  * numbered from 1.
  */
-import type { WorkerSamples } from '../metrics/metric.ts'
+import type { WorkerSamples } from '../node/metrics/metric.ts'
 
 /** Tells a process which worker it is. It is not a directive, so the worker removes it before it reads its configuration. */
 export const WORKER_VARIABLE = 'HYPERCACHE_WORKER_NUMBER'

@@ -1,6 +1,6 @@
 /**
  * Records recently removed keys with the version of their removal. The primary needs that to tell whether a missing key was
- * created and removed again since a client of another node watched it (replication/host/reads/watch-history.ts). A standalone keyspace
+ * created and removed again since a client of another node watched it (src/mesh/replication/reads/watch-history.ts). A standalone keyspace
  * and a replica have none, and pay just a null check.
  *
  * A tombstone is an entry without a value, in a separate arena that does not count toward maxmemory (eviction itself

@@ -17,7 +17,7 @@
  * gets the current one on the next link.
  */
 import { areFields, isBytes, isCount, isFlag, isU32 } from '../../gossip/index.ts'
-import { assertionFailed } from '../assertion.ts'
+import { assertionFailed } from '../runtime/assertion.ts'
 import type { Link } from './link.ts'
 import type { PeerChannel } from './link-ports.ts'
 import type { Pool } from './pool.ts'

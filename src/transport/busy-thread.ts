@@ -9,8 +9,8 @@
 
 import type { MessagePort, Worker } from 'node:worker_threads'
 import { splitAddress } from '../../gossip/index.ts'
-import { CAN_END_THREADS, RUNTIME } from '../runtime.ts'
-import { LINK_SILENCE_MS, TICK_MS } from '../scheduling/timings.ts'
+import { CAN_END_THREADS, RUNTIME } from '../runtime/engine.ts'
+import { LINK_SILENCE_MS, TICK_MS } from '../runtime/scheduling/timings.ts'
 import { type BusyPlan, encodeBusyNotice, NOTICE_INTERVAL_MS } from './busy-notice.ts'
 import { sealDatagram } from './sealed-datagram.ts'
 

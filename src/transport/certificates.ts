@@ -4,8 +4,8 @@
  */
 import type { Config } from '../config/index.ts'
 import { tlsDirectives } from '../config/tls-directives.ts'
-import type { Log } from '../log/log.ts'
-import type { TimerGroup } from '../scheduling/timers.ts'
+import type { Log } from '../runtime/log/log.ts'
+import type { TimerGroup } from '../runtime/scheduling/timers.ts'
 import {
   type Credentials,
   fingerprintFiles,

@@ -27,11 +27,11 @@
  *   384 ms          A's read lease ends.
  *   400 ms          B closes the link. It can replace A as soon as a quorum of the owners has done the same.
  */
-import { LINK_SILENCE_MS, TICK_MS } from '../scheduling/timings.ts'
+import { LINK_SILENCE_MS, TICK_MS } from '../runtime/scheduling/timings.ts'
 import type { PeerIdentity } from './link-ports.ts'
 import type { RoundTrip } from './round-trip.ts'
 
-/** Implemented by membership/failure-detection.ts. */
+/** Implemented by src/mesh/services/failure-detection.ts. */
 export interface DetectorPorts {
   /** The timeout for this peer, excluding the round-trip time. */
   timeoutMs(peerId: string): number

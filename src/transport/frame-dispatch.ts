@@ -6,7 +6,7 @@
 import type { Buffer } from 'node:buffer'
 import { areFields } from '../../gossip/index.ts'
 import { viewOf } from '../../resp/index.ts'
-import type { InputKind } from '../scheduling/pause.ts'
+import type { InputKind } from '../runtime/scheduling/pause.ts'
 import { expandFrame } from './compression.ts'
 import { headerLengthBytes } from './frame.ts'
 import type { Exchange } from './frame-exchange.ts'

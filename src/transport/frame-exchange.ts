@@ -10,7 +10,7 @@
 import type { Buffer } from 'node:buffer'
 import { areFields } from '../../gossip/index.ts'
 import { copyBytes, type SlabPool, slabBytes, takeLarge, viewOf } from '../../resp/index.ts'
-import { dropFirst } from '../scheduling/reused-lists.ts'
+import { dropFirst } from '../runtime/scheduling/reused-lists.ts'
 import { Breaker } from './circuit-breaker.ts'
 import { type Compression, compressFrame, VALUE_BYTES_MIN } from './compression.ts'
 import { Distance } from './distance.ts'

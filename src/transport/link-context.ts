@@ -7,9 +7,9 @@
  */
 import { Buffer } from 'node:buffer'
 import { SlabPool } from '../../resp/index.ts'
-import type { Log } from '../log/log.ts'
-import { RepeatLimit } from '../log/repeat-limit.ts'
-import type { Pause } from '../scheduling/pause.ts'
+import type { Log } from '../runtime/log/log.ts'
+import { RepeatLimit } from '../runtime/log/repeat-limit.ts'
+import type { Pause } from '../runtime/scheduling/pause.ts'
 import { EdgeInput } from './edge-input.ts'
 import type { DetectorPorts } from './failure-detector.ts'
 import { HeaderCodec } from './frame.ts'

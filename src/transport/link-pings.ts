@@ -3,8 +3,8 @@
  * grace period in which the peer will not declare this node failed (failure-detector.ts).
  */
 
-import { CLOCK_RATE_MIN } from '../scheduling/clock.ts'
-import { LINK_SILENCE_MS } from '../scheduling/timings.ts'
+import { CLOCK_RATE_MIN } from '../runtime/scheduling/clock.ts'
+import { LINK_SILENCE_MS } from '../runtime/scheduling/timings.ts'
 import { RoundTrip } from './round-trip.ts'
 
 const SAMPLE_INTERVAL_MS = 1000

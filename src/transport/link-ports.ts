@@ -5,7 +5,7 @@
 
 import { Buffer } from 'node:buffer'
 import type { MeshIdentity } from '../../gossip/index.ts'
-import { LINK_SILENCE_MS } from '../scheduling/timings.ts'
+import { LINK_SILENCE_MS } from '../runtime/scheduling/timings.ts'
 import type { BreakerLimits } from './circuit-breaker.ts'
 import type { Compression } from './compression.ts'
 import { bodyBytesMax } from './frame.ts'
@@ -50,7 +50,7 @@ export interface PeerIdentity {
   readonly edgeUser: string | undefined
 }
 
-/** What two nodes compare to decide whether one may join the other (mesh/control/seed-check.ts). All numbers are hashes. */
+/** What two nodes compare to decide whether one may join the other (src/node/control/seed-check.ts). All numbers are hashes. */
 export interface SeedSummary {
   readonly acceptsAnyMesh: boolean
   /** An operator has told the sender to meet the receiver. */

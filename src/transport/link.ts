@@ -6,7 +6,7 @@
  * connecting (state `opening`) or in its handshake (`greeting`).
  */
 import { Buffer } from 'node:buffer'
-import type { InputKind } from '../scheduling/pause.ts'
+import type { InputKind } from '../runtime/scheduling/pause.ts'
 import type { Circuit } from './circuit-breaker.ts'
 import { FailureDetector, PING_AFTER_MS } from './failure-detector.ts'
 import { FrameReader, frameBytesMax, frameOf, slowestBytesPerMs, TLS_HANDSHAKE } from './frame.ts'

@@ -10,7 +10,7 @@
  * While the direct path fails, a relayed link is dialed beside it (relay/relays.ts). Renewal later replaces that link
  * with a direct, a shorter or a much faster one.
  */
-import { Probation } from '../scheduling/probation.ts'
+import { Probation } from '../runtime/scheduling/probation.ts'
 import { backoffMs } from './backoff.ts'
 import type { Link } from './link.ts'
 import type { CloseReason, LinkOwner, PeerIdentity, Refusal } from './link-ports.ts'

@@ -4,7 +4,7 @@
  */
 import { type DirectiveName, findDirective } from '../config/directives.ts'
 import type { Config } from '../config/index.ts'
-import { RUNTIME, type Runtime } from '../runtime.ts'
+import { RUNTIME, type Runtime } from '../runtime/engine.ts'
 import { meshPassword } from './secret.ts'
 
 interface MissingFeature {

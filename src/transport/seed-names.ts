@@ -16,7 +16,7 @@
  * new pods appear one by one.
  */
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
-import type { Clock } from '../scheduling/clock.ts'
+import type { Clock } from '../runtime/scheduling/clock.ts'
 import type { Address } from './wires.ts'
 
 export interface SeedPorts extends Pick<Clock, 'monotonicMs' | 'after'> {

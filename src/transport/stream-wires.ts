@@ -8,7 +8,7 @@
 import { Buffer } from 'node:buffer'
 import type { Duplex } from 'node:stream'
 import { isAddress, splitAddress } from '../../gossip/index.ts'
-import type { Guard, OnError } from '../assertion.ts'
+import type { Guard, OnError } from '../runtime/assertion.ts'
 import type { Transport, TransportEndpoint } from './custom-transport.ts'
 import { closeReasonOf, type Encryption, type ListenOptions } from './tcp.ts'
 import { encryptionLayer } from './wire-stream.ts'

@@ -10,9 +10,9 @@ import net from 'node:net'
 import type { Duplex } from 'node:stream'
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import { SocketWriter, withView } from '../../resp/index.ts'
-import { type Guard, unguarded } from '../assertion.ts'
-import { RUNTIME } from '../runtime.ts'
-import { socketIo } from '../tuning/sockets.ts'
+import { type Guard, unguarded } from '../runtime/assertion.ts'
+import { RUNTIME } from '../runtime/engine.ts'
+import { socketIo } from '../runtime/tuning/sockets.ts'
 import type { AcceptWire, Address, Wire, WireCloseReason, WireEvents, Wires } from './wires.ts'
 
 /** Maximum size of one read. */

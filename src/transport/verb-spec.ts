@@ -2,7 +2,7 @@
  * The definition of a verb (a peer message type, see verbs.ts), and the field types that the compiler derives from it.
  */
 import { areFields, type FieldCheck } from '../../gossip/index.ts'
-import type { InputKind } from '../scheduling/pause.ts'
+import type { InputKind } from '../runtime/scheduling/pause.ts'
 import { longBodyBytesMax } from './frame.ts'
 
 interface ReplyShape {

@@ -4,7 +4,7 @@
  * Implementations must never call back synchronously; results arrive as later events.
  */
 import type { Buffer } from 'node:buffer'
-import type { Clock } from '../scheduling/clock.ts'
+import type { Clock } from '../runtime/scheduling/clock.ts'
 
 /** A peer's listen address as `host:port`, with IPv6 hosts in brackets. */
 export type Address = string

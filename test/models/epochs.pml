@@ -5,7 +5,7 @@
  * different time, and may miss several such steps. A merge also spans two logs, and a forced election can bypass
  * either. Yet a slot must never have two shards that can commit, or stay frozen for good.
  *
- * The rules are those of src/replication/raft/resharding.ts, epochs.ts and election.ts.
+ * The rules are those of src/raft/resharding.ts, epochs.ts and election.ts.
  *   - Every epoch change retires shards and creates new ones, which have no primary at first. A node adopts all of a
  *     peer's newer descriptors in one step, and before any other message of that peer.
  *   - `split`, `freeze` and `merge` seal a log: the shard takes no write and keeps its configuration. A primary that

@@ -1,5 +1,5 @@
 /*
- * Two histories of one slot, how a node tells them apart, and which of them goes on (src/replication/raft/lineage.ts).
+ * Two histories of one slot, how a node tells them apart, and which of them goes on (src/raft/lineage.ts).
  *
  * The problem. A forced election trusts that the members that are gone have stopped. If the operator forgets nodes that
  * are only cut off, both sides go on, and each may split, merge, cancel and force again. Their epochs then grow

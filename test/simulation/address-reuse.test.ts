@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SEED_CHECK_ENTRIES_MAX } from '../../src/mesh/control/seed-check.ts'
+import { SEED_CHECK_ENTRIES_MAX } from '../../src/node/control/seed-check.ts'
 import { runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 import { type Deployment, type DeploymentName, deploymentNamed } from './deployments.ts'

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import { Prng } from '../support/prng.ts'
 import { Bank, violationIn } from './bank.ts'
 import type { Accounts } from './bank-accounts.ts'

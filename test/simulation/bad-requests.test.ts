@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
 import { Args } from '../../resp/index.ts'
-import { AssertionFailure } from '../../src/assertion.ts'
-import type { Call } from '../../src/commands/call.ts'
+import type { Call } from '../../src/redis/commands/call.ts'
+import { AssertionFailure } from '../../src/runtime/assertion.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import {
   keyAt,

@@ -3,10 +3,10 @@
  * could serve them: the primary, and any replica that would serve a READONLY client locally.
  */
 import { Args } from '../../resp/index.ts'
-import { Call } from '../../src/commands/call.ts'
-import { commandTableOf } from '../../src/commands/command-table.ts'
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
-import { createInternalSession } from '../../src/session/internal-session.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
+import { Call } from '../../src/redis/commands/call.ts'
+import { commandTableOf } from '../../src/redis/commands/command-table.ts'
+import { createInternalSession } from '../../src/redis/session/internal-session.ts'
 import { type Reply, ReplyParser } from '../support/reply.ts'
 import { type Accounts, checkBalances } from './bank-accounts.ts'
 import type { DataMesh } from './data-mesh.ts'

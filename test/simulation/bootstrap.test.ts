@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { dissolveProgress } from '../../src/process/operator/long-running.ts'
+import { dissolveProgress } from '../../src/process/cli/long-running.ts'
 import type { Directives } from './client-fixture.ts'
 import { runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'

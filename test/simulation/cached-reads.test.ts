@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { MISS_PREFIXES_MAX } from '../../src/stats/miss-reasons.ts'
+import { MISS_PREFIXES_MAX } from '../../src/redis/stats/miss-reasons.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { connect, createClientFixture, type Directives } from './client-fixture.ts'
 import { runUntil, SHARDED } from './data-helpers.ts'

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { findDirective } from '../../src/config/directives.ts'
-import { textOf } from '../../src/users/user.ts'
+import { textOf } from '../../src/redis/users/user.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { connect, type Directives } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'

@@ -1,10 +1,10 @@
 /*
  * Tests that changes of users and functions behave as on one Redis, whichever nodes they are sent to
- * (src/catalogs/ordered-changes.ts).
+ * (src/mesh/services/catalogs/ordered-changes.ts).
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { TRANSITION_MS } from '../../src/scheduling/timings.ts'
+import { TRANSITION_MS } from '../../src/runtime/scheduling/timings.ts'
 import { catalogsAt, giveAclFile, libraryOf } from './catalog-changes.ts'
 import { connect } from './client-fixture.ts'
 import { ignoreMessages, runUntilStable, SHARDED, withoutRelays } from './data-helpers.ts'

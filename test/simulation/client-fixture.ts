@@ -1,7 +1,7 @@
 /*
  * Test fixture: a stable simulated mesh with the default placement, and remote clients that send one request at a time.
  */
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { membersOf, overviewOf } from '../../src/mesh/management/overview.ts'
+import { membersOf, overviewOf } from '../../src/node/management/overview.ts'
 import { connect } from './client-fixture.ts'
 import { isPrimary, ownerCountAt, runUntil, runUntilStable, send } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FORMER_RECORDS_MAX } from '../../src/catalogs/directives.ts'
 import { type Directive, isReplicatedDirective } from '../../src/config/directive.ts'
 import { directives as ROWS } from '../../src/config/directives.ts'
+import { FORMER_RECORDS_MAX } from '../../src/mesh/services/catalogs/directives.ts'
 import { meshKeyOf } from '../../src/transport/mesh-keys.ts'
 import { connect, type Directives } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'

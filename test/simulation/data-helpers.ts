@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict'
-import type { Body } from '../../src/replication/raft/messages.ts'
+import type { Body } from '../../src/raft/messages.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'

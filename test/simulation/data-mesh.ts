@@ -6,9 +6,9 @@
  */
 
 import { splitAddress } from '../../gossip/index.ts'
-import { ELSEWHERE, SERVING, type SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
+import { ELSEWHERE, SERVING, type SlotRoles } from '../../src/mesh/replication/roles/slot-roles.ts'
+import type { TracerPort } from '../../src/runtime/tracing/spans.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
-import type { TracerPort } from '../../src/tracing/spans.ts'
 import { MemoryLease } from '../support/memory-lease.ts'
 import { SimulatedDisk } from '../support/simulated-disk.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'

@@ -12,15 +12,15 @@ import { Args, Connection, RequestScan, type Sink, SlabPool, TurnQueue } from '.
 import { type Config, loadConfig } from '../../src/config/index.ts'
 import { DiskFailure } from '../../src/disk/data-directory.ts'
 import { Disk } from '../../src/disk/disk.ts'
-import { Log } from '../../src/log/log.ts'
-import { scriptEngine } from '../../src/lua/index.ts'
-import { meshSettings } from '../../src/membership/settings.ts'
-import { MeshNode } from '../../src/mesh/node.ts'
-import { MeshStatus } from '../../src/mesh/status/status.ts'
-import { Node } from '../../src/node/node.ts'
-import { hexIdOf } from '../../src/session/hex-id.ts'
-import type { NodePorts } from '../../src/session/node-state.ts'
-import type { TracerPort } from '../../src/tracing/spans.ts'
+import { meshSettings } from '../../src/mesh/membership/settings.ts'
+import { Node } from '../../src/node/standalone/node.ts'
+import { MeshStatus } from '../../src/node/status/status.ts'
+import { MeshNode } from '../../src/node/wiring/mesh-node.ts'
+import { scriptEngine } from '../../src/redis/lua/index.ts'
+import { hexIdOf } from '../../src/redis/session/hex-id.ts'
+import type { NodePorts } from '../../src/redis/session/node-state.ts'
+import { Log } from '../../src/runtime/log/log.ts'
+import type { TracerPort } from '../../src/runtime/tracing/spans.ts'
 import { type BusyPlan, encodeBusyNotice } from '../../src/transport/busy-notice.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
 import { CIPHERS, SALT_BYTES, sealDatagram } from '../../src/transport/sealed-datagram.ts'
@@ -206,7 +206,7 @@ export class DataNode {
     if (this.node.state.disk?.isLoading === false) this.node.state.disk.save()
   }
 
-  /** Resolves the seed hostnames and starts the node, mirroring mesh/adapters.ts. */
+  /** Resolves the seed hostnames and starts the node, mirroring src/node/wiring/adapters.ts. */
   #startWithNames(seedNames: readonly string[], resolve: (name: string) => readonly string[]): void {
     const { membership } = this.mesh
     const after = (delayMs: number, run: () => void): void =>

@@ -5,9 +5,9 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { CatalogSync } from '../../src/replication/catalog-sync.ts'
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
-import { Catalog } from '../../src/scripting/catalog.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
+import { CatalogSync } from '../../src/mesh/services/catalogs/catalog-sync.ts'
+import { Catalog } from '../../src/redis/scripting/catalog.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { connect, createClientFixture, type Directives } from './client-fixture.ts'

@@ -1,7 +1,7 @@
 /*
  * Fixture for persistence tests: a stable simulated mesh with a disk on every node.
  */
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import { connect, type Directives } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { decodeMemberList, encodeMembers } from '../../src/membership/member-list.ts'
+import { decodeMemberList, encodeMembers } from '../../src/mesh/membership/member-list.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'

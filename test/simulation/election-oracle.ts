@@ -2,9 +2,9 @@
  * Checks I8 in every simulation: no forced election is won while a quorum of the old voters runs, unless the operator or
  * `forget-after` has forgotten those very members. A frozen or leaving process counts as running.
  */
-import { compareStamps } from '../../src/replication/raft/descriptor.ts'
-import { type Member, nodeOf } from '../../src/replication/raft/member.ts'
-import { hasQuorum } from '../../src/replication/raft/quorum.ts'
+import { compareStamps } from '../../src/raft/descriptor.ts'
+import { type Member, nodeOf } from '../../src/raft/member.ts'
+import { hasQuorum } from '../../src/raft/quorum.ts'
 import type { DataNode } from './data-node.ts'
 
 export class ElectionOracle {

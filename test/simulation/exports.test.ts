@@ -1,8 +1,8 @@
 /* Exports of a simulated mesh: at any node, under all faults, and with clients that stall or vanish. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { STALL_MS } from '../../src/node/snapshot-export.ts'
-import { FOOTER_BYTES } from '../../src/rdb/rdb-bytes.ts'
+import { STALL_MS } from '../../src/node/standalone/snapshot-export.ts'
+import { FOOTER_BYTES } from '../../src/store/rdb/rdb-bytes.ts'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
 import { createClientFixture } from './client-fixture.ts'

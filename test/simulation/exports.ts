@@ -1,5 +1,5 @@
 /* Exports in a simulated mesh, and a bank workload whose exports are audited like any other read. */
-import { QUEUED_BYTES_MAX, SnapshotExport } from '../../src/node/snapshot-export.ts'
+import { QUEUED_BYTES_MAX, SnapshotExport } from '../../src/node/standalone/snapshot-export.ts'
 import { type Reply, ReplyParser } from '../support/reply.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { NodeHarness } from '../unit/commands/node-harness.ts'

@@ -1,7 +1,7 @@
 /* Helpers for tests that move the primary of a simulated mesh. Nodes are identified by number. */
 
-import { RECOVERING, SERVING } from '../../src/replication/ownership/slot-roles.ts'
-import type { FailoverResult } from '../../src/session/mesh-interface.ts'
+import { RECOVERING, SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
+import type { FailoverResult } from '../../src/redis/session/mesh-interface.ts'
 import { ignoreMessages, runUntil } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { statusText } from '../../src/process/operator/views.ts'
+import { statusText } from '../../src/process/cli/views.ts'
 import { runUntil, runUntilStable, SHARDED, send } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { EdgeNodes } from './edge-nodes.ts'

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { RAISED_FOR_MS } from '../../src/membership/failure-detection.ts'
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
+import { RAISED_FOR_MS } from '../../src/mesh/services/failure-detection.ts'
 import { createClientFixture, type Directives } from './client-fixture.ts'
 import { keyAt, runUntil, runUntilStable } from './data-helpers.ts'
 import { PermanentFaults } from './permanent-faults.ts'

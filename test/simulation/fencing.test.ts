@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { PERMIT_WINDOW_MS } from '../../src/scheduling/timings.ts'
+import { PERMIT_WINDOW_MS } from '../../src/runtime/scheduling/timings.ts'
 import type { VerbSpec } from '../../src/transport/verbs.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { connect, createClientFixture, type Directives } from './client-fixture.ts'

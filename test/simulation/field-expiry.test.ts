@@ -1,7 +1,7 @@
 /* Fields with an expiry, HyperLogLogs and JSON in a simulated mesh that loses its primary, and min-replicas-to-write. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { digestOfAll } from '../../src/commands/server/debug.ts'
+import { digestOfAll } from '../../src/redis/commands/server/debug.ts'
 import { createClientFixture } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
 

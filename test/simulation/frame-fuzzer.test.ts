@@ -1,7 +1,7 @@
 /*
  * Frame fuzzer: full nodes under load receive peer frames with mutated fields and bytes. Such a peer can corrupt data,
  * so histories are not checked. But no node may throw: one bad frame reaches all replicas and must not crash them
- * (src/assertion.ts).
+ * (src/runtime/assertion.ts).
  */
 
 import assert from 'node:assert/strict'

@@ -7,9 +7,9 @@
  * In half of the rounds, the host fails a few seconds later. Until then, no shard may depend on one host, even while copies move.
  * The workload checks that nothing is lost. A simulated address has one process, so roles assign the hosts.
  */
-import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
-import { nodeOf } from '../../src/replication/raft/member.ts'
-import { hasQuorum } from '../../src/replication/raft/quorum.ts'
+import { OverviewFeed } from '../../src/node/management/overview-feed.ts'
+import { nodeOf } from '../../src/raft/member.ts'
+import { hasQuorum } from '../../src/raft/quorum.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { ColdKeys } from './cold-keys.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
-import { OwnerLists } from '../../src/replication/ownership/owners-table.ts'
+import { OwnerLists } from '../../src/mesh/replication/roles/owners-table.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { runUntil } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'

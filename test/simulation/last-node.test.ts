@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { statusText } from '../../src/process/operator/views.ts'
+import { statusText } from '../../src/process/cli/views.ts'
 import { ownerCountAt, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { status } from './operator.ts'

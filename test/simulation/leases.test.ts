@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { LEASE_MS } from '../../src/scheduling/timings.ts'
+import { LEASE_MS } from '../../src/runtime/scheduling/timings.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { createClientFixture, type Directives } from './client-fixture.ts'
 import { isPrimary, keyAt, runUntil, SHARDED, threeNodes, withoutRelays } from './data-helpers.ts'

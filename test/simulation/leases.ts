@@ -7,7 +7,7 @@
  *   writes.
  */
 
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { BOUNDS } from './bounds.ts'

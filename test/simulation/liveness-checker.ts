@@ -7,7 +7,7 @@
  * 3. A node that is connected to a majority is never removed.
  * 4. Once the mesh is quiet, each node's health agrees with the results of its requests, in both directions.
  */
-import { HEALTH_GRACE_MS } from '../../src/scheduling/timings.ts'
+import { HEALTH_GRACE_MS } from '../../src/runtime/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { AddClient } from './data.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'

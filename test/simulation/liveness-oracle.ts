@@ -14,9 +14,9 @@
  *   are in the core.
  */
 import type { StateMember } from '../../gossip/index.ts'
-import { compareStamps } from '../../src/replication/raft/descriptor.ts'
-import { hasQuorum } from '../../src/replication/raft/quorum.ts'
-import { hexIdOf } from '../../src/session/hex-id.ts'
+import { compareStamps } from '../../src/raft/descriptor.ts'
+import { hasQuorum } from '../../src/raft/quorum.ts'
+import { hexIdOf } from '../../src/redis/session/hex-id.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { ScriptThread } from '../../src/scripting/script.ts'
+import type { ScriptThread } from '../../src/redis/scripting/script.ts'
 import { createClientFixture, type Directives } from './client-fixture.ts'
 import { runUntil } from './data-helpers.ts'
 

@@ -10,7 +10,7 @@
 import { logName, ManifestCopies } from '../../src/disk/manifest.ts'
 import { RecordReader } from '../../src/disk/records.ts'
 import { SyncMark } from '../../src/disk/sync-mark.ts'
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import { type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { pick } from './bank-accounts.ts'

@@ -1,6 +1,6 @@
 /*
  * Tests that peers learn of a change even if its notice is lost while they seem to stay connected: that a node is out
- * of space (src/replication/writes/remote-eviction.ts), and the order of the databases.
+ * of space (src/mesh/replication/writes/remote-eviction.ts), and the order of the databases.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,7 +1,7 @@
 /*
  * Restarts nodes of a full cache with another `maxmemory`, and disturbs the primary while they catch up.
  */
-import { comparePositions } from '../../src/replication/raft/log/position.ts'
+import { comparePositions } from '../../src/raft/log/position.ts'
 import { isPrimary } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { Request } from './workload.ts'

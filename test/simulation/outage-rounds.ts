@@ -6,7 +6,7 @@
  * Each seed uses only a few hazards (outage-themes.ts). Clients are idle between bursts, so waiting is cheap to
  * simulate.
  */
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import { DISK_FAULTS, type DiskImage } from '../support/simulated-disk.ts'
 import { pick } from './bank-accounts.ts'
 import type { ColdKeys } from './cold-keys.ts'

@@ -17,7 +17,7 @@ import {
 } from './data-helpers.ts'
 import { directivesFor } from './strategies.ts'
 
-// Guards src/mesh/node.ts: the only owner of all slots bypasses the router only after it has recovered them.
+// Guards src/node/wiring/mesh-node.ts: the only owner of all slots bypasses the router only after it has recovered them.
 test('the last remaining node runs no command in a slot that it has not recovered', () => {
   // Node 0 is the referee, so it survives a partition alone.
   const mesh = threeNodes({ ...SHARDED, ...directivesFor('keep-referee', 3) })
@@ -31,7 +31,7 @@ test('the last remaining node runs no command in a slot that it has not recovere
   assert.equal(send(mesh, 0, `INCR ${key}`), '2')
 })
 
-// Guards src/membership/members.ts: the placement leaves out a former process of this node. The mesh may have removed that
+// Guards src/mesh/membership/members.ts: the placement leaves out a former process of this node. The mesh may have removed that
 // process already, and a node that missed the removal would count the new one for its quorums.
 test('a restarted node owns no slots while the mesh still lists its former process', () => {
   const mesh = threeNodes({ 'evict-timeout': '600000' })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { RECOVERING, SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { RECOVERING, SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { SHARDED } from './data-helpers.ts'
 import { CacheFixture } from './local-reads/fixture.ts'

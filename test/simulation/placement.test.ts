@@ -5,8 +5,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FIRST_SHARDED_EPOCH } from '../../src/placement/epoch.ts'
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { FIRST_SHARDED_EPOCH } from '../../src/mesh/placement/epoch.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import { show } from '../support/reply.ts'
 import { connect } from './client-fixture.ts'
 import { DataClient, transactionOf } from './data-client.ts'

@@ -4,7 +4,7 @@
  *
  * A fault is skipped only if it would necessarily lose acknowledged data: a quorum of nodes always keeps its data.
  */
-import type { MeshNode } from '../../src/mesh/node.ts'
+import type { MeshNode } from '../../src/node/wiring/mesh-node.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { isPrimary } from './data-helpers.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'

@@ -1,5 +1,5 @@
 /*
- * Mutations that each disable one rule of src/replication/host/reads/primary-lease.ts on a node. fast-failover.test.ts shows
+ * Mutations that each disable one rule of src/mesh/replication/reads/primary-lease.ts on a node. fast-failover.test.ts shows
  * that the rules are needed.
  */
 import type { DataNode } from './data-node.ts'

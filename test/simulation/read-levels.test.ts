@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { lookUpOwners } from '../../src/mesh/management/key-owners.ts'
+import { lookUpOwners } from '../../src/node/management/key-owners.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { createClientFixture } from './client-fixture.ts'
 import { ignoreMessages, runUntil } from './data-helpers.ts'

@@ -4,9 +4,9 @@
  * Without this, a sync or anti-entropy would usually repair a wrong replay before any client could see it.
  */
 
-import type { ShardHost } from '../../src/replication/host/shard-host.ts'
-import { ALL_SLOTS } from '../../src/replication/host/shard-map.ts'
-import { pointsOf } from '../../src/replication/raft/store.ts'
+import type { ShardHost } from '../../src/mesh/replication/shard-host.ts'
+import { ALL_SLOTS } from '../../src/mesh/replication/shard-map.ts'
+import { pointsOf } from '../../src/raft/store.ts'
 import type { DataNode } from './data-node.ts'
 
 export class ReplayOracle {

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { cacheReportOf } from '../../src/mesh/status/cache-status.ts'
-import { DOWN } from '../../src/routing/forwarding/refusals.ts'
+import { DOWN } from '../../src/mesh/routing/forwarding/refusals.ts'
+import { cacheReportOf } from '../../src/node/status/cache-status.ts'
 import { SHARDED } from './data-helpers.ts'
 import type { DataNode } from './data-node.ts'
 import { CacheFixture, NEW, OLD } from './local-reads/fixture.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import { keyAt, runUntil, runUntilStable, SHARDED, withoutRelays } from './data-helpers.ts'
 import type { DataNode } from './data-node.ts'
 import { failOver } from './failover-helpers.ts'

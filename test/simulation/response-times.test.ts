@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { TIMED_COMMANDS } from '../../src/stats/response-times.ts'
+import { TIMED_COMMANDS } from '../../src/redis/stats/response-times.ts'
 import { DataClient } from './data-client.ts'
 import { isPrimary } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { BEACON_TARGETS_MAX } from '../../gossip/beacons.ts'
-import { FOREIGN_NODES_MAX } from '../../src/mesh/control/other-meshes.ts'
+import { FOREIGN_NODES_MAX } from '../../src/node/control/other-meshes.ts'
 import { noPeer } from '../../src/transport/link-ports.ts'
 import { restartCutOff, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'

@@ -5,9 +5,9 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { REFUSED_MS } from '../../src/scripting/refused-scripts.ts'
-import type { ScriptThread } from '../../src/scripting/script.ts'
-import { shaOf } from '../../src/scripting/script-cache.ts'
+import { REFUSED_MS } from '../../src/redis/scripting/refused-scripts.ts'
+import type { ScriptThread } from '../../src/redis/scripting/script.ts'
+import { shaOf } from '../../src/redis/scripting/script-cache.ts'
 import { connect } from './client-fixture.ts'
 import { DataClient, transactionOf } from './data-client.ts'
 import { ignoreMessages, keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'

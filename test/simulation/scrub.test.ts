@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { THIS_NODE } from '../../src/node/snapshots.ts'
-import type { DeepRun } from '../../src/replication/scrub/scrubber.ts'
+import type { DeepRun } from '../../src/mesh/replication/scrub/scrubber.ts'
+import { THIS_NODE } from '../../src/node/standalone/snapshots.ts'
 import { tableOf } from '../../src/store/collections/large-table.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { Keyspace } from '../../src/store/keyspace.ts'

@@ -1,10 +1,11 @@
 /*
  * Looks inside the shards of a simulated node.
  */
-import type { MeshNode } from '../../src/mesh/node.ts'
-import { DesiredShards } from '../../src/replication/host/members/desired-shards.ts'
-import { type Member, nodeOf } from '../../src/replication/raft/member.ts'
-import type { Shard } from '../../src/replication/raft/shard.ts'
+
+import { DesiredShards } from '../../src/mesh/replication/members/desired-shards.ts'
+import type { MeshNode } from '../../src/node/wiring/mesh-node.ts'
+import { type Member, nodeOf } from '../../src/raft/member.ts'
+import type { Shard } from '../../src/raft/shard.ts'
 
 /** Shards need not have been merged, except for single-primary mode. */
 export function areShardsSettled(mesh: MeshNode): boolean {

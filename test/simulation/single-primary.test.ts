@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import type { Wire } from '../../src/transport/wires.ts'
 import { encodeRequest, type Reply, ReplyParser, show } from '../support/reply.ts'
 import { createClientFixture } from './client-fixture.ts'

@@ -5,8 +5,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { PREFIX_BYTES_MAX, PREFIXES_MAX } from '../../src/commands/connection/client-tracking.ts'
-import { FEED_BYTES_MAX } from '../../src/routing/mesh-wide/changed-keys.ts'
+import { FEED_BYTES_MAX } from '../../src/mesh/services/changed-keys.ts'
+import { PREFIX_BYTES_MAX, PREFIXES_MAX } from '../../src/redis/commands/connection/client-tracking.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { connect, createClientFixture, type Directives } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'

@@ -7,7 +7,7 @@
  */
 import { BasicClientSideCache } from 'redis'
 import { NearCache } from '../../src/client/near-cache.ts'
-import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/mesh/replication/roles/slot-roles.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import type { Wire } from '../../src/transport/wires.ts'
 import { encodeRequest, type Reply, ReplyParser } from '../support/reply.ts'

@@ -2,12 +2,13 @@
  * Compares the values of copies that have the same term and version. It reads whole values through the entry codec, and shares
  * no code with the scrub's digests, so that it also finds what the scrub overlooks.
  */
-import { EntryElements } from '../../src/rdb/entry-elements.ts'
+
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { TYPE_HASH, TYPE_SET } from '../../src/store/entry.ts'
 import { writeEntry } from '../../src/store/entry-codec.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { Keyspace } from '../../src/store/keyspace.ts'
+import { EntryElements } from '../../src/store/rdb/entry-elements.ts'
 import type { DataNode } from './data-node.ts'
 
 /** Returns the keys (as latin1) for which two nodes have the same term and version but different values. */

@@ -1,7 +1,7 @@
 /*
  * Environment variables for processes that must not inherit the settings of the test run.
  */
-import { IS_TUNING_ENABLED, TUNING_VARIABLE } from '../../src/tuning/switch.ts'
+import { IS_TUNING_ENABLED, TUNING_VARIABLE } from '../../src/runtime/tuning/switch.ts'
 
 /** If the tests run with tuning off, so must every node that they spawn. */
 export const TUNING_ENVIRONMENT: Readonly<Record<string, string>> = IS_TUNING_ENABLED

@@ -18,7 +18,7 @@ import {
   type SetRequest,
 } from '../../src/http/item-json.ts'
 import { isProblem, outcomeUnknown, overloaded, type Problem, problem } from '../../src/http/problem.ts'
-import type { Level } from '../../src/session/consistency-level.ts'
+import type { Level } from '../../src/redis/session/consistency-level.ts'
 
 export interface Stored {
   readonly kind: 'stored'

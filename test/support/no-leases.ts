@@ -2,8 +2,8 @@
  * Lease stub for a primary that has granted no leases. Used to test components that check leases before exposing a
  * write.
  */
-import type { StableWrites } from '../../src/replication/ownership/context.ts'
-import type { ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
+import type { StableWrites } from '../../src/mesh/replication/context.ts'
+import type { ForwardedHost } from '../../src/mesh/routing/forwarding/forwarded-requests.ts'
 
 export const NO_LEASES: StableWrites & ForwardedHost['leases'] = {
   count: 0,

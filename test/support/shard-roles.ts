@@ -1,8 +1,8 @@
 /*
  * Describes shards for tests of `SlotRoles` and of the code that reads it.
  */
-import { ELSEWHERE, NO_PRIMARY, type ShardRole } from '../../src/replication/ownership/slot-roles.ts'
-import { SlotSet } from '../../src/replication/raft/slot-set.ts'
+import { ELSEWHERE, NO_PRIMARY, type ShardRole } from '../../src/mesh/replication/roles/slot-roles.ts'
+import { SlotSet } from '../../src/raft/slot-set.ts'
 
 /** A healthy shard with the slots from `start` up to `end`. Unless `state` names a role, another node is its primary. */
 export function shardRole(

@@ -5,13 +5,13 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { CommandTable } from '../../src/commands/command-table.ts'
-import { families } from '../../src/commands/families.ts'
 import { supportLevel } from '../../src/config/describe.ts'
 import { directives, findDirective } from '../../src/config/directives.ts'
 import { ENDPOINTS } from '../../src/http/rest/endpoints.ts'
 import { STREAM_PATH } from '../../src/http/rest/event-streams.ts'
 import { ROUTES } from '../../src/http/routes.ts'
+import { CommandTable } from '../../src/redis/commands/command-table.ts'
+import { families } from '../../src/redis/commands/families.ts'
 import { GUIDES } from '../support/guides.ts'
 import { filesBelow, readText } from '../support/repository.ts'
 

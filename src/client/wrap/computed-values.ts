@@ -5,7 +5,7 @@
  *
  * Nothing here depends on a timer or a connection staying alive. A process may be suspended at any point.
  */
-import { setBounded } from '../../scheduling/bounded-map.ts'
+import { setBounded } from '../../runtime/scheduling/bounded-map.ts'
 import type { InvalidateOptions, WaitUntil, WrapOptions } from '../api.ts'
 import { CacheError, CLOSED, overloaded } from '../cache-error.ts'
 import { decode, type ValueCodec } from '../codecs.ts'

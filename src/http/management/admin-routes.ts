@@ -8,19 +8,20 @@
 
 import { isAddress, splitAddress } from '../../../gossip/index.ts'
 import { PLACEMENT_ALIASES, PLACEMENT_MODES, parsePlacementMode } from '../../config/placement-mode.ts'
+import { REPLICATION_MAX } from '../../mesh/placement/ring.ts'
 import {
   AGENT_REQUESTS,
   HANDOVER_SECONDS,
   HANDOVER_TIMEOUT,
   type InputOf,
-} from '../../mesh/management/agent-requests.ts'
-import { outputOf, type Replies } from '../../mesh/management/management.ts'
+} from '../../node/management/agent-requests.ts'
+import { outputOf, type Replies } from '../../node/management/management.ts'
 import {
   membersOf,
   quorumLossOnLeaving,
   riskOfFactor,
   riskOfLeaving,
-} from '../../mesh/management/overview.ts'
+} from '../../node/management/overview.ts'
 import {
   DEPARTURE,
   isDataNode,
@@ -29,7 +30,7 @@ import {
   type NodeOverview,
   type Overview,
   perNodeResults,
-} from '../../mesh/management/reports.ts'
+} from '../../node/management/reports.ts'
 import {
   between,
   flag,
@@ -39,9 +40,8 @@ import {
   text,
   type ValueOf,
   withAliases,
-} from '../../mesh/management/schema.ts'
-import { REPLICATION_MAX } from '../../placement/ring.ts'
-import type { NamedNode } from '../../session/mesh-interface.ts'
+} from '../../node/management/schema.ts'
+import type { NamedNode } from '../../redis/session/mesh-interface.ts'
 import { BUSY, badRequest, outcomeUnknown, type Problem, problem } from '../problem.ts'
 import type { HttpContext } from '../route.ts'
 import { type DescribedRoute, operation } from './operation.ts'

@@ -3,11 +3,11 @@
  * hour's history, hot and large keys, key owners, and diagnostics.
  */
 import { Buffer } from 'node:buffer'
-import { DATABASE } from '../../mesh/management/agent-requests.ts'
-import { collectDiagnostics, diagnose } from '../../mesh/management/diagnosis.ts'
-import { lookUpOwners } from '../../mesh/management/key-owners.ts'
-import { outputOf } from '../../mesh/management/management.ts'
-import { membersOf } from '../../mesh/management/overview.ts'
+import { DATABASE } from '../../node/management/agent-requests.ts'
+import { collectDiagnostics, diagnose } from '../../node/management/diagnosis.ts'
+import { lookUpOwners } from '../../node/management/key-owners.ts'
+import { outputOf } from '../../node/management/management.ts'
+import { membersOf } from '../../node/management/overview.ts'
 import {
   DIAGNOSIS,
   HEALTH,
@@ -18,10 +18,10 @@ import {
   OVERVIEW,
   perNodeResults,
   TOP,
-} from '../../mesh/management/reports.ts'
-import { count, flag, listOf, number, object, orNull, text } from '../../mesh/management/schema.ts'
-import { SCRUB_STATUS } from '../../mesh/management/scrub-reports.ts'
-import { historyOf, topOf } from '../../mesh/management/usage.ts'
+} from '../../node/management/reports.ts'
+import { count, flag, listOf, number, object, orNull, text } from '../../node/management/schema.ts'
+import { SCRUB_STATUS } from '../../node/management/scrub-reports.ts'
+import { historyOf, topOf } from '../../node/management/usage.ts'
 import { encodeBytes } from '../json-bytes.ts'
 import { HAS_LEFT } from './admin-routes.ts'
 import { type DescribedRoute, operation } from './operation.ts'

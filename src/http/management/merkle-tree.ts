@@ -9,7 +9,7 @@
  * primary has.
  */
 
-import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
+import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 

@@ -3,7 +3,7 @@
  * commands.
  */
 import { Buffer } from 'node:buffer'
-import { NODE_NAME } from '../../mesh/management/reports.ts'
+import { NODE_NAME } from '../../node/management/reports.ts'
 import {
   between,
   count,
@@ -14,7 +14,7 @@ import {
   type Schema,
   text,
   type ValueOf,
-} from '../../mesh/management/schema.ts'
+} from '../../node/management/schema.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'

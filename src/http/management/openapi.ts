@@ -2,9 +2,9 @@
  * Generates the node's OpenAPI 3.1 document from the route table on first request.
  */
 import { VERSION } from '../../config/version.ts'
-import { DATABASE } from '../../mesh/management/agent-requests.ts'
-import { closed, count, flag, listOf, number, object, oneOf, text } from '../../mesh/management/schema.ts'
-import { LEVELS } from '../../session/consistency-level.ts'
+import { DATABASE } from '../../node/management/agent-requests.ts'
+import { closed, count, flag, listOf, number, object, oneOf, text } from '../../node/management/schema.ts'
+import { LEVELS } from '../../redis/session/consistency-level.ts'
 import { tokenNameOf } from '../http-admission.ts'
 import type { Json } from '../item-json.ts'
 import { MESSAGE_PACK_TYPE } from '../protocol/negotiation.ts'

@@ -2,7 +2,7 @@
  * Builds a route from a spec with schemas. The same schemas validate the request, type the handler and describe the
  * route in the OpenAPI document.
  */
-import { closed, mismatchOf, type Schema } from '../../mesh/management/schema.ts'
+import { closed, mismatchOf, type Schema } from '../../node/management/schema.ts'
 import type { Json } from '../item-json.ts'
 import { BUSY, badRequest, isProblem, type Problem } from '../problem.ts'
 import {

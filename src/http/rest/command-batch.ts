@@ -4,9 +4,9 @@
  */
 import { Buffer } from 'node:buffer'
 import { Args, decimalWidth, writeDecimal } from '../../../resp/index.ts'
-import { ADMIN, READONLY } from '../../commands/command.ts'
-import type { CommandSpec } from '../../commands/command-spec.ts'
-import type { CommandTable } from '../../commands/command-table.ts'
+import { ADMIN, READONLY } from '../../redis/commands/command.ts'
+import type { CommandSpec } from '../../redis/commands/command-spec.ts'
+import type { CommandTable } from '../../redis/commands/command-table.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { accessHint, allows } from '../http-admission.ts'
 import type { Access, Requester } from '../route.ts'

@@ -5,8 +5,8 @@
 
 import { Buffer } from 'node:buffer'
 import { Args, type Endpoints, InputBuffer, longReplyBytesMin, ReplyToken } from '../../../resp/index.ts'
-import { arityError } from '../../commands/arguments.ts'
-import type { User } from '../../users/user.ts'
+import { arityError } from '../../redis/commands/arguments.ts'
+import type { User } from '../../redis/users/user.ts'
 import type { InProcessClient } from '../in-process-client.ts'
 import { type EventStream, jsonOf, type Requester } from '../route.ts'
 import { checkCommandAccess } from './command-batch.ts'

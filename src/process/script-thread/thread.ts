@@ -3,9 +3,9 @@
  * milliseconds, and terminates it after a period without long scripts.
  */
 import type { Worker } from 'node:worker_threads'
-import { HOST_CALLS } from '../../lua/redis/host.ts'
-import { CAN_END_THREADS } from '../../runtime.ts'
-import type { ScriptJob, ScriptThread, ScriptThreadEvents } from '../../scripting/script.ts'
+import { HOST_CALLS } from '../../redis/lua/redis/host.ts'
+import type { ScriptJob, ScriptThread, ScriptThreadEvents } from '../../redis/scripting/script.ts'
+import { CAN_END_THREADS } from '../../runtime/engine.ts'
 import {
   CHANNEL_BYTES,
   decodeArgs,

@@ -8,7 +8,7 @@
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { type Args, ReplyWriter, replyEnd, SlabPool } from '../../../resp/index.ts'
-import { scriptEngine } from '../../lua/index.ts'
+import { scriptEngine } from '../../redis/lua/index.ts'
 import {
   HOST_CALLS,
   type HostCall,
@@ -16,8 +16,8 @@ import {
   type Program,
   type ScriptHost,
   type ScriptLimits,
-} from '../../lua/redis/host.ts'
-import type { ScriptJob } from '../../scripting/script.ts'
+} from '../../redis/lua/redis/host.ts'
+import type { ScriptJob } from '../../redis/scripting/script.ts'
 import {
   bufferOver,
   decodeArgs,

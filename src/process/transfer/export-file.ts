@@ -8,20 +8,20 @@ import { type FileHandle, rename, rm } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { encodeRequests, ReplyError } from '../../../resp/index.ts'
-import { formatDuration, pluralize } from '../../log/operator-log.ts'
-import { VALKEY_VERSION, writeFooter } from '../../rdb/rdb-bytes.ts'
+import { formatDuration, pluralize } from '../../runtime/log/operator-log.ts'
+import { ByteWriter } from '../../store/byte-writer.ts'
+import { VALKEY_VERSION, writeFooter } from '../../store/rdb/rdb-bytes.ts'
 import {
   CONSISTENCY_FIELD,
   type DumpedKey,
   RdbFileWriter,
   type RdbRecord,
   SNAPSHOT_FAILED,
-} from '../../rdb/rdb-file.ts'
-import { RDB } from '../../rdb/rdb-types.ts'
-import { entryOfPayload } from '../../rdb/value-digest.ts'
-import { writeValue } from '../../rdb/write-value.ts'
-import { ByteWriter } from '../../store/byte-writer.ts'
-import { UntrustedNode } from '../tls-client.ts'
+} from '../../store/rdb/rdb-file.ts'
+import { RDB } from '../../store/rdb/rdb-types.ts'
+import { entryOfPayload } from '../../store/rdb/value-digest.ts'
+import { writeValue } from '../../store/rdb/write-value.ts'
+import { UntrustedNode } from '../../transport/tls-client.ts'
 import { keysOfFile, openFile } from './files.ts'
 import { sum } from './key-pages.ts'
 import type { Progress } from './progress.ts'

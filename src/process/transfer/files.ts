@@ -3,9 +3,9 @@
  */
 import { type FileHandle, open } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
-import { pluralize } from '../../log/operator-log.ts'
-import { type DumpedKey, type FileKey, formatKeyName, type RdbRecord } from '../../rdb/rdb-file.ts'
+import { pluralize } from '../../runtime/log/operator-log.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
+import { type DumpedKey, type FileKey, formatKeyName, type RdbRecord } from '../../store/rdb/rdb-file.ts'
 import type { Progress } from './progress.ts'
 import { Input, keysOf } from './rdb-input.ts'
 import { forEachConcurrently, TransferError } from './server.ts'

@@ -15,8 +15,8 @@
 import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { encodeRequests, type Reply, ReplyError } from '../../../resp/index.ts'
-import type { RdbRecord } from '../../rdb/rdb-file.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
+import type { RdbRecord } from '../../store/rdb/rdb-file.ts'
 import { CHUNK_BYTES, Input, keysOf, TruncatedInput } from './rdb-input.ts'
 import {
   type Address,

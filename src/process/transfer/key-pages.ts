@@ -3,9 +3,9 @@
  * exists throughout the scan is returned with a value that it had at some point during it.
  */
 import { type Reply, ReplyError } from '../../../resp/index.ts'
-import { CURSORS_PER_SLOT } from '../../commands/keys/scan-keys.ts'
-import type { DumpedKey } from '../../rdb/rdb-file.ts'
+import { CURSORS_PER_SLOT } from '../../redis/commands/keys/scan-keys.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
+import type { DumpedKey } from '../../store/rdb/rdb-file.ts'
 import type { Request, Server } from './server.ts'
 
 export interface Page {

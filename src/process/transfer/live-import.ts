@@ -13,9 +13,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Reply, ReplyError } from '../../../resp/index.ts'
-import { formatDuration, pluralize } from '../../log/operator-log.ts'
-import { type DumpedKey, formatKeyName } from '../../rdb/rdb-file.ts'
+import { formatDuration, pluralize } from '../../runtime/log/operator-log.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
+import { type DumpedKey, formatKeyName } from '../../store/rdb/rdb-file.ts'
 import { Follower } from './follower.ts'
 import {
   ABSENT,

@@ -1,5 +1,5 @@
 /**
- * Implements MIGRATE and the connection handling for SYNC (node/snapshot-export.ts). MIGRATE runs as an internal client
+ * Implements MIGRATE and the connection handling for SYNC (src/node/standalone/snapshot-export.ts). MIGRATE runs as an internal client
  * of this node, so each key is routed to its primary and other clients are not blocked.
  *
  * In Redis, MIGRATE blocks the whole server, so no write can occur between copying a key and deleting it. Here WATCH
@@ -9,15 +9,15 @@ import { randomBytes } from 'node:crypto'
 import { Duplex } from 'node:stream'
 import { Client, connect, type Reply, ReplyError } from '../../../resp/index.ts'
 import { InProcessClient } from '../../http/in-process-client.ts'
-import type { Node } from '../../node/node.ts'
-import { QUEUED_BYTES_MAX, SnapshotExport } from '../../node/snapshot-export.ts'
-import { SNAPSHOT_FAILED } from '../../rdb/rdb-file.ts'
-import { OK } from '../../routing/forwarding/merge-replies.ts'
-import { errorReply } from '../../routing/forwarding/refusals.ts'
-import type { TimerGroup } from '../../scheduling/timers.ts'
-import type { KeyTransfers, Migration } from '../../session/key-transfers.ts'
-import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
-import type { Session } from '../../session/session.ts'
+import { OK } from '../../mesh/routing/forwarding/merge-replies.ts'
+import { errorReply } from '../../mesh/routing/forwarding/refusals.ts'
+import type { Node } from '../../node/standalone/node.ts'
+import { QUEUED_BYTES_MAX, SnapshotExport } from '../../node/standalone/snapshot-export.ts'
+import type { KeyTransfers, Migration } from '../../redis/session/key-transfers.ts'
+import { ReplyPlaceholder } from '../../redis/session/reply-placeholder.ts'
+import type { Session } from '../../redis/session/session.ts'
+import type { TimerGroup } from '../../runtime/scheduling/timers.ts'
+import { SNAPSHOT_FAILED } from '../../store/rdb/rdb-file.ts'
 import { openSocket, type Request } from './server.ts'
 
 const COPY_ATTEMPTS_MAX = 16

@@ -1,8 +1,8 @@
 /**
  * Displays the progress, rate and estimated remaining time of a transfer step.
  */
-import { formatDuration, pluralize } from '../../log/operator-log.ts'
-import { ERASE_LINE, type Output, printable } from '../../log/terminal.ts'
+import { formatDuration, pluralize } from '../../runtime/log/operator-log.ts'
+import { ERASE_LINE, type Output, printable } from '../../runtime/log/terminal.ts'
 
 /** Update intervals. A terminal redraws one line, while a log gets a new line each time and is updated less often. */
 const [TERMINAL_MS, LOG_MS] = [500, 5000]

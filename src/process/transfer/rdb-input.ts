@@ -2,9 +2,9 @@
  * Buffers input from a file or replication stream and incrementally parses RDB records from it.
  */
 import { withView } from '../../../resp/index.ts'
-import { RdbError, RdbReader } from '../../rdb/rdb-bytes.ts'
-import { type FileKey, RdbFileReader, type RdbRecord } from '../../rdb/rdb-file.ts'
-import { VALUE_BYTES_MAX } from '../../rdb/value-digest.ts'
+import { RdbError, RdbReader } from '../../store/rdb/rdb-bytes.ts'
+import { type FileKey, RdbFileReader, type RdbRecord } from '../../store/rdb/rdb-file.ts'
+import { VALUE_BYTES_MAX } from '../../store/rdb/value-digest.ts'
 import { TransferError } from './server.ts'
 
 /** Reads into the buffer and returns the byte count. Returns 0 at end of input, or if nothing arrives within `waitMs`. */

@@ -16,7 +16,7 @@ import {
   ReplyError,
 } from '../../../resp/index.ts'
 import type { Config } from '../../config/index.ts'
-import { connectTls, UntrustedNode } from '../tls-client.ts'
+import { connectTls, UntrustedNode } from '../../transport/tls-client.ts'
 
 export type Request = readonly (Argument | ByteRange)[]
 

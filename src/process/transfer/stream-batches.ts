@@ -2,8 +2,9 @@
  * The commands that rebuild a stream which is too large for one RESTORE. As with an AOF rewrite in Redis, only the idle times of
  * consumers are lost.
  */
-import { EntryElements } from '../../rdb/entry-elements.ts'
+
 import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
+import { EntryElements } from '../../store/rdb/entry-elements.ts'
 import { EDIT } from '../../store/streams/stream-edits.ts'
 import { StreamId } from '../../store/streams/stream-id.ts'
 import { CHUNK_BYTES } from './rdb-input.ts'

@@ -15,12 +15,7 @@ import {
   replyEnd,
   splitArray,
 } from '../../../resp/index.ts'
-import { pluralize } from '../../log/operator-log.ts'
-import { EntryElements } from '../../rdb/entry-elements.ts'
-import { FOOTER_BYTES, plainStringOf } from '../../rdb/rdb-bytes.ts'
-import { type DumpedKey, FileKey, formatKeyName, type RdbRecord } from '../../rdb/rdb-file.ts'
-import { RDB } from '../../rdb/rdb-types.ts'
-import { digestOf, entryOfPayload } from '../../rdb/value-digest.ts'
+import { pluralize } from '../../runtime/log/operator-log.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import {
   DATABASE_COUNT,
@@ -32,6 +27,11 @@ import {
   TYPE_STREAM,
   TYPE_STRING,
 } from '../../store/entry.ts'
+import { EntryElements } from '../../store/rdb/entry-elements.ts'
+import { FOOTER_BYTES, plainStringOf } from '../../store/rdb/rdb-bytes.ts'
+import { type DumpedKey, FileKey, formatKeyName, type RdbRecord } from '../../store/rdb/rdb-file.ts'
+import { RDB } from '../../store/rdb/rdb-types.ts'
+import { digestOf, entryOfPayload } from '../../store/rdb/value-digest.ts'
 import { ABSENT, dumpKeys, millisecondsOf } from './key-pages.ts'
 import { CHUNK_BYTES } from './rdb-input.ts'
 import { isTransientError, type Request, type Server, TransferError } from './server.ts'

@@ -12,7 +12,7 @@
  * A block larger than a cell takes contiguous whole pages (a run). For compaction, pages are marked for evacuation:
  * they serve no new allocations while their live cells are moved elsewhere.
  */
-import { assertionFailed } from '../../assertion.ts'
+import { assertionFailed } from '../../runtime/assertion.ts'
 import { growTypedArray } from './grow-typed-array.ts'
 import { FIRST_SEGMENT_BYTES, PAGE_BYTES, Pages, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'
 

@@ -2,7 +2,7 @@
  * Handle table for collections too large for a cell; the entry stores the handle. Frees removed collections
  * incrementally and relocates the cells of live ones during defragmentation.
  */
-import { assertionFailed } from '../../assertion.ts'
+import { assertionFailed } from '../../runtime/assertion.ts'
 import type { LargeValue } from '../collections/large-value.ts'
 import { DATABASE_COUNT } from '../entry.ts'
 

@@ -5,7 +5,7 @@
  * malloc heap would not return them: it only trims free memory at its end, which is always pinned by some block. Longer
  * strings are allocated individually and released by garbage collection.
  */
-import { assertionFailed } from '../../assertion.ts'
+import { assertionFailed } from '../../runtime/assertion.ts'
 import type { EvacuationStats } from './evacuation.ts'
 import { growTypedArray } from './grow-typed-array.ts'
 import { Pages } from './pages.ts'

@@ -11,7 +11,7 @@
  * last page. Released memory returns to the OS only after V8 has collected the segment's ArrayBuffer.
  */
 import { withView } from '../../../resp/index.ts'
-import { assertionFailed } from '../../assertion.ts'
+import { assertionFailed } from '../../runtime/assertion.ts'
 import { growTypedArray } from './grow-typed-array.ts'
 
 export const PAGE_BYTES = 1 << 17

@@ -1,5 +1,5 @@
 /**
- * The SLICE effect, by which a sync builds a large value in many short steps (replication/raft/sync/large-transfer.ts).
+ * The SLICE effect, by which a sync builds a large value in many short steps (src/raft/sync/large-transfer.ts).
  *
  *   key | u8 type | f64 expiry | slice (slice-codec.ts)
  *

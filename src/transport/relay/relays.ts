@@ -20,7 +20,7 @@
  *    the same length.
  * 7. Neither the end of a relayed link nor a refused dial after it shows that the peer's process has exited.
  * 8. An edge node dials the first hop at the address where it has reached that neighbor. If that is a load balancer
- *    (mesh/edge/seed-dialer.ts), any neighbor that gets the connection takes the place of the first relay.
+ *    (src/node/edge/seed-dialer.ts), any neighbor that gets the connection takes the place of the first relay.
  *
  * EXAMPLE. A firewall starts to drop the packets between A and C.
  *   A        closes its silent link to C.

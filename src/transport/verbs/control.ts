@@ -34,7 +34,7 @@ export const controlVerbs = {
     bodyBytesMax,
     reply: undefined,
   },
-  /** Asks the receiver to become the primary (mesh/failover/failover.ts). The refusal is empty if it has. */
+  /** Asks the receiver to become the primary (src/node/failover/failover.ts). The refusal is empty if it has. */
   failover: {
     number: 120,
     name: 'failover',
@@ -50,7 +50,7 @@ export const controlVerbs = {
     bodyBytesMax: 0,
     reply: { fields: tuple<[isServing: boolean, isBehind: boolean]>(isFlag, isFlag), bodyBytesMax: 0 },
   },
-  /** Measures a round trip between two owners, and carries their estimates (mesh/failover/commit-times.ts). */
+  /** Measures a round trip between two owners, and carries their estimates (src/node/failover/commit-times.ts). */
   commitTime: {
     ...notice,
     number: 122,
@@ -72,7 +72,7 @@ export const controlVerbs = {
     reply: { fields: [], bodyBytesMax: 2 ** 18 },
   },
   /**
-   * Opens a point-in-time snapshot (node/mesh-snapshots.ts). Body: a byte for each slot, 1 if it is wanted. Reply: the id of the snapshot,
+   * Opens a point-in-time snapshot (src/node/standalone/mesh-snapshots.ts). Body: a byte for each slot, 1 if it is wanted. Reply: the id of the snapshot,
    * and its slots in the same form.
    */
   snapshotOpen: {
@@ -137,7 +137,7 @@ export const controlVerbs = {
     bodyBytesMax,
     reply: empty,
   },
-  /** Requests an edge node's stats (mesh/edge/edge-reports.ts). The reply is JSON, and is not trusted. */
+  /** Requests an edge node's stats (src/node/edge/edge-reports.ts). The reply is JSON, and is not trusted. */
   edgeReport: {
     ...notice,
     number: 97,

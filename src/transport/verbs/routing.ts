@@ -131,7 +131,7 @@ export const routingVerbs = {
     reply: { fields: tuple<[count: number, hasDisk: boolean]>(isU32, isFlag), bodyBytesMax: 0 },
   },
   /**
-   * Polls for changed keys (mesh-wide/changed-keys.ts). Fields: subscription number, whether this starts the subscription,
+   * Polls for changed keys (src/mesh/services/changed-keys.ts). Fields: subscription number, whether this starts the subscription,
    * whether to reply immediately. The reply field says whether there was a gap.
    */
   changedKeys: {
@@ -271,7 +271,7 @@ export const routingVerbs = {
     reply: { ...empty, fields: tuple<[nowMs: number]>(isCount) },
   },
   /**
-   * A command about clients or the slow log (mesh-wide/observers.ts). Fields: whether to use RESP3, whether to include edge
+   * A command about clients or the slow log (src/mesh/services/observers.ts). Fields: whether to use RESP3, whether to include edge
    * nodes. Reply: raw replies.
    */
   nodeCommand: {

@@ -1,6 +1,6 @@
 /*
  * The conditions on which split, merge and cancel rest, with the mutants that remove them. The comments name the
- * code in src/replication/raft/ that implements them. ../README.md lists the rules for which no mutant fails.
+ * code in src/raft/ that implements them. ../README.md lists the rules for which no mutant fails.
  */
 
 /* ---- Seals ---- */

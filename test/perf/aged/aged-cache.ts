@@ -12,7 +12,7 @@
  *   await aged.stop()
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { MALLOC_ENVIRONMENT } from '../../../src/tuning/malloc.ts'
+import { MALLOC_ENVIRONMENT } from '../../../src/runtime/tuning/malloc.ts'
 import type { ChildServer } from '../../support/child-server.ts'
 import { MemoryWatcher, type WatchedNode } from '../../support/memory-watcher.ts'
 import { MeshProcesses, type NodeLocation } from '../../support/mesh-processes.ts'

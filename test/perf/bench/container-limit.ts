@@ -9,7 +9,7 @@
  */
 import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
-import { MALLOC_ENVIRONMENT } from '../../../src/tuning/malloc.ts'
+import { MALLOC_ENVIRONMENT } from '../../../src/runtime/tuning/malloc.ts'
 import type { ChildServer } from '../../support/child-server.ts'
 import { MeshProcesses, type NodeLocation } from '../../support/mesh-processes.ts'
 

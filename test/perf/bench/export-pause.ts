@@ -8,7 +8,7 @@
  * shows the machine's baseline noise.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { MALLOC_ENVIRONMENT } from '../../../src/tuning/malloc.ts'
+import { MALLOC_ENVIRONMENT } from '../../../src/runtime/tuning/malloc.ts'
 import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { Prng } from '../../support/prng.ts'
 import {

@@ -6,7 +6,7 @@
  * Migrates a million keys of mixed types from each reference server into a default three-node mesh and back, then
  * migrates a live BullMQ queue. Prints the commands' output and verifies the digests.
  */
-import { MALLOC_ENVIRONMENT } from '../../../src/tuning/malloc.ts'
+import { MALLOC_ENVIRONMENT } from '../../../src/runtime/tuning/malloc.ts'
 import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { hasServer } from '../../support/real-redis.ts'
 import { moveQueue } from '../../system/transfer/moved-queue.ts'

@@ -2,7 +2,7 @@
  * Measures the impact on clients of a large cache when a default mesh grows and shrinks, changes its single primary, or
  * runs out of memory. A "wait" is the time between two consecutive successes of one client.
  */
-import { LEASE_MS } from '../../../src/scheduling/timings.ts'
+import { LEASE_MS } from '../../../src/runtime/scheduling/timings.ts'
 import { eventually } from '../../support/eventually.ts'
 import { type MeshMember, MeshProcesses } from '../../support/mesh-processes.ts'
 import { Prng } from '../../support/prng.ts'

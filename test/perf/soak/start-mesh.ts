@@ -3,7 +3,7 @@
  */
 import path from 'node:path'
 import { maxmemoryWithin } from '../../../src/config/container-memory.ts'
-import { MALLOC_ENVIRONMENT } from '../../../src/tuning/malloc.ts'
+import { MALLOC_ENVIRONMENT } from '../../../src/runtime/tuning/malloc.ts'
 import { Authority, CertificateFiles } from '../../support/certificates.ts'
 import { freePorts } from '../../support/child-server.ts'
 import { MeshProcesses, PLACEMENT_FLAGS } from '../../support/mesh-processes.ts'

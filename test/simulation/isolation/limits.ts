@@ -2,8 +2,8 @@
  * Small limits, which a run of a few thousand requests can reach.
  */
 
-import type { ShardHost } from '../../../src/replication/host/shard-host.ts'
-import type { Limits } from '../../../src/replication/raft/limits.ts'
+import type { ShardHost } from '../../../src/mesh/replication/shard-host.ts'
+import type { Limits } from '../../../src/raft/limits.ts'
 import type { DataNode } from '../data-node.ts'
 import { fixLimits, SMALL_SYNC_BUFFER } from '../raft/scene.ts'
 

@@ -2,7 +2,7 @@
  * Faults aimed at reply caches, injected on top of those in random-faults.ts. Most hit an edge node or its path to the
  * primary, and last about as long as a freshness proof.
  */
-import { SERVING } from '../../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../../src/mesh/replication/roles/slot-roles.ts'
 import type { DataMesh } from '../data-mesh.ts'
 import type { EdgeNodes } from '../edge-nodes.ts'
 

@@ -2,7 +2,7 @@
  * Records the history of a local-reads run. It also watches the roles and clocks of the data nodes, because they
  * determine which guarantees apply to a read.
  */
-import { SERVING } from '../../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../../src/mesh/replication/roles/slot-roles.ts'
 import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import type { Reply } from '../../support/reply.ts'
 import type { DataMesh } from '../data-mesh.ts'

@@ -3,10 +3,10 @@
  * `npm run sim -- local-reads --without RULE`. reply-cache-rules.test.ts shows that every rule is needed.
  */
 import { replyEnd } from '../../../resp/index.ts'
-import { NO_EXPIRY } from '../../../src/routing/reply-cache/fill-trailer.ts'
-import { variantOf } from '../../../src/routing/reply-cache/variant.ts'
-import { instantOf } from '../../../src/scheduling/instant.ts'
-import { ANY_PROOF } from '../../../src/session/sync-tokens.ts'
+import { NO_EXPIRY } from '../../../src/mesh/routing/reply-cache/fill-trailer.ts'
+import { variantOf } from '../../../src/mesh/routing/reply-cache/variant.ts'
+import { ANY_PROOF } from '../../../src/redis/session/sync-tokens.ts'
+import { instantOf } from '../../../src/runtime/scheduling/instant.ts'
 import type { DataNode } from '../data-node.ts'
 
 const cacheOf = ({ mesh }: DataNode) => mesh.routing.replyCache

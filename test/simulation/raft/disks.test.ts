@@ -4,8 +4,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ORDER_KEY } from '../../../src/replication/host/store/database-order.ts'
-import { isHandoffTarget } from '../../../src/session/client-handoff.ts'
+import { ORDER_KEY } from '../../../src/mesh/replication/store/database-order.ts'
+import { isHandoffTarget } from '../../../src/redis/session/client-handoff.ts'
 import { hashBytes } from '../../../src/store/xxhash.ts'
 import type { DiskImage } from '../../support/simulated-disk.ts'
 import type { Directives } from '../client-fixture.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { HELD_UPDATES_MAX } from '../../../src/catalogs/held-updates.ts'
+import { HELD_UPDATES_MAX } from '../../../src/mesh/services/catalogs/held-updates.ts'
 import { catalogsAt } from '../catalog-changes.ts'
 import { runUntilStable } from '../data-helpers.ts'
 import type { DataNode } from '../data-node.ts'

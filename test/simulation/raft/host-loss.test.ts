@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { nodeOf } from '../../../src/replication/raft/member.ts'
+import { nodeOf } from '../../../src/raft/member.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import type { Reply } from '../../support/reply.ts'
 import { sized } from '../../support/thorough.ts'

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { digestOfAll } from '../../../src/commands/server/debug.ts'
-import { SERVING } from '../../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../../src/mesh/replication/roles/slot-roles.ts'
+import { digestOfAll } from '../../../src/redis/commands/server/debug.ts'
 import { PARTIAL_TERM } from '../../../src/store/slices/slice-effect.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 

@@ -1,5 +1,5 @@
 /*
- * The messages of scripts and transactions are delivered once, and only after their commit (src/replication/host/writes/pending-messages.ts).
+ * The messages of scripts and transactions are delivered once, and only after their commit (src/mesh/replication/writes/pending-messages.ts).
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

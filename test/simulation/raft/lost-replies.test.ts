@@ -1,11 +1,11 @@
 /*
- * The primary dies before the replies to forwarded writes have arrived (src/routing/forwarding/resolver.ts). The clients are
+ * The primary dies before the replies to forwarded writes have arrived (src/mesh/routing/forwarding/resolver.ts). The clients are
  * connected to a standby, which has no copy of its own to learn from.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { newMark } from '../../../src/routing/forwarding/forward-frame.ts'
+import { newMark } from '../../../src/mesh/routing/forwarding/forward-frame.ts'
 import type { DataNode } from '../data-node.ts'
 import { EdgeNodes } from '../edge-nodes.ts'
 import { Scene, testIdleAndLoaded } from './scene.ts'

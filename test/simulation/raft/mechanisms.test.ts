@@ -5,8 +5,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Attributes, TracerPort } from '../../../src/tracing/spans.ts'
-import { parseTraceparent } from '../../../src/tracing/traceparent.ts'
+import type { Attributes, TracerPort } from '../../../src/runtime/tracing/spans.ts'
+import { parseTraceparent } from '../../../src/runtime/tracing/traceparent.ts'
 import { failOver } from '../failover-helpers.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 

@@ -4,8 +4,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ALL_SLOTS } from '../../../src/replication/host/shard-map.ts'
-import { pointsOf } from '../../../src/replication/raft/store.ts'
+import { ALL_SLOTS } from '../../../src/mesh/replication/shard-map.ts'
+import { pointsOf } from '../../../src/raft/store.ts'
 import { restartCutOff, runUntil, runUntilStable } from '../data-helpers.ts'
 import { DataMesh } from '../data-mesh.ts'
 import { deploymentNamed } from '../deployments.ts'

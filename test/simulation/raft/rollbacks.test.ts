@@ -1,5 +1,5 @@
 /*
- * A primary rolls back a script, and is synced by its successor (src/replication/raft/orphaned-log.ts). The limits are scaled down,
+ * A primary rolls back a script, and is synced by its successor (src/raft/orphaned-log.ts). The limits are scaled down,
  * so that the data exceeds the buffer of a sync, and the log.
  */
 import assert from 'node:assert/strict'

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { ShardHost } from '../../../src/replication/host/shard-host.ts'
-import type { Counters } from '../../../src/replication/raft/counters.ts'
-import type { Shard } from '../../../src/replication/raft/shard.ts'
+import type { ShardHost } from '../../../src/mesh/replication/shard-host.ts'
+import type { Counters } from '../../../src/raft/counters.ts'
+import type { Shard } from '../../../src/raft/shard.ts'
 import { connect, type Directives } from '../client-fixture.ts'
 import { runUntil, runUntilStable } from '../data-helpers.ts'
 import { DataMesh, type DataMeshOptions } from '../data-mesh.ts'

@@ -52,7 +52,7 @@ export function fullRunJobs(): Job[] {
     commandJob('check', 'background', ['npm', 'run', 'check']),
     ...jobsOf('seeds'),
     ...jobsOf('system'),
-    // A short check of the fallbacks for src/tuning. The GitHub workflow also runs everything with tuning off.
+    // A short check of the fallbacks for src/runtime/tuning. The GitHub workflow also runs everything with tuning off.
     testsWith('without-tuning', 'HYPERCACHE_TUNING=no', [
       'test/unit/resp/server.test.ts',
       'test/system/process/three-nodes.test.ts',

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
 import type { CacheClient } from '../../../src/client/index.ts'
-import { UNREAD_BYTES_MAX } from '../../../src/session/tracking.ts'
+import { UNREAD_BYTES_MAX } from '../../../src/redis/session/tracking.ts'
 import { eventually } from '../../support/eventually.ts'
 import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { clientOf, keysOf } from './clients.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { decodeFunctionDump, encodeFunctionDump } from '../../../src/scripting/function-dump.ts'
+import { decodeFunctionDump, encodeFunctionDump } from '../../../src/redis/scripting/function-dump.ts'
 import { hasRealRedis, startRealRedis } from '../../support/real-redis.ts'
 
 test('Redis restores our dump, and we read its compressed dump', { skip: !hasRealRedis() }, async (t) => {

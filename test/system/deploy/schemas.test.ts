@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import test from 'node:test'
 import { loadConfig } from '../../../src/config/index.ts'
-import { GLIBC_TUNABLES } from '../../../src/tuning/malloc.ts'
+import { GLIBC_TUNABLES } from '../../../src/runtime/tuning/malloc.ts'
 import { ROOT } from '../../support/repository.ts'
 import {
   compose,

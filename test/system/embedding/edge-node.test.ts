@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
 import { type EmbeddedNode, startMesh, startNode } from '../../../src/index.ts'
-import type { Finding, Overview } from '../../../src/mesh/management/reports.ts'
+import type { Finding, Overview } from '../../../src/node/management/reports.ts'
 import { pause } from '../../perf/soak/workload.ts'
 
 async function request<Body>({ httpUrl }: EmbeddedNode, path: string, body?: unknown): Promise<Body> {

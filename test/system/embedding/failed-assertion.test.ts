@@ -11,12 +11,12 @@ import { fileURLToPath } from 'node:url'
 import { assertionFailed as gossipAssertionFailed } from '../../../gossip/assertion.ts'
 import { Membership } from '../../../gossip/index.ts'
 import { connect } from '../../../resp/index.ts'
-import { AssertionFailure, assertionFailed } from '../../../src/assertion.ts'
 import { type EmbeddedNode, startMesh } from '../../../src/index.ts'
-import { MeshNode } from '../../../src/mesh/node.ts'
-import { ShardHost } from '../../../src/replication/host/shard-host.ts'
-import { Shard } from '../../../src/replication/raft/shard.ts'
-import { Router } from '../../../src/routing/router.ts'
+import { ShardHost } from '../../../src/mesh/replication/shard-host.ts'
+import { Router } from '../../../src/mesh/routing/router.ts'
+import { MeshNode } from '../../../src/node/wiring/mesh-node.ts'
+import { Shard } from '../../../src/raft/shard.ts'
+import { AssertionFailure, assertionFailed } from '../../../src/runtime/assertion.ts'
 import { eventually } from '../../support/eventually.ts'
 import { byRank } from './ranks.ts'
 
@@ -97,9 +97,9 @@ test('on assertion failure, the process logs the invariant and its state, and ex
   const source = (path: string): string =>
     JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).href)
   const program = `
-    const { assertionFailed } = await import(${source('assertion.ts')})
-    const { MeshReadiness } = await import(${source('mesh/control/readiness.ts')})
-    const { freePorts } = await import(${source('embedding/free-ports.ts')})
+    const { assertionFailed } = await import(${source('runtime/assertion.ts')})
+    const { MeshReadiness } = await import(${source('node/control/readiness.ts')})
+    const { freePorts } = await import(${source('process/embedding/free-ports.ts')})
     const { runNode } = await import(${source('process/run-node.ts')})
     MeshReadiness.prototype.onTick = () => assertionFailed('The test wants this.', { slot: 5 })
     const [port, bus] = await freePorts(2)

@@ -8,7 +8,6 @@ import { connect } from 'node:net'
 import { type Duplex, PassThrough } from 'node:stream'
 import test from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { unguarded } from '../../../src/assertion.ts'
 import {
   createClient,
   startMesh,
@@ -16,6 +15,7 @@ import {
   type Transport,
   type TransportInbox,
 } from '../../../src/index.ts'
+import { unguarded } from '../../../src/runtime/assertion.ts'
 import { StreamWires, UNWRITTEN_BYTES_MAX } from '../../../src/transport/stream-wires.ts'
 import { duplexOf } from '../../support/duplex.ts'
 import { eventually } from '../../support/eventually.ts'

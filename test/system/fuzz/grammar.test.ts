@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { families } from '../../../src/commands/families.ts'
+import { families } from '../../../src/redis/commands/families.ts'
 import { Prng } from '../../support/prng.ts'
 import type { Reply } from '../../support/reply.ts'
 import { compareReplies, encode, sequenceOf } from './differential.ts'

@@ -10,10 +10,10 @@ import { brotliDecompressSync, gunzipSync, gzipSync } from 'node:zlib'
 import { Redis } from '@upstash/redis'
 import * as fc from 'fast-check'
 import { Unpackr } from 'msgpackr'
-import { unguarded } from '../../../src/assertion.ts'
 import { ASYNC_JOBS_MAX, Compression, SYNC_BYTES_MAX } from '../../../src/http/compression.ts'
 import { MessagePackWriter } from '../../../src/http/protocol/message-pack.ts'
 import type { HttpHead, HttpResponse } from '../../../src/http/route.ts'
+import { unguarded } from '../../../src/runtime/assertion.ts'
 import { HttpHarness, withHarness } from './http-harness.ts'
 
 const harness = await HttpHarness.open()

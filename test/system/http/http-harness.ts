@@ -7,10 +7,10 @@ import net from 'node:net'
 import { loadConfig } from '../../../src/config/index.ts'
 import { openHttp, type RunningHttp } from '../../../src/http/open-http.ts'
 import type { HttpLimits } from '../../../src/http/protocol/limits.ts'
-import { Log } from '../../../src/log/log.ts'
-import { Node } from '../../../src/node/node.ts'
+import { Node } from '../../../src/node/standalone/node.ts'
 import { systemPorts } from '../../../src/process/system.ts'
-import { TimerGroup } from '../../../src/scheduling/timers.ts'
+import { Log } from '../../../src/runtime/log/log.ts'
+import { TimerGroup } from '../../../src/runtime/scheduling/timers.ts'
 import { eventually } from '../../support/eventually.ts'
 
 export interface JsonResponse {

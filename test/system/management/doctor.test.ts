@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { startMesh, startNode } from '../../../src/index.ts'
-import type { Finding } from '../../../src/mesh/management/reports.ts'
+import type { Finding } from '../../../src/node/management/reports.ts'
 import { freePort } from '../../support/child-server.ts'
 import { MeshProcesses } from '../../support/mesh-processes.ts'
 import { namespacesFor } from '../namespaces/namespaces.ts'

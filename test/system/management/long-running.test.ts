@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { MOVING } from '../../../src/mesh/management/health.ts'
-import type { Invocation } from '../../../src/process/operator/invocation.ts'
-import { changeFactor } from '../../../src/process/operator/long-running.ts'
+import { MOVING } from '../../../src/node/management/health.ts'
+import type { Invocation } from '../../../src/process/cli/invocation.ts'
+import { changeFactor } from '../../../src/process/cli/long-running.ts'
 
 test('a replication factor change completes only when all nodes report it done and all keys are served', async () => {
   const serving = { state: 'serving', stats: { slotsImporting: 0 } }

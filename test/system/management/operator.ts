@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { type EmbeddedMesh, type EmbeddedNode, startNode } from '../../../src/index.ts'
-import type { KeyOwners, Overview } from '../../../src/mesh/management/reports.ts'
+import type { KeyOwners, Overview } from '../../../src/node/management/reports.ts'
 import { readFile } from '../../../src/process/arguments.ts'
-import { execute } from '../../../src/process/command-line.ts'
+import { execute } from '../../../src/process/cli/command-line.ts'
 import { eventually } from '../../support/eventually.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
 

@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { RecentLatency } from '../../../src/mesh/management/agent.ts'
-import { collectDiagnostics, diagnose } from '../../../src/mesh/management/diagnosis.ts'
-import { OverviewFeed } from '../../../src/mesh/management/overview-feed.ts'
-import type { Overview } from '../../../src/mesh/management/reports.ts'
-import { LatencyBuckets } from '../../../src/stats/latency-buckets.ts'
+import { RecentLatency } from '../../../src/node/management/agent.ts'
+import { collectDiagnostics, diagnose } from '../../../src/node/management/diagnosis.ts'
+import { OverviewFeed } from '../../../src/node/management/overview-feed.ts'
+import type { Overview } from '../../../src/node/management/reports.ts'
+import { LatencyBuckets } from '../../../src/redis/stats/latency-buckets.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
 import { DataMesh } from '../../simulation/data-mesh.ts'
 

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { startMesh, startNode } from '../../../src/index.ts'
-import { LISTED_MAX, PREFIXES_MAX } from '../../../src/mesh/management/key-sizes.ts'
-import type { Top } from '../../../src/mesh/management/reports.ts'
-import { prefixOf } from '../../../src/stats/key-prefix.ts'
+import { LISTED_MAX, PREFIXES_MAX } from '../../../src/node/management/key-sizes.ts'
+import type { Top } from '../../../src/node/management/reports.ts'
+import { prefixOf } from '../../../src/redis/stats/key-prefix.ts'
 import { type Checked, fill, get, hypercache, send, until } from './operator.ts'
 
 const isComplete = ({ keyCount, keysVisited }: Top): boolean => keysVisited === keyCount

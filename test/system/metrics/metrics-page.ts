@@ -3,10 +3,10 @@
  * checked-in file.
  */
 import { posix } from 'node:path'
-import { meshMetrics } from '../../../src/metrics/mesh-metrics.ts'
-import { METRIC_PREFIX, type MetricDescription } from '../../../src/metrics/metric.ts'
-import { WORKER_UP } from '../../../src/metrics/metrics.ts'
-import { diskMetrics, nodeMetrics } from '../../../src/metrics/node-metrics.ts'
+import { meshMetrics } from '../../../src/node/metrics/mesh-metrics.ts'
+import { METRIC_PREFIX, type MetricDescription } from '../../../src/node/metrics/metric.ts'
+import { WORKER_UP } from '../../../src/node/metrics/metrics.ts'
+import { diskMetrics, nodeMetrics } from '../../../src/node/metrics/node-metrics.ts'
 import { ALERTS, type Alert } from './alert-rules.ts'
 
 export function metricsPage(): string {

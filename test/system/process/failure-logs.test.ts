@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { IDLE_INTERVAL_MS, PAUSE_MS } from '../../../src/scheduling/timings.ts'
+import { IDLE_INTERVAL_MS, PAUSE_MS } from '../../../src/runtime/scheduling/timings.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { MeshMember, withMesh } from '../../support/mesh-processes.ts'

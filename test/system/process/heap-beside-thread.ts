@@ -5,7 +5,7 @@
 import { once } from 'node:events'
 import { getHeapSpaceStatistics } from 'node:v8'
 import { Worker } from 'node:worker_threads'
-import { limitHeapGrowth } from '../../../src/tuning/heap.ts'
+import { limitHeapGrowth } from '../../../src/runtime/tuning/heap.ts'
 
 const [OBJECTS, ALIVE] = [6_000_000, 50_000]
 

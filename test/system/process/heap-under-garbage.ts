@@ -6,7 +6,7 @@
  */
 import v8 from 'node:v8'
 import vm from 'node:vm'
-import { limitHeapGrowth } from '../../../src/tuning/heap.ts'
+import { limitHeapGrowth } from '../../../src/runtime/tuning/heap.ts'
 
 const [ALIVE, ROUNDS, ROUND_OBJECTS, LIFETIME_ROUNDS] = [500_000, 1500, 2000, 100]
 

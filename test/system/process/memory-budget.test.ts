@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
 import { HTTP_OFFSET } from '../../../src/config/ports.ts'
-import { MALLOC_ENVIRONMENT } from '../../../src/tuning/malloc.ts'
+import { MALLOC_ENVIRONMENT } from '../../../src/runtime/tuning/malloc.ts'
 import { loadKeys } from '../../perf/bench/load.ts'
 import { eventually } from '../../support/eventually.ts'
 import { MemoryWatcher } from '../../support/memory-watcher.ts'

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import net from 'node:net'
 import test, { type TestContext } from 'node:test'
-import { encodeFunctionDump } from '../../../src/scripting/function-dump.ts'
+import { encodeFunctionDump } from '../../../src/redis/scripting/function-dump.ts'
 import { MemoryWatcher } from '../../support/memory-watcher.ts'
 import { type MeshMember, until, withMesh } from '../../support/mesh-processes.ts'
 import { encodeRequest } from '../../support/reply.ts'

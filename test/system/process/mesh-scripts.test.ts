@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { HTTP_OFFSET } from '../../../src/config/ports.ts'
-import { shaOf } from '../../../src/scripting/script-cache.ts'
+import { shaOf } from '../../../src/redis/scripting/script-cache.ts'
 import { type MeshProcesses, SHARDED_FLAGS, until, withMesh } from '../../support/mesh-processes.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
 import { ENDLESS, plain, TEST_TIMEOUT, text, untilBusy, untilBusyReplies } from './long-scripts.ts'

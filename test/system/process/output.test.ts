@@ -97,7 +97,7 @@ for (const [name, open] of Object.entries(OUTPUTS)) {
 
 /** Writes 5,000 lines of 100 bytes at once, then reports that it is done. */
 const PROGRAM = `
-  import { lostLinesText } from './src/log/line-sink.ts'
+  import { lostLinesText } from './src/runtime/log/line-sink.ts'
   import { standardSink } from './src/process/standard-output.ts'
   const outlet = standardSink('stdout', (count) => outlet.write(lostLinesText(count)))
   for (let i = 0; i < 5000; i++) outlet.write(String(i).padStart(99, '.'))

@@ -6,10 +6,10 @@
  */
 import { type RunningServer, startServer } from '../../../resp/index.ts'
 import { loadConfig } from '../../../src/config/index.ts'
-import { Log } from '../../../src/log/log.ts'
-import { Node } from '../../../src/node/node.ts'
+import { Node } from '../../../src/node/standalone/node.ts'
 import { systemPorts } from '../../../src/process/system.ts'
-import type { MeshNode } from '../../../src/session/mesh-interface.ts'
+import type { MeshNode } from '../../../src/redis/session/mesh-interface.ts'
+import { Log } from '../../../src/runtime/log/log.ts'
 import { idOf, member, meshOf } from '../../unit/commands/mesh-double.ts'
 
 export const FIRST_NODE_LAST_SLOT = 8000

@@ -5,9 +5,13 @@
 import assert from 'node:assert/strict'
 import test, { after, type TestContext } from 'node:test'
 import { createClient } from '../../../src/client/index.ts'
-import { FunctionResults } from '../../../src/next/function-results.ts'
-import { createCacheHandler, createUseCacheHandler, type UseCacheEntry } from '../../../src/next/index.ts'
-import { nowMs } from '../../../src/next/tagged-entries.ts'
+import { FunctionResults } from '../../../src/client/next/function-results.ts'
+import {
+  createCacheHandler,
+  createUseCacheHandler,
+  type UseCacheEntry,
+} from '../../../src/client/next/index.ts'
+import { nowMs } from '../../../src/client/next/tagged-entries.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { MeshProcesses } from '../../support/mesh-processes.ts'

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Log } from '../../../src/log/log.ts'
 import { OpenTelemetryTracer } from '../../../src/process/opentelemetry.ts'
-import { OPEN_SPANS_MAX } from '../../../src/tracing/spans.ts'
+import { Log } from '../../../src/runtime/log/log.ts'
+import { OPEN_SPANS_MAX } from '../../../src/runtime/tracing/spans.ts'
 import { DataClient } from '../../simulation/data-client.ts'
 import { keyAt, SHARDED } from '../../simulation/data-helpers.ts'
 import { DataMesh } from '../../simulation/data-mesh.ts'

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { readFloat, readPlainFloat } from '../../../src/commands/arguments.ts'
-import { readCursor } from '../../../src/commands/element-scan.ts'
+import { readFloat, readPlainFloat } from '../../../src/redis/commands/arguments.ts'
+import { readCursor } from '../../../src/redis/commands/element-scan.ts'
 
 test('parses decimals like strtod, for every decimal point position', () => {
   const digits = [

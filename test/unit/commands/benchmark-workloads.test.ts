@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { WRITE } from '../../../src/commands/command.ts'
+import { WRITE } from '../../../src/redis/commands/command.ts'
 import { ReplyCounter } from '../../perf/bench/commands/counting-client.ts'
 import { Calls, SIZES, setupOf } from '../../perf/bench/commands/inputs.ts'
 import { formatResults } from '../../perf/bench/commands/results.ts'

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { clusterCommands } from '../../../src/commands/cluster/cluster.ts'
-import { CACHED_REPLIES_MAX } from '../../../src/commands/cluster/slots-reply.ts'
-import { hexIdOf } from '../../../src/session/hex-id.ts'
+import { clusterCommands } from '../../../src/redis/commands/cluster/cluster.ts'
+import { CACHED_REPLIES_MAX } from '../../../src/redis/commands/cluster/slots-reply.ts'
+import { hexIdOf } from '../../../src/redis/session/hex-id.ts'
 import { Harness, idOf, member, meshOf, plain } from './mesh-double.ts'
 
 const [A, B, C] = [idOf('a'), idOf('b'), idOf('c')]

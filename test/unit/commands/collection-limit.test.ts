@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { defaultRequestLimits } from '../../../src/session/request-limits.ts'
+import { defaultRequestLimits } from '../../../src/redis/session/request-limits.ts'
 import { ByteWriter } from '../../../src/store/byte-writer.ts'
 import { writeEntry } from '../../../src/store/entry-codec.ts'
 import { payloadBytesMax } from '../../../src/transport/frame.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { families } from '../../../src/commands/families.ts'
+import { families } from '../../../src/redis/commands/families.ts'
 import { NodeHarness } from './node-harness.ts'
 
 test('cached descriptions of all commands equal those requested by name, in both protocols', () => {

@@ -2,10 +2,10 @@
  * Generates docs/reference/commands.md from the command definitions. A test compares the output with the file to keep them in
  * sync.
  */
-import type { Group } from '../../../src/commands/command.ts'
-import type { CommandSpec } from '../../../src/commands/command-spec.ts'
-import type { CommandTable } from '../../../src/commands/command-table.ts'
-import { deprecationOf } from '../../../src/commands/documentation/command-tips.ts'
+import type { Group } from '../../../src/redis/commands/command.ts'
+import type { CommandSpec } from '../../../src/redis/commands/command-spec.ts'
+import type { CommandTable } from '../../../src/redis/commands/command-table.ts'
+import { deprecationOf } from '../../../src/redis/commands/documentation/command-tips.ts'
 
 const TITLES: readonly (readonly [group: Group, title: string])[] = [
   ['string', 'Strings'],
@@ -31,7 +31,7 @@ export function commandsPage(table: CommandTable): string {
   const lines = [
     '# Command reference',
     '',
-    '<!-- Generated from the definitions in src/commands. Do not edit. -->',
+    '<!-- Generated from the definitions in src/redis/commands. Do not edit. -->',
     '',
     'This page lists every supported command. Replies match Redis 7.4, or Valkey 9 and Redis 8 for newer commands. See',
     '[Redis compatibility](redis-compatibility.md) for differences and unsupported commands.',

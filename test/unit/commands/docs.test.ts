@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'node:test'
-import { CommandTable } from '../../../src/commands/command-table.ts'
-import { parseSyntax } from '../../../src/commands/documentation/command-docs.ts'
-import { families } from '../../../src/commands/families.ts'
+import { CommandTable } from '../../../src/redis/commands/command-table.ts'
+import { parseSyntax } from '../../../src/redis/commands/documentation/command-docs.ts'
+import { families } from '../../../src/redis/commands/families.ts'
 import { commandsPage } from './commands-page.ts'
 
 const PAGE = new URL('../../../docs/reference/commands.md', import.meta.url)

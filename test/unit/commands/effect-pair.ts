@@ -4,12 +4,12 @@
  */
 
 import { Args } from '../../../resp/index.ts'
-import type { ReplayOutcome } from '../../../src/commands/replay.ts'
 import { Config } from '../../../src/config/index.ts'
-import { Log } from '../../../src/log/log.ts'
-import { Node } from '../../../src/node/node.ts'
-import { createInternalSession } from '../../../src/session/internal-session.ts'
-import type { NodePorts } from '../../../src/session/node-state.ts'
+import { Node } from '../../../src/node/standalone/node.ts'
+import type { ReplayOutcome } from '../../../src/redis/commands/replay.ts'
+import { createInternalSession } from '../../../src/redis/session/internal-session.ts'
+import type { NodePorts } from '../../../src/redis/session/node-state.ts'
+import { Log } from '../../../src/runtime/log/log.ts'
 import { ByteReader, ByteWriter } from '../../../src/store/byte-writer.ts'
 import { eachElement } from '../../../src/store/collections/elements.ts'
 import { tableOf } from '../../../src/store/collections/large-table.ts'

@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { digestOfAll } from '../../../src/commands/server/debug.ts'
+import { digestOfAll } from '../../../src/redis/commands/server/debug.ts'
 import { Prng, seedOfRun } from '../../support/prng.ts'
 import { NodeHarness } from './node-harness.ts'
 

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { GeoPoint, LATITUDE_MAX } from '../../../src/commands/geo/geohash.ts'
+import { GeoPoint, LATITUDE_MAX } from '../../../src/redis/commands/geo/geohash.ts'
 
 const [WEST, SOUTH] = [-179.99999731779099, -85.05112751263943]
 

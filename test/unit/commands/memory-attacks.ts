@@ -6,11 +6,11 @@
  * huge elements (for repeated arguments) and many tiny ones (for huge offsets and counts). A request that returns or
  * copies a huge element is also repeated in a transaction and in a script.
  */
-import { ADMIN, READONLY, WRITE } from '../../../src/commands/command.ts'
-import type { CommandSpec } from '../../../src/commands/command-spec.ts'
-import { CommandTable } from '../../../src/commands/command-table.ts'
-import { type ArgumentDocs, parseSyntax } from '../../../src/commands/documentation/command-docs.ts'
-import { families } from '../../../src/commands/families.ts'
+import { ADMIN, READONLY, WRITE } from '../../../src/redis/commands/command.ts'
+import type { CommandSpec } from '../../../src/redis/commands/command-spec.ts'
+import { CommandTable } from '../../../src/redis/commands/command-table.ts'
+import { type ArgumentDocs, parseSyntax } from '../../../src/redis/commands/documentation/command-docs.ts'
+import { families } from '../../../src/redis/commands/families.ts'
 
 export type Request = readonly string[]
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { MeshInterface, SlotStatus } from '../../../src/session/mesh-interface.ts'
+import type { MeshInterface, SlotStatus } from '../../../src/redis/session/mesh-interface.ts'
 import { Harness, idOf, member, meshOf, plain } from './mesh-double.ts'
 
 const NODES = [member('a', { roles: ['dc-north'] }), member('b', { health: 'suspect', isLinkUp: false })]

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { digestOfAll } from '../../../src/commands/server/debug.ts'
+import { digestOfAll } from '../../../src/redis/commands/server/debug.ts'
 import { dropIdleSegments } from '../../../src/store/memory/held-memory.ts'
 import { Prng, seedOfRun } from '../../support/prng.ts'
 import { sized } from '../../support/thorough.ts'

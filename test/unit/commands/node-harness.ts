@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import { Args, ReplyWriter, SlabPool } from '../../../resp/index.ts'
 import { Config } from '../../../src/config/index.ts'
-import { Log } from '../../../src/log/log.ts'
-import { Node } from '../../../src/node/node.ts'
+import { Node } from '../../../src/node/standalone/node.ts'
 import { loadEngine } from '../../../src/process/lua.ts'
-import { createInternalSession } from '../../../src/session/internal-session.ts'
-import type { NodePorts } from '../../../src/session/node-state.ts'
-import { Session } from '../../../src/session/session.ts'
+import { createInternalSession } from '../../../src/redis/session/internal-session.ts'
+import type { NodePorts } from '../../../src/redis/session/node-state.ts'
+import { Session } from '../../../src/redis/session/session.ts'
+import { Log } from '../../../src/runtime/log/log.ts'
 
 export class NodeHarness {
   readonly files = new Map<string, string>()

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { HEALTHY } from '../../../src/session/mesh-interface.ts'
+import { HEALTHY } from '../../../src/redis/session/mesh-interface.ts'
 import { Harness, member, meshOf, plain } from './mesh-double.ts'
 
 function fieldsOf(flat: unknown): Record<string, unknown> {

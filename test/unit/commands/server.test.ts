@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { dropIdleLarge, largeBytesMin, releaseLarge } from '../../../resp/index.ts'
-import { drawMesh } from '../../../src/commands/server/lolwut.ts'
+import { drawMesh } from '../../../src/redis/commands/server/lolwut.ts'
 import { NodeHarness } from './node-harness.ts'
 
 function field(text: string, name: string): string | undefined {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { type ArgumentDocs, parseSyntax } from '../../../src/commands/documentation/command-docs.ts'
+import { type ArgumentDocs, parseSyntax } from '../../../src/redis/commands/documentation/command-docs.ts'
 
 /** Formats a syntax tree on one line: TOKEN name:type, {block}, <a|b>, * for repetition, [optional]. */
 function line(one: ArgumentDocs): string {

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { PEKKO_DEFAULTS, type SplitBrainSettings } from '../../../gossip/index.ts'
 import { findDirective } from '../../../src/config/directives.ts'
 import { loadConfig } from '../../../src/config/index.ts'
-import { membershipSettings } from '../../../src/membership/settings.ts'
+import { membershipSettings } from '../../../src/mesh/membership/settings.ts'
 
 function load(...argv: string[]) {
   return loadConfig({ argv, environment: {}, readFile: () => '' })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Log, type LogFormat } from '../../../src/log/log.ts'
+import { Log, type LogFormat } from '../../../src/runtime/log/log.ts'
 
 function world(format: LogFormat = 'json') {
   const lines: string[] = []

@@ -7,7 +7,7 @@ import { SeenSet } from '../../../gossip/agreement/seen-set.ts'
 import { assertionFailed } from '../../../gossip/assertion.ts'
 import { EventBus } from '../../../gossip/events.ts'
 import { Members } from '../../../gossip/swim/members.ts'
-import { isAssertionFailure } from '../../../src/assertion.ts'
+import { isAssertionFailure } from '../../../src/runtime/assertion.ts'
 import { member, recordOf, stateOf } from './agreement-scenarios.ts'
 import { NOTE, WireHarness } from './wire-harness.ts'
 

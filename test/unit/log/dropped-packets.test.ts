@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { newMessengerCounters } from '../../../gossip/wire/wire-ports.ts'
-import { DroppedPackets } from '../../../src/log/dropped-packets.ts'
+import { DroppedPackets } from '../../../src/runtime/log/dropped-packets.ts'
 
 test('dropped packets are logged once a minute by reason, and routine drops are not', () => {
   const lines: string[] = []

@@ -5,8 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FORMER_MEMBERS_MAX, MemberMessages } from '../../../src/log/member-messages.ts'
-import type { MemberState, MemberView, SeenNode } from '../../../src/log/member-texts.ts'
+import { FORMER_MEMBERS_MAX, MemberMessages } from '../../../src/runtime/log/member-messages.ts'
+import type { MemberState, MemberView, SeenNode } from '../../../src/runtime/log/member-texts.ts'
 
 const STEP_MS = 250
 

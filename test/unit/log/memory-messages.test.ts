@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { MemoryMessages } from '../../../src/log/memory-messages.ts'
+import { MemoryMessages } from '../../../src/runtime/log/memory-messages.ts'
 
 test('memory exhaustion and recovery are each logged once, and short spikes are not logged', () => {
   const lines: string[] = []

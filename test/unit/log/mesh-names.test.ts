@@ -4,9 +4,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { MemberRecord } from '../../../gossip/index.ts'
 import { Config } from '../../../src/config/index.ts'
-import { NAMES_MAX, NodeNames } from '../../../src/membership/node-names.ts'
-import { meshSettings } from '../../../src/membership/settings.ts'
-import { encodeNodeMeta, PeerStatuses } from '../../../src/routing/peer-status.ts'
+import { NAMES_MAX, NodeNames } from '../../../src/mesh/membership/node-names.ts'
+import { encodeNodeMeta, PeerStatuses } from '../../../src/mesh/membership/peer-status.ts'
+import { meshSettings } from '../../../src/mesh/membership/settings.ts'
 
 const SETTINGS = meshSettings(new Config(), 'a'.repeat(40), 6379, '10.0.0.1')
 const SELF = SETTINGS.id

@@ -2,7 +2,7 @@
  * Checks that the operator docs quote log lines and error replies exactly. Each code block names its source:
  *
  *   ```log not-run log away no-quorum      messages from SITUATIONS
- *   ```text not-run reply DOWN             constants in src/routing/forwarding/refusals.ts
+ *   ```text not-run reply DOWN             constants in src/mesh/routing/forwarding/refusals.ts
  *
  * `UPDATE_DOCS=1` regenerates the blocks.
  */
@@ -11,16 +11,20 @@ import { writeFileSync } from 'node:fs'
 import test from 'node:test'
 import { Config } from '../../../src/config/index.ts'
 import { describeSplitBrainStrategy } from '../../../src/config/split-brain.ts'
-import { conflictingHistories, newPreferredPrimary, takingOver } from '../../../src/log/failover-messages.ts'
-import type { MemberView, SeenNode } from '../../../src/log/member-texts.ts'
-import * as messages from '../../../src/log/member-texts.ts'
-import { MemoryMessages } from '../../../src/log/memory-messages.ts'
-import { directAgain, relayed } from '../../../src/log/relay-messages.ts'
-import { NO_SEED } from '../../../src/mesh/adapters.ts'
-import { NOT_SERVING } from '../../../src/mesh/control/readiness.ts'
-import { discoveryText, twoMeshes, waitingFor } from '../../../src/mesh/management/health.ts'
-import { type MismatchReport, mismatchText } from '../../../src/mesh/management/scrub-reports.ts'
-import * as refusals from '../../../src/routing/forwarding/refusals.ts'
+import * as refusals from '../../../src/mesh/routing/forwarding/refusals.ts'
+import { NOT_SERVING } from '../../../src/node/control/readiness.ts'
+import { discoveryText, twoMeshes, waitingFor } from '../../../src/node/management/health.ts'
+import { type MismatchReport, mismatchText } from '../../../src/node/management/scrub-reports.ts'
+import { NO_SEED } from '../../../src/node/wiring/adapters.ts'
+import {
+  conflictingHistories,
+  newPreferredPrimary,
+  takingOver,
+} from '../../../src/runtime/log/failover-messages.ts'
+import type { MemberView, SeenNode } from '../../../src/runtime/log/member-texts.ts'
+import * as messages from '../../../src/runtime/log/member-texts.ts'
+import { MemoryMessages } from '../../../src/runtime/log/memory-messages.ts'
+import { directAgain, relayed } from '../../../src/runtime/log/relay-messages.ts'
 import {
   joinRefusedText,
   NO_SECRET,

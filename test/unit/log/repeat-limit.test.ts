@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { KINDS_MAX, REPEAT_INTERVAL_MS, RepeatLimit } from '../../../src/log/repeat-limit.ts'
+import { KINDS_MAX, REPEAT_INTERVAL_MS, RepeatLimit } from '../../../src/runtime/log/repeat-limit.ts'
 
 test('a repeated message is logged once per ten minutes, and a different one immediately', () => {
   const seldom = new RepeatLimit()

@@ -6,8 +6,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SERVING } from '../../../src/replication/ownership/slot-roles.ts'
-import { IDLE_CYCLE_MS } from '../../../src/scheduling/timings.ts'
+import { SERVING } from '../../../src/mesh/replication/roles/slot-roles.ts'
+import { IDLE_CYCLE_MS } from '../../../src/runtime/scheduling/timings.ts'
 import { DataMesh } from '../../simulation/data-mesh.ts'
 
 const NOTICE = 30

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { scriptEngine } from '../../../src/lua/index.ts'
+import { scriptEngine } from '../../../src/redis/lua/index.ts'
 import { lines } from '../../support/lua-text.ts'
 import { ENDLESS, RECURSIONS } from './hostile-scripts.ts'
 import { textOf } from './standalone-engine.ts'

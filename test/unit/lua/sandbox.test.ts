@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { generate, RUNTIME } from '../../../src/lua/compiler/compile.ts'
-import { failureOf, LuaError } from '../../../src/lua/runtime/errors.ts'
-import { globals } from '../../../src/lua/runtime/globals.ts'
+import { generate, RUNTIME } from '../../../src/redis/lua/compiler/compile.ts'
+import { failureOf, LuaError } from '../../../src/redis/lua/runtime/errors.ts'
+import { globals } from '../../../src/redis/lua/runtime/globals.ts'
 import {
   all,
   Coroutine,
@@ -10,7 +10,7 @@ import {
   Table,
   TableCursor,
   type Value,
-} from '../../../src/lua/runtime/values.ts'
+} from '../../../src/redis/lua/runtime/values.ts'
 import { luaString } from '../../support/lua-text.ts'
 import { Prng } from '../../support/prng.ts'
 import { randomSeeds, seeded } from '../../support/seeded.ts'

@@ -3,8 +3,8 @@
  */
 import { createHash } from 'node:crypto'
 import { Args, ReplyWriter, SlabPool } from '../../../resp/index.ts'
-import { scriptEngine } from '../../../src/lua/index.ts'
-import type { ScriptHost } from '../../../src/lua/redis/host.ts'
+import { scriptEngine } from '../../../src/redis/lua/index.ts'
+import type { ScriptHost } from '../../../src/redis/lua/redis/host.ts'
 import { type Reply, ReplyParser } from '../../support/reply.ts'
 
 export const MB = 2 ** 20

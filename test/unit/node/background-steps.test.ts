@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { BackgroundSteps, dueMs } from '../../../src/scheduling/background-steps.ts'
+import { BackgroundSteps, dueMs } from '../../../src/runtime/scheduling/background-steps.ts'
 
 /** Runs the steps as a timer would, for this long; returns how often the process had to wake. */
 function wakes(steps: BackgroundSteps, clock: { nowMs: number }, forMs: number): number {

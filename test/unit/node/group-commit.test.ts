@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { GATHER_MS, GroupCommit } from '../../../src/scheduling/group-commit.ts'
+import { GATHER_MS, GroupCommit } from '../../../src/runtime/scheduling/group-commit.ts'
 
 /** Takes the write count for each iteration. Returns the commit size at the end of each, or '-' for no commit. */
 function commitsOf(rounds: readonly number[], roundMs = 0): (number | '-')[] {

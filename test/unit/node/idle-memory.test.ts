@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { IdleMemory } from '../../../src/node/idle-memory.ts'
-import { Pressure } from '../../../src/scheduling/pressure.ts'
+import { IdleMemory } from '../../../src/node/standalone/idle-memory.ts'
+import { Pressure } from '../../../src/runtime/scheduling/pressure.ts'
 
 const MIB = 2 ** 20
 

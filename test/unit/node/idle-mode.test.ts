@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { IdleMode } from '../../../src/scheduling/idle-mode.ts'
+import { IdleMode } from '../../../src/runtime/scheduling/idle-mode.ts'
 
 test('idle mode begins after two seconds without requests and ends with the first one, with one notification each', () => {
   const rest = new IdleMode()

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { LineSink, lostLinesText, QUEUED_BYTES_MAX } from '../../../src/log/line-sink.ts'
+import { LineSink, lostLinesText, QUEUED_BYTES_MAX } from '../../../src/runtime/log/line-sink.ts'
 
 class Output {
   text = ''

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { PauseDetector } from '../../../src/scheduling/pause-detector.ts'
-import { PAUSE_MS } from '../../../src/scheduling/timings.ts'
+import { PauseDetector } from '../../../src/runtime/scheduling/pause-detector.ts'
+import { PAUSE_MS } from '../../../src/runtime/scheduling/timings.ts'
 
 /** Returns what the listeners are told after the two clocks have advanced by so much. */
 function eventsAfter(monotonicMs: number, wallMs: number, busyMs = 0): string[] {

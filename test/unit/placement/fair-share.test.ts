@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { fairShares, sharesByWeight } from '../../../src/placement/fair-share.ts'
-import { evenLevel, topologyOf } from '../../../src/placement/topology.ts'
+import { fairShares, sharesByWeight } from '../../../src/mesh/placement/fair-share.ts'
+import { evenLevel, topologyOf } from '../../../src/mesh/placement/topology.ts'
 
 /** A member for each `[weight, zone, dc]`, in order of their numbers. */
 function shares(

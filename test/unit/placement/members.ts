@@ -1,7 +1,7 @@
 // Helpers for the placement tests: generate members and count the slots that each one owns.
 
 import assert from 'node:assert/strict'
-import type { Placement, PlacementMember } from '../../../src/placement/placement.ts'
+import type { Placement, PlacementMember } from '../../../src/mesh/placement/placement.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { Prng } from '../../support/prng.ts'
 

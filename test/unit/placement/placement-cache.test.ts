@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { PlacementCache } from '../../../src/placement/placement-cache.ts'
-import { placementOf } from '../../../src/placement/ring.ts'
+import { PlacementCache } from '../../../src/mesh/placement/placement-cache.ts'
+import { placementOf } from '../../../src/mesh/placement/ring.ts'
 
 const OPTIONS = { replicationFactor: 3 }
 

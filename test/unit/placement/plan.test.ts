@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import * as fc from 'fast-check'
-import { Placement } from '../../../src/placement/placement.ts'
-import { planOf } from '../../../src/placement/plan.ts'
-import { placementOf } from '../../../src/placement/ring.ts'
+import { Placement } from '../../../src/mesh/placement/placement.ts'
+import { planOf } from '../../../src/mesh/placement/plan.ts'
+import { placementOf } from '../../../src/mesh/placement/ring.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 
 const LAST = SLOT_COUNT - 1

@@ -1,7 +1,7 @@
 // Ranges of slots with the same owners end exactly where the owners change, although blocks of slots are skipped.
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { rangeEnd } from '../../../src/placement/placement.ts'
+import { rangeEnd } from '../../../src/mesh/placement/placement.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 
 test('a single slot with a different owner ends a range, at any offset in a block', () => {

@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { PlacementMember } from '../../../src/placement/placement.ts'
-import { planOf } from '../../../src/placement/plan.ts'
-import { chooseGroup, findRegrouping } from '../../../src/placement/replica-groups.ts'
-import { placementOf } from '../../../src/placement/ring.ts'
+import type { PlacementMember } from '../../../src/mesh/placement/placement.ts'
+import { planOf } from '../../../src/mesh/placement/plan.ts'
+import { chooseGroup, findRegrouping } from '../../../src/mesh/placement/replica-groups.ts'
+import { placementOf } from '../../../src/mesh/placement/ring.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { countsOf, expectNear, membersOf } from './members.ts'
 

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { sharesByWeight } from '../../../src/placement/fair-share.ts'
-import type { Placement, PlacementMember } from '../../../src/placement/placement.ts'
-import { planOf } from '../../../src/placement/plan.ts'
-import { placementOf, REPLICATION_MAX } from '../../../src/placement/ring.ts'
+import { sharesByWeight } from '../../../src/mesh/placement/fair-share.ts'
+import type { Placement, PlacementMember } from '../../../src/mesh/placement/placement.ts'
+import { planOf } from '../../../src/mesh/placement/plan.ts'
+import { placementOf, REPLICATION_MAX } from '../../../src/mesh/placement/ring.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { countsOf, expectNear, membersOf } from './members.ts'
 

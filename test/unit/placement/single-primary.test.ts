@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { PlacementMember } from '../../../src/placement/placement.ts'
-import { placementOf } from '../../../src/placement/ring.ts'
+import type { PlacementMember } from '../../../src/mesh/placement/placement.ts'
+import { placementOf } from '../../../src/mesh/placement/ring.ts'
 
 type Traits = Readonly<Record<string, Partial<PlacementMember>>>
 

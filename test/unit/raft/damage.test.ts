@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { nodeOf } from '../../../src/replication/raft/member.ts'
-import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
+import { nodeOf } from '../../../src/raft/member.ts'
+import { SlotSet } from '../../../src/raft/slot-set.ts'
 import { assertTranscript, Scenario, X, Y } from './scenario.ts'
 import { SLOT_COUNT } from './toy-store.ts'
 

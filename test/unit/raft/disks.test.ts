@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { HELD_MESSAGES_MAX } from '../../../src/replication/raft/held-messages.ts'
-import type { NodeId } from '../../../src/replication/raft/member.ts'
+import { HELD_MESSAGES_MAX } from '../../../src/raft/held-messages.ts'
+import type { NodeId } from '../../../src/raft/member.ts'
 import { assertTranscript, Scenario, X, Y } from './scenario.ts'
 import { RESTART_GRACE_MS } from './toy-node.ts'
 

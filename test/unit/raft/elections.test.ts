@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { TIMINGS } from '../../../src/scheduling/timings.ts'
+import { TIMINGS } from '../../../src/runtime/scheduling/timings.ts'
 import { assertTranscript, Scenario, X } from './scenario.ts'
 
 test('an election between caught-up replicas compares no keys', () => {

@@ -7,12 +7,12 @@
  * lose their recent history, part of which a backup then brings back.
  */
 import assert from 'node:assert/strict'
-import type { Limits } from '../../../src/replication/raft/limits.ts'
-import { type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
-import type { Message } from '../../../src/replication/raft/messages.ts'
-import type { Shard } from '../../../src/replication/raft/shard.ts'
-import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
-import { type Key, pointsOf } from '../../../src/replication/raft/store.ts'
+import type { Limits } from '../../../src/raft/limits.ts'
+import { type NodeId, nodeOf } from '../../../src/raft/member.ts'
+import type { Message } from '../../../src/raft/messages.ts'
+import type { Shard } from '../../../src/raft/shard.ts'
+import { SlotSet } from '../../../src/raft/slot-set.ts'
+import { type Key, pointsOf } from '../../../src/raft/store.ts'
 import { Prng } from '../../support/prng.ts'
 import { ALL_SLOT_NUMBERS, SMALL_SYNC_BUFFER_BYTES, slotNumbersOf, type Write } from './invariants.ts'
 import { type CheckedRun, ProgressChecks } from './progress-checks.ts'

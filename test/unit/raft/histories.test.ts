@@ -1,16 +1,11 @@
 /*
- * Members are forgotten while they keep running, and the two sides meet again (src/replication/raft/lineage.ts).
+ * Members are forgotten while they keep running, and the two sides meet again (src/raft/lineage.ts).
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import {
-  conflictWith,
-  ELECTIONS_MAX,
-  EMPTY_LINEAGE,
-  withElections,
-} from '../../../src/replication/raft/lineage.ts'
-import { NO_POSITION } from '../../../src/replication/raft/log/position.ts'
-import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
+import { conflictWith, ELECTIONS_MAX, EMPTY_LINEAGE, withElections } from '../../../src/raft/lineage.ts'
+import { NO_POSITION } from '../../../src/raft/log/position.ts'
+import { SlotSet } from '../../../src/raft/slot-set.ts'
 import { Scenario, X } from './scenario.ts'
 import { ALL_SLOTS, type ClusterOptions, descriptorsOf } from './toy-cluster.ts'
 import { SLOT_COUNT } from './toy-store.ts'

@@ -10,14 +10,14 @@ import {
   compareStamps,
   type Descriptor,
   type ShardId,
-} from '../../../src/replication/raft/descriptor.ts'
-import { comparePositions, NO_POSITION, type Position } from '../../../src/replication/raft/log/position.ts'
-import { type Member, type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
-import type { Primary, ReadIndex } from '../../../src/replication/raft/primary/primary.ts'
-import { hasQuorum } from '../../../src/replication/raft/quorum.ts'
-import type { Outcome, Shard } from '../../../src/replication/raft/shard.ts'
-import type { SlotSet } from '../../../src/replication/raft/slot-set.ts'
-import type { Key } from '../../../src/replication/raft/store.ts'
+} from '../../../src/raft/descriptor.ts'
+import { comparePositions, NO_POSITION, type Position } from '../../../src/raft/log/position.ts'
+import { type Member, type NodeId, nodeOf } from '../../../src/raft/member.ts'
+import type { Primary, ReadIndex } from '../../../src/raft/primary/primary.ts'
+import { hasQuorum } from '../../../src/raft/quorum.ts'
+import type { Outcome, Shard } from '../../../src/raft/shard.ts'
+import type { SlotSet } from '../../../src/raft/slot-set.ts'
+import type { Key } from '../../../src/raft/store.ts'
 import type { ToyNode } from './toy-node.ts'
 import { SLOT_COUNT } from './toy-store.ts'
 

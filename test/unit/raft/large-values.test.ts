@@ -1,9 +1,9 @@
 /*
- * Tests the transfer of large values in slices (src/replication/raft/sync/large-transfer.ts).
+ * Tests the transfer of large values in slices (src/raft/sync/large-transfer.ts).
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Key } from '../../../src/replication/raft/store.ts'
+import type { Key } from '../../../src/raft/store.ts'
 import { Scenario, X, Y } from './scenario.ts'
 import type { ClusterOptions } from './toy-cluster.ts'
 import type { Command } from './toy-store.ts'

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { LogSlabPool, LogStorage } from '../../../src/replication/host/store/log-storage.ts'
-import { borrowBatch, COPIED_BYTES_MAX, spanOf } from '../../../src/replication/host/store/span.ts'
-import type { Payload } from '../../../src/replication/raft/store.ts'
+import { LogSlabPool, LogStorage } from '../../../src/mesh/replication/store/log-storage.ts'
+import { borrowBatch, COPIED_BYTES_MAX, spanOf } from '../../../src/mesh/replication/store/span.ts'
+import type { Payload } from '../../../src/raft/store.ts'
 
 function keepFilled(storage: LogStorage, length: number, byte: number): Payload {
   const source = Buffer.alloc(length, byte)

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { keyCountOf } from '../../../src/replication/raft/store.ts'
+import { keyCountOf } from '../../../src/raft/store.ts'
 import { assertTranscript, Scenario, X, Y } from './scenario.ts'
 import { ALL_SLOTS, descriptorsOf } from './toy-cluster.ts'
 

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Limits } from '../../../src/replication/raft/limits.ts'
-import { MovePacing } from '../../../src/replication/raft/sync/move-pacing.ts'
+import type { Limits } from '../../../src/raft/limits.ts'
+import { MovePacing } from '../../../src/raft/sync/move-pacing.ts'
 import { Scenario, X } from './scenario.ts'
 
 /** The log is too short for a new member, which therefore needs a sync. */

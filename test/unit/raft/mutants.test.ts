@@ -11,7 +11,7 @@ import { build, type Plugin } from 'esbuild'
 import { ROOT } from '../../support/repository.ts'
 import { MUTANTS, type Mutant } from './mutants.ts'
 
-const SOURCES = path.join(ROOT, 'src/replication/raft')
+const SOURCES = path.join(ROOT, 'src/raft')
 
 function mutation({ edits }: Mutant): Plugin {
   const mutated = new Map<string, string>()

@@ -5,7 +5,7 @@
 
 export interface Mutant {
   readonly name: string
-  /** A path relative to src/replication/raft/, a text that occurs once in it, and its replacement. */
+  /** A path relative to src/raft/, a text that occurs once in it, and its replacement. */
   readonly edits: readonly (readonly [file: string, text: string, replacement: string])[]
   /** A test file relative to this directory, without its extension, and the beginning of a test's name. */
   readonly test: readonly [file: string, name: string]
@@ -170,7 +170,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'REPLICA_EXPIRES',
-    edits: [['../host/writes/primary-expiry.ts', 'if (roles.roles[slot] !== SERVING) return NO_TIME', '']],
+    edits: [['../mesh/replication/writes/primary-expiry.ts', 'if (roles.roles[slot] !== SERVING) return NO_TIME', '']],
     test: ['../../simulation/raft/mechanisms', 'a replica keeps an expired key'],
   },
   {

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Configuration } from '../../../src/replication/raft/descriptor.ts'
-import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
+import type { Configuration } from '../../../src/raft/descriptor.ts'
+import { SlotSet } from '../../../src/raft/slot-set.ts'
 import { Scenario, X } from './scenario.ts'
 
 /** A is the primary. All nodes have the joint configuration on the way from A B C to `owners`, which is not yet committed. */

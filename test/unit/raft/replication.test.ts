@@ -4,8 +4,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Message } from '../../../src/replication/raft/messages.ts'
-import { TIMINGS } from '../../../src/scheduling/timings.ts'
+import type { Message } from '../../../src/raft/messages.ts'
+import { TIMINGS } from '../../../src/runtime/scheduling/timings.ts'
 import { assertTranscript, Scenario, X, Y } from './scenario.ts'
 
 function carries(message: Message, kind: string): boolean {

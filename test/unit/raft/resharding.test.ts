@@ -4,9 +4,9 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Message } from '../../../src/replication/raft/messages.ts'
-import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
-import { TIMINGS } from '../../../src/scheduling/timings.ts'
+import type { Message } from '../../../src/raft/messages.ts'
+import { SlotSet } from '../../../src/raft/slot-set.ts'
+import { TIMINGS } from '../../../src/runtime/scheduling/timings.ts'
 import { assertTranscript, Scenario, X } from './scenario.ts'
 import { descriptorsOf } from './toy-cluster.ts'
 import { describeBody, nameOf } from './transcript.ts'

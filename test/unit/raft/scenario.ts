@@ -2,9 +2,9 @@
  * The vocabulary of the scenario tests. A cluster starts with A as the primary in term 1, and its `start` entry at 1:1.
  */
 import assert from 'node:assert/strict'
-import type { NodeId } from '../../../src/replication/raft/member.ts'
-import type { Primary } from '../../../src/replication/raft/primary/primary.ts'
-import type { Key } from '../../../src/replication/raft/store.ts'
+import type { NodeId } from '../../../src/raft/member.ts'
+import type { Primary } from '../../../src/raft/primary/primary.ts'
+import type { Key } from '../../../src/raft/store.ts'
 import type { Write } from './invariants.ts'
 import { ALL_SLOTS, type ClusterOptions, ToyCluster } from './toy-cluster.ts'
 import { type Command, SLOT_COUNT } from './toy-store.ts'

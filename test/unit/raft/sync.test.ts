@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Limits } from '../../../src/replication/raft/limits.ts'
-import type { Body } from '../../../src/replication/raft/messages.ts'
-import { keyCountOf } from '../../../src/replication/raft/store.ts'
+import type { Limits } from '../../../src/raft/limits.ts'
+import type { Body } from '../../../src/raft/messages.ts'
+import { keyCountOf } from '../../../src/raft/store.ts'
 import { assertTranscript, Scenario, X, Y, Z } from './scenario.ts'
 
 /** The log keeps no committed entry, so that any absence needs a sync. */

@@ -2,14 +2,14 @@
  * Runs toy nodes in simulated time, for both the scenario tests and the fuzzer. Nodes are named by one letter.
  */
 import assert from 'node:assert/strict'
-import { membersOf, type ShardId } from '../../../src/replication/raft/descriptor.ts'
-import type { Limits } from '../../../src/replication/raft/limits.ts'
-import { EMPTY_LINEAGE, withDiscarded } from '../../../src/replication/raft/lineage.ts'
-import { type Member, type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
-import type { DescriptorsMessage, Message } from '../../../src/replication/raft/messages.ts'
-import type { Shard } from '../../../src/replication/raft/shard.ts'
-import { SlotSet } from '../../../src/replication/raft/slot-set.ts'
-import { type Key, keyCountOf } from '../../../src/replication/raft/store.ts'
+import { membersOf, type ShardId } from '../../../src/raft/descriptor.ts'
+import type { Limits } from '../../../src/raft/limits.ts'
+import { EMPTY_LINEAGE, withDiscarded } from '../../../src/raft/lineage.ts'
+import { type Member, type NodeId, nodeOf } from '../../../src/raft/member.ts'
+import type { DescriptorsMessage, Message } from '../../../src/raft/messages.ts'
+import type { Shard } from '../../../src/raft/shard.ts'
+import { SlotSet } from '../../../src/raft/slot-set.ts'
+import { type Key, keyCountOf } from '../../../src/raft/store.ts'
 import { Prng } from '../../support/prng.ts'
 import { historyKeyOf, Invariants, lastWriteIn, type Read, slotNumbersOf, type Write } from './invariants.ts'
 import { type DiskImage, imageOf } from './toy-disk.ts'
@@ -178,7 +178,7 @@ export class ToyCluster implements World {
     this.node(id).plan = plan
   }
 
-  /** The host's part in conflicts, in forgetting and in giving up (src/replication/host/shard-host.ts). */
+  /** The host's part in conflicts, in forgetting and in giving up (src/mesh/replication/shard-host.ts). */
   #renewIfDue(node: ToyNode): void {
     const { self, table } = node
     const winner = table.conflicts.keys().find((member) => table.mustYieldTo(member))

@@ -1,17 +1,17 @@
 /*
  * The write-ahead log of a toy node. Each record is a full image of the node, so a restart simply picks one.
  */
-import type { ShardId } from '../../../src/replication/raft/descriptor.ts'
-import type { Disk } from '../../../src/replication/raft/host.ts'
-import type { Lineage } from '../../../src/replication/raft/lineage.ts'
-import type { Member } from '../../../src/replication/raft/member.ts'
+import type { ShardId } from '../../../src/raft/descriptor.ts'
+import type { Disk } from '../../../src/raft/host.ts'
+import type { Lineage } from '../../../src/raft/lineage.ts'
+import type { Member } from '../../../src/raft/member.ts'
 import {
   isStored,
   type LogTail,
   type StoredShard,
   storedShardOf,
   tailOf,
-} from '../../../src/replication/raft/stored-shard.ts'
+} from '../../../src/raft/stored-shard.ts'
 import type { ToyNode } from './toy-node.ts'
 import type { ToyStore } from './toy-store.ts'
 

@@ -2,8 +2,8 @@
  * Links between toy nodes. Like a TCP connection, a link delivers in order until it breaks, and its two ends learn of its
  * opening and closing at different times.
  */
-import type { Member, NodeId } from '../../../src/replication/raft/member.ts'
-import type { Message } from '../../../src/replication/raft/messages.ts'
+import type { Member, NodeId } from '../../../src/raft/member.ts'
+import type { Message } from '../../../src/raft/messages.ts'
 import type { ToyNode } from './toy-node.ts'
 
 interface Link {

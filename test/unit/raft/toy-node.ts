@@ -1,17 +1,17 @@
 /*
  * One process of a toy cluster: the consensus core, a toy store, and what gossip would tell it.
  */
-import { createCounters } from '../../../src/replication/raft/counters.ts'
-import type { Descriptor } from '../../../src/replication/raft/descriptor.ts'
-import type { Host, MemberMemory, Membership } from '../../../src/replication/raft/host.ts'
-import type { Limits } from '../../../src/replication/raft/limits.ts'
-import { EMPTY_LINEAGE } from '../../../src/replication/raft/lineage.ts'
-import { type Member, memberOf, type NodeId, nodeOf } from '../../../src/replication/raft/member.ts'
-import type { Message } from '../../../src/replication/raft/messages.ts'
-import type { Shard } from '../../../src/replication/raft/shard.ts'
-import { ShardTable } from '../../../src/replication/raft/shard-table.ts'
-import type { SlotSet } from '../../../src/replication/raft/slot-set.ts'
-import { logOf } from '../../../src/replication/raft/stored-shard.ts'
+import { createCounters } from '../../../src/raft/counters.ts'
+import type { Descriptor } from '../../../src/raft/descriptor.ts'
+import type { Host, MemberMemory, Membership } from '../../../src/raft/host.ts'
+import type { Limits } from '../../../src/raft/limits.ts'
+import { EMPTY_LINEAGE } from '../../../src/raft/lineage.ts'
+import { type Member, memberOf, type NodeId, nodeOf } from '../../../src/raft/member.ts'
+import type { Message } from '../../../src/raft/messages.ts'
+import type { Shard } from '../../../src/raft/shard.ts'
+import { ShardTable } from '../../../src/raft/shard-table.ts'
+import type { SlotSet } from '../../../src/raft/slot-set.ts'
+import { logOf } from '../../../src/raft/stored-shard.ts'
 import { type DiskImage, ToyDisk } from './toy-disk.ts'
 import { type SliceCounts, ToyStore } from './toy-store.ts'
 

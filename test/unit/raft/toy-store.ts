@@ -6,7 +6,7 @@
  *
  * A *large* value is sent as a sum of several slices, so a slice that is lost or repeated gives a wrong value too.
  */
-import { type Range, SlotSet } from '../../../src/replication/raft/slot-set.ts'
+import { type Range, SlotSet } from '../../../src/raft/slot-set.ts'
 import {
   ABSENT,
   type Chunk,
@@ -22,7 +22,7 @@ import {
   type Store,
   type Summary,
   type Version,
-} from '../../../src/replication/raft/store.ts'
+} from '../../../src/raft/store.ts'
 
 export const SLOT_COUNT = 6
 /** About the encoded size of a `set`. */

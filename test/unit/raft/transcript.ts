@@ -1,12 +1,12 @@
 /*
  * Formats messages and shards as single lines, for transcripts and failure reports. A position is written TERM:INDEX.
  */
-import type { Entry } from '../../../src/replication/raft/log/entry.ts'
-import type { Position } from '../../../src/replication/raft/log/position.ts'
-import type { Member } from '../../../src/replication/raft/member.ts'
-import type { Body, Message, SyncFrame, SyncReply } from '../../../src/replication/raft/messages.ts'
-import type { Shard } from '../../../src/replication/raft/shard.ts'
-import { ABSENT, isSameVersion, type Key } from '../../../src/replication/raft/store.ts'
+import type { Entry } from '../../../src/raft/log/entry.ts'
+import type { Position } from '../../../src/raft/log/position.ts'
+import type { Member } from '../../../src/raft/member.ts'
+import type { Body, Message, SyncFrame, SyncReply } from '../../../src/raft/messages.ts'
+import type { Shard } from '../../../src/raft/shard.ts'
+import { ABSENT, isSameVersion, type Key } from '../../../src/raft/store.ts'
 import { startOf } from './toy-node.ts'
 
 /** A for the first member of node A, A' for the second. */

@@ -4,7 +4,7 @@
  * serve a slot. Afterward the cluster must converge.
  */
 import assert from 'node:assert/strict'
-import type { NodeId } from '../../../src/replication/raft/member.ts'
+import type { NodeId } from '../../../src/raft/member.ts'
 import { ALL_SLOT_NUMBERS, type Write } from './invariants.ts'
 import type { CheckedRun } from './progress-checks.ts'
 import type { ToyCluster } from './toy-cluster.ts'

@@ -1,17 +1,17 @@
 /*
- * Tests the encoding of the consensus messages (src/replication/host/wire), with valid and with damaged input.
+ * Tests the encoding of the consensus messages (src/mesh/replication/wire), with valid and with damaged input.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ALL_SLOTS } from '../../../src/replication/host/shard-map.ts'
-import { EMPTY_BATCH } from '../../../src/replication/host/store/batch-layout.ts'
-import { Span } from '../../../src/replication/host/store/span.ts'
-import { DescriptorDeltas } from '../../../src/replication/host/wire/descriptor-deltas.ts'
-import { Fragments } from '../../../src/replication/host/wire/fragments.ts'
-import { decodeMessage, encodeMessage } from '../../../src/replication/host/wire/message-codec.ts'
-import type { Configuration } from '../../../src/replication/raft/descriptor.ts'
-import { memberOf } from '../../../src/replication/raft/member.ts'
-import type { Append, Body, Header, Message, SyncFrame } from '../../../src/replication/raft/messages.ts'
+import { ALL_SLOTS } from '../../../src/mesh/replication/shard-map.ts'
+import { EMPTY_BATCH } from '../../../src/mesh/replication/store/batch-layout.ts'
+import { Span } from '../../../src/mesh/replication/store/span.ts'
+import { DescriptorDeltas } from '../../../src/mesh/replication/wire/descriptor-deltas.ts'
+import { Fragments } from '../../../src/mesh/replication/wire/fragments.ts'
+import { decodeMessage, encodeMessage } from '../../../src/mesh/replication/wire/message-codec.ts'
+import type { Configuration } from '../../../src/raft/descriptor.ts'
+import { memberOf } from '../../../src/raft/member.ts'
+import type { Append, Body, Header, Message, SyncFrame } from '../../../src/raft/messages.ts'
 import { ByteReader, ByteWriter } from '../../../src/store/byte-writer.ts'
 import { Prng } from '../../support/prng.ts'
 

@@ -2,8 +2,8 @@
  * Parses an in-memory RDB file. A bad checksum, missing EOF marker or duplicate key fails the test.
  */
 import assert from 'node:assert/strict'
-import { RdbError, RdbReader } from '../../../src/rdb/rdb-bytes.ts'
-import { CONSISTENCY_FIELD, type FileKey, RdbFileReader } from '../../../src/rdb/rdb-file.ts'
+import { RdbError, RdbReader } from '../../../src/store/rdb/rdb-bytes.ts'
+import { CONSISTENCY_FIELD, type FileKey, RdbFileReader } from '../../../src/store/rdb/rdb-file.ts'
 
 export interface LoadedFile {
   /** Keyed by `database:name`. */

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'node:test'
+import { ByteWriter } from '../../../src/store/byte-writer.ts'
 import {
   FOOTER_BYTES,
   RdbError,
@@ -13,11 +14,10 @@ import {
   writeFooter,
   writeLength,
   writeString,
-} from '../../../src/rdb/rdb-bytes.ts'
-import { type DumpedKey, RdbFileReader, RdbFileWriter } from '../../../src/rdb/rdb-file.ts'
-import { RDB } from '../../../src/rdb/rdb-types.ts'
-import { digestOf } from '../../../src/rdb/value-digest.ts'
-import { ByteWriter } from '../../../src/store/byte-writer.ts'
+} from '../../../src/store/rdb/rdb-bytes.ts'
+import { type DumpedKey, RdbFileReader, RdbFileWriter } from '../../../src/store/rdb/rdb-file.ts'
+import { RDB } from '../../../src/store/rdb/rdb-types.ts'
+import { digestOf } from '../../../src/store/rdb/value-digest.ts'
 import { Prng, seedOfRun } from '../../support/prng.ts'
 import { sized } from '../../support/thorough.ts'
 import { NodeHarness } from '../commands/node-harness.ts'

@@ -10,7 +10,7 @@ import {
   UNRESTRICTED,
   WITHDRAWN,
 } from '../../../src/disk/participation.ts'
-import { DISK_CONDITIONS, type DiskCondition } from '../../../src/session/disk.ts'
+import { DISK_CONDITIONS, type DiskCondition } from '../../../src/redis/session/disk.ts'
 
 type State = DiskCondition | 'dead' | 'loading'
 

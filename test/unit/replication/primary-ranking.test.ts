@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { compareFitness, type Fitness } from '../../../src/membership/primary-ranking.ts'
-import { Probation, probationMs } from '../../../src/scheduling/probation.ts'
+import { compareFitness, type Fitness } from '../../../src/mesh/membership/primary-ranking.ts'
+import { Probation, probationMs } from '../../../src/runtime/scheduling/probation.ts'
 
 const ORDINARY: Fitness = { isUnfit: false, isSlow: false, isPreferred: false, priority: 100 }
 

@@ -4,9 +4,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { peersForMajority } from '../../../src/placement/majority.ts'
-import { uniformPlacement } from '../../../src/placement/single-primary.ts'
-import type { OwnersTable } from '../../../src/replication/ownership/owners-table.ts'
+import { uniformPlacement } from '../../../src/mesh/placement/single-primary.ts'
+import type { OwnersTable } from '../../../src/mesh/replication/roles/owners-table.ts'
 import {
   ELSEWHERE,
   mayWrite,
@@ -15,8 +14,9 @@ import {
   SERVING,
   type ShardRole,
   SlotRoles,
-} from '../../../src/replication/ownership/slot-roles.ts'
-import { TRANSITION_MS } from '../../../src/scheduling/timings.ts'
+} from '../../../src/mesh/replication/roles/slot-roles.ts'
+import { peersForMajority } from '../../../src/raft/majority.ts'
+import { TRANSITION_MS } from '../../../src/runtime/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { shardRole } from '../../support/shard-roles.ts'
 

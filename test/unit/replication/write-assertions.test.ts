@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { AssertionFailure } from '../../../src/assertion.ts'
-import { Barrier } from '../../../src/replication/writes/reply-barrier.ts'
+import { Barrier } from '../../../src/mesh/replication/writes/reply-barrier.ts'
+import { AssertionFailure } from '../../../src/runtime/assertion.ts'
 import { keyOf, MeshHarness, slotOfKey } from '../routing/mesh-harness.ts'
 
 test('a router that lets a write run in a recovering slot fails an assertion', () => {

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SERVING } from '../../../src/replication/ownership/slot-roles.ts'
-import type { Level } from '../../../src/session/consistency-level.ts'
+import { SERVING } from '../../../src/mesh/replication/roles/slot-roles.ts'
+import type { Level } from '../../../src/redis/session/consistency-level.ts'
 import type { HarnessClient } from '../routing/harness-client.ts'
 import type { HarnessNode } from '../routing/harness-node.ts'
 import { keyOf, MeshHarness, slotOfKey } from '../routing/mesh-harness.ts'

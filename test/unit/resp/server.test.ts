@@ -13,7 +13,7 @@ import {
   type ServerOptions,
   startServer,
 } from '../../../resp/index.ts'
-import { socketIo } from '../../../src/tuning/sockets.ts'
+import { socketIo } from '../../../src/runtime/tuning/sockets.ts'
 
 const NEVER_MS = 2 ** 31 - 1
 

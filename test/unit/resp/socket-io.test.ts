@@ -7,7 +7,7 @@ import { PassThrough } from 'node:stream'
 import test, { type TestContext } from 'node:test'
 import { connect, createServer, type TLSSocket } from 'node:tls'
 import { NO_DESCRIPTOR, standardSocketIo } from '../../../resp/index.ts'
-import { tunedSocketIo } from '../../../src/tuning/sockets.ts'
+import { tunedSocketIo } from '../../../src/runtime/tuning/sockets.ts'
 import { selfSigned } from '../../support/certificates.ts'
 
 async function connected(context: TestContext): Promise<[accepted: TLSSocket, dialled: TLSSocket]> {

@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers'
 import test, { type TestContext } from 'node:test'
 import { type SocketIo, SocketWriter, standardSocketIo } from '../../../resp/index.ts'
 import { systemPorts } from '../../../src/process/system.ts'
-import { tunedSocketIo } from '../../../src/tuning/sockets.ts'
+import { tunedSocketIo } from '../../../src/runtime/tuning/sockets.ts'
 
 async function dial(context: TestContext, io: SocketIo) {
   const server = net.createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1')

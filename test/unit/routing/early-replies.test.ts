@@ -4,12 +4,16 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SlabPool } from '../../../resp/index.ts'
-import type { Barrier } from '../../../src/replication/writes/reply-barrier.ts'
-import { waitOf } from '../../../src/replication/writes/reply-barrier.ts'
-import { EarlyReplies } from '../../../src/routing/forwarding/early-replies.ts'
-import { EARLY_BYTES, parseEarlyPrefix, requestBody } from '../../../src/routing/forwarding/forward-codec.ts'
-import { Forwarded, type ForwardedHost } from '../../../src/routing/forwarding/forwarded-requests.ts'
-import { TRUSTED } from '../../../src/users/user.ts'
+import type { Barrier } from '../../../src/mesh/replication/writes/reply-barrier.ts'
+import { waitOf } from '../../../src/mesh/replication/writes/reply-barrier.ts'
+import { EarlyReplies } from '../../../src/mesh/routing/forwarding/early-replies.ts'
+import {
+  EARLY_BYTES,
+  parseEarlyPrefix,
+  requestBody,
+} from '../../../src/mesh/routing/forwarding/forward-codec.ts'
+import { Forwarded, type ForwardedHost } from '../../../src/mesh/routing/forwarding/forwarded-requests.ts'
+import { TRUSTED } from '../../../src/redis/users/user.ts'
 import { NO_LEASES } from '../../support/no-leases.ts'
 
 const TRUTH = Buffer.from('the true replies')

@@ -7,7 +7,7 @@ import {
   EXCLUDED_NODES_MAX,
   encodeExcludedNodes,
   isProcessExcluded,
-} from '../../../src/membership/excluded-nodes.ts'
+} from '../../../src/mesh/membership/excluded-nodes.ts'
 
 test('the longest list fits in a setting, and does not apply to a restarted node', () => {
   const members = Array.from({ length: EXCLUDED_NODES_MAX }, (_, at) => ({ id: `node${at}`, generation: 1 }))

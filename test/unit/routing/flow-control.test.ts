@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FlowControl } from '../../../src/routing/forwarding/flow-control.ts'
-import { createInternalSession } from '../../../src/session/internal-session.ts'
+import { FlowControl } from '../../../src/mesh/routing/forwarding/flow-control.ts'
+import { createInternalSession } from '../../../src/redis/session/internal-session.ts'
 
 const KB = 1024
 const ROUND_TRIP_MS = 80

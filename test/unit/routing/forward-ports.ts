@@ -3,9 +3,9 @@
  * sharded mode that owns no slots, and whose permits have expired by the time a frame fails. No primary can tell it what has
  * become of a frame without a reply.
  */
-import { ALL_SLOTS } from '../../../src/replication/host/shard-map.ts'
-import type { Resolution, Resolver } from '../../../src/routing/forwarding/resolver.ts'
-import type { ForwardPorts } from '../../../src/routing/forwarding.ts'
+import { ALL_SLOTS } from '../../../src/mesh/replication/shard-map.ts'
+import type { ForwardPorts } from '../../../src/mesh/routing/forwarding/forwards.ts'
+import type { Resolution, Resolver } from '../../../src/mesh/routing/forwarding/resolver.ts'
 
 /** A resolver for a single shard, which gives the same result for every frame. */
 export function resolverWith(resolution: Resolution | undefined): Resolver {

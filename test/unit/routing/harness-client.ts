@@ -3,7 +3,7 @@
  */
 import { Args, ReplyWriter, SlabPool } from '../../../resp/index.ts'
 import { PendingReplies } from '../../../resp/pending-replies.ts'
-import { Session, type SessionConnection } from '../../../src/session/session.ts'
+import { Session, type SessionConnection } from '../../../src/redis/session/session.ts'
 import type { HarnessNode } from './harness-node.ts'
 import type { MeshHarness } from './mesh-harness.ts'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ClientOrder } from '../../../src/routing/forwarding/client-order.ts'
-import type { Clock } from '../../../src/scheduling/clock.ts'
+import { ClientOrder } from '../../../src/mesh/routing/forwarding/client-order.ts'
+import type { Clock } from '../../../src/runtime/scheduling/clock.ts'
 
 test('replies that trickle in for 10,000 held clients do not each cause a scan of all of them', () => {
   const inFlight = new Map(Array.from({ length: 10_000 }, (_, i) => [i + 1, i + 1]))

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ReplyWriter, SlabPool } from '../../../resp/index.ts'
 import { PendingReplies } from '../../../resp/pending-replies.ts'
-import { waitOf } from '../../../src/replication/writes/reply-barrier.ts'
-import { HeldReplies } from '../../../src/routing/forwarding/turn-barriers.ts'
-import type { SessionConnection } from '../../../src/session/session.ts'
+import { waitOf } from '../../../src/mesh/replication/writes/reply-barrier.ts'
+import { HeldReplies } from '../../../src/mesh/routing/forwarding/turn-barriers.ts'
+import type { SessionConnection } from '../../../src/redis/session/session.ts'
 
 test('a script whose writes have committed keeps its reply when the votes on its reads arrive too late', () => {
   const slabs = new SlabPool()

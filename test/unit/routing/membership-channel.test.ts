@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { EventBus, type GossipEvent, type Membership, type MonitorPeer } from '../../../gossip/index.ts'
-import type { MembershipMessage } from '../../../src/membership/membership-message.ts'
-import { MeshChannel } from '../../../src/routing/mesh-wide/pubsub.ts'
-import { encodeNodeMeta } from '../../../src/routing/peer-status.ts'
-import { Channels } from '../../../src/session/channels.ts'
+import type { MembershipMessage } from '../../../src/mesh/membership/membership-message.ts'
+import { encodeNodeMeta } from '../../../src/mesh/membership/peer-status.ts'
+import { MeshChannel } from '../../../src/mesh/services/pubsub.ts'
+import { Channels } from '../../../src/redis/session/channels.ts'
 
 const SELF = 'a'.repeat(40)
 const PEER = 'b'.repeat(40)

@@ -7,9 +7,9 @@
  */
 
 import assert from 'node:assert/strict'
-import { Placement } from '../../../src/placement/placement.ts'
-import { uniformPlacement } from '../../../src/placement/single-primary.ts'
-import { LEASE_MS } from '../../../src/scheduling/timings.ts'
+import { Placement } from '../../../src/mesh/placement/placement.ts'
+import { uniformPlacement } from '../../../src/mesh/placement/single-primary.ts'
+import { LEASE_MS } from '../../../src/runtime/scheduling/timings.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/store/index/hash-slot.ts'
 import { type VerbSpec, verbs } from '../../../src/transport/verbs.ts'
 import type { MessageNetwork, MessagePool } from '../../support/message-pool.ts'

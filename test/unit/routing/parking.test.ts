@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
-import { NO_OWNERS, Parking, POSTPONED } from '../../../src/routing/forwarding/parking.ts'
-import { Pause } from '../../../src/scheduling/pause.ts'
-import type { Session } from '../../../src/session/session.ts'
+import { NO_OWNERS, Parking, POSTPONED } from '../../../src/mesh/routing/forwarding/parking.ts'
+import type { Session } from '../../../src/redis/session/session.ts'
+import { Pause } from '../../../src/runtime/scheduling/pause.ts'
 
 const quiet = { block() {}, unblock() {}, markDirty() {} }
 

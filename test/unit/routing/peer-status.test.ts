@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { MemberRecord } from '../../../gossip/index.ts'
-import { encodeNodeMeta, PeerStatuses } from '../../../src/routing/peer-status.ts'
+import { encodeNodeMeta, PeerStatuses } from '../../../src/mesh/membership/peer-status.ts'
 
 const NODE_META = { clientPort: 6379, httpPort: 8379, isReady: true, host: 'b', name: 'b' }
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SERVING } from '../../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../../src/mesh/replication/roles/slot-roles.ts'
 import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import type { HarnessClient } from './harness-client.ts'
 import type { HarnessNode } from './harness-node.ts'

@@ -8,12 +8,12 @@ import {
   NO_EXPIRY,
   trailerStartOf,
   writeLifetime,
-} from '../../../src/routing/reply-cache/fill-trailer.ts'
-import { ReplyTable } from '../../../src/routing/reply-cache/reply-table.ts'
-import { Subscription } from '../../../src/routing/reply-cache/subscription.ts'
-import { TrackedKeys } from '../../../src/routing/reply-cache/tracked-keys.ts'
-import { instantOf } from '../../../src/scheduling/instant.ts'
-import { ANY_PROOF } from '../../../src/session/sync-tokens.ts'
+} from '../../../src/mesh/routing/reply-cache/fill-trailer.ts'
+import { ReplyTable } from '../../../src/mesh/routing/reply-cache/reply-table.ts'
+import { Subscription } from '../../../src/mesh/routing/reply-cache/subscription.ts'
+import { TrackedKeys } from '../../../src/mesh/routing/reply-cache/tracked-keys.ts'
+import { ANY_PROOF } from '../../../src/redis/session/sync-tokens.ts'
+import { instantOf } from '../../../src/runtime/scheduling/instant.ts'
 import { hashOf } from '../../../src/store/index/hash-slot.ts'
 import { type Callback, EMPTY_BODY, PeerReply } from '../../../src/transport/link-ports.ts'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { type ForwardItem, Frame } from '../../../src/routing/forwarding/forward-frame.ts'
-import { type ForwardOutcome, ReplyFetcher } from '../../../src/routing/forwarding/reply-fetcher.ts'
+import { type ForwardItem, Frame } from '../../../src/mesh/routing/forwarding/forward-frame.ts'
+import { type ForwardOutcome, ReplyFetcher } from '../../../src/mesh/routing/forwarding/reply-fetcher.ts'
 import { ByteWriter } from '../../../src/store/byte-writer.ts'
 
 const CLIENT = 7

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ReceiptWriter, readReceipts } from '../../../src/routing/forwarding/receipts.ts'
-import { Resolver, type ResolverDeps } from '../../../src/routing/forwarding/resolver.ts'
+import { ReceiptWriter, readReceipts } from '../../../src/mesh/replication/writes/receipts.ts'
+import { Resolver, type ResolverDeps } from '../../../src/mesh/routing/forwarding/resolver.ts'
 
 const MIB = 2 ** 20
 

@@ -1,7 +1,7 @@
 /* Where scripts run in a mesh, and which keys their commands may use. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { shaOf } from '../../../src/scripting/script-cache.ts'
+import { shaOf } from '../../../src/redis/scripting/script-cache.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B] = [keyOf(0, 'key'), keyOf(1, 'key')]

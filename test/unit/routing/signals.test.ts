@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
-import { NO_SCRIPT } from '../../../src/commands/scripting/script-lookup.ts'
-import { NOT_PRIMARY, STALE } from '../../../src/routing/forwarding/refusals.ts'
+import { NOT_PRIMARY, STALE } from '../../../src/mesh/routing/forwarding/refusals.ts'
+import { NO_SCRIPT } from '../../../src/redis/commands/scripting/script-lookup.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const SCRIPT = "redis.call('incr',KEYS[1])return(redis.error_reply(ARGV[1]))"

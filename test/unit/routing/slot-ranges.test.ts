@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { OwnersTable } from '../../../src/replication/ownership/owners-table.ts'
-import { SlotRoles } from '../../../src/replication/ownership/slot-roles.ts'
-import { SlotRanges } from '../../../src/routing/slot-ranges.ts'
+import type { OwnersTable } from '../../../src/mesh/replication/roles/owners-table.ts'
+import { SlotRoles } from '../../../src/mesh/replication/roles/slot-roles.ts'
+import { SlotRanges } from '../../../src/mesh/routing/slot-ranges.ts'
 import { shardRole } from '../../support/shard-roles.ts'
 
 const SLOTS = 16384

@@ -1,7 +1,7 @@
 /* Requests over keys of several nodes: split, run at the primaries, and merged into one reply. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { errorAmong, OK } from '../../../src/routing/forwarding/merge-replies.ts'
+import { errorAmong, OK } from '../../../src/mesh/routing/forwarding/merge-replies.ts'
 import { keyOf, MeshHarness, slotOfKey } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
-import { Parking } from '../../../src/routing/forwarding/parking.ts'
-import { createInternalSession } from '../../../src/session/internal-session.ts'
-import { ReplyPlaceholder } from '../../../src/session/reply-placeholder.ts'
+import { Parking } from '../../../src/mesh/routing/forwarding/parking.ts'
+import { createInternalSession } from '../../../src/redis/session/internal-session.ts'
+import { ReplyPlaceholder } from '../../../src/redis/session/reply-placeholder.ts'
 import { keyOf, MeshHarness, slotOfKey } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import * as fc from 'fast-check'
-import { Catalog, TOMBSTONES_MAX } from '../../../src/scripting/catalog.ts'
+import { Catalog, TOMBSTONES_MAX } from '../../../src/redis/scripting/catalog.ts'
 
 const newCatalog = (): Catalog => new Catalog({ onChanged() {} })
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { encodeFunctionDump } from '../../../src/scripting/function-dump.ts'
+import { encodeFunctionDump } from '../../../src/redis/scripting/function-dump.ts'
 import { NodeHarness } from '../commands/node-harness.ts'
 
 const LIMITS = { 'lua-memory-limit': '32mb' }

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
-import { Pause } from '../../../src/scheduling/pause.ts'
-import { idOf, REFUSED_COUNT_MAX, REFUSED_MS } from '../../../src/scripting/refused-scripts.ts'
-import type { Script } from '../../../src/scripting/script.ts'
-import { EVICTABLE_BYTES_MAX, EVICTABLE_COUNT_MAX, shaOf } from '../../../src/scripting/script-cache.ts'
+import { idOf, REFUSED_COUNT_MAX, REFUSED_MS } from '../../../src/redis/scripting/refused-scripts.ts'
+import type { Script } from '../../../src/redis/scripting/script.ts'
+import { EVICTABLE_BYTES_MAX, EVICTABLE_COUNT_MAX, shaOf } from '../../../src/redis/scripting/script-cache.ts'
+import { Pause } from '../../../src/runtime/scheduling/pause.ts'
 import { NodeHarness } from '../commands/node-harness.ts'
 
 test('scripts of EVAL are evicted, and loaded scripts stay', () => {

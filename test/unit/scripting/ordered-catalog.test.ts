@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import * as fc from 'fast-check'
-import { decodeUpdate, encodeUpdate } from '../../../src/replication/ordered-catalog-sync.ts'
+import { decodeUpdate, encodeUpdate } from '../../../src/mesh/services/catalogs/ordered-catalog-sync.ts'
 import {
   type CatalogPosition,
   compare,
   OrderedCatalog,
   TOMBSTONES_MAX,
-} from '../../../src/scripting/ordered-catalog.ts'
+} from '../../../src/redis/scripting/ordered-catalog.ts'
 
 function contentsOf(catalog: OrderedCatalog): string[] {
   return catalog

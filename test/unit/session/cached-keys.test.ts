@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { NearCache } from '../../../src/client/near-cache.ts'
-import { collectGarbage, readHeap } from '../../../src/lua/runtime/v8.ts'
+import { collectGarbage, readHeap } from '../../../src/redis/lua/runtime/v8.ts'
 import { SessionHarness } from './session-harness.ts'
 
 const KEYS = ['a', 'b', 'c', 'd']

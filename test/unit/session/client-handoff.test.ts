@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { MeshNode } from '../../../src/session/mesh-interface.ts'
+import type { MeshNode } from '../../../src/redis/session/mesh-interface.ts'
 import { member, meshOf } from '../commands/mesh-double.ts'
 import { type Client, SessionHarness } from './session-harness.ts'
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
-import { memoryOf } from '../../../src/session/client-line.ts'
-import { monitorLine } from '../../../src/session/monitors.ts'
-import { isSecretArgument } from '../../../src/stats/secret-arguments.ts'
+import { memoryOf } from '../../../src/redis/session/client-line.ts'
+import { monitorLine } from '../../../src/redis/session/monitors.ts'
+import { isSecretArgument } from '../../../src/redis/stats/secret-arguments.ts'
 import { SessionHarness } from './session-harness.ts'
 
 const WRONG_PASSWORD = '-WRONGPASS invalid username-password pair or user is disabled.'

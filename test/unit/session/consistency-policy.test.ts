@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
 import { Config, type PolicyRule, policyRules } from '../../../src/config/index.ts'
-import { stricter } from '../../../src/session/consistency-level.ts'
-import { ConsistencyPolicy } from '../../../src/session/consistency-policy.ts'
-import { createInternalSession } from '../../../src/session/internal-session.ts'
+import { stricter } from '../../../src/redis/session/consistency-level.ts'
+import { ConsistencyPolicy } from '../../../src/redis/session/consistency-policy.ts'
+import { createInternalSession } from '../../../src/redis/session/internal-session.ts'
 
 function rulesOf(text: string): PolicyRule[] {
   const config = new Config()

@@ -11,7 +11,7 @@ import {
   slabsForClients,
   TurnQueue,
 } from '../../../resp/index.ts'
-import { Monitors } from '../../../src/session/monitors.ts'
+import { Monitors } from '../../../src/redis/session/monitors.ts'
 import { encodeRequest } from '../../support/reply.ts'
 import { NodeHarness } from '../commands/node-harness.ts'
 

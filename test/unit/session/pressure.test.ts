@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Pressure } from '../../../src/scheduling/pressure.ts'
+import { Pressure } from '../../../src/runtime/scheduling/pressure.ts'
 
 const CYCLE_MS = 100
 

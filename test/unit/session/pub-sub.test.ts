@@ -5,7 +5,7 @@ import {
   SUBSCRIPTION_BYTES_MAX,
   SUBSCRIPTIONS_MAX,
   WAIT_MS_MAX,
-} from '../../../src/session/channels.ts'
+} from '../../../src/redis/session/channels.ts'
 import { SessionHarness } from './session-harness.ts'
 
 test('a message reaches the channel and every matching pattern, and PUBLISH returns how many', () => {

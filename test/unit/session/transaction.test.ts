@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
-import { Transaction } from '../../../src/session/transaction.ts'
+import { Transaction } from '../../../src/redis/session/transaction.ts'
 import { SessionHarness } from './session-harness.ts'
 
 test('queued requests run at EXEC, each with its own reply', () => {

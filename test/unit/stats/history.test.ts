@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Clients } from '../../../src/session/clients.ts'
-import { History, POINT_MS, POINTS_MAX } from '../../../src/stats/history.ts'
-import { Statistics } from '../../../src/stats/statistics.ts'
+import { Clients } from '../../../src/redis/session/clients.ts'
+import { History, POINT_MS, POINTS_MAX } from '../../../src/redis/stats/history.ts'
+import { Statistics } from '../../../src/redis/stats/statistics.ts'
 import type { Keyspace } from '../../../src/store/keyspace.ts'
 
 /** `pass` advances to the given data point and records the given number of hits in it. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { HOT_KEYS_MAX, HotKeys } from '../../../src/stats/hot-keys.ts'
+import { HOT_KEYS_MAX, HotKeys } from '../../../src/redis/stats/hot-keys.ts'
 
 const useOf = (key: string) => ({ database: 0, key, keyBytes: key.length, command: 'get' })
 

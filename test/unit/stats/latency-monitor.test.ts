@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { latencyGraph, latencyReport } from '../../../src/commands/server/latency.ts'
-import { LatencyMonitor } from '../../../src/stats/latency-monitor.ts'
+import { latencyGraph, latencyReport } from '../../../src/redis/commands/server/latency.ts'
+import { LatencyMonitor } from '../../../src/redis/stats/latency-monitor.ts'
 
 function monitorAt(thresholdMs: number): LatencyMonitor {
   const monitor = new LatencyMonitor()

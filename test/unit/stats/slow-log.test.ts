@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
-import { createInternalSession } from '../../../src/session/internal-session.ts'
-import { SlowLog } from '../../../src/stats/slow-log.ts'
+import { createInternalSession } from '../../../src/redis/session/internal-session.ts'
+import { SlowLog } from '../../../src/redis/stats/slow-log.ts'
 
 const session = createInternalSession()
 const NOW_MS = 1_700_000_000_500

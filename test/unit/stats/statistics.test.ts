@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Statistics } from '../../../src/stats/statistics.ts'
+import { Statistics } from '../../../src/redis/stats/statistics.ts'
 
 test('percentiles are at most slightly too high, never too low', () => {
   const statistics = new Statistics(2)

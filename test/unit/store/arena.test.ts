@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { AssertionFailure } from '../../../src/assertion.ts'
+import { AssertionFailure } from '../../../src/runtime/assertion.ts'
 import {
   Arena,
   CELL_BYTES_MAX,

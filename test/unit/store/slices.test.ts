@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { expiringFields } from '../../../src/commands/hashes/expired-fields.ts'
+import { expiringFields } from '../../../src/redis/commands/hashes/expired-fields.ts'
 import { ByteReader, ByteWriter } from '../../../src/store/byte-writer.ts'
 import { EFFECT_HEADER_BYTES } from '../../../src/store/effects/effect-header.ts'
 import { writeLiveEntry } from '../../../src/store/effects/full-entries.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { TICK_MS } from '../../../src/scheduling/timings.ts'
+import { TICK_MS } from '../../../src/runtime/scheduling/timings.ts'
 import { FailureDetector } from '../../../src/transport/failure-detector.ts'
 import { LinkPings } from '../../../src/transport/link-pings.ts'
 import { noPeer } from '../../../src/transport/link-ports.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Probation } from '../../../src/scheduling/probation.ts'
+import { Probation } from '../../../src/runtime/scheduling/probation.ts'
 import { MeshKeys, meshKeyOf } from '../../../src/transport/mesh-keys.ts'
 import { SWEEP_INTERVAL_MS } from '../../../src/transport/relay/relays.ts'
 import { QUERIES_PER_ROUND_MAX } from '../../../src/transport/relay/route-search.ts'

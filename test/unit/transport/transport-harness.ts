@@ -5,8 +5,8 @@
  */
 
 import { NO_IDENTITY } from '../../../gossip/index.ts'
-import { Log } from '../../../src/log/log.ts'
-import { Pause } from '../../../src/scheduling/pause.ts'
+import { Log } from '../../../src/runtime/log/log.ts'
+import { Pause } from '../../../src/runtime/scheduling/pause.ts'
 import { Faults } from '../../../src/transport/fault-injection.ts'
 import { frameBytesMax } from '../../../src/transport/frame.ts'
 import type { EdgePolicy, LinkLimits, MeshCheck, NodeIdentity } from '../../../src/transport/link-ports.ts'

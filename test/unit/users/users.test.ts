@@ -5,11 +5,11 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { UsedSignatures } from '../../../src/catalogs/used-signatures.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { weaknessesOf } from '../../../src/config/weaknesses.ts'
-import { beginLogin } from '../../../src/session/logins.ts'
-import { RULES_MAX } from '../../../src/users/user.ts'
+import { UsedSignatures } from '../../../src/mesh/services/catalogs/used-signatures.ts'
+import { beginLogin } from '../../../src/redis/session/logins.ts'
+import { RULES_MAX } from '../../../src/redis/users/user.ts'
 import { NodeHarness } from '../commands/node-harness.ts'
 
 function createHarness(files: Record<string, string>): NodeHarness {

@@ -1,5 +1,5 @@
 /**
- * Renders the edge nodes of an Overview, and its members that have a reply cache (src/mesh/management/cache-reports.ts).
+ * Renders the edge nodes of an Overview, and its members that have a reply cache (src/node/management/cache-reports.ts).
  */
 import { byId, fill, setText, showList } from './dom.js'
 import { bytes, counted, NONE, number, percent, rounded } from './format.js'

@@ -21,9 +21,9 @@ const BUSY_OPS_PER_SECOND = 2000
 const BUSY_KEYS_PER_MS = 5
 const KEYS_PER_PAGE = 200
 const LISTED_MAX = 5000
-/** A cursor is a position between 0 and this number (src/commands/keys/scan-keys.ts). */
+/** A cursor is a position between 0 and this number (src/redis/commands/keys/scan-keys.ts). */
 const CURSOR_RANGE = 2 ** 31
-/** Same rule as in src/mesh/management/key-sizes.ts. */
+/** Same rule as in src/node/management/key-sizes.ts. */
 const PREFIX = /^[^:]{0,63}:(?:[^:\d]{0,62}:)?/
 const GLOB = /[*?[]/
 

@@ -1,4 +1,4 @@
-/** Renders the totals, nodes and events of an Overview (src/mesh/management/reports.ts). */
+/** Renders the totals, nodes and events of an Overview (src/node/management/reports.ts). */
 import { showCaches } from './caches.js'
 import { byId, fill, setText, showList } from './dom.js'
 import { confirmDrain } from './drain.js'

@@ -2,10 +2,10 @@
  * The workloads of `npm run bench -- --commands`, as request templates (inputs.ts). The command table determines which
  * commands need one.
  */
-import { ADMIN, MAY_WRITE, PUBSUB, READONLY } from '../../../../src/commands/command.ts'
-import type { CommandSpec } from '../../../../src/commands/command-spec.ts'
-import { CommandTable } from '../../../../src/commands/command-table.ts'
-import { families } from '../../../../src/commands/families.ts'
+import { ADMIN, MAY_WRITE, PUBSUB, READONLY } from '../../../../src/redis/commands/command.ts'
+import type { CommandSpec } from '../../../../src/redis/commands/command-spec.ts'
+import { CommandTable } from '../../../../src/redis/commands/command-table.ts'
+import { families } from '../../../../src/redis/commands/families.ts'
 
 export interface Workload {
   readonly template: string

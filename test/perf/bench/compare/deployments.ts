@@ -4,7 +4,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { MALLOC_ENVIRONMENT } from '../../../../src/tuning/malloc.ts'
+import { MALLOC_ENVIRONMENT } from '../../../../src/runtime/tuning/malloc.ts'
 import type { ChildServer } from '../../../support/child-server.ts'
 import { MeshProcesses, until } from '../../../support/mesh-processes.ts'
 import type { Namespaces } from '../../../system/namespaces/namespaces.ts'

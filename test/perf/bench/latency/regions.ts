@@ -6,7 +6,7 @@
  */
 import { once } from 'node:events'
 import { Redis } from 'ioredis'
-import { MALLOC_ENVIRONMENT } from '../../../../src/tuning/malloc.ts'
+import { MALLOC_ENVIRONMENT } from '../../../../src/runtime/tuning/malloc.ts'
 import { ChildServer } from '../../../support/child-server.ts'
 import {
   BROKER_FLAGS,

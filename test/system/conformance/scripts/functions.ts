@@ -1,5 +1,5 @@
 /* Replies of FUNCTION, FCALL and FCALL_RO. Only commands are listed; redis-server provides the expected replies. */
-import { encodeFunctionDump } from '../../../../src/scripting/function-dump.ts'
+import { encodeFunctionDump } from '../../../../src/redis/scripting/function-dump.ts'
 import { type Case, type Command, typeOnly, unordered } from '../script.ts'
 
 const library = (name: string, body: string): string => `#!lua name=${name}\n${body}`

@@ -2,7 +2,7 @@
  * Replies of EVAL, EVALSHA and SCRIPT, and of the `redis` table in scripts. Only commands are listed; redis-server provides the
  * expected replies. All keys have one tag, so the cases run in a mesh too.
  */
-import { shaOf } from '../../../../src/scripting/script-cache.ts'
+import { shaOf } from '../../../../src/redis/scripting/script-cache.ts'
 import { type Case, type Command, typeOnly } from '../script.ts'
 
 const lua = (source: string, ...args: string[]): Command => ['EVAL', source, '2', '{t}a', '{t}b', ...args]

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Overview } from '../../../../src/mesh/management/reports.ts'
+import type { Overview } from '../../../../src/node/management/reports.ts'
 import type { Prng } from '../../../support/prng.ts'
 import type { Preset } from '../deployments.ts'
 import { type Ending, type Fleet, type FleetNode, SERVICES } from '../fleet.ts'

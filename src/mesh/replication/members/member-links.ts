@@ -1,0 +1,327 @@
+/**
+ * Carries the messages of the consensus core over the node's links, and finds out which member is at the other end of each.
+ *
+ * PROBLEM. A link names a node, but the core talks to members. A node becomes a new member whenever it forgets its votes and
+ * its log, which can happen while its links stay up.
+ *
+ * RULES.
+ *   1. A link counts as up once the two ends have exchanged their storage IDs in `shard-identify`.
+ *   2. Every frame names both storage IDs. A frame for or from another member is dropped, and the exchange is repeated.
+ *   3. A member is gone once its successor replies to a request that was sent after the member was known. That is another
+ *      member of its node or, if it has no disk, any other process at its address.
+ *   4. A member that is told that it is gone draws a new storage ID.
+ *
+ * EXAMPLE. B and C restart together, and connect to each other first. B' then receives a descriptor from A that names C. It
+ * cannot tell whether C or C' is the later one, so it asks again. C' replies, so C is gone.
+ */
+
+import type { Configuration, ShardId } from '../../../raft/descriptor.ts'
+import { type Member, memberOf, type NodeId } from '../../../raft/member.ts'
+import { carriesEntries, type Header, type Message } from '../../../raft/messages.ts'
+import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
+import type { Link } from '../../../transport/link.ts'
+import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../../transport/link-ports.ts'
+import type { Pool } from '../../../transport/pool.ts'
+import { verbs } from '../../../transport/verbs.ts'
+import type { MeshContext } from '../context.ts'
+import { borrowBatch, Slabs, Span } from '../store/span.ts'
+import { DescriptorDeltas } from '../wire/descriptor-deltas.ts'
+import { Fragments } from '../wire/fragments.ts'
+import { decodeMessage, encodeMessage, isAppendOrAck } from '../wire/message-codec.ts'
+import type { MemberDirectory } from './member-directory.ts'
+import { drawStorageId, type MemberIdentities } from './member-identities.ts'
+
+export interface LinkedMember {
+  readonly nodeId: NodeId
+  readonly member: Member
+  readonly storageId: number
+  /** The secret by which the member hashes its keys, as of its last message. */
+  readonly secret: { key0: number; key1: number }
+  /** The header of its last message about each shard. */
+  readonly received: Map<ShardId, Header>
+  lastShardId: ShardId
+  readonly fragments: Fragments
+  readonly deltas: DescriptorDeltas
+}
+
+/** What a frame says besides its message. */
+export interface Envelope {
+  /** A reply is waiting for the ack of this append. */
+  isAwaited: boolean
+  /** All other lease holders have the entries up to this index (replication/leases/granted-leases.ts). */
+  stableIndex: number
+}
+
+/** None of these is called in the middle of a request. */
+export interface LinkListeners {
+  onLinkUp(member: Member): void
+  onLinkDown(peer: LinkedMember): void
+  /** The envelope is valid only during the call. */
+  onMessage(peer: LinkedMember, message: Message, envelope: Envelope): void
+  onSelfGone(isForgotten: boolean): void
+}
+
+export interface MemberLinksDeps
+  extends Pick<MeshContext, 'clock' | 'handlers' | 'node' | 'selfId' | 'space' | 'wake'> {
+  readonly pool: Pool
+  readonly directory: MemberDirectory
+  readonly identities: MemberIdentities
+  configurationOf(id: ShardId): Configuration | undefined
+}
+
+const IDENTIFY_TIMEOUT_MS = 2000
+/** Most of so many headers are those of retired shards. Without one, a message merely repeats its configuration. */
+const HEADERS_MAX = 1024
+
+export class MemberLinks {
+  readonly counters = { malformed: 0 }
+  readonly limits = { fragmentBytes: 16 * 2 ** 20 }
+  storageId: number
+  /** Runs before a message that may advance the receiver's log (catalogs/ordered-changes.ts). */
+  beforeEntries: (link: Link) => void = () => {}
+  readonly #deps: MemberLinksDeps
+  readonly #listeners: LinkListeners
+  /** The data nodes with a link, and the request to each that is in flight. */
+  readonly #connected = new Map<NodeId, { isAsked: boolean }>()
+  readonly #byNode = new Map<NodeId, LinkedMember>()
+  readonly #byMember = new Map<Member, LinkedMember>()
+  /** A link can close in the middle of a request, when the core must not run. */
+  readonly #closed = new Set<NodeId>()
+  readonly #out = new ByteWriter()
+  readonly #slabs = new Slabs()
+  readonly #envelope: Envelope = { isAwaited: false, stableIndex: 0 }
+
+  constructor(deps: MemberLinksDeps, listeners: LinkListeners) {
+    this.#deps = deps
+    this.#listeners = listeners
+    this.storageId = this.#drawStorageId()
+    deps.handlers.bind('shard-identify', (from, frame) => this.#onIdentify(from, frame))
+    deps.handlers.bind('shard', (from, frame) => this.#onFrame(from, frame))
+    deps.handlers.bind('shard-check', (from, frame) => this.#onFrame(from, frame))
+  }
+
+  get self(): Member {
+    return memberOf(this.#deps.selfId, this.storageId.toString(16))
+  }
+
+  /** The member at the other end of the link to this node. */
+  readonly memberAt = (nodeId: NodeId): Member | undefined => this.#byNode.get(nodeId)?.member
+
+  get members(): Iterable<Member> {
+    return this.#byMember.keys()
+  }
+
+  get(member: Member): LinkedMember | undefined {
+    return this.#byMember.get(member)
+  }
+
+  onLinkUp(nodeId: NodeId): void {
+    this.#connected.set(nodeId, { isAsked: false })
+    this.#closed.add(nodeId)
+    this.#deps.wake()
+  }
+
+  onLinkDown(nodeId: NodeId): void {
+    if (!this.#connected.delete(nodeId)) return
+    this.#closed.add(nodeId)
+    this.#deps.wake()
+  }
+
+  /** Reports the links that have opened or closed since the last call. */
+  reportChanges(): void {
+    if (this.#closed.size === 0) return
+    for (const nodeId of this.#closed) {
+      this.#closed.delete(nodeId)
+      this.#drop(nodeId)
+      this.#identify(nodeId)
+    }
+  }
+
+  /** Makes this node a new member. Its former shard table must not be used any more, so the listeners are not told. */
+  renew(): void {
+    this.storageId = this.#drawStorageId()
+    this.#byNode.clear()
+    this.#byMember.clear()
+    this.reset()
+  }
+
+  /** Starts over on every link, so that the peers send their descriptors again. */
+  reset(): void {
+    for (const nodeId of this.#connected.keys()) this.onLinkUp(nodeId)
+  }
+
+  onTick(): void {
+    const { directory } = this.#deps
+    for (const nodeId of this.#connected.keys()) {
+      const member = this.#byNode.get(nodeId)?.member
+      if (member === undefined || directory.isGone(member) || directory.rivalsOf(member).length > 0)
+        this.#identify(nodeId)
+    }
+  }
+
+  /** The core bounds what is in flight, and a frame that was shed would cost it a retry, so the link's limit does not apply. */
+  send(peer: LinkedMember, message: Message, { isAwaited, stableIndex }: Envelope): void {
+    const link = this.#deps.pool.upLink(peer.nodeId)
+    if (link === undefined || !link.isUsable) return
+    if (message.type === 'shard' && carriesEntries(message.body)) this.beforeEntries(link)
+    const out = this.#out
+    const { fragmentBytes } = this.limits
+    const { key0, key1 } = this.#deps.space.secret
+    encodeMessage(
+      message,
+      message.type === 'shard' ? peer.received.get(message.header.shardId) : undefined,
+      peer.deltas,
+      out,
+    )
+    const serial = out.length <= fragmentBytes ? 0 : peer.fragments.nextSerial()
+    for (let start = 0; start < out.length; start += fragmentBytes) {
+      const remainingBytes = out.length - start
+      link.forceSend(
+        isCheck(message) ? verbs.shardCheck : verbs.shard,
+        [
+          this.storageId,
+          peer.storageId,
+          isAwaited,
+          stableIndex,
+          serial,
+          remainingBytes,
+          start === 0,
+          key0 >>> 0,
+          key1 >>> 0,
+        ],
+        start === 0 ? out.bytes : out.bytes.subarray(start),
+        Math.min(fragmentBytes, remainingBytes),
+      )
+    }
+    out.clear()
+  }
+
+  #drawStorageId(): number {
+    const { node, pool } = this.#deps
+    return drawStorageId(pool.ports.random(), node.disk !== null)
+  }
+
+  #identify(nodeId: NodeId): void {
+    const { directory, identities, pool, wake } = this.#deps
+    const connection = this.#connected.get(nodeId)
+    if (connection === undefined || connection.isAsked) return
+    const known = this.#byNode.get(nodeId)
+    const candidates = directory.rivalsOf(memberOf(nodeId, ''))
+    const isGone = known !== undefined && directory.isGone(known.member)
+    const isForgotten = isGone && directory.isForgotten(known.member)
+    connection.isAsked = true
+    pool.request(
+      nodeId,
+      verbs.shardIdentify,
+      [this.storageId, known?.storageId ?? 0, isGone, isForgotten, identities.starts],
+      EMPTY_BODY,
+      IDENTIFY_TIMEOUT_MS,
+      (outcome) => {
+        connection.isAsked = false
+        if (outcome.kind !== 'reply' || this.#connected.get(nodeId) !== connection) return
+        const { member } = this.#learn(nodeId, ...outcome.fields)
+        if (!directory.isGone(member))
+          for (const other of candidates) if (other !== member) directory.markGone(other)
+      },
+    )
+    wake()
+  }
+
+  #onIdentify(from: PeerChannel, { correlation, fields }: FrameOf<'shard-identify'>): void {
+    const [storageId, addressee, isAddresseeGone, isAddresseeForgotten, starts] = fields
+    const { generation, id } = from.peer
+    const { identities, pool } = this.#deps
+    this.reportChanges()
+    // The late request of an earlier process lacks the latest start, and would pass for an old disk.
+    const isCurrent = generation === pool.upLink(id)?.peer.generation
+    if (!this.#connected.has(id) || !isCurrent) return from.fail(correlation, 'not a linked data node')
+    if (isAddresseeGone && addressee === this.storageId) this.#listeners.onSelfGone(isAddresseeForgotten)
+    this.reportChanges()
+    from.reply(correlation, [this.storageId, identities.starts])
+    // The peer has started over, so it has dropped messages and forgotten any claim.
+    if (addressee !== this.storageId) this.#drop(id)
+    this.#learn(id, storageId, starts)
+  }
+
+  #learn(nodeId: NodeId, storageId: number, starts: readonly number[]): LinkedMember {
+    this.reportChanges()
+    const known = this.#byNode.get(nodeId)
+    if (known?.storageId === storageId) return known
+    this.#drop(nodeId)
+    const member = memberOf(nodeId, storageId.toString(16))
+    this.#deps.identities.onStarts(member, starts)
+    const peer = {
+      nodeId,
+      member,
+      storageId,
+      secret: { key0: 0, key1: 0 },
+      received: new Map<ShardId, Header>(),
+      lastShardId: '',
+      fragments: new Fragments(),
+      deltas: new DescriptorDeltas(),
+    }
+    this.#byNode.set(nodeId, peer)
+    this.#byMember.set(member, peer)
+    this.#listeners.onLinkUp(member)
+    return peer
+  }
+
+  #drop(nodeId: NodeId): void {
+    const peer = this.#byNode.get(nodeId)
+    if (peer === undefined) return
+    this.#byNode.delete(nodeId)
+    this.#byMember.delete(peer.member)
+    this.#listeners.onLinkDown(peer)
+  }
+
+  #onFrame({ peer: { id } }: PeerChannel, { bytes, end, fields, start }: FrameOf<'shard'>): void {
+    const {
+      0: sender,
+      1: addressee,
+      2: isAwaited,
+      3: stableIndex,
+      4: serial,
+      5: remainingBytes,
+      6: isFirst,
+      7: key0,
+      8: key1,
+    } = fields
+    this.reportChanges()
+    const peer = this.#byNode.get(id)
+    if (peer === undefined || peer.storageId !== sender || addressee !== this.storageId)
+      return this.#identify(id)
+    const span =
+      serial === 0
+        ? this.#spanOf(bytes, start, end)
+        : peer.fragments.add(serial, remainingBytes, isFirst, new Span(bytes, start, end - start))
+    if (span === undefined) return
+    const input = new ByteReader(span.bytes, span.start, span.end)
+    const message = decodeMessage(input, peer.lastShardId, peer.deltas, this.#deps.configurationOf)
+    if (input.isBroken) this.counters.malformed++
+    if (peer.deltas.isOutOfStep) return this.onLinkUp(id)
+    if (message === undefined) return
+    if (message.type === 'shard') this.#remember(peer, message.header)
+    peer.secret.key0 = key0 | 0
+    peer.secret.key1 = key1 | 0
+    this.#envelope.isAwaited = isAwaited
+    this.#envelope.stableIndex = stableIndex
+    this.#listeners.onMessage(peer, message, this.#envelope)
+  }
+
+  /** The transport reuses its buffer, and the data of a sync outlives its frame. */
+  #spanOf(bytes: Buffer, start: number, end: number): Span {
+    return isAppendOrAck(bytes, start, end)
+      ? borrowBatch(bytes, start, end)
+      : this.#slabs.copy(bytes, start, end)
+  }
+
+  #remember(peer: LinkedMember, header: Header): void {
+    if (peer.received.size >= HEADERS_MAX) peer.received.clear()
+    peer.received.set(header.shardId, header)
+    peer.lastShardId = header.shardId
+  }
+}
+
+function isCheck(message: Message): boolean {
+  return message.type === 'shard' && (message.body.type === 'check' || message.body.type === 'check-reply')
+}

@@ -1,0 +1,57 @@
+/**
+ * Answers routing's questions about this node's copies and terms from the state of the shards.
+ */
+
+import type { Shard } from '../../../raft/shard.ts'
+import type { ReplicaState } from '../ports.ts'
+import type { RoleTracker } from '../roles/role-tracker.ts'
+import type { ShardHost } from '../shard-host.ts'
+
+export class ReplicaView implements ReplicaState {
+  readonly counters: ReplicaState['counters']
+  readonly batchOf: Float64Array
+  readonly #selfId: string
+  readonly #host: ShardHost
+  readonly #roles: RoleTracker
+
+  constructor(selfId: string, host: ShardHost, roles: RoleTracker) {
+    this.#selfId = selfId
+    this.#host = host
+    this.#roles = roles
+    this.counters = host.store.counters
+    this.batchOf = host.store.batchOf
+  }
+
+  isReadable(slot: number): boolean {
+    const shard = this.#host.shards.at(slot)
+    return shard !== undefined && hasReadableCopy(shard)
+  }
+
+  termOf(slot: number): number {
+    return this.#host.shards.at(slot)?.state.term ?? 0
+  }
+
+  holderOf(slot: number): string {
+    return this.#host.shards.at(slot)?.primary ? this.#selfId : (this.#roles.routeAt(slot).followedId ?? '')
+  }
+
+  /** Entries of earlier terms do not count, because the primary's log may have others at the same indexes. */
+  receivedUpTo(primaryId: string): number {
+    if (!this.followsInAllSlots(primaryId)) return 0
+    const { isWhole, log, term } = this.#host.shards.sole!.state
+    return isWhole && log.last.term === term ? log.lastIndex : 0
+  }
+
+  hasApplied(primaryId: string, index: number): boolean {
+    return this.receivedUpTo(primaryId) >= index
+  }
+
+  followsInAllSlots(peerId: string): boolean {
+    return this.#host.shards.sole !== undefined && this.#roles.routeAt(0).followedId === peerId
+  }
+}
+
+/** An empty copy at position 0 is whole too, but says nothing about any key. */
+export function hasReadableCopy({ state }: Shard): boolean {
+  return state.isWhole && state.log.lastIndex > 0
+}

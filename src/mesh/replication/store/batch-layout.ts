@@ -1,0 +1,45 @@
+/**
+ * The layout of a batch, which is the content of an ordinary log entry.
+ *
+ *   effects | messages | receipts | u32 length of the messages | u32 length of the receipts
+ *
+ * See store/effects/effect-log.ts, routing/pubsub/pubsub-relay.ts and src/mesh/replication/writes/receipts.ts for the three parts.
+ */
+import { ByteWriter } from '../../../store/byte-writer.ts'
+import { Span } from './span.ts'
+
+const TRAILER_BYTES = 8
+const NOTHING = new ByteWriter()
+
+export const EMPTY_BATCH = new Span(Buffer.alloc(TRAILER_BYTES), 0, TRAILER_BYTES)
+
+/** Turns the effects in `out` into a batch. */
+export function finishBatch(out: ByteWriter, messages = NOTHING, receipts = NOTHING): void {
+  out.raw(messages.bytes, 0, messages.length)
+  out.raw(receipts.bytes, 0, receipts.length)
+  out.u32(messages.length)
+  out.u32(receipts.length)
+}
+
+export function isBatch(span: Span): boolean {
+  return span.length >= TRAILER_BYTES && effectsEndOf(span) >= span.start
+}
+
+export function effectsEndOf(batch: Span): number {
+  return messagesEndOf(batch) - batch.bytes.readUInt32LE(batch.end - TRAILER_BYTES)
+}
+
+function messagesEndOf({ bytes, end }: Span): number {
+  return end - TRAILER_BYTES - bytes.readUInt32LE(end - 4)
+}
+
+/** Returns undefined if the batch has none. */
+export function messagesOf(batch: Span): Buffer | undefined {
+  const [start, end] = [effectsEndOf(batch), messagesEndOf(batch)]
+  return start === end ? undefined : batch.bytes.subarray(start, end)
+}
+
+export function receiptsOf(batch: Span): Span {
+  const start = messagesEndOf(batch)
+  return new Span(batch.bytes, start, batch.end - TRAILER_BYTES - start)
+}

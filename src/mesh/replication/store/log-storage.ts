@@ -1,0 +1,117 @@
+/**
+ * The memory of the logs: slabs that are used again once their entries are trimmed.
+ *
+ * A busy log turns over several times a second. With new memory for each slab, page faults and the garbage collections that
+ * V8 starts for external memory would be a third of a node's CPU time.
+ *
+ * Each log fills its own slabs, because one entry of a quiet shard would otherwise keep a slab of a busy one alive.
+ */
+import { copyBytes, withView } from '../../../../resp/index.ts'
+import type { Payload, PayloadStorage } from '../../../raft/store.ts'
+import { COPIED_BYTES_MAX, Span, spanOf } from './span.ts'
+
+const SLAB_BYTES_MIN = 4096
+/** At most a quarter of a slab is wasted because the next batch does not fit. */
+const BATCHES_PER_SLAB_MIN = 4
+const SLAB_BYTES_MAX = BATCHES_PER_SLAB_MIN * COPIED_BYTES_MAX
+/** Slabs grow with their log, so that a small log has small slabs. */
+const SLABS_PER_LOG = 16
+/** Longer than a quiet log waits between two trims. */
+const UNUSED_MS_MAX = 15_000
+
+/** The free slabs of all logs of a node. */
+export class LogSlabPool {
+  bytes = 0
+  /** By size, which is a power of two. */
+  readonly #free = new Map<number, Buffer[]>()
+  #wasUsed = false
+  #usedMs = 0
+
+  take(size: number): Buffer {
+    const slab = this.#free.get(size)?.pop()
+    this.#wasUsed = true
+    if (slab === undefined) return withView(Buffer.allocUnsafeSlow(size))
+    this.bytes -= size
+    return slab
+  }
+
+  add(slab: Buffer): void {
+    const free = this.#free.get(slab.length) ?? []
+    free.push(slab)
+    this.#free.set(slab.length, free)
+    this.bytes += slab.length
+  }
+
+  /** Leaves the slabs beyond the limit to the garbage collector, and all of them once the writes have stopped. */
+  onTick(nowMs: number, bytesMax: number): void {
+    if (this.#wasUsed) this.#usedMs = nowMs
+    this.#wasUsed = false
+    const keptBytes = nowMs - this.#usedMs < UNUSED_MS_MAX ? bytesMax : 0
+    for (const free of this.#free.values())
+      while (this.bytes > keptBytes && free.length > 0) this.bytes -= free.pop()!.length
+  }
+}
+
+interface Slab {
+  readonly bytes: Buffer
+  usedBytes: number
+  /** The batches in it that have not been released. */
+  batchCount: number
+  /** Somebody may read it for longer than its batches are in the log, so it is left to the garbage collector. */
+  isShared: boolean
+}
+
+export class LogStorage implements PayloadStorage {
+  readonly #pool: LogSlabPool
+  readonly #slabs = new Map<Buffer, Slab>()
+  #current: Slab | undefined
+  #slabBytes = 0
+
+  constructor(pool: LogSlabPool) {
+    this.#pool = pool
+  }
+
+  keep(payload: Payload): Span {
+    const { bytes, end, length, start } = spanOf(payload)
+    if (length > COPIED_BYTES_MAX) return new Span(bytes, start, length)
+    const slab = this.#slabWithRoom(length)
+    const copy = new Span(slab.bytes, slab.usedBytes, length)
+    copyBytes(bytes, start, end, slab.bytes, slab.usedBytes)
+    slab.usedBytes += length
+    slab.batchCount++
+    return copy
+  }
+
+  release(kept: Payload): void {
+    const span = spanOf(kept)
+    span.isReleased = true
+    const slab = this.#slabs.get(span.bytes)
+    if (slab === undefined || --slab.batchCount > 0) return
+    this.#slabs.delete(slab.bytes)
+    this.#slabBytes -= slab.bytes.length
+    if (slab === this.#current) this.#current = undefined
+    if (!slab.isShared) this.#pool.add(slab.bytes)
+  }
+
+  share(kept: Payload): Span {
+    const { bytes, length, start } = spanOf(kept)
+    const slab = this.#slabs.get(bytes)
+    if (slab !== undefined) slab.isShared = true
+    return new Span(bytes, start, length)
+  }
+
+  #slabWithRoom(length: number): Slab {
+    const current = this.#current
+    if (current !== undefined && current.usedBytes + length <= current.bytes.length) return current
+    const wantedBytes = Math.max(
+      SLAB_BYTES_MIN,
+      BATCHES_PER_SLAB_MIN * length,
+      this.#slabBytes / SLABS_PER_LOG,
+    )
+    const bytes = this.#pool.take(Math.min(SLAB_BYTES_MAX, 2 ** Math.ceil(Math.log2(wantedBytes))))
+    const slab = { bytes, usedBytes: 0, batchCount: 0, isShared: false }
+    this.#slabs.set(bytes, slab)
+    this.#slabBytes += bytes.length
+    return (this.#current = slab)
+  }
+}

@@ -1,0 +1,304 @@
+/**
+ * Collects the effects of the requests that this node executes as a primary, and appends them to each shard's log as one entry.
+ *
+ * The store is ahead of the log while a batch is open, so all batches are proposed before every other call into the consensus
+ * core. That never happens in the middle of a request, and the router keeps each request within one shard. Transactions and
+ * scripts are therefore atomic on every copy.
+ *
+ * The batch numbers of leases and early replies are indexes into one log, so these are used only while there is a single shard.
+ */
+
+import type { Member } from '../../../raft/member.ts'
+import type { PrimaryTerm } from '../../../redis/scripting/ordered-catalog.ts'
+import { empty } from '../../../runtime/scheduling/reused-lists.ts'
+import { ByteWriter } from '../../../store/byte-writer.ts'
+import type { EffectRoute } from '../../../store/effects/effect-log.ts'
+import { writeRemovalOf } from '../../../store/effects/full-entries.ts'
+import type { MeshContext } from '../context.ts'
+import type { LeaseHolders, PendingWrites } from '../ports.ts'
+import type { ShardMap } from '../shard-map.ts'
+import { finishBatch } from '../store/batch-layout.ts'
+import { takeBatch } from '../store/span.ts'
+import { LoggedMessages } from './logged-messages.ts'
+import { OpenBatch } from './open-batch.ts'
+import type { PendingReplies } from './pending-replies.ts'
+import type { ReceiptWriter } from './receipts.ts'
+import type { Barrier } from './reply-barrier.ts'
+
+export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'roles' | 'space' | 'wake'> {
+  readonly replies: PendingReplies
+  readonly shards: ShardMap
+  isUnlogged(): boolean
+  linkedMember(nodeId: string): Member | undefined
+  /** Sends the entries that have been proposed. */
+  send(): void
+}
+
+export class LogWriter implements EffectRoute, PendingWrites {
+  readonly counters = { batches: 0, bytes: 0, strayWrites: 0 }
+  readonly messages: LoggedMessages
+  /** One for each shard that this node has written to or been elected in. */
+  batches: OpenBatch[] = []
+  hasTouched = false
+  lastSlot = 0
+  requestSlot = -1
+  #holders: LeaseHolders | null = null
+  readonly #deps: LogWriterDeps
+  /** Parallel to `shards.all`. */
+  #byShard: (OpenBatch | undefined)[] = []
+  /** The batches that the current request has written to, or depends on. Only evictions add a second one. */
+  readonly #touched: OpenBatch[] = []
+
+  constructor(deps: LogWriterDeps) {
+    this.#deps = deps
+    this.messages = new LoggedMessages(this, deps.wake)
+  }
+
+  get holders(): LeaseHolders | null {
+    return this.#holders
+  }
+
+  /** A leadership transfer may be waiting for the last lease to end. */
+  set holders(holders: LeaseHolders | null) {
+    this.#holders = holders
+    this.#deps.wake()
+  }
+
+  get soleBatch(): OpenBatch | undefined {
+    return this.#deps.shards.sole && this.batchAt(0)
+  }
+
+  /** The batch of the running script, transaction or internal command. With several shards, one without keys has none. */
+  get requestBatch(): OpenBatch | undefined {
+    return this.soleBatch ?? (this.requestSlot === -1 ? undefined : this.batchAt(this.requestSlot))
+  }
+
+  /** Where the receipt of the current request belongs. */
+  get receipts(): ReceiptWriter | null {
+    return this.hasTouched ? this.#lastTouched.receipts : null
+  }
+
+  /** Whether effects are waiting for the end of the event loop iteration. */
+  get hasOpen(): boolean {
+    return this.openBytes > 0
+  }
+
+  get openBytes(): number {
+    let bytes = 0
+    for (const batch of this.batches) bytes += batch.bytes
+    return bytes
+  }
+
+  get lastSent(): number {
+    return this.#deps.shards.sole?.state.log.lastIndex ?? 0
+  }
+
+  get lastNumber(): number {
+    return this.soleBatch?.lastIndex ?? 0
+  }
+
+  get waitingCount(): number {
+    return this.#deps.replies.count
+  }
+
+  get isStalled(): boolean {
+    return this.#deps.replies.isStalled
+  }
+
+  get unconfirmedBytes(): number {
+    return this.batches.reduce(
+      (sum, { shard: { state } }) => sum + state.log.bytesAfter(state.log.commitIndex),
+      0,
+    )
+  }
+
+  get #lastTouched(): OpenBatch {
+    return this.#touched[this.#touched.length - 1]!
+  }
+
+  /** Undefined until this node has descriptors. */
+  batchAt(slot: number): OpenBatch | undefined {
+    const { shards } = this.#deps
+    if (shards.all.length === 0) return undefined
+    return this.#byShard[shards.indexAt(slot)] ?? this.#createBatch(slot)
+  }
+
+  /** Call when the shards have been replaced. No batch is open then. */
+  onShardsChanged(): void {
+    const { all } = this.#deps.shards
+    const former = this.batches
+    this.forgetTouched()
+    this.batches = former.filter(({ shard }) => all.includes(shard))
+    this.#byShard = all.map((shard) => this.batches.find((batch) => batch.shard === shard))
+    for (const batch of former) {
+      if (this.batches.includes(batch)) continue
+      batch.messages.release()
+      this.messages.forget(batch)
+    }
+  }
+
+  /** Call after every step of the core, before replies are released. */
+  releaseMessages(): void {
+    for (const { messages } of this.batches) messages.release()
+  }
+
+  writerFor(slot: number): ByteWriter {
+    const batch = this.batchAt(slot)
+    this.lastSlot = slot
+    if (batch === undefined) {
+      this.counters.strayWrites++
+      return new ByteWriter()
+    }
+    this.touch(batch)
+    return this.#open(batch, slot)
+  }
+
+  termAt(slot: number): PrimaryTerm | undefined {
+    const shard = this.#deps.shards.at(slot)
+    if (!shard?.primary?.mayPropose) return undefined
+    const { epoch, id } = shard.descriptor
+    return [epoch, Number.parseInt(id.slice(0, 12), 16), shard.state.term]
+  }
+
+  requireEntry(slot: number): void {
+    this.writerFor(slot)
+    this.batchAt(slot)!.isRequired = true
+  }
+
+  haveSameOwners(slot: number, other: number): boolean {
+    const { shards } = this.#deps
+    return shards.at(slot) === shards.at(other)
+  }
+
+  /** Logs the removal of an expired key, without making a write of the request that has found it. */
+  recordExpiry(ref: number): void {
+    const { effects, shards, space } = this.#deps
+    // A replica removes the key because it is replaying this very effect.
+    if (!effects.isOn || space.forcedVersion !== 0 || shards.all.length === 0) return
+    const slot = this.holders === null && shards.sole !== undefined ? 0 : space.slotOfRef(ref)
+    writeRemovalOf(space.entries, ref, this.#open(this.batchAt(slot)!, slot))
+  }
+
+  /** Makes the next `joinTouched` wait for this batch. */
+  touch(batch: OpenBatch): void {
+    if (this.hasTouched && this.#lastTouched === batch) return
+    this.hasTouched = true
+    const touched = this.#touched
+    const at = touched.indexOf(batch)
+    if (at === -1) touched.push(batch)
+    else {
+      touched[at] = this.#lastTouched
+      touched[touched.length - 1] = batch
+    }
+  }
+
+  /** Makes the next `joinTouched` wait for the entries of this shard that are not committed yet. */
+  touchUncommitted(batch: OpenBatch): void {
+    if (batch.lastIndex > batch.shard.state.log.commitIndex) this.touch(batch)
+  }
+
+  forgetTouched(): void {
+    this.hasTouched = false
+    for (const { messages } of this.#touched) messages.endRequest()
+    empty(this.#touched)
+  }
+
+  skipCommit(): void {
+    if (!this.hasTouched) return
+    const { primary, state } = this.#lastTouched.shard
+    // A single node with `appendonly yes` replies after its disk has the write, as Redis does.
+    if (state.configuration.voters.length === 1 && state.host.disk !== null) return
+    if (primary?.requestUnconfirmedWrites()) this.forgetTouched()
+  }
+
+  joinTouched(barrier: Barrier): void {
+    for (const batch of this.#touched) this.#join(barrier, batch)
+    this.forgetTouched()
+  }
+
+  #join(barrier: Barrier, batch: OpenBatch | undefined): void {
+    const { replies, wake } = this.#deps
+    if (batch?.shard.primary?.mayPropose) replies.addWrite(barrier, batch.shard, batch.lastIndex)
+    else {
+      barrier.expectOneMore()
+      barrier.onBatchFailed()
+    }
+    wake()
+  }
+
+  lastSharedWith(peerId: string): number {
+    const batch = this.soleBatch
+    // The reply of a publisher follows its messages, which wait for the commit.
+    if (batch === undefined || batch.messages.isPublishing) return 0
+    const coordinator = this.#deps.linkedMember(peerId)
+    const { primary } = batch.shard
+    const isShared =
+      coordinator !== undefined && primary?.mayPropose && primary.allowsEarlyReplyAt(coordinator)
+    return isShared ? batch.lastIndex : 0
+  }
+
+  /** A read round makes every voter acknowledge at once. */
+  remindNow(peerId: string): void {
+    this.holders?.awaits(peerId, this.lastSent)
+    this.#deps.shards.sole?.primary?.readIndex()
+    this.#deps.wake()
+  }
+
+  flush(): void {
+    this.#deps.send()
+    this.#deps.wake()
+  }
+
+  /** Closes the open batches. */
+  propose(): void {
+    for (const batch of this.batches) if (batch.bytes > 0) this.#propose(batch, batch.effects)
+  }
+
+  /**
+   * Like `propose`, but with only the first bytes of this batch's effects. The caller must clear them, once it has undone the
+   * others.
+   */
+  proposePrefix(batch: OpenBatch, length: number): void {
+    const prefix = new ByteWriter()
+    prefix.raw(batch.effects.bytes, 0, length)
+    for (const other of this.batches)
+      if (other !== batch && other.bytes > 0) this.#propose(other, other.effects)
+    if (length + batch.messages.out.length > 0 || batch.isRequired) this.#propose(batch, prefix)
+  }
+
+  #propose(batch: OpenBatch, out: ByteWriter): void {
+    const { messages, receipts, shard } = batch
+    batch.isRequired = false
+    const effectBytes = out.length
+    finishBatch(out, messages.out, receipts.out)
+    if (shard.primary?.mayPropose) {
+      messages.onProposed(shard.primary.propose(takeBatch(out)).index)
+      this.counters.batches++
+      this.counters.bytes += effectBytes
+    } else {
+      // The router prevents this, but DEBUG commands bypass it. No other copy will ever have these changes.
+      this.counters.strayWrites++
+      shard.state.isWhole = false
+    }
+    out.clear()
+    messages.out.clear()
+    receipts.clear()
+  }
+
+  #createBatch(slot: number): OpenBatch {
+    const { shards } = this.#deps
+    const batch = new OpenBatch(shards.at(slot)!, {
+      ...this.#deps,
+      onReady: (messages, position) => this.messages.onReady(messages, position),
+    })
+    this.batches.push(batch)
+    this.#byShard[shards.indexAt(slot)] = batch
+    return batch
+  }
+
+  #open({ effects }: OpenBatch, slot: number): ByteWriter {
+    if (effects.length === 0) this.#deps.wake()
+    if (this.holders !== null) this.holders.batchOf[slot] = this.lastSent + 1
+    return effects
+  }
+}

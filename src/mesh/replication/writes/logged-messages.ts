@@ -1,0 +1,56 @@
+/**
+ * Passes each pub/sub message to the log of the right shard (pending-messages.ts).
+ */
+
+import type { ByteWriter } from '../../../store/byte-writer.ts'
+import type { MessageLog } from '../ports.ts'
+import type { OpenBatch } from './open-batch.ts'
+
+export interface BatchSource {
+  readonly batches: readonly OpenBatch[]
+  readonly requestBatch: OpenBatch | undefined
+  readonly soleBatch: OpenBatch | undefined
+  touch(batch: OpenBatch): void
+}
+
+export class LoggedMessages implements MessageLog {
+  onReady: MessageLog['onReady'] = () => {}
+  readonly #writer: BatchSource
+  readonly #wake: () => void
+  /** The batch behind whose messages the unlogged ones wait. It changes only when none does, which keeps them in order. */
+  #last: OpenBatch | undefined
+
+  constructor(writer: BatchSource, wake: () => void) {
+    this.#writer = writer
+    this.#wake = wake
+  }
+
+  get hasPending(): boolean {
+    return this.#writer.batches.some(({ messages }) => messages.hasPending)
+  }
+
+  hasRoomFor(bytes: number): boolean {
+    return this.#writer.requestBatch?.messages.hasRoomFor(bytes) !== false
+  }
+
+  writerFor(isLogged: boolean, bytes: number): ByteWriter | null {
+    const own = isLogged ? this.#writer.requestBatch : undefined
+    const batch = own ?? this.#writer.soleBatch ?? this.#last
+    const out = batch?.messages.writerFor(own !== undefined, bytes) ?? null
+    if (batch === undefined || out !== batch.messages.out) return out
+    // The message is part of an entry now, even an unlogged one, so its reply waits for the commit.
+    this.#writer.touch(batch)
+    this.#wake()
+    if (this.#last?.messages.hasPending !== true) this.#last = batch
+    return out
+  }
+
+  discardRequest(): void {
+    this.#writer.requestBatch?.messages.discardRequest()
+  }
+
+  /** The shard of this batch has been retired. */
+  forget(batch: OpenBatch): void {
+    if (this.#last === batch) this.#last = undefined
+  }
+}

@@ -1,0 +1,218 @@
+/**
+ * Holds replies until the log has settled what they depend on.
+ *
+ *   a write   waits until its entry is committed. If the primary is deposed first, the next primary's log decides.
+ *   a read    waits until what it saw is committed, and a majority has confirmed the term since (Raft's ReadIndex).
+ *
+ * At level ALL, both wait for every voter. Each shard has its own queues. They are in log order, so only their heads
+ * need to be checked.
+ */
+import { ObjectPool } from '../../../../resp/index.ts'
+import type { Primary } from '../../../raft/primary/primary.ts'
+import type { Shard } from '../../../raft/shard.ts'
+import { dropFirst, retain } from '../../../runtime/scheduling/reused-lists.ts'
+import { slowestBytesPerMs } from '../../../transport/frame.ts'
+import type { MeshContext } from '../context.ts'
+import type { Demand } from './outbox.ts'
+import type { Barrier } from './reply-barrier.ts'
+
+class Wait {
+  barrier: Barrier | null = null
+  shard: Shard | null = null
+  primary: Primary | null = null
+  term = 0
+  /** The first and the last entry that the barrier waits for. */
+  firstIndex = 0
+  index = 0
+  /** The read round, or 0 for writes. */
+  sequence = 0
+  /** Set by the first tick that sees the wait, which saves reading the clock for each one. */
+  sinceMs = Number.NaN
+}
+
+const POOL_SIZE_MAX = 1024
+
+class WaitQueue {
+  readonly shard: Shard
+  readonly kind: 'writes' | 'reads' | 'all'
+  readonly waits: Wait[] = []
+  /** The waits before this one are over. */
+  head = 0
+  /** The waits before this one were seen by `takeDemand`. */
+  seenCount = 0
+
+  constructor(shard: Shard, kind: WaitQueue['kind']) {
+    this.shard = shard
+    this.kind = kind
+  }
+}
+
+export class PendingReplies {
+  readonly limits = { confirmMs: 2000 }
+  readonly counters = { expired: 0, discarded: 0, readsRefused: 0 }
+  readonly #clock: MeshContext['clock']
+  /** Created on first use. A node is the primary of only a few shards. */
+  readonly #queues: WaitQueue[] = []
+  readonly #pool = new ObjectPool(POOL_SIZE_MAX, () => new Wait())
+  #isSettling = false
+  #expiredMs = Number.NEGATIVE_INFINITY
+
+  constructor(clock: MeshContext['clock']) {
+    this.#clock = clock
+  }
+
+  get count(): number {
+    let count = 0
+    for (const { head, waits } of this.#queues) count += waits.length - head
+    return count
+  }
+
+  /** Whether a write has recently failed to commit in time. */
+  get isStalled(): boolean {
+    return this.#clock.pausableMs() - this.#expiredMs < this.limits.confirmMs
+  }
+
+  /** `shard` must have a primary. `index` may be that of the batch that is still open. */
+  addWrite(barrier: Barrier, shard: Shard, index: number): void {
+    this.#add(this.#queueOf(shard, barrier.wantsAll ? 'all' : 'writes'), barrier, shard, index, 0)
+  }
+
+  addRead(barrier: Barrier, shard: Shard, index: number, wantsAll: boolean): void {
+    this.#add(
+      this.#queueOf(shard, wantsAll ? 'all' : 'reads'),
+      barrier,
+      shard,
+      index,
+      shard.primary!.readIndex().sequence,
+    )
+  }
+
+  /** Whose acks the writes need that were added since the last call. */
+  takeDemand(): Demand {
+    let demand: Demand = 'nobody'
+    for (const queue of this.#queues) {
+      if (queue.kind === 'reads' || !hasNewAwaited(queue)) continue
+      if (demand !== 'all') demand = queue.kind === 'all' ? 'all' : 'majority'
+      // The entries have left with nobody waiting for them, so the members are holding back their acks.
+      if (queue.shard.primary?.hasUnsent === false) queue.shard.primary.readIndex()
+    }
+    return demand
+  }
+
+  /** Releases the replies that are settled. Their clients may continue within this call. */
+  settle(): void {
+    if (this.#isSettling) return
+    this.#isSettling = true
+    for (const queue of this.#queues) {
+      while (queue.head < queue.waits.length && this.#trySettle(queue, queue.waits[queue.head]!));
+      this.#compact(queue)
+    }
+    this.#isSettling = false
+  }
+
+  onTick(): void {
+    const nowMs = this.#clock.pausableMs()
+    for (const queue of this.#queues) {
+      const { waits } = queue
+      for (let at = waits.length - 1; at >= queue.head && Number.isNaN(waits[at]!.sinceMs); at--)
+        waits[at]!.sinceMs = nowMs
+      while (queue.head < waits.length && nowMs >= this.#deadlineOf(queue, waits[queue.head]!)) {
+        const isRead = waits[queue.head]!.sequence !== 0
+        this.counters.expired++
+        if (queue.kind === 'writes') this.#expiredMs = nowMs
+        if (isRead) this.#take(queue).onReadRefused()
+        else this.#take(queue).onBatchFailed()
+      }
+    }
+    this.settle()
+    retain(this.#queues, ({ head, shard, waits }) => head < waits.length || shard.primary !== null)
+  }
+
+  #queueOf(shard: Shard, kind: WaitQueue['kind']): WaitQueue {
+    for (const queue of this.#queues) if (queue.shard === shard && queue.kind === kind) return queue
+    const queue = new WaitQueue(shard, kind)
+    this.#queues.push(queue)
+    return queue
+  }
+
+  #add({ head, waits }: WaitQueue, barrier: Barrier, shard: Shard, index: number, sequence: number): void {
+    const last = waits.length > head ? waits[waits.length - 1]! : undefined
+    if (last?.barrier === barrier && last.primary === shard.primary && last.sequence === sequence) {
+      last.index = index
+      return
+    }
+    barrier.expectOneMore()
+    const wait = this.#pool.take()
+    wait.barrier = barrier
+    wait.shard = shard
+    wait.primary = shard.primary
+    wait.term = shard.state.term
+    wait.firstIndex = wait.index = index
+    wait.sequence = sequence
+    wait.sinceMs = Number.NaN
+    waits.push(wait)
+  }
+
+  #trySettle(queue: WaitQueue, wait: Wait): boolean {
+    const shard = wait.shard!
+    const isDeposed = shard.primary !== wait.primary
+    const lacksVoter = queue.kind === 'all' && (isDeposed || !wait.primary!.isConfirmedByAll(wait))
+    if (wait.sequence !== 0) {
+      const isConfirmed =
+        !lacksVoter && (isDeposed ? isFollowedByCommit(wait) : wait.primary!.isConfirmed(wait))
+      if (!isConfirmed && !isDeposed) return false
+      if (isConfirmed) this.#take(queue).onBatchConfirmed()
+      else {
+        this.counters.readsRefused++
+        this.#take(queue).onReadRefused()
+      }
+      return true
+    }
+    const outcome = shard.outcomeOf(wait)
+    if (outcome === 'pending' || (lacksVoter && !isDeposed)) return false
+    if (outcome === 'committed' && !lacksVoter) this.#take(queue).onWritesCommitted()
+    else if (shard.outcomeOf({ term: wait.term, index: wait.firstIndex }) === 'lost') {
+      this.counters.discarded++
+      this.#take(queue).onWritesDiscarded()
+    } else this.#take(queue).onBatchFailed()
+    return true
+  }
+
+  /** Large entries get extra time for their transfer. */
+  #deadlineOf(queue: WaitQueue, { firstIndex, shard, sinceMs }: Wait): number {
+    const { log } = shard!.state
+    const pendingBytes = log.bytesAfter(queue.kind === 'all' ? firstIndex - 1 : log.commitIndex)
+    return sinceMs + this.limits.confirmMs + pendingBytes / slowestBytesPerMs
+  }
+
+  #take(queue: WaitQueue): Barrier {
+    const wait = queue.waits[queue.head++]!
+    const barrier = wait.barrier!
+    wait.barrier = wait.shard = wait.primary = null
+    this.#pool.release(wait)
+    return barrier
+  }
+
+  #compact(queue: WaitQueue): void {
+    if (2 * queue.head < queue.waits.length) return
+    dropFirst(queue.waits, queue.head)
+    queue.seenCount = Math.max(0, queue.seenCount - queue.head)
+    queue.head = 0
+  }
+}
+
+/**
+ * Whether an entry that the primary appended after this read is committed. That confirms the term as a read round does. The ack
+ * that commits a split or merge also ends the primary's role, before the reads that it confirms have been released.
+ */
+function isFollowedByCommit({ index, shard, term }: Wait): boolean {
+  return shard!.outcomeOf({ term, index: index + 1 }) === 'committed'
+}
+
+function hasNewAwaited(queue: WaitQueue): boolean {
+  const { head, seenCount, waits } = queue
+  queue.seenCount = waits.length
+  for (let at = Math.max(head, seenCount); at < waits.length; at++)
+    if (waits[at]!.barrier!.isAwaited) return true
+  return false
+}

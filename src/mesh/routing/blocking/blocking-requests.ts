@@ -1,0 +1,111 @@
+/**
+ * Implements BLPOP, BLMOVE, BZPOPMIN and other blocking commands across the mesh. A request waits in its key's queue on
+ * the key's primary, wherever the client is connected. Local clients may wait on other nodes (remote-waits.ts), and
+ * other nodes' clients may wait here (local-waits.ts).
+ *
+ * When slots change primary or start recovering, the clients blocked on their keys are dequeued and their requests
+ * restarted in the same order, because changes replicated from other nodes do not wake blocked clients.
+ *
+ * Requests whose keys may span primaries are refused earlier, since no single node could wait for all of them.
+ */
+import type { Args } from '../../../../resp/index.ts'
+import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
+import type { Session } from '../../../redis/session/session.ts'
+import type { DetachedWaiter } from '../../../redis/session/waiters.ts'
+import { RequestKeys } from '../forwarding/request-keys.ts'
+import { RequestWriter } from '../forwarding/request-writer.ts'
+import type { RoutingDeps } from '../forwarding/routing-deps.ts'
+import { SubRequestSender } from '../forwarding/sub-request-sender.ts'
+import { LocalWaits } from './local-waits.ts'
+import { RemoteWaits, readWaitMs } from './remote-waits.ts'
+import { type PeerHeartbeats, UndeliveredPops } from './undelivered-pops.ts'
+
+const TOO_MANY_WAITS =
+  'TRYAGAIN too many clients of this node are blocked on keys of other nodes: nothing was run'
+
+export class BlockingRequests {
+  readonly served: LocalWaits
+  readonly remote: RemoteWaits
+  readonly undelivered: UndeliveredPops
+  readonly #deps: RoutingDeps
+  readonly #keys: RequestKeys
+  readonly #movedSlots = new Set<number>()
+
+  constructor(deps: RoutingDeps, heartbeats: PeerHeartbeats) {
+    const writer = new RequestWriter()
+    const sender = new SubRequestSender(deps)
+    this.undelivered = new UndeliveredPops({ ...deps, groups: deps.space.groups, sender, writer }, heartbeats)
+    this.served = new LocalWaits(deps, this.undelivered)
+    this.remote = new RemoteWaits({
+      ...deps,
+      writer,
+      served: this.served,
+    })
+    this.#deps = deps
+    this.#keys = new RequestKeys(deps.call)
+  }
+
+  /** Returns false if the timeout is invalid, leaving the command itself to report the error. */
+  beginRemote(session: Session, spec: CommandSpec, args: Args, slots: readonly number[]): boolean {
+    const waitMs = readWaitMs(spec, args, this.#deps.call.nowMs)
+    if (waitMs === undefined) return false
+    if (!this.remote.isFull) this.remote.begin(session, spec, args, slots, waitMs)
+    else {
+      this.remote.counters.refused++
+      session.writer.error(TOO_MANY_WAITS)
+    }
+    return true
+  }
+
+  /**
+   * Handles slots that changed primary or are recovering. May be called mid-command, so the blocked clients are
+   * processed asynchronously.
+   */
+  onSlots(slots: readonly number[]): void {
+    const { call, clock } = this.#deps
+    if (call.node.waiters.count === 0) return
+    const isFirst = this.#movedSlots.size === 0
+    for (const slot of slots) this.#movedSlots.add(slot)
+    if (isFirst) clock.after(0, () => this.#restartMovedWaiters())
+  }
+
+  /** Whether a client of this node waits on the peer, or the other way around. */
+  involves(peerId: string): boolean {
+    return this.remote.hasWaitsAt(peerId) || this.served.hasWaitsOf(peerId)
+  }
+
+  onLinkUp(peerId: string, generation: number): void {
+    this.served.onLinkUp(peerId)
+    this.remote.onLinkUp(peerId)
+    this.undelivered.onLinkUp(peerId, generation)
+  }
+
+  onLinkDown(peerId: string): void {
+    this.served.onLinkDown(peerId)
+    this.remote.onLinkDown(peerId)
+  }
+
+  #restartMovedWaiters(): void {
+    const { router, waiters } = this.#deps.call.node
+    // On a standalone node, all clients stay queued.
+    if (router === null) return this.#movedSlots.clear()
+    const taken = waiters.detach((spec, args) => {
+      this.#keys.read(spec as CommandSpec, args)
+      return this.#keys.slots.some((slot) => this.#movedSlots.has(slot))
+    })
+    this.#movedSlots.clear()
+    for (const waiter of taken) this.#restart(waiter as DetachedWaiter<CommandSpec>)
+  }
+
+  #restart({ args, deadlineMs, spec, session }: DetachedWaiter<CommandSpec>): void {
+    const { clock, run } = this.#deps
+    if (!session.isProxied) {
+      this.#keys.read(spec, args)
+      const leftMs = Math.max(0, deadlineMs - clock.monotonicMs())
+      return this.remote.begin(session, spec, args, this.#keys.slots, leftMs)
+    }
+    session.connection.unblock()
+    run(session, args)
+    session.connection.markDirty()
+  }
+}

@@ -1,0 +1,283 @@
+/**
+ * Holds back the replies to locally executed requests until a quorum has committed their writes or confirmed that this
+ * node is still the primary for their reads (read-rounds.ts). All such replies in one turn share a barrier.
+ */
+
+import { type Args, ObjectPool } from '../../../../resp/index.ts'
+import type { Call } from '../../../redis/commands/call.ts'
+import { READONLY, SCRIPT_MAY_WRITE } from '../../../redis/commands/command.ts'
+import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
+import { needsWriteQuorum } from '../../../redis/commands/scripting/script-lookup.ts'
+import { NOTHING } from '../../../redis/session/reply-placeholder.ts'
+import type { Session, SessionConnection } from '../../../redis/session/session.ts'
+import { empty } from '../../../runtime/scheduling/reused-lists.ts'
+import type { ServingLease } from '../../replication/ports.ts'
+import { SERVING } from '../../replication/roles/slot-roles.ts'
+import {
+  Barrier,
+  type BarrierOwner,
+  IS_IRREVERSIBLE,
+  isWriteWait,
+  waitOf,
+} from '../../replication/writes/reply-barrier.ts'
+import { clientFlagsOf } from './forward-codec.ts'
+import { type ForwardItem, newItem } from './forward-frame.ts'
+import { Forwarded, writeErrorOf } from './forwarded-requests.ts'
+import { STALE } from './refusals.ts'
+import { RequestKeys } from './request-keys.ts'
+import type { RoutingDeps } from './routing-deps.ts'
+
+/** Larger requests that changed nothing are not copied for a retry, which is rarely needed. */
+const RETRY_BYTES_MAX = 16_384
+
+const POOL_SIZE_MAX = 1024
+
+export interface TurnBarriersDeps extends RoutingDeps {
+  /**
+   * Refreshed before each turn. While the lease has lapsed, even reads at level ONE need confirmation from other
+   * owners.
+   */
+  readonly lease: Pick<ServingLease, 'check' | 'hasLapsed' | 'lastCheckMs' | 'needsVotes'>
+}
+
+export class TurnBarriers {
+  /** The slot of the current request if it only reads one key, or -1 if its reply may expose any write. */
+  readSlot = -1
+  readonly #deps: TurnBarriersDeps
+  readonly #keys: RequestKeys
+  /** The turns in progress. There are several when a request unblocks waiting clients. */
+  readonly #turns: HeldReplies[] = []
+  readonly #pool: ObjectPool<HeldReplies> = new ObjectPool(POOL_SIZE_MAX, () => new HeldReplies(this.#pool))
+  /** The last request that changed nothing, if a single node could run it again. */
+  #unchanged: Args | null = null
+
+  constructor(deps: TurnBarriersDeps) {
+    this.#deps = deps
+    this.#keys = new RequestKeys(deps.call)
+  }
+
+  onUnchanged(session: Session, spec: CommandSpec, args: Args): void {
+    if (spec.actsAsClient) return
+    const isWrite = needsWriteQuorum(this.#deps.call.node.scripting, spec, args)
+    const level = isWrite ? session.writeLevel : session.readLevel
+    const { lease, readIndex, roles, settings, space } = this.#deps
+    // A READONLY client accepts the copy of a replica, which has no lease.
+    if (level === 'one' && session.isReadonly && !isWrite) return
+    const reliesOnLease = level === 'one'
+    if (reliesOnLease && (isWrite || !lease.hasLapsed || settings.allowsStaleReads)) return
+    if (!isWrite && (spec.flags & (READONLY | SCRIPT_MAY_WRITE)) === 0) return
+    const keys = this.#keys
+    keys.read(spec, args)
+    const readsAllKeys = spec.crossNode === 'all-nodes'
+    const hasOnePrimary = readsAllKeys ? roles.shards.length === 1 : keys.count > 0
+    this.#unchanged = hasOnePrimary ? args : null
+    if (readsAllKeys) this.#noteServedShards(reliesOnLease)
+    if (reliesOnLease) {
+      for (let i = 0; i < keys.count; i++)
+        if (lease.needsVotes(keys.slots[i]!)) readIndex.noteSlot(keys.slots[i]!)
+      return
+    }
+    const database = space.databaseMap[session.database]!
+    for (let i = 0; i < keys.count; i++) {
+      const at = keys.positions[i]!
+      readIndex.note(database, args.bytes, args.starts[at]!, args.ends[at]!, keys.slots[i]!, level === 'all')
+    }
+  }
+
+  /** DBSIZE, KEYS and SCAN name no key. A node that serves none gets here only with the error for an invalid cursor. */
+  #noteServedShards(reliesOnLease: boolean): void {
+    const { lease, node, readIndex, roles } = this.#deps
+    for (const { slots } of roles.shards) {
+      const isRead = node.servedSlots?.[slots.first] === SERVING
+      if (isRead && (!reliesOnLease || lease.needsVotes(slots.first))) readIndex.noteSlot(slots.first)
+    }
+  }
+
+  /** Seals the barrier so that it can complete, now that all writes of the turn are known. */
+  onTurnEnd(session: Session): void {
+    const turn = this.#turnOf(session)
+    if (turn === undefined) return
+    const last = this.#turns.pop()!
+    if (last !== turn) this.#turns[this.#turns.indexOf(turn)] = last
+    turn.barrier.seal()
+  }
+
+  #turnOf({ connection }: Session): HeldReplies | undefined {
+    const turns = this.#turns
+    for (let at = turns.length - 1; at >= 0; at--) if (turns[at]!.connection === connection) return turns[at]
+    return undefined
+  }
+
+  onWritten(session: Session, length: number): void {
+    const { batches, call, leases, readIndex, receipts } = this.#deps
+    const { connection } = session
+    const forwarded = connection instanceof Forwarded ? connection : undefined
+    const wantsAll = session.writeLevel === 'all'
+    if (forwarded !== undefined && batches.hasTouched && receipts.writer)
+      forwarded.addReceipt(receipts.writer, length)
+    // A request that has changed data must never wait as a read, because a failed read is refused and repeated. So if a
+    // script or transaction at level ONE has read above that level, its commit confirms those reads.
+    if (session.writeLevel === 'one' && !readIndex.hasNoted) batches.skipCommit()
+    const isWrite = batches.hasTouched
+    const isReadConfirmed =
+      readIndex.hasNoted && !wantsAll && readIndex.joinWithoutRound(isWrite, forwarded?.voterId)
+    if (batches.hasTouched || readIndex.hasNoted) {
+      const wait =
+        waitOf(wantsAll, isWrite, isReadConfirmed) | (isIrreversible(call, session) ? IS_IRREVERSIBLE : 0)
+      const barrier =
+        forwarded === undefined
+          ? this.#turnFor(session, length, !isWrite).hold(length, wait)
+          : forwarded.barrierFor(
+              wait,
+              wantsAll || readIndex.hasNoted ? 0 : batches.lastSharedWith(forwarded.remoteAddress),
+            )
+      batches.joinTouched(barrier)
+      if (readIndex.hasNoted) readIndex.join(barrier)
+    }
+    if (forwarded !== undefined) return
+    if (isWrite) leases.ownWriteCount++
+    if (leases.count > 0) this.#awaitLeaseHolders(session, length)
+  }
+
+  /**
+   * Holds the reply until every replica with a read lease has the writes that it could expose (granted-leases.ts). A
+   * forwarded frame waits as a whole.
+   */
+  #awaitLeaseHolders(session: Session, length: number): void {
+    const { leases } = this.#deps
+    const number = this.readSlot === -1 ? leases.lastNumber : leases.batchOf[this.readSlot]!
+    this.readSlot = -1
+    if (!leases.isStable(number)) leases.join(this.#turnFor(session, length, false).barrier, number)
+  }
+
+  /** `length` is the output offset at which the reply begins. */
+  #turnFor(session: Session, length: number, mayRetry: boolean): HeldReplies {
+    let turn = this.#turnOf(session)
+    if (turn !== undefined) return turn
+    turn = this.#pool.take()
+    turn.begin(session.connection, length, mayRetry ? this.#prepareRetry(session) : null)
+    this.#turns.push(turn)
+    return turn
+  }
+
+  /** Keeps the request that has just run and changed nothing, so that it can run again at the slot's new primary. */
+  #prepareRetry(session: Session): RunAgain | null {
+    const { call, forwards } = this.#deps
+    const args = this.#unchanged
+    // A command inside a transaction cannot be retried on its own.
+    if (args === null || args !== call.args || args.requestEnd - args.requestStart > RETRY_BYTES_MAX)
+      return null
+    // A forwarded request that blocks would hold up all others in its frame.
+    if (call.spec.mayWait(args)) return null
+    const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
+    const slot = this.#keys.count === 0 ? 0 : this.#keys.slots[0]!
+    const item = populateItem(newItem(), session, slot, call.spec.mayWrite(args))
+    return (turn) => {
+      if (session.requestCount !== item.request) return false
+      forwards.retry({ ...item, receiver: turn }, this.#deps.selfId, raw)
+      return true
+    }
+  }
+}
+
+/**
+ * Whether the request that has just run may have had effects outside the log. The transaction of a local client may have changed
+ * its session or this node, for example with SELECT.
+ */
+function isIrreversible({ budget, spec }: Call, { isProxied, writeLevel }: Session): boolean {
+  if (spec.name === 'exec') return !isProxied || writeLevel === 'one' || budget.hasChangedCatalog
+  return spec.script !== undefined && writeLevel === 'one'
+}
+
+/** Populates an item from the client's current request. The caller sets the reply's destination. */
+export function populateItem(
+  item: ForwardItem,
+  session: Session,
+  slot: number,
+  isWrite: boolean,
+): ForwardItem {
+  item.slot = slot
+  item.isWrite = isWrite
+  item.database = session.database
+  item.clientFlags = clientFlagsOf(session)
+  item.origin = session
+  item.request = session.requestCount
+  return item
+}
+
+/** Retries the turn's only request. Returns false if that is not possible. */
+type RunAgain = (turn: HeldReplies) => boolean
+
+/**
+ * The replies of one turn that depend on other owners, held back until those owners have replied.
+ *
+ *   replies of the turn   +----+-----------+-----+------+
+ *                         | GET|  SET  OK  | GET | SET  |  -> later turns
+ *                         +----+^----------+-----+------+
+ *                               placeholder: nothing after it is sent until it is filled
+ *
+ * On commit, the placeholder is filled with zero bytes and all replies are sent in order. On failure, the invalid
+ * replies are replaced first: a write gets -TIMEOUT, and a command that changed nothing is retried if its client has
+ * sent no request since.
+ */
+export class HeldReplies implements BarrierOwner {
+  readonly barrier = new Barrier(false, this)
+  /** Null while this object is in the pool. */
+  connection: SessionConnection | null = null
+  #placeholder = 0
+  readonly #distances: number[] = []
+  /** What each of these replies waits for. */
+  readonly #waits: number[] = []
+  #runAgain: RunAgain | null = null
+  readonly #pool: ObjectPool<HeldReplies> | null
+
+  /** The object returns itself to `pool` when its barrier succeeds. */
+  constructor(pool: ObjectPool<HeldReplies> | null = null) {
+    this.#pool = pool
+  }
+
+  /** `length` is the output offset of the first held reply. */
+  begin(connection: SessionConnection, length: number, runAgain: RunAgain | null): void {
+    this.connection = connection
+    this.#placeholder = connection.reserveReply(length)
+    this.#runAgain = runAgain
+  }
+
+  /** Returns the barrier that the writes and reads of this reply join. */
+  hold(length: number, wait: number): Barrier {
+    this.#distances.push(this.connection!.distanceFrom(this.#placeholder, length))
+    this.#waits.push(wait)
+    return this.barrier.at(wait)
+  }
+
+  onConfirmed(): void {
+    this.connection!.fillReply(this.#placeholder, NOTHING)
+    this.connection = null
+    this.#runAgain = null
+    empty(this.#distances)
+    empty(this.#waits)
+    this.barrier.reset()
+    this.#pool?.release(this)
+  }
+
+  onUnconfirmed(): void {
+    const waits = this.#waits
+    if (waits.length === 1 && this.#runAgain?.(this)) return
+    const failed = waits.map((wait) => this.barrier.hasFailed(wait))
+    const errors = waits.map((wait) => (isWriteWait(wait) ? writeErrorOf(this.barrier, wait) : STALE))
+    this.#replace(
+      this.#distances.filter((_, at) => failed[at]),
+      errors.filter((_, at) => failed[at]),
+    )
+  }
+
+  /** Receives the reply to the retried request. */
+  fillReply(_placeholder: number, reply: Buffer): void {
+    this.#replace(this.#distances, [reply])
+  }
+
+  #replace(distances: readonly number[], replies: readonly Buffer[]): void {
+    this.connection!.replaceReplies(this.#placeholder, distances, replies)
+    this.connection!.fillReply(this.#placeholder, NOTHING)
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * The receiving ends of the message streams from the data nodes. Interrupts a stream when frames may have been lost, or selected
+ * by outdated subscriptions, and then asks the relay to resume it. pubsub-relay.ts has the rules.
+ */
+import { setBounded } from '../../../runtime/scheduling/bounded-map.ts'
+import type { Clock } from '../../../runtime/scheduling/clock.ts'
+import type { PauseDetector } from '../../../runtime/scheduling/pause-detector.ts'
+import { LINK_SILENCE_MS } from '../../../runtime/scheduling/timings.ts'
+import { EMPTY_BODY, type FrameOf, type PeerIdentity } from '../../../transport/link-ports.ts'
+import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
+import { verbs } from '../../../transport/verbs.ts'
+import type { MessageFrame } from '../../replication/writes/message-codec.ts'
+import type { SubscriberCounts } from './subscriber-counts.ts'
+
+export type ProcessId = Pick<PeerIdentity, 'generation' | 'id'>
+
+export interface InboundStream extends ProcessId {
+  isLinked: boolean
+  /** Changes with each interruption. */
+  epoch: number
+  receivedSequence: number
+  /** All frames of lower terms have arrived. */
+  term: number
+  /** Messages from this time on may be missing. Undefined while the stream is running. */
+  interruptedMs: number | undefined
+  /** The relay has said that it sends nothing more. That outlasts the link, because one more may come up while it exits. */
+  hasEnded: boolean
+}
+
+export interface InboundStreamsDeps {
+  readonly clock: Clock
+  readonly counts: Pick<SubscriberCounts, 'whenSynced'>
+  readonly handlers: Verbs
+  readonly pauses: PauseDetector
+  readonly pool: Pick<Pool, 'request'>
+  /** `frame.messages` is valid only during the call. */
+  onFrame(relayId: string, frame: MessageFrame): void
+  /** The relay no longer has some of the messages that this node needs. */
+  onGap(relayId: string): void
+  onLost(stream: InboundStream): void
+  wake(): void
+}
+
+/** Streams are remembered for this many processes, most of which would be gone. */
+const STREAMS_MAX = 4096
+
+export class InboundStreams {
+  /** Since when this node has had subscribers without a break, or undefined if it has none. */
+  listeningSinceMs: number | undefined
+  readonly #deps: InboundStreamsDeps
+  /** By process. The least recently linked comes first. */
+  readonly #streams = new Map<string, InboundStream>()
+  /** By node. */
+  readonly #linked = new Map<string, InboundStream>()
+  /** The streams whose request to resume has failed. */
+  readonly #failed = new Set<InboundStream>()
+  #lastEpoch = 0
+  #lastPause = { startMs: 0, endMs: Number.NEGATIVE_INFINITY }
+
+  constructor(deps: InboundStreamsDeps) {
+    this.#deps = deps
+    deps.handlers.bind('publish', (from, frame) => this.#onFrame(from.peer, frame))
+    deps.pauses.subscribe({ onResumed: (pauseMs) => this.#onResumed(pauseMs) })
+  }
+
+  /** Creates the stream if that process has never had a link. */
+  of({ generation, id }: ProcessId): InboundStream {
+    const key = `${id} ${generation}`
+    const interruptedMs = Number.NEGATIVE_INFINITY
+    const initial = {
+      isLinked: false,
+      epoch: 0,
+      receivedSequence: 0,
+      term: 0,
+      interruptedMs,
+      hasEnded: false,
+    }
+    const stream = this.#streams.get(key) ?? { id, generation, ...initial }
+    setBounded(this.#streams, key, stream, STREAMS_MAX)
+    return stream
+  }
+
+  /** 0 for a peer that has no stream. */
+  epochOf(peerId: string): number {
+    return this.#linked.get(peerId)?.epoch ?? 0
+  }
+
+  onLinkUp(peer: ProcessId): void {
+    const stream = this.of(peer)
+    stream.isLinked = true
+    if (this.listeningSinceMs === undefined) stream.interruptedMs = this.#deps.clock.monotonicMs()
+    this.#linked.set(peer.id, stream)
+  }
+
+  onLinkDown(peerId: string): void {
+    const stream = this.#linked.get(peerId)
+    if (stream === undefined) return
+    this.#linked.delete(peerId)
+    this.#deps.pauses.check()
+    stream.isLinked = false
+    this.#interrupt(stream)
+    // The peer has probably closed the link while this process was paused.
+    const { endMs, startMs } = this.#lastPause
+    if (stream.interruptedMs! - endMs < 2 * LINK_SILENCE_MS)
+      stream.interruptedMs = Math.min(stream.interruptedMs!, startMs)
+    this.#deps.onLost(stream)
+  }
+
+  /** Resumes the stream from the present position, once the relay has this node's current subscriptions. */
+  restart(peerId: string): void {
+    const stream = this.#linked.get(peerId)
+    if (stream === undefined) return
+    this.#interrupt(stream)
+    const { epoch } = stream
+    this.#deps.counts.whenSynced(peerId, (peerMs) => {
+      // If the subscriptions were lost, they are all sent again, which restarts the stream.
+      if (peerMs !== undefined && epoch === stream.epoch) this.#requestResume(stream, peerMs)
+    })
+  }
+
+  onTick(): void {
+    for (const { id } of this.#failed) this.restart(id)
+    this.#failed.clear()
+  }
+
+  #interrupt(stream: InboundStream): void {
+    stream.epoch = ++this.#lastEpoch
+    stream.interruptedMs ??= this.#deps.clock.monotonicMs()
+  }
+
+  /** The relay's clock showed `peerMs` a moment ago, so a time that is converted with it can only be too early. */
+  #requestResume(stream: InboundStream, peerMs: number): void {
+    const { clock, pool, wake } = this.#deps
+    const nowMs = clock.monotonicMs()
+    const toPeerMs = (timeMs = nowMs): number => Math.max(0, Math.floor(peerMs - (nowMs - timeMs)))
+    const { epoch, id, interruptedMs, receivedSequence } = stream
+    const fields = [
+      epoch,
+      receivedSequence,
+      toPeerMs(interruptedMs),
+      toPeerMs(this.listeningSinceMs),
+    ] as const
+    pool.request(id, verbs.resumeMessages, fields, EMPTY_BODY, Number.POSITIVE_INFINITY, ({ kind }) => {
+      if (epoch !== stream.epoch) return
+      if (kind === 'reply') stream.interruptedMs = undefined
+      else this.#failed.add(stream)
+    })
+    wake()
+  }
+
+  #onFrame({ id }: PeerIdentity, { body, fields }: FrameOf<'publish'>): void {
+    const [signal, epoch, sequence, term, shardId, index, part] = fields
+    const stream = this.#linked.get(id)
+    if (stream?.epoch !== epoch) return
+    stream.receivedSequence = Math.max(stream.receivedSequence, sequence)
+    stream.term = Math.max(stream.term, term)
+    stream.hasEnded = signal === 'end'
+    const position = shardId === '' ? undefined : { shardId, index, part }
+    if (signal === 'gap') this.#deps.onGap(id)
+    else if (body.length > 0 || position !== undefined)
+      this.#deps.onFrame(id, { term, messages: body, position })
+  }
+
+  #onResumed(pauseMs: number): void {
+    const endMs = this.#deps.clock.monotonicMs()
+    this.#lastPause = { startMs: endMs - pauseMs, endMs }
+    // The monotonic clock may have stood still meanwhile.
+    if (this.listeningSinceMs !== undefined)
+      this.listeningSinceMs = Math.min(this.listeningSinceMs, endMs - pauseMs)
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * Delivers relayed messages to this node's subscribers, and disconnects those if some messages may be missing. pubsub-relay.ts has
+ * the rules.
+ */
+
+import type { NodeState } from '../../../redis/session/node-state.ts'
+import type { Subscriptions } from '../../../redis/session/session.ts'
+import type { OperatorLog } from '../../../runtime/log/operator-log.ts'
+import { type GapCause, subscribersDisconnected } from '../../../runtime/log/pubsub-messages.ts'
+import { setBounded } from '../../../runtime/scheduling/bounded-map.ts'
+import {
+  type FramePosition,
+  type MessageFrame,
+  readMessages,
+} from '../../replication/writes/message-codec.ts'
+import { InboundStreams, type InboundStreamsDeps } from './inbound-streams.ts'
+import { RelayWatcher, type RelayWatcherDeps } from './relay-watcher.ts'
+import { TermOrder } from './term-order.ts'
+
+export interface MessageInboxDeps
+  extends Omit<InboundStreamsDeps, 'onFrame' | 'onGap' | 'onLost'>,
+    Pick<RelayWatcherDeps, 'ownTerm' | 'self' | 'witnesses'>,
+    OperatorLog {
+  readonly node: Pick<NodeState, 'channels' | 'clients'>
+  nameOf(peerId: string): string
+  /** A subscriber may have received a message of this peer. */
+  onDelivered(peerId: string): void
+}
+
+/** Positions are kept for this many shards, most of which would be retired. */
+const SHARDS_MAX = 4096
+/** The channels and patterns on which a node only publishes its own view. */
+const LOCAL_NAME = /^(?:__system\.|\+switch-master$|__redis__:invalidate$)/
+
+export class MessageInbox {
+  readonly counters = { received: 0, shardReceived: 0, disconnected: 0 }
+  readonly order = new TermOrder((relayId, frame) => this.#deliver(relayId, frame))
+  readonly streams: InboundStreams
+  readonly #deps: MessageInboxDeps
+  readonly #watcher: RelayWatcher
+  /** By shard, the last frame of logged messages that this node has delivered. The least recent shard comes first. */
+  readonly #delivered = new Map<string, FramePosition>()
+
+  constructor(deps: MessageInboxDeps) {
+    this.#deps = deps
+    this.streams = new InboundStreams({
+      ...deps,
+      onFrame: (relayId, frame) => this.accept(relayId, frame),
+      onGap: (relayId) => this.#onGap('overflow', relayId),
+      onLost: (stream) => this.#watcher.onLost(stream),
+    })
+    const onGap = (cause: GapCause, relayId: string): void => this.#onGap(cause, relayId)
+    this.#watcher = new RelayWatcher({ ...deps, order: this.order, streams: this.streams, onGap })
+  }
+
+  /** Whether the subscribers must not get a frame of this relay and term yet. */
+  mustHold(relayId: string, term: number): boolean {
+    return this.streams.listeningSinceMs !== undefined && this.order.mustHold(relayId, term)
+  }
+
+  /** `frame.messages` is not retained. */
+  accept(relayId: string, frame: MessageFrame): void {
+    if (!this.mustHold(relayId, frame.term)) return this.#deliver(relayId, frame)
+    const isNewTerm = frame.term > this.order.highestTerm
+    if (!this.order.hold(relayId, frame, this.#deps.clock.monotonicMs())) this.#onGap('unordered', relayId)
+    else if (isNewTerm) this.#watcher.onNewTerm()
+  }
+
+  onSubscriptionsChanged(): void {
+    const { clock, node } = this.#deps
+    const isListening = node.channels.hasListeners || node.channels.shardChannelCount > 0
+    if (isListening === (this.streams.listeningSinceMs !== undefined)) return
+    this.streams.listeningSinceMs = isListening ? clock.monotonicMs() : undefined
+    if (isListening) this.#watcher.onListening()
+    else if (this.order.heldSinceMs !== undefined) this.order.settle(this.order.highestTerm)
+  }
+
+  onTick(nowMs: number): void {
+    this.streams.onTick()
+    this.#watcher.onTick(nowMs)
+  }
+
+  #deliver(relayId: string, { messages: bytes, position }: MessageFrame): void {
+    if (position !== undefined && !this.#tryAdvance(position)) return
+    const { node, onDelivered, self } = this.#deps
+    const { channels } = node
+    const isRemote = relayId !== self.id
+    for (const { channel, end, kind, payloadStart } of readMessages(bytes)) {
+      if (isRemote) this.counters[kind === 'shard' ? 'shardReceived' : 'received']++
+      if (kind === 'shard') channels.publishToShard(channel, bytes, payloadStart, end)
+      else if (kind === 'event') channels.publishRemoteEvent(channel, bytes, payloadStart, end)
+      else channels.publish(channel, bytes, payloadStart, end)
+    }
+    if (isRemote && bytes.length > 0) onDelivered(relayId)
+  }
+
+  /** Returns false for logged messages that another primary has already sent. */
+  #tryAdvance(position: FramePosition): boolean {
+    const last = this.#delivered.get(position.shardId)
+    if (last !== undefined && (position.index - last.index || position.part - last.part) <= 0) return false
+    setBounded(this.#delivered, position.shardId, position, SHARDS_MAX)
+    return true
+  }
+
+  /** Any channel may be affected, because this node does not know what the missing messages were. */
+  #onGap(cause: GapCause, relayId: string): void {
+    const { clock, nameOf, node, report } = this.#deps
+    const affected = [...node.clients.all()].filter(
+      ({ subscriptions }) => subscriptions && needsRelay(subscriptions),
+    )
+    for (const session of affected) {
+      node.channels.forget(session)
+      session.connection.closeAfterFlush()
+    }
+    if (this.streams.listeningSinceMs !== undefined) this.streams.listeningSinceMs = clock.monotonicMs()
+    this.order.settle(this.order.highestTerm)
+    if (affected.length === 0) return
+    this.counters.disconnected += affected.length
+    const text = subscribersDisconnected(affected.length, cause, nameOf(relayId))
+    report('warning', 'subscribers-disconnected', text, { clients: affected.length, cause })
+  }
+}
+
+function needsRelay({ channel, pattern, shard }: Subscriptions): boolean {
+  return shard.size > 0 || [...channel, ...pattern].some((name) => !LOCAL_NAME.test(name))
+}

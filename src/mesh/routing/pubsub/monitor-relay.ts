@@ -1,0 +1,75 @@
+/**
+ * Sends the MONITOR lines of this node's clients to the nodes that have monitors. Lines that a link cannot take are dropped.
+ * Edge nodes have no links to each other, so the data node that passes on their counts also passes on their lines.
+ *
+ *   frame   { u32 length | line }*
+ */
+import type { Monitors } from '../../../redis/session/monitors.ts'
+import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
+import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
+import { verbs } from '../../../transport/verbs.ts'
+import { FRAME_BYTES } from '../../replication/writes/message-codec.ts'
+import type { SubscriberCounts } from './subscriber-counts.ts'
+
+export interface MonitorRelayDeps {
+  readonly counts: Pick<SubscriberCounts, 'monitoringPeers' | 'relaysFor'>
+  readonly handlers: Verbs
+  readonly monitors: Monitors
+  readonly pool: Pick<Pool, 'isTrusted' | 'upLink'>
+  mayMonitor(peerId: string): boolean
+  /** How much output may be queued for an edge node, which may be frozen. */
+  edgeBytesMax(): number
+  wake(): void
+}
+
+export class MonitorRelay {
+  readonly #deps: MonitorRelayDeps
+  readonly #lines = new ByteWriter()
+  #count = 0
+
+  constructor(deps: MonitorRelayDeps) {
+    this.#deps = deps
+    deps.handlers.bind('monitor-lines', ({ peer }, { body, fields: [count] }) => {
+      // A node with an edge key could forge lines. Its requests are shown by the nodes that run them.
+      if (!deps.pool.isTrusted(peer.id)) return
+      this.#show(count, body)
+      if (deps.counts.relaysFor(peer.id)) this.#send(count, body, peer.id)
+    })
+  }
+
+  add(line: string): void {
+    if (this.#lines.length + line.length > FRAME_BYTES) this.flush()
+    if (this.#count++ === 0) this.#deps.wake()
+    this.#lines.sizedText(line)
+  }
+
+  /** Called before forwarded requests are sent, so that monitors see a script before its commands. */
+  flush(): void {
+    if (this.#count === 0) return
+    this.#send(this.#count, this.#lines.bytes.subarray(0, this.#lines.length), undefined)
+    this.#count = 0
+    this.#lines.clear()
+  }
+
+  #show(count: number, lines: Buffer): void {
+    const input = new ByteReader(lines, 0, lines.length)
+    for (let left = count; left > 0; left--) {
+      input.sized()
+      if (input.isBroken) return
+      this.#deps.monitors.showRemote(lines.toString('latin1', input.start, input.stop))
+    }
+  }
+
+  /** The lines of the edge node `fromId` go only to the other edge nodes. */
+  #send(count: number, lines: Buffer, fromId: string | undefined): void {
+    const { counts, edgeBytesMax, mayMonitor, pool, wake } = this.#deps
+    for (const id of counts.monitoringPeers()) {
+      const link = pool.upLink(id)
+      if (link === undefined || id === fromId || !mayMonitor(id)) continue
+      if (link.peer.isEdge ? link.queuedBytes < edgeBytesMax() : fromId === undefined)
+        link.send(verbs.monitorLines, [count], lines)
+    }
+    if (fromId !== undefined) wake()
+  }
+}

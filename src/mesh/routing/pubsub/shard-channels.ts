@@ -1,0 +1,47 @@
+/**
+ * Routing rules for shard channels. Clients subscribe on the node they are connected to, regardless of which node owns
+ * the channel's slot, because messages reach subscribers on any node. Only when redirects are enabled are clients
+ * sent to the slot's primary, as in Redis.
+ */
+
+import type { Args } from '../../../../resp/index.ts'
+import { MAY_REPLICATE, PUBSUB } from '../../../redis/commands/command.ts'
+import type { RoutedCommand } from '../../../redis/session/request-router.ts'
+import type { Session } from '../../../redis/session/session.ts'
+import { ELSEWHERE, NO_PRIMARY, type SlotRoles } from '../../replication/roles/slot-roles.ts'
+import { crossSlot, NOT_SERVED } from '../forwarding/refusals.ts'
+import type { RequestKeys } from '../forwarding/request-keys.ts'
+import type { RouterSettings } from '../forwarding/router-settings.ts'
+import { isOneSlot, isSinglePrimary } from '../forwarding/slot-rule.ts'
+
+/** Whether the command starts or ends a subscription. It affects only its own client, and its channels are not keys. */
+export function isSubscribing(spec: RoutedCommand): boolean {
+  return (spec.flags & PUBSUB) !== 0 && spec.fullName.endsWith('subscribe')
+}
+
+/** PUBLISH or SPUBLISH. */
+export function isPublishCommand({ flags }: RoutedCommand): boolean {
+  return (flags & (PUBSUB | MAY_REPLICATE)) === (PUBSUB | MAY_REPLICATE)
+}
+
+/**
+ * Returns the error or redirect, if any, for a client that follows redirects. `keys` holds the channels. SUNSUBSCRIBE
+ * is always allowed.
+ */
+export function checkShardChannels(
+  spec: RoutedCommand,
+  args: Args,
+  keys: RequestKeys,
+  roles: SlotRoles,
+  settings: RouterSettings,
+  session: Session,
+): string | undefined {
+  const { slots } = keys
+  const [slot] = slots
+  if (slot === undefined || spec.fullName === 'sunsubscribe') return undefined
+  if (roles.roles[slot] === NO_PRIMARY) return NOT_SERVED
+  if (!isOneSlot(slots, slot) && !isSinglePrimary(roles)) return crossSlot(keys.crossSlotExamples(args))
+  if (roles.roles[slot] !== ELSEWHERE) return undefined
+  const address = settings.clientAddressOf(roles.primaryId(slot)!, session)
+  return address === undefined ? undefined : `MOVED ${slot} ${address}`
+}

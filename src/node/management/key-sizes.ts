@@ -1,0 +1,132 @@
+/**
+ * Finds this node's largest keys and streams and the memory used per prefix. Runs only while an operator is polling.
+ *
+ * Random sampling would miss one huge key among ten million, so this scans all keys that the node serves, in steps too
+ * short for clients to notice. The scan is in hash order, so a partial scan is a random sample.
+ */
+import { countAll, isServed } from '../../redis/commands/keys/served-slots.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
+import { NAME_BYTES_MAX } from '../../redis/stats/hot-keys.ts'
+import { prefixOf } from '../../redis/stats/key-prefix.ts'
+import type { Clock } from '../../runtime/scheduling/clock.ts'
+import { TYPE_NAMES } from '../../store/entry.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { KeySizes, SizedKey } from './reports.ts'
+
+export const LISTED_MAX = 20
+export const PREFIXES_MAX = 1000
+const PREFIXES_REPORTED_MAX = 100
+const KEYS_PER_STEP = 128
+const SLOTS_PER_STEP = 512
+const STEP_GAP_MS = 1
+/** Above this load, the scan slows down. */
+const BUSY_OPS_PER_SECOND = 2000
+const BUSY_STEP_GAP_MS = 6
+/** The scan pauses after this long without a poll. A complete result is also cached for this long. */
+const FRESH_MS = 10_000
+/** Results are discarded after this long without a poll. */
+const STALE_MS = 60_000
+
+class Walk {
+  slot = 0
+  hash = 0
+  keysVisited = 0
+  readonly largest: SizedKey[] = []
+  readonly streams: SizedKey[] = []
+  readonly prefixes = new Map<string, { keys: number; bytes: number }>()
+}
+
+export class KeySizeWalk {
+  readonly #node: NodeState
+  readonly #clock: Clock
+  #walk = new Walk()
+  #complete: KeySizes | undefined
+  #lastPollMs = Number.NEGATIVE_INFINITY
+  #completedMs = 0
+  #isRunning = false
+
+  constructor(node: NodeState, clock: Clock) {
+    this.#node = node
+    this.#clock = clock
+  }
+
+  /** Returns the last complete scan, or the partial result of the first one. */
+  poll(): KeySizes {
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs - this.#lastPollMs > STALE_MS) [this.#walk, this.#complete] = [new Walk(), undefined]
+    this.#lastPollMs = nowMs
+    const isFresh = this.#complete !== undefined && nowMs - this.#completedMs < FRESH_MS
+    if (!this.#isRunning && !isFresh) this.#step()
+    const { servedSlots, space } = this.#node
+    const keyCount = Math.max(this.#walk.keysVisited + 1, countAll(space, servedSlots))
+    return this.#complete ?? sizesOf(this.#walk, keyCount)
+  }
+
+  readonly #step = (): void => {
+    // A long script or a disk load has exclusive access to the keyspace.
+    if (!this.#node.pause.isOn && this.#node.disk?.isLoading !== true) this.#visitBatch(this.#walk)
+    const nowMs = this.#clock.monotonicMs()
+    const isComplete = this.#walk.slot === SLOT_COUNT
+    this.#isRunning = !isComplete && nowMs - this.#lastPollMs < FRESH_MS
+    const isBusy = this.#node.statistics.opsPerSecond > BUSY_OPS_PER_SECOND
+    if (this.#isRunning) this.#clock.after(isBusy ? BUSY_STEP_GAP_MS : STEP_GAP_MS, this.#step)
+    if (!isComplete) return
+    this.#complete = sizesOf(this.#walk, this.#walk.keysVisited)
+    this.#completedMs = nowMs
+    this.#walk = new Walk()
+  }
+
+  #visitBatch(walk: Walk): void {
+    const { servedSlots, space } = this.#node
+    const refs: number[] = []
+    const end = Math.min(SLOT_COUNT, walk.slot + SLOTS_PER_STEP)
+    while (walk.slot < end && refs.length < KEYS_PER_STEP) {
+      const hasKeys = isServed(servedSlots, walk.slot) && space.index.countOf(walk.slot) > 0
+      walk.hash = hasKeys ? space.index.walk(walk.slot, walk.hash, KEYS_PER_STEP - refs.length, refs) : 0
+      if (walk.hash === 0) walk.slot++
+    }
+    walk.keysVisited += refs.length
+    for (const ref of refs) this.#visit(walk, ref)
+  }
+
+  #visit({ largest, prefixes, streams }: Walk, ref: number): void {
+    const { entries } = this.#node.space
+    const bytes = entries.bytesOf(ref)
+    const start = entries.keyStart(ref)
+    let prefix = prefixOf(entries.keyBuffer(ref), start, start + entries.keyLength(ref))
+    if (prefixes.size >= PREFIXES_MAX && !prefixes.has(prefix)) prefix = ''
+    let sum = prefixes.get(prefix)
+    if (sum === undefined) prefixes.set(prefix, (sum = { keys: 0, bytes: 0 }))
+    sum.keys++
+    sum.bytes += bytes
+    this.#offer(largest, ref, bytes)
+    if (TYPE_NAMES[entries.typeOf(ref)] === 'stream') this.#offer(streams, ref, bytes)
+  }
+
+  /** Keeps the largest keys in `list`, in descending order. */
+  #offer(list: SizedKey[], ref: number, bytes: number): void {
+    if (list.length === LISTED_MAX && bytes <= list[LISTED_MAX - 1]!.bytes) return
+    const { space } = this.#node
+    const { entries } = space
+    const [start, keyBytes] = [entries.keyStart(ref), entries.keyLength(ref)]
+    const key = entries.keyBuffer(ref).toString('latin1', start, start + Math.min(keyBytes, NAME_BYTES_MAX))
+    const database = space.logicalDatabase(entries.databaseOf(ref))
+    list.push({ database, key, keyBytes, type: TYPE_NAMES[entries.typeOf(ref)]!, bytes })
+    list.sort((a, b) => b.bytes - a.bytes).splice(LISTED_MAX)
+  }
+}
+
+/** The sums of a partial scan are extrapolated to all keys. */
+function sizesOf({ keysVisited, largest, prefixes, streams }: Walk, keyCount: number): KeySizes {
+  const projected = (part: number): number => Math.round((part * keyCount) / keysVisited)
+  return {
+    keyCount,
+    keysVisited,
+    largest: [...largest],
+    streams: [...streams],
+    prefixes: [...prefixes]
+      .map(([prefix, { bytes, keys }]) => ({ prefix, keys: projected(keys), bytes: projected(bytes) }))
+      .sort((a, b) => b.bytes - a.bytes)
+      .slice(0, PREFIXES_REPORTED_MAX),
+  }
+}

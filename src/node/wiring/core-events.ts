@@ -1,0 +1,158 @@
+/**
+ * Tells the components that are built on replication when the role of this node or its databases change.
+ */
+
+import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
+import type { MeshCatalogs } from '../../mesh/services/catalogs/catalogs.ts'
+import type { OrderedChanges } from '../../mesh/services/catalogs/ordered-changes.ts'
+import type { ChangedKeys } from '../../mesh/services/changed-keys.ts'
+import type { MeshEventLog } from '../../mesh/services/event-log.ts'
+import type { ReplicaWaits } from '../../mesh/services/replica-waits.ts'
+import type { MeshServices } from '../../mesh/services/services.ts'
+import {
+  conflictingHistories,
+  FIXED_RULE,
+  forcedElection,
+  HISTORY_DISCARDED,
+  UNCONFIRMED_WRITES,
+} from '../../runtime/log/failover-messages.ts'
+import type { OtherMeshes } from '../control/other-meshes.ts'
+import type { MeshReadiness } from '../control/readiness.ts'
+import type { Node } from '../standalone/node.ts'
+import type { MeshReplication, ReplicationListeners } from './replication.ts'
+import type { MeshRouting } from './routing.ts'
+
+/** The mesh node. It is still under construction when the listeners are created, so they must not read it before they are called. */
+export interface CoreObservers
+  extends Pick<MeshServices, 'clock' | 'forwards' | 'members' | 'meshTime' | 'pool' | 'roles' | 'wake'> {
+  readonly node: Node
+  readonly core: MeshReplication
+  readonly catalogs: MeshCatalogs
+  readonly orderedChanges: OrderedChanges
+  readonly changedKeys: ChangedKeys
+  readonly eventLog: MeshEventLog
+  readonly otherMeshes: OtherMeshes
+  readonly readiness: MeshReadiness
+  readonly replicaWaits: ReplicaWaits
+  readonly routing: MeshRouting
+  forgetOrderedCatalogs(): void
+}
+
+export class CoreEvents {
+  readonly #mesh: CoreObservers
+
+  constructor(mesh: CoreObservers) {
+    this.#mesh = mesh
+  }
+
+  #onPrimariesChanged(): void {
+    this.#mesh.forwards.order.onPrimariesChanged()
+    this.#mesh.replicaWaits.onPrimariesChanged()
+    this.#mesh.changedKeys.onPrimariesChanged()
+    this.#mesh.routing.replyCache.onPrimariesChanged()
+    this.#mesh.routing.cacheSubscribers.onPrimariesChanged()
+  }
+
+  #onDatabasesChanged(): void {
+    this.#mesh.routing.replyCache.onDatabasesChanged()
+    this.#mesh.routing.cacheSubscribers.onGap()
+  }
+
+  #beforeServing(slots: readonly number[]): void {
+    this.#mesh.meshTime.start()
+    this.#mesh.routing.replyCache.onRecovered()
+    this.#mesh.routing.cacheSubscribers.onRecovered(slots)
+    this.#mesh.routing.requests.fencing.onRecovered(slots)
+  }
+
+  #reportPossibleLoss(
+    event: 'forced-election' | 'history-discarded' | 'unconfirmed-writes',
+    text: string,
+    nodes: string[],
+  ): void {
+    const { decommission, placement } = this.#mesh.members
+    // The whole mesh is stopping, and no node is left for which the writes could be missing.
+    if (decommission.state !== 'staying' && placement.copies === 0) return
+    this.#mesh.members.notePossibleLoss(this.#mesh.clock.wallMs())
+    this.#mesh.eventLog.report('warning', event, text, { nodes })
+  }
+
+  #onConflictingHistory(nodeId: string): void {
+    const { core, eventLog, members, orderedChanges, readiness } = this.#mesh
+    const conflict = core.historyConflict!
+    const name = eventLog.names.of(nodeId)
+    const { advice, text } = conflictingHistories(conflict, (id) => [
+      id === conflict.historyId ? 'this node' : name,
+    ])
+    const isUnattended = core.host.directory.mayDiscardHistory()
+    eventLog.report('warning', 'conflicting-history', `${text} ${isUnattended ? FIXED_RULE : advice}`, {
+      nodes: [name],
+    })
+    // The conflict keeps this node out from now on, and its resolution needs the links.
+    members.membership.waiveBan()
+    orderedChanges.onConflictingHistory()
+    readiness.refresh()
+  }
+
+  #beforeDiscard(): void {
+    const { members, pool } = this.#mesh
+    this.#reportPossibleLoss('history-discarded', HISTORY_DISCARDED, [])
+    members.becomeUnready()
+    // The peers drop the catalogs that they are holding, and send their own again (catalogs/held-updates.ts).
+    pool.closeLinks()
+    this.#mesh.forgetOrderedCatalogs()
+  }
+
+  #onCaughtUp(): void {
+    this.#mesh.members.becomeReady()
+    this.#mesh.readiness.onCaughtUp()
+  }
+
+  /** Whether this node is the only owner of every slot, and nothing else needs the router. */
+  get #isAlone(): boolean {
+    // The router tracks remote blocked clients until they are served, even if their keys are local by now.
+    const isQuiet = this.#mesh.core.hasRecovered && this.#mesh.routing.waits.remote.count === 0
+    return this.#mesh.members.isAlone && isQuiet && this.#mesh.otherMeshes.refusal === undefined
+  }
+
+  /** Enables the router only while other nodes may own slots, so that a single node has no routing overhead. */
+  updateRouting(): void {
+    const { core, node, roles, routing } = this.#mesh
+    const { isUnlogged } = core.host
+    node.state.router = isUnlogged ? null : routing.router
+    node.state.servedSlots = isUnlogged ? null : roles.roles
+  }
+
+  listeners(): ReplicationListeners {
+    return {
+      needsLog: () => !this.#isAlone,
+      beforeServing: (slots) => this.#beforeServing([...slots]),
+      onSuspended: (slots) => {
+        this.#mesh.node.state.tracking.onPrimaryInDoubt()
+        this.#mesh.node.state.watches.touchMissingKeys()
+        this.#mesh.routing.waits.onSlots([...slots])
+      },
+      onRolesChanged: (hasPrimaryChanged) => {
+        if (hasPrimaryChanged) this.#onPrimariesChanged()
+        this.updateRouting()
+        this.#mesh.eventLog.onMembersChanged()
+        this.#mesh.readiness.refresh()
+        const { roles, routing } = this.#mesh
+        routing.parking.releaseWhere((slot) => roles.isServed(slot))
+        if (roles.recoveringSlot === -1 && roles.shards.some(({ role }) => role === SERVING))
+          this.#mesh.readiness.onRecovered()
+        this.#mesh.wake()
+      },
+      onDatabasesChanged: () => this.#onDatabasesChanged(),
+      onForcedElection: (winnerId) => {
+        const name = this.#mesh.eventLog.names.of(winnerId)
+        this.#reportPossibleLoss('forced-election', forcedElection(name), [name])
+      },
+      onCompatibleHistory: (nodeId) => this.#mesh.catalogs.onCompatibleHistory(nodeId),
+      onConflictingHistory: (nodeId) => this.#onConflictingHistory(nodeId),
+      beforeDiscard: () => this.#beforeDiscard(),
+      onUnconfirmedLoss: () => this.#reportPossibleLoss('unconfirmed-writes', UNCONFIRMED_WRITES, []),
+      onCaughtUp: () => this.#onCaughtUp(),
+    }
+  }
+}

@@ -1,0 +1,209 @@
+/**
+ * Creates a node's link pool and dispatches link up and down events to its components. Data nodes and edge nodes have
+ * separate handlers.
+ */
+
+import type { MeshScripts } from '../../mesh/services/catalogs/scripts.ts'
+import type { FailureDetection } from '../../mesh/services/failure-detection.ts'
+import type { MeshObservers } from '../../mesh/services/observers.ts'
+import type { MeshPubsub } from '../../mesh/services/pubsub.ts'
+import type { MeshServices } from '../../mesh/services/services.ts'
+import { assertionFailed } from '../../runtime/assertion.ts'
+import { IDLE_PEER_TIMEOUT_MS } from '../../runtime/scheduling/timings.ts'
+import type { Zlib } from '../../transport/compression.ts'
+import type { MeshDatagrams } from '../../transport/datagrams.ts'
+import type { PoolOptions } from '../../transport/pool.ts'
+import { Pool } from '../../transport/pool.ts'
+import type { PoolEvents } from '../../transport/pool-ports.ts'
+import type { MeshPorts } from '../../transport/wires.ts'
+import type { EdgeLinks } from '../edge/edge-links.ts'
+import type { EdgeNode } from '../edge/edge-node.ts'
+import { edgePolicyOf } from '../edge/edge-policy.ts'
+import { linkCompression } from './link-compression.ts'
+import type { MeshReplication } from './replication.ts'
+import type { MeshRouting } from './routing.ts'
+
+export type PoolCallbacks = Required<Pick<PoolOptions, 'events' | 'isBusy' | 'meshes'>> & {
+  lastHeartbeatMs(peerId: string): number
+}
+
+interface PoolPorts extends MeshPorts, Pick<PoolOptions, 'relayEncryption' | 'wires'> {
+  readonly zlib?: Zlib | undefined
+}
+
+interface PoolDeps
+  extends PoolCallbacks,
+    Pick<MeshServices, 'clock' | 'handlers' | 'node' | 'settings' | 'wake'> {
+  readonly busAddress: string
+}
+
+interface EdgeLinkDeps extends Pick<MeshServices, 'announcements' | 'clock' | 'peerStatuses'> {
+  readonly observers: MeshObservers
+  readonly core: MeshReplication
+  readonly routing: MeshRouting
+  readonly scripts: MeshScripts
+}
+
+interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'membership' | 'onMembers' | 'pool'> {
+  readonly datagrams: MeshDatagrams
+  readonly detection: FailureDetection
+  readonly edge: EdgeNode | undefined
+  readonly edgeLinks: EdgeLinks
+  readonly pubsub: MeshPubsub
+}
+
+export function makePool(deps: PoolDeps, ports: PoolPorts): Pool {
+  const { cluster, id, isEdge, keys, layout } = deps.settings
+  return new Pool({
+    ports,
+    wires: ports.wires,
+    relayEncryption: ports.relayEncryption,
+    meshes: deps.meshes,
+    edgePolicy: edgePolicyOf(deps.node),
+    verbs: deps.handlers,
+    pause: deps.node.pause,
+    pausableMs: deps.clock.pausableMs,
+    wake: deps.wake,
+    identity: {
+      cluster,
+      id,
+      generation: deps.node.startedMs,
+      address: deps.busAddress,
+      isEdge,
+      isTracing: deps.node.spans !== null,
+      keys,
+      compression: linkCompression(deps.settings, ports.zlib),
+      layout,
+    },
+    log: deps.node.log,
+    isBusy: deps.isBusy,
+    hasHeartbeat: (peerId) => deps.clock.monotonicMs() - deps.lastHeartbeatMs(peerId) < IDLE_PEER_TIMEOUT_MS,
+    onFault: (error) => {
+      throw error
+    },
+    events: deps.events,
+  })
+}
+
+export function linkEvents(deps: LinkDeps): PoolEvents {
+  const events = deps.edge === undefined ? dataNodeEvents(deps) : edgeNodeEvents(deps.edge, deps)
+  const { replyCache } = deps.routing
+  // The components keep state for each linked peer, and would leak it or use it after its end.
+  const linkedIds = new Set<string>()
+  const expectLinked = (peerId: string, isLinked: boolean): void => {
+    if (linkedIds.has(peerId) !== isLinked)
+      assertionFailed('The link to a peer must come up and go down in turns.', { peerId, isLinked })
+  }
+  return {
+    ...events,
+    onLinkUp: (peerId, link) => {
+      expectLinked(peerId, false)
+      linkedIds.add(peerId)
+      replyCache.onLinkUp(peerId)
+      deps.pubsub.onLinkUp(link)
+      deps.core.onLinkUp(link)
+      deps.announcements.onLinkUp(peerId)
+      events.onLinkUp(peerId, link)
+    },
+    onLinkReplaced: (peerId, link) => {
+      expectLinked(peerId, true)
+      replyCache.onLinkUp(peerId)
+      deps.core.onLinkReplaced(link)
+      deps.announcements.onLinkUp(peerId)
+      events.onLinkReplaced?.(peerId, link)
+    },
+    onLinkDown: (peerId, ...details) => {
+      expectLinked(peerId, true)
+      linkedIds.delete(peerId)
+      deps.pubsub.relay.onLinkDown(peerId)
+      deps.core.onLinkDown(peerId)
+      deps.announcements.onLinkDown(peerId)
+      events.onLinkDown(peerId, ...details)
+    },
+  }
+}
+
+function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
+  const { clock, observers, peerStatuses, routing, scripts } = deps
+  return {
+    onLinkUp: (peerId, link) => {
+      // The timeouts for the remaining links depend on the round-trip time.
+      link.ping()
+      peerStatuses.onLinkUp(peerId, clock.monotonicMs())
+      scripts.onLinkUp(peerId)
+      observers.onLinkUp(peerId, false)
+      routing.waits.onLinkUp(peerId, link.peer.generation)
+    },
+    onLinkDown: (peerId) => {
+      edge.onLinkDown(peerId)
+      peerStatuses.onLinkDown(peerId, false)
+      scripts.onLinkDown(peerId)
+      observers.onLinkDown(peerId)
+      routing.waits.onLinkDown(peerId)
+      edge.reconnect(peerId)
+    },
+    // Failed dials are retried. Only the time without a link determines whether a node is unreachable.
+    onUnreachable: (_address, peerId, wasRefused) => {
+      if (wasRefused && peerId !== '') routing.waits.undelivered.onRefused(peerId)
+    },
+  }
+}
+
+/** A data node's link handlers. Gossip and replication are never notified of edge node links. */
+function dataNodeEvents(deps: LinkDeps): PoolEvents {
+  return {
+    onLinkUp: (peerId, link) => {
+      // Scripts first: an edge node serves as soon as it has the member list.
+      deps.scripts.onLinkUp(peerId, link.peer.isEdge)
+      deps.observers.onLinkUp(peerId, link.peer.isEdge === true)
+      if (link.peer.isEdge) return deps.edgeLinks.onLinkUp(link)
+      deps.datagrams.onLinkUp(link)
+      // A peer that returns only through a relay did not stall: its direct path has failed.
+      if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
+      deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
+      deps.onMembers(false)
+      deps.routing.lease.onReconnected()
+      deps.routing.waits.onLinkUp(peerId, link.peer.generation)
+    },
+    onLinkReplaced: (_peerId, link) => {
+      if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
+      if (link.peer.isEdge) return deps.edgeLinks.onLinkReplaced(link)
+      if (link.isRenewal) return
+      // The peer may have seen the old link close, and dropped the state that it had received on it.
+      deps.datagrams.onLinkUp(link)
+      deps.routing.lease.onReconnected()
+    },
+    onLinkDown: (peerId, isLost) => {
+      deps.observers.onLinkDown(peerId)
+      if (deps.edgeLinks.has(peerId)) {
+        deps.edgeLinks.onLinkDown(peerId)
+        deps.scripts.onLinkDown(peerId)
+        deps.routing.requests.backlog.forget(peerId)
+        return deps.routing.waits.served.forget(peerId)
+      }
+      deps.datagrams.onLinkDown(peerId)
+      deps.peerStatuses.onLinkDown(peerId, isLost)
+      deps.core.leases.onLinkDown(peerId)
+      deps.core.held.end(peerId)
+      deps.routing.requests.backlog.forget(peerId)
+      deps.routing.waits.onLinkDown(peerId)
+      deps.scripts.onLinkDown(peerId)
+      deps.membership.onLinkDown(peerId)
+      deps.onMembers(false)
+      deps.routing.lease.onDisconnected()
+    },
+    onUnreachable: (address, peerId, wasRefused) => onDialFailed(deps, address, peerId, wasRefused),
+  }
+}
+
+function onDialFailed(deps: LinkDeps, address: string, peerId: string, wasRefused: boolean): void {
+  deps.membership.onStreamFailed(address)
+  if (peerId === '') return
+  deps.peerStatuses.onDialFailed(peerId, wasRefused, deps.clock.pausableMs())
+  if (wasRefused) {
+    deps.membership.onLinkDown(peerId)
+    deps.pubsub.relay.witnesses.onRefused(peerId)
+    deps.routing.waits.undelivered.onRefused(peerId)
+  }
+  deps.onMembers(false)
+}

@@ -1,0 +1,628 @@
+/**
+ * Wires together a node's replication: the shards and their host, replica leases, WATCH history, anti-entropy and scrubbing.
+ * docs/internals/consensus.md explains the protocol. disk/raft-disk.ts adds persistence.
+ *
+ * An edge node has the same parts, but never becomes a member. It only follows the primaries' notices.
+ */
+
+import type { Forgetting } from '../../mesh/membership/members.ts'
+import { FIRST_EPOCH } from '../../mesh/placement/epoch.ts'
+import { GrantedLeases } from '../../mesh/replication/leases/granted-leases.ts'
+import { HeldLeases } from '../../mesh/replication/leases/held-leases.ts'
+import { LocalCopies } from '../../mesh/replication/local-copies.ts'
+import type { Envelope } from '../../mesh/replication/members/member-links.ts'
+import { ModeSwitch } from '../../mesh/replication/members/mode-switch.ts'
+import { PrimaryLease } from '../../mesh/replication/reads/primary-lease.ts'
+import { ReadRounds } from '../../mesh/replication/reads/read-rounds.ts'
+import { ReplicaView } from '../../mesh/replication/reads/replica-view.ts'
+import { WatchHistory, type WatchHistoryDeps } from '../../mesh/replication/reads/watch-history.ts'
+import { Rebalance } from '../../mesh/replication/rebalance-progress.ts'
+import { RepairSchedule } from '../../mesh/replication/repair-schedule.ts'
+import type { ReplicationCore } from '../../mesh/replication/replication-core.ts'
+import { PrimaryNotices } from '../../mesh/replication/roles/primary-notices.ts'
+import { type RoleListeners, RoleTracker } from '../../mesh/replication/roles/role-tracker.ts'
+import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
+import { Scrubber } from '../../mesh/replication/scrub/scrubber.ts'
+import {
+  type HostListeners,
+  ShardHost,
+  type ShardHostDeps,
+  type StepScope,
+} from '../../mesh/replication/shard-host.ts'
+import type { LogWriter } from '../../mesh/replication/writes/log-writer.ts'
+import { LoggedReceipts } from '../../mesh/replication/writes/logged-receipts.ts'
+import { PrimaryExpiry } from '../../mesh/replication/writes/primary-expiry.ts'
+import { ReplicationOffsets } from '../../mesh/replication/writes/replication-offsets.ts'
+import { ShardRollback } from '../../mesh/replication/writes/script-rollback.ts'
+import { DOWN, OVERRULED } from '../../mesh/routing/forwarding/refusals.ts'
+import type { ShardId } from '../../raft/descriptor.ts'
+import { historyIdOf } from '../../raft/lineage.ts'
+import { type Member, nodeOf } from '../../raft/member.ts'
+import type { ShardMessage } from '../../raft/messages.ts'
+import type { Progress } from '../../raft/primary/progress.ts'
+import type { Shard } from '../../raft/shard.ts'
+import type { SlotSet } from '../../raft/slot-set.ts'
+import type { Hint, HistoryConflict } from '../../redis/session/mesh-interface.ts'
+import type { Rollback } from '../../redis/session/scripting.ts'
+import type { Link } from '../../transport/link.ts'
+import { verbs } from '../../transport/verbs.ts'
+import { FrameContexts } from '../tracing/frame-contexts.ts'
+import { LogSpans } from '../tracing/log-spans.ts'
+import { SyncSpans } from '../tracing/sync-spans.ts'
+
+export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {}
+
+/** Calls to the components that are built on the core. None is made during construction. */
+export interface ReplicationListeners
+  extends Pick<HostListeners, 'beforeDiscard' | 'needsLog' | 'onCompatibleHistory' | 'onConflictingHistory'>,
+    Pick<RoleListeners, 'onSuspended'> {
+  /** This node begins or resumes serving these slots. Called before the roles show that. */
+  beforeServing(slots: SlotSet): void
+  /** The roles have changed, or whether this node is alone. Parked requests may run now. */
+  onRolesChanged(hasPrimaryChanged: boolean): void
+  /** A flush or swap is changing this node's databases. */
+  onDatabasesChanged(): void
+  /** That node has become the only voter of a shard, because most of the others have lost their data. */
+  onForcedElection(winnerId: string): void
+  /** This node has replaced a failed primary, whose writes at level ONE may be lost. */
+  onUnconfirmedLoss(): void
+  /** This node has become a voter with a complete copy, or needs no copy. */
+  onCaughtUp(): void
+}
+
+/** This primary's attempt to hand over to a newly preferred node. */
+interface Handover {
+  readonly nodeId: string
+  readonly untilMs: number
+}
+
+/** How long a primary keeps trying to hand over to a newly preferred node, before that is left to the shard's own backoff. */
+const HANDOVER_TIMEOUT_MS = 5000
+
+const INSUFFICIENT_CAPACITY_MESSAGE =
+  'this node cannot hold its share of the keys: raise its maxmemory, or add nodes'
+
+export class MeshReplication implements ReplicationCore {
+  readonly host: ShardHost
+  readonly batches: LogWriter
+  readonly replica: ReplicaView
+  readonly readIndex: ReadRounds
+  readonly receipts: LoggedReceipts
+  readonly watchHistory: WatchHistory
+  readonly lease: PrimaryLease
+  readonly leases: GrantedLeases
+  readonly held: HeldLeases
+  readonly offsets: ReplicationOffsets
+  readonly rebalance: Rebalance
+  readonly scrub: Scrubber
+  readonly repair: RepairSchedule
+  readonly localCopies: LocalCopies
+  readonly modeSwitch: ModeSwitch
+  readonly #deps: ReplicationDeps
+  readonly #listeners: ReplicationListeners
+  readonly #notices: PrimaryNotices
+  readonly #roleTracker: RoleTracker
+  readonly #tracer: LogSpans | null
+  readonly #syncSpans: SyncSpans | null
+  #wasUnlogged = false
+  #wasVoter = false
+  /** In its current mesh. */
+  #hasBeenReady = false
+  #unconfirmedFailovers = 0
+  /** The shards that this node had after the last step, and the last IDs that it had in its current mesh. */
+  #shards: readonly Shard[] = []
+  #shardIds = new Set<ShardId>()
+  readonly #outOfMemory = { count: 0, isReported: false }
+  #handover: Handover | undefined
+  /** `ShardMap.partnerIds` as of the last tick. */
+  #partnerIds: ReadonlySet<string> = new Set()
+
+  constructor(deps: ReplicationDeps, listeners: ReplicationListeners) {
+    const { handlers, members, node, pool, selfId } = deps
+    this.#deps = deps
+    this.#listeners = listeners
+    const host = (this.host = new ShardHost(deps, this.#hostListeners()))
+    const batches = (this.batches = host.writer)
+    const { shards } = host
+    const isMember = (nodeId: string): boolean => members.agreed.has(nodeId)
+    const notices = (this.#notices = new PrimaryNotices({
+      ...deps,
+      shards,
+      isOutdated: (shardId, index) => this.receipts.isOutdated(shardId, index),
+      onNotice: () => this.#roleTracker.update('all'),
+    }))
+    this.#roleTracker = new RoleTracker({ ...deps, host, notices }, this.#roleListeners())
+    this.localCopies = new LocalCopies({ ...deps, shards })
+    this.modeSwitch = new ModeSwitch(members, shards)
+    const view = (this.replica = new ReplicaView(selfId, host, this.#roleTracker))
+    const linkedMember = host.links.memberAt
+    this.readIndex = new ReadRounds({ ...deps, shards, linkedMember, replies: host.replies, writer: batches })
+    this.receipts = new LoggedReceipts(host, this.#roleTracker)
+    this.watchHistory = new WatchHistory(deps)
+    this.lease = new PrimaryLease({ ...deps, shards })
+    this.leases = new GrantedLeases({
+      ...deps,
+      batches,
+      // The batch numbers of a lease are the indexes of a single log.
+      isBehind: (peerId) => shards.sole === undefined || this.isBehind(peerId),
+      mayBeReplaced: () => !this.lease.outlastsReplicaLease(),
+    })
+    this.held = new HeldLeases({ ...deps, replica: view })
+    this.offsets = new ReplicationOffsets({
+      ...deps,
+      isMember,
+      // A report is exact only if it follows all entries on the link.
+      isBehind: (peerId) => progressOf(shards.sole, peerId)?.isFullySent !== true,
+      streamedBytes: () => batches.counters.bytes + host.store.counters.bytes,
+      hasRecovered: () => this.hasRecovered,
+    })
+    this.rebalance = new Rebalance({
+      ...deps,
+      isComplete: (slot) => view.isReadable(slot),
+      received: () => ({ keys: host.counters.keysReceived, bytes: host.counters.bytesReceived }),
+    })
+    this.scrub = new Scrubber({ ...deps, batches })
+    this.repair = new RepairSchedule(deps, host)
+    this.#syncSpans = node.spans && new SyncSpans(node.spans)
+    this.#tracer =
+      node.spans && new LogSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), host)
+  }
+
+  /** Installs the core's hooks in the store. */
+  attach(): void {
+    const { effects, isEdge, roles, space } = this.#deps
+    effects.route = this.#tracer ?? this.batches
+    effects.isOn = !isEdge
+    space.expiryClock = new PrimaryExpiry(roles)
+    space.databaseObserver = this.watchHistory
+    space.onExpired = (ref) => this.batches.recordExpiry(ref)
+    space.beforeDatabasesChange = () => {
+      // Leases track changes by slot, and a flush or swap names none.
+      this.#endLeases()
+      this.#listeners.onDatabasesChanged()
+    }
+  }
+
+  beforeEntries(run: (link: Link) => void): void {
+    this.host.links.beforeEntries = run
+  }
+
+  createRollback(): Rollback {
+    const onRolledBack = (): void => {
+      this.#roleTracker.update('all')
+      this.host.requestTick()
+    }
+    return new ShardRollback({ ...this.#deps, writer: this.batches, onRolledBack })
+  }
+
+  // State
+
+  get hasRecovered(): boolean {
+    return this.missingCount === 0 && this.#deps.roles.recoveringSlot === -1
+  }
+
+  /** While a voter is missing, this node may be about to replace it. */
+  get isStandby(): boolean {
+    const { members, roles, selfId } = this.#deps
+    const { decided, voterIds } = this.#roleTracker.routes[0]!
+    if (!roles.isSinglePrimary || decided.primaryId === undefined) return false
+    const isOwner = voterIds.includes(selfId) || members.placement.numberOf(selfId) >= 0
+    return (
+      voterIds.length >= members.replicationFactor &&
+      !isOwner &&
+      decided.primaryId === this.announcedPrimaryId
+    )
+  }
+
+  get missingCount(): number {
+    return this.localCopies.missingCount
+  }
+
+  get isTooSmall(): boolean {
+    return this.#outOfMemory.isReported && this.missingCount > 0
+  }
+
+  get migratingCount(): number {
+    return this.localCopies.migratingCount
+  }
+
+  get droppingCount(): number {
+    return this.localCopies.droppingCount
+  }
+
+  get awaitedIds(): string[] {
+    return this.#deps.isEdge ? [] : this.host.awaitedIds
+  }
+
+  get runningNodes(): ReplicationCore['runningNodes'] {
+    return this.host.runningNodes
+  }
+
+  get memberIds(): string[] {
+    return [...new Set(this.host.shards.members.map(nodeOf))]
+  }
+
+  get lostDiskIds(): readonly string[] {
+    return [...new Set(this.host.shards.all.flatMap(({ lostDisks }) => lostDisks))]
+  }
+
+  get laggingIds(): string[] {
+    const { followers } = this.host.shards
+    const lagging = followers.filter(({ isCaughtUp, throttle }) => throttle.isSuspended && !isCaughtUp)
+    return [...new Set(lagging.map(({ nodeId }) => nodeId))]
+  }
+
+  get hasUnsettledWrites(): boolean {
+    return this.batches.hasOpen || this.batches.waitingCount > 0
+  }
+
+  /** With the default strategy, only the voters decide who serves. An operator who chose another one wants it enforced. */
+  get refusal(): string | undefined {
+    const { members, node } = this.#deps
+    if (this.host.table.isOverruled) return OVERRULED
+    return members.isDowned && node.config.text('split-brain-strategy') !== 'keep-majority' ? DOWN : undefined
+  }
+
+  get historyId(): string | undefined {
+    return this.host.shards.all.length === 0 ? undefined : this.host.table.historyId
+  }
+
+  conflictsWith(peerId: string): boolean {
+    return this.host.table.conflicts.keys().some((member) => nodeOf(member) === peerId)
+  }
+
+  get historyConflict(): HistoryConflict | null {
+    const { rivalElections, table } = this.host
+    if (rivalElections === undefined) return null
+    return {
+      historyId: table.historyId,
+      otherId: historyIdOf(rivalElections),
+      isOverruled: table.isOverruled,
+    }
+  }
+
+  /** This holds for at most one node, on a side of a partition that can commit in every shard. */
+  get leadsMajority(): boolean {
+    const { roles } = this.#deps
+    const isLeading = this.host.shards.at(0)?.primary?.readObstacle === null && this.refusal === undefined
+    return isLeading && !roles.hasQuorumLoss && roles.shards.every(({ primaryId }) => primaryId !== undefined)
+  }
+
+  get announcedPrimaryId(): string | undefined {
+    return this.#roleTracker.announcedPrimaryId
+  }
+
+  get electionCount(): number {
+    return this.host.shards.all.reduce((sum, { state }) => sum + state.term, 0)
+  }
+
+  get keysSent(): number {
+    return this.host.counters.keysSent
+  }
+
+  get keysReceived(): number {
+    return this.host.counters.keysReceived
+  }
+
+  get transferProgress(): number {
+    return this.keysSent + this.keysReceived
+  }
+
+  isComplete(slot: number): boolean {
+    return this.localCopies.isComplete(slot)
+  }
+
+  isMigrating(slot: number): boolean {
+    return this.localCopies.isMigrating(slot)
+  }
+
+  sharesShardWith(peerId: string): boolean {
+    return this.host.shards.all.length <= 1 || this.#partnerIds.has(peerId)
+  }
+
+  isBehind(peerId: string): boolean {
+    return this.host.shards.all.some((shard) => progressOf(shard, peerId)?.isReplicating === false)
+  }
+
+  markWrites(): (peerId: string, slot: number) => boolean {
+    const { shards } = this.host
+    const lastIndexes = new Map(shards.led.map(({ primary, state }) => [primary, state.log.lastIndex]))
+    return (peerId, slot) => {
+      const shard = shards.at(slot)
+      const progress = progressOf(shard, peerId)
+      if (progress?.isReplicating !== true) return false
+      // A later primary's log has the writes that this node has kept.
+      return progress.matchIndex >= (lastIndexes.get(shard!.primary) ?? shard!.state.log.lastIndex)
+    }
+  }
+
+  /** One row for each peer that lacks writes. Entries that are kept for an absent member count as hints too, one each. */
+  hints(): Hint[] {
+    const nowMs = this.#deps.clock.monotonicMs()
+    const rows = new Map<string, Hint>()
+    for (const { primary, state } of this.host.shards.led) {
+      const { log } = state
+      for (const { behindSinceMs, isReplicating, matchIndex, nodeId } of primary!.followers) {
+        if (isReplicating || matchIndex === log.lastIndex) continue
+        const hasNames = matchIndex < log.baseIndex && matchIndex >= log.hints.coveredAfter
+        const { bytes = 0, count = 0, oldestMs = 0 } = rows.get(nodeId) ?? {}
+        rows.set(nodeId, {
+          nodeId,
+          count:
+            count + log.lastIndex - Math.max(matchIndex, log.baseIndex) + (hasNames ? log.hints.count : 0),
+          bytes: bytes + log.bytesAfter(matchIndex) + (hasNames ? log.hints.bytes : 0),
+          oldestMs: Math.max(oldestMs, Math.round(nowMs - behindSinceMs)),
+        })
+      }
+    }
+    return [...rows.values()]
+  }
+
+  // Events
+
+  acknowledge(primaryId: string): void {
+    this.host.releaseAcks()
+    this.host.outbox.sendAck(primaryId)
+  }
+
+  onPreferred(nodeId: string): void {
+    const { clock, selfId } = this.#deps
+    const untilMs = clock.monotonicMs() + HANDOVER_TIMEOUT_MS
+    this.#handover = nodeId === selfId ? undefined : { nodeId, untilMs }
+    this.#deps.wake()
+  }
+
+  forgettingOf(id: string): Forgetting {
+    const { directory, links } = this.host
+    const keepsNode = this.lostDiskIds.includes(id)
+    const members = directory
+      .knownMembersAt(id)
+      .filter((member) => !keepsNode || member !== links.memberAt(id))
+    return { id, members, keepsNode }
+  }
+
+  /** Returns false if no shard knew the node. */
+  forget({ id, keepsNode, members }: Forgetting): boolean {
+    const { directory } = this.host
+    this.#requestTick()
+    for (const member of members) directory.markForgotten(member as Member)
+    return (!keepsNode && directory.forgetNode(id)) || members.length > 0
+  }
+
+  discardHistory(historyId: string): boolean {
+    return this.host.discardHistory(historyId)
+  }
+
+  /** Called when the members, the placement or the status of a peer have changed. */
+  onMembers(): void {
+    this.#requestTick()
+  }
+
+  onLinkUp(link: Link): void {
+    if (this.#deps.isEdge) return
+    this.#notices.onLinkUp(link)
+    if (link.peer.isEdge) return
+    this.held.end(link.peer.id)
+    this.host.links.onLinkUp(link.peer.id)
+  }
+
+  /** Starting over would end the primary's claim. A peer that has seen the old link close starts over by itself. */
+  onLinkReplaced(link: Link): void {
+    if (!this.#deps.isEdge) this.#notices.onLinkUp(link)
+  }
+
+  onLinkDown(nodeId: string): void {
+    this.#notices.onLinkDown(nodeId)
+    this.#roleTracker.invalidate()
+    this.host.links.onLinkDown(nodeId)
+    this.#deps.wake()
+  }
+
+  /** This node has left its mesh. */
+  forgetMesh(): void {
+    this.#shardIds.clear()
+    this.modeSwitch.follow(FIRST_EPOCH)
+    this.host.directory.forgetMesh()
+    if (!this.#deps.isEdge) this.host.renew()
+    this.#roleTracker.forgetMesh()
+  }
+
+  /** `share` is the fraction of its budget that background work may currently use. */
+  onTick(nowMs: number, share: number): void {
+    this.held.onTick()
+    this.#roleTracker.onTick()
+    const hasCopies = this.missingCount === 0 && this.#deps.members.isReady
+    if (hasCopies) this.#outOfMemory.isReported = false
+    this.offsets.onTick(nowMs)
+    if (this.#deps.isEdge) return
+    this.#partnerIds = this.host.shards.partnerIds
+    this.host.onTick(nowMs)
+    this.#notices.announce()
+    this.watchHistory.onTick()
+    this.repair.onTick(nowMs)
+    this.scrub.onTick(nowMs, share)
+    this.rebalance.onTick(nowMs)
+  }
+
+  /** Called at the end of each event loop iteration, before the replies to forwarded requests are sent. */
+  flush(): void {
+    for (const shard of this.host.shards.all) {
+      if (shard.primary === null) continue
+      shard.primary.hasLeaseHolders = this.leases.count > 0
+      this.#resignIfUnfit(shard)
+    }
+    if (this.#handover !== undefined) this.#handOver(this.#handover)
+    this.host.flush()
+    this.#roleTracker.flush()
+  }
+
+  #requestTick(): void {
+    this.#roleTracker.invalidate()
+    if (!this.#deps.isEdge) this.host.requestTick()
+    this.#deps.wake()
+  }
+
+  /** An operator is waiting, so this skips the tenure and the backoff of the shard's own transfers. */
+  #handOver({ nodeId, untilMs }: Handover): void {
+    const { clock, members } = this.#deps
+    const primary = this.host.shards.sole?.primary
+    const target = this.host.links.memberAt(nodeId)
+    this.batches.propose()
+    const isObsolete = !primary || members.preferredId !== nodeId || clock.monotonicMs() >= untilMs
+    if (isObsolete || (target !== undefined && primary.transferTo(target))) this.#handover = undefined
+  }
+
+  /** A node with a disk stays a voter when it shuts down, or when its disk is bad. Neither can wait for the end of a backoff. */
+  #resignIfUnfit({ descriptor, primary }: Shard): void {
+    const { members, selfId } = this.#deps
+    if (!members.hasResigned && !members.hasSteppedDown) return
+    const { directory, links } = this.host
+    this.batches.propose()
+    for (const nodeId of directory.desiredOwners(descriptor)) {
+      const target = links.memberAt(nodeId)
+      if (nodeId === selfId || (target !== undefined && primary!.transferTo(target))) return
+    }
+  }
+
+  #endLeases(): void {
+    this.held.end()
+    this.leases.revokeAll()
+  }
+
+  #beforeReceive(nodeId: string, { body }: ShardMessage, { stableIndex }: Envelope): void {
+    this.watchHistory.setHidden(true)
+    // A sync changes keys without telling the lease which ones.
+    if (body.type !== 'append') return this.held.end()
+    this.held.onBatchProgress(nodeId, stableIndex)
+    this.#tracer?.beforeApply(nodeId, body)
+  }
+
+  #afterReceive(nodeId: string): void {
+    this.watchHistory.setHidden(false)
+    if (this.leases.count > 0)
+      this.leases.onAcknowledged(nodeId, progressOf(this.host.shards.sole, nodeId)?.matchIndex ?? 0)
+  }
+
+  #afterStep(scope: StepScope): void {
+    const { counters, isUnlogged, shards } = this.host
+    this.#roleTracker.update(scope)
+    this.#tracer?.afterStep()
+    this.#syncSpans?.afterStep(shards.followers)
+    if (shards.all !== this.#shards) this.#onNewShards(shards.all)
+    if (counters.syncsOutOfMemory !== this.#outOfMemory.count) this.#onOutOfMemory()
+    if (counters.unconfirmedFailovers !== this.#unconfirmedFailovers) {
+      this.#unconfirmedFailovers = counters.unconfirmedFailovers
+      this.#listeners.onUnconfirmedLoss()
+    }
+    if (isUnlogged !== this.#wasUnlogged) {
+      this.#wasUnlogged = isUnlogged
+      this.#updateWatchHistory()
+      this.#listeners.onRolesChanged(false)
+    }
+    if (!this.#deps.isEdge) this.#updateReadiness()
+  }
+
+  /**
+   * Once all nodes are ready, any one of them may be stopped. That no longer holds if a voter was removed without a replacement,
+   * as happens while it is frozen or cut off.
+   */
+  #updateReadiness(): void {
+    const { members } = this.#deps
+    const { localCopies } = this
+    const { isVoter } = localCopies
+    const wasRemoved = this.#wasVoter && !isVoter
+    this.#wasVoter = isVoter
+    this.#hasBeenReady = this.#shards.length > 0 && (this.#hasBeenReady || members.isReady)
+    if (wasRemoved && localCopies.isVoterMissing) members.becomeUnready()
+    if (members.isReady) return
+    // Readiness must not wait for a readmission, because gossip admits nobody while another member is unreachable.
+    const isUnplaced = members.ownsNoSlots || (this.#hasBeenReady && !members.isUp)
+    // `isStandby` does not cover a switch to single-primary mode, which waits until all nodes are ready.
+    const isSpare = this.isStandby || (isUnplaced && !isVoter && !localCopies.isVoterMissing)
+    if (isSpare || localCopies.hasCaughtUp) this.#listeners.onCaughtUp()
+  }
+
+  /** The forced elections that created a node's first shards were before its time. */
+  #onNewShards(shards: readonly Shard[]): void {
+    this.#shards = shards
+    if (shards.length === 0) return
+    const known = this.#shardIds
+    this.#shardIds = new Set(shards.map(({ descriptor }) => descriptor.id))
+    const winners = shards.flatMap(({ descriptor: { id, origin } }) =>
+      origin.kind === 'forced' && known.size > 0 && !known.has(id) ? nodeOf(origin.winner) : [],
+    )
+    for (const winnerId of new Set(winners)) this.#listeners.onForcedElection(winnerId)
+  }
+
+  #onOutOfMemory(): void {
+    const { node, space } = this.#deps
+    const [maxmemory, used] = [node.config.number('maxmemory'), Math.ceil(space.usedBytes())]
+    if (!this.#outOfMemory.isReported) node.log.warning(INSUFFICIENT_CAPACITY_MESSAGE, { maxmemory, used })
+    this.#outOfMemory.count = this.host.counters.syncsOutOfMemory
+    this.#outOfMemory.isReported = true
+  }
+
+  #updateWatchHistory(): void {
+    const isServing = this.#deps.roles.shards.some(({ role }) => role === SERVING)
+    if (isServing && !this.host.isUnlogged) this.watchHistory.start()
+    else this.watchHistory.stop()
+  }
+
+  // The methods below run during construction, so they use `this` only inside callbacks.
+
+  #hostListeners(): HostListeners {
+    return {
+      afterStep: (scope) => this.#afterStep(scope),
+      beforeReceive: (nodeId, message, envelope) => this.#beforeReceive(nodeId, message, envelope),
+      afterReceive: ({ nodeId }) => this.#afterReceive(nodeId),
+      beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
+      onLinkChanged: () => this.lease.update(),
+      onCompatibleHistory: (nodeId) => this.#listeners.onCompatibleHistory(nodeId),
+      onConflictingHistory: (nodeId) => this.#listeners.onConflictingHistory(nodeId),
+      beforeDiscard: () => {
+        // The forced elections of the other history are no news about this node's writes.
+        this.#shardIds.clear()
+        this.#listeners.beforeDiscard()
+      },
+      needsLog: () => this.#listeners.needsLog(),
+    }
+  }
+
+  #roleListeners(): RoleListeners {
+    return {
+      onElected: ({ descriptor }) => {
+        // The indexes of an earlier term may be higher than those of this log.
+        this.leases.batchOf.fill(0)
+        this.batches.batchAt(descriptor.slots.first)!.messages.onElected()
+      },
+      beforeServing: ({ descriptor: { slots }, state }) => {
+        slots.fill(this.#deps.space.terms, state.term)
+        this.watchHistory.beforeServing(slots)
+        this.batches.batchAt(slots.first)!.messages.beforeServing()
+        this.#listeners.beforeServing(slots)
+      },
+      onSuspended: (slots) => {
+        this.watchHistory.forget(slots)
+        this.leases.revokeAll()
+        this.#listeners.onSuspended(slots)
+      },
+      onChanged: (hasPrimaryChanged, haveVotersChanged) => {
+        if (hasPrimaryChanged || haveVotersChanged) this.#endLeases()
+        if (!this.host.isUnlogged) this.#updateWatchHistory()
+        this.lease.update()
+        this.#notices.announce()
+        this.#listeners.onRolesChanged(hasPrimaryChanged)
+      },
+    }
+  }
+}
+
+function progressOf(shard: Shard | undefined, nodeId: string): Progress | undefined {
+  if (!shard?.primary) return undefined
+  let found: Progress | undefined
+  for (const progress of shard.primary.followers) {
+    // The predecessor of a restarted node may still be in the configuration.
+    if (progress.nodeId === nodeId && (found === undefined || progress.isReplicating)) found = progress
+  }
+  return found
+}

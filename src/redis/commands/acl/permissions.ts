@@ -1,0 +1,177 @@
+/**
+ * ACL permission checks: the command first, then its keys, then its channels. As in Redis, the error message
+ * depends on the context (plain request, EXEC or script).
+ *
+ * The coordinator checks each request once. Only commands inside a script or transaction are checked where they run, so
+ * those requests carry the user's ACL rules when forwarded (routing/forwarding/user-wrapper.ts). If a user is limited
+ * by a second user's permissions, both are checked.
+ */
+
+import type { Args } from '../../../../resp/index.ts'
+import { clientLine } from '../../session/client-line.ts'
+import { UNDECIDED } from '../../session/logins.ts'
+import type { Session } from '../../session/session.ts'
+import type { WaitCheck } from '../../session/waiters.ts'
+import type { AclEvent } from '../../users/acl-log.ts'
+import { type CommandNames, READS, type Selector, WRITES } from '../../users/selector.ts'
+import type { User } from '../../users/user.ts'
+import type { Call } from '../call.ts'
+import { NO_AUTH, PUBSUB } from '../command.ts'
+import type { CommandSpec } from '../command-spec.ts'
+import type { CommandTable } from '../command-table.ts'
+import { ACL_CATEGORIES, categoriesOf } from '../documentation/command-info.ts'
+import { keyAccessFlags } from '../documentation/key-specs.ts'
+
+export interface Denial {
+  /** `BY` and `GET` are the SORT options that read keys not listed in the request. */
+  readonly reason: 'command' | 'key' | 'channel' | 'BY' | 'GET'
+  /** Index of the denied argument. */
+  readonly at: number
+}
+
+const COMMAND_DENIED: Denial = { reason: 'command', at: 0 }
+/** Index of each command's last channel argument, or -1 if all arguments are channels. Unsubscribing is always allowed. */
+const LAST_CHANNEL: ReadonlyMap<string, number> = new Map([
+  ['publish', 1],
+  ['spublish', 1],
+  ['subscribe', -1],
+  ['ssubscribe', -1],
+  ['psubscribe', -1],
+])
+const positions: number[] = []
+
+export function checkPermissions(call: Call, user: User, spec: CommandSpec, args: Args): Denial | undefined {
+  if (user.isUnrestricted || (spec.flags & NO_AUTH) !== 0) return undefined
+  let denial = COMMAND_DENIED
+  for (const selector of user.selectors) {
+    const found = checkSelector(selector, call, spec, args)
+    if (found === undefined)
+      return user.bound === null ? undefined : checkPermissions(call, user.bound, spec, args)
+    // Report the denial of the selector that accepted the most arguments; it is the most specific.
+    if (found.at > denial.at) denial = found
+  }
+  return denial
+}
+
+function checkSelector(selector: Selector, call: Call, spec: CommandSpec, args: Args): Denial | undefined {
+  if (selector.commands[spec.number] === 0) {
+    const allowed =
+      args.count > 1 && selector.firstArguments.get(spec.number)?.has(args.text(1).toLowerCase())
+    if (allowed !== true) return COMMAND_DENIED
+  }
+  const { bytes, ends, starts } = args
+  if ((spec.flags & PUBSUB) !== 0) {
+    const last = LAST_CHANNEL.get(spec.fullName) ?? 0
+    for (let at = 1; at < args.count && (last === -1 || at <= last); at++)
+      if (!selector.allowsChannel(bytes, starts[at]!, ends[at]!, spec.name === 'psubscribe'))
+        return { reason: 'channel', at }
+    return undefined
+  }
+  if (selector.hasAllKeys) return undefined
+  spec.keysOf(call, args, positions)
+  for (let i = 0; i < positions.length; i++) {
+    const at = positions[i]!
+    if (
+      !selector.allowsKey(bytes, starts[at]!, ends[at]!, requiredPermissions(keyAccessFlags(spec, args, i)))
+    )
+      return { reason: 'key', at }
+  }
+  return spec.indirectKeys === undefined || selector.readsAllKeys ? undefined : sortDenial(args)
+}
+
+function requiredPermissions(accessFlags: readonly string[]): number {
+  const writes =
+    accessFlags.includes('update') || accessFlags.includes('insert') || accessFlags.includes('delete')
+  return (accessFlags.includes('access') ? READS : 0) | (writes ? WRITES : 0)
+}
+
+function sortDenial(args: Args): Denial | undefined {
+  for (let at = 2; at + 1 < args.count; at++) {
+    if (args.is(at, 'GET')) return { reason: 'GET', at }
+    if (args.is(at, 'BY') && args.text(at + 1).includes('*')) return { reason: 'BY', at }
+    if (args.is(at, 'BY') || args.is(at, 'STORE')) at++
+  }
+  return undefined
+}
+
+const RULES_CHANGED =
+  'NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is no longer allowed for the following reason: no permission to'
+const DENIED_AT_EXEC = {
+  command: `${RULES_CHANGED} execute the command or subcommand`,
+  key: `${RULES_CHANGED} touch the specified keys`,
+  channel: `${RULES_CHANGED} access one of the channels used as arguments`,
+} as const
+
+export function commandDeniedText(user: User, command: string): string {
+  return `User ${user.name} has no permissions to run the '${command}' command`
+}
+
+export function sortError(option: string): string {
+  return `ERR ${option} option of SORT denied due to insufficient ACL permissions.`
+}
+
+/** Returns an error message if the session's user may not run this request, and records the denial for ACL LOG. */
+export function aclErrorOf(
+  call: Call,
+  session: Session,
+  spec: CommandSpec,
+  args: Args,
+  origin: 'request' | 'exec' | 'script',
+): string | undefined {
+  const { user } = session
+  const denial =
+    user === UNDECIDED && spec.name === 'ping' ? undefined : checkPermissions(call, user, spec, args)
+  if (denial === undefined) return undefined
+  const { at, reason } = denial
+  if (reason === 'BY' || reason === 'GET') return sortError(reason)
+  const object = reason === 'command' ? spec.fullName : args.text(at)
+  const sessionContext: AclEvent['context'] = session.transaction === null ? 'toplevel' : 'multi'
+  const context = origin === 'script' ? 'lua' : sessionContext
+  const { node } = call
+  const nowMs = node.ports.wallMs()
+  const clientInfo = clientLine(session, nowMs)
+  node.users.log.add({ reason, context, object, userName: user.name, clientInfo, atMs: nowMs })
+  if (origin === 'exec') return DENIED_AT_EXEC[reason]
+  const text = reason === 'command' ? commandDeniedText(user, object) : `No permissions to access a ${reason}`
+  return origin === 'script' ? `ERR ACL failure in script: ${text}` : `NOPERM ${text}`
+}
+
+/**
+ * Fails the session's blocked request if its user may no longer send it. Redis checks this when the request is woken.
+ * Here that may happen on another node, which does not know the user, so the check runs when the rules change.
+ */
+export function reauthorizeBlocked(call: Call, session: Session): void {
+  const { router, statistics, waiters } = call.node
+  const check: WaitCheck = (spec, args) => aclErrorOf(call, session, spec as CommandSpec, args, 'request')
+  // The reply to a forwarded request is counted when it is delivered.
+  router?.recheckWait(session, check)
+  const rejected = waiters.recheck(session, check) as CommandSpec | undefined
+  if (rejected === undefined) return
+  statistics.rejectedCalls[rejected.number]!++
+  statistics.countError('NOPERM')
+}
+
+/** Adapts the command table to the name and category lookups that ACL rules need. */
+export function commandNamesOf(table: CommandTable): CommandNames {
+  const byName = new Map(table.byNumber.map((spec) => [spec.fullName, spec]))
+  const byCategory = new Map<string, number[]>()
+  return {
+    count: table.byNumber.length,
+    named(name) {
+      const spec = byName.get(name)
+      return spec && [spec.number, ...spec.subcommands.map(({ number }) => number)]
+    },
+    inCategory(categoryName) {
+      const category = ACL_CATEGORIES.find((candidate) => candidate === categoryName)
+      if (category === undefined) return undefined
+      if (!byCategory.has(category)) {
+        const specs = table.byNumber.filter((spec) => categoriesOf(spec).includes(category))
+        byCategory.set(
+          category,
+          specs.map(({ number }) => number),
+        )
+      }
+      return byCategory.get(category)
+    },
+  }
+}
