@@ -33,17 +33,17 @@ const HELD_FRAME_MS_MAX = 200
 
 export class MeshDisk implements OutputGate {
   readonly disk: Disk
-  readonly core: RaftDisk
+  readonly raftDisk: RaftDisk
   readonly failover: DiskFailover
   readonly #deps: MeshDiskDeps
   /** Undefined until the mark may be overwritten. */
   #syncMark: SyncMark | undefined
 
-  constructor(deps: MeshDiskDeps, disk: Disk, core: RaftDisk) {
+  constructor(deps: MeshDiskDeps, disk: Disk, raftDisk: RaftDisk) {
     const { directives, node, pool, roles } = deps
     this.#deps = deps
     this.disk = disk
-    this.core = core
+    this.raftDisk = raftDisk
     this.failover = new DiskFailover(deps, disk)
     const { config, log, ports } = node
     const { keys } = deps.settings
@@ -69,7 +69,7 @@ export class MeshDisk implements OutputGate {
     }
     disk.log.onSynced = () => {
       pool.context.onGateOpen()
-      core.onSynced()
+      raftDisk.onSynced()
     }
     pool.context.gate = this
     pool.isAccepting = false
@@ -112,21 +112,21 @@ export class MeshDisk implements OutputGate {
     const { busAddress: address, settings } = this.#deps
     const former = this.disk.manifest.current?.owner
     const owner: DiskOwner = { id: settings.id, name: settings.name, address, layout: settings.layout }
-    this.core.beforeLoad()
+    this.raftDisk.beforeLoad()
     const load = (): void => this.disk.load(owner, () => this.#restore(done))
     if (former?.id !== owner.id || former.address === address) load()
     else this.#unlessRunningAt(former.address, load)
   }
 
   flush(): void {
-    this.core.beforeFlush()
+    this.raftDisk.beforeFlush()
     this.disk.log.flush()
   }
 
   onTick(): void {
     this.#checkDisk()
     this.#updateSyncMark()
-    this.core.onTick()
+    this.raftDisk.onTick()
   }
 
   /** Detects a cloned disk, which has the original node's id and would push that node out of the mesh. */
@@ -157,7 +157,7 @@ export class MeshDisk implements OutputGate {
         'the log has lost records that were synced: this node fetches them from the others. Check its disk',
         { path: directory.path, lastRecord: log.synced, syncedRecord: mark.lsn },
       )
-    this.core.restore(hasLostRecords, () => {
+    this.raftDisk.restore(hasLostRecords, () => {
       // The mark is the only evidence until the log records what the core has concluded from it.
       if (hasLostRecords) log.whenSynced(() => (this.#syncMark = mark))
       else this.#syncMark = mark

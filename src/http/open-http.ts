@@ -61,7 +61,7 @@ export async function openHttp(
     node,
     mesh,
     client,
-    signatures: mesh?.signatures ?? new UsedSignatures(node.state.memory, () => ports.wallMs()),
+    signatures: mesh?.usedSignatures ?? new UsedSignatures(node.state.memory, () => ports.wallMs()),
     scrape: (callback) =>
       void (options.scrape?.() ?? scrape(node.state, node.table)).then(callback, (error) => {
         onError(error)

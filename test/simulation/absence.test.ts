@@ -34,12 +34,12 @@ function clientOf(
   })
 }
 
-function sumOf(mesh: DataMesh, pick: (core: DataNode['mesh']['core']) => number): number {
-  return mesh.up.reduce((sum, node) => sum + pick(node.mesh.core), 0)
+function sumOf(mesh: DataMesh, pick: (replication: DataNode['mesh']['replication']) => number): number {
+  return mesh.up.reduce((sum, node) => sum + pick(node.mesh.replication), 0)
 }
 
 const pendingHints = (mesh: DataMesh): number =>
-  sumOf(mesh, (core) => core.hints().reduce((sum, { count }) => sum + count, 0))
+  sumOf(mesh, (replication) => replication.hints().reduce((sum, { count }) => sum + count, 0))
 
 /** `goAway` returns the function that brings the node back. */
 function absence(seed: number, goAway: (mesh: DataMesh, address: string) => () => void): void {

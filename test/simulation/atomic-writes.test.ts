@@ -132,7 +132,7 @@ for (const placement of ['sharded', 'single-primary']) {
     scenario.mesh.world.partition([primary.address])
     scenario.transfer(primary, 's0', 's1')
     assert.equal(scenario.failOver(primary), undefined)
-    assert.ok(primary.mesh.core.keysReceived > 0)
+    assert.ok(primary.mesh.replication.keysReceived > 0)
   })
 }
 
@@ -171,10 +171,10 @@ test('a replica reads several keys for a READONLY client only while its copy is 
   scenario.loseTransfer('s0', 's1')
   assert.equal(isForwarded(read), false)
   const resume = ignoreMessages(replica, ({ type }) => type === 'sync')
-  replica.mesh.core.host.shards.at(scenario.slot)!.state.isWhole = false
+  replica.mesh.replication.host.shards.at(scenario.slot)!.state.isWhole = false
   assert.equal(isForwarded(read), true)
   resume()
-  scenario.until(() => replica.mesh.core.replica.isReadable(scenario.slot))
+  scenario.until(() => replica.mesh.replication.replicaView.isReadable(scenario.slot))
   assert.equal(isForwarded(read), false)
   const { checks, violation } = scenario.bank.monitors[1]!
   assert.deepEqual([checks.replica > 0, violation], [true, undefined])

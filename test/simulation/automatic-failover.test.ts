@@ -70,7 +70,7 @@ test('without clients, a distant node that restarts made the primary is replaced
 for (const periodMs of [100, 400, 1000, 3000]) {
   test(`a primary that runs for 5 % of every ${periodMs} ms loses the role permanently`, () => {
     const { errors, faults, mesh, primary, replica, writeFor } = createFixture()
-    const termOf = (): number => mesh.nodes[replica]!.mesh.core.replica.termOf(0)
+    const termOf = (): number => mesh.nodes[replica]!.mesh.replication.replicaView.termOf(0)
     faults.throttle(primary, 0.95 * periodMs, 0.05 * periodMs)
     writeFor(15_000)
     const [term, errorCount] = [termOf(), errors.length]
@@ -113,7 +113,7 @@ test('an unstable primary does not get the role back, although one replica has n
   faults.reject(primary, successor)
   faults.throttle(primary, 2500, 300)
   writeFor(15_000)
-  const termOf = (): number => mesh.nodes[successor]!.mesh.core.replica.termOf(0)
+  const termOf = (): number => mesh.nodes[successor]!.mesh.replication.replicaView.termOf(0)
   const term = termOf()
   writeFor(15_000)
   assert.notEqual(primaryOf(mesh), primary)

@@ -21,7 +21,7 @@ export class BadDiskFixture extends DiskFixture {
   }
 
   get highestTerm(): number {
-    return Math.max(...this.mesh.up.map(({ mesh }) => mesh.core.replica.termOf(0)))
+    return Math.max(...this.mesh.up.map(({ mesh }) => mesh.replication.replicaView.termOf(0)))
   }
 
   impair(fault: DiskFault, ...numbers: number[]): void {

@@ -75,10 +75,10 @@ test('mesh-wide commands work at every node, and a withdrawn copy is neither cou
 
 test('nothing accumulates while a disk stays hung, and the node catches up without hints', () => {
   const { fixture, healthy, victim } = afterWithdrawal('hung', { directives: { 'hints-max-count': '2' } })
-  const { core } = fixture.mesh.nodes[fixture.primary]!.mesh
+  const { replication } = fixture.mesh.nodes[fixture.primary]!.mesh
   const sizes = () => [
     fixture.diskOf(victim).stats.backlogBytes,
-    fixture.mesh.nodes[victim]!.mesh.core.batches.waitingCount,
+    fixture.mesh.nodes[victim]!.mesh.replication.logWriter.waitingCount,
     fixture.highestTerm,
   ]
   const before = sizes()
@@ -87,7 +87,7 @@ test('nothing accumulates while a disk stays hung, and the node catches up witho
     fixture.runFor(30_000)
   }
   assert.deepEqual(sizes(), before)
-  assert.deepEqual([core.batches.waitingCount, fixture.failures], [0, []])
+  assert.deepEqual([replication.logWriter.waitingCount, fixture.failures], [0, []])
   fixture.recover()
   runUntil(fixture.mesh, 'the node is ready', () => fixture.mesh.nodes[victim]!.mesh.isReady, 1)
   assert.deepEqual(fixture.mesh.slotsThatDiffer(), [])
@@ -197,7 +197,7 @@ for (const event of ['fails', 'is drained'])
     else mesh.leave(victim!, 60_000)
     fixture.runFor(40_000)
     assert.deepEqual(
-      mesh.up.map((node) => node.mesh.roles.ownsAll && node.mesh.core.missingCount),
+      mesh.up.map((node) => node.mesh.roles.ownsAll && node.mesh.replication.missingCount),
       [0, 0, 0],
     )
     fixture.assertServes([primary], 1000)

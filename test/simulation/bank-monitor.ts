@@ -61,7 +61,11 @@ export class BankMonitor {
     if (this.#checked.get(node) === digest) return
     const { roles } = node.mesh
     const role = this.#slots.every((slot) => roles.roles[slot] === SERVING) ? 'primary' : 'replica'
-    if (role === 'replica' && !this.#slots.every((slot) => node.mesh.core.replica.isReadable(slot))) return
+    if (
+      role === 'replica' &&
+      !this.#slots.every((slot) => node.mesh.replication.replicaView.isReadable(slot))
+    )
+      return
     this.#checked.set(node, digest)
     this.checks[role]++
     const replies = readStore(node, this.#reads)

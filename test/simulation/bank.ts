@@ -138,7 +138,7 @@ export class Bank implements Workload {
 }
 
 function shrinkFrames({ mesh }: DataNode): void {
-  Object.assign(mesh.core.host.limits, { messageBytes: 1, keysPerMessage: 2 })
+  Object.assign(mesh.replication.host.limits, { messageBytes: 1, keysPerMessage: 2 })
 }
 
 /** Returns the first violation in the history of one set of accounts. The history must end with an audit. */

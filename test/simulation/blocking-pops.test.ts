@@ -24,7 +24,7 @@ function setUp(placement: string, coordinator: 'first replica' | 'second replica
     key: keyAt(mesh, primary),
     producer: scenario.at(primary),
     worker: connect(mesh, node),
-    undelivered: mesh.nodes[primary]!.mesh.routing.waits.undelivered,
+    undelivered: mesh.nodes[primary]!.mesh.routing.blockingRequests.undelivered,
     cut(): void {
       mesh.world.cut(from, to)
       mesh.world.cut(to, from)

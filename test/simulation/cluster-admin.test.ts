@@ -294,7 +294,7 @@ test('each failover command replies once the primary has moved, and +switch-mast
 
 test('FAILOVER gives up after its TIMEOUT if the replica is behind, and is visible until then', (t) => {
   const { at, mesh, primary } = createClientFixture()
-  t.mock.method(mesh.nodes[primary]!.mesh.core, 'isBehind', () => true)
+  t.mock.method(mesh.nodes[primary]!.mesh.replication, 'isBehind', () => true)
   const client = at(primary)
   client.send('FAILOVER TIMEOUT 500')
   assert.match(call(mesh, primary, 'INFO replication'), /master_failover_state:failover-in-progress/)

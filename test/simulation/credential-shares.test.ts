@@ -18,13 +18,13 @@ test('neither an edge key nor a token can fill the table of used signatures', ()
   const { edges, mesh } = twoUsers()
   const edge = edges.start(0)
   runUntil(mesh, 'the edge node serves', () => edges.areStable)
-  for (const node of mesh.up) node.mesh.signatures.countMax = 64
+  for (const node of mesh.up) node.mesh.usedSignatures.countMax = 64
   let serial = 0
-  const flood = ({ mesh: { clock, signatures } }: DataNode, tokenName?: string): number => {
+  const flood = ({ mesh: { clock, usedSignatures } }: DataNode, tokenName?: string): number => {
     let acceptedCount = 0
     for (let count = 0; count < 64; count++) {
       const signature = Buffer.from(String(serial++).padEnd(32))
-      signatures.use(tokenName ?? `forged-${count}`, Math.floor(clock.wallMs()), signature, (result) => {
+      usedSignatures.use(tokenName ?? `forged-${count}`, Math.floor(clock.wallMs()), signature, (result) => {
         if (result === 'new') acceptedCount++
       })
     }

@@ -57,7 +57,7 @@ export function withoutRelays(mesh: DataMesh): DataMesh {
 
 /** Makes the node ignore some messages about its shards, while its links stay up. Returns a function that ends this. */
 export function ignoreMessages({ mesh }: DataNode, isIgnored: (body: Body) => boolean): () => void {
-  const { table } = mesh.core.host
+  const { table } = mesh.replication.host
   const { receive } = table
   table.receive = (from, message) => {
     if (message.type !== 'shard' || !isIgnored(message.body)) receive.call(table, from, message)

@@ -124,9 +124,9 @@ export class DataMesh {
   }
 
   #watchScrub({ mesh, name }: DataNode): void {
-    const { scrub } = mesh.core
-    const report = scrub.onMismatch
-    scrub.onMismatch = (mismatch) => {
+    const { scrubber } = mesh.replication
+    const report = scrubber.onMismatch
+    scrubber.onMismatch = (mismatch) => {
       const key = mismatch.name.key.toString('latin1')
       if (!this.corruptedKeys.has(key)) this.#faults.push(`the scrub at ${name}: ${key}: ${mismatch.result}`)
       report(mismatch)
@@ -252,7 +252,7 @@ export class DataMesh {
   /** Whether a node that left without a handover is still a voter. Requests at level ALL fail meanwhile. */
   get hasDepartedVoter(): boolean {
     return this.up.some(({ mesh }) =>
-      mesh.core.memberIds.some((id) => this.#leftWithoutHandover.has(id) && !this.#isRunning(id)),
+      mesh.replication.memberIds.some((id) => this.#leftWithoutHandover.has(id) && !this.#isRunning(id)),
     )
   }
 
@@ -271,14 +271,15 @@ export class DataMesh {
    */
   discardOverruledHistory(): void {
     if (!this.#electionOracle.hasForgotten && !this.hasRestoredDisk) return
-    const conflicting = this.up.filter(({ mesh }) => mesh.core.historyConflict !== null)
+    const conflicting = this.up.filter(({ mesh }) => mesh.replication.historyConflict !== null)
     const supportOf = ({ mesh }: DataNode): number =>
-      mesh.core.historyConflict!.isOverruled
+      mesh.replication.historyConflict!.isOverruled
         ? 0
-        : this.up.filter((other) => other.mesh.core.host.table.historyId === mesh.core.host.table.historyId)
-            .length
+        : this.up.filter(
+            (other) => other.mesh.replication.host.table.historyId === mesh.replication.host.table.historyId,
+          ).length
     const [loser] = conflicting.sort((a, b) => supportOf(a) - supportOf(b))
-    loser?.mesh.management.dissolveEverywhere(loser.mesh.core.historyConflict!.historyId, () => {})
+    loser?.mesh.management.dissolveEverywhere(loser.mesh.replication.historyConflict!.historyId, () => {})
   }
 
   crash(number: number, isPowerLost: boolean): void {
@@ -354,7 +355,7 @@ export class DataMesh {
       // A standby is ready before gossip has admitted it.
       if (!mesh.members.isUp) return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
-      if (!mesh.core.hasRecovered || !areShardsSettled(mesh)) return false
+      if (!mesh.replication.hasRecovered || !areShardsSettled(mesh)) return false
     }
     const areServed = up.every(({ mesh }) =>
       hasExpectedRoles(mesh.roles, first!.mesh.roles, mesh.settings.id),
@@ -378,7 +379,8 @@ export class DataMesh {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const primary = up[0]!.mesh.roles.primaryId(slot)
       const term = up.find(({ mesh }) => mesh.settings.id === primary)?.node.space.terms[slot] ?? 0
-      if (up.some(({ mesh }) => mesh.roles.owns(slot) && mesh.core.replica.termOf(slot) > term)) count++
+      if (up.some(({ mesh }) => mesh.roles.owns(slot) && mesh.replication.replicaView.termOf(slot) > term))
+        count++
     }
     return count
   }
@@ -449,7 +451,7 @@ function haveSameDigest(a: DataNode, b: DataNode, slot: number): boolean {
 }
 
 function isRecovered({ mesh }: DataNode): boolean {
-  return mesh.isReady && mesh.core.missingCount === 0
+  return mesh.isReady && mesh.replication.missingCount === 0
 }
 
 function faultsOf({ faults, mesh, name }: DataNode): unknown[] {

@@ -318,7 +318,7 @@ function configOf(directives: Readonly<Record<string, string>>): Config {
 function tightenFlow({ forwards, routing }: MeshNode): () => void {
   const { chunkBytesMax: pieceBytesMax, chunkBytesMin: pieceBytesMin, totalBytes } = forwards.fetcher.limits
   const replies = { replyBytes: 8, replyFrameBytes: 16, longBytes: 4 }
-  routing.requests.backlog.limits = {
+  routing.forwardProtocol.backlog.limits = {
     ...replies,
     runMs: 20,
     queuedBytes: 1e6,

@@ -162,7 +162,7 @@ class DataRun {
       clockRateSpread: options.clockRateSpread,
       onNode: (node: DataNode) => {
         // Runs are short, and merges must happen during the faults.
-        node.mesh.core.host.directory.desired.limits.quietMs = MERGE_AFTER_MS
+        node.mesh.replication.host.directory.desired.limits.quietMs = MERGE_AFTER_MS
         allowRunaways(() => this.mesh, node)
         const adapt = options.without === undefined ? options.onNode : disableRule(options.without)
         adapt?.(node)
@@ -294,7 +294,7 @@ class DataRun {
 
   /** The current scrub pass may have begun during the faults, so wait for the following one too. */
   #scrubPassesFromNow(): () => boolean {
-    const passesAt = ({ mesh }: DataNode): number => mesh.core.scrub.counters.passes
+    const passesAt = ({ mesh }: DataNode): number => mesh.replication.scrubber.counters.passes
     const before = new Map(this.mesh.up.map((node) => [node, passesAt(node)]))
     // A standby that is leaving does not keep the mesh from being stable, and may exit meanwhile.
     return () => this.mesh.up.every((node) => passesAt(node) >= before.get(node)! + 2)

@@ -117,7 +117,7 @@ test('a value overwritten by one that expired is not resurrected, even if every 
   const others = [0, 1, 3].map((number) => () => mesh.nodes[number]!.mesh)
   const areWhole = (): boolean =>
     others.every(
-      (node) => node().isReady && node().placement.members.length === 3 && node().core.hasRecovered,
+      (node) => node().isReady && node().placement.members.length === 3 && node().replication.hasRecovered,
     )
   runUntil(mesh, 'node 3 has joined', areWhole)
   assert.equal(send(mesh, 0, `SET ${key} new PX 1000`), 'OK')
@@ -155,7 +155,7 @@ test('a returning node hands off no deleted or expired key with the slots it no 
   runUntil(
     mesh,
     'the slots are handed over',
-    () => away.mesh.core.migratingCount + away.mesh.core.droppingCount === 0,
+    () => away.mesh.replication.migratingCount + away.mesh.replication.droppingCount === 0,
   )
   assert.ok(!keys.every(isOwned))
   for (const key of keys) assertGone(mesh, 0, key)

@@ -83,8 +83,8 @@ export class DepartureFaults {
     for (const number of replicas) mesh.start(number)
     const hasElected = (): boolean => {
       if (!mesh.isPaused(primary))
-        for (const id of survivor.mesh.core.lostDiskIds) survivor.node.state.mesh.forget(id)
-      return survivor.mesh.core.host.shards.sole?.state.hasSurvivingMajority === true && mesh.isStable
+        for (const id of survivor.mesh.replication.lostDiskIds) survivor.node.state.mesh.forget(id)
+      return survivor.mesh.replication.host.shards.sole?.state.hasSurvivingMajority === true && mesh.isStable
     }
     mesh.world.at(mesh.world.nowMs + POLL_MS, () =>
       this.#when(hasElected, () => this.#deps.partition([primary]), true),

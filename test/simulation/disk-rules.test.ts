@@ -142,7 +142,8 @@ test('a forwarded write that only the disk of its killed primary has takes effec
 
 test('no term is used twice after a power loss', () => {
   const scenario = new DiskFixture()
-  const termOf = (): number => Math.max(...scenario.mesh.up.map(({ mesh }) => mesh.core.replica.termOf(0)))
+  const termOf = (): number =>
+    Math.max(...scenario.mesh.up.map(({ mesh }) => mesh.replication.replicaView.termOf(0)))
   for (let count = 0; count < 4; count++) {
     const before = termOf()
     scenario.restart()

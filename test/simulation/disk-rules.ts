@@ -11,7 +11,7 @@ const logOf = ({ mesh }: DataNode) => mesh.disk!.disk.log
 
 /** Makes the shards take every record for synced, while the node is a primary or while it is none. */
 function skipSyncs({ mesh }: DataNode, role: 'primary' | 'replica'): void {
-  const { host } = mesh.core
+  const { host } = mesh.replication
   const { log } = mesh.disk!.disk
   const restore = host.restore.bind(host)
   const isSkipping = (): boolean => host.shards.led.length > 0 === (role === 'primary')

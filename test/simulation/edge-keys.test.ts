@@ -197,7 +197,7 @@ test('a request that outlives the link of its edge node does not run as a truste
   runUntilStable(mesh)
   assert.equal(pool.edgeUserOf(id), undefined)
   admin.call('RPUSH bank:jobs one')
-  routing.waits.served.begin(
+  routing.blockingRequests.served.begin(
     { id, generation: 0 },
     1,
     0,
@@ -206,7 +206,7 @@ test('a request that outlives the link of its edge node does not run as a truste
     LOCAL_PERMIT,
   )
   mesh.world.runFor(50)
-  assert.equal(routing.requests.userOf(id).isUnrestricted, false)
+  assert.equal(routing.forwardProtocol.userOf(id).isUnrestricted, false)
   assert.match(admin.call('LLEN bank:jobs'), /1$/)
 })
 

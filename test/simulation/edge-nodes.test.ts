@@ -311,9 +311,9 @@ test('edge nodes that vanish leave no connections, blocked clients or membership
   const { connect, edges, lines, mesh, world } = createScenario(1)
   world.runFor(5000)
   const state = () =>
-    mesh.up.map(({ mesh: { edgeLinks, membership, pool, core, routing } }) => [
-      ...[edgeLinks.count, pool.linksCount, pool.nonMembersCount, routing.waits.served.count],
-      ...[membership.snapshot(), core.hints()],
+    mesh.up.map(({ mesh: { edgeLinks, membership, pool, replication, routing } }) => [
+      ...[edgeLinks.count, pool.linksCount, pool.nonMembersCount, routing.blockingRequests.served.count],
+      ...[membership.snapshot(), replication.hints()],
     ])
   const before = state()
   // The limit is below the total number of edge nodes that connect, so each must release its connection slot.

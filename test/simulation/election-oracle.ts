@@ -24,19 +24,19 @@ export class ElectionOracle {
 
   /** The member may not know that yet. */
   isForgotten({ mesh }: DataNode): boolean {
-    return this.#forgotten.has(mesh.core.host.links.self)
+    return this.#forgotten.has(mesh.replication.host.links.self)
   }
 
   watch(node: DataNode): void {
-    const { core, members } = node.mesh
+    const { replication, members } = node.mesh
     const forget = members.forget.bind(members)
     members.forget = (...args) => {
-      for (const member of core.host.shards.members)
+      for (const member of replication.host.shards.members)
         if (nodeOf(member) === args[0]) this.#forgotten.add(member)
       return forget(...args)
     }
     let wonCount = 0
-    Object.defineProperty(core.host.counters, 'forcedElectionsWon', {
+    Object.defineProperty(replication.host.counters, 'forcedElectionsWon', {
       get: () => wonCount,
       set: (count: number) => {
         wonCount = count
@@ -46,8 +46,10 @@ export class ElectionOracle {
   }
 
   #checkElectionAt({ mesh, name }: DataNode): void {
-    const { descriptor } = [...mesh.core.host.table.shards].find((shard) => shard.hasWonForcedElection)!
-    const hosts = this.#nodes.flatMap((node) => node?.mesh.core.host ?? [])
+    const { descriptor } = [...mesh.replication.host.table.shards].find(
+      (shard) => shard.hasWonForcedElection,
+    )!
+    const hosts = this.#nodes.flatMap((node) => node?.mesh.replication.host ?? [])
     const newest = hosts
       .flatMap(({ table }) => table.shardWithId(descriptor.id)?.state.configuration ?? [])
       .sort(compareStamps)

@@ -218,7 +218,7 @@ test('a failover that cannot work is refused with the reason, and has no later e
   runUntilStable(mesh)
   assert.equal(primaryOf(mesh), primary)
 
-  mesh.nodes[primary]!.mesh.core.isBehind = () => true
+  mesh.nodes[primary]!.mesh.replication.isBehind = () => true
   assert.match(failOver(mesh, replica, replica), /still receiving writes/)
   assert.equal(failOver(mesh, replica, replica, true), 'OK')
 

@@ -69,7 +69,7 @@ for (const directives of CONFIGURATIONS) {
     const { at, faults, key, mesh, nodeAt, primary, replica } = scenario
     faults.freeze(primary)
     assertBetween(writeNewValue(scenario), 350, 700)
-    assert.equal(nodeAt(replica).routing.requests.fencing.counters.byTerm, 1)
+    assert.equal(nodeAt(replica).routing.forwardProtocol.fencing.counters.byTerm, 1)
     faults.heal()
     runUntilStable(mesh)
     assert.equal(at(primary).call(`GET ${key}`), '"new"')
@@ -142,7 +142,7 @@ test('timeouts grow with the round-trip time, and distant replicas still sustain
   assertBetween(detector().timeoutMs, 550, 650)
   assertBetween(nodeAt(replica).pool.context.slowestRoundTripMs, 150, 250)
   const client = at(primary)
-  const rounds = t.mock.method(nodeAt(primary).core.host.replies, 'addRead')
+  const rounds = t.mock.method(nodeAt(primary).replication.host.replies, 'addRead')
   for (let i = 0; i < 100; i++, mesh.world.runFor(30)) client.call(`GET ${key}`)
   assert.equal(rounds.mock.callCount(), 0)
   assert.deepEqual(timeoutCounts(), [0, 0, 0])
@@ -167,7 +167,7 @@ test('the first read after an idle period waits for a quorum, and later ones do 
   const { at, becomeIdle, key, mesh, nodeAt, primary } = setUp()
   becomeIdle()
   mesh.world.runFor(1000)
-  const rounds = t.mock.method(nodeAt(primary).core.host.replies, 'addRead')
+  const rounds = t.mock.method(nodeAt(primary).replication.host.replies, 'addRead')
   const client = at(primary)
   for (let i = 0; i < 10; i++, mesh.world.runFor(700)) assert.equal(client.call(`GET ${key}`), '"old"')
   assert.equal(rounds.mock.callCount(), 1)
@@ -215,16 +215,16 @@ test('the lease follows the failover-timeout of the replicas, not that of the pr
 test('a replaced primary that reconnects gets no lease under its old term', () => {
   const scenario = setUp()
   const { faults, mesh, nodeAt, primary } = scenario
-  const { core, roles, routing } = nodeAt(primary)
-  const oldTerm = core.replica.termOf(0)
+  const { replication, roles, routing } = nodeAt(primary)
+  const oldTerm = replication.replicaView.termOf(0)
   faults.freeze(primary)
   mesh.world.runFor(800)
   writeNewValue(scenario)
   faults.heal()
   const hasSteppedDown = (): boolean => {
-    routing.lease.check()
-    assert.ok(roles.roles[0] !== SERVING || routing.lease.needsVotes(0))
-    return core.replica.termOf(0) > oldTerm
+    routing.primaryLease.check()
+    assert.ok(roles.roles[0] !== SERVING || routing.primaryLease.needsVotes(0))
+    return replication.replicaView.termOf(0) > oldTerm
   }
   runUntil(mesh, 'it learns of the new term', hasSteppedDown, 0.05)
 })
@@ -232,14 +232,14 @@ test('a replaced primary that reconnects gets no lease under its old term', () =
 test('a replica that is cut off together with the primary loses its lease before the others elect a new one', () => {
   const { at, mesh } = createClientFixture((number) => ({ 'replica-priority': String(number + 1) }), 5, 5)
   const reader = at(4)
-  const holder = mesh.nodes[4]!.mesh.core.held
+  const holder = mesh.nodes[4]!.mesh.replication.heldLeases
   reader.call('SET k old')
   for (let i = 0; i < 200; i++) reader.call('GET k')
   assert.equal(holder.count, 1)
   // The primary must not depend on its own detector to stop granting leases.
-  mesh.nodes[0]!.mesh.detection.shouldWatch = () => false
+  mesh.nodes[0]!.mesh.failureDetection.shouldWatch = () => false
   mesh.world.partition([mesh.addresses[0]!, mesh.addresses[4]!])
-  const { core } = mesh.nodes[0]!.mesh
+  const { replication } = mesh.nodes[0]!.mesh
   for (let ms = 0; ms < 400; ms += 5, mesh.world.runFor(5)) reader.send('GET k')
-  assert.deepEqual([holder.count, core.lease.outlastsReplicaLease()], [0, false])
+  assert.deepEqual([holder.count, replication.primaryLease.outlastsReplicaLease()], [0, false])
 })

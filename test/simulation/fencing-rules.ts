@@ -4,7 +4,7 @@
  */
 import type { DataNode } from './data-node.ts'
 
-const fencingOf = ({ mesh }: DataNode) => mesh.routing.requests.fencing
+const fencingOf = ({ mesh }: DataNode) => mesh.routing.forwardProtocol.fencing
 
 export const FENCING_RULES = {
   'permits-expire'(node) {

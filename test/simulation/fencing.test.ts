@@ -110,7 +110,7 @@ for (const [name, directives] of Object.entries(CONFIGURATIONS)) {
       mesh.world.nowMs - killedMs < 500,
       `the key was unavailable for ${mesh.world.nowMs - killedMs} ms`,
     )
-    assert.equal(mesh.nodes[replica]!.mesh.routing.requests.fencing.counters.byTerm, 1)
+    assert.equal(mesh.nodes[replica]!.mesh.routing.forwardProtocol.fencing.counters.byTerm, 1)
   })
 
   test(`DEL of an absent key supersedes a write that only a deposed primary has (${name})`, () => {
@@ -193,7 +193,7 @@ test('after a link was reset, the same primary confirms the fence on the next li
   mesh.world.resume(to)
   assert.ok(awaitOutcome(mesh, client) < PERMIT_WINDOW_MS - 500)
   assert.equal(client.take(), '+OK')
-  assert.equal(mesh.nodes[replica]!.mesh.routing.requests.fencing.counters.byLink, 1)
+  assert.equal(mesh.nodes[replica]!.mesh.routing.forwardProtocol.fencing.counters.byLink, 1)
 })
 
 test('writes whose permits expire while the primary is busy run once, in order and without an error', () => {
@@ -212,9 +212,9 @@ test('writes whose permits expire while the primary is busy run once, in order a
 test('a write gets a longer permit each time, and an error if the primary refuses them all', () => {
   const { at, key, mesh, primary, replica } = setUp()
   const { forwards, routing } = mesh.nodes[replica]!.mesh
-  const issue = routing.requests.fencing.issue.bind(routing.requests.fencing)
+  const issue = routing.forwardProtocol.fencing.issue.bind(routing.forwardProtocol.fencing)
   const windows: number[] = []
-  routing.requests.fencing.issue = (peerId, windowMs) => {
+  routing.forwardProtocol.fencing.issue = (peerId, windowMs) => {
     windows.push(Math.round(windowMs! / PERMIT_WINDOW_MS))
     return { ...issue(peerId, windowMs), deadlineMs: 0 }
   }

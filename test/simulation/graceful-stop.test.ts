@@ -21,7 +21,7 @@ test('a leaving primary stays until its deferred replies have been fetched', () 
   const { addresses, wires, world } = mesh
   runUntilStable(mesh)
   const primary = mesh.up.findIndex(({ mesh }) => mesh.roles.primaryId(0) === mesh.settings.id)
-  const { backlog } = mesh.up[primary]!.mesh.routing.requests
+  const { backlog } = mesh.up[primary]!.mesh.routing.forwardProtocol
   world.setLinks({ latencyMsMin: 40, latencyMsMax: 40 })
   const history: Operation[] = []
   const clients = Array.from(

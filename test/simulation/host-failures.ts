@@ -54,7 +54,7 @@ export function runHostFailures(options: RunOptions): RunReport {
 /** Quorums overlap, so this also proves that no host has one by itself. `hosts` has the host of each node. */
 export function assertNoHostIsNeeded(mesh: DataMesh, hosts: readonly string[]): void {
   const hostById = new Map(mesh.nodes.map((node, number) => [node?.mesh.settings.id, hosts[number]]))
-  for (const { state } of mesh.up.flatMap((node) => node.mesh.core.host.shards.led))
+  for (const { state } of mesh.up.flatMap((node) => node.mesh.replication.host.shards.led))
     for (const host of new Set(hosts))
       if (!hasQuorum(state.configuration, (voter) => hostById.get(nodeOf(voter)) !== host))
         throw new Error(`a shard has no quorum without host ${host}: ${mesh.describe()}`)

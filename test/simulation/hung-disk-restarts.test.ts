@@ -81,7 +81,8 @@ for (const placement of ['single-primary', 'sharded'])
 function interruptHandover(placement: string): BadDiskFixture {
   const { fixture, forceLeave } = besideHungDisk(4, placement)
   const { mesh } = fixture
-  const isMissing = (): boolean => [0, 3].some((number) => mesh.nodes[number]!.mesh.core.missingCount > 0)
+  const isMissing = (): boolean =>
+    [0, 3].some((number) => mesh.nodes[number]!.mesh.replication.missingCount > 0)
   // A standby could catch up from the log before it notices that it lacks a copy.
   const isCopying = (): boolean => placement === 'single-primary' || isMissing()
   const resumers = [0, 3].map((number) =>

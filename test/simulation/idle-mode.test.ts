@@ -58,8 +58,8 @@ for (const [args, atLeastMs, atMostMs] of [
 
 /** Whether the first read of a turn would be served without asking another node. */
 function serves({ mesh: { roles, routing } }: DataNode, slot: number): boolean {
-  routing.lease.check()
-  return roles.roles[slot] === SERVING && !roles.isQuorumLost(slot) && !routing.lease.needsVotes(slot)
+  routing.primaryLease.check()
+  return roles.roles[slot] === SERVING && !roles.isQuorumLost(slot) && !routing.primaryLease.needsVotes(slot)
 }
 
 test('an idle node that is cut off stops serving before another node serves its slots', () => {

@@ -38,7 +38,7 @@ test('a target that is cut off while it catches up does not take over when the p
   const { faults, mesh, primary, replica, writeFor } = createFixture()
   const { failover, settings } = mesh.nodes[replica]!.mesh
   const results: FailoverResult[] = []
-  mesh.nodes[primary]!.mesh.core.isBehind = () => results.length === 0
+  mesh.nodes[primary]!.mesh.replication.isBehind = () => results.length === 0
   failover.request(settings.id, false, (result) => results.push(result))
   writeFor(200)
   faults.isolate(replica)
@@ -52,7 +52,7 @@ test('a target that is cut off while it catches up does not take over when the p
 test('a forced failover away from a frozen, isolated primary leaves it no stale read', () => {
   const { at, faults, mesh, other, primary, replica, writeFor } = createFixture()
   // As after two false alarms, one replica grants a longer grace period than the other.
-  mesh.nodes[other]!.mesh.detection.timeoutMs = () => 1600
+  mesh.nodes[other]!.mesh.failureDetection.timeoutMs = () => 1600
   const [reader, writer] = [at(primary), at(replica)]
   writeFor(400)
   faults.isolate(primary)
@@ -66,7 +66,7 @@ test('a forced failover away from a frozen, isolated primary leaves it no stale 
 test('an automatic move leaves no stale read at a primary that is frozen', () => {
   const { at, faults, mesh, other, primary, replica, writeFor } = createFixture()
   withoutRelays(mesh)
-  mesh.nodes[other]!.mesh.detection.timeoutMs = () => 1600
+  mesh.nodes[other]!.mesh.failureDetection.timeoutMs = () => 1600
   const [reader, writer] = [at(primary), at(replica)]
   writeFor(400)
   faults.isolate(primary)

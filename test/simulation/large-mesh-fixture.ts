@@ -25,11 +25,11 @@ export function startShardedMesh(size: number): DataMesh {
 export function runUntilSettled(mesh: DataMesh): void {
   const isSettled = (): boolean =>
     mesh.up.every(
-      ({ mesh: { core, placement, readiness } }) =>
+      ({ mesh: { replication, placement, readiness } }) =>
         placement.members.length === mesh.up.length &&
         readiness.isSteady &&
-        core.hasRecovered &&
-        core.migratingCount === 0,
+        replication.hasRecovered &&
+        replication.migratingCount === 0,
     )
   // Unlike `isStable`, this does not look at every slot of every node.
   if (!mesh.world.runUntil(isSettled, SETTLE_MS_MAX, 250)) assert.fail(`not settled: ${mesh.describe()}`)

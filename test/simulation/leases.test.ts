@@ -330,7 +330,7 @@ test('14: eviction on the primary accounts for reads on replicas', () => {
 
 test('15: a holder that stays slow delays only a few writes', () => {
   const { A, at, awaitLocal, C, keepReading, nodeOf, P, slow, timeOf, world } = scenarioWith()
-  nodeOf(P).core.leases.limits.readsPerWriteMin = 0
+  nodeOf(P).replication.grantedLeases.limits.readsPerWriteMin = 0
   for (const number of [A, C]) keepReading(number)
   awaitLocal(C)
   slow(C, P, 26)
@@ -341,20 +341,20 @@ test('15: a holder that stays slow delays only a few writes', () => {
     world.runFor(50)
   }
   assert.ok(delayed <= 12, `${delayed} of 100 writes have waited`)
-  assert.ok(delayed > 0 && nodeOf(P).core.leases.counters.late > 0)
+  assert.ok(delayed > 0 && nodeOf(P).replication.grantedLeases.counters.late > 0)
 })
 
 test('a lease is granted only while it saves more than it costs', () => {
   const { A, at, awaitLocal, C, every, keepReading, nodeOf, P, world } = scenarioWith()
-  const { leases } = nodeOf(P).core
+  const { grantedLeases } = nodeOf(P).replication
   world.runFor(1000)
-  assert.equal(leases.count, 0)
+  assert.equal(grantedLeases.count, 0)
   keepReading(A)
   awaitLocal(A)
   const writer = at(C)
   every(4, () => writer.send('INCR n'))
   world.runFor(1000)
-  assert.equal(leases.count, 0)
+  assert.equal(grantedLeases.count, 0)
 })
 
 test('replica-leases controls whether replicas serve reads, which they do only in single-primary mode', () => {

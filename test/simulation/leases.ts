@@ -135,5 +135,9 @@ class MostlyReads implements Workload {
 }
 
 export function grantEagerly({ mesh }: DataNode): void {
-  Object.assign(mesh.core.leases.limits, { readsPerWriteMin: 0, roundTripMsMax: 80, lagMsMax: 80 })
+  Object.assign(mesh.replication.grantedLeases.limits, {
+    readsPerWriteMin: 0,
+    roundTripMsMax: 80,
+    lagMsMax: 80,
+  })
 }

@@ -151,7 +151,7 @@ export class LivenessChecker {
   }
 
   #termSumAt(number: number, slots: readonly number[]): number {
-    const replica = this.#mesh.nodes[number]?.mesh.core.replica
+    const replica = this.#mesh.nodes[number]?.mesh.replication.replicaView
     return slots.reduce((sum, slot) => sum + (replica?.termOf(slot) ?? 0), 0)
   }
 
@@ -169,11 +169,11 @@ export class LivenessChecker {
 
   /** Describes the slot as each node sees it. */
   #viewsOf(slot: number): string {
-    const views = this.#mesh.up.map(({ mesh: { core, eventLog, members, roles }, name }) => {
+    const views = this.#mesh.up.map(({ mesh: { replication, eventLog, members, roles }, name }) => {
       const names = (ids: readonly string[]): string => ids.map((id) => eventLog.names.of(id)).join()
       const owners = `owners ${names(roles.ownersOf(slot))}`
-      const primary = `primary ${names([roles.primaryId(slot) ?? ''])} term ${core.replica.termOf(slot)}`
-      const copy = core.isComplete(slot) ? 'complete' : 'incomplete'
+      const primary = `primary ${names([roles.primaryId(slot) ?? ''])} term ${replication.replicaView.termOf(slot)}`
+      const copy = replication.isComplete(slot) ? 'complete' : 'incomplete'
       return `${name} ${owners} ${primary} role ${roles.roles[slot]} ${copy} reaches ${names(members.reachableIds)}`
     })
     return views.join('; ')
@@ -230,7 +230,7 @@ export class LivenessChecker {
         this.#report('healthy although requests fail', `${details}, ${describe(failures[0]!)}`)
       return
     }
-    const hasCaughtUp = this.#faults.isHealthy(results[0]!.number) && node.mesh.core.missingCount === 0
+    const hasCaughtUp = this.#faults.isHealthy(results[0]!.number) && node.mesh.replication.missingCount === 0
     if (!claimsAll || (hasCaughtUp && !health.isReady))
       this.#report('unhealthy although all requests succeed', details)
   }

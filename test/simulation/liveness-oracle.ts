@@ -102,7 +102,7 @@ export class LivenessOracle {
   }
 
   #hasRecovered(number: number, slot: number): boolean {
-    return this.#nodeAt(number).core.isComplete(slot)
+    return this.#nodeAt(number).replication.isComplete(slot)
   }
 
   #hasQuorum(core: NodeSet, owners: NodeSet, slot: number): boolean {
@@ -113,7 +113,7 @@ export class LivenessOracle {
   /** The whole voters of the newest configuration in one of these sets, if they are a quorum. */
   #voterQuorumIn(sets: readonly NodeSet[], slot: number): NodeSet {
     if (sets.length === 0) return 0
-    const stateAt = (number: number) => this.#mesh.nodes[number]?.mesh.core.host.shards.at(slot)?.state
+    const stateAt = (number: number) => this.#mesh.nodes[number]?.mesh.replication.host.shards.at(slot)?.state
     const [newest] = [...this.#mesh.nodes.keys()]
       .flatMap((number) => stateAt(number)?.descriptor ?? [])
       .sort((a, b) => b.epoch - a.epoch || compareStamps(b.configuration, a.configuration))

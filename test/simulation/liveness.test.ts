@@ -168,18 +168,18 @@ test('a flapping replica causes no elections while the other replica is relayed'
 
 test('the return of a slow replica causes no election at a primary whose lease has lapsed', () => {
   const mesh = threeNodes(SHARDED)
-  const { peerStatuses, pool, core, routing } = mesh.nodes[0]!.mesh
+  const { peerStatuses, pool, replication, routing } = mesh.nodes[0]!.mesh
   const slowId = mesh.nodes[2]!.mesh.settings.id
   const faults = new PermanentFaults(mesh)
   faults.throttle(2, 2500, 200)
   runUntil(mesh, 'the replica reports that it is slow', () => peerStatuses.isSlow(slowId))
   faults.heal()
   mesh.world.runFor(3000)
-  const { electionCount } = core
+  const { electionCount } = replication
   // A primary that is throttled itself renews its lease too late.
   pool.renewGrace = () => {}
   pool.discardGrace()
-  runUntil(mesh, 'the lease lapses', () => routing.lease.hasLapsed)
+  runUntil(mesh, 'the lease lapses', () => routing.primaryLease.hasLapsed)
   const oldLink = pool.upLink(slowId)
   mesh.wires.resetConnections(mesh.addresses[0]!, mesh.addresses[2]!, true)
   while ([undefined, oldLink].includes(pool.upLink(slowId))) {
@@ -187,7 +187,7 @@ test('the return of a slow replica causes no election at a primary whose lease h
     mesh.world.step()
   }
   mesh.world.runFor(1000)
-  assert.equal(core.electionCount, electionCount)
+  assert.equal(replication.electionCount, electionCount)
   assert.equal(send(mesh, 0, `SET ${keyAt(mesh, 0)} new`), 'OK')
 })
 

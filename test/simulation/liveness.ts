@@ -53,7 +53,7 @@ export function runLiveness(options: RunOptions, kindNames?: readonly string[]):
     ...(isFullCache && { logBytes: CACHE_LOG_BYTES }),
   }
   const onNode: RunOptions['onNode'] = (node) => {
-    fixLimits(node.mesh.core.host, limits)
+    fixLimits(node.mesh.replication.host, limits)
     options.onNode?.(node)
   }
   const runOptions = { size, ...options, isFullCache, isPersistent, onNode }

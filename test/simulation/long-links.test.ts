@@ -70,7 +70,7 @@ function assertAtMost(context: TestContext, roundTrips: number, limit: number): 
 
 test('pipelines at a distant edge node', async (context) => {
   const { client, edge, mesh, primary } = createFixture()
-  const { backlog } = primary.mesh.routing.requests
+  const { backlog } = primary.mesh.routing.forwardProtocol
   await context.test('2 MB of small replies need no fetch', (own) => {
     client.call(['SET', 'medium', 'x'.repeat(400)])
     assertAtMost(own, runPipeline(mesh, client, 5000, () => ['GET', 'medium']).roundTrips, 2)

@@ -46,9 +46,9 @@ export function startResized(mesh: DataMesh, number: number, disturb: (primary: 
 export function hasSpareCopies(mesh: DataMesh, number: number): boolean {
   if (mesh.nodes.some((_, other) => !mesh.isActive(other))) return false
   const node = mesh.nodes[number]!
-  return node.mesh.core.host.shards.all.every(({ descriptor, state }) =>
+  return node.mesh.replication.host.shards.all.every(({ descriptor, state }) =>
     mesh.up.some((other) => {
-      const copy = other.mesh.core.host.shards.at(descriptor.slots.first)?.state
+      const copy = other.mesh.replication.host.shards.at(descriptor.slots.first)?.state
       if (other === node || copy?.descriptor.id !== descriptor.id) return false
       return copy.isVoter && copy.isWhole && comparePositions(copy.log.last, state.log.last) >= 0
     }),

@@ -150,7 +150,7 @@ test('a link compresses each large value separately in requests, replies, replic
 
 test('a fragment of a consensus message is not compressed, because a value in it could pose as a message', () => {
   const mesh = threeNodes({ placement: 'single-primary', 'link-compression': 'all' })
-  const primary = mesh.up.find((node) => node.mesh.core.host.shards.sole!.primary !== null)!
+  const primary = mesh.up.find((node) => node.mesh.replication.host.shards.sole!.primary !== null)!
   const inFrames = primary.mesh.pool.context.identity.compression!.inFrames as Map<VerbSpec, FindValues>
   const findValues = inFrames.get(verbs.shard)!
   const counts = { whole: 0, fragment: 0 }

@@ -292,6 +292,6 @@ export class Operator {
 
 /** Runs `hypercache dissolve` at a node, with the ID of its own history. */
 export function dissolveHistoryAt(mesh: DataMesh, number: number): void {
-  const { core, management } = mesh.nodes[number]!.mesh
-  management.dissolveEverywhere(core.historyConflict!.historyId, () => {})
+  const { replication, management } = mesh.nodes[number]!.mesh
+  management.dissolveEverywhere(replication.historyConflict!.historyId, () => {})
 }

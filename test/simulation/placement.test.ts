@@ -269,12 +269,12 @@ test('the successor of a leaving primary is elected once, and compares no key', 
   const mesh = meshOf(3)
   say(mesh, 0, 'SET a 1')
   const primary = primaryOf(mesh)
-  const { replica } = mesh.nodes[replicaOf(mesh)]!.mesh.core
-  const term = replica.termOf(0)
+  const { replicaView } = mesh.nodes[replicaOf(mesh)]!.mesh.replication
+  const term = replicaView.termOf(0)
   mesh.leave(primary, 60_000)
   runUntil(mesh, 'the primary has left', () => !mesh.isUp(primary))
   assert.deepEqual(
-    [replica.termOf(0), mesh.nodes[primaryOf(mesh)]!.mesh.core.host.counters.keysCompared],
+    [replicaView.termOf(0), mesh.nodes[primaryOf(mesh)]!.mesh.replication.host.counters.keysCompared],
     [term + 1, 0],
   )
 })
@@ -311,10 +311,10 @@ for (const { from, keys, to } of DIRECTIONS) {
       const mesh = meshOf(copies, { placement: from }, { replicationFactor: copies })
       const sealedNumber = (): number =>
         mesh.nodes.findIndex((node) =>
-          node!.mesh.core.host.shards.led.some(({ state }) => state.seal !== null),
+          node!.mesh.replication.host.shards.led.some(({ state }) => state.seal !== null),
         )
       mesh.onStart = (node) => {
-        node.mesh.core.host.directory.desired.limits.quietMs = 1000
+        node.mesh.replication.host.directory.desired.limits.quietMs = 1000
       }
       mesh.up.forEach(mesh.onStart)
       // The seal, its acknowledgments, and the first messages about the new shards.
@@ -386,7 +386,7 @@ test('an auto mesh stays sharded during a restart, and while a failed or forgott
   mesh.terminate(0, () => mesh.start(0))
   mesh.world.runFor(30_000)
   assert.deepEqual(phasesOf(mesh), ['sharded'])
-  assert.equal(mesh.up[0]!.mesh.core.modeSwitch.epoch, FIRST_SHARDED_EPOCH)
+  assert.equal(mesh.up[0]!.mesh.replication.modeSwitch.epoch, FIRST_SHARDED_EPOCH)
   const { id } = mesh.nodes[3]!.mesh.settings
   mesh.crash(3, false)
   runUntil(mesh, 'the node is removed', () => mesh.up.every((node) => node.mesh.members.agreed.size === 3))

@@ -205,7 +205,7 @@ export function acceptEmptyDisks(all: DataMesh, logEvent: LogEvent): void {
   all.world.at(all.world.nowMs + OPERATOR_MS, () => {
     const { up } = all
     acceptEmptyDisks(all, logEvent)
-    const awaited = new Set(up.flatMap(({ mesh }) => mesh.core.lostDiskIds))
+    const awaited = new Set(up.flatMap(({ mesh }) => mesh.replication.lostDiskIds))
     for (const { mesh, name } of up.filter((node) => awaited.has(node.mesh.settings.id))) {
       logEvent(`forget the empty disk of ${name}`)
       for (const other of up) if (other.mesh !== mesh) other.mesh.members.forget(mesh.settings.id)
@@ -223,9 +223,9 @@ export function excludeFromMajorities(mesh: DataMesh, number: number): void {
   mesh.onStart = (node) => {
     onStart?.(node)
     if (node.name !== nameOf(number)) return
-    const { core } = node.mesh.disk!
-    const restore = core.restore.bind(core)
-    core.restore = (_hasLostRecords, done) => restore(true, done)
+    const { raftDisk } = node.mesh.disk!
+    const restore = raftDisk.restore.bind(raftDisk)
+    raftDisk.restore = (_hasLostRecords, done) => restore(true, done)
   }
 }
 

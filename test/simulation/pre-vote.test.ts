@@ -11,7 +11,7 @@ import { PermanentFaults } from './permanent-faults.ts'
 const ISOLATION_MS = 6000
 
 function highestTermAt(mesh: DataMesh, number: number): number {
-  return mesh.nodes[number]!.mesh.core.replica.termOf(0)
+  return mesh.nodes[number]!.mesh.replication.replicaView.termOf(0)
 }
 
 test('a replica that was isolated returns without an election', () => {

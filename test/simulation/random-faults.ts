@@ -569,6 +569,6 @@ export class RandomFaults {
 }
 
 /** A shard is sealed while it is split or merged. */
-function isSwitching({ core }: MeshNode): boolean {
-  return core.host.shards.led.some(({ state }) => state.seal !== null)
+function isSwitching({ replication }: MeshNode): boolean {
+  return replication.host.shards.led.some(({ state }) => state.seal !== null)
 }

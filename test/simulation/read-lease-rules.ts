@@ -6,7 +6,7 @@ import type { DataNode } from './data-node.ts'
 
 export const READ_LEASE_RULES = {
   'reads-need-a-lease'({ mesh }) {
-    mesh.routing.lease.needsVotes = () => false
+    mesh.routing.primaryLease.needsVotes = () => false
   },
   'suspensions-end-the-lease'({ mesh }) {
     mesh.pool.discardGrace = () => {}

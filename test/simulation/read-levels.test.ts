@@ -64,10 +64,10 @@ test('a write still in flight to the replicas is not reported as missing there',
   client.call('SET visits 1')
   // A replica reads its own copy immediately, and queries the primary over the network.
   const { management } = mesh.nodes[replica]!.mesh
-  const { batches } = mesh.nodes[primary]!.mesh.core
-  const { lastSent } = batches
+  const { logWriter } = mesh.nodes[primary]!.mesh.replication
+  const { lastSent } = logWriter
   client.send('INCR visits')
-  runUntil(mesh, 'the write is sent', () => batches.lastSent > lastSent, 0.05)
+  runUntil(mesh, 'the write is sent', () => logWriter.lastSent > lastSent, 0.05)
   let summary: string | undefined
   lookUpOwners(management, Buffer.from('visits'), 0, (found) => (summary = found.summary))
   runUntil(mesh, 'the owners have replied', () => summary !== undefined, 5)

@@ -34,7 +34,7 @@ for (const [name, size, inject] of FAULTS) {
     fixture.startClients(200)
     inject(faults)
     mesh.world.runFor(DETOUR_MS)
-    const terms = () => mesh.up.map((node) => node.mesh.core.replica.termOf(0))
+    const terms = () => mesh.up.map((node) => node.mesh.replication.replicaView.termOf(0))
     const before = terms()
     // Long enough for the split-brain resolver to remove a node.
     fixture.assertServes(() => mesh.world.runFor(size === 5 ? 20_000 : 3000))

@@ -16,7 +16,7 @@ export class ReplayOracle {
   /** Call before the node loads its disk. */
   watch({ faults, mesh, name }: DataNode): void {
     if (mesh.disk === undefined) return
-    const { host } = mesh.core
+    const { host } = mesh.replication
     const { log, manifest } = mesh.disk.disk
     // Two simulations with the same seed draw the same salts.
     const recordName = (lsn: number): string =>

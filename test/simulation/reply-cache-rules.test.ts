@@ -252,7 +252,7 @@ counterexample("8: a repair of the primary's copy invalidates its key", {
     space.entries.valueBuffer(ref).write('bad', space.entries.valueStart(ref))
     mesh.corruptedKeys.add('k')
     atEdge.warm()
-    const { pass } = primary.mesh.core.scrub.startDeep(-1)
+    const { pass } = primary.mesh.replication.scrubber.startDeep(-1)
     runUntil(mesh, 'the repair ends', () => pass.isDone)
     return fixture.readLater()
   },

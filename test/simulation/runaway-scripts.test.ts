@@ -178,7 +178,7 @@ for (const load of ['idle', 'under load']) {
   test(`a long script causes no election, and its writes commit when it ends (${load})`, () => {
     const scenario = new Scenario({ placement: 'single-primary' })
     const { key, mesh } = scenario
-    const termsNow = (): number[] => mesh.up.map((node) => node.mesh.core.replica.termOf(0))
+    const termsNow = (): number[] => mesh.up.map((node) => node.mesh.replication.replicaView.termOf(0))
     const terms = termsNow()
     const writers = startWriters(mesh)
     for (const { node } of mesh.up) node.state.config.set('busy-timeout', '60')
@@ -404,7 +404,7 @@ for (const placement of ['single-primary', 'sharded'])
   test(`a request that exceeds request-memory-limit keeps its earlier writes, and its primary (${placement})`, () => {
     const scenario = new Scenario({ placement })
     const { key, mesh } = scenario
-    const termsNow = (): number[] => mesh.up.map((node) => node.mesh.core.replica.termOf(0))
+    const termsNow = (): number[] => mesh.up.map((node) => node.mesh.replication.replicaView.termOf(0))
     const terms = termsNow()
     scenario.stepUs = 0
     assert.deepEqual(scenario.say(1, 'CONFIG SET request-memory-limit 1mb'), ['OK'])

@@ -45,11 +45,15 @@ export function allowRunaways(meshOf: () => DataMesh, dataNode: DataNode): void 
   }
 }
 
-function hasSuccessor(mesh: DataMesh, { mesh: { core } }: DataNode): boolean {
-  const { primary, state } = core.batches.requestBatch!.shard
+function hasSuccessor(mesh: DataMesh, { mesh: { replication } }: DataNode): boolean {
+  const { primary, state } = replication.logWriter.requestBatch!.shard
   return mesh.up.some(({ mesh: other }) => {
-    const { self } = other.core.host.links
-    return other.core !== core && state.configuration.voters.includes(self) && primary!.isCaughtUp(self)
+    const { self } = other.replication.host.links
+    return (
+      other.replication !== replication &&
+      state.configuration.voters.includes(self) &&
+      primary!.isCaughtUp(self)
+    )
   })
 }
 

@@ -69,14 +69,14 @@ class ScrubScenario {
   }
 
   deepRepair(node: DataNode): DeepRun {
-    const run = node.mesh.core.scrub.startDeep(-1)
+    const run = node.mesh.replication.scrubber.startDeep(-1)
     runUntil(this.mesh, 'the deep repair ends', () => run.pass.isDone)
     return run
   }
 
   /** One whole background pass at each node. */
   scrub(): void {
-    const counters = this.mesh.up.map(({ mesh }) => mesh.core.scrub.counters)
+    const counters = this.mesh.up.map(({ mesh }) => mesh.replication.scrubber.counters)
     const wanted = counters.map(({ passes }) => passes + 2)
     this.call('CONFIG SET scrub-interval 1')
     runUntil(this.mesh, 'a pass', () => counters.every(({ passes }, at) => passes >= wanted[at]!))
@@ -317,7 +317,7 @@ test('the keys that are remembered, listed and saved are limited', () => {
   const keys = ['a', 'b', 'c', 'd', 'e', 'f']
   scenario.call(...keys.map((key) => `SET ${key} ${LONG}`))
   const primary = scenario.primaryOf('a')
-  const { counters, limits } = primary.mesh.core.scrub
+  const { counters, limits } = primary.mesh.replication.scrubber
   for (const key of keys) scenario.corrupt(primary, key)
   Object.assign(limits, { unresolvedMax: 3, listedMax: 4, savedKeysMax: 2 })
   const { counts, mismatches } = scenario.deepRepair(primary)
@@ -337,7 +337,7 @@ test('the background scrub respects scrub-rate within a large value, and an idle
   const { mesh } = scenario
   scenario.call('SETRANGE large 3000000 x', 'CONFIG SET scrub-interval 1000')
   const isIdle = (): boolean => mesh.up.every(({ node }) => node.state.idleMode.isOn)
-  const { counters } = scenario.primaryOf('large').mesh.core.scrub
+  const { counters } = scenario.primaryOf('large').mesh.replication.scrubber
   runUntil(mesh, 'the mesh is idle', isIdle, 1000)
   assert.equal(counters.passes, 0)
   // A late cycle must not slow down a node that has nothing else to do.

@@ -9,7 +9,7 @@ import type { Shard } from '../../src/raft/shard.ts'
 
 /** Shards need not have been merged, except for single-primary mode. */
 export function areShardsSettled(mesh: MeshNode): boolean {
-  const { host, droppingCount } = mesh.core
+  const { host, droppingCount } = mesh.replication
   const { all } = host.shards
   const mustMerge =
     all.length > 1 && DesiredShards.of(mesh.placement).slotSets.length === 1 && !isMergeBlocked(mesh)
@@ -18,22 +18,24 @@ export function areShardsSettled(mesh: MeshNode): boolean {
 
 /** A merge needs every voter. */
 export function isMergeBlocked(mesh: MeshNode): boolean {
-  const shards = mesh.core.host.shards.all
+  const shards = mesh.replication.host.shards.all
   return shards.length > 1 && shards.some((shard) => absentVotersOf(mesh, shard).length > 0)
 }
 
 /** A voter with a disk stays while it is away, unless another node can replace it. */
-function absentVotersOf({ members, core }: MeshNode, { state }: Shard): Member[] {
+function absentVotersOf({ members, replication }: MeshNode, { state }: Shard): Member[] {
   return state.configuration.voters.filter(
     (voter) =>
-      core.host.directory.mayReturn(voter) && !state.isReachable(voter) && !members.agreed.has(nodeOf(voter)),
+      replication.host.directory.mayReturn(voter) &&
+      !state.isReachable(voter) &&
+      !members.agreed.has(nodeOf(voter)),
   )
 }
 
 /** Whether the voters are the desired owners, and the primary has nothing left to do about its members or its role. */
 function isSettled(mesh: MeshNode, shard: Shard): boolean {
-  const { members, placement, core, roles } = mesh
-  const { directory } = core.host
+  const { members, placement, replication, roles } = mesh
+  const { directory } = replication.host
   const { slots } = shard.descriptor
   const { isCommitted, learners, voters } = shard.state.configuration
   const absent = absentVotersOf(mesh, shard)
@@ -54,8 +56,8 @@ function isSettled(mesh: MeshNode, shard: Shard): boolean {
 }
 
 /** What a node survives, but only a bug can cause in a simulation. */
-export function shardFaultsOf({ core }: MeshNode): string[] {
-  const { counters, links, writer } = core.host
+export function shardFaultsOf({ replication }: MeshNode): string[] {
+  const { counters, links, writer } = replication.host
   const counts = {
     'writes were executed without a log': writer.counters.strayWrites,
     'entries did not fit the copy': counters.entriesNotApplied,
@@ -66,18 +68,19 @@ export function shardFaultsOf({ core }: MeshNode): string[] {
 
 export function describeShards(mesh: MeshNode): string {
   const readiness = `${mesh.isReady ? 'ready' : 'not ready'} of ${mesh.placement.members.length}`
-  const shards = mesh.core.host.shards.all.map((shard) => describeShard(mesh, shard))
+  const shards = mesh.replication.host.shards.all.map((shard) => describeShard(mesh, shard))
   return shards.length > 1
     ? [readiness, ...shards].join('\n    ')
     : `${readiness} ${shards[0] ?? 'without a shard'}`
 }
 
-function describeShard({ eventLog, core, roles }: MeshNode, shard: Shard): string {
+function describeShard({ eventLog, replication, roles }: MeshNode, shard: Shard): string {
   const { configuration, descriptor, isWhole, log, term } = shard.state
   const namesOf = (members: typeof configuration.voters): string =>
     members
       .map(
-        (member) => eventLog.names.of(nodeOf(member)) + (core.host.directory.isGone(member) ? '(gone)' : ''),
+        (member) =>
+          eventLog.names.of(nodeOf(member)) + (replication.host.directory.isGone(member) ? '(gone)' : ''),
       )
       .join()
   return [

@@ -358,7 +358,7 @@ test('a worker gets its job, or the job stays, whenever the node of the worker i
 
 test('elements are restored only up to a byte limit', () => {
   const { mesh, primary, replica } = fourNodes()
-  const { undelivered } = mesh.nodes[primary]!.mesh.routing.waits
+  const { undelivered } = mesh.nodes[primary]!.mesh.routing.blockingRequests
   undelivered.limits.bytesMax = 100
   for (let i = 0; i < 3; i++) new Client(mesh, replica).send('BLPOP l 0')
   mesh.world.runFor(10)
@@ -418,7 +418,7 @@ test('FLUSHALL and BLPOP do not overtake earlier requests that the primary has d
     client.say(`SET long ${'x'.repeat(50_000)}`, 'RPUSH list a')
     assert.equal(client.say(...reads, 'LLEN list', last).at(-2), ':1', last)
   }
-  assert.ok(mesh.nodes[primary]!.mesh.routing.requests.backlog.counters.deferred > 0)
+  assert.ok(mesh.nodes[primary]!.mesh.routing.forwardProtocol.backlog.counters.deferred > 0)
 })
 
 test('a restarted node gets none of the replies that its previous process requested', () => {

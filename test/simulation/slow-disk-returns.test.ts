@@ -28,7 +28,11 @@ test('after a join, a slow node keeps forwarding, and hands over its slots once 
   assert.ok(node.readiness.isServing)
 
   fixture.recover()
-  runUntil(fixture.mesh, 'the handoff ends', () => fixture.mesh.isStable && node.core.migratingCount === 0)
+  runUntil(
+    fixture.mesh,
+    'the handoff ends',
+    () => fixture.mesh.isStable && node.replication.migratingCount === 0,
+  )
   fixture.assertNothingLost()
 })
 

@@ -49,11 +49,11 @@ for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{
     mesh.crash(2, false)
     mesh.start(2)
     const { mesh: small, node } = mesh.nodes[2]!
-    const { core } = small
+    const { replication } = small
     mesh.world.runFor(15_000)
     // The memory ceiling plus the frames that were in flight.
     assert.ok(node.space.usedBytes() < 1.25 * MAXMEMORY + MB, `${node.space.usedBytes()} bytes`)
-    assert.deepEqual([small.isReady, warnings.length, core.isTooSmall], [false, 1, true])
+    assert.deepEqual([small.isReady, warnings.length, replication.isTooSmall], [false, 1, true])
     assert.match(warnings[0]!, /maxmemory\D+2097152.*(needed|used)\D+\d{7}/)
     assert.match(status(mesh, 0).summary, /n2 cannot hold its share of the keys/)
     assert.equal(send(mesh, 0, `STRLEN ${prefix}1`), String(VALUE.length))
@@ -63,7 +63,7 @@ for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{
     assert.ok(advisedBytes > dataBytes && advisedBytes < 1.5 * dataBytes, `${advice} (${dataBytes} bytes)`)
     assert.equal(send(mesh, 2, `CONFIG SET maxmemory ${advisedBytes}`), 'OK')
     runUntilStable(mesh)
-    assert.deepEqual([core.isTooSmall, mesh.slotsThatDiffer()], [false, []])
+    assert.deepEqual([replication.isTooSmall, mesh.slotsThatDiffer()], [false, []])
     assert.equal(send(mesh, 2, `SET ${prefix}new v`), 'OK')
   })
 }

@@ -52,7 +52,7 @@ function set(mesh: DataMesh, name: string, text: string): void {
 
 test('with hinted-handoff disabled, an unreachable owner gets no hints, and its slots are compared when it returns', () => {
   const mesh = stableMesh({ 'evict-timeout': '600000', 'hinted-handoff': 'no', 'repair-interval': '0' })
-  const { host } = mesh.nodes[0]!.mesh.core
+  const { host } = mesh.nodes[0]!.mesh.replication
   fixLimits(host, { logBytes: 2000 })
   mesh.world.partition([mesh.addresses[2]!])
   mesh.world.runFor(15_000)
@@ -88,10 +88,10 @@ test('with rebalance disabled, a joining node gets no slots until it is enabled,
   const joined = mesh.nodes[number]!
   assert.equal(joined.mesh.placement.members.length, 4, 'it is a member')
   assert.equal(joined.mesh.isReady, false)
-  assert.ok(joined.mesh.core.missingCount > 0)
+  assert.ok(joined.mesh.replication.missingCount > 0)
   request(mesh, 'GET', 'reader')
   request(mesh, 'SET', 'writer')
   set(mesh, 'rebalance', 'yes')
-  awaits(mesh, () => mesh.isStable && joined.mesh.core.missingCount === 0, 60_000)
+  awaits(mesh, () => mesh.isStable && joined.mesh.replication.missingCount === 0, 60_000)
   assert.equal(joined.mesh.isReady, true)
 })

@@ -19,7 +19,7 @@ function setUp() {
   mesh.world.runFor(15_000)
   const primary = mesh.up[0]!
   const sharesShard = ({ mesh: other }: typeof primary): boolean =>
-    other.core.sharesShardWith(primary.mesh.settings.id)
+    other.replication.sharesShardWith(primary.mesh.settings.id)
   const stranger = mesh.up.find((node) => !sharesShard(node))!
   const replica = mesh.up.findLast(sharesShard)!
   return { mesh, primary, replica, stranger, key: `{${keyAt(mesh, 0)}}other` }
@@ -62,8 +62,8 @@ test('a link is unused again once its blocked clients are served', () => {
   const { key, mesh, primary, stranger } = setUp()
   const blocked = connect(mesh, stranger)
   const areNeeded = (): boolean[] => [
-    stranger.mesh.detection.dependsOn(primary.mesh.settings.id),
-    primary.mesh.detection.dependsOn(stranger.mesh.settings.id),
+    stranger.mesh.failureDetection.dependsOn(primary.mesh.settings.id),
+    primary.mesh.failureDetection.dependsOn(stranger.mesh.settings.id),
   ]
   blocked.send(`BLPOP ${key} 0`)
   mesh.world.runFor(100)

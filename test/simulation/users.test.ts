@@ -240,7 +240,7 @@ test('data nodes check every request of a link with an edge key against its user
   admin.call('SET b secret')
   const forwarded = (...args: (string | Buffer)[]): string => {
     const body = requestBody(headOf(0, true, false), 0, Args.fromList(args).bytes)
-    const { deadlineMs, generation } = edge.mesh.routing.requests.fencing.issue(primaryId)
+    const { deadlineMs, generation } = edge.mesh.routing.forwardProtocol.fencing.issue(primaryId)
     return forge(
       mesh,
       edge,
@@ -325,7 +325,7 @@ test('a signature that one node has accepted is refused by the others', () => {
   const timeMs = Math.floor(mesh.nodes[0]!.mesh.clock.wallMs())
   const use = (number: number): string => {
     let novelty: string | undefined
-    mesh.nodes[number]!.mesh.signatures.use(
+    mesh.nodes[number]!.mesh.usedSignatures.use(
       'http-token',
       timeMs,
       Buffer.alloc(32, 7),

@@ -5,7 +5,7 @@
 import type { StableWrites } from '../../src/mesh/replication/context.ts'
 import type { ForwardedHost } from '../../src/mesh/routing/forwarding/forwarded-requests.ts'
 
-export const NO_LEASES: StableWrites & ForwardedHost['leases'] = {
+export const NO_LEASES: StableWrites & ForwardedHost['grantedLeases'] = {
   count: 0,
   lastNumber: 0,
   isHolding: false,

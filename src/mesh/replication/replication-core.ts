@@ -28,10 +28,10 @@ export interface ModeSwitchControl {
 }
 
 export interface ReplicationCore {
-  readonly readIndex: ReadConfirmations
+  readonly readRounds: ReadConfirmations
   readonly rebalance: Rebalance
-  readonly scrub: Scrubber
-  readonly repair: RepairControl
+  readonly scrubber: Scrubber
+  readonly repairSchedule: RepairControl
   readonly modeSwitch: ModeSwitchControl
 
   /** True if this node has all the data that it should have, and serves if it is the primary. */

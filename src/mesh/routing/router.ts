@@ -76,7 +76,7 @@ export interface RouterDeps extends LeaseReadsDeps {
   readonly eviction: FullOwners
   readonly replyCache: ReplyCache
   readonly scatterGather: ScatterGather
-  readonly waits: BlockingRequests
+  readonly blockingRequests: BlockingRequests
 }
 
 export class Router implements RequestRouter {
@@ -116,8 +116,8 @@ export class Router implements RequestRouter {
   }
 
   get hasWritten(): boolean {
-    const { batches, leases, readIndex } = this.#deps
-    return batches.hasTouched || readIndex.hasNoted || leases.count > 0
+    const { logWriter, grantedLeases, readRounds } = this.#deps
+    return logWriter.hasTouched || readRounds.hasNoted || grantedLeases.count > 0
   }
 
   /** Whether all slots are guaranteed to have the same primary (slot-rule.ts). */
@@ -135,7 +135,7 @@ export class Router implements RequestRouter {
   }
 
   get confirmsReads(): boolean {
-    return this.#deps.lease.hasLapsed
+    return this.#deps.primaryLease.hasLapsed
   }
 
   onUnchanged(session: Session, spec: CommandSpec, args: Args): void {
@@ -167,11 +167,11 @@ export class Router implements RequestRouter {
     if (this.settings.policy !== null) this.#applyPolicy(this.settings.policy, session, spec, args)
     const { first, last } = spec.keys
     if (first !== 0 && first === last && spec.findKeys === undefined) {
-      const { leases, space } = this.#deps
-      if (leases.count === 0 && this.#servesAll(session)) return true
+      const { grantedLeases, space } = this.#deps
+      if (grantedLeases.count === 0 && this.#servesAll(session)) return true
       const slot = space.lookAhead.slotOf(args.bytes, args.starts[first]!, args.ends[first]!)
       if (!this.#isServed(session, slot)) return this.#admitSlot(session, spec, args, slot)
-      if (leases.count > 0 && (spec.flags & READONLY) !== 0 && !session.isProxied)
+      if (grantedLeases.count > 0 && (spec.flags & READONLY) !== 0 && !session.isProxied)
         this.#barriers.readSlot = slot
       return true
     }
@@ -206,13 +206,13 @@ export class Router implements RequestRouter {
    * transaction is checked as a whole.
    */
   #isFencedByTerm(session: Session, spec: CommandSpec, args: Args): boolean {
-    const { fences, roles } = this.#deps
+    const { fencing, roles } = this.#deps
     const permit = writePermitOf(session)
-    if (permit === undefined || !fences.isStale(permit) || !needsOwners(spec) || spec.name === 'exec')
+    if (permit === undefined || !fencing.isStale(permit) || !needsOwners(spec) || spec.name === 'exec')
       return false
     if (roles.isSinglePrimary) return true
     this.#keys.read(spec, args)
-    return this.#keys.slots.some((slot) => !fences.admitsSlot(permit, slot))
+    return this.#keys.slots.some((slot) => !fencing.admitsSlot(permit, slot))
   }
 
   /** Can a request for the slot run here now, whatever its command is? */
@@ -282,11 +282,11 @@ export class Router implements RequestRouter {
   onTurnStart(): void {
     // The roles, and the record of what a long script has written, must stay as they are until it ends.
     if (this.#deps.call.node.scripting.long !== null) return
-    const { call, lease, leases } = this.#deps
+    const { call, primaryLease, grantedLeases } = this.#deps
     this.#deps.linkContext.onWork()
-    lease.check()
+    primaryLease.check()
     if (this.#cache.isOn) this.#cache.onTurnStart()
-    if (leases.count > 0) leases.checkClockStep(lease.lastCheckMs, call.nowMs)
+    if (grantedLeases.count > 0) grantedLeases.checkClockStep(primaryLease.lastCheckMs, call.nowMs)
     this.#barriers.readSlot = -1
     this.#effectBytesAtTurnStart = call.effects.recordedBytes
     this.forgetWritten()
@@ -297,10 +297,10 @@ export class Router implements RequestRouter {
   }
 
   onWritten(session: Session, length: number): void {
-    const { batches, replica, roles, space } = this.#deps
-    const slot = batches.lastSlot
-    const isServed = roles.roles[slot] === SERVING && space.terms[slot] === replica.termOf(slot)
-    if (!isServed && batches.hasTouched) this.#assertExempt(slot)
+    const { logWriter, replicaView, roles, space } = this.#deps
+    const slot = logWriter.lastSlot
+    const isServed = roles.roles[slot] === SERVING && space.terms[slot] === replicaView.termOf(slot)
+    if (!isServed && logWriter.hasTouched) this.#assertExempt(slot)
     this.#barriers.onWritten(session, length)
   }
 
@@ -310,10 +310,15 @@ export class Router implements RequestRouter {
    * trigger an assertion.
    */
   #assertExempt(slot: number): void {
-    const { call, replica, roles, space } = this.#deps
+    const { call, replicaView, roles, space } = this.#deps
     if ((call.spec.flags & WRITE) === 0 || call.spec.findKeys !== undefined || call.node.waiters.isWaking)
       return
-    const state = { slot, role: roles.roles[slot], term: space.terms[slot], promised: replica.termOf(slot) }
+    const state = {
+      slot,
+      role: roles.roles[slot],
+      term: space.terms[slot],
+      promised: replicaView.termOf(slot),
+    }
     assertionFailed('A primary writes only in slots that it serves, under the promised term.', state)
   }
 
@@ -321,28 +326,30 @@ export class Router implements RequestRouter {
     this.onTurnEnd(session)
     this.#deps.parking.forget(session)
     this.#cache.hedges.forget(session.connection)
-    this.#deps.waits.remote.forget(session)
+    this.#deps.blockingRequests.remote.forget(session)
   }
 
   unblock(session: Session, withError: boolean): boolean {
-    return this.#deps.waits.remote.unblock(session, withError)
+    return this.#deps.blockingRequests.remote.unblock(session, withError)
   }
 
   recheckWait(session: Session, check: WaitCheck): void {
-    this.#deps.waits.remote.recheck(session, check)
+    this.#deps.blockingRequests.remote.recheck(session, check)
   }
 
   mayBeDeposed(slot: number): boolean {
-    const { lease, node, roles } = this.#deps
+    const { primaryLease, node, roles } = this.#deps
     if (roles.roles[slot] !== SERVING) return false
-    lease.check()
+    primaryLease.check()
     // An idle primary lets its lease lapse.
-    return lease.needsVotes(slot) && (!node.idleMode.isOn || this.isThawing || roles.isQuorumLost(slot))
+    return (
+      primaryLease.needsVotes(slot) && (!node.idleMode.isOn || this.isThawing || roles.isQuorumLost(slot))
+    )
   }
 
   forgetWritten(): void {
-    this.#deps.batches.forgetTouched()
-    this.#deps.readIndex.forget()
+    this.#deps.logWriter.forgetTouched()
+    this.#deps.readRounds.forget()
   }
 
   /**
@@ -411,7 +418,7 @@ export class Router implements RequestRouter {
    * node relays nothing, because subscribers would be disconnected whenever it is frozen (pubsub-relay.ts).
    */
   #admitPublish(session: Session, spec: CommandSpec, args: Args): boolean {
-    const { held, isEdge, node, parking, roles } = this.#deps
+    const { heldLeases, isEdge, node, parking, roles } = this.#deps
     if (roles.isSinglePrimary || isEdge) {
       const role = roles.roles[0]
       if (role === ELSEWHERE) {
@@ -422,7 +429,7 @@ export class Router implements RequestRouter {
       if (role === RECOVERING) return this.#park(session, args, 0)
       if (role === NO_PRIMARY || roles.isQuorumLost(0))
         return awaitPrimaryOrRefuse(this.#deps, session, args, 0, DOWN)
-    } else if (held.isOn && this.#parkBehindEarlier(session, args)) {
+    } else if (heldLeases.isOn && this.#parkBehindEarlier(session, args)) {
       // A subscriber may read from a replica with a read lease and expect to see this client's earlier writes.
       return false
     }
@@ -490,7 +497,7 @@ export class Router implements RequestRouter {
   #admitScript(session: Session, spec: CommandSpec, args: Args): boolean {
     const { count, slots } = this.#keys
     const slot = count === 0 ? 0 : slots[0]!
-    this.#deps.batches.requestSlot = count === 0 ? -1 : slot
+    this.#deps.logWriter.requestSlot = count === 0 ? -1 : slot
     if (!this.isSinglePrimary) {
       // The script may publish, which an edge node cannot do.
       if (count === 0) return !this.#deps.isEdge || this.#admitSlot(session, spec, args, 0)
@@ -518,10 +525,10 @@ export class Router implements RequestRouter {
     if (acceptsStaleReads(session) && (spec.flags & READONLY) !== 0 && !session.isProxied) {
       // Replicated writes do not wake blocked clients, so blocking reads go to the primary. So do reads that the client
       // caches.
-      const { call, replica, space } = this.#deps
+      const { call, replicaView, space } = this.#deps
       const canReadLocally =
         roles.owns(slot) &&
-        replica.isReadable(slot) &&
+        replicaView.isReadable(slot) &&
         call.node.disk?.isWithdrawn !== true &&
         session.tracker === null &&
         !spec.mayWait(args) &&
@@ -578,7 +585,7 @@ export class Router implements RequestRouter {
   }
 
   #forwardToPrimary(session: Session, spec: CommandSpec, args: Args, slot: number): boolean {
-    const { forwards, parking, roles, waits } = this.#deps
+    const { forwards, parking, roles, blockingRequests } = this.#deps
     const peerId = roles.primaryId(slot)
     if (peerId === undefined || peerId === this.#deps.selfId)
       assertionFailed('A request is forwarded only if another node is the primary.', { slot, peerId })
@@ -593,7 +600,10 @@ export class Router implements RequestRouter {
       return parking.park(session, args, NO_CAPACITY) ? false : this.#refuse(session, OVERLOADED)
     }
     if (spec.mayWait(args)) {
-      if (this.#parkBehindEarlier(session, args) || waits.beginRemote(session, spec, args, this.#keys.slots))
+      if (
+        this.#parkBehindEarlier(session, args) ||
+        blockingRequests.beginRemote(session, spec, args, this.#keys.slots)
+      )
         return false
     }
     if (spec.script !== undefined) this.#scripts.prepare(spec, args)

@@ -92,10 +92,10 @@ export class ScatterGather {
 
   /** Whether this node's copies may serve a READONLY client's request, although the keys have several primaries. */
   canReadLocally(session: Session, spec: CommandSpec, keys: RequestKeys): boolean {
-    const { node, replica, roles } = this.#deps
+    const { node, replicaView, roles } = this.#deps
     if (!acceptsStaleReads(session) || !isReadOnlyRequest(spec, keys) || node.disk?.isWithdrawn) return false
     const isReadable = (slot: number): boolean =>
-      roles.roles[slot] === SERVING || (roles.owns(slot) && replica.isReadable(slot))
+      roles.roles[slot] === SERVING || (roles.owns(slot) && replicaView.isReadable(slot))
     return !readsRelatedKeys(spec, keys, roles) && keys.slots.every(isReadable)
   }
 

@@ -82,11 +82,11 @@ export class ScriptRouting {
     args: Args,
     at: number,
   ): string | undefined {
-    const { replica, roles } = this.#deps
+    const { replicaView, roles } = this.#deps
     if (slot !== script.slot && !isSinglePrimary(roles)) return crossSlotError(args.copy(at), script)
     if (roles.roles[slot] !== SERVING) {
       const readsReplica = acceptsStaleReads(session) && (script.flags & NO_WRITES) !== 0
-      return readsReplica && roles.owns(slot) && replica.isReadable(slot) ? undefined : NOT_LOCAL
+      return readsReplica && roles.owns(slot) && replicaView.isReadable(slot) ? undefined : NOT_LOCAL
     }
     if (!roles.hasQuorumLoss || !roles.isQuorumLost(slot)) return undefined
     return (spec.flags & WRITE) !== 0 || !this.#deps.settings.allowsStaleReads ? NO_QUORUM : undefined

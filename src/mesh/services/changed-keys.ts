@@ -35,7 +35,7 @@ import type { MeshServices } from './services.ts'
 export interface ChangedKeysDeps
   extends Pick<
     MeshServices,
-    'clock' | 'handlers' | 'leases' | 'node' | 'pool' | 'requests' | 'roles' | 'selfId' | 'wake'
+    'clock' | 'handlers' | 'grantedLeases' | 'node' | 'pool' | 'forwardProtocol' | 'roles' | 'selfId' | 'wake'
   > {
   readonly routing: { readonly replyCache: { onData(): void } }
   readonly observers: { readonly linkedIds: readonly string[]; readonly linkedEdgeIds: readonly string[] }
@@ -93,11 +93,11 @@ export class ChangedKeys implements TrackingPeers {
   }
 
   onChanged(key: Buffer, start: number, end: number, writer: Session | null): void {
-    const { pool, requests, wake } = this.#deps
+    const { pool, forwardProtocol, wake } = this.#deps
     for (const [peerId, feed] of this.#feeds) {
       if (feed.hasGap) continue
       const isRestricted = !pool.isTrusted(peerId)
-      if (isRestricted && !mayReadKey(requests.userOf(peerId), key.subarray(start, end))) continue
+      if (isRestricted && !mayReadKey(forwardProtocol.userOf(peerId), key.subarray(start, end))) continue
       const isWriterThere = writer?.isProxied && writer.connection.remoteAddress === peerId
       append(feed, isWriterThere ? writer.clientNumber : 0, key, start, end)
     }
@@ -198,7 +198,7 @@ export class ChangedKeys implements TrackingPeers {
 
   /** If the messages may be lost, the client is disconnected: that is the only way left to make it drop its cache. */
   redirect(session: Session, messages: readonly Invalidation[]): void {
-    const { edge, leases, node, observers, pool } = this.#deps
+    const { edge, grantedLeases, node, observers, pool } = this.#deps
     const { redirectId, redirectPeerId } = session.tracker!
     const body = encodeInvalidations(messages)
     const onOutcome = (outcome: OutcomeOf<'invalidate'>): void => {
@@ -209,7 +209,7 @@ export class ChangedKeys implements TrackingPeers {
     const targetId = redirectPeerId!
     const relayId = observers.linkedIds.includes(targetId) ? undefined : edge?.relayId
     const edgeId = relayId === undefined ? NO_RELAY : targetId
-    leases.whenStable(() =>
+    grantedLeases.whenStable(() =>
       pool.request(relayId ?? targetId, verbs.invalidate, [redirectId, edgeId], body, DEADLINE_MS, onOutcome),
     )
   }
@@ -269,7 +269,7 @@ export class ChangedKeys implements TrackingPeers {
     const body = hasGap ? EMPTY_BODY : names.copy()
     names.clear()
     feed.hasGap = false
-    this.#deps.leases.whenStable(() => from.reply(correlation, [hasGap], body))
+    this.#deps.grantedLeases.whenStable(() => from.reply(correlation, [hasGap], body))
   }
 
   /** Returns the other primaries. */

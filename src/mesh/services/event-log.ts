@@ -24,7 +24,7 @@ import type { MeshServices } from './services.ts'
 export interface EventLogDeps
   extends Pick<
     MeshServices,
-    'clock' | 'core' | 'members' | 'membership' | 'node' | 'peerStatuses' | 'roles' | 'settings'
+    'clock' | 'replication' | 'members' | 'membership' | 'node' | 'peerStatuses' | 'roles' | 'settings'
   > {
   readonly pauses: PauseDetector
   /** True if the primaries report that they serve all slots. */
@@ -145,7 +145,7 @@ export class MeshEventLog implements OperatorLog {
 
   /** Keys sent since the process started, to nodes that missed them or own them now. */
   get keysSent(): number {
-    return this.#deps.core.keysSent
+    return this.#deps.replication.keysSent
   }
 
   /** Logs a leaving node's final line. `keysSentBefore` is the value of `keysSent` when it started to leave. */
@@ -213,7 +213,7 @@ export class MeshEventLog implements OperatorLog {
   }
 
   #buildView(): MemberView {
-    const { core, members, roles } = this.#deps
+    const { replication, members, roles } = this.#deps
     return {
       isReady: (members.isReady || members.hasResigned || members.hasSteppedDown) && members.isUp,
       isEdge: this.#deps.settings.isEdge,
@@ -226,7 +226,7 @@ export class MeshEventLog implements OperatorLog {
         !roles.roles.includes(RECOVERING) &&
         !roles.roles.includes(NO_PRIMARY),
       serversFor: (ids) => this.#successorsOf(ids),
-      keysReceived: core.keysReceived,
+      keysReceived: replication.keysReceived,
       keysSent: this.keysSent,
     }
   }
@@ -251,11 +251,11 @@ export class MeshEventLog implements OperatorLog {
   }
 
   #stateOf(id: string, status: string): MemberState {
-    const { core, membership, peerStatuses } = this.#deps
+    const { replication, membership, peerStatuses } = this.#deps
     if (status !== 'up') return 'leaving'
     if (!peerStatuses.mayHold(id)) return 'away'
     if (membership.generation.swim.get(id)?.liveness === 'suspect') return 'suspect'
-    return peerStatuses.mayBePrimary(id) && !core.isBehind(id) ? 'ready' : 'catching-up'
+    return peerStatuses.mayBePrimary(id) && !replication.isBehind(id) ? 'ready' : 'catching-up'
   }
 
   /** Counts the slots without a reachable quorum of owners. This ignores primaries, so all nodes count the same way. */

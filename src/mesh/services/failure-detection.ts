@@ -18,7 +18,7 @@ import type { MeshServices } from './services.ts'
 export interface FailureDetectionDeps
   extends Pick<
     MeshServices,
-    'clock' | 'core' | 'membership' | 'node' | 'peerStatuses' | 'pool' | 'settings'
+    'clock' | 'replication' | 'membership' | 'node' | 'peerStatuses' | 'pool' | 'settings'
   > {
   readonly busy: MeshBusy
   readonly datagrams: MeshDatagrams
@@ -71,7 +71,7 @@ export class FailureDetection implements DetectorPorts {
   }
 
   dependsOn(peerId: string): boolean {
-    return this.#deps.core.sharesShardWith(peerId) || this.#deps.hasBlockedClients(peerId)
+    return this.#deps.replication.sharesShardWith(peerId) || this.#deps.hasBlockedClients(peerId)
   }
 
   sendProbe(peer: PeerIdentity, sequence: number, isReply = false): void {

@@ -139,7 +139,7 @@ export class MeshObservers implements OtherNodes {
 
   #onCommand(from: PeerChannel, { body, correlation, fields }: FrameOf<'node-command'>): void {
     const [isResp3, shouldRelay] = fields
-    const awaitLocalReply = this.#runLocally(body, isResp3, this.#deps.requests.userOf(from.peer.id))
+    const awaitLocalReply = this.#runLocally(body, isResp3, this.#deps.forwardProtocol.userOf(from.peer.id))
     if (awaitLocalReply === undefined) return from.fail(correlation, 'unknown command')
     // Forward the requests that local clients sent before a CLIENT PAUSE before acknowledging the pause.
     this.#deps.forwards.flush()

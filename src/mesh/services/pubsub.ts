@@ -23,14 +23,14 @@ export interface MeshPubsubDeps
     MeshServices,
     | 'clock'
     | 'handlers'
-    | 'leases'
+    | 'grantedLeases'
     | 'members'
     | 'membership'
     | 'node'
     | 'pauses'
     | 'peerStatuses'
     | 'pool'
-    | 'requests'
+    | 'forwardProtocol'
     | 'roles'
     | 'settings'
     | 'wake'
@@ -52,16 +52,18 @@ export class MeshPubsub {
 
   constructor(deps: MeshPubsubDeps) {
     this.#deps = deps
-    const { leases, membership, node, peerStatuses, pool, requests, roles, routing, settings } = deps
+    const { grantedLeases, membership, node, peerStatuses, pool, forwardProtocol, roles, routing, settings } =
+      deps
     const { channels, config } = node
-    channels.gate = this.#held = new HeldMessages(leases)
+    channels.gate = this.#held = new HeldMessages(grantedLeases)
     this.relay = new PubsubRelay({
       ...deps,
       isEdge: settings.isEdge,
       monitors: node.monitors,
       self: pool.context.identity,
       accessOf: (peerId) => this.#accessOf(peerId),
-      mayMonitor: (peerId) => pool.isTrusted(peerId) || node.users.may(requests.userOf(peerId), 'monitor'),
+      mayMonitor: (peerId) =>
+        pool.isTrusted(peerId) || node.users.may(forwardProtocol.userOf(peerId), 'monitor'),
       // A subscriber may react to a message by reading a cached key.
       onDelivered: (peerId) => routing.replyCache.onDataFrom(peerId),
       onLeaseAcquired: () => routing.parking.releaseWhere((slot) => roles.isServed(slot)),
@@ -121,9 +123,9 @@ export class MeshPubsub {
 
   /** A node with an edge key gets only the messages that its ACL user may receive. */
   #accessOf(peerId: string): ((message: Message) => boolean) | undefined {
-    const { node, pool, requests } = this.#deps
+    const { node, pool, forwardProtocol } = this.#deps
     if (pool.isTrusted(peerId)) return undefined
-    const user = requests.userOf(peerId)
+    const user = forwardProtocol.userOf(peerId)
     const may = (command: string): boolean => node.users.may(user, command)
     return ({ channel, kind }) =>
       mayAccessChannel(user, channel, false) &&

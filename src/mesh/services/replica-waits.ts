@@ -26,10 +26,10 @@ import type { MeshServices } from './services.ts'
 export interface ReplicaWaitsDeps
   extends Pick<
     MeshServices,
-    | 'batches'
+    | 'logWriter'
     | 'clock'
     | 'handlers'
-    | 'core'
+    | 'replication'
     | 'members'
     | 'node'
     | 'peerStatuses'
@@ -72,7 +72,7 @@ export class ReplicaWaits implements ReplicaCounter {
   #inSyncCache = { countedMs: -NEVER, count: 0 }
 
   constructor(deps: ReplicaWaitsDeps) {
-    const { core, handlers } = deps
+    const { replication, handlers } = deps
     this.#deps = deps
     handlers.bind('count-replicas', (from, { correlation, fields }) => {
       const [fingerprint, requiredCount, isAof] = fields
@@ -85,11 +85,11 @@ export class ReplicaWaits implements ReplicaCounter {
     })
     handlers.bind('is-complete', (from, { correlation, fields }) => {
       const [fingerprint, isAof] = fields
-      core.acknowledge(from.peer.id)
+      replication.acknowledge(from.peer.id)
       const { disk } = deps.node
-      const qualifies = fingerprint === this.#fingerprint && core.missingCount === 0
+      const qualifies = fingerprint === this.#fingerprint && replication.missingCount === 0
       const replyAfterAck = (): void => {
-        core.acknowledge(from.peer.id)
+        replication.acknowledge(from.peer.id)
         from.reply(correlation, [qualifies])
       }
       if (disk === null) from.reply(correlation, [qualifies && !isAof])
@@ -109,10 +109,10 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   countNow(): number {
-    const { core, roles, selfId } = this.#deps
+    const { replication, roles, selfId } = this.#deps
     const isOnlyPrimary = roles.primaryIds.every((id) => id === selfId)
     if (!isOnlyPrimary) return 0
-    const hasWrites = core.markWrites()
+    const hasWrites = replication.markWrites()
     return this.#minReplicaCount((id, slot) => roles.mayBePrimary(id) && hasWrites(id, slot))
   }
 
@@ -245,11 +245,11 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   #countReplicas(wanted: number, needsFsync: boolean, done: (count: number) => void): void {
-    const { batches, core, pool, roles } = this.#deps
+    const { logWriter, replication, pool, roles } = this.#deps
     const { peerIds } = roles
     if (peerIds.length === 0 || wanted <= 0) return done(0)
-    batches.flush()
-    const hasWrites = core.markWrites()
+    logWriter.flush()
+    const hasWrites = replication.markWrites()
     const fingerprint = this.#fingerprint
     const completeIds = new Set<string>()
     let remaining = peerIds.length

@@ -23,11 +23,11 @@ export interface MeshServices extends MeshContext {
   readonly members: MeshMembers
   readonly membership: Membership
   readonly peerStatuses: PeerStatuses
-  readonly core: ReplicationCore
-  readonly batches: PendingWrites
-  readonly leases: GrantedLeases
+  readonly replication: ReplicationCore
+  readonly logWriter: PendingWrites
+  readonly grantedLeases: GrantedLeases
   readonly forwards: Forwards
-  readonly requests: ForwardProtocol
+  readonly forwardProtocol: ForwardProtocol
   /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
   /** Reports that the status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */

@@ -11,7 +11,7 @@ import { type ReplyFields, verbs } from '../../transport/verbs.ts'
 import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
 import type { MeshServices } from './services.ts'
 
-export type SlowClientsDeps = Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'requests' | 'selfId'>
+export type SlowClientsDeps = Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'forwardProtocol' | 'selfId'>
 
 /** How long SLOWLOG GET waits for client names. Must be well below the time that other nodes wait for its reply. */
 const WAIT_MS = 250
@@ -69,7 +69,7 @@ export class SlowClients {
   }
 
   #addressAndNameOf(clientNumber: number): [string, string] {
-    const session = this.#deps.requests.sessionOf(clientNumber)
+    const session = this.#deps.forwardProtocol.sessionOf(clientNumber)
     if (session === undefined) return ['', '']
     return [
       session.connection.remoteAddress.slice(0, NAME_LENGTH_MAX),

@@ -17,7 +17,8 @@ import { forgottenAutomatically } from '../../runtime/log/member-texts.ts'
 import type { Management } from '../management/management.ts'
 import type { MeshReadiness } from './readiness.ts'
 
-export interface AutomaticForgetDeps extends Pick<MeshServices, 'core' | 'members' | 'node' | 'settings'> {
+export interface AutomaticForgetDeps
+  extends Pick<MeshServices, 'replication' | 'members' | 'node' | 'settings'> {
   readonly eventLog: MeshEventLog
   readonly management: Pick<Management, 'forgetEverywhere'>
   readonly readiness: Pick<MeshReadiness, 'indispensable'>
@@ -58,8 +59,8 @@ export class AutomaticForget {
   }
 
   get #hasReplacements(): boolean {
-    const { core, members } = this.#deps
-    const { count, nonVoterCount } = core.runningNodes
+    const { replication, members } = this.#deps
+    const { count, nonVoterCount } = replication.runningNodes
     const size = Math.max(this.#formerSize, members.replicationFactor)
     return count >= majorityOf(size) && nonVoterCount > size - members.replicationFactor
   }

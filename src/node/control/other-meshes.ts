@@ -37,7 +37,7 @@ export interface OtherMeshesDeps
   extends SeedCheckDeps,
     Pick<
       MeshServices,
-      'clock' | 'core' | 'forwards' | 'membership' | 'node' | 'onMembers' | 'settings' | 'soon'
+      'clock' | 'replication' | 'forwards' | 'membership' | 'node' | 'onMembers' | 'settings' | 'soon'
     > {
   readonly eventLog: MeshEventLog
   readonly disk: { readonly holders: readonly Holder[] } | undefined
@@ -176,13 +176,13 @@ export class OtherMeshes implements MeshCheck {
 
   onTick(nowMs: number): void {
     if (this.#foreignNodes.size === 0 && this.#dissolveAtMs === undefined) return
-    const { core, forwards, membership } = this.#deps
+    const { replication, forwards, membership } = this.#deps
     for (const [id, { lastSeenMs }] of this.#foreignNodes) {
       if (nowMs - lastSeenMs > RETENTION_MS && this.#foreignNodes.delete(id)) this.#deps.onMembers(false)
     }
     this.#dissolveIfUnattended(nowMs)
     // Wait for in-flight writes, which would otherwise carry over into the next mesh.
-    const isIdle = !core.hasUnsettledWrites && forwards.count === 0
+    const isIdle = !replication.hasUnsettledWrites && forwards.count === 0
     if (!isIdle || nowMs < (this.#dissolveAtMs ?? Number.POSITIVE_INFINITY)) return
     const addresses = [...this.#foreignNodes.values()].map(({ address }) => address)
     this.#dissolveAtMs = undefined

@@ -37,7 +37,15 @@ import { type Management, outputOf, type Replies } from '../management/managemen
 export interface PlacementDeps
   extends Pick<
     MeshServices,
-    'clock' | 'members' | 'membership' | 'meshTime' | 'node' | 'peerStatuses' | 'core' | 'roles' | 'settings'
+    | 'clock'
+    | 'members'
+    | 'membership'
+    | 'meshTime'
+    | 'node'
+    | 'peerStatuses'
+    | 'replication'
+    | 'roles'
+    | 'settings'
   > {
   readonly eventLog: MeshEventLog
   readonly management: Management
@@ -167,8 +175,8 @@ export class PlacementController {
 
   /** Called when the mesh-wide settings first become known, and when they change. */
   onSettings(): void {
-    const { core, members } = this.#deps
-    core.modeSwitch.onSettings(parsePlacementMode(members.setting(BOOTSTRAP_MODE)))
+    const { replication, members } = this.#deps
+    replication.modeSwitch.onSettings(parsePlacementMode(members.setting(BOOTSTRAP_MODE)))
     this.#updateGuard()
   }
 
@@ -178,7 +186,7 @@ export class PlacementController {
   }
 
   onTick(nowMs: number): void {
-    const { core, members, membership, roles, settings } = this.#deps
+    const { replication, members, membership, roles, settings } = this.#deps
     if (settings.isEdge || !members.isUp) return
     if (this.#pendingExample !== undefined) this.#record(this.#pendingExample, nowMs)
     this.#updateGuard()
@@ -193,7 +201,7 @@ export class PlacementController {
     else this.#scaledDownMs = this.#expected = undefined
     if (isSharded && mode === 'single-primary') this.#switchIfConsolidated(nowMs)
     const isDue = mode === 'sharded' || nowMs >= (this.#shardingDueMs ?? Number.POSITIVE_INFINITY)
-    if (!isSharded && isDue && this.#maySwitch) core.modeSwitch.begin()
+    if (!isSharded && isDue && this.#maySwitch) replication.modeSwitch.begin()
   }
 
   /** Waits for `shard-after`, because a node without persistence also leaves gracefully when it is only restarting. */
@@ -228,11 +236,11 @@ export class PlacementController {
 
   /** Clients may rely on single-primary mode as soon as it is reported, so the owners must have all slots by then. */
   #switchIfConsolidated(nowMs: number): void {
-    const { core, members, roles } = this.#deps
+    const { replication, members, roles } = this.#deps
     if (!this.#maySwitch) return
     this.#ifOwnersRecovered(nowMs, () => {
       const isWanted = members.targetPlacement === 'single-primary' && !roles.isSinglePrimary
-      if (isWanted && this.#maySwitch) core.modeSwitch.begin()
+      if (isWanted && this.#maySwitch) replication.modeSwitch.begin()
     })
   }
 

@@ -37,7 +37,7 @@ import { ServiceReports, type ServiceReportsDeps } from './service-reports.ts'
 export interface ReadinessDeps
   extends ServedSlotsDeps,
     ServiceReportsDeps,
-    Pick<MeshServices, 'core' | 'membership' | 'node' | 'pool' | 'settings'> {
+    Pick<MeshServices, 'replication' | 'membership' | 'node' | 'pool' | 'settings'> {
   readonly edge:
     | { mustWait(solePrimaryId: string | undefined): boolean; readonly silentSeeds: readonly string[] }
     | undefined
@@ -159,11 +159,12 @@ export class MeshReadiness {
 
   /** The absent nodes without which this node cannot join its mesh, or cannot recover some slot. */
   get awaited(): LocalMeshView['awaited'] {
-    const { core, edge, eventLog, members, membership, peerStatuses, roles } = this.#deps
+    const { replication, edge, eventLog, members, membership, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
-    if (membership.detachment !== undefined || core.historyConflict?.isOverruled) return []
-    if (core.lostDiskIds.length > 0) return core.lostDiskIds.map((id) => ({ ...named(id), isEmpty: true }))
+    if (membership.detachment !== undefined || replication.historyConflict?.isOverruled) return []
+    if (replication.lostDiskIds.length > 0)
+      return replication.lostDiskIds.map((id) => ({ ...named(id), isEmpty: true }))
     if (edge === undefined && !agreement.isMember) {
       const { members: absent } = membership.awaited
       return absent.map(({ address, id }) => ({ id, name: eventLog.names.of(id, address) }))
@@ -173,7 +174,7 @@ export class MeshReadiness {
     if (hasCopies && this.reports.availableCountMax === SLOT_COUNT) return []
     const owners = roles.lists.all.filter((list) => this.#slots.quorumMargin(list) < 0).flat()
     const isWaiting = this.#slots.isStalled || !members.isReady
-    const recovering = isWaiting ? [...core.awaitedIds, ...roles.table.members] : []
+    const recovering = isWaiting ? [...replication.awaitedIds, ...roles.table.members] : []
     return [...new Set([...owners, ...recovering])].filter((id) => !peerStatuses.mayHold(id)).map(named)
   }
 
@@ -204,7 +205,7 @@ export class MeshReadiness {
         peerStatuses.mayHold(id) ? [] : { id, address, name: eventLog.names.of(id, address) },
       ),
       otherMesh: otherMeshes.first,
-      historyConflict: this.#deps.core.historyConflict,
+      historyConflict: this.#deps.replication.historyConflict,
     }
   }
 
@@ -234,10 +235,10 @@ export class MeshReadiness {
 
   /** Applies only with persistence. Requests are parked at first, because the other nodes may be about to start. */
   get #missingDataRefusal(): string | undefined {
-    const { clock, core, disk, eventLog } = this.#deps
+    const { clock, replication, disk, eventLog } = this.#deps
     if (disk === undefined || this.#knowsOwners) return undefined
     if (clock.monotonicMs() - this.#firstTickMs < WAIT_WARNING_DELAY_MS) return undefined
-    const names = [...core.awaitedIds, ...core.lostDiskIds].map((id) => eventLog.names.of(id))
+    const names = [...replication.awaitedIds, ...replication.lostDiskIds].map((id) => eventLog.names.of(id))
     return names.length === 0 ? undefined : waitingForData(formatList(names.sort()))
   }
 
@@ -260,7 +261,7 @@ export class MeshReadiness {
       (detachment && DETACHED[detachment]) ??
       otherMeshes.refusal ??
       this.#missingDataRefusal ??
-      this.#deps.core.refusal
+      this.#deps.replication.refusal
     const isLinking = edge?.mustWait(roles.isSinglePrimary ? roles.primaryId(0) : undefined) === true
     router.isClosed = !this.#knowsOwners || isLinking || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
@@ -285,12 +286,12 @@ export class MeshReadiness {
   }
 
   #evaluate(): void {
-    const { core, members, node } = this.#deps
+    const { replication, members, node } = this.#deps
     const slots = this.#servedSlots
     this.#isStale = false
     slots.update()
     if (slots.availableCount < SLOT_COUNT) node.idleMode.end()
-    const hasData = members.isReady && core.hasRecovered && node.users.isKnown
+    const hasData = members.isReady && replication.hasRecovered && node.users.isKnown
     const isFirstReady = !this.#hasBeenReady && hasData && slots.isServing && slots.isSettled
     this.#hasBeenReady ||= isFirstReady
     if (isFirstReady) this.#onReady?.()

@@ -35,7 +35,10 @@ import type { CommitTimes } from './commit-times.ts'
 import { type Failover, SIGNIFICANT_DIFFERENCE_MS } from './failover.ts'
 
 export interface AutomaticFailoverDeps
-  extends Pick<MeshServices, 'core' | 'members' | 'node' | 'pauses' | 'peerStatuses' | 'roles' | 'selfId'> {
+  extends Pick<
+    MeshServices,
+    'replication' | 'members' | 'node' | 'pauses' | 'peerStatuses' | 'roles' | 'selfId'
+  > {
   readonly eventLog: MeshEventLog
   readonly failover: Failover
 }
@@ -93,8 +96,8 @@ export class AutomaticFailover {
   }
 
   #countReplacement(id: string, nowMs: number): void {
-    const { core, failover, members, peerStatuses, selfId } = this.#deps
-    const { electionCount } = core
+    const { replication, failover, members, peerStatuses, selfId } = this.#deps
+    const { electionCount } = replication
     if (electionCount === this.#electionCountAtReplacement) return
     this.#electionCountAtReplacement = electionCount
     const generation = members.agreed.get(id)?.generation
@@ -119,8 +122,8 @@ export class AutomaticFailover {
   }
 
   #check(primaryId: string, nowMs: number): void {
-    const { core, failover, roles, selfId } = this.#deps
-    const isEligible = roles.mayBePrimary(selfId) && core.hasRecovered
+    const { replication, failover, roles, selfId } = this.#deps
+    const isEligible = roles.mayBePrimary(selfId) && replication.hasRecovered
     this.#isWatching = isEligible && this.#problemOf(primaryId, 0) !== undefined
     const isMeasured = this.#isWatching && this.#times.hasRecentReport(primaryId, nowMs)
     const problem = isMeasured ? this.#problemOf(primaryId, this.#times.noiseMs) : undefined

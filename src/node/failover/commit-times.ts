@@ -24,9 +24,9 @@ import { type VerbFields, verbs } from '../../transport/verbs.ts'
 export interface CommitTimesDeps
   extends Pick<
     MeshServices,
-    | 'batches'
+    | 'logWriter'
     | 'clock'
-    | 'core'
+    | 'replication'
     | 'handlers'
     | 'isPeerAlive'
     | 'node'
@@ -168,7 +168,7 @@ export class CommitTimes {
   }
 
   #sampleProcess(dueMs: number): void {
-    const { clock, core, node, pauses } = this.#deps
+    const { clock, replication, node, pauses } = this.#deps
     const atMs = clock.monotonicMs()
     const lateMs = Math.max(0, atMs - dueMs)
     const wasLongCommand = lateMs >= LONG_COMMAND_MS && pauses.wasBusy(lateMs)
@@ -178,7 +178,7 @@ export class CommitTimes {
       atMs,
       delayMs: wasLongCommand ? 0 : lateMs,
       cpuMs: 1000 * (cpuSystemSeconds + cpuUserSeconds),
-      keyCount: core.transferProgress,
+      keyCount: replication.transferProgress,
     })
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift()
   }
@@ -235,8 +235,8 @@ export class CommitTimes {
   }
 
   get #isLoaded(): boolean {
-    const { batches, node } = this.#deps
-    if (node.pause.isOn || batches.unconfirmedBytes >= BACKLOG_BYTES) return true
+    const { logWriter, node } = this.#deps
+    if (node.pause.isOn || logWriter.unconfirmedBytes >= BACKLOG_BYTES) return true
     const first = this.#samples[0]
     const last = this.#samples.at(-1)
     if (first === undefined || last === undefined || first.atMs === last.atMs) return false
@@ -246,9 +246,9 @@ export class CommitTimes {
   }
 
   get #isStalled(): boolean {
-    const { batches, node, roles } = this.#deps
+    const { logWriter, node, roles } = this.#deps
     if (node.pause.isOn) return false
-    if (roles.hasQuorumLoss || batches.isStalled) return true
+    if (roles.hasQuorumLoss || logWriter.isStalled) return true
     // A long recovery is not a fault as long as it transfers keys.
     return roles.recoveringSlot !== -1 && this.#samples.at(-2)?.keyCount === this.#samples.at(-1)?.keyCount
   }

@@ -96,7 +96,7 @@ export class Failover {
   #isTakingOver = false
 
   constructor(deps: FailoverDeps) {
-    const { core, handlers } = deps
+    const { replication, handlers } = deps
     this.#deps = deps
     this.commitTimes = new CommitTimes(deps)
 
@@ -108,7 +108,7 @@ export class Failover {
       })
     })
     handlers.bind('failover-check', (from, { correlation }) =>
-      from.reply(correlation, [this.#isServing, core.isBehind(from.peer.id)]),
+      from.reply(correlation, [this.#isServing, replication.isBehind(from.peer.id)]),
     )
   }
 
@@ -155,12 +155,12 @@ export class Failover {
 
   /** Called when the mesh-wide settings have changed. */
   onSettings(): void {
-    const { clock, core, eventLog, members } = this.#deps
+    const { clock, replication, eventLog, members } = this.#deps
     const setting = members.setting(PREFERRED_PRIMARY)
     if (setting === this.#setting) return
     this.#setting = setting
     this.changedMs = clock.monotonicMs()
-    if (members.preference !== undefined) core.onPreferred(members.preference.id)
+    if (members.preference !== undefined) replication.onPreferred(members.preference.id)
     // A joining node receives a preference that may be old.
     if (members.preference === undefined || !members.isReady) return
     const { id, reason } = members.preference
@@ -206,7 +206,7 @@ export class Failover {
 
   /** Applies rules 2 and 3. */
   #prepare(takeover: Takeover): void {
-    const { clock, core, roles, selfId } = this.#deps
+    const { clock, replication, roles, selfId } = this.#deps
     const { checks, done, isForced, startedMs, timeoutMs = CATCH_UP_TIMEOUT_MS } = takeover
     const name = this.#nameOf(selfId)
     const refusal = this.#refusalFor(selfId)
@@ -214,7 +214,7 @@ export class Failover {
     if (takeover.from?.fencing.isClosed) return done(REFUSALS.superseded(name))
     if (this.changedMs > startedMs) return done(REFUSALS.inProgress)
     // A standby that has just become an owner is ready, but has no data yet.
-    if (core.missingCount > 0) return done(REFUSALS.notReady(name))
+    if (replication.missingCount > 0) return done(REFUSALS.notReady(name))
 
     const nowMs = clock.monotonicMs()
     const isOverdue = nowMs - startedMs >= CHECK_TIMEOUT_MS

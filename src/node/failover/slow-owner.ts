@@ -29,7 +29,7 @@ import { Probation } from '../../runtime/scheduling/probation.ts'
 export interface SlowOwnerDeps
   extends Pick<
     MeshServices,
-    'core' | 'members' | 'node' | 'pauses' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'
+    'replication' | 'members' | 'node' | 'pauses' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'
   > {
   readonly eventLog: MeshEventLog
 }
@@ -101,7 +101,7 @@ export class SlowOwner {
 
   /** Rule 5. */
   get #hasSlowQuorum(): boolean {
-    const { core, peerStatuses, pool, roles } = this.#deps
+    const { replication, peerStatuses, pool, roles } = this.#deps
     const { copies, members } = roles.table
     let slowCount = 0
     for (const id of members) {
@@ -110,7 +110,7 @@ export class SlowOwner {
     }
     // Both ends see a single slow link alike, so demoting them would gain nothing.
     const spareCount = Math.max(1, copies - majorityOf(copies))
-    return slowCount > (core.missingCount > 0 ? 0 : spareCount)
+    return slowCount > (replication.missingCount > 0 ? 0 : spareCount)
   }
 
   #setSlow(isSlow: boolean, nowMs: number): void {

@@ -38,7 +38,7 @@ export interface ManagedMesh
   readonly relayedLinks: { list(): NodeCondition['relayedLinks'] }
   readonly udpProbes: UdpProbes
   readonly eviction: { readonly isFull: boolean }
-  readonly core: MeshServices['core']
+  readonly replication: MeshServices['replication']
 
   possibleLossMs(): number
 }
@@ -57,7 +57,7 @@ export class Agent implements AgentMethods {
     this.#node = node
     this.#sizes = new KeySizeWalk(node, clock)
     this.#mesh = mesh
-    if (mesh !== undefined) mesh.core.scrub.onMismatch = (mismatch) => logMismatch(node, mismatch)
+    if (mesh !== undefined) mesh.replication.scrubber.onMismatch = (mismatch) => logMismatch(node, mismatch)
   }
 
   report(): OutputOf<'report'> {
@@ -88,7 +88,8 @@ export class Agent implements AgentMethods {
   dissolve({ meshId }: InputOf<'dissolve'>): OutputOf<'dissolve'> {
     const mesh = this.#mesh
     return {
-      isKnown: mesh !== undefined && (mesh.core.discardHistory(meshId) || mesh.otherMeshes.dissolve(meshId)),
+      isKnown:
+        mesh !== undefined && (mesh.replication.discardHistory(meshId) || mesh.otherMeshes.dissolve(meshId)),
     }
   }
 
@@ -108,21 +109,21 @@ export class Agent implements AgentMethods {
       mesh !== undefined && mesh.members.targetFactor !== mesh.members.replicationFactor
     return {
       fingerprint: this.#node.mesh.fingerprint,
-      isRecovering: isChangingFactor || mesh?.core.hasRecovered === false,
+      isRecovering: isChangingFactor || mesh?.replication.hasRecovered === false,
       problem: this.#node.mesh.health.problem ?? null,
       awaited: mesh?.readiness.awaited ?? [],
       isFull: mesh?.eviction.isFull === true,
       isImporting: this.#node.space.isExpirySuspended,
-      isTooSmall: mesh?.core.isTooSmall === true,
-      differingKeys: mesh?.core.scrub.unresolvedCount ?? 0,
+      isTooSmall: mesh?.replication.isTooSmall === true,
+      differingKeys: mesh?.replication.scrubber.unresolvedCount ?? 0,
       possibleLossMs: Math.floor(mesh?.possibleLossMs() ?? 0),
-      laggingReplicas: mesh?.core.laggingIds.map((id) => mesh.eventLog.names.of(id)) ?? [],
+      laggingReplicas: mesh?.replication.laggingIds.map((id) => mesh.eventLog.names.of(id)) ?? [],
       clockSkewMs: mesh?.clockReports.skewMs ?? 0,
       relayedLinks: mesh?.relayedLinks.list() ?? [],
       hasSeeds: mesh?.membership.hasSeeds !== false,
       configHashes: meshWideFingerprints(this.#node.config),
       otherMesh: mesh?.otherMeshes.first ?? null,
-      historyConflict: mesh?.core.historyConflict ?? null,
+      historyConflict: mesh?.replication.historyConflict ?? null,
     }
   }
 
@@ -171,11 +172,11 @@ export class Agent implements AgentMethods {
 
   scrub({ slot = -1 }: InputOf<'scrub'>): OutputOf<'scrub'> {
     if (this.#mesh?.roles.hasPeers !== true) return { id: null }
-    return { id: runIdOf(this.#node, this.#mesh.core.scrub.startDeep(slot)) }
+    return { id: runIdOf(this.#node, this.#mesh.replication.scrubber.startDeep(slot)) }
   }
 
   scrubStatus(): OutputOf<'scrubStatus'> {
-    const run = this.#mesh?.core.scrub.deepRun
+    const run = this.#mesh?.replication.scrubber.deepRun
     return { run: run === undefined ? null : runReportOf(this.#node, run) }
   }
 
@@ -239,7 +240,7 @@ export class Agent implements AgentMethods {
   }
 
   get #slotsImporting(): number {
-    return this.#mesh?.core.missingCount ?? 0
+    return this.#mesh?.replication.missingCount ?? 0
   }
 
   #stats(): NodeStats {
@@ -257,7 +258,7 @@ export class Agent implements AgentMethods {
       opsPerSecond: statistics.correctedOpsPerSecond,
       latency: this.#latency.read(statistics.responseTimes.buckets, uptimeMs),
       slotsImporting: this.#slotsImporting,
-      slotsMigrating: this.#mesh?.core.migratingCount ?? 0,
+      slotsMigrating: this.#mesh?.replication.migratingCount ?? 0,
       isRebalancePaused: !config.is('rebalance'),
       hints: mesh.hints().reduce((sum, { count }) => sum + count, 0),
       disk: this.#diskStats(),
@@ -294,7 +295,7 @@ export class Agent implements AgentMethods {
   }
 
   #repairStats(): NodeStats['repair'] {
-    return this.#mesh?.core.repair.summary ?? { pending: 0, failed: 0, keysRepaired: 0 }
+    return this.#mesh?.replication.repairSchedule.summary ?? { pending: 0, failed: 0, keysRepaired: 0 }
   }
 }
 

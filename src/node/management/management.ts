@@ -118,7 +118,7 @@ export class Management {
 
   /** Tells the nodes that can be reached now. The others learn of it from gossip and the descriptors. */
   forgetEverywhere(id: string, done: () => void): void {
-    const forgetting = this.#mesh?.core.forgettingOf(id) ?? { id, members: [], keepsNode: false }
+    const forgetting = this.#mesh?.replication.forgettingOf(id) ?? { id, members: [], keepsNode: false }
     this.requestAll(this.#reachableNodes, 'forget', forgetting, done)
   }
 

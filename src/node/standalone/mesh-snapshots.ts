@@ -26,7 +26,7 @@ import { type SnapshotReader, type SnapshotSource, THIS_NODE } from './snapshots
 export interface MeshSnapshotsDeps
   extends Pick<
     MeshServices,
-    'core' | 'handlers' | 'node' | 'pool' | 'requests' | 'roles' | 'selfId' | 'wake'
+    'replication' | 'handlers' | 'node' | 'pool' | 'forwardProtocol' | 'roles' | 'selfId' | 'wake'
   > {
   readonly snapshots: Snapshots
 }
@@ -110,8 +110,8 @@ export class MeshSnapshots implements SnapshotSource {
   }
 
   #onOpen(from: PeerChannel, { body, correlation }: FrameOf<'snapshot-open'>): void {
-    const { node, requests, wake } = this.#deps
-    const user = requests.userOf(from.peer.id)
+    const { node, forwardProtocol, wake } = this.#deps
+    const user = forwardProtocol.userOf(from.peer.id)
     if (!node.users.may(user, 'sync', true)) return from.fail(correlation, NO_PERMISSION)
     if (body.length !== SLOT_COUNT || !body.includes(1)) return from.fail(correlation, 'not a set of slots')
     this.#openLocal(body, from.peer.id, (local) => {
@@ -122,7 +122,7 @@ export class MeshSnapshots implements SnapshotSource {
   }
 
   #openLocal(wanted: Uint8Array, readerId: string, done: (local: LocalSnapshot | string) => void): void {
-    const { core, node, roles, snapshots } = this.#deps
+    const { replication, node, roles, snapshots } = this.#deps
     const slots = this.#servedAmong(wanted)
     if (slots === undefined) return done(node.router?.refusal ?? NO_PRIMARY)
     const id = snapshots.begin(slots, !wanted.includes(0), readerId)
@@ -133,10 +133,11 @@ export class MeshSnapshots implements SnapshotSource {
       ? [slots.indexOf(1)]
       : [...slots.keys()].filter((slot) => slots[slot] === 1)
     const peerLists = [...new Set(slotsToConfirm.map((slot) => roles.peersOf(slot)))]
-    core.readIndex.confirm(slotsToConfirm, (isConfirmed) => {
+    replication.readRounds.confirm(slotsToConfirm, (isConfirmed) => {
       const isReplicated = peerLists.every(
         (peerIds) =>
-          peerIds.filter((peerId) => !core.isBehind(peerId)).length >= peersForMajority(peerIds.length),
+          peerIds.filter((peerId) => !replication.isBehind(peerId)).length >=
+          peersForMajority(peerIds.length),
       )
       if (isConfirmed && isReplicated) return done({ id, slots })
       snapshots.close(id, readerId)

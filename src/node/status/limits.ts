@@ -68,7 +68,7 @@ const LIMITS: readonly LimitDefinition[] = [
     name: 'deferred-replies-bytes',
     whenExceeded: 'further reads are postponed until the forwarding node requests their replies',
     read: ({ routing }) => {
-      const { counters, heldBytes, limits } = routing.requests.backlog
+      const { counters, heldBytes, limits } = routing.forwardProtocol.backlog
       return [heldBytes, limits.heldBytes, counters.takenBack]
     },
   },
@@ -169,16 +169,16 @@ const LIMITS: readonly LimitDefinition[] = [
   {
     name: 'blocked-requests-outgoing',
     whenExceeded: 'further blocking commands fail instead of blocking',
-    read: ({ routing: { waits } }) => {
-      const { remote } = waits
+    read: ({ routing: { blockingRequests } }) => {
+      const { remote } = blockingRequests
       return [remote.count, remote.limits.countMax, remote.counters.refused]
     },
   },
   {
     name: 'blocked-requests-incoming-per-peer',
     whenExceeded: 'further blocking commands fail instead of blocking',
-    read: ({ routing: { waits } }) => {
-      const { served } = waits
+    read: ({ routing: { blockingRequests } }) => {
+      const { served } = blockingRequests
       return [served.countOfBusiest, served.limits.perPeerMax, served.counters.refused]
     },
   },
@@ -194,16 +194,16 @@ const LIMITS: readonly LimitDefinition[] = [
   {
     name: 'blocked-replies-bytes',
     whenExceeded: 'further clients of other nodes are served once earlier replies have been delivered',
-    read: ({ routing: { waits } }) => {
-      const { bytes, counters, limits } = waits.served.replies
+    read: ({ routing: { blockingRequests } }) => {
+      const { bytes, counters, limits } = blockingRequests.served.replies
       return [bytes, limits.bytesMax, counters.postponed]
     },
   },
   {
     name: 'undelivered-pop-bytes',
     whenExceeded: 'further popped elements are not kept, so they are lost if their reply is lost',
-    read: ({ routing: { waits } }) => {
-      const { undelivered } = waits
+    read: ({ routing: { blockingRequests } }) => {
+      const { undelivered } = blockingRequests
       return [undelivered.byteCount, undelivered.limits.bytesMax, undelivered.counters.refused]
     },
   },
@@ -304,20 +304,28 @@ const LIMITS: readonly LimitDefinition[] = [
   {
     name: 'log-bytes',
     whenExceeded: 'the oldest committed entries are replaced by hints; if there are none, writes wait',
-    read: ({ core: { host } }) => [host.shards.logBytes, host.limits.logBytes, host.counters.hintsQueued],
+    read: ({ replication: { host } }) => [
+      host.shards.logBytes,
+      host.limits.logBytes,
+      host.counters.hintsQueued,
+    ],
   },
   {
     name: 'hint-bytes',
     whenExceeded: 'all hints are dropped; a Merkle descent repairs the node when it returns',
-    read: ({ core: { host } }) => [host.shards.hintBytes, host.limits.hintBytes, host.counters.hintsDropped],
+    read: ({ replication: { host } }) => [
+      host.shards.hintBytes,
+      host.limits.hintBytes,
+      host.counters.hintsDropped,
+    ],
   },
   {
     name: 'scrub-unresolved',
     whenExceeded: 'further keys are only counted, and are found again by the next corruption scan',
-    read: ({ core: { scrub } }) => [
-      scrub.unresolvedCount,
-      scrub.limits.unresolvedMax,
-      scrub.counters.unresolvedDropped,
+    read: ({ replication: { scrubber } }) => [
+      scrubber.unresolvedCount,
+      scrubber.limits.unresolvedMax,
+      scrubber.counters.unresolvedDropped,
     ],
   },
   {

@@ -11,22 +11,22 @@ import {
 } from '../../mesh/replication/roles/slot-roles.ts'
 import type { RebalanceStatus, SlotState } from '../../redis/session/mesh-interface.ts'
 
-export function slotStateOf(roles: SlotRoles, core: ReplicationCore, slot: number): SlotState {
+export function slotStateOf(roles: SlotRoles, replication: ReplicationCore, slot: number): SlotState {
   const role = roles.roles[slot]!
   if (role === SERVING) return 'serving'
   if (role === RECOVERING) return 'recovering'
-  if (roles.owns(slot) && !core.isComplete(slot)) return 'importing'
-  if (core.isMigrating(slot)) return 'migrating'
+  if (roles.owns(slot) && !replication.isComplete(slot)) return 'importing'
+  if (replication.isMigrating(slot)) return 'migrating'
   if (role === NO_PRIMARY) return 'failed'
   return role === ELSEWHERE && roles.owns(slot) ? 'replica' : 'not-owned'
 }
 
 export function rebalanceStatusOf(
-  core: ReplicationCore,
+  replication: ReplicationCore,
   decommission: Decommission,
   nameOf: (id: string) => string,
 ): RebalanceStatus {
-  const { droppingCount, migratingCount, rebalance } = core
+  const { droppingCount, migratingCount, rebalance } = replication
   const progress = rebalance.progress()
   const isMoving = progress.slotsDone < progress.slotsPlanned
   const isBusy = isMoving || migratingCount + droppingCount > 0

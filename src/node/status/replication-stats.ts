@@ -7,13 +7,13 @@ import type { Stat } from '../../redis/session/mesh-interface.ts'
 import { metrics } from '../metrics/mesh-metrics.ts'
 import type { MeshReplication } from '../wiring/replication.ts'
 
-export function replicationStats(core: MeshReplication, resolver: Resolver): Stat[] {
+export function replicationStats(replication: MeshReplication, resolver: Resolver): Stat[] {
   return [
-    ...shardStats(core),
-    ...writeStats(core),
-    ...replyStats(core, resolver),
-    ...syncStats(core),
-    ...repairStats(core),
+    ...shardStats(replication),
+    ...writeStats(replication),
+    ...replyStats(replication, resolver),
+    ...syncStats(replication),
+    ...repairStats(replication),
   ]
 }
 
@@ -77,8 +77,8 @@ function syncStats({ host: { counters } }: MeshReplication): Stat[] {
   ]
 }
 
-function repairStats({ host: { counters }, repair }: MeshReplication): Stat[] {
-  const { bytes, clean, dirty, failed, keysRepaired, lastMs } = repair.counters
+function repairStats({ host: { counters }, repairSchedule }: MeshReplication): Stat[] {
+  const { bytes, clean, dirty, failed, keysRepaired, lastMs } = repairSchedule.counters
   return [
     ['mesh_read_repairs_compared', counters.readKeysChecked, metrics.read_repairs_total, 'compared'],
     ['mesh_read_repairs_repaired', counters.readRepairs, metrics.read_repairs_total, 'repaired'],

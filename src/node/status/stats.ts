@@ -33,7 +33,7 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ['mesh_slots_serving', roles.countWithRole(SERVING), metrics.slots, 'serving'],
     ['mesh_slots_recovering', status.slotsSuspect, metrics.slots, 'recovering'],
     ['mesh_slots_unavailable', status.slotsFailed, metrics.slots, 'unavailable'],
-    ...replicationStats(mesh.core, mesh.routing.requests.resolver),
+    ...replicationStats(mesh.replication, mesh.routing.forwardProtocol.resolver),
     [
       'mesh_possible_loss_time',
       Math.floor(mesh.members.possibleLossMs / 1000),
@@ -90,8 +90,8 @@ function failoverStats({ eventLog, failover, members }: MeshNode): Stat[] {
   ]
 }
 
-function rebalanceStats({ core }: MeshNode): Stat[] {
-  const { completed, completedMs, lastMs, copiesGained, copiesLost, plans } = core.rebalance.counters
+function rebalanceStats({ replication }: MeshNode): Stat[] {
+  const { completed, completedMs, lastMs, copiesGained, copiesLost, plans } = replication.rebalance.counters
   return [
     ['mesh_rebalance_plans', plans],
     ['mesh_rebalance_completed', completed, metrics.rebalances_total],
@@ -99,13 +99,13 @@ function rebalanceStats({ core }: MeshNode): Stat[] {
     ['mesh_rebalance_last_ms', lastMs, metrics.rebalance_last_seconds],
     ['mesh_rebalance_copies_gained', copiesGained, metrics.rebalance_copies_total, 'gained'],
     ['mesh_rebalance_copies_lost', copiesLost, metrics.rebalance_copies_total, 'lost'],
-    ['mesh_slots_importing', core.missingCount, metrics.slots, 'importing'],
-    ['mesh_slots_migrating', core.migratingCount, metrics.slots, 'migrating'],
+    ['mesh_slots_importing', replication.missingCount, metrics.slots, 'importing'],
+    ['mesh_slots_migrating', replication.migratingCount, metrics.slots, 'migrating'],
   ]
 }
 
-function requestStats({ core, eviction, forwards, pool, pubsub, routing }: MeshNode): Stat[] {
-  const { held, leases } = core
+function requestStats({ replication, eviction, forwards, pool, pubsub, routing }: MeshNode): Stat[] {
+  const { heldLeases, grantedLeases } = replication
   const messages = { ...pubsub.relay.streams.counters, ...pubsub.relay.inbox.counters }
   const { circuitsOpened, silentLinks } = pool.context.counters
   return [
@@ -114,15 +114,25 @@ function requestStats({ core, eviction, forwards, pool, pubsub, routing }: MeshN
     ['mesh_requests_fenced', forwards.counters.fenced, metrics.requests_forwarded_total, 'fenced'],
     ['mesh_requests_failed', forwards.counters.failed, metrics.requests_forwarded_total, 'failed'],
     ['mesh_lease_reads', routing.router.leaseReads.count, metrics.lease_reads_total],
-    ['mesh_leases_held', held.count, metrics.leases, 'held'],
-    ['mesh_leases_granted', leases.count, metrics.leases, 'granted'],
-    ['mesh_lease_grants', leases.counters.granted, metrics.lease_events_total, 'granted'],
-    ['mesh_lease_refusals', leases.counters.refused, metrics.lease_events_total, 'refused'],
-    ['mesh_lease_revocations', leases.counters.revoked, metrics.lease_events_total, 'revoked'],
-    ['mesh_lease_penalties', leases.counters.late, metrics.lease_events_total, 'late'],
+    ['mesh_leases_held', heldLeases.count, metrics.leases, 'held'],
+    ['mesh_leases_granted', grantedLeases.count, metrics.leases, 'granted'],
+    ['mesh_lease_grants', grantedLeases.counters.granted, metrics.lease_events_total, 'granted'],
+    ['mesh_lease_refusals', grantedLeases.counters.refused, metrics.lease_events_total, 'refused'],
+    ['mesh_lease_revocations', grantedLeases.counters.revoked, metrics.lease_events_total, 'revoked'],
+    ['mesh_lease_penalties', grantedLeases.counters.late, metrics.lease_events_total, 'late'],
     ['mesh_requests_parked', routing.parking.count, metrics.requests_parked],
-    ['mesh_blocked_requests_outgoing', routing.waits.remote.count, metrics.blocked_requests, 'outgoing'],
-    ['mesh_blocked_requests_incoming', routing.waits.served.count, metrics.blocked_requests, 'incoming'],
+    [
+      'mesh_blocked_requests_outgoing',
+      routing.blockingRequests.remote.count,
+      metrics.blocked_requests,
+      'outgoing',
+    ],
+    [
+      'mesh_blocked_requests_incoming',
+      routing.blockingRequests.served.count,
+      metrics.blocked_requests,
+      'incoming',
+    ],
     ['mesh_evictions_requested', eviction.counters.requested, metrics.evictions_requested_total],
     ['mesh_nodes_full', eviction.fullCount, metrics.nodes_full],
     ['mesh_messages_sent', messages.sent + messages.shardSent, metrics.messages_total, 'sent'],
@@ -154,8 +164,8 @@ function tombstoneStats({ tombstones }: MeshNode): Stat[] {
   ]
 }
 
-function scrubStats({ core: { scrub } }: MeshNode): Stat[] {
-  const { counters, mismatchCounts, unresolvedCount } = scrub
+function scrubStats({ replication: { scrubber } }: MeshNode): Stat[] {
+  const { counters, mismatchCounts, unresolvedCount } = scrubber
   return [
     ['mesh_scrub_passes', counters.passes, metrics.scrub_passes_total],
     ['mesh_scrub_last_pass_ms', counters.lastPassMs, metrics.scrub_last_pass_seconds],

@@ -81,10 +81,10 @@ export class MeshStatus implements MeshInterface {
   }
 
   failureDomains(): readonly FailureDomain[] {
-    const { core, members, placement, settings } = this.#mesh
+    const { replication, members, placement, settings } = this.#mesh
     // An edge node does not know the split-brain strategy of the members.
     if (settings.isEdge || !members.isUp) return []
-    const configurations = core.host.shards.all.map(({ state }) => state.configuration)
+    const configurations = replication.host.shards.all.map(({ state }) => state.configuration)
     return failureDomainsOf([...this.#members()], placement, configurations, settings.membership.splitBrain)
   }
 
@@ -149,7 +149,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   replicationOffset(nodeId: string): number {
-    return this.#mesh.core.offsets.of(nodeId)
+    return this.#mesh.replication.offsets.of(nodeId)
   }
 
   failureReports(nodeId: string): number | undefined {
@@ -174,24 +174,24 @@ export class MeshStatus implements MeshInterface {
   }
 
   slotState(slot: number): SlotState {
-    return slotStateOf(this.#mesh.roles, this.#mesh.core, slot)
+    return slotStateOf(this.#mesh.roles, this.#mesh.replication, slot)
   }
 
   rebalanceStatus(): RebalanceStatus {
     const { decommission } = this.#mesh.members
-    return rebalanceStatusOf(this.#mesh.core, decommission, (id) => this.#nameOf(id))
+    return rebalanceStatusOf(this.#mesh.replication, decommission, (id) => this.#nameOf(id))
   }
 
   hints(): ReturnType<MeshInterface['hints']> {
-    return this.#mesh.core.hints()
+    return this.#mesh.replication.hints()
   }
 
   repair(): number {
-    return this.#mesh.core.repair.enqueue()
+    return this.#mesh.replication.repairSchedule.enqueue()
   }
 
   repairState(): RepairState {
-    return this.#mesh.core.repair.state()
+    return this.#mesh.replication.repairSchedule.state()
   }
 
   events(countMax: number): ReturnType<MeshInterface['events']> {

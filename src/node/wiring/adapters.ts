@@ -323,14 +323,14 @@ async function resign(
   timers: TimerGroup,
   afterHandover: () => Promise<unknown>,
 ): Promise<void> {
-  const { core, forwards, members, peerStatuses, roles } = mesh
+  const { replication, forwards, members, peerStatuses, roles } = mesh
   const hasSuccessor = (): boolean =>
     roles.table.members.some((id) => id !== mesh.settings.id && peerStatuses.mayBePrimary(id))
   // Until the successors have been elected as primaries, coordinators may still send requests here.
-  const isElectedPrimary = (): boolean => core.host.shards.led.length > 0
+  const isElectedPrimary = (): boolean => replication.host.shards.led.length > 0
   const isNeeded = (): boolean =>
-    core.batches.waitingCount + forwards.count > 0 ||
-    mesh.routing.requests.backlog.isBeingFetched ||
+    replication.logWriter.waitingCount + forwards.count > 0 ||
+    mesh.routing.forwardProtocol.backlog.isBeingFetched ||
     isElectedPrimary()
   if (members.isReady && roles.hasPeers && hasSuccessor()) {
     timers.guard(() => members.resign())()

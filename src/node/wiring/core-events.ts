@@ -26,7 +26,7 @@ import type { MeshRouting } from './routing.ts'
 export interface CoreObservers
   extends Pick<MeshServices, 'clock' | 'forwards' | 'members' | 'meshTime' | 'pool' | 'roles' | 'wake'> {
   readonly node: Node
-  readonly core: MeshReplication
+  readonly replication: MeshReplication
   readonly catalogs: MeshCatalogs
   readonly orderedChanges: OrderedChanges
   readonly changedKeys: ChangedKeys
@@ -62,7 +62,7 @@ export class CoreEvents {
     this.#mesh.meshTime.start()
     this.#mesh.routing.replyCache.onRecovered()
     this.#mesh.routing.cacheSubscribers.onRecovered(slots)
-    this.#mesh.routing.requests.fencing.onRecovered(slots)
+    this.#mesh.routing.forwardProtocol.fencing.onRecovered(slots)
   }
 
   #reportPossibleLoss(
@@ -78,13 +78,13 @@ export class CoreEvents {
   }
 
   #onConflictingHistory(nodeId: string): void {
-    const { core, eventLog, members, orderedChanges, readiness } = this.#mesh
-    const conflict = core.historyConflict!
+    const { replication, eventLog, members, orderedChanges, readiness } = this.#mesh
+    const conflict = replication.historyConflict!
     const name = eventLog.names.of(nodeId)
     const { advice, text } = conflictingHistories(conflict, (id) => [
       id === conflict.historyId ? 'this node' : name,
     ])
-    const isUnattended = core.host.directory.mayDiscardHistory()
+    const isUnattended = replication.host.directory.mayDiscardHistory()
     eventLog.report('warning', 'conflicting-history', `${text} ${isUnattended ? FIXED_RULE : advice}`, {
       nodes: [name],
     })
@@ -111,14 +111,15 @@ export class CoreEvents {
   /** Whether this node is the only owner of every slot, and nothing else needs the router. */
   get #isAlone(): boolean {
     // The router tracks remote blocked clients until they are served, even if their keys are local by now.
-    const isQuiet = this.#mesh.core.hasRecovered && this.#mesh.routing.waits.remote.count === 0
+    const isQuiet =
+      this.#mesh.replication.hasRecovered && this.#mesh.routing.blockingRequests.remote.count === 0
     return this.#mesh.members.isAlone && isQuiet && this.#mesh.otherMeshes.refusal === undefined
   }
 
   /** Enables the router only while other nodes may own slots, so that a single node has no routing overhead. */
   updateRouting(): void {
-    const { core, node, roles, routing } = this.#mesh
-    const { isUnlogged } = core.host
+    const { replication, node, roles, routing } = this.#mesh
+    const { isUnlogged } = replication.host
     node.state.router = isUnlogged ? null : routing.router
     node.state.servedSlots = isUnlogged ? null : roles.roles
   }
@@ -130,7 +131,7 @@ export class CoreEvents {
       onSuspended: (slots) => {
         this.#mesh.node.state.tracking.onPrimaryInDoubt()
         this.#mesh.node.state.watches.touchMissingKeys()
-        this.#mesh.routing.waits.onSlots([...slots])
+        this.#mesh.routing.blockingRequests.onSlots([...slots])
       },
       onRolesChanged: (hasPrimaryChanged) => {
         if (hasPrimaryChanged) this.#onPrimariesChanged()

@@ -91,21 +91,23 @@ export function createContext(deps: ContextDeps): MeshContext {
 }
 
 /** The replication and routing components that mesh-wide features use. */
-export function dataPathOf(core: MeshReplication, routing: MeshRouting) {
+export function dataPathOf(replication: MeshReplication, routing: MeshRouting) {
   return {
-    core,
-    batches: core.batches,
-    leases: core.leases,
+    replication,
+    logWriter: replication.logWriter,
+    grantedLeases: replication.grantedLeases,
     routing,
-    forwards: routing.requests.forwards,
-    lease: routing.lease,
-    requests: routing.requests,
+    forwards: routing.forwardProtocol.forwards,
+    primaryLease: routing.primaryLease,
+    forwardProtocol: routing.forwardProtocol,
   }
 }
 
-type DiskDeps = Omit<MeshDiskDeps & RaftDiskDeps, 'copies' | 'host'> & { readonly core: MeshReplication }
+type DiskDeps = Omit<MeshDiskDeps & RaftDiskDeps, 'copies' | 'host'> & {
+  readonly replication: MeshReplication
+}
 
 export function createDisk(deps: DiskDeps, disk: Disk): MeshDisk {
-  const { host, localCopies } = deps.core
+  const { host, localCopies } = deps.replication
   return new MeshDisk({ ...deps, copies: localCopies }, disk, new RaftDisk({ ...deps, host }, disk))
 }

@@ -39,14 +39,14 @@ interface PoolDeps
 
 interface EdgeLinkDeps extends Pick<MeshServices, 'announcements' | 'clock' | 'peerStatuses'> {
   readonly observers: MeshObservers
-  readonly core: MeshReplication
+  readonly replication: MeshReplication
   readonly routing: MeshRouting
   readonly scripts: MeshScripts
 }
 
 interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'membership' | 'onMembers' | 'pool'> {
   readonly datagrams: MeshDatagrams
-  readonly detection: FailureDetection
+  readonly failureDetection: FailureDetection
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
   readonly pubsub: MeshPubsub
@@ -101,14 +101,14 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
       linkedIds.add(peerId)
       replyCache.onLinkUp(peerId)
       deps.pubsub.onLinkUp(link)
-      deps.core.onLinkUp(link)
+      deps.replication.onLinkUp(link)
       deps.announcements.onLinkUp(peerId)
       events.onLinkUp(peerId, link)
     },
     onLinkReplaced: (peerId, link) => {
       expectLinked(peerId, true)
       replyCache.onLinkUp(peerId)
-      deps.core.onLinkReplaced(link)
+      deps.replication.onLinkReplaced(link)
       deps.announcements.onLinkUp(peerId)
       events.onLinkReplaced?.(peerId, link)
     },
@@ -116,7 +116,7 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
       expectLinked(peerId, true)
       linkedIds.delete(peerId)
       deps.pubsub.relay.onLinkDown(peerId)
-      deps.core.onLinkDown(peerId)
+      deps.replication.onLinkDown(peerId)
       deps.announcements.onLinkDown(peerId)
       events.onLinkDown(peerId, ...details)
     },
@@ -132,19 +132,19 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
       peerStatuses.onLinkUp(peerId, clock.monotonicMs())
       scripts.onLinkUp(peerId)
       observers.onLinkUp(peerId, false)
-      routing.waits.onLinkUp(peerId, link.peer.generation)
+      routing.blockingRequests.onLinkUp(peerId, link.peer.generation)
     },
     onLinkDown: (peerId) => {
       edge.onLinkDown(peerId)
       peerStatuses.onLinkDown(peerId, false)
       scripts.onLinkDown(peerId)
       observers.onLinkDown(peerId)
-      routing.waits.onLinkDown(peerId)
+      routing.blockingRequests.onLinkDown(peerId)
       edge.reconnect(peerId)
     },
     // Failed dials are retried. Only the time without a link determines whether a node is unreachable.
     onUnreachable: (_address, peerId, wasRefused) => {
-      if (wasRefused && peerId !== '') routing.waits.undelivered.onRefused(peerId)
+      if (wasRefused && peerId !== '') routing.blockingRequests.undelivered.onRefused(peerId)
     },
   }
 }
@@ -159,38 +159,38 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       if (link.peer.isEdge) return deps.edgeLinks.onLinkUp(link)
       deps.datagrams.onLinkUp(link)
       // A peer that returns only through a relay did not stall: its direct path has failed.
-      if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
+      if (!link.isRelayed) deps.failureDetection.onLinkUp(link.peer)
       deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
       deps.onMembers(false)
-      deps.routing.lease.onReconnected()
-      deps.routing.waits.onLinkUp(peerId, link.peer.generation)
+      deps.routing.primaryLease.onReconnected()
+      deps.routing.blockingRequests.onLinkUp(peerId, link.peer.generation)
     },
     onLinkReplaced: (_peerId, link) => {
-      if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
+      if (!link.isRelayed) deps.failureDetection.onLinkUp(link.peer)
       if (link.peer.isEdge) return deps.edgeLinks.onLinkReplaced(link)
       if (link.isRenewal) return
       // The peer may have seen the old link close, and dropped the state that it had received on it.
       deps.datagrams.onLinkUp(link)
-      deps.routing.lease.onReconnected()
+      deps.routing.primaryLease.onReconnected()
     },
     onLinkDown: (peerId, isLost) => {
       deps.observers.onLinkDown(peerId)
       if (deps.edgeLinks.has(peerId)) {
         deps.edgeLinks.onLinkDown(peerId)
         deps.scripts.onLinkDown(peerId)
-        deps.routing.requests.backlog.forget(peerId)
-        return deps.routing.waits.served.forget(peerId)
+        deps.routing.forwardProtocol.backlog.forget(peerId)
+        return deps.routing.blockingRequests.served.forget(peerId)
       }
       deps.datagrams.onLinkDown(peerId)
       deps.peerStatuses.onLinkDown(peerId, isLost)
-      deps.core.leases.onLinkDown(peerId)
-      deps.core.held.end(peerId)
-      deps.routing.requests.backlog.forget(peerId)
-      deps.routing.waits.onLinkDown(peerId)
+      deps.replication.grantedLeases.onLinkDown(peerId)
+      deps.replication.heldLeases.end(peerId)
+      deps.routing.forwardProtocol.backlog.forget(peerId)
+      deps.routing.blockingRequests.onLinkDown(peerId)
       deps.scripts.onLinkDown(peerId)
       deps.membership.onLinkDown(peerId)
       deps.onMembers(false)
-      deps.routing.lease.onDisconnected()
+      deps.routing.primaryLease.onDisconnected()
     },
     onUnreachable: (address, peerId, wasRefused) => onDialFailed(deps, address, peerId, wasRefused),
   }
@@ -203,7 +203,7 @@ function onDialFailed(deps: LinkDeps, address: string, peerId: string, wasRefuse
   if (wasRefused) {
     deps.membership.onLinkDown(peerId)
     deps.pubsub.relay.witnesses.onRefused(peerId)
-    deps.routing.waits.undelivered.onRefused(peerId)
+    deps.routing.blockingRequests.undelivered.onRefused(peerId)
   }
   deps.onMembers(false)
 }

@@ -16,7 +16,7 @@ interface MeshComponents {
   readonly observers: MeshObservers
   readonly pool: Pool
   readonly pubsub: MeshPubsub
-  readonly core: MeshReplication
+  readonly replication: MeshReplication
   readonly routing: MeshRouting
   readonly tombstones: Tombstones
 }
@@ -46,8 +46,11 @@ export function registerMeshMemoryConsumers(node: NodeState, mesh: MeshComponent
   if (!mesh.settings.isEdge) registerReplication(node, mesh)
 }
 
-function registerRouting(memory: MemoryBudget, { parking, replyCache, requests, waits }: MeshRouting): void {
-  const { backlog, forwards } = requests
+function registerRouting(
+  memory: MemoryBudget,
+  { parking, replyCache, forwardProtocol, blockingRequests }: MeshRouting,
+): void {
+  const { backlog, forwards } = forwardProtocol
   memory.register(
     'forwarding',
     () =>
@@ -55,16 +58,16 @@ function registerRouting(memory: MemoryBudget, { parking, replyCache, requests, 
       forwards.bytes +
       forwards.fetcher.budget.bytes +
       backlog.bytes +
-      waits.served.replies.bytes +
-      waits.undelivered.byteCount,
+      blockingRequests.served.replies.bytes +
+      blockingRequests.undelivered.byteCount,
   )
   memory.scale(parking.limits, 'bytesMax', 1 / 4)
   memory.scale(forwards.limits, 'bytesMax', 1 / 4)
   memory.scale(forwards.flow.limits, 'totalBytes', 1 / 8)
   memory.scale(forwards.fetcher.limits, 'heldBytes', 1 / 8)
   memory.scale(backlog.limits, 'heldBytes', 1 / 16)
-  memory.scale(waits.served.replies.limits, 'bytesMax', 1 / 32)
-  memory.scale(waits.undelivered.limits, 'bytesMax', 1 / 4)
+  memory.scale(blockingRequests.served.replies.limits, 'bytesMax', 1 / 32)
+  memory.scale(blockingRequests.undelivered.limits, 'bytesMax', 1 / 4)
   memory.register(
     'reply_cache',
     () => replyCache.table.bytes,
@@ -74,15 +77,15 @@ function registerRouting(memory: MemoryBudget, { parking, replyCache, requests, 
 
 function registerReplication(node: NodeState, mesh: MeshComponents): void {
   const { memory } = node
-  const { core, routing, tombstones } = mesh
+  const { replication, routing, tombstones } = mesh
   const { keys } = routing.cacheSubscribers
   memory.register(
     'tombstones',
     () => tombstones.usedBytes(),
     (bytes) => (tombstones.limits.bytesMax = bytes),
   )
-  registerLog(node, core)
-  memory.scale(core.scrub.limits, 'savedBytesMax', 1 / 4)
+  registerLog(node, replication)
+  memory.scale(replication.scrubber.limits, 'savedBytesMax', 1 / 4)
   memory.register(
     'cache_tracking',
     () => keys.bytes,

@@ -114,10 +114,10 @@ export class MeshNode {
   readonly otherMeshes: OtherMeshes
   readonly #automaticForget: AutomaticForget
   readonly busy: MeshBusy
-  readonly detection: FailureDetection
+  readonly failureDetection: FailureDetection
   readonly pool: Pool
   readonly roles: SlotRoles
-  readonly core: MeshReplication
+  readonly replication: MeshReplication
   /** Undefined if persistence is off. */
   readonly disk: MeshDisk | undefined
 
@@ -129,7 +129,7 @@ export class MeshNode {
   readonly orderedChanges: OrderedChanges
   readonly directives: MeshDirectives
   readonly users: MeshUsers
-  readonly signatures: UsedSignatures
+  readonly usedSignatures: UsedSignatures
   readonly scripts: MeshScripts
   readonly replicaWaits: ReplicaWaits
   readonly changedKeys: ChangedKeys
@@ -151,7 +151,7 @@ export class MeshNode {
   readonly #context: MeshContext
   readonly #automaticFailover: AutomaticFailover
   readonly #slowOwner: SlowOwner
-  readonly #announcer: PrimaryAnnouncer
+  readonly #primaryAnnouncer: PrimaryAnnouncer
   readonly #linkEvents: PoolEvents
   readonly #events: CoreEvents = new CoreEvents(this)
   #isStopped = false
@@ -181,28 +181,32 @@ export class MeshNode {
     this.edge = settings.isEdge ? new EdgeNode({ ...view, ...this.#edgeCallbacks() }) : undefined
     this.roles = new SlotRoles(settings.id, this.edge ?? members.peerStatuses)
     const context = (this.#context = createContext({ ...view, roles: this.roles }))
-    const sharesEvictions = (): boolean => this.core.localCopies.sharesEvictions
+    const sharesEvictions = (): boolean => this.replication.localCopies.sharesEvictions
     const eviction = (this.eviction = new MeshEviction(node.eviction, context, sharesEvictions))
-    const coreDeps = { ...view, ...context, eviction: node.eviction, replay: node.replay }
-    const core = (this.core = new MeshReplication(coreDeps, this.#events.listeners()))
-    this.routing = this.#makeRouting(node, context, { core, eviction, members, pool })
-    const deps = { ...view, ...context, ...dataPathOf(core, this.routing), edge: this.edge, eviction }
+    const replicationDeps = { ...view, ...context, eviction: node.eviction, replay: node.replay }
+    const replication = (this.replication = new MeshReplication(replicationDeps, this.#events.listeners()))
+    this.routing = this.#makeRouting(node, context, { replication, eviction, members, pool })
+    const deps = { ...view, ...context, ...dataPathOf(replication, this.routing), edge: this.edge, eviction }
 
     const edgeLinks = (this.edgeLinks = new EdgeLinks(deps))
     const busy = (this.busy = new MeshBusy({ ...deps, edgeLinks }, ports.busyNotifier, ports.after))
-    const hasBlockedClients = (peerId: string): boolean => this.routing.waits.involves(peerId)
-    const detection = (this.detection = new FailureDetection({ ...deps, busy, hasBlockedClients }))
+    const hasBlockedClients = (peerId: string): boolean => this.routing.blockingRequests.involves(peerId)
+    const failureDetection = (this.failureDetection = new FailureDetection({
+      ...deps,
+      busy,
+      hasBlockedClients,
+    }))
     const observers = (this.observers = new MeshObservers(deps, ports.after))
     const pubsub = (this.pubsub = new MeshPubsub({ ...deps, ...this.#pubsubPorts() }))
     const catalogs = (this.catalogs = new MeshCatalogs(deps))
     const order = (this.orderedChanges = new OrderedChanges({ ...deps, catalogs }))
     this.directives = new MeshDirectives({ ...deps, catalogs, order })
     this.users = new MeshUsers({ ...deps, catalogs }) // Second, so logins never precede requirepass.
-    this.signatures = new UsedSignatures(deps.node.memory, ports.wallMs, { ...deps, catalogs })
+    this.usedSignatures = new UsedSignatures(deps.node.memory, ports.wallMs, { ...deps, catalogs })
     const scripts = (this.scripts = new MeshScripts({ ...deps, busy, catalogs }))
     this.replicaWaits = new ReplicaWaits(deps)
     this.changedKeys = new ChangedKeys({ ...deps, observers })
-    this.#announcer = new PrimaryAnnouncer(deps)
+    this.#primaryAnnouncer = new PrimaryAnnouncer(deps)
 
     const eventLog = (this.eventLog = new MeshEventLog({ ...deps, ...this.#controlCallbacks() }))
     const clockReports = (this.clockReports = new ClockReports({ ...deps, eventLog }))
@@ -219,7 +223,7 @@ export class MeshNode {
     this.#slowOwner = new SlowOwner(control)
     this.failover = new Failover(control)
     this.#automaticFailover = new AutomaticFailover({ ...control, failover: this.failover })
-    this.#linkEvents = linkEvents({ ...control, detection, edgeLinks, observers, pubsub, scripts })
+    this.#linkEvents = linkEvents({ ...control, failureDetection, edgeLinks, observers, pubsub, scripts })
     node.snapshotSource = new MeshSnapshots(deps)
     this.#attach()
   }
@@ -228,7 +232,7 @@ export class MeshNode {
   #attach(): void {
     const { eviction, state } = this.node
     const { idleMode, pause, pressure, scripting, spans } = state
-    this.core.attach()
+    this.replication.attach()
     eviction.remote = this.eviction
     scripting.peers = this.scripts
     state.replicas = this.replicaWaits
@@ -259,7 +263,7 @@ export class MeshNode {
   #attachDetection(): void {
     if (this.settings.isEdge) return
     const { context } = this.pool
-    context.detection = this.detection
+    context.detection = this.failureDetection
     context.onWork = () => {
       if (this.#isIdle) this.#resumeFastTicks()
     }
@@ -290,12 +294,13 @@ export class MeshNode {
   }
 
   get forwards(): Forwards {
-    return this.routing.requests.forwards
+    return this.routing.forwardProtocol.forwards
   }
 
   onDatagram(from: Address, datagram: Uint8Array): void {
     const bytes = this.datagrams.open(datagram)
-    if (bytes === undefined || this.udpProbes.onDatagram(bytes) || this.detection.onDatagram(bytes)) return
+    if (bytes === undefined || this.udpProbes.onDatagram(bytes) || this.failureDetection.onDatagram(bytes))
+      return
     if (!this.busy.onDatagram(bytes)) this.membership.onDatagram(from, bytes)
   }
 
@@ -305,7 +310,7 @@ export class MeshNode {
     const { silentSeeds } = this.membership
     const logFields = { seeds: silentSeeds.join(', ') }
     if (silentSeeds.length > 0) this.node.state.log.notice('discovering the nodes of the mesh', logFields)
-    this.disk?.core.onStarted()
+    this.disk?.raftDisk.onStarted()
     this.#lastActiveMs = this.clock.monotonicMs()
     this.#tick()
   }
@@ -329,14 +334,14 @@ export class MeshNode {
     this.routing.replyCache.flush()
     this.forwards.flush()
     this.eviction.flush()
-    this.core.flush()
-    this.core.leases.flush()
-    this.routing.requests.flush()
-    this.routing.waits.served.flush()
+    this.replication.flush()
+    this.replication.grantedLeases.flush()
+    this.routing.forwardProtocol.flush()
+    this.routing.blockingRequests.served.flush()
     this.changedKeys.flush()
     this.pubsub.flush()
-    this.core.leases.flushDeferred()
-    this.core.host.outbox.flush()
+    this.replication.grantedLeases.flushDeferred()
+    this.replication.host.outbox.flush()
     this.pool.flush()
     if (!this.#isIdle || !this.#hasActivity) return
     this.#isIdle = false
@@ -346,7 +351,7 @@ export class MeshNode {
   /** Ends idle mode if there is work, or brings the next tick forward while anti-entropy is running. */
   #checkIdleMode(): void {
     if (this.#hasActivity || this.#hasPendingRequests) this.node.state.idleMode.end()
-    else if (this.#usesLongTick && this.core.repair.isActive) this.#scheduleTick(IDLE_TICK_MS)
+    else if (this.#usesLongTick && this.replication.repairSchedule.isActive) this.#scheduleTick(IDLE_TICK_MS)
   }
 
   #tick(): void {
@@ -365,7 +370,7 @@ export class MeshNode {
       // The link may have come up before gossip knew the peer.
       if (isAlive && !isLinkUp && this.pool.to(id) !== undefined) this.peerStatuses.onLinkUp(id, nowMs)
     }
-    this.core.onTick(nowMs, this.node.state.pressure.share)
+    this.replication.onTick(nowMs, this.node.state.pressure.share)
     this.members.onTick(nowMs)
     this.disk?.onTick()
     this.placementController.onTick(nowMs)
@@ -383,7 +388,7 @@ export class MeshNode {
     this.orderedChanges.onTick()
     this.readiness.onTick(nowMs)
     this.sentinelClients.onTick(nowMs)
-    this.#announcer.onTick(nowMs)
+    this.#primaryAnnouncer.onTick(nowMs)
     this.#context.announcements.onTick()
     this.flush()
     if (this.#hasActivity) this.#lastActiveMs = nowMs
@@ -403,7 +408,7 @@ export class MeshNode {
     const { isOn } = this.node.state.idleMode
     const isWatched = nowMs - this.#watchedMs < IDLE_INTERVAL_MS
     // Most anti-entropy runs find no difference and end after one or two ticks, so they do not end idle mode.
-    this.#usesLongTick = isOn && !isWatched && !this.core.repair.isActive
+    this.#usesLongTick = isOn && !isWatched && !this.replication.repairSchedule.isActive
     const tickMs = dueMs(nowMs, this.#usesLongTick ? IDLE_INTERVAL_MS : intervalMs)
     this.#nextTickMs = tickMs
     const earliestMs = this.pauses.expectTick(tickMs)
@@ -426,13 +431,19 @@ export class MeshNode {
         isAlive && isLinkUp && this.clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
       if (!isResponsive || !peerStatuses.mayBePrimary(id)) return false
     }
-    return decommission.state === 'staying' && this.core.hasRecovered && this.readiness.isSteady
+    return decommission.state === 'staying' && this.replication.hasRecovered && this.readiness.isSteady
   }
 
   /** True if a request, a client or a reply is waiting for other nodes. */
   get #hasPendingRequests(): boolean {
-    const { parking, waits } = this.routing
-    return this.forwards.count + parking.count + waits.remote.count + this.core.batches.waitingCount > 0
+    const { parking, blockingRequests } = this.routing
+    return (
+      this.forwards.count +
+        parking.count +
+        blockingRequests.remote.count +
+        this.replication.logWriter.waitingCount >
+      0
+    )
   }
 
   /** True if the links carried anything other than keepalives since the last tick. */
@@ -441,7 +452,7 @@ export class MeshNode {
   }
 
   readonly wake = new GroupCommit({
-    writeCount: () => (this.core.batches.hasOpen ? this.node.effects.count : 0),
+    writeCount: () => (this.replication.logWriter.hasOpen ? this.node.effects.count : 0),
     commit: () => this.flush(),
     soon: (run) => this.soon(run),
     monotonicMs: () => this.clock.monotonicMs(),
@@ -450,9 +461,9 @@ export class MeshNode {
   #onGone(id: string): void {
     this.eviction.forget(id)
     this.busy.peers.forget(id)
-    this.detection.forget(id)
-    this.core.offsets.forget(id)
-    this.core.leases.forget(id)
+    this.failureDetection.forget(id)
+    this.replication.offsets.forget(id)
+    this.replication.grantedLeases.forget(id)
   }
 
   /**
@@ -462,10 +473,10 @@ export class MeshNode {
   #forgetMesh(): void {
     const { space, state } = this.node
     const nowMs = this.clock.wallMs()
-    this.core.forgetMesh()
+    this.replication.forgetMesh()
     notifyBeforeFlush(state, ALL_DATABASES)
     space.reset()
-    this.disk?.core.onMeshChanged()
+    this.disk?.raftDisk.onMeshChanged()
     applyOrder(state, INITIAL_ORDER)
     state.scripting.cache.catalog.clear(nowMs)
     this.directives.onMeshChanged(nowMs)
@@ -488,7 +499,7 @@ export class MeshNode {
       this.pool.onMembers(peers)
       this.busy.onMembers()
     }
-    this.core.onMembers()
+    this.replication.onMembers()
     this.pubsub.onMembers()
     this.edgeLinks.onMembers()
     this.eventLog.onMembersChanged()
@@ -530,27 +541,27 @@ export class MeshNode {
 
   #memberCallbacks(): MembersCallbacks {
     return {
-      epoch: () => this.core.modeSwitch.epoch,
-      hasRecovered: () => this.core.hasRecovered,
-      migratingCount: () => this.core.migratingCount,
-      droppingCount: () => this.core.droppingCount,
-      owesReplies: () => this.routing.requests.backlog.isBeingFetched,
-      reachesMember: () => this.core.host.reachesMember,
-      leadsMajority: () => this.core.leadsMajority,
+      epoch: () => this.replication.modeSwitch.epoch,
+      hasRecovered: () => this.replication.hasRecovered,
+      migratingCount: () => this.replication.migratingCount,
+      droppingCount: () => this.replication.droppingCount,
+      owesReplies: () => this.routing.forwardProtocol.backlog.isBeingFetched,
+      reachesMember: () => this.replication.host.reachesMember,
+      leadsMajority: () => this.replication.leadsMajority,
       areAllSlotsAvailable: () => this.readiness.areAllSlotsAvailable,
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
       verifyMesh: (meshId, address) => this.otherMeshes.seedCheck.verify(meshId, address),
-      shardMemberIds: () => this.core.memberIds,
-      forgettingOf: (id) => this.core.forgettingOf(id),
-      onForget: (forgetting) => this.core.forget(forgetting),
-      onListedEpoch: (epoch) => this.core.modeSwitch.follow(epoch),
+      shardMemberIds: () => this.replication.memberIds,
+      forgettingOf: (id) => this.replication.forgettingOf(id),
+      onForget: (forgetting) => this.replication.forget(forgetting),
+      onListedEpoch: (epoch) => this.replication.modeSwitch.follow(epoch),
       beforePlacement: () => this.placementController.onSettings(),
-      onPlacement: (previous, next) => this.core.rebalance.onPlaced(planOf(previous, next)),
+      onPlacement: (previous, next) => this.replication.rebalance.onPlaced(planOf(previous, next)),
       onMembers: (canDialChanged) => this.onMembers(canDialChanged),
       onGone: (id) => this.#onGone(id),
       onSelfRemoved: () => {
         // Only a reset has handed the data over. A node that was removed or forgotten may have the last copy.
-        if (this.membership.detachment === 'reset') this.core.forgetMesh()
+        if (this.membership.detachment === 'reset') this.replication.forgetMesh()
       },
       onSettingsChanged: (replicationFactor, mode) => {
         this.eventLog.onFactor(replicationFactor)
@@ -563,10 +574,10 @@ export class MeshNode {
   }
 
   #pubsubPorts() {
-    const { batches, host } = this.core
+    const { logWriter, host } = this.replication
     return {
       counts: this.observers.counts,
-      log: batches.messages,
+      log: logWriter.messages,
       term: (): number => host.shards.at(0)?.descriptor.configuration.term ?? 0,
       nameOf: (id: string): string => this.eventLog.names.of(id),
     }
@@ -578,7 +589,7 @@ export class MeshNode {
       onDatabaseOrder: (order) => applyOrder(this.node.state, order),
       onMemberListed: (id) => this.eventLog.names.learn(id),
       onMemberRemoved: (id) => this.eventLog.memberMessages.onRemoved(id, 'the mesh'),
-      announcedPrimaryId: () => this.core.announcedPrimaryId,
+      announcedPrimaryId: () => this.replication.announcedPrimaryId,
     }
   }
 
@@ -602,26 +613,27 @@ export class MeshNode {
   #makeRouting(
     node: Node,
     context: MeshContext,
-    components: Pick<MeshNode, 'core' | 'eviction' | 'members' | 'pool'>,
+    components: Pick<MeshNode, 'replication' | 'eviction' | 'members' | 'pool'>,
   ): MeshRouting {
-    const { core, eviction, members, pool } = components
-    const { batches, held, leases, readIndex, receipts, replica, watchHistory } = core
+    const { replication, eviction, members, pool } = components
+    const { logWriter, heldLeases, grantedLeases, readRounds, receipts, replicaView, watchHistory } =
+      replication
     const { dispatch, executor, state } = node
     return new MeshRouting({
       ...context,
-      batches,
+      logWriter,
       dispatch,
       eviction,
       executor,
       members,
       pool,
-      replica,
-      readIndex,
-      leases,
-      held,
+      replicaView,
+      readRounds,
+      grantedLeases,
+      heldLeases,
       receipts,
-      watchTokens: watchHistory,
-      lease: core.lease,
+      watchHistory,
+      primaryLease: replication.primaryLease,
       evictionSettings: node.eviction.settings,
       soon: (run) => this.soon(() => state.pause.run('data', run)),
     })

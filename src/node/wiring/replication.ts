@@ -84,18 +84,18 @@ const INSUFFICIENT_CAPACITY_MESSAGE =
 
 export class MeshReplication implements ReplicationCore {
   readonly host: ShardHost
-  readonly batches: LogWriter
-  readonly replica: ReplicaView
-  readonly readIndex: ReadRounds
+  readonly logWriter: LogWriter
+  readonly replicaView: ReplicaView
+  readonly readRounds: ReadRounds
   readonly receipts: LoggedReceipts
   readonly watchHistory: WatchHistory
-  readonly lease: PrimaryLease
-  readonly leases: GrantedLeases
-  readonly held: HeldLeases
+  readonly primaryLease: PrimaryLease
+  readonly grantedLeases: GrantedLeases
+  readonly heldLeases: HeldLeases
   readonly offsets: ReplicationOffsets
   readonly rebalance: Rebalance
-  readonly scrub: Scrubber
-  readonly repair: RepairSchedule
+  readonly scrubber: Scrubber
+  readonly repairSchedule: RepairSchedule
   readonly localCopies: LocalCopies
   readonly modeSwitch: ModeSwitch
   readonly #deps: ReplicationDeps
@@ -122,7 +122,7 @@ export class MeshReplication implements ReplicationCore {
     this.#deps = deps
     this.#listeners = listeners
     const host = (this.host = new ShardHost(deps, this.#hostListeners()))
-    const batches = (this.batches = host.writer)
+    const logWriter = (this.logWriter = host.writer)
     const { shards } = host
     const isMember = (nodeId: string): boolean => members.agreed.has(nodeId)
     const notices = (this.#notices = new PrimaryNotices({
@@ -134,26 +134,32 @@ export class MeshReplication implements ReplicationCore {
     this.#roleTracker = new RoleTracker({ ...deps, host, notices }, this.#roleListeners())
     this.localCopies = new LocalCopies({ ...deps, shards })
     this.modeSwitch = new ModeSwitch(members, shards)
-    const view = (this.replica = new ReplicaView(selfId, host, this.#roleTracker))
+    const view = (this.replicaView = new ReplicaView(selfId, host, this.#roleTracker))
     const linkedMember = host.links.memberAt
-    this.readIndex = new ReadRounds({ ...deps, shards, linkedMember, replies: host.replies, writer: batches })
+    this.readRounds = new ReadRounds({
+      ...deps,
+      shards,
+      linkedMember,
+      replies: host.replies,
+      writer: logWriter,
+    })
     this.receipts = new LoggedReceipts(host, this.#roleTracker)
     this.watchHistory = new WatchHistory(deps)
-    this.lease = new PrimaryLease({ ...deps, shards })
-    this.leases = new GrantedLeases({
+    this.primaryLease = new PrimaryLease({ ...deps, shards })
+    this.grantedLeases = new GrantedLeases({
       ...deps,
-      batches,
+      logWriter,
       // The batch numbers of a lease are the indexes of a single log.
       isBehind: (peerId) => shards.sole === undefined || this.isBehind(peerId),
-      mayBeReplaced: () => !this.lease.outlastsReplicaLease(),
+      mayBeReplaced: () => !this.primaryLease.outlastsReplicaLease(),
     })
-    this.held = new HeldLeases({ ...deps, replica: view })
+    this.heldLeases = new HeldLeases({ ...deps, replicaView: view })
     this.offsets = new ReplicationOffsets({
       ...deps,
       isMember,
       // A report is exact only if it follows all entries on the link.
       isBehind: (peerId) => progressOf(shards.sole, peerId)?.isFullySent !== true,
-      streamedBytes: () => batches.counters.bytes + host.store.counters.bytes,
+      streamedBytes: () => logWriter.counters.bytes + host.store.counters.bytes,
       hasRecovered: () => this.hasRecovered,
     })
     this.rebalance = new Rebalance({
@@ -161,8 +167,8 @@ export class MeshReplication implements ReplicationCore {
       isComplete: (slot) => view.isReadable(slot),
       received: () => ({ keys: host.counters.keysReceived, bytes: host.counters.bytesReceived }),
     })
-    this.scrub = new Scrubber({ ...deps, batches })
-    this.repair = new RepairSchedule(deps, host)
+    this.scrubber = new Scrubber({ ...deps, logWriter })
+    this.repairSchedule = new RepairSchedule(deps, host)
     this.#syncSpans = node.spans && new SyncSpans(node.spans)
     this.#tracer =
       node.spans && new LogSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), host)
@@ -171,11 +177,11 @@ export class MeshReplication implements ReplicationCore {
   /** Installs the core's hooks in the store. */
   attach(): void {
     const { effects, isEdge, roles, space } = this.#deps
-    effects.route = this.#tracer ?? this.batches
+    effects.route = this.#tracer ?? this.logWriter
     effects.isOn = !isEdge
     space.expiryClock = new PrimaryExpiry(roles)
     space.databaseObserver = this.watchHistory
-    space.onExpired = (ref) => this.batches.recordExpiry(ref)
+    space.onExpired = (ref) => this.logWriter.recordExpiry(ref)
     space.beforeDatabasesChange = () => {
       // Leases track changes by slot, and a flush or swap names none.
       this.#endLeases()
@@ -192,7 +198,7 @@ export class MeshReplication implements ReplicationCore {
       this.#roleTracker.update('all')
       this.host.requestTick()
     }
-    return new ShardRollback({ ...this.#deps, writer: this.batches, onRolledBack })
+    return new ShardRollback({ ...this.#deps, writer: this.logWriter, onRolledBack })
   }
 
   // State
@@ -253,7 +259,7 @@ export class MeshReplication implements ReplicationCore {
   }
 
   get hasUnsettledWrites(): boolean {
-    return this.batches.hasOpen || this.batches.waitingCount > 0
+    return this.logWriter.hasOpen || this.logWriter.waitingCount > 0
   }
 
   /** With the default strategy, only the voters decide who serves. An operator who chose another one wants it enforced. */
@@ -402,7 +408,7 @@ export class MeshReplication implements ReplicationCore {
     if (this.#deps.isEdge) return
     this.#notices.onLinkUp(link)
     if (link.peer.isEdge) return
-    this.held.end(link.peer.id)
+    this.heldLeases.end(link.peer.id)
     this.host.links.onLinkUp(link.peer.id)
   }
 
@@ -429,7 +435,7 @@ export class MeshReplication implements ReplicationCore {
 
   /** `share` is the fraction of its budget that background work may currently use. */
   onTick(nowMs: number, share: number): void {
-    this.held.onTick()
+    this.heldLeases.onTick()
     this.#roleTracker.onTick()
     const hasCopies = this.missingCount === 0 && this.#deps.members.isReady
     if (hasCopies) this.#outOfMemory.isReported = false
@@ -439,8 +445,8 @@ export class MeshReplication implements ReplicationCore {
     this.host.onTick(nowMs)
     this.#notices.announce()
     this.watchHistory.onTick()
-    this.repair.onTick(nowMs)
-    this.scrub.onTick(nowMs, share)
+    this.repairSchedule.onTick(nowMs)
+    this.scrubber.onTick(nowMs, share)
     this.rebalance.onTick(nowMs)
   }
 
@@ -448,7 +454,7 @@ export class MeshReplication implements ReplicationCore {
   flush(): void {
     for (const shard of this.host.shards.all) {
       if (shard.primary === null) continue
-      shard.primary.hasLeaseHolders = this.leases.count > 0
+      shard.primary.hasLeaseHolders = this.grantedLeases.count > 0
       this.#resignIfUnfit(shard)
     }
     if (this.#handover !== undefined) this.#handOver(this.#handover)
@@ -467,7 +473,7 @@ export class MeshReplication implements ReplicationCore {
     const { clock, members } = this.#deps
     const primary = this.host.shards.sole?.primary
     const target = this.host.links.memberAt(nodeId)
-    this.batches.propose()
+    this.logWriter.propose()
     const isObsolete = !primary || members.preferredId !== nodeId || clock.monotonicMs() >= untilMs
     if (isObsolete || (target !== undefined && primary.transferTo(target))) this.#handover = undefined
   }
@@ -477,7 +483,7 @@ export class MeshReplication implements ReplicationCore {
     const { members, selfId } = this.#deps
     if (!members.hasResigned && !members.hasSteppedDown) return
     const { directory, links } = this.host
-    this.batches.propose()
+    this.logWriter.propose()
     for (const nodeId of directory.desiredOwners(descriptor)) {
       const target = links.memberAt(nodeId)
       if (nodeId === selfId || (target !== undefined && primary!.transferTo(target))) return
@@ -485,22 +491,22 @@ export class MeshReplication implements ReplicationCore {
   }
 
   #endLeases(): void {
-    this.held.end()
-    this.leases.revokeAll()
+    this.heldLeases.end()
+    this.grantedLeases.revokeAll()
   }
 
   #beforeReceive(nodeId: string, { body }: ShardMessage, { stableIndex }: Envelope): void {
     this.watchHistory.setHidden(true)
     // A sync changes keys without telling the lease which ones.
-    if (body.type !== 'append') return this.held.end()
-    this.held.onBatchProgress(nodeId, stableIndex)
+    if (body.type !== 'append') return this.heldLeases.end()
+    this.heldLeases.onBatchProgress(nodeId, stableIndex)
     this.#tracer?.beforeApply(nodeId, body)
   }
 
   #afterReceive(nodeId: string): void {
     this.watchHistory.setHidden(false)
-    if (this.leases.count > 0)
-      this.leases.onAcknowledged(nodeId, progressOf(this.host.shards.sole, nodeId)?.matchIndex ?? 0)
+    if (this.grantedLeases.count > 0)
+      this.grantedLeases.onAcknowledged(nodeId, progressOf(this.host.shards.sole, nodeId)?.matchIndex ?? 0)
   }
 
   #afterStep(scope: StepScope): void {
@@ -576,7 +582,7 @@ export class MeshReplication implements ReplicationCore {
       beforeReceive: (nodeId, message, envelope) => this.#beforeReceive(nodeId, message, envelope),
       afterReceive: ({ nodeId }) => this.#afterReceive(nodeId),
       beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
-      onLinkChanged: () => this.lease.update(),
+      onLinkChanged: () => this.primaryLease.update(),
       onCompatibleHistory: (nodeId) => this.#listeners.onCompatibleHistory(nodeId),
       onConflictingHistory: (nodeId) => this.#listeners.onConflictingHistory(nodeId),
       beforeDiscard: () => {
@@ -592,24 +598,24 @@ export class MeshReplication implements ReplicationCore {
     return {
       onElected: ({ descriptor }) => {
         // The indexes of an earlier term may be higher than those of this log.
-        this.leases.batchOf.fill(0)
-        this.batches.batchAt(descriptor.slots.first)!.messages.onElected()
+        this.grantedLeases.batchOf.fill(0)
+        this.logWriter.batchAt(descriptor.slots.first)!.messages.onElected()
       },
       beforeServing: ({ descriptor: { slots }, state }) => {
         slots.fill(this.#deps.space.terms, state.term)
         this.watchHistory.beforeServing(slots)
-        this.batches.batchAt(slots.first)!.messages.beforeServing()
+        this.logWriter.batchAt(slots.first)!.messages.beforeServing()
         this.#listeners.beforeServing(slots)
       },
       onSuspended: (slots) => {
         this.watchHistory.forget(slots)
-        this.leases.revokeAll()
+        this.grantedLeases.revokeAll()
         this.#listeners.onSuspended(slots)
       },
       onChanged: (hasPrimaryChanged, haveVotersChanged) => {
         if (hasPrimaryChanged || haveVotersChanged) this.#endLeases()
         if (!this.host.isUnlogged) this.#updateWatchHistory()
-        this.lease.update()
+        this.primaryLease.update()
         this.#notices.announce()
         this.#listeners.onRolesChanged(hasPrimaryChanged)
       },

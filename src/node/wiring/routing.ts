@@ -34,12 +34,12 @@ import { FrameContexts } from '../tracing/frame-contexts.ts'
 
 export interface MeshRoutingDeps
   extends Omit<ProtocolDeps, 'tracer'>,
-    Pick<InternalCommandsDeps, 'watchTokens'>,
+    Pick<InternalCommandsDeps, 'watchHistory'>,
     Pick<RouterDeps, 'evictionSettings'>,
-    Pick<RoutingDeps, 'batches' | 'readIndex'> {
+    Pick<RoutingDeps, 'logWriter' | 'readRounds'> {
   readonly members: MeshMembers
   readonly eviction: FullOwners
-  readonly lease: ServingLease
+  readonly primaryLease: ServingLease
 }
 
 /** How long a node drains its sockets after a process pause before running the requests it read. */
@@ -88,12 +88,12 @@ function failParked(
 }
 
 export class MeshRouting {
-  readonly requests: ForwardProtocol
-  readonly lease: ServingLease
+  readonly forwardProtocol: ForwardProtocol
+  readonly primaryLease: ServingLease
   readonly parking: Parking
-  readonly internal: InternalCommands
+  readonly internalCommands: InternalCommands
   readonly scatterGather: ScatterGather
-  readonly waits: BlockingRequests
+  readonly blockingRequests: BlockingRequests
   readonly replyCache: ReplyCache
   readonly cacheSubscribers: CacheSubscribers
   readonly router: Router
@@ -103,11 +103,11 @@ export class MeshRouting {
   constructor(baseDeps: MeshRoutingDeps) {
     const { clock, executor, handlers, members, node, pool, roles } = baseDeps
     this.#roles = roles
-    this.lease = baseDeps.lease
+    this.primaryLease = baseDeps.primaryLease
     const tracer =
       node.spans && new ForwardSpans(node.spans, new FrameContexts(pool, handlers, verbs.forwardContexts))
-    this.requests = new ForwardProtocol({ ...baseDeps, tracer }, this.#requestListeners())
-    const run = (session: Session, args: Args): void => this.requests.resume(session, args)
+    this.forwardProtocol = new ForwardProtocol({ ...baseDeps, tracer }, this.#requestListeners())
+    const run = (session: Session, args: Args): void => this.forwardProtocol.resume(session, args)
     this.parking = new Parking(
       run,
       (session, slot, refusal) => failParked(baseDeps, session, slot, refusal),
@@ -126,10 +126,10 @@ export class MeshRouting {
     const deps = {
       ...baseDeps,
       call: executor.call,
-      forwards: this.requests.forwards,
-      fences: this.requests.fencing,
-      resolver: this.requests.resolver,
-      host: this.requests.host,
+      forwards: this.forwardProtocol.forwards,
+      fencing: this.forwardProtocol.fencing,
+      resolver: this.forwardProtocol.resolver,
+      host: this.forwardProtocol.host,
       parking: this.parking,
       settings,
       run,
@@ -137,9 +137,9 @@ export class MeshRouting {
       onWaitResult: (peerId: string) => this.replyCache.onDataFrom(peerId),
       formerRelayTo: (peerId: string) => pool.formerRelayTo(peerId),
     }
-    this.internal = new InternalCommands(deps)
-    this.scatterGather = new ScatterGather(deps, this.internal)
-    this.waits = new BlockingRequests(deps, {
+    this.internalCommands = new InternalCommands(deps)
+    this.scatterGather = new ScatterGather(deps, this.internalCommands)
+    this.blockingRequests = new BlockingRequests(deps, {
       lastMs: (peerId) => members.lastHeartbeatMs(peerId),
       intervalMs: (peerId) => members.membership.heartbeats?.periodOf(peerId) ?? 0,
     })
@@ -147,11 +147,17 @@ export class MeshRouting {
     this.replyCache = new ReplyCache({
       ...this.scatterGather.subRequestDeps,
       pool,
-      appliedCount: () => deps.replica.counters.applied,
+      appliedCount: () => deps.replicaView.counters.applied,
     })
     this.cacheSubscribers = new CacheSubscribers(deps)
-    const { replyCache, scatterGather, waits } = this
-    this.router = new Router({ ...deps, linkContext: pool.context, replyCache, scatterGather, waits })
+    const { replyCache, scatterGather, blockingRequests } = this
+    this.router = new Router({
+      ...deps,
+      linkContext: pool.context,
+      replyCache,
+      scatterGather,
+      blockingRequests,
+    })
   }
 
   #requestListeners(): RequestListeners {
@@ -164,8 +170,8 @@ export class MeshRouting {
       onReplies: (peerId, bytes, start, end) => this.replyCache.onReplies(peerId, bytes, start, end),
       divide: (item, request) => this.scatterGather.divide(item, request),
       tryHandle: (session, args) =>
-        this.#waitsForEarlierFrame(session, args) || this.internal.tryHandle(session, args),
-      refusalOf: (args, error) => this.internal.refusalOf(args, error),
+        this.#waitsForEarlierFrame(session, args) || this.internalCommands.tryHandle(session, args),
+      refusalOf: (args, error) => this.internalCommands.refusalOf(args, error),
     }
   }
 
@@ -174,7 +180,7 @@ export class MeshRouting {
     const slot = this.parking.slotOfEarlierFrame(session)
     if (slot === undefined) return false
     if (!this.parking.park(session, args, slot))
-      refuseOrSignal(session, this.internal.refusalOf(args, TOO_MANY_WAITING))
+      refuseOrSignal(session, this.internalCommands.refusalOf(args, TOO_MANY_WAITING))
     return true
   }
 
@@ -187,7 +193,7 @@ export class MeshRouting {
     const resumeId = ++this.#resumeCount
     this.router.isThawing = true
     this.replyCache.onThaw()
-    this.requests.forwards.onProcessResumed()
+    this.forwardProtocol.forwards.onProcessResumed()
     clock.after(RESUME_DELAY_MS, () =>
       soon(() => {
         if (resumeId !== this.#resumeCount) return
@@ -203,17 +209,17 @@ export class MeshRouting {
   }
 
   onTick(nowMs: number): void {
-    this.lease.check()
+    this.primaryLease.check()
     // Resume requests whose slots have a serving primary by now.
     if (this.parking.count > 0)
       this.release([...this.parking.slots].filter((slot) => this.#roles.isServed(slot)))
     this.parking.onTick()
     this.replyCache.onTick(nowMs)
     this.cacheSubscribers.onTick(nowMs)
-    this.waits.remote.onTick(nowMs)
-    this.waits.served.onTick(nowMs)
-    this.requests.backlog.onTick(nowMs)
-    this.requests.refused.onTick()
-    this.requests.fencing.onTick(nowMs)
+    this.blockingRequests.remote.onTick(nowMs)
+    this.blockingRequests.served.onTick(nowMs)
+    this.forwardProtocol.backlog.onTick(nowMs)
+    this.forwardProtocol.refused.onTick()
+    this.forwardProtocol.fencing.onTick(nowMs)
   }
 }

@@ -125,10 +125,10 @@ async function untilReady(
  * Whether the node is ready, and sees all the data nodes as able to serve. The founder of a sharded mesh may still be the primary
  * of all slots. Waiting until it has handed them over would take two seconds, and clients are served meanwhile.
  */
-function isSettled({ core, peerStatuses, readiness }: MeshNode, all: readonly MeshNode[]): boolean {
+function isSettled({ replication, peerStatuses, readiness }: MeshNode, all: readonly MeshNode[]): boolean {
   return (
     readiness.isReady &&
-    core.hasRecovered &&
+    replication.hasRecovered &&
     all.every(({ settings }) => settings.isEdge || peerStatuses.mayBePrimary(settings.id))
   )
 }

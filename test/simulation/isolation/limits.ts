@@ -35,7 +35,7 @@ export function shrinkInternalLimits(
   valueBytesMax: number,
 ): void {
   if (limits.includes('tombstones')) mesh.tombstones.limits.countMax = 16
-  shrinkShardLimits(mesh.core.host, limits, valueBytesMax)
+  shrinkShardLimits(mesh.replication.host, limits, valueBytesMax)
 }
 
 function shrinkShardLimits(host: ShardHost, limits: readonly Limit[], valueBytesMax: number): void {

@@ -67,7 +67,8 @@ export class QuiescentChecks {
 
   /** A cache that never hits would pass all other checks. */
   checkHitRatio(): void {
-    const terms = (): string => this.#traffic.mesh.up.map(({ mesh }) => mesh.core.replica.termOf(0)).join()
+    const terms = (): string =>
+      this.#traffic.mesh.up.map(({ mesh }) => mesh.replication.replicaView.termOf(0)).join()
     const termsBefore = terms()
     let count = this.#countLocalReads()
     // A distant primary is replaced after a few seconds, which empties the caches.

@@ -23,11 +23,11 @@ function withDisks(directives: Directives = {}, options: SceneOptions = {}): Sce
 const EVERYSEC = { appendfsync: 'everysec' }
 
 function memberAt(scene: Scene, number: number): string {
-  return scene.nodeAt(number).mesh.core.host.links.self
+  return scene.nodeAt(number).mesh.replication.host.links.self
 }
 
 function keysReceivedBy(scene: Scene): number {
-  return scene.mesh.up.reduce((sum, { mesh }) => sum + mesh.core.keysReceived, 0)
+  return scene.mesh.up.reduce((sum, { mesh }) => sum + mesh.replication.keysReceived, 0)
 }
 
 function losePower(scene: Scene, numbers: readonly number[]): void {
@@ -40,10 +40,13 @@ function start(scene: Scene, numbers: readonly number[]): void {
 
 /** Does what SIGTERM does (process/running-node.ts), and then cuts the power. */
 function shutDown(scene: Scene, number: number): void {
-  const { core, disk, members, settings } = scene.nodeAt(number).mesh
+  const { replication, disk, members, settings } = scene.nodeAt(number).mesh
   let isFinished = false
   members.resign()
-  scene.runUntil('another node is the primary', () => ![settings.id, ''].includes(core.replica.holderOf(0)))
+  scene.runUntil(
+    'another node is the primary',
+    () => ![settings.id, ''].includes(replication.replicaView.holderOf(0)),
+  )
   scene.runFor(20)
   disk!.disk.finish(() => (isFinished = true))
   scene.runUntil('the log is synced', () => isFinished)
@@ -297,7 +300,7 @@ test('a directory of 0.2.0 is refused and left intact, with the commands that mi
 test('the disk of a damaged replica gets only the part of an entry that its memory got', () => {
   const scene = new Scene(withDisks())
   const [primary, replica] = scene.roles
-  const { counters, store } = scene.nodeAt(replica).mesh.core.host
+  const { counters, store } = scene.nodeAt(replica).mesh.replication.host
   scene.call(primary, 'RPUSH list a')
   scene.runFor(100)
   store.remove('\0list')
@@ -321,7 +324,7 @@ test('a swap of databases that is undone within the same record stays undone', (
   scene.runFor(20)
   scene.call(primary, 'SWAPDB 0 1')
   scene.runFor(20)
-  scene.nodeAt(replica).mesh.core.host.store.remove(ORDER_KEY)
+  scene.nodeAt(replica).mesh.replication.host.store.remove(ORDER_KEY)
   disk.recover()
   scene.runFor(50)
   scene.restart(replica)
@@ -350,7 +353,7 @@ test('a primary that awaits a second copy still does so after a restart', () => 
   start(scene, [replica])
   scene.runUntil(
     'the primary is the only voter',
-    () => scene.nodeAt(primary).mesh.core.host.shards.sole?.state.configuration.voters.length === 1,
+    () => scene.nodeAt(primary).mesh.replication.host.shards.sole?.state.configuration.voters.length === 1,
   )
   losePower(scene, [replica])
   scene.runFor(60_000)
@@ -419,9 +422,9 @@ test('a switch to sharded mode ends without a missing voter, although a power lo
 
 test('a switch to single-primary mode ends without a voter that has died just after the merge', () => {
   const scene = new Scene(withDisks({ placement: 'sharded' }))
-  const { core, placementController } = scene.nodeAt(0).mesh
+  const { replication, placementController } = scene.nodeAt(0).mesh
   assert.ok(placementController.setMode('single-primary'))
-  scene.runUntil('the shards are merged', () => core.host.shards.sole !== undefined)
+  scene.runUntil('the shards are merged', () => replication.host.shards.sole !== undefined)
   scene.mesh.abandon(2)
   assert.equal(placementController.status.phase, 'switching-to-single-primary')
   scene.runUntil('the switch has ended', () => placementController.status.phase === 'single-primary')
@@ -575,7 +578,7 @@ test('a node that has left and rejoined is not taken as gone, although one that 
   const [outdated, rejoined, ...others] = scene.roles.sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))
   const id = idOf(rejoined)
   const departures = (): boolean[] =>
-    scene.mesh.up.map(({ mesh }) => mesh.core.host.directory.hasDeparted(id))
+    scene.mesh.up.map(({ mesh }) => mesh.replication.host.directory.hasDeparted(id))
   scene.drain(rejoined)
   scene.runFor(5000)
   assert.deepEqual(departures(), [true, true, true, true])
@@ -641,7 +644,7 @@ test('a node reports once that the shards of a peer contradict its own', () => {
   const [primary, replica] = scene.roles
   const { descriptor } = scene.shardAt(primary)
   const rival = { ...descriptor, id: 'f'.repeat(16) }
-  const { links, outbox } = scene.nodeAt(replica).mesh.core.host
+  const { links, outbox } = scene.nodeAt(replica).mesh.replication.host
   for (let repeat = 0; repeat < 2; repeat++) {
     const to = links.memberAt(scene.nodeAt(primary).mesh.settings.id)!
     outbox.send(to, {

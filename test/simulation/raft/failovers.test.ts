@@ -164,7 +164,7 @@ test('a node that was expected to win an election, but has lost, does not report
   const { addresses, world } = scene.mesh
   const [, successorId] = scene
     .nodeAt(standby!)
-    .mesh.core.host.directory.desiredOwners(scene.shardAt(standby!).descriptor)
+    .mesh.replication.host.directory.desiredOwners(scene.shardAt(standby!).descriptor)
   const lagging = scene.roles.find((number) => scene.nodeAt(number).mesh.settings.id === successorId)!
   const client = scene.connect(standby!)
   world.cut(addresses[primary]!, addresses[lagging]!)
@@ -342,11 +342,11 @@ test('a primary does not spin while a write waits for a lease holder that gets n
   const [reader, writer] = [scene.connect(replica), scene.connect(primary)]
   scene.runUntil('the replica has a lease', () => {
     reader.call('GET key')
-    return scene.nodeAt(primary).mesh.core.leases.count > 0
+    return scene.nodeAt(primary).mesh.replication.grantedLeases.count > 0
   })
   scene.mesh.world.pause(scene.mesh.addresses[replica]!)
   // The link stays up, but the core sends nothing until the replica has identified itself again.
-  scene.nodeAt(primary).mesh.core.host.links.onLinkUp(scene.nodeAt(replica).mesh.settings.id)
+  scene.nodeAt(primary).mesh.replication.host.links.onLinkUp(scene.nodeAt(replica).mesh.settings.id)
   scene.runFor(2)
   assert.equal(writer.call('SET key value'), '+OK')
 })
@@ -372,7 +372,7 @@ test('a primary that gossip has not readmitted keeps the voters that its placeme
   const faults = new PermanentFaults(scene.mesh)
   const isReady = ({ mesh }: DataNode): boolean => mesh.readiness.isReady && mesh.members.agreed.size === 3
   const voterCountOf = ({ mesh }: DataNode): number =>
-    mesh.core.host.shards.sole!.state.configuration.voters.length
+    mesh.replication.host.shards.sole!.state.configuration.voters.length
   const random = new Prng(1)
   for (let round = 0; round < 8; round++) {
     const [primary, replica] = scene.roles

@@ -31,7 +31,7 @@ function forget(scene: Scene, at: number, numbers: readonly number[]): void {
 }
 
 function hasKey(scene: Scene, number: number, key: string): boolean {
-  return scene.nodeAt(number).mesh.core.host.store.versionOf(`\0${key}`).term > 0
+  return scene.nodeAt(number).mesh.replication.host.store.versionOf(`\0${key}`).term > 0
 }
 
 function usersAt(node: DataNode): string[] {
@@ -118,10 +118,10 @@ for (const level of ['quorum', 'one'])
     for (const number of scene.roles) scene.mesh.leave(number, 20_000)
     scene.runFor(1000)
     // The others may take a moment longer to exit than the primary, and elect another one.
-    const primary = scene.mesh.up.findIndex(({ mesh }) => mesh.core.host.shards.led.length > 0)
+    const primary = scene.mesh.up.findIndex(({ mesh }) => mesh.replication.host.shards.led.length > 0)
     scene.mesh.crash(primary, false)
     scene.runUntil('another is elected', () =>
-      scene.mesh.up.some(({ mesh }) => mesh.core.host.shards.led.length > 0),
+      scene.mesh.up.some(({ mesh }) => mesh.replication.host.shards.led.length > 0),
     )
     assert.ok(!scene.hasReportedLoss)
   })
@@ -242,7 +242,7 @@ test('forgetting a majority that is still connected erases none of its writes', 
   forget(scene, other, [primary, replica])
   for (const writer of scene.writers) writer.isStopped = true
   scene.runFor(70_000)
-  if (scene.nodeAt(other).mesh.core.historyConflict !== null) dissolveHistoryAt(scene.mesh, other)
+  if (scene.nodeAt(other).mesh.replication.historyConflict !== null) dissolveHistoryAt(scene.mesh, other)
   scene.assertHealed()
 })
 

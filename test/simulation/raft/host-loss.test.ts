@@ -112,11 +112,11 @@ class HostLoss {
   awaitRecovery(lostMs: number): void {
     const { scene } = this
     const ids = this.survivors.map(({ mesh }) => mesh.settings.id)
-    const hasRecovered = ({ mesh: { core, members } }: DataNode): boolean =>
+    const hasRecovered = ({ mesh: { replication, members } }: DataNode): boolean =>
       members.isUp &&
       members.agreed.size === ids.length &&
-      core.hasRecovered &&
-      core.host.shards.members.every((member) => ids.includes(nodeOf(member)))
+      replication.hasRecovered &&
+      replication.host.shards.members.every((member) => ids.includes(nodeOf(member)))
     do {
       assert.ok(scene.mesh.world.nowMs < lostMs + RECOVERY_MS, `no recovery: ${scene.mesh.describe()}`)
       this.#restartEdge()
@@ -205,8 +205,8 @@ test('a removed node that returns is ready, although gossip cannot admit it whil
     directivesOf: (number) => ({ placement: 'sharded', roles: `host-${'aabcd'[number]}` }),
   })
   const { addresses, world } = scene.mesh
-  const { core, members, readiness } = scene.nodeAt(4).mesh
-  const voterIdsAt = (number: number) => scene.nodeAt(number).mesh.core.host.shards.members.map(nodeOf)
+  const { replication, members, readiness } = scene.nodeAt(4).mesh
+  const voterIdsAt = (number: number) => scene.nodeAt(number).mesh.replication.host.shards.members.map(nodeOf)
   world.pause(addresses[4]!)
   scene.runUntil('the node is replaced', () => !voterIdsAt(2).includes(scene.nodeAt(4).mesh.settings.id))
   world.resume(addresses[4]!)
@@ -216,5 +216,5 @@ test('a removed node that returns is ready, although gossip cannot admit it whil
   )
   for (const number of [0, 1]) world.pause(addresses[number]!)
   scene.runFor(FAILOVER_MS)
-  assert.deepEqual([members.isUp, core.localCopies.isVoter, readiness.isReady], [false, false, true])
+  assert.deepEqual([members.isUp, replication.localCopies.isVoter, readiness.isReady], [false, false, true])
 })

@@ -8,11 +8,14 @@ testIdleAndLoaded(
   'a primary without a disk that resigns transfers its role, and stays an owner',
   {},
   (scene) => {
-    const { core, members, roles, settings } = scene.nodeAt(scene.roles[0]).mesh
+    const { replication, members, roles, settings } = scene.nodeAt(scene.roles[0]).mesh
     members.resign()
-    scene.runUntil('another node is the primary', () => ![settings.id, ''].includes(core.replica.holderOf(0)))
+    scene.runUntil(
+      'another node is the primary',
+      () => ![settings.id, ''].includes(replication.replicaView.holderOf(0)),
+    )
     scene.runFor(3000)
-    assert.deepEqual([core.host.shards.led.length, roles.ownersOf(0).includes(settings.id)], [0, true])
+    assert.deepEqual([replication.host.shards.led.length, roles.ownersOf(0).includes(settings.id)], [0, true])
   },
 )
 

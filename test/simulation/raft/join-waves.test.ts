@@ -11,11 +11,11 @@ function shardsAfterJoins(limits: { nextWaveMsMax?: number }): number {
   runUntilSettled(mesh)
   for (let count = 0; count < NEWCOMERS; count++) {
     mesh.addNode()
-    for (const node of mesh.up) Object.assign(node.mesh.core.host.directory.desired.limits, limits)
+    for (const node of mesh.up) Object.assign(node.mesh.replication.host.directory.desired.limits, limits)
     mesh.world.runFor(START_INTERVAL_MS)
   }
   runUntilSettled(mesh)
-  return mesh.up[0]!.mesh.core.host.shards.all.length
+  return mesh.up[0]!.mesh.replication.host.shards.all.length
 }
 
 test('shards are not split for each wave of nodes that join together', () => {

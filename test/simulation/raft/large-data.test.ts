@@ -23,7 +23,7 @@ test('a replica that has missed one ZINCRBY on a large sorted set gets that comm
   const address = scene.mesh.addresses[replica]!
   scene.call(primary, ['EVAL', ADD_MEMBERS, '1', 'board'])
   scene.runFor(100)
-  const { bytes } = scene.nodeAt(replica).mesh.core.host.store.counters
+  const { bytes } = scene.nodeAt(replica).mesh.replication.host.store.counters
   scene.mesh.isolate(address, true)
   scene.runFor(3000)
   assert.equal(scene.call(primary, 'ZINCRBY board 5 member1'), '"6"')
@@ -31,7 +31,7 @@ test('a replica that has missed one ZINCRBY on a large sorted set gets that comm
   scene.assertHealed()
   assert.equal(scene.call(replica, 'READONLY', 'ZSCORE board member1'), '"6"')
   assert.equal(scene.countersAt(primary).bytesSent, 0)
-  assert.ok(scene.nodeAt(replica).mesh.core.host.store.counters.bytes - bytes < 500)
+  assert.ok(scene.nodeAt(replica).mesh.replication.host.store.counters.bytes - bytes < 500)
 })
 
 test('a sync ends at full load and with frequent link resets, and sends a hot list once', () => {
@@ -211,7 +211,10 @@ test('status names a replica that is too slow to catch up without stopping the w
   assert.ok(!isNamed())
   world.setLink(addresses[primary]!, addresses[replica]!, { latencyMsMin: 100, latencyMsMax: 101 })
   scene.restart(replica)
-  scene.runUntil('it may not slow writers', () => scene.nodeAt(primary).mesh.core.laggingIds.length > 0)
+  scene.runUntil(
+    'it may not slow writers',
+    () => scene.nodeAt(primary).mesh.replication.laggingIds.length > 0,
+  )
   assert.ok(isNamed())
   world.clearLink(addresses[primary]!, addresses[replica]!)
   scene.assertHealed()

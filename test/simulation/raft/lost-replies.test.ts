@@ -69,10 +69,10 @@ testIdleAndLoaded(
     // The write kills every node that runs it, before that can replicate it.
     for (const number of scene.roles) {
       const { addresses, world } = scene.mesh
-      const { batches } = scene.nodeAt(number).mesh.core
-      const propose = batches.propose.bind(batches)
-      batches.propose = () => {
-        const batch = batches.soleBatch
+      const { logWriter } = scene.nodeAt(number).mesh.replication
+      const propose = logWriter.propose.bind(logWriter)
+      logWriter.propose = () => {
+        const batch = logWriter.soleBatch
         if (!batch?.effects.copy().includes('poison')) return propose()
         batch.effects.clear()
         batch.receipts.clear()
@@ -208,7 +208,7 @@ test('clients notice nothing although the log of the successor begins with a syn
   const successor = replica === 2 ? other : replica
   const [blocked, client] = [scene.connect(2), scene.connect(standby!)]
   blocked.send('BLPOP queue 0')
-  const { host } = scene.nodeAt(successor).mesh.core
+  const { host } = scene.nodeAt(successor).mesh.replication
   host.renew()
   scene.runUntil(
     'the sync has ended',
@@ -246,13 +246,13 @@ test('a write that an edge node sends between two notices of a primary can be re
   scene.runUntil('the edge node is ready', () => edges.areStable)
   scene.call(primary, 'INCR counter')
   scene.runFor(1500)
-  const { core, pool } = edges.nodes[0]!.mesh
+  const { replication, pool } = edges.nodes[0]!.mesh
   const [before, between] = [newMark(), newMark()]
-  core.receipts.markCommit(before, 0)
+  replication.receipts.markCommit(before, 0)
   const { id } = scene.nodeAt(primary).mesh.settings
   scene.mesh.crash(primary, false)
   scene.runUntil('the link is down', () => !pool.isUp(id))
-  core.receipts.markCommit(between, 0)
+  replication.receipts.markCommit(between, 0)
   assert.ok(before.index > 0)
   assert.deepEqual(between, before)
 })
@@ -324,8 +324,8 @@ test('the replies to earlier pops do not crowd out those that are in doubt', () 
   // The marks of the standby stay before all pops.
   const { descriptor, log } = scene.shardAt(primary).state
   const first = { shardId: descriptor.id, slots: descriptor.slots, index: log.commitIndex }
-  scene.nodeAt(standby!).mesh.core.receipts.markCommit = (mark) => Object.assign(mark, first)
-  scene.nodeAt(primary).mesh.routing.waits.served.onTick = () => {}
+  scene.nodeAt(standby!).mesh.replication.receipts.markCommit = (mark) => Object.assign(mark, first)
+  scene.nodeAt(primary).mesh.routing.blockingRequests.served.onTick = () => {}
   idle!.send('BLPOP nothing 0')
   for (let count = 0; count < 80; count++) worker!.call('BLPOP queue 0')
   cutRepliesToStandby(scene)
@@ -363,7 +363,7 @@ for (const [name, requests] of Object.entries({
 test('deferred writes run exactly once, and in order, at whichever moment the primary dies', () => {
   // A busy primary defers requests by time, which does not pass within a simulated event. These limits defer them by size.
   const onNode = ({ mesh }: DataNode): void => {
-    Object.assign(mesh.routing.requests.backlog.limits, { replyBytes: 1 })
+    Object.assign(mesh.routing.forwardProtocol.backlog.limits, { replyBytes: 1 })
     Object.assign(mesh.forwards.fetcher.limits, { chunkBytesMin: 8, chunkBytesMax: 8 })
   }
   const scene = new Scene({ ...WITH_STANDBY, onNode })

@@ -56,7 +56,7 @@ function fallBehindLog(options: SceneOptions) {
 
 /** Removes a key from one copy behind the back of the log, as a bug or corrupt memory would. */
 function damage(scene: Scene, number: number, key: string): void {
-  scene.nodeAt(number).mesh.core.host.store.remove(`\0${key}`)
+  scene.nodeAt(number).mesh.replication.host.store.remove(`\0${key}`)
 }
 
 function readAfterFailover(scene: Scene, number: number, key: string): string {

@@ -62,7 +62,7 @@ function isClosed(connection: LocalConnection | undefined): boolean {
 
 function injectFault(scene: Scene, random: SimulatedRandom): void {
   const { mesh } = scene
-  const primary = mesh.nodes.findIndex((node) => node!.mesh.core.host.shards.led.length > 0)
+  const primary = mesh.nodes.findIndex((node) => node!.mesh.replication.host.shards.led.length > 0)
   const number = random.chance(0.7) ? primary : random.below(SIZE)
   const [address, peer] = [number, (number + 1 + random.below(SIZE - 1)) % SIZE].map(
     (at) => mesh.addresses[at]!,

@@ -25,12 +25,12 @@ function newMesh(seed: number): DataMesh {
 }
 
 function shardIdsOf(mesh: DataMesh): Set<string | undefined> {
-  return new Set(mesh.up.map((node) => node.mesh.core.host.shards.sole?.descriptor.id))
+  return new Set(mesh.up.map((node) => node.mesh.replication.host.shards.sole?.descriptor.id))
 }
 
 function awaitSyncing(scene: Scene, number: number): void {
   scene.runUntil('the restarted node is a syncing voter', () => {
-    const state = scene.nodeAt(number).mesh.core.host.shards.sole?.state
+    const state = scene.nodeAt(number).mesh.replication.host.shards.sole?.state
     return (
       state?.isWhole === false &&
       state.configuration.isCommitted &&
@@ -46,7 +46,7 @@ for (const isLoaded of [false, true]) {
       [1, 2].map((number) => new Writer(mesh, number, `${prefix}${number}`))
     const earlyWriters = isLoaded ? startWriters('early') : []
     const isVoterOfThree = (number: number): boolean =>
-      mesh.nodes[number]!.mesh.core.host.shards.sole?.state.configuration.voters.length === 3
+      mesh.nodes[number]!.mesh.replication.host.shards.sole?.state.configuration.voters.length === 3
     runUntil(mesh, 'there are three voters', () => [0, 1, 2].every(isVoterOfThree), 0.1)
     const ids = shardIdsOf(mesh)
     mesh.crash(0, false)
@@ -212,7 +212,7 @@ testIdleAndLoaded('draining from three nodes to one and growing again causes no 
   scene.fill('key', 500)
   for (const number of [primary, replica]) scene.drain(number)
   scene.runFor(5000)
-  assert.ok(scene.nodeAt(last).mesh.core.host.isUnlogged)
+  assert.ok(scene.nodeAt(last).mesh.replication.host.isUnlogged)
   for (const number of [primary, replica]) {
     scene.mesh.start(number)
     scene.awaitReady(number)
@@ -281,7 +281,7 @@ testIdleAndLoaded(
   (scene) => {
     const [primary, syncing, other] = scene.roles
     const keyCountAt = (number: number): number => {
-      const { store } = scene.nodeAt(number).mesh.core.host
+      const { store } = scene.nodeAt(number).mesh.replication.host
       // The writers of a loaded scene create their counters again.
       return store.keysIn(pointsOf(ALL_SLOTS)[0]!).filter((key) => !key.includes('counter')).length
     }
@@ -306,7 +306,9 @@ testIdleAndLoaded('a node that joins while a voter is dead restores the third co
   scene.fill('key', 500)
   scene.mesh.abandon(dead)
   const joined = scene.mesh.addNode()
-  scene.runUntil('the new node has a whole copy', () => scene.nodeAt(joined).mesh.core.replica.isReadable(0))
+  scene.runUntil('the new node has a whole copy', () =>
+    scene.nodeAt(joined).mesh.replication.replicaView.isReadable(0),
+  )
   runUntilStable(scene.mesh)
   scene.mesh.crash(primary, false)
   scene.assertNothingLost(other)
@@ -361,7 +363,7 @@ test('a primary that gossip has never admitted forms the member list again, with
   scene.restart(restarted)
   scene.awaitReady(restarted)
   scene.mesh.abandon(other)
-  const { links } = scene.nodeAt(restarted).mesh.core.host
+  const { links } = scene.nodeAt(restarted).mesh.replication.host
   scene.runUntil('the role is handed over', () => scene.shardAt(primary).primary!.transferTo(links.self))
   scene.runUntil('it is the primary', () => scene.shardAt(restarted).primary !== null)
   assert.equal(scene.nodeAt(restarted).mesh.membership.identity.stage, 'joining')

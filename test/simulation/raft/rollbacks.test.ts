@@ -14,7 +14,7 @@ function filledScene({ limits, ...options }: SceneOptions): Scene {
   const scene: Scene = new Scene({
     ...options,
     onNode: (node) => {
-      fixLimits(node.mesh.core.host, { ...SMALL_SYNC_BUFFER, ...limits })
+      fixLimits(node.mesh.replication.host, { ...SMALL_SYNC_BUFFER, ...limits })
       allowRunaways(() => scene.mesh, node)
     },
   })

@@ -41,7 +41,7 @@ export class Scene {
       replicationFactor: 3,
       areDatagramsBlocked: false,
       directivesOf: () => directives,
-      onNode: ({ mesh }) => fixLimits(mesh.core.host, limits),
+      onNode: ({ mesh }) => fixLimits(mesh.replication.host, limits),
       onLine: (_node, line) => this.logLines.push(line),
       ...options,
     })
@@ -72,11 +72,11 @@ export class Scene {
   }
 
   shardAt(number: number): Shard {
-    return this.nodeAt(number).mesh.core.host.shards.sole!
+    return this.nodeAt(number).mesh.replication.host.shards.sole!
   }
 
   countersAt(number: number): Counters {
-    return this.nodeAt(number).mesh.core.host.counters
+    return this.nodeAt(number).mesh.replication.host.counters
   }
 
   /** A field of MESH INFO. */
@@ -144,7 +144,9 @@ export class Scene {
   switchTo(mode: 'sharded' | 'single-primary'): void {
     assert.ok(this.nodeAt(0).mesh.placementController.setMode(mode))
     this.runUntil(`the mesh is ${mode}`, () =>
-      this.mesh.up.every(({ mesh }) => (mesh.core.host.shards.sole === undefined) === (mode === 'sharded')),
+      this.mesh.up.every(
+        ({ mesh }) => (mesh.replication.host.shards.sole === undefined) === (mode === 'sharded'),
+      ),
     )
     runUntilStable(this.mesh)
   }

@@ -22,14 +22,14 @@ function shardedScene(size: number, directives: Directives = {}, options: SceneO
 }
 
 function hostAt(scene: Scene, number: number) {
-  return scene.nodeAt(number).mesh.core.host
+  return scene.nodeAt(number).mesh.replication.host
 }
 
 function awaitMerges(scene: Scene): void {
   runUntilStable(scene.mesh)
   const isMerged = (): boolean =>
     scene.mesh.up.every(({ mesh }) => {
-      const { directory, shards } = mesh.core.host
+      const { directory, shards } = mesh.replication.host
       return shards.all.length === directory.desired.slotSets.length
     })
   assert.ok(scene.mesh.world.runUntil(isMerged, 180_000, 500), 'the shards are merged')
@@ -99,7 +99,7 @@ test('five nodes split two against three, and a sixth joins: no acknowledged inc
   partition(scene, minority, 'mend')
   runUntilStable(scene.mesh)
   scene.assertNothingLost(joined)
-  assert.ok(scene.mesh.up.every(({ mesh }) => mesh.core.host.counters.forcedElectionsWon === 0))
+  assert.ok(scene.mesh.up.every(({ mesh }) => mesh.replication.host.counters.forcedElectionsWon === 0))
   assert.ok(!scene.hasReportedLoss)
 })
 
@@ -166,7 +166,7 @@ test('a node joins while another is dead: the copies are restored, and every key
   for (const key of keys(12)) scene.startWriter(1, key)
   scene.mesh.crash(0, false)
   const joined = scene.mesh.addNode()
-  const running = (): string[] => scene.mesh.up.map(({ mesh }) => mesh.core.host.links.self)
+  const running = (): string[] => scene.mesh.up.map(({ mesh }) => mesh.replication.host.links.self)
   scene.runUntil('every shard has three running voters', () =>
     hostAt(scene, 1).shards.all.every(
       ({ state }) => state.configuration.voters.filter((voter) => running().includes(voter)).length === 3,
@@ -184,7 +184,7 @@ for (const [name, directives] of [
     const scene = new Scene({ size: 5, directives: { placement: 'single-primary', ...directives } })
     for (const [at, key] of keys(10).entries()) scene.startWriter(at % 5, key)
     scene.switchTo('sharded')
-    assert.ok(scene.mesh.up.every(({ mesh }) => mesh.core.host.shards.led.length > 0))
+    assert.ok(scene.mesh.up.every(({ mesh }) => mesh.replication.host.shards.led.length > 0))
     scene.switchTo('single-primary')
     assert.deepEqual(
       scene.writers.flatMap(({ errors }) => errors),
@@ -334,7 +334,7 @@ test('a read is not sent again if a later write of its pipeline has an unknown o
   const client = scene.connect(0)
   assert.equal(client.call(`SET ${key} old`), '+OK')
   // As if the logs had been trimmed.
-  for (const { mesh } of scene.mesh.up) mesh.core.receipts.after = () => undefined
+  for (const { mesh } of scene.mesh.up) mesh.replication.receipts.after = () => undefined
   scene.mesh.world.cut(scene.mesh.addresses[primary!]!, scene.mesh.addresses[0]!)
   client.write(Buffer.from(`GET ${key}\r\nSET ${key} new\r\n`))
   scene.runFor(20)
@@ -510,11 +510,14 @@ test('a switch to single-primary mode ends although a future standby stopped bei
   const isOwner = (number: number): boolean => ownerIds.includes(scene.nodeAt(number).mesh.settings.id)
   const numbers = [...scene.mesh.nodes.keys()]
   const [standby, frozen] = numbers.filter((number) => !isOwner(number))
-  const { core, members } = scene.nodeAt(standby!).mesh
+  const { replication, members } = scene.nodeAt(standby!).mesh
   // The switch waits for this node.
   faults.freeze(frozen!)
   assert.ok(scene.nodeAt(numbers.find(isOwner)!).mesh.placementController.setMode('single-primary'))
-  scene.runUntil('the standby has lost its last vote', () => members.ownsNoSlots && !core.localCopies.isVoter)
+  scene.runUntil(
+    'the standby has lost its last vote',
+    () => members.ownsNoSlots && !replication.localCopies.isVoter,
+  )
   members.becomeUnready()
   scene.runFor(500)
   faults.heal()

@@ -126,10 +126,10 @@ test('the primary evicts for a smaller node in small steps, and clients notice n
   cache.fillVolatile('key', KEY_COUNT)
   cache.restartWith(replica, HALF_BYTES)
   let [keyCount, stepMax] = [cache.keyCountAt(primary), 0]
-  const { core } = cache.nodeAt(primary).mesh
-  const flush = core.flush.bind(core)
+  const { replication } = cache.nodeAt(primary).mesh
+  const flush = replication.flush.bind(replication)
   // This runs once in each event loop iteration.
-  core.flush = () => {
+  replication.flush = () => {
     stepMax = Math.max(stepMax, keyCount - cache.keyCountAt(primary))
     keyCount = cache.keyCountAt(primary)
     flush()

@@ -65,7 +65,7 @@ test('HintReplay shows the keys that an absent replica has missed, and ReplicaFa
   const mesh = stableMesh()
   const key = keyAt(mesh, 0)
   // The writes must not fit the log, or the replica would get them as ordinary entries.
-  mesh.up[0]!.mesh.core.host.limits.logBytes = 1
+  mesh.up[0]!.mesh.replication.host.limits.logBytes = 1
   mesh.isolate(mesh.addresses[2]!, true)
   mesh.world.runFor(3000)
   const trace = new Trace()
@@ -86,8 +86,8 @@ test('MerkleSync shows the keys that a comparison has repaired', () => {
   const tag = keyAt(mesh, 0)
   send(mesh, writes(20, tag))
   settle(mesh)
-  for (let i = 0; i < 5; i++) mesh.up[1]!.mesh.core.host.store.remove(`\0{${tag}}${i}`)
-  mesh.up[0]!.mesh.core.repair.enqueue()
+  for (let i = 0; i < 5; i++) mesh.up[1]!.mesh.replication.host.store.remove(`\0{${tag}}${i}`)
+  mesh.up[0]!.mesh.replication.repairSchedule.enqueue()
   settle(mesh)
   assert.deepEqual(
     moved('MerkleSync').map((span) => [span['mesh.node'], span['mesh.keys'], span['error.type']]),
@@ -101,7 +101,7 @@ test('Rebalance shows the slots and keys that a new node has fetched', () => {
     mesh,
     Array.from({ length: 100 }, (_, i) => `SET k${i} v`),
   )
-  const { core, roles } = mesh.nodes[mesh.addNode()]!.mesh
+  const { replication, roles } = mesh.nodes[mesh.addNode()]!.mesh
   settle(mesh)
   const slotCount = roles.roles.filter((_, slot) => roles.owns(slot)).length
   const spans = moved('Rebalance').filter((span) => span['mesh.node'] === 'n3')
@@ -111,7 +111,7 @@ test('Rebalance shows the slots and keys that a new node has fetched', () => {
   )
   // A sync may begin before the new node learns of the placement, which starts the span.
   const keyCount = Number(spans[0]!['mesh.keys'])
-  assert.ok(keyCount > 0 && keyCount <= core.keysReceived, `${keyCount} keys`)
+  assert.ok(keyCount > 0 && keyCount <= replication.keysReceived, `${keyCount} keys`)
 })
 
 test('at a node that is cut off, the spans end with the errors that the client gets', () => {

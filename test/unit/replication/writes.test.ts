@@ -129,7 +129,8 @@ for (const [removal, request] of [
 ] as const) {
   test(`a key that was ${removal} while an owner was away stays absent, although no log, hint or tombstone is left`, () => {
     const { harness, primary, second, third } = setup()
-    for (const node of harness.nodes) Object.assign(node.core.host.limits, { logBytes: 3000, hintBytes: 0 })
+    for (const node of harness.nodes)
+      Object.assign(node.replication.host.limits, { logBytes: 3000, hintBytes: 0 })
     harness.isolate(1)
     const client = clientAt(primary)
     assert.equal(client.request(request), ':1\r\n')

@@ -72,7 +72,10 @@ test('a timeout replies nil in the protocol of the client, and nothing is popped
   assert.ok(harness.nowMs - startMs >= 2500, 'not before')
   assert.ok(harness.nowMs - startMs < 4000, 'and not long after')
   assert.equal(harness.nodes[1]!.client().request(`RPUSH ${B} x`, `LLEN ${B}`), ':1\r\n:1\r\n')
-  assert.equal(harness.nodes[0]!.waits.remote.count + harness.nodes[1]!.waits.served.count, 0)
+  assert.equal(
+    harness.nodes[0]!.blockingRequests.remote.count + harness.nodes[1]!.blockingRequests.served.count,
+    0,
+  )
 })
 
 test('a wait without a timeout outlasts every inter-node deadline', () => {
@@ -158,10 +161,10 @@ test('a single node keeps the order of its blocked clients when the roles of its
   const waiting = begin(harness, 1, `BLPOP ${B} 0`)
   const { state } = harness.nodes[1]!.node
   state.router = null
-  harness.nodes[1]!.waits.onSlots([...Array(SLOT_COUNT).keys()])
+  harness.nodes[1]!.blockingRequests.onSlots([...Array(SLOT_COUNT).keys()])
   harness.settle(() => true)
   assert.equal(state.waiters.count, 1)
-  assert.equal(harness.nodes[1]!.waits.remote.count, 0)
+  assert.equal(harness.nodes[1]!.blockingRequests.remote.count, 0)
   harness.nodes[1]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(harness, waiting), [POPPED(B, 'x')])
 })
@@ -228,7 +231,7 @@ test('creating the consumer of a blocked XREADGROUP does not make its outcome un
   const consumer = begin(harness, 0, `XREADGROUP GROUP g worker BLOCK 0 STREAMS ${B} >`)
   assert.match(producer.request(`XINFO CONSUMERS ${B} g`), /worker/)
   harness.relink(0, 1)
-  harness.settle(() => harness.nodes[1]!.waits.served.count === 1)
+  harness.settle(() => harness.nodes[1]!.blockingRequests.served.count === 1)
   producer.request(`XADD ${B} 2 f v`)
   assert.match(after(harness, consumer)[0]!, FIRST_ENTRY)
 })
@@ -251,7 +254,7 @@ test('a wait from a closed link pops nothing', () => {
   const harness = new MeshHarness(3)
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
   harness.relink(0, 1)
-  harness.settle(() => harness.nodes[1]!.waits.served.count === 1)
+  harness.settle(() => harness.nodes[1]!.blockingRequests.served.count === 1)
   harness.nodes[1]!.client().request(`RPUSH ${B} x y`)
   assert.deepEqual(after(harness, waiting), [POPPED(B, 'x')])
   assert.equal(harness.nodes[2]!.client().request(`LLEN ${B}`), ':1\r\n')
@@ -260,9 +263,9 @@ test('a wait from a closed link pops nothing', () => {
 test('a peer that missed a link closure is notified of which waits have ended', () => {
   const harness = new MeshHarness(3)
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
-  harness.nodes[0]!.waits.onLinkDown('node-1')
-  harness.nodes[0]!.waits.onLinkUp('node-1', 0)
-  harness.settle(() => harness.nodes[0]!.waits.remote.counters.retries === 1)
+  harness.nodes[0]!.blockingRequests.onLinkDown('node-1')
+  harness.nodes[0]!.blockingRequests.onLinkUp('node-1', 0)
+  harness.settle(() => harness.nodes[0]!.blockingRequests.remote.counters.retries === 1)
   harness.settle(() => true)
   harness.nodes[1]!.client().request(`RPUSH ${B} x y`)
   assert.deepEqual(after(harness, waiting), [POPPED(B, 'x')])
@@ -276,9 +279,9 @@ test('waits on a node that dies without closing its link move to the next primar
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
   harness.settle(() => harness.nowMs > startMs + 3000)
   harness.alive.delete('node-1')
-  harness.nodes[0]!.waits.undelivered.onRefused('node-1')
+  harness.nodes[0]!.blockingRequests.undelivered.onRefused('node-1')
   // Only the shards learn of the failure.
-  for (const number of [0, 2]) harness.nodes[number]!.core.onLinkDown('node-1')
+  for (const number of [0, 2]) harness.nodes[number]!.replication.onLinkDown('node-1')
   harness.awaitPrimaries()
   harness.nodes[2]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(harness, waiting), [POPPED(B, 'x')])
@@ -296,10 +299,10 @@ test('a client waits beyond its timeout while the primary may still pop for it',
 test('when only the peer notices a link closure, it reports it and its waits are reissued', () => {
   const harness = new MeshHarness(3)
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
-  harness.nodes[1]!.waits.onLinkDown('node-0')
+  harness.nodes[1]!.blockingRequests.onLinkDown('node-0')
   assert.equal(harness.nodes[1]!.node.state.waiters.count, 0)
-  harness.nodes[1]!.waits.onLinkUp('node-0', 0)
-  harness.settle(() => harness.nodes[1]!.waits.served.count === 1)
+  harness.nodes[1]!.blockingRequests.onLinkUp('node-0', 0)
+  harness.settle(() => harness.nodes[1]!.blockingRequests.served.count === 1)
   harness.nodes[1]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(harness, waiting), [POPPED(B, 'x')])
 })
@@ -371,11 +374,11 @@ test('with CLIENT REPLY OFF a blocking pop still removes its element, without a 
 
 test("blocking requests above the limits are refused, at the client's node and at the primary", () => {
   const harness = new MeshHarness(3)
-  harness.nodes[0]!.waits.remote.limits.countMax = 1
+  harness.nodes[0]!.blockingRequests.remote.limits.countMax = 1
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
   assert.match(harness.nodes[0]!.client().request(`BLPOP ${C} 0`), /^-TRYAGAIN too many clients/)
-  harness.nodes[1]!.waits.served.limits.perPeerMax = 1
-  harness.nodes[0]!.waits.remote.limits.countMax = 9
+  harness.nodes[1]!.blockingRequests.served.limits.perPeerMax = 1
+  harness.nodes[0]!.blockingRequests.remote.limits.countMax = 9
   assert.match(harness.nodes[0]!.client().request(`BLPOP ${B} 0`), /^-CLUSTERDOWN /)
   harness.nodes[0]!.router.unblock(waiting.session, false)
   assert.deepEqual(after(harness, waiting), ['*-1\r\n'])

@@ -258,7 +258,7 @@ testAtBothDistances(
     near.client().request(`SET ${BIG} ${HUGE}`)
     far.dropsFramesTo.add(near.id)
     // Otherwise the coordinator would vote with its request.
-    near.core.replica.holderOf = () => ''
+    near.replication.replicaView.holderOf = () => ''
     for (let i = 0; i < 30; i++) {
       const client = near.client()
       client.session.readLevel = 'quorum'
@@ -277,7 +277,7 @@ testAtBothDistances(
     far.backlog.limits.heldBytes = 25_000
     far.dropsFramesTo.add(near.id)
     // Otherwise the coordinator would vote with its request.
-    near.core.replica.holderOf = () => ''
+    near.replication.replicaView.holderOf = () => ''
     emptyLargePool()
     const client = near.client()
     client.session.readLevel = 'quorum'
@@ -373,7 +373,7 @@ test('deferred requests are charged, and a deferred reply does not retain the bu
   const [client, other] = [near.client(), near.client()]
   client.request(`SET ${BIG} ${LONG}`)
   far.backlog.limits.replyBytes = 2500
-  const release = t.mock.method(far.routing.requests.host.slabs, 'release')
+  const release = t.mock.method(far.routing.forwardProtocol.host.slabs, 'release')
   client.unsentBytes = 5000
   client.send(...new Array<string>(50).fill(`GET ${BIG}`))
   other.request('PING')
@@ -410,6 +410,6 @@ test('a client with one deferred reply does not queue behind clients with many',
   mesh.settle(() => modest.hasReply)
   const fetchedIds = request.mock.calls
     .filter(({ arguments: args }) => args[1] === verbs.fetch)
-    .map(({ arguments: args }) => near.routing.requests.sessionOf(args[2][0] as number)?.id)
+    .map(({ arguments: args }) => near.routing.forwardProtocol.sessionOf(args[2][0] as number)?.id)
   assert.equal(fetchedIds.indexOf(modest.session.id), 0)
 })

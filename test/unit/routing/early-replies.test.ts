@@ -69,7 +69,7 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
   const host: ForwardedHost = {
     monotonicMs: () => 0,
     slabs: new SlabPool(),
-    leases: NO_LEASES,
+    grantedLeases: NO_LEASES,
     followsParkedFrame: () => false,
     shouldScan: () => false,
     onLookAhead: () => {},

@@ -22,7 +22,7 @@ export function resolverWith(resolution: Resolution | undefined): Resolver {
 }
 
 export const COORDINATOR_PORTS = {
-  fences: {
+  fencing: {
     issue: () => ({ generation: 1, deadlineMs: Number.MAX_SAFE_INTEGER, expiresMs: 0 }),
     whenFenced: (_peerId, _expiresMs, _slots, callback) => callback(),
   },

@@ -20,7 +20,7 @@ const KEY = keyOf(0, 'key')
 
 /** The reply to one request in a frame of the verb `forward`. */
 function forward(harnessNode: HarnessNode, args: readonly string[]): string {
-  const { host } = harnessNode.routing.requests
+  const { host } = harnessNode.routing.forwardProtocol
   const body = requestBody(0, 0, rawOf(args))
   let reply = ''
   new Forwarded(host, 0, (bytes, length) => {

@@ -17,7 +17,7 @@ test('a frame reuses the buffers of the previous one', () => {
   const host: ForwardedHost = {
     monotonicMs: () => 0,
     slabs: new SlabPool(),
-    leases: NO_LEASES,
+    grantedLeases: NO_LEASES,
     followsParkedFrame: () => false,
     shouldScan: () => false,
     onLookAhead: () => {},
@@ -47,7 +47,7 @@ test('bytes after the last request of a frame are not mistaken for the start of 
   const host: ForwardedHost = {
     monotonicMs: () => 0,
     slabs: new SlabPool(),
-    leases: NO_LEASES,
+    grantedLeases: NO_LEASES,
     followsParkedFrame: () => false,
     shouldScan: () => false,
     onLookAhead: () => {},
@@ -80,7 +80,7 @@ test('a retry is refused while a request that it should precede is still parked'
   const host: ForwardedHost = {
     monotonicMs: () => 0,
     slabs: new SlabPool(),
-    leases: NO_LEASES,
+    grantedLeases: NO_LEASES,
     followsParkedFrame: () => isFrameParked,
     shouldScan: () => false,
     onLookAhead: () => {},

@@ -43,7 +43,7 @@ export class HarnessNode {
   readonly roles: SlotRoles
   readonly pool: MessagePool
   readonly eviction: MeshEviction
-  readonly core: MeshReplication
+  readonly replication: MeshReplication
   readonly routing: MeshRouting
   readonly relay: PubsubRelay
   readonly counts: SubscriberCounts
@@ -100,9 +100,13 @@ export class HarnessNode {
       wake: this.wake,
     }
     const deps = { ...context, members, pool }
-    this.eviction = new MeshEviction(node.eviction, context, () => this.core.localCopies.sharesEvictions)
+    this.eviction = new MeshEviction(
+      node.eviction,
+      context,
+      () => this.replication.localCopies.sharesEvictions,
+    )
     const events = new CoreEvents(this.#makeObservers(members))
-    const core = (this.core = new MeshReplication(
+    const replication = (this.replication = new MeshReplication(
       {
         ...deps,
         busAddress: id,
@@ -113,15 +117,24 @@ export class HarnessNode {
       // A single node keeps its log and its router, so that tests can compare it with a mesh.
       { ...events.listeners(), needsLog: () => true },
     ))
-    const { batches, held, lease, leases, readIndex, receipts, replica, watchHistory } = core
+    const {
+      logWriter,
+      heldLeases,
+      primaryLease,
+      grantedLeases,
+      readRounds,
+      receipts,
+      replicaView,
+      watchHistory,
+    } = replication
     this.routing = new MeshRouting({
       ...deps,
-      ...{ batches, held, lease, leases, readIndex, receipts, replica },
+      ...{ logWriter, heldLeases, primaryLease, grantedLeases, readRounds, receipts, replicaView },
       dispatch: node.dispatch,
       executor: node.executor,
       eviction: this.eviction,
       evictionSettings: node.eviction.settings,
-      watchTokens: watchHistory,
+      watchHistory,
       soon: (run) => harness.deliver(run),
     })
     this.counts = new SubscriberCounts({
@@ -131,7 +144,7 @@ export class HarnessNode {
       relayId: () => undefined,
     })
     this.relay = this.#makeRelay(context)
-    core.attach()
+    replication.attach()
     events.updateRouting()
     node.eviction.remote = this.eviction
     node.state.relay = harness.ids.length === 1 ? null : this.relay
@@ -139,11 +152,11 @@ export class HarnessNode {
   }
 
   get backlog() {
-    return this.routing.requests.backlog
+    return this.routing.forwardProtocol.backlog
   }
 
   get forwards() {
-    return this.routing.requests.forwards
+    return this.routing.forwardProtocol.forwards
   }
 
   get parking() {
@@ -154,8 +167,8 @@ export class HarnessNode {
     return this.routing.scatterGather
   }
 
-  get waits() {
-    return this.routing.waits
+  get blockingRequests() {
+    return this.routing.blockingRequests
   }
 
   get router() {
@@ -184,15 +197,15 @@ export class HarnessNode {
   /** Makes this node create the mesh's first shard. */
   found(): void {
     this.#onMembershipEvent({ type: 'mesh_changed' })
-    this.core.onMembers()
+    this.replication.onMembers()
   }
 
   /** Makes this node stand for a new term in the shard of this slot, as the target of a transfer does. */
   standFor(slot: number): void {
-    const { host } = this.core
+    const { host } = this.replication
     host.writer.propose()
     host.shards.at(slot)!.takeOver()
-    this.core.onMembers()
+    this.replication.onMembers()
     this.flush()
   }
 
@@ -205,26 +218,26 @@ export class HarnessNode {
     const link = this.pool.to(peerId)!
     this.routing.replyCache.onLinkUp(peerId)
     this.relay.onLinkUp(link.peer)
-    this.core.onLinkUp(link)
+    this.replication.onLinkUp(link)
     this.counts.onLinkUp(peerId, false)
-    this.core.onMembers()
-    this.routing.lease.onReconnected()
+    this.replication.onMembers()
+    this.routing.primaryLease.onReconnected()
     this.#announcements.onLinkUp(peerId)
-    this.waits.onLinkUp(peerId, link.peer.generation)
+    this.blockingRequests.onLinkUp(peerId, link.peer.generation)
   }
 
   onLinkDown(peerId: string): void {
     this.pool.disconnect(peerId)
     this.roles.onTopologyChange(this.#harness.nowMs)
     this.relay.onLinkDown(peerId)
-    this.core.onLinkDown(peerId)
-    this.core.leases.onLinkDown(peerId)
-    this.core.held.end(peerId)
+    this.replication.onLinkDown(peerId)
+    this.replication.grantedLeases.onLinkDown(peerId)
+    this.replication.heldLeases.end(peerId)
     this.#announcements.onLinkDown(peerId)
     this.backlog.forget(peerId)
-    this.waits.onLinkDown(peerId)
-    this.core.onMembers()
-    this.routing.lease.onDisconnected()
+    this.blockingRequests.onLinkDown(peerId)
+    this.replication.onMembers()
+    this.routing.primaryLease.onDisconnected()
   }
 
   readonly wake = (): void => {
@@ -232,32 +245,32 @@ export class HarnessNode {
   }
 
   flush(): void {
-    const { core, routing } = this
+    const { replication, routing } = this
     this.needsFlush = false
     this.counts.flush()
     this.relay.monitorLines.flush()
     routing.replyCache.flush()
     this.forwards.flush()
     this.eviction.flush()
-    core.flush()
-    core.leases.flush()
-    routing.requests.flush()
-    this.waits.served.flush()
+    replication.flush()
+    replication.grantedLeases.flush()
+    routing.forwardProtocol.flush()
+    this.blockingRequests.served.flush()
     this.relay.flush()
-    core.leases.flushDeferred()
-    core.host.outbox.flush()
+    replication.grantedLeases.flushDeferred()
+    replication.host.outbox.flush()
     this.pool.flush()
   }
 
   tick(): void {
     this.routing.onTick(this.#harness.nowMs)
-    this.core.onTick(this.#harness.nowMs, 1)
+    this.replication.onTick(this.#harness.nowMs, 1)
     this.relay.onTick(this.#harness.nowMs)
     this.flush()
   }
 
   turn(session: Session, args: Args): void {
-    const { host } = this.routing.requests
+    const { host } = this.routing.forwardProtocol
     host.onTurnStart()
     session.maySuspend = true
     this.node.dispatch.onRequest(session, args)
@@ -268,14 +281,14 @@ export class HarnessNode {
   }
 
   #filterShardMessages(): void {
-    const { links } = this.core.host
+    const { links } = this.replication.host
     const send = links.send.bind(links)
     links.send = (peer, message, envelope) => {
       const body = message.type === 'shard' ? message.body : undefined
       if (body?.type === 'ack') {
-        const held = this.#harness.node(peer.nodeId).#heldAcksFor(message)
+        const heldLeases = this.#harness.node(peer.nodeId).#heldAcksFor(message)
         const copy = { ...envelope }
-        if (held !== undefined) return void held.push(() => send(peer, message, copy))
+        if (heldLeases !== undefined) return void heldLeases.push(() => send(peer, message, copy))
       } else if (this.dropsFramesTo.has(peer.nodeId)) return
       if (body?.type === 'append' && body.entries.length > 0 && this.dropsEntriesTo.has(peer.nodeId)) return
       send(peer, message, envelope)
@@ -284,7 +297,7 @@ export class HarnessNode {
 
   #heldAcksFor(message: Message): (() => void)[] | undefined {
     const shard =
-      message.type === 'shard' ? this.core.host.table.shardWithId(message.header.shardId) : undefined
+      message.type === 'shard' ? this.replication.host.table.shardWithId(message.header.shardId) : undefined
     if (shard === undefined) return undefined
     const isNew = shard.primary !== null && shard.state.commit.term < shard.state.term
     if (this.#harness.isRecoveryHeld && isNew && !this.#heldAcks.has(shard)) this.#heldAcks.set(shard, [])
@@ -360,16 +373,16 @@ export class HarnessNode {
   }
 
   #makeRelay(context: MeshContext): PubsubRelay {
-    const { core, counts, pool, roles, routing } = this
+    const { replication, counts, pool, roles, routing } = this
     return new PubsubRelay({
       ...context,
       counts,
       pool,
-      leases: core.leases,
-      log: core.batches.messages,
+      grantedLeases: replication.grantedLeases,
+      log: replication.logWriter.messages,
       monitors: context.node.monitors,
       self: pool.context.identity,
-      term: () => core.host.shards.at(0)?.descriptor.configuration.term ?? 0,
+      term: () => replication.host.shards.at(0)?.descriptor.configuration.term ?? 0,
       accessOf: () => undefined,
       mayMonitor: () => true,
       nameOf: String,

@@ -55,14 +55,14 @@ export class MeshHarness implements MessageNetwork {
   /** Makes `primaries[N]` the primary of shard N, and waits until every node knows that. */
   place(primaries: readonly number[]): void {
     this.placement = this.#placementOf(primaries)
-    for (const node of this.#running) node.core.onMembers()
+    for (const node of this.#running) node.replication.onMembers()
     this.#awaitPlacement()
   }
 
   /** Ends the node's process. Its peers notice that at once. */
   kill(number: number): void {
     this.isolate(number)
-    for (const node of this.#running) node.waits.undelivered.onRefused(this.ids[number]!)
+    for (const node of this.#running) node.blockingRequests.undelivered.onRefused(this.ids[number]!)
   }
 
   /** Freezes the node, and closes its links. */
@@ -165,10 +165,10 @@ export class MeshHarness implements MessageNetwork {
 
   #awaitPlacement(): void {
     const { placement } = this
-    const isPlaced = ({ core }: HarnessNode): boolean =>
-      core.hasRecovered &&
-      core.migratingCount + core.droppingCount === 0 &&
-      core.host.shards.all.every(({ state }) => state.configuration.isCommitted)
+    const isPlaced = ({ replication }: HarnessNode): boolean =>
+      replication.hasRecovered &&
+      replication.migratingCount + replication.droppingCount === 0 &&
+      replication.host.shards.all.every(({ state }) => state.configuration.isCommitted)
     this.#await(
       () =>
         this.#running.every(isPlaced) &&

@@ -107,7 +107,7 @@ test('RENAME moves the latest value if it changes meanwhile', () => {
     const harness = new MeshHarness(3)
     const client = harness.nodes[0]!.client()
     client.request(`SET ${A} old`)
-    const { host } = harness.nodes[1]!.routing.requests
+    const { host } = harness.nodes[1]!.routing.forwardProtocol
     const { onRequest } = host
     host.onRequest = (session, args) => {
       if (args.is(0, 'MESH-STORE') && args.is(3, '') === false) {
@@ -126,7 +126,7 @@ const LONG = Array.from({ length: 600 }, (_, i) => `member-${i}-${'x'.repeat(90)
 
 /** Runs before each request with this name that a node receives. */
 function onRequests(harness: MeshHarness, number: number, name: string, run: () => void): void {
-  const { host } = harness.nodes[number]!.routing.requests
+  const { host } = harness.nodes[number]!.routing.forwardProtocol
   const { onRequest } = host
   host.onRequest = (session, args) => {
     if (args.is(0, name)) run()
@@ -138,7 +138,7 @@ test('RENAME has an unknown outcome if it has written the new key and its second
   const harness = new MeshHarness(3)
   const client = harness.nodes[0]!.client()
   client.request(`SET ${A} old`)
-  const { host } = harness.nodes[1]!.routing.requests
+  const { host } = harness.nodes[1]!.routing.forwardProtocol
   const { onRequest } = host
   let stores = 0
   host.onRequest = (session, args) => {
@@ -202,7 +202,7 @@ test('if the old key cannot be removed, the value stays under both keys, and the
   const harness = new MeshHarness(3)
   const client = harness.nodes[0]!.client()
   client.request(`SET ${B} x`)
-  const { host } = harness.nodes[2]!.routing.requests
+  const { host } = harness.nodes[2]!.routing.forwardProtocol
   const { onRequest } = host
   host.onRequest = (session, args) => {
     if (args.is(0, 'MESH-STORE')) harness.nodes[0]!.dropsFramesTo.add('node-1')

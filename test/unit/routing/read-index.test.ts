@@ -87,11 +87,11 @@ test('the reply to a command that changed nothing waits until a quorum has confi
 
 test('all replies in one event loop iteration share one round, however many keys they read', (context) => {
   const { client, primary } = scenario(`SADD ${KEY} m`)
-  const rounds = context.mock.method(primary.core.host.shards.at(SLOT)!.primary!, 'nextSequence')
+  const rounds = context.mock.method(primary.replication.host.shards.at(SLOT)!.primary!, 'nextSequence')
   const reads = Array.from({ length: 50 }, (_, i) => `SISMEMBER ${KEY} ${i}`)
   assert.equal(client.request(...reads), ':0\r\n'.repeat(50))
   assert.equal(rounds.mock.callCount(), 2, 'one append for each replica')
-  assert.equal(primary.core.batches.waitingCount, 0)
+  assert.equal(primary.replication.logWriter.waitingCount, 0)
 })
 
 test('an error that depends on the data waits for a quorum too', () => {
@@ -153,7 +153,7 @@ test('a read without a quorum of votes in time is refused, with nothing changed'
   )
   harness.settle(() => client.hasReply)
   assert.match(client.read(), /^-CLUSTERDOWN /)
-  assert.equal(primary.core.batches.waitingCount, 0)
+  assert.equal(primary.replication.logWriter.waitingCount, 0)
 })
 
 test('a primary that does not know it was deposed serves no reads', () => {

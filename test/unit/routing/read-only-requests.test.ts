@@ -19,7 +19,7 @@ function requestWithUnresponsivePrimary(...requests: string[]): { reply: string;
   node.dropsFramesTo.add('node-1')
   harness.after(DEAF_MS, () => node.dropsFramesTo.clear())
   const reply = client.request(...requests)
-  return { reply, resolvedCount: node.routing.requests.resolver.counters.resent }
+  return { reply, resolvedCount: node.routing.forwardProtocol.resolver.counters.resent }
 }
 
 for (const [request, reply] of [

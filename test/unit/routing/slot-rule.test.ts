@@ -115,9 +115,9 @@ test('a flush in a transaction is replicated without the names of the keys', () 
   const primary = harness.nodes[0]!
   const client = primary.client()
   for (let i = 0; i < 30; i++) client.request(`SET ${'k'.repeat(1000)}${i} 1`)
-  const { bytes } = primary.core.batches.counters
+  const { bytes } = primary.replication.logWriter.counters
   assert.equal(client.request('MULTI', 'FLUSHALL', 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n')
-  assert.ok(primary.core.batches.counters.bytes - bytes < 1000)
+  assert.ok(primary.replication.logWriter.counters.bytes - bytes < 1000)
   for (const { keyCount } of harness.nodes) assert.equal(keyCount, 0)
 })
 

@@ -14,7 +14,7 @@ const VALUE = 'x'.repeat(1000)
 function setup(): { mesh: MeshHarness; near: HarnessNode; far: HarnessNode } {
   const mesh = new MeshHarness(2)
   const [near, far] = mesh.nodes as [HarnessNode, HarnessNode]
-  far.waits.served.replies.limits.bytesMax = 3000
+  far.blockingRequests.served.replies.limits.bytesMax = 3000
   return { mesh, near, far }
 }
 
@@ -56,7 +56,7 @@ for (const [name, blocking, write] of [
       mesh.settle(() => clients.every((client) => client.hasReply))
       for (const client of clients) assert.ok(client.read().includes(VALUE))
       assert.ok(seen.countMax <= 6, `${seen.countMax} replies at a time`)
-      assert.deepEqual([far.waits.served.replies.bytes, far.waits.served.count], [0, 0])
+      assert.deepEqual([far.blockingRequests.served.replies.bytes, far.blockingRequests.served.count], [0, 0])
     })
   }
 }
@@ -74,9 +74,9 @@ test('postponed pops keep their order, and those of disconnected clients pop not
 
 test('a request that is postponed before its first run still times out', () => {
   const { far, near } = setup()
-  far.waits.served.replies.limits.bytesMax = 0
+  far.blockingRequests.served.replies.limits.bytesMax = 0
   assert.equal(near.client().request(`BLPOP ${KEY} 1`), '*-1\r\n')
-  assert.equal(far.waits.served.count, 0)
+  assert.equal(far.blockingRequests.served.count, 0)
 })
 
 test('a popped element is sent again if the link was overloaded', (t) => {

@@ -84,11 +84,11 @@ test('rules, users, the ACL log and used signatures have limits', () => {
   )
 
   let nowMs = 1_000_000
-  const signatures = new UsedSignatures(harness.node.state.memory, () => nowMs)
-  signatures.countMax = 1
+  const usedSignatures = new UsedSignatures(harness.node.state.memory, () => nowMs)
+  usedSignatures.countMax = 1
   const found: string[] = []
   const use = (byte: number): void =>
-    signatures.use('http-token', nowMs, Buffer.alloc(32, byte), (one) => found.push(one))
+    usedSignatures.use('http-token', nowMs, Buffer.alloc(32, byte), (one) => found.push(one))
   use(1)
   use(2)
   nowMs += 62_000

@@ -43,7 +43,7 @@ import { Barrier } from '../writes/reply-barrier.ts'
 import { databaseOrderOf, type LeaseReply, REFUSED, usesLeases } from './lease-protocol.ts'
 
 export interface GrantedLeasesDeps extends MeshContext {
-  readonly batches: {
+  readonly logWriter: {
     /** Set while there are holders. */
     holders: LeaseHolders | null
     /** The number of the open batch, or else of the last one sent. */
@@ -127,7 +127,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
 
   /** Number of the latest batch. */
   get lastNumber(): number {
-    return this.#deps.batches.lastNumber
+    return this.#deps.logWriter.lastNumber
   }
 
   get isHolding(): boolean {
@@ -214,12 +214,12 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   flush(): void {
     if (this.#barriers.length === 0) return
     this.#release()
-    const { batches, clock } = this.#deps
+    const { logWriter, clock } = this.#deps
     for (const holder of this.#holders) {
-      const number = Math.min(this.#awaitedOf(holder.id), batches.lastSent)
+      const number = Math.min(this.#awaitedOf(holder.id), logWriter.lastSent)
       if (number <= holder.acknowledged || holder.isRevoked) continue
       // No reply was waiting on this holder when the batch was sent, so the holder would delay its ack.
-      if (holder.awaited < number) batches.remindNow(holder.id)
+      if (holder.awaited < number) logWriter.remindNow(holder.id)
       if (holder.timedBatch !== 0) continue
       holder.timedBatch = number
       holder.timedSinceMs = clock.monotonicMs()
@@ -247,7 +247,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   }
 
   stableFor(peerId: string): number {
-    let stable = this.#deps.batches.lastSent
+    let stable = this.#deps.logWriter.lastSent
     for (const { acknowledged, id, isRevoked } of this.#holders) {
       if (id === peerId) continue
       if (isRevoked) return 0
@@ -258,7 +258,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
 
   /** Returns the batch this peer must have before relaying a forwarded reply, or 0 if it holds no lease. */
   lastBatchFor(peerId: string): number {
-    return this.#holderOf(peerId) === undefined ? 0 : this.#deps.batches.lastSent
+    return this.#holderOf(peerId) === undefined ? 0 : this.#deps.logWriter.lastSent
   }
 
   onAcknowledged(peerId: string, upTo: number): void {
@@ -278,7 +278,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   }
 
   #hasBatch(holder: Grant, number: number, exceptId: string): boolean {
-    if (holder.isRevoked || number > this.#deps.batches.lastSent) return false
+    if (holder.isRevoked || number > this.#deps.logWriter.lastSent) return false
     return holder.id === exceptId || number <= holder.acknowledged
   }
 
@@ -318,7 +318,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   }
 
   #onRequest(from: PeerChannel, { correlation, fields }: FrameOf<'lease'>): void {
-    const { batches, clock, space } = this.#deps
+    const { logWriter, clock, space } = this.#deps
     const [reads, roundTripMs, databaseOrder] = fields
     const { id } = from.peer
     // Must run first, because it may revoke leases.
@@ -331,16 +331,16 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
       return from.reply(correlation, REFUSED)
     }
     // The grant must follow all writes that were acknowledged without waiting for this holder.
-    batches.flush()
+    logWriter.flush()
     if (!this.#holders.includes(grant)) {
       grant.isRevoked = false
-      grant.acknowledged = batches.lastSent
+      grant.acknowledged = logWriter.lastSent
       grant.timedBatch = 0
     }
     this.counters.granted++
     this.#clockOffsetMs = clock.wallMs() - nowMs
     this.#extend(grant, nowMs + LEASE_MS)
-    const reply: LeaseReply = [this.#generation, batches.lastSent, this.stableFor(id), clock.wallMs()]
+    const reply: LeaseReply = [this.#generation, logWriter.lastSent, this.stableFor(id), clock.wallMs()]
     from.reply(correlation, reply)
   }
 
@@ -395,11 +395,11 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   }
 
   #extend(grant: Grant, untilMs: number): void {
-    const { batches, clock } = this.#deps
+    const { logWriter, clock } = this.#deps
     if (untilMs < grant.untilMs) assertionFailed('A lease is never shortened.', { id: grant.id })
     grant.untilMs = untilMs
     if (!this.#holders.includes(grant)) this.#holders.push(grant)
-    batches.holders = this
+    logWriter.holders = this
     const checkExpiry = (): void => {
       if (grant.untilMs !== untilMs) return
       const nowMs = clock.monotonicMs()
@@ -417,7 +417,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     if (at === -1) return
     this.#holders.splice(at, 1)
     holder.untilMs = holder.timedBatch = 0
-    if (this.count === 0) this.#deps.batches.holders = null
+    if (this.count === 0) this.#deps.logWriter.holders = null
     this.#release()
   }
 }

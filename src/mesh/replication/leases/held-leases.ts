@@ -23,7 +23,7 @@ import { databaseOrderOf, type LeaseRequest, usesLeases } from './lease-protocol
 
 export interface HeldLeasesDeps extends MeshContext {
   readonly pool: Pick<Pool, 'send'>
-  readonly replica: ReplicaState
+  readonly replicaView: ReplicaState
 }
 
 const VALID_MS = LEASE_MS * CLOCK_RATE_MIN
@@ -97,18 +97,18 @@ export class HeldLeases {
     { nowMs: wallMs }: { readonly nowMs: number },
     isFirstKey: boolean,
   ): HeldLease | undefined {
-    const { replica, roles } = this.#deps
+    const { replicaView, roles } = this.#deps
     const primaryId = roles.primaryId(slot)!
     if (this.#lease?.primaryId !== primaryId) this.end()
     const lease = (this.#lease ??= new HeldLease(primaryId))
     // A wall clock step in either direction invalidates the expiry margin.
     const isValid = nowMs < lease.untilMs && Math.abs(wallMs - lease.sentWallMs) < VALID_MS
-    const isStable = replica.batchOf[slot]! <= lease.stable && lease.unknownUpTo <= lease.stable
+    const isStable = replicaView.batchOf[slot]! <= lease.stable && lease.unknownUpTo <= lease.stable
     if (isFirstKey && (isStable || !isValid)) lease.reads++
     if (nowMs >= lease.renewAtMs && !lease.isRequested) this.#request(lease, nowMs)
-    if (!isValid || !isStable || replica.holderOf(slot) !== primaryId) return undefined
-    const lacksBatch = lease.missing !== 0 && lease.missing > replica.receivedUpTo(primaryId)
-    return replica.isReadable(slot) && !lacksBatch ? lease : undefined
+    if (!isValid || !isStable || replicaView.holderOf(slot) !== primaryId) return undefined
+    const lacksBatch = lease.missing !== 0 && lease.missing > replicaView.receivedUpTo(primaryId)
+    return replicaView.isReadable(slot) && !lacksBatch ? lease : undefined
   }
 
   /** Records a local read of the key, to be reported to the primary. */
@@ -127,7 +127,7 @@ export class HeldLeases {
     const lease = this.#lease
     if (lease?.primaryId !== primaryId) return
     if (stable > lease.stable) lease.stable = stable
-    if (last <= lease.missing || last <= this.#deps.replica.receivedUpTo(primaryId)) return
+    if (last <= lease.missing || last <= this.#deps.replicaView.receivedUpTo(primaryId)) return
     lease.missing = last
   }
 
@@ -184,11 +184,11 @@ export class HeldLeases {
 
   /** Resets per-slot state, because the batch numbers in `batchOf` may come from another primary. */
   #beginGeneration(lease: HeldLease, generation: number, last: number): void {
-    const { replica } = this.#deps
+    const { replicaView } = this.#deps
     lease.generation = generation
     lease.stable = 0
-    lease.unknownUpTo = Math.max(last, replica.receivedUpTo(lease.primaryId))
-    replica.batchOf.fill(0)
+    lease.unknownUpTo = Math.max(last, replicaView.receivedUpTo(lease.primaryId))
+    replicaView.batchOf.fill(0)
   }
 
   #sendTouched({ primaryId, touched }: HeldLease): void {

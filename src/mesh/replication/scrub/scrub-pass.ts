@@ -207,9 +207,9 @@ export class ScrubPass {
   }
 
   #send(chunks: readonly ChunkCheck[], requests: ReadonlyMap<string, PeerRequest>): void {
-    const { batches, peers } = this.#context
+    const { logWriter, peers } = this.#context
     // Rule 1: the writes that created these versions must be sent first.
-    batches.flush()
+    logWriter.flush()
     this.#isWaiting = true
     let pendingCount = requests.size
     for (const [peerId, request] of requests) {

@@ -18,7 +18,7 @@ import { SERVING } from '../roles/slot-roles.ts'
 import { findEntry } from './scrub-protocol.ts'
 
 export interface ScrubContext extends MeshContext {
-  readonly batches: Pick<PendingWrites, 'flush' | 'forgetTouched'>
+  readonly logWriter: Pick<PendingWrites, 'flush' | 'forgetTouched'>
 }
 
 /** Remaining quota for backups of replaced values in one run of `hypercache repair --deep`. */
@@ -67,7 +67,7 @@ export class ScrubRepair {
     done: (replacement: Replacement) => void,
     attempt = 1,
   ): void {
-    const { batches, peers, space } = this.#context
+    const { logWriter, peers, space } = this.#context
     const body = new ByteWriter()
     writeKeyName(name, body)
     const onOutcome = (outcome: OutcomeOf<'scrub-value'>): void => {
@@ -82,7 +82,7 @@ export class ScrubRepair {
         return this.replacePrimary(name, sourceId, allowance, done, attempt + 1)
       done({ refusal: 'the key is being written continuously: repeat the repair during CLIENT PAUSE WRITE' })
     }
-    batches.flush()
+    logWriter.flush()
     peers.request(sourceId, verbs.scrubValue, [], body.bytes, FETCH_DEADLINE_MS, onOutcome, 0, body.length)
   }
 
@@ -137,7 +137,7 @@ export class ScrubRepair {
   /** Runs `change` as one command for which no client waits. */
   #write(change: () => void): void {
     change()
-    this.#context.batches.forgetTouched()
+    this.#context.logWriter.forgetTouched()
   }
 }
 

@@ -124,7 +124,7 @@ export class RemoteWaits {
     deps.served.listen((waitId, isFinal, reply) => this.#onResult(deps.selfId, waitId, isFinal, reply))
     deps.handlers.bind('wait-result', (from, { body, correlation, fields }) => {
       const [waitId, isFinal, batch] = fields
-      if (batch !== 0 && !deps.replica.hasApplied(from.peer.id, batch))
+      if (batch !== 0 && !deps.replicaView.hasApplied(from.peer.id, batch))
         return from.fail(correlation, 'the batch of this early reply was not applied')
       from.reply(correlation, [])
       // The ack must be sent before the client gets the reply. See undelivered-pops.ts.
@@ -258,7 +258,7 @@ export class RemoteWaits {
     this.#byId.set(waitId, wait)
     this.#addToCount(peerId, 1)
     if (peerId !== selfId) {
-      const { deadlineMs, generation } = this.#deps.fences.issue(peerId)
+      const { deadlineMs, generation } = this.#deps.fencing.issue(peerId)
       const fields = [waitId, head, clientFlags, generation, deadlineMs] as const
       wait.mayPop = wait.isWrite && generation !== NO_GENERATION
       const done = (outcome: OutcomeOf<'wait'>): void => {
@@ -286,9 +286,9 @@ export class RemoteWaits {
     if (!wait.mayPop) return this.#onRefused(wait)
     if (wait.doubt === 'probing' || wait.doubt === 'resolving') return
     wait.doubt = 'probing'
-    const { clock, fences } = this.#deps
+    const { clock, fencing } = this.#deps
     const { waitId, peerId, slots } = wait
-    fences.whenReachedOrReplaced(peerId, clock.monotonicMs() + WAIT_MS_MAX, slots, (reason) => {
+    fencing.whenReachedOrReplaced(peerId, clock.monotonicMs() + WAIT_MS_MAX, slots, (reason) => {
       if (this.#byId.get(waitId) !== wait || wait.doubt === 'resolving') return
       if (reason === 'byTerm') return this.#resolve(wait)
       if (reason === 'byDeadline') return this.#onUnknownOutcome(wait)

@@ -80,7 +80,7 @@ type FenceCallback = (reason: FenceReason) => void
 
 export interface FencingDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
   readonly pool: Pick<Pool, 'announceFencingToken' | 'context' | 'isUp' | 'linkCountTo' | 'request' | 'to'>
-  readonly readIndex: Pick<ReadConfirmations, 'confirm'>
+  readonly readRounds: Pick<ReadConfirmations, 'confirm'>
 }
 
 /** One attempt to fence the writes that were sent to a peer before the attempt began. */
@@ -297,12 +297,12 @@ export class Fencing {
 
   /** Asks a quorum whether this node is still the primary of the slots. An empty list means all slots. */
   #confirmOwn(slots: readonly number[], callback: (isConfirmed: boolean) => void): void {
-    const { readIndex, roles } = this.#deps
+    const { readRounds, roles } = this.#deps
     if (slots.length === 0 && !roles.isSinglePrimary) return callback(false)
     // In single-primary mode, one election covers all slots, so confirming one slot confirms them all.
     const checked = slots.length === 0 ? [0] : slots
     if (checked.some((slot) => roles.roles[slot] !== SERVING)) return callback(false)
-    readIndex.confirm(
+    readRounds.confirm(
       checked.filter((slot) => roles.peersOf(slot).length > 0),
       callback,
     )

@@ -66,11 +66,11 @@ export interface ProtocolDeps extends MeshContext {
   readonly pool: Pool
   readonly executor: Executor
   readonly dispatch: Dispatch
-  readonly replica: ReplicaState
-  readonly readIndex: ReadConfirmations
+  readonly replicaView: ReplicaState
+  readonly readRounds: ReadConfirmations
   readonly receipts: ReceiptLog
-  readonly leases: GrantedLeases
-  readonly held: HeldLeases
+  readonly grantedLeases: GrantedLeases
+  readonly heldLeases: HeldLeases
   readonly tracer: ForwardTracer | null
   /** Calls `run` after the current event loop iteration, once no long-running script is active. */
   soon(run: () => void): void
@@ -138,7 +138,7 @@ export class ForwardProtocol {
   })
 
   constructor(deps: ProtocolDeps, listeners: RequestListeners) {
-    const { clock, executor, leases, pool, roles, space } = deps
+    const { clock, executor, grantedLeases, pool, roles, space } = deps
     this.#deps = deps
     this.#listeners = listeners
     this.#early = new EarlyReplies(clock.wallMs())
@@ -149,7 +149,7 @@ export class ForwardProtocol {
     this.forwards = this.#makeForwards(deps, this.fencing)
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES, new SlabPool(SLABS_MAX, SMALL_SLAB_BYTES)),
-      leases,
+      grantedLeases,
       userOf: (peerId) => this.userOf(peerId),
       onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
       followsParkedFrame: listeners.followsParkedFrame,
@@ -179,17 +179,17 @@ export class ForwardProtocol {
     this.#bind(deps.handlers)
   }
 
-  #makeForwards(deps: ProtocolDeps, fences: Fencing): Forwards {
-    const { node, pool, replica, roles, selfId } = deps
+  #makeForwards(deps: ProtocolDeps, fencing: Fencing): Forwards {
+    const { node, pool, replicaView, roles, selfId } = deps
     return new Forwards({
       ...deps,
-      fences,
+      fencing,
       resolver: this.resolver,
       pausableMs: deps.clock.pausableMs,
       votesFor: (peerId, slot) =>
         roles.isSinglePrimary && roles.ownsAll
-          ? replica.followsInAllSlots(peerId)
-          : roles.owns(slot) && replica.holderOf(slot) === peerId,
+          ? replicaView.followsInAllSlots(peerId)
+          : roles.owns(slot) && replicaView.holderOf(slot) === peerId,
       request: (peerId, previous, body, length, callback, permit) => {
         if (peerId === selfId) this.#runLocally(body, length, callback)
         else this.#request(peerId, previous, body, length, callback, permit)
@@ -364,12 +364,12 @@ export class ForwardProtocol {
     const { bytes, end, fields } = outcome
     this.#listeners.onReplies(peerId, bytes, outcome.start, end)
     const { 0: lastBatch, 1: stableBatch } = fields
-    if (lastBatch !== 0) this.#deps.held.onBatchProgress(peerId, stableBatch, lastBatch)
+    if (lastBatch !== 0) this.#deps.heldLeases.onBatchProgress(peerId, stableBatch, lastBatch)
     const lastAccepted = lastAcceptedOf(bytes, outcome.start, end)
     if (lastAccepted !== undefined) return callback({ kind: 'out-of-order', lastAccepted })
     const early = parseEarlyPrefix(bytes, outcome.start, end)
     const start = early === undefined ? outcome.start : outcome.start + EARLY_BYTES
-    if (early === undefined || this.#deps.replica.hasApplied(peerId, early.batch))
+    if (early === undefined || this.#deps.replicaView.hasApplied(peerId, early.batch))
       callback({ kind: 'reply', bytes, start, end })
     else this.#awaitOutcome(peerId, early.number, Buffer.from(bytes.subarray(start, end)), callback)
   }

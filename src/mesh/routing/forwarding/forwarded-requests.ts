@@ -63,7 +63,7 @@ import { LOCAL_PERMIT, type WritePermit } from './write-permit.ts'
 
 export interface ForwardedHost {
   readonly slabs: SlabPool
-  readonly leases: Pick<
+  readonly grantedLeases: Pick<
     GrantedLeases,
     'count' | 'lastNumber' | 'isStable' | 'join' | 'hasOtherHolders' | 'onForwardedWrites'
   >
@@ -316,13 +316,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
    * earlier one has completed.
    */
   #awaitLeaseHolders(): void {
-    const { leases } = this.#host
-    if (this.#writeCount > 0) leases.onForwardedWrites(this.remoteAddress, this.#writeCount)
+    const { grantedLeases } = this.#host
+    if (this.#writeCount > 0) grantedLeases.onForwardedWrites(this.remoteAddress, this.#writeCount)
     const exceptId = this.includesLastBatch ? this.remoteAddress : ''
-    if (leases.count === 0 || leases.isStable(leases.lastNumber, exceptId)) return
+    if (grantedLeases.count === 0 || grantedLeases.isStable(grantedLeases.lastNumber, exceptId)) return
     this.#isHeld = true
-    leases.join(this.#barrier, leases.lastNumber, exceptId)
-    if (!leases.hasOtherHolders(exceptId)) return
+    grantedLeases.join(this.#barrier, grantedLeases.lastNumber, exceptId)
+    if (!grantedLeases.hasOtherHolders(exceptId)) return
     this.#sharedBatch = 0
     this.#barrier.isAwaited = true
   }

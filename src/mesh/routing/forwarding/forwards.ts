@@ -75,7 +75,7 @@ export interface ForwardLimits {
 
 export interface ForwardPorts
   extends Pick<FetcherPorts, 'clock' | 'connectionOf' | 'distanceMs' | 'linkSerial'> {
-  readonly fences: Pick<Fencing, 'issue' | 'whenFenced'>
+  readonly fencing: Pick<Fencing, 'issue' | 'whenFenced'>
   readonly tracer: ForwardTracer | null
   readonly resolver: Resolver
   /** The clock for client deadlines. It pauses while a node is busy (pausable-clock.ts). */
@@ -228,7 +228,7 @@ export class Forwards {
     this.fetcher = new ReplyFetcher({
       ...ports,
       fetchReplies: (peerId, client, bytes, lengthMax, callback) => {
-        const permit = ports.fences.issue(peerId, PERMIT_WINDOW_MS)
+        const permit = ports.fencing.issue(peerId, PERMIT_WINDOW_MS)
         this.#fetchExpiresMs = Math.max(this.#fetchExpiresMs, permit.expiresMs)
         // Frame numbers wrap around, so a very old one must not be mistaken for a future one.
         if (isAfter(this.#abandonedFrame, this.#numbers.last)) this.#abandonedFrame = 0
@@ -342,7 +342,7 @@ export class Forwards {
     const attempt = this.#attempts.take()
     attempt.frame = frame
     attempt.number = number
-    const permit = this.#ports.fences.issue(peerId, frame.permitWindowMs + body.length / slowestBytesPerMs)
+    const permit = this.#ports.fencing.issue(peerId, frame.permitWindowMs + body.length / slowestBytesPerMs)
     frame.permitExpiresMs = permit.expiresMs
     this.#ports.request(peerId, frame.previous, body.bytes, body.length, attempt.callback, permit)
   }
@@ -460,7 +460,7 @@ export class Forwards {
     const expiresMs = Math.max(frame.permitExpiresMs, this.#fetchExpiresMs)
     const areSlotsKnown = writes.every(({ isOneKey, isOneSlot }) => isOneKey || isOneSlot)
     const slots = areSlotsKnown ? writes.map(({ slot }) => slot) : ALL_SLOTS
-    this.#ports.fences.whenFenced(frame.peerId, expiresMs, slots, callback)
+    this.#ports.fencing.whenFenced(frame.peerId, expiresMs, slots, callback)
   }
 
   /** Resends all frames after `lastAccepted`, in order. The peer has not run any of them and never will. */

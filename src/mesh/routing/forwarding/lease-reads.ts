@@ -39,7 +39,7 @@ const KINDS: readonly (readonly [kind: number, names: RegExp])[] = [
 const IDLE_SHIFT = 3
 
 export interface LeaseReadsDeps extends TurnBarriersDeps {
-  readonly held: HeldLeases
+  readonly heldLeases: HeldLeases
   readonly evictionSettings: Eviction['settings']
 }
 
@@ -58,9 +58,9 @@ export class LeaseReads {
 
   /** Whether the request can be served locally now. Called when another node is the primary of all its keys. */
   tryAdmit(session: Session, spec: CommandSpec, args: Args): boolean {
-    const { call, forwards, held } = this.#deps
+    const { call, forwards, heldLeases } = this.#deps
     const kind = this.#kinds[spec.number]
-    if (kind === PRIMARY_ONLY || !held.isOn || session.readLevel !== 'one') return false
+    if (kind === PRIMARY_ONLY || !heldLeases.isOn || session.readLevel !== 'one') return false
     if (spec.mayWait(args) || forwards.mayHavePending(clientOf(clientFlagsOf(session)))) return false
     const touches = kind === TOUCHES && !session.isNoTouch
     const positions = this.#positions
@@ -78,14 +78,14 @@ export class LeaseReads {
     touches: boolean,
     isFirst: boolean,
   ): boolean {
-    const { call, forwards, held, lease, roles } = this.#deps
+    const { call, forwards, heldLeases, primaryLease, roles } = this.#deps
     const { nowMs, space } = call
     const database = space.databaseMap[session.database]!
     const start = starts[at]!
     const end = ends[at]!
     const slot = space.lookAhead.slotOf(bytes, start, end)
     if (roles.roles[slot] !== ELSEWHERE || !roles.owns(slot) || forwards.isWriting(slot)) return false
-    const granted = held.admit(slot, lease, call, isFirst)
+    const granted = heldLeases.admit(slot, primaryLease, call, isFirst)
     if (granted === undefined) return false
     space.ignoresExpiry = true
     const ref = space.peek(database, bytes, start, end)
@@ -96,7 +96,7 @@ export class LeaseReads {
     if (fieldExpiryMs !== 0 && fieldExpiryMs - nowMs <= granted.expiryMarginMs) return false
     if (session.tracker !== null && (expiryMs !== 0 || fieldExpiryMs !== 0)) return false
     if (touches && ref !== 0 && this.#shouldReportAccess(ref))
-      held.touch(granted, database, bytes, start, end)
+      heldLeases.touch(granted, database, bytes, start, end)
     return true
   }
 

@@ -44,8 +44,8 @@ import { ReceiptSearches, SEARCH_TIMEOUT_MS } from './receipt-searches.ts'
 
 export interface ResolverDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
   readonly pool: Pick<Pool, 'context' | 'isUp' | 'request'>
-  readonly readIndex: Pick<ReadConfirmations, 'confirm'>
-  readonly leases: StableWrites
+  readonly readRounds: Pick<ReadConfirmations, 'confirm'>
+  readonly grantedLeases: StableWrites
   readonly receipts: ReceiptLog
   /** Called before replies are delivered that have bypassed the invalidations of the reply cache. */
   onResolved(): void
@@ -217,8 +217,8 @@ export class Resolver {
     [shardId, slot, index, firstFrame]: VerbFields<'resolve'>,
     done: (found: Buffer | 'not-primary' | undefined) => void,
   ): void {
-    const { leases, readIndex, receipts, roles, selfId } = this.#deps
-    readIndex.confirm([slot], (isConfirmed) => {
+    const { grantedLeases, readRounds, receipts, roles, selfId } = this.#deps
+    readRounds.confirm([slot], (isConfirmed) => {
       if (!isConfirmed) return done('not-primary')
       const batches = receipts.after(shardId, index)
       if (batches === undefined) return done(undefined)
@@ -226,7 +226,7 @@ export class Resolver {
       this.#searches.add(batches, first, (found) => {
         // This node was deposed during the search, but its successor may have the receipts.
         if (found === undefined && roles.primaryId(slot) !== selfId) done('not-primary')
-        else leases.whenStable(() => done(found))
+        else grantedLeases.whenStable(() => done(found))
       })
     })
   }

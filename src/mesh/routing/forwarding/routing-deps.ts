@@ -19,14 +19,14 @@ import type { RouterSettings } from './router-settings.ts'
 export interface RoutingDeps extends MeshContext {
   readonly call: Call
   readonly dispatch: Dispatch
-  readonly batches: PendingWrites
-  readonly replica: ReplicaState
-  readonly readIndex: ReadConfirmations
+  readonly logWriter: PendingWrites
+  readonly replicaView: ReplicaState
+  readonly readRounds: ReadConfirmations
   readonly receipts: ReceiptLog
   readonly resolver: Resolver
-  readonly leases: GrantedLeases
+  readonly grantedLeases: GrantedLeases
   readonly forwards: Forwards
-  readonly fences: Fencing
+  readonly fencing: Fencing
   readonly parking: Parking
   /** Runs sub-requests here as if another node had forwarded them. */
   readonly host: ForwardedHost

@@ -25,7 +25,7 @@ interface ServedFrameDeps extends Pick<MeshContext, 'clock'> {
   readonly backlog: ReplyBacklog
   readonly refused: RefusedClients
   readonly early: EarlyReplies
-  readonly leases: GrantedLeases
+  readonly grantedLeases: GrantedLeases
   readonly tracer: ForwardTracer | null
   readonly framePool: ObjectPool<ServedFrame>
 }
@@ -99,10 +99,10 @@ export class ServedFrame {
     this.#traced?.onReplies(replies, length)
     const from = this.#from!
     if (replies === undefined) return from.fail(this.#correlation, MALFORMED_FRAME, true)
-    const { leases } = this.#deps
+    const { grantedLeases } = this.#deps
     const { id } = from.peer
     const fields: ReplyFields<'forward'> =
-      leases.count === 0 ? NO_LEASE : [leases.lastBatchFor(id), leases.stableFor(id)]
+      grantedLeases.count === 0 ? NO_LEASE : [grantedLeases.lastBatchFor(id), grantedLeases.stableFor(id)]
     from.reply(this.#correlation, fields, replies, 0, length)
   }
 

@@ -37,7 +37,7 @@ export interface TurnBarriersDeps extends RoutingDeps {
    * Refreshed before each turn. While the lease has lapsed, even reads at level ONE need confirmation from other
    * owners.
    */
-  readonly lease: Pick<ServingLease, 'check' | 'hasLapsed' | 'lastCheckMs' | 'needsVotes'>
+  readonly primaryLease: Pick<ServingLease, 'check' | 'hasLapsed' | 'lastCheckMs' | 'needsVotes'>
 }
 
 export class TurnBarriers {
@@ -60,11 +60,11 @@ export class TurnBarriers {
     if (spec.actsAsClient) return
     const isWrite = needsWriteQuorum(this.#deps.call.node.scripting, spec, args)
     const level = isWrite ? session.writeLevel : session.readLevel
-    const { lease, readIndex, roles, settings, space } = this.#deps
+    const { primaryLease, readRounds, roles, settings, space } = this.#deps
     // A READONLY client accepts the copy of a replica, which has no lease.
     if (level === 'one' && session.isReadonly && !isWrite) return
     const reliesOnLease = level === 'one'
-    if (reliesOnLease && (isWrite || !lease.hasLapsed || settings.allowsStaleReads)) return
+    if (reliesOnLease && (isWrite || !primaryLease.hasLapsed || settings.allowsStaleReads)) return
     if (!isWrite && (spec.flags & (READONLY | SCRIPT_MAY_WRITE)) === 0) return
     const keys = this.#keys
     keys.read(spec, args)
@@ -74,22 +74,22 @@ export class TurnBarriers {
     if (readsAllKeys) this.#noteServedShards(reliesOnLease)
     if (reliesOnLease) {
       for (let i = 0; i < keys.count; i++)
-        if (lease.needsVotes(keys.slots[i]!)) readIndex.noteSlot(keys.slots[i]!)
+        if (primaryLease.needsVotes(keys.slots[i]!)) readRounds.noteSlot(keys.slots[i]!)
       return
     }
     const database = space.databaseMap[session.database]!
     for (let i = 0; i < keys.count; i++) {
       const at = keys.positions[i]!
-      readIndex.note(database, args.bytes, args.starts[at]!, args.ends[at]!, keys.slots[i]!, level === 'all')
+      readRounds.note(database, args.bytes, args.starts[at]!, args.ends[at]!, keys.slots[i]!, level === 'all')
     }
   }
 
   /** DBSIZE, KEYS and SCAN name no key. A node that serves none gets here only with the error for an invalid cursor. */
   #noteServedShards(reliesOnLease: boolean): void {
-    const { lease, node, readIndex, roles } = this.#deps
+    const { primaryLease, node, readRounds, roles } = this.#deps
     for (const { slots } of roles.shards) {
       const isRead = node.servedSlots?.[slots.first] === SERVING
-      if (isRead && (!reliesOnLease || lease.needsVotes(slots.first))) readIndex.noteSlot(slots.first)
+      if (isRead && (!reliesOnLease || primaryLease.needsVotes(slots.first))) readRounds.noteSlot(slots.first)
     }
   }
 
@@ -109,19 +109,19 @@ export class TurnBarriers {
   }
 
   onWritten(session: Session, length: number): void {
-    const { batches, call, leases, readIndex, receipts } = this.#deps
+    const { logWriter, call, grantedLeases, readRounds, receipts } = this.#deps
     const { connection } = session
     const forwarded = connection instanceof Forwarded ? connection : undefined
     const wantsAll = session.writeLevel === 'all'
-    if (forwarded !== undefined && batches.hasTouched && receipts.writer)
+    if (forwarded !== undefined && logWriter.hasTouched && receipts.writer)
       forwarded.addReceipt(receipts.writer, length)
     // A request that has changed data must never wait as a read, because a failed read is refused and repeated. So if a
     // script or transaction at level ONE has read above that level, its commit confirms those reads.
-    if (session.writeLevel === 'one' && !readIndex.hasNoted) batches.skipCommit()
-    const isWrite = batches.hasTouched
+    if (session.writeLevel === 'one' && !readRounds.hasNoted) logWriter.skipCommit()
+    const isWrite = logWriter.hasTouched
     const isReadConfirmed =
-      readIndex.hasNoted && !wantsAll && readIndex.joinWithoutRound(isWrite, forwarded?.voterId)
-    if (batches.hasTouched || readIndex.hasNoted) {
+      readRounds.hasNoted && !wantsAll && readRounds.joinWithoutRound(isWrite, forwarded?.voterId)
+    if (logWriter.hasTouched || readRounds.hasNoted) {
       const wait =
         waitOf(wantsAll, isWrite, isReadConfirmed) | (isIrreversible(call, session) ? IS_IRREVERSIBLE : 0)
       const barrier =
@@ -129,14 +129,14 @@ export class TurnBarriers {
           ? this.#turnFor(session, length, !isWrite).hold(length, wait)
           : forwarded.barrierFor(
               wait,
-              wantsAll || readIndex.hasNoted ? 0 : batches.lastSharedWith(forwarded.remoteAddress),
+              wantsAll || readRounds.hasNoted ? 0 : logWriter.lastSharedWith(forwarded.remoteAddress),
             )
-      batches.joinTouched(barrier)
-      if (readIndex.hasNoted) readIndex.join(barrier)
+      logWriter.joinTouched(barrier)
+      if (readRounds.hasNoted) readRounds.join(barrier)
     }
     if (forwarded !== undefined) return
-    if (isWrite) leases.ownWriteCount++
-    if (leases.count > 0) this.#awaitLeaseHolders(session, length)
+    if (isWrite) grantedLeases.ownWriteCount++
+    if (grantedLeases.count > 0) this.#awaitLeaseHolders(session, length)
   }
 
   /**
@@ -144,10 +144,11 @@ export class TurnBarriers {
    * forwarded frame waits as a whole.
    */
   #awaitLeaseHolders(session: Session, length: number): void {
-    const { leases } = this.#deps
-    const number = this.readSlot === -1 ? leases.lastNumber : leases.batchOf[this.readSlot]!
+    const { grantedLeases } = this.#deps
+    const number = this.readSlot === -1 ? grantedLeases.lastNumber : grantedLeases.batchOf[this.readSlot]!
     this.readSlot = -1
-    if (!leases.isStable(number)) leases.join(this.#turnFor(session, length, false).barrier, number)
+    if (!grantedLeases.isStable(number))
+      grantedLeases.join(this.#turnFor(session, length, false).barrier, number)
   }
 
   /** `length` is the output offset at which the reply begins. */

@@ -84,8 +84,8 @@ const EQUIVALENTS = (
 )
 
 export interface InternalCommandsDeps extends RoutingDeps {
-  readonly lease: Pick<ServingLease, 'hasLapsed' | 'needsVotes'>
-  readonly watchTokens: WatchTokens
+  readonly primaryLease: Pick<ServingLease, 'hasLapsed' | 'needsVotes'>
+  readonly watchHistory: WatchTokens
 }
 
 export class InternalCommands {
@@ -169,8 +169,8 @@ export class InternalCommands {
     slots: readonly number[],
     isWrite: boolean,
   ): string | 'parked' | undefined {
-    const { batches, dispatch, fences, parking, roles, settings } = this.#deps
-    batches.requestSlot = slots[0] ?? -1
+    const { logWriter, dispatch, fencing, parking, roles, settings } = this.#deps
+    logWriter.requestSlot = slots[0] ?? -1
     const permit = writePermitOf(session)
     if (session.isProxied && dispatch.holdIfPaused(session, args, isWrite, this.#resume)) return 'parked'
     if (parking.wouldOvertake(session))
@@ -179,7 +179,7 @@ export class InternalCommands {
       const role = roles.roles[slot]!
       if (role === RECOVERING) return parking.park(session, args, slot) ? 'parked' : TOO_MANY_WAITING
       if (role !== SERVING || !roles.areTogether(slot, slots[0]!)) return NOT_PRIMARY
-      if (permit !== undefined && !fences.admitsSlot(permit, slot)) return FENCED
+      if (permit !== undefined && !fencing.admitsSlot(permit, slot)) return FENCED
       const isQuorumLost = roles.hasQuorumLoss && roles.isQuorumLost(slot)
       if (isQuorumLost && isWrite) return TOO_FEW_OWNERS
       if (isQuorumLost && !settings.allowsStaleReads) return DOWN
@@ -230,7 +230,7 @@ export class InternalCommands {
   /** Whether the key has changed since it had this version token. `database` is a logical index. */
   isTouched(database: number, key: Buffer, token: string): boolean {
     const now = this.#watchToken(database, key, 0, key.length)
-    return this.#deps.watchTokens.isTouched(database, key, token, now)
+    return this.#deps.watchHistory.isTouched(database, key, token, now)
   }
 
   /** As in Redis, consumer group activity on a watched stream does not abort a transaction. */
@@ -250,13 +250,13 @@ export class InternalCommands {
 
   /** Above level ONE, the reply waits until the other owners confirm that this node is still the primary, as for MGET. */
   #replyToRead(session: Session, args: Args): void {
-    const { dispatch, readIndex, settings, space } = this.#deps
+    const { dispatch, readRounds, settings, space } = this.#deps
     const { length } = session.writer
     if (!this.#replyWithKeys(session, args, true)) return
     if (session.readLevel === 'one') {
-      const { lease } = this.#deps
-      const isLeaseNeeded = lease.hasLapsed && !settings.allowsStaleReads
-      if (isLeaseNeeded && lease.needsVotes(this.#slotOfFirstKey(args)))
+      const { primaryLease } = this.#deps
+      const isLeaseNeeded = primaryLease.hasLapsed && !settings.allowsStaleReads
+      if (isLeaseNeeded && primaryLease.needsVotes(this.#slotOfFirstKey(args)))
         this.#confirmTerm(session, args, length)
       return
     }
@@ -264,7 +264,7 @@ export class InternalCommands {
     for (let i = 1; i < args.count; i++) {
       const [start, end] = [args.starts[i]!, args.ends[i]!]
       const slot = space.groups.slotOf(args.bytes, start, end)
-      readIndex.note(database, args.bytes, start, end, slot, session.readLevel === 'all')
+      readRounds.note(database, args.bytes, start, end, slot, session.readLevel === 'all')
     }
     dispatch.onWritten(session, length)
   }
@@ -274,10 +274,10 @@ export class InternalCommands {
    * writes.
    */
   #replyAfterCommit(session: Session, args: Args): void {
-    const { batches } = this.#deps
+    const { logWriter } = this.#deps
     const { length } = session.writer
     if (!this.#replyWithKeys(session, args, true)) return
-    batches.flush()
+    logWriter.flush()
     this.#confirmTerm(session, args, length)
   }
 
@@ -286,7 +286,7 @@ export class InternalCommands {
    * All keys of an admitted request are in one shard.
    */
   #confirmTerm(session: Session, args: Args, length: number): void {
-    this.#deps.readIndex.noteSlot(this.#slotOfFirstKey(args))
+    this.#deps.readRounds.noteSlot(this.#slotOfFirstKey(args))
     this.#deps.dispatch.onWritten(session, length)
   }
 
@@ -295,16 +295,16 @@ export class InternalCommands {
   }
 
   #write(session: Session, args: Args, write: () => void): void {
-    const { dispatch, readIndex } = this.#deps
+    const { dispatch, readRounds } = this.#deps
     const slot = this.#slotOfFirstKey(args)
     const blocker = this.checkAdmission(session, args, [slot], true)
     if (blocker === 'parked') return
     if (blocker !== undefined) return void refuseOrSignal(session, blocker)
     const { length } = session.writer
     // A write that changes nothing, for example because its condition fails, has still read the key.
-    if (session.writeLevel !== 'one') readIndex.noteSlot(slot)
+    if (session.writeLevel !== 'one') readRounds.noteSlot(slot)
     write()
-    if (readIndex.hasNoted) dispatch.onWritten(session, length)
+    if (readRounds.hasNoted) dispatch.onWritten(session, length)
   }
 
   /** Returns false if the request was refused or parked. */
@@ -323,7 +323,7 @@ export class InternalCommands {
     for (let i = 1; i < args.count; i++) {
       if (!wantsEntries) {
         const token = this.#watchToken(session.database, args.bytes, args.starts[i]!, args.ends[i]!)
-        writer.bulkText(this.#deps.watchTokens.extend(token, slots[i - 1]!))
+        writer.bulkText(this.#deps.watchHistory.extend(token, slots[i - 1]!))
       } else if ((bytes += this.#writeEntry(session, args, i)) > FETCHED_BYTES_MAX) {
         // The coordinator would refuse this too, but only after both nodes had buffered all entries.
         writer.truncate(start)

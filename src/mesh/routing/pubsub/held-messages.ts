@@ -9,12 +9,12 @@ import type { Session, SessionConnection } from '../../../redis/session/session.
 import type { StableWrites } from '../../replication/context.ts'
 
 export class HeldMessages {
-  readonly #leases: StableWrites
+  readonly #grantedLeases: StableWrites
   /** Subscribers that got a message in this event loop iteration, with the placeholder that holds it back. */
   #placeholders = new Map<SessionConnection, number>()
 
-  constructor(leases: StableWrites) {
-    this.#leases = leases
+  constructor(grantedLeases: StableWrites) {
+    this.#grantedLeases = grantedLeases
   }
 
   /**
@@ -22,11 +22,11 @@ export class HeldMessages {
    * reply is already held.
    */
   hold({ connection, writer }: Session): void {
-    if (!this.#leases.isHolding || connection.isReplying || this.#placeholders.has(connection)) return
+    if (!this.#grantedLeases.isHolding || connection.isReplying || this.#placeholders.has(connection)) return
     const placeholders = this.#placeholders
     placeholders.set(connection, connection.reserveReply(writer.length))
     if (placeholders.size > 1) return
-    this.#leases.whenStable(() => {
+    this.#grantedLeases.whenStable(() => {
       for (const [held, placeholder] of placeholders) held.fillReply(placeholder, NOTHING)
     })
   }

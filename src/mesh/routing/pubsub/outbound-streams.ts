@@ -29,7 +29,7 @@ export interface OutboundStreamsDeps extends Pick<StreamSource, 'pool' | 'term'>
   readonly clock: Clock
   readonly counts: Pick<SubscriberCounts, 'hasSubscribers' | 'wants'>
   readonly handlers: Verbs
-  readonly leases: StableWrites
+  readonly grantedLeases: StableWrites
   /** Returns the ACL check for a peer with an edge key, and undefined for a trusted one. */
   accessOf(peerId: string): ((message: Message) => boolean) | undefined
   wake(): void
@@ -125,7 +125,7 @@ export class OutboundStreams implements StreamSource {
 
   append({ messages, position, term }: MessageFrame): void {
     const { backlog } = this
-    const { leases } = this.#deps
+    const { grantedLeases } = this.#deps
     backlog.append({ messages, position, term, createdMs: this.clock.monotonicMs() })
     if (position !== undefined) {
       const others = this.lastPositions.filter(({ shardId }) => shardId !== position.shardId)
@@ -133,7 +133,7 @@ export class OutboundStreams implements StreamSource {
     }
     const { nextSequence } = backlog
     // As for local subscribers, messages wait until all replicas with read leases have the preceding writes (held-messages.ts).
-    leases.whenStable(() => {
+    grantedLeases.whenStable(() => {
       this.unreleasedSequence = Math.max(this.unreleasedSequence, nextSequence)
       this.#pump()
     })

@@ -12,7 +12,7 @@ import { SERVING } from '../../replication/roles/slot-roles.ts'
 const SLOTS_PER_PAUSE_MS = 100
 
 export interface ProofRoundsDeps extends Pick<MeshContext, 'clock' | 'roles'> {
-  readonly readIndex: Pick<ReadConfirmations, 'confirm'>
+  readonly readRounds: Pick<ReadConfirmations, 'confirm'>
 }
 
 type Callback = (isConfirmed: boolean) => void
@@ -36,13 +36,13 @@ export class ProofRounds {
   }
 
   confirm(slots: readonly number[], done: Callback): void {
-    const { readIndex, roles } = this.#deps
+    const { readRounds, roles } = this.#deps
     if (slots.some((slot) => roles.roles[slot] !== SERVING)) return done(false)
     // Such a proof would cover no entry, but caches also take it as a sign that this node serves.
     if (slots.length === 0)
       return done(!roles.hasQuorumLoss && roles.recoveringSlot === -1 && roles.roles.includes(SERVING))
     const replicated = slots.filter((slot) => roles.peersOf(slot).length > 0)
-    readIndex.confirm(replicated, done)
+    readRounds.confirm(replicated, done)
   }
 
   #beginRound(): void {

@@ -78,7 +78,7 @@ export class Transactions {
 
   /** Returns true if EXEC should run locally now. */
   routeExec(session: Session, args: Args): boolean {
-    const { batches, groups, remote, node, queued, roles, selfId } = this.#deps
+    const { logWriter, groups, remote, node, queued, roles, selfId } = this.#deps
     const { transaction } = session
     if (transaction === null || transaction.hasError || session.isProxied) return true
     if (node.watches.isTouched(session)) return true
@@ -100,7 +100,7 @@ export class Transactions {
     ])
     if (refusal !== undefined) return this.#discard(session, refusal)
     const first = slots[0]
-    batches.requestSlot = first ?? -1
+    logWriter.requestSlot = first ?? -1
     if (first === undefined) return true
     if (roles.primaryId(first) === undefined)
       return (

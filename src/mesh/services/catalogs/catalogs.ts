@@ -24,7 +24,7 @@ export type CatalogsDeps = Pick<
   MeshServices,
   | 'roles'
   | 'clock'
-  | 'core'
+  | 'replication'
   | 'forwards'
   | 'handlers'
   | 'membership'
@@ -79,10 +79,10 @@ export class MeshCatalogs {
   readonly #edges = new Set<string>()
 
   constructor(deps: CatalogsDeps) {
-    const { core, handlers, pool } = deps
+    const { replication, handlers, pool } = deps
     this.#deps = deps
     this.#held = new HeldUpdates({
-      hasHistory: (historyId) => (core.historyId ?? historyId) === historyId,
+      hasHistory: (historyId) => (replication.historyId ?? historyId) === historyId,
       closeLink: (peerId) => pool.upLink(peerId)?.close('dropped'),
     })
     handlers.bind('catalog', (from, { body, fields: [number, meshId, historyId] }) => {
@@ -94,7 +94,7 @@ export class MeshCatalogs {
     handlers.bind('catalog-position', (from, { correlation, fields }) =>
       from.reply(correlation, this.#ordered[fields[0]]!.catalog.position),
     )
-    core.beforeEntries((link) => this.#sendOrdered(link))
+    replication.beforeEntries((link) => this.#sendOrdered(link))
   }
 
   /** True if a change could reach a majority now. */
@@ -121,14 +121,14 @@ export class MeshCatalogs {
     catalog: OrderedCatalog,
     ports: Pick<OrderedCatalogPorts, 'filterForPeer' | 'isValid' | 'onUpdated'>,
   ): void {
-    const { clock, core, membership, pool, settings, wake } = this.#deps
+    const { clock, replication, membership, pool, settings, wake } = this.#deps
     const common = {
       clock,
       pool,
       wake,
       isEdge: settings.isEdge,
       meshId: () => membership.identity.meshId,
-      historyId: () => core.historyId ?? historyIdOf([]),
+      historyId: () => replication.historyId ?? historyIdOf([]),
     }
     this.#ordered.push(new OrderedCatalogSync(catalog, { ...ports, ...common, number: this.#ordered.length }))
   }
@@ -170,7 +170,7 @@ export class MeshCatalogs {
   /** Like `share`, for a change that the primary has made and sent to this node. */
   confirm(catalog: OrderedCatalog, done: (isCommitted: boolean) => void): void {
     this.#awaitDataNodes((peerId, onOutcome) => {
-      if (this.#deps.core.conflictsWith(peerId)) onOutcome(false)
+      if (this.#deps.replication.conflictsWith(peerId)) onOutcome(false)
       else this.#syncOf(catalog).confirm(peerId, onOutcome)
     }, done)
   }

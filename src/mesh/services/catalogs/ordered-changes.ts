@@ -35,7 +35,10 @@ import type { MeshServices } from '../services.ts'
 import { edgeKeyError, type MeshCatalogs } from './catalogs.ts'
 
 export interface OrderedChangesDeps
-  extends Pick<MeshServices, 'batches' | 'clock' | 'core' | 'node' | 'pool' | 'roles' | 'settings' | 'wake'> {
+  extends Pick<
+    MeshServices,
+    'logWriter' | 'clock' | 'replication' | 'node' | 'pool' | 'roles' | 'settings' | 'wake'
+  > {
   readonly catalogs: MeshCatalogs
   readonly routing: { readonly scatterGather: ScatterGather }
 }
@@ -132,7 +135,7 @@ export class OrderedChanges implements CatalogOrder {
     if (catalog === undefined) return
     const { position } = catalog
     this.#isConfirming = true
-    this.#deps.core.readIndex.confirm([0], (isConfirmed) => {
+    this.#deps.replication.readRounds.confirm([0], (isConfirmed) => {
       this.#isConfirming = false
       const isSameTerm = this.#term !== undefined && compare(this.#term, term) === 0
       if (isConfirmed && isSameTerm && catalog.position === position) catalog.beginEra(term)
@@ -140,12 +143,12 @@ export class OrderedChanges implements CatalogOrder {
   }
 
   #hasOutlastedConflict(catalog: OrderedCatalog): boolean {
-    return this.#disputed.get(catalog) === catalog.era && this.#deps.core.historyConflict === null
+    return this.#disputed.get(catalog) === catalog.era && this.#deps.replication.historyConflict === null
   }
 
   get #term(): PrimaryTerm | undefined {
-    const { batches, roles } = this.#deps
-    return roles.roles[0] === SERVING ? batches.termAt(0) : undefined
+    const { logWriter, roles } = this.#deps
+    return roles.roles[0] === SERVING ? logWriter.termAt(0) : undefined
   }
 
   /** A single node without a disk has no log. */
@@ -155,14 +158,14 @@ export class OrderedChanges implements CatalogOrder {
 
   /** A request that changes nothing is committed too, because its reply reveals the catalog. */
   #apply(catalog: OrderedCatalog, apply: () => void): void {
-    const { batches, catalogs, core, node } = this.#deps
+    const { logWriter, catalogs, replication, node } = this.#deps
     catalog.claim(this.#term!)
     apply()
     catalogs.broadcast(catalog)
     if (node.router === null) return
-    batches.requireEntry(0)
+    logWriter.requireEntry(0)
     // Makes the reply wait at level ONE too.
-    core.readIndex.noteSlot(0)
+    replication.readRounds.noteSlot(0)
   }
 
   /** Deferred, because the primary may be this node, which cannot run one request in the middle of another. */

@@ -27,7 +27,7 @@ import type { MeshCatalogs } from './catalogs.ts'
 export interface MeshScriptsDeps
   extends MeshContext,
     BusyPrimaryDeps,
-    Pick<MeshServices, 'core' | 'members' | 'membership' | 'pool' | 'requests'> {
+    Pick<MeshServices, 'replication' | 'members' | 'membership' | 'pool' | 'forwardProtocol'> {
   readonly busy: MeshBusy
   readonly catalogs: MeshCatalogs
   readonly executor: Executor
@@ -59,13 +59,13 @@ export class MeshScripts implements ScriptPeers {
     })
     handlers.bind('running-script', (from, frame) => this.#onRunningScript(from, frame))
     handlers.bind('refused-script', (_from, { fields }) => refused.add(...fields))
-    this.rollback = deps.core.createRollback()
+    this.rollback = deps.replication.createRollback()
   }
 
   /** An edge key limits its node to the commands of one ACL user. */
   #allows(peerId: string, command: string): boolean {
-    const { node, requests } = this.#deps
-    return node.users.may(requests.userOf(peerId), command)
+    const { node, forwardProtocol } = this.#deps
+    return node.users.may(forwardProtocol.userOf(peerId), command)
   }
 
   mayBlockFor(durationMs: number): boolean {

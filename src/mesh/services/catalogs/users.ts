@@ -16,7 +16,7 @@ import type { MeshCatalogs } from './catalogs.ts'
 export interface UsersDeps
   extends Pick<
     MeshServices,
-    'roles' | 'clock' | 'core' | 'members' | 'node' | 'peerStatuses' | 'pool' | 'settings'
+    'roles' | 'clock' | 'replication' | 'members' | 'node' | 'peerStatuses' | 'pool' | 'settings'
   > {
   readonly catalogs: MeshCatalogs
   readonly dispatch: Dispatch
@@ -63,12 +63,13 @@ export class MeshUsers {
 
   /** Called at each tick, and when members or links have changed. */
   checkSynced(): void {
-    const { catalogs, clock, core, dispatch, members, node, peerStatuses, roles, settings } = this.#deps
+    const { catalogs, clock, replication, dispatch, members, node, peerStatuses, roles, settings } =
+      this.#deps
     const { users } = node
     if (users.isKnown) return
     const owners = roles.table.members
     // A restarted node may be a voter long before gossip admits it again.
-    const isDataMember = members.isUp || owners.includes(settings.id) || core.isStandby
+    const isDataMember = members.isUp || owners.includes(settings.id) || replication.isStandby
     const isMember = settings.isEdge ? owners.length > 0 : isDataMember
     if (!isMember || !catalogs.isMajority(this.#receivedFrom)) return
     this.#majorityMs = Math.min(this.#majorityMs, clock.monotonicMs())
