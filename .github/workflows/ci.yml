@@ -50,7 +50,7 @@ jobs:
       # Builds dist. PowerShell would swallow the "--"; npm still runs the script with cmd.exe.
       - run: npm start -- --version
         shell: bash
-      - run: node --import tsx --test test/system/runtimes/node.test.ts
+      - run: node --import tsx --test test/long/runtimes/node.test.ts
       - run: node --import tsx --test test/system/process/exec.test.ts
 
   ci:

@@ -3,10 +3,10 @@
  * its node, so that each side of a partition has clients, and so does a node that has just restarted.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Operation, recordReply } from '../simulation/history.ts'
-import type { Session } from '../simulation/isolation/session.ts'
-import { isWriteRequest } from '../simulation/request.ts'
-import type { Request } from '../simulation/workload.ts'
+import { type Operation, recordReply } from '../simulation/checkers/history.ts'
+import type { Session } from '../simulation/workloads/isolation/session.ts'
+import { isWriteRequest } from '../simulation/checkers/request.ts'
+import type { Request } from '../simulation/workloads/workload.ts'
 import type { ChildServer } from '../support/child-server.ts'
 import type { MeshMember } from '../support/mesh-processes.ts'
 import { CLOSED, SILENCE } from '../support/reply.ts'

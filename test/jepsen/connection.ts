@@ -5,8 +5,8 @@
  * its WATCH and its consistency levels, and the checker would blame the mesh. Here a connection is never reopened.
  */
 import { Redis, ReplyError } from 'ioredis'
-import { commandsOf } from '../simulation/request.ts'
-import type { Request } from '../simulation/workload.ts'
+import { commandsOf } from '../simulation/checkers/request.ts'
+import type { Request } from '../simulation/workloads/workload.ts'
 import { CLOSED, type Reply, SILENCE } from '../support/reply.ts'
 
 /** Above the 8 s that docs/consistency.md recommends, so that a running node can report the outcome first. */

@@ -3,9 +3,9 @@
  */
 import { createWriteStream } from 'node:fs'
 import { pipeline } from 'node:stream/promises'
-import type { Operation } from '../simulation/history.ts'
-import type { Attempt } from '../simulation/isolation/attempt.ts'
-import { changesData, describePlan } from '../simulation/isolation/plan.ts'
+import type { Operation } from '../simulation/checkers/history.ts'
+import type { Attempt } from '../simulation/workloads/isolation/attempt.ts'
+import { changesData, describePlan } from '../simulation/workloads/isolation/plan.ts'
 import { show } from '../support/reply.ts'
 import type { FaultKind, Track } from './schedule.ts'
 

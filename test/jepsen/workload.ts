@@ -1,17 +1,17 @@
 /*
- * Runs the simulator's isolation workload (test/simulation/isolation) through real clients at every node.
+ * Runs the simulator's isolation workload (test/simulation/workloads/isolation) through real clients at every node.
  *
  * The planner moves on to new keys every second or two. Lists therefore stay short, and the time to check a history
  * grows only linearly with its length.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Attempt, Levels } from '../simulation/isolation/attempt.ts'
-import { FollowUps } from '../simulation/isolation/follow-ups.ts'
-import type { Plan } from '../simulation/isolation/plan.ts'
-import { Planner } from '../simulation/isolation/planner.ts'
-import { Session } from '../simulation/isolation/session.ts'
-import type { Feature } from '../simulation/isolation/swarm.ts'
-import type { Request } from '../simulation/workload.ts'
+import type { Attempt, Levels } from '../simulation/workloads/isolation/attempt.ts'
+import { FollowUps } from '../simulation/workloads/isolation/follow-ups.ts'
+import type { Plan } from '../simulation/workloads/isolation/plan.ts'
+import { Planner } from '../simulation/workloads/isolation/planner.ts'
+import { Session } from '../simulation/workloads/isolation/session.ts'
+import type { Feature } from '../simulation/workloads/isolation/swarm.ts'
+import type { Request } from '../simulation/workloads/workload.ts'
 import type { MeshMember } from '../support/mesh-processes.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { Client } from './client.ts'

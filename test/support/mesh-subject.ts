@@ -8,7 +8,7 @@
  * - an edge node with a reply cache, in front of such a mesh.
  */
 import assert from 'node:assert/strict'
-import { primariesOf } from '../system/process/primaries.ts'
+import { primariesOf } from '../system/mesh/primaries.ts'
 import {
   BROKER_FLAGS,
   CACHING_EDGE_FLAGS,

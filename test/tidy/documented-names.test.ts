@@ -1,6 +1,6 @@
 /*
  * Every route, subcommand and directive that the documents name exists, and every route is documented. The complete lists of
- * commands and of directives are generated (test/unit/commands/docs.test.ts, test/unit/config/pages.test.ts), and
+ * commands and of directives are generated (test/unit/redis/commands/docs.test.ts, test/unit/config/pages.test.ts), and
  * test/system/management/commands.test.ts checks the CLI commands.
  */
 import assert from 'node:assert/strict'

@@ -25,7 +25,7 @@
  * Example with a 32 MB budget: MULTI, ten `COPY big copy:N` of 10 MB each, EXEC. The fourth COPY finds 30 MB used and
  * cannot reserve another 10 MB. It changes nothing, the remaining six do not run, and the first three copies stay.
  *
- * test/unit/commands/memory-attacks.ts generates attacks from the command table, so a new command that violates rule 3
+ * test/unit/redis/commands/memory-attacks.ts generates attacks from the command table, so a new command that violates rule 3
  * fails a test.
  */
 

@@ -3,8 +3,8 @@
  */
 import { PLACEMENT_FLAGS, PLACEMENTS } from '../../support/mesh-processes.ts'
 import { DISK_FAULTS } from '../../support/simulated-disk.ts'
-import { gapAfter } from '../../system/process/availability-gap.ts'
-import { withFaultyDisks } from '../../system/process/bad-disk.ts'
+import { gapAfter } from '../../system/failures/availability-gap.ts'
+import { withFaultyDisks } from '../../system/failures/bad-disk.ts'
 import { pause } from '../soak/workload.ts'
 import type { Kpi, KpiResult, Task } from './row.ts'
 

@@ -1,7 +1,7 @@
 /**
  * Recovery KPI: how long two of three persistent nodes take to serve after an outage that the third does not survive.
  */
-import { loseMachine, OUTAGES } from '../../system/process/lost-machine.ts'
+import { loseMachine, OUTAGES } from '../../system/failures/lost-machine.ts'
 import type { Kpi, KpiResult, Task } from './row.ts'
 
 const TARGET_SECONDS = 20

@@ -6,7 +6,7 @@ import {
   rotatePrimary,
   startClients,
   untilReplaced,
-} from '../../system/process/failovers.ts'
+} from '../../system/failures/failovers.ts'
 import type { Kpi, KpiResult, Task } from './row.ts'
 
 const [FAILOVERS, FAILOVERS_QUICK] = [20, 3]

@@ -3,7 +3,7 @@
  * fail once a node has logged "ready".
  */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { freshStart } from '../../system/process/fresh-meshes.ts'
+import { freshStart } from '../../system/mesh/fresh-meshes.ts'
 import type { Kpi, KpiResult, Task } from './row.ts'
 
 const [STARTS, STARTS_QUICK] = [20, 2]

@@ -1,5 +1,5 @@
 /*
- * Runs the scenarios of test/simulation/disk-bytes.test.ts with real processes and files. They start thousands of
+ * Runs the scenarios of test/long/simulation/disk-bytes.test.ts with real processes and files. They start thousands of
  * nodes, so only `npm run test:long -- --thorough` includes them. To run directly: `node --import tsx
  * test/perf/soak/disk-bytes.ts`.
  */

@@ -1,8 +1,8 @@
 /*
- * A long run of test/system/process/invisible-failovers.ts: npm run test:long -- invisible-failovers
+ * A long run of test/system/failures/invisible-failovers.ts: npm run test:long -- invisible-failovers
  */
 import { parseArgs } from 'node:util'
-import { assertFailoversAreInvisible } from '../../system/process/invisible-failovers.ts'
+import { assertFailoversAreInvisible } from '../../system/failures/invisible-failovers.ts'
 
 const { values: flags } = parseArgs({
   options: { kills: { type: 'string', default: '50' }, freezes: { type: 'string', default: '20' } },

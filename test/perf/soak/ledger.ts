@@ -6,8 +6,8 @@
  * key is retired: a new key replaces it, and it is read once more after a delay. Finally it is overwritten with a short
  * TTL, so that retired keys do not distort the memory measurements. A key with a TTL is only read until it expires.
  */
-import { type Operation, recordReply } from '../../simulation/history.ts'
-import { modelOf, readOf } from '../../simulation/models.ts'
+import { type Operation, recordReply } from '../../simulation/checkers/history.ts'
+import { modelOf, readOf } from '../../simulation/checkers/models.ts'
 import type { Prng } from '../../support/prng.ts'
 import { type Reply, show } from '../../support/reply.ts'
 import { KIND_LETTERS, ttlOf, writeOf } from './requests.ts'

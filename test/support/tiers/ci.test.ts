@@ -80,7 +80,7 @@ test('the full run installs every tool', () => {
 
 test('a job gets the tools that it or its helpers run, and no others', () => {
   assert.deepEqual(
-    namesOf(toolsOf(['test/unit/gossip/split-brain-etcd.test.ts'])).filter(
+    namesOf(toolsOf(['test/system/mesh/split-brain-etcd.test.ts'])).filter(
       (name) => !/redis|valkey/.test(name),
     ),
     ['etcd'],

@@ -55,7 +55,7 @@ export function fullRunJobs(): Job[] {
     // A short check of the fallbacks for src/runtime/tuning. The GitHub workflow also runs everything with tuning off.
     testsWith('without-tuning', 'HYPERCACHE_TUNING=no', [
       'test/unit/resp/server.test.ts',
-      'test/system/process/three-nodes.test.ts',
+      'test/unit/process/three-nodes.test.ts',
     ]),
     benchmarkSmokeTest('bench', '--only get,startup'),
     benchmarkSmokeTest('bench:mesh', '--mesh --only latency'),

@@ -1,5 +1,5 @@
 /*
- * Tests the SDK's near cache against a real mesh. test/simulation/tracking.ts exercises its logic under fault
+ * Tests the SDK's near cache against a real mesh. test/simulation/workloads/tracking.ts exercises its logic under fault
  * injection.
  */
 import assert from 'node:assert/strict'

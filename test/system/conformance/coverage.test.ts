@@ -16,8 +16,8 @@ import { aboutCommands } from './scripts/commands.ts'
 
 /** Commands that redis-server 7.4 cannot check, each with its reason. */
 const EXEMPT: Readonly<Record<string, string>> = {
-  'cluster|bumpepoch': 'done there, refused here: in test/unit/commands/cluster.test.ts',
-  'cluster|saveconfig': 'done there, refused here: in test/unit/commands/cluster.test.ts',
+  'cluster|bumpepoch': 'done there, refused here: in test/unit/redis/commands/cluster.test.ts',
+  'cluster|saveconfig': 'done there, refused here: in test/unit/redis/commands/cluster.test.ts',
   sync: 'its reply is a file: in test/system/transfer/dump.test.ts',
   ...Object.fromEntries(
     ['save', 'bgsave', 'bgrewriteaof', 'lastsave'].map((name) => [
@@ -26,7 +26,7 @@ const EXEMPT: Readonly<Record<string, string>> = {
     ]),
   ),
   'cluster|slot-stats':
-    'newer than 7.4: in test/unit/commands/cluster.test.ts, with the replies of Valkey 9.1',
+    'newer than 7.4: in test/unit/redis/commands/cluster.test.ts, with the replies of Valkey 9.1',
   'client|maint_notifications': 'known to Redis Cloud alone: in test/system/process/rolling-restart.test.ts',
   ...Object.fromEntries(
     [
@@ -40,7 +40,7 @@ const EXEMPT: Readonly<Record<string, string>> = {
       '|failover',
     ].map((name) => [
       `sentinel${name}`,
-      'answered by a sentinel, not by a server: in test/unit/commands/sentinel.test.ts',
+      'answered by a sentinel, not by a server: in test/unit/redis/commands/sentinel.test.ts',
     ]),
   ),
 }
@@ -59,8 +59,8 @@ function namesOf(command: Command): string[] {
 }
 
 /**
- * Redis has no MESH command. test/unit/commands tests it, and the HTTP and process tests cover MESH ITEM and MESH CHAOS.
- * JSON has no reference server: test/unit/commands/json.test.ts checks its documented replies.
+ * Redis has no MESH command. test/unit/redis/commands tests it, and the HTTP and process tests cover MESH ITEM and MESH CHAOS.
+ * JSON has no reference server: test/unit/redis/commands/json.test.ts checks its documented replies.
  */
 const rows = families
   .flat()

@@ -82,7 +82,7 @@ const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
 const WITHOUT_COPIES = /WATCH notices what a woken client took/
 
 /**
- * Cases that depend on the node's own share of the cluster. test/system/process/cluster-clients.test.ts checks their reply
+ * Cases that depend on the node's own share of the cluster. test/system/redis-clients/cluster-clients.test.ts checks their reply
  * structure.
  */
 const NODE_SPECIFIC_CASES =

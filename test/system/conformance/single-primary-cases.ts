@@ -32,7 +32,7 @@ import { cases as transactions } from './scripts/transactions.ts'
 import { cases as wrongTypes } from './scripts/wrong-types.ts'
 
 /**
- * These cases assume no replicas, like the reference redis-server. test/simulation/single-primary.test.ts covers WAIT with
+ * These cases assume no replicas, like the reference redis-server. test/system/simulation/clients/single-primary.test.ts covers WAIT with
  * replicas.
  */
 const WITHOUT_REPLICAS = /WAIT (answers at once without|without) replicas|no replica to fail over to/

@@ -202,7 +202,7 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
     assert.match(await early.exec(backupCommand('compose.yaml')), BACKED_UP)
     const edgeKey = await edgeKeyOf(early)
     await edgeServes(platform, composeEdge('sidecar', edgeKey), 'off')
-    // test/system/namespaces/one-address.test.ts runs the real balancer.
+    // test/long/namespaces/one-address.test.ts runs the real balancer.
     platform.alias(2, 'balancer')
     await edgeServes(platform, composeEdge('remote-cache', edgeKey), 'on')
   },

@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import type * as BullMQ from 'bullmq'
 import { type MeshProcesses, until } from '../../support/mesh-processes.ts'
 import type { Reply } from '../../support/reply.ts'
-import { primariesOf } from '../process/primaries.ts'
+import { primariesOf } from '../mesh/primaries.ts'
 import { type Address, addressOf, FlowFixture, type Library, load, range, waitUntil } from './flow.ts'
 
 const HOUR_MS = 3_600_000

@@ -6,7 +6,7 @@ import test, { after, type TestContext } from 'node:test'
 import { BasicClientSideCache, createClient } from 'redis'
 import { eventually } from '../../support/eventually.ts'
 import { MeshProcesses, until } from '../../support/mesh-processes.ts'
-import { primariesOf } from '../process/primaries.ts'
+import { primariesOf } from '../mesh/primaries.ts'
 
 const mesh = await MeshProcesses.start(3)
 after(() => mesh.kill())

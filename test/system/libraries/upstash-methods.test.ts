@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
 import { Redis } from '@upstash/redis'
 import { MeshProcesses } from '../../support/mesh-processes.ts'
-import { primariesOf } from '../process/primaries.ts'
+import { primariesOf } from '../mesh/primaries.ts'
 
 const mesh = await MeshProcesses.start(3)
 after(() => mesh.kill())

@@ -1,6 +1,6 @@
 /*
  * Tests `hypercache failover`, and CLUSTER RESET, MEET and FORGET over real sockets and disks.
- * test/simulation/cluster-admin.test.ts covers their timing and faults.
+ * test/system/simulation/configuration/cluster-admin.test.ts covers their timing and faults.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -10,7 +10,7 @@ import { OverviewFeed } from '../../../src/node/management/overview-feed.ts'
 import type { Overview } from '../../../src/node/management/reports.ts'
 import { LatencyBuckets } from '../../../src/redis/stats/latency-buckets.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
-import { DataMesh } from '../../simulation/data-mesh.ts'
+import { DataMesh } from '../../simulation/harness/data-mesh.ts'
 
 function harness() {
   const mesh = new DataMesh({ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false })

@@ -61,7 +61,7 @@ export const REASONS: Readonly<Record<string, string>> = {
   prometheus: 'the file of another program',
   haproxy: 'the file of another program',
   language: 'test/system/frameworks/connection-examples.test.ts runs it',
-  log: 'what nodes log; test/unit/log/pages.test.ts knows every sentence',
+  log: 'what nodes log; test/unit/runtime/log/pages.test.ts knows every sentence',
   packed: 'first-minute.test.ts runs it',
   recipe: 'test/system/embedding/package.test.ts runs it',
   reply: 'an error as clients see it, explained on the page',

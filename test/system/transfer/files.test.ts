@@ -28,7 +28,7 @@ const mesh = await MeshProcesses.start(3, SHARDED_FLAGS)
 const node = mesh.at(1)
 const ours = await clientOf({ after }, node)
 const OPTIONS = { skip: !hasServer('redis-7') }
-const OLD_FILE = fileURLToPath(new URL('../../unit/rdb/files/redis-6.rdb', import.meta.url))
+const OLD_FILE = fileURLToPath(new URL('../../unit/store/rdb/files/redis-6.rdb', import.meta.url))
 after(() => mesh.kill())
 beforeEach(() => ours.call('FLUSHALL'))
 

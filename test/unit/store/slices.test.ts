@@ -13,7 +13,7 @@ import { SLICE_ELEMENTS_MAX } from '../../../src/store/slices/slice-codec.ts'
 import { PARTIAL_TERM, removePartialValues } from '../../../src/store/slices/slice-effect.ts'
 import { SliceEncoder } from '../../../src/store/slices/slice-encoder.ts'
 import { Prng } from '../../support/prng.ts'
-import { dump, EffectPair } from '../commands/effect-pair.ts'
+import { dump, EffectPair } from '../redis/commands/effect-pair.ts'
 
 const KEY = Buffer.from('k')
 const SLICE_BYTES = 2000

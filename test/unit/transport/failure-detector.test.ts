@@ -1,4 +1,4 @@
-// Tests the failure detector of one link. Whole failovers are in test/simulation/fast-failover.test.ts.
+// Tests the failure detector of one link. Whole failovers are in test/system/simulation/failover/fast-failover.test.ts.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

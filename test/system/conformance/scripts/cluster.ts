@@ -1,7 +1,7 @@
 /*
  * Replies of CLUSTER commands at a single node with all slots. Only commands are listed; a redis-server in cluster
  * mode provides the expected replies. Ids, ports, clocks and epochs differ and are replaced. Replies that need
- * several nodes are in test/unit/commands/cluster.test.ts.
+ * several nodes are in test/unit/redis/commands/cluster.test.ts.
  */
 import { type Case, errorCode, masked, typeOnly, unordered } from '../script.ts'
 

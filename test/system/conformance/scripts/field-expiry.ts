@@ -1,6 +1,6 @@
 /*
  * Conformance cases for hash field expiration, compared with Valkey 9. Cases that advance the clock are in
- * test/unit/commands/field-expiry.test.ts.
+ * test/unit/redis/commands/field-expiry.test.ts.
  */
 import { type Case, manyPairs, near, pairs } from '../script.ts'
 import { aboutCommands } from './commands.ts'

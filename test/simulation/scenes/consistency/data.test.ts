@@ -1,0 +1,27 @@
+/*
+ * Runs full nodes under seeded random faults. Acknowledged writes must survive, deleted keys must stay deleted, and
+ * histories must be linearizable. After the faults, the mesh must stabilize, serve all keys and converge within a time
+ * limit. SEED=... replays a failed run; `npm run sim -- data --from ...` prints the whole history.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { firstSeeds, seeded } from '../../../support/seeded.ts'
+import { sized } from '../../../support/thorough.ts'
+import { runData } from '../../workloads/data.ts'
+import { formatFailure } from '../../runner/data-report.ts'
+
+const SEEDS_FIXED = firstSeeds(sized(5, 200))
+
+function run(seed: number): void {
+  const report = runData({ seed })
+  if (report.violations.length > 0) assert.fail(formatFailure(report))
+}
+
+test('the same seed reproduces the same run', () => {
+  const [once, again] = [runData({ seed: 7, chaosMs: 5000 }), runData({ seed: 7, chaosMs: 5000 })]
+  assert.equal(once.trace, again.trace)
+  assert.deepEqual(once.history, again.history)
+  assert.ok(once.operations > 50, `${once.operations} operations`)
+})
+
+seeded('all guarantees hold under all faults', SEEDS_FIXED, run)

@@ -1,0 +1,57 @@
+/*
+ * Tests the reuse of the memory of logs.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { LogSlabPool, LogStorage } from '../../../../src/mesh/replication/store/log-storage.ts'
+import { borrowBatch, COPIED_BYTES_MAX, spanOf } from '../../../../src/mesh/replication/store/span.ts'
+import type { Payload } from '../../../../src/raft/store.ts'
+
+function keepFilled(storage: LogStorage, length: number, byte: number): Payload {
+  const source = Buffer.alloc(length, byte)
+  const kept = storage.keep(borrowBatch(source, 0, length))
+  source.fill(0)
+  return kept
+}
+
+function assertFilled(payload: Payload, byte: number): void {
+  const { bytes, end, length, start } = spanOf(payload)
+  assert.ok(bytes.subarray(start, end).equals(Buffer.alloc(length, byte)))
+}
+
+test('a log that turns over keeps its batches intact, and stops needing new memory', () => {
+  const storage = new LogStorage(new LogSlabPool())
+  const kept: Payload[] = []
+  const buffers = new Set<Buffer>()
+  for (let index = 0; index < 5000; index++) {
+    kept.push(keepFilled(storage, 900 + (index % 200), index % 256))
+    buffers.add(spanOf(kept[index]!).bytes)
+    if (index < 100) continue
+    assertFilled(kept[index - 100]!, (index - 100) % 256)
+    storage.release(kept[index - 100]!)
+  }
+  assert.ok(buffers.size < 50, `${buffers.size} slabs`)
+})
+
+for (const length of [1000, COPIED_BYTES_MAX, COPIED_BYTES_MAX + 1]) {
+  test(`a batch of ${length} bytes must not be read after its release, unless it was shared`, () => {
+    const storage = new LogStorage(new LogSlabPool())
+    const kept = keepFilled(storage, length, 1)
+    const shared = storage.share(kept)
+    storage.release(kept)
+    keepFilled(storage, length, 2)
+    assertFilled(shared, 1)
+    assert.throws(() => spanOf(kept), /trimmed/)
+  })
+}
+
+test('the pool keeps to its limit, and empties once the writes have stopped', () => {
+  const pool = new LogSlabPool()
+  const storage = new LogStorage(pool)
+  for (const kept of Array.from({ length: 1000 }, () => keepFilled(storage, 1000, 1))) storage.release(kept)
+  assert.ok(pool.bytes >= 1_000_000)
+  pool.onTick(0, 200_000)
+  assert.ok(pool.bytes > 0 && pool.bytes <= 200_000)
+  pool.onTick(60_000, 200_000)
+  assert.equal(pool.bytes, 0)
+})
