@@ -4,8 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Operation, recordReply } from '../simulation/checkers/history.ts'
-import type { Session } from '../simulation/workloads/isolation/session.ts'
 import { isWriteRequest } from '../simulation/checkers/request.ts'
+import type { Session } from '../simulation/workloads/isolation/session.ts'
 import type { Request } from '../simulation/workloads/workload.ts'
 import type { ChildServer } from '../support/child-server.ts'
 import type { MeshMember } from '../support/mesh-processes.ts'

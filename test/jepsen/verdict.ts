@@ -1,10 +1,11 @@
 /*
  * Judges a history with the simulator's checker, and formats the result.
  */
-import { type Attempt, transactionsOf } from '../simulation/workloads/isolation/attempt.ts'
+
 import { findAnomalies } from '../simulation/checkers/isolation/checker.ts'
-import { describePlan, keysOf } from '../simulation/workloads/isolation/plan.ts'
 import type { Anomaly, Transaction } from '../simulation/checkers/isolation/transaction.ts'
+import { type Attempt, transactionsOf } from '../simulation/workloads/isolation/attempt.ts'
+import { describePlan, keysOf } from '../simulation/workloads/isolation/plan.ts'
 import { show } from '../support/reply.ts'
 import { type History, isCommittedWrite, OUTCOMES, type Outcome, outcomeOf } from './history.ts'
 import { independentPartsOf } from './independent-parts.ts'

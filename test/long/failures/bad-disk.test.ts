@@ -1,5 +1,5 @@
 /*
- * Tests the remaining disk faults with real processes (see bad-disk.test.ts).
+ * Tests the remaining disk faults with real processes (see test/system/failures/bad-disk.test.ts).
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { CACHING_EDGE_FLAGS, cacheHitsOf, withMesh } from '../../support/mesh-processes.ts'
+import { CELERY, DJANGO, Program, skipReason } from '../../system/frameworks/frameworks.ts'
 import { bullmq } from '../../system/libraries/bullmq.ts'
 import { sharedSessions } from '../../system/libraries/express-session.ts'
 import { FlowFixture } from '../../system/libraries/flow.ts'
-import { CELERY, DJANGO, Program, skipReason } from '../../system/frameworks/frameworks.ts'
 
 test('frameworks work through a caching edge node', (context) =>
   withMesh(3, [], async (mesh) => {

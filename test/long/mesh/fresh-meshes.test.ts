@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { preferCurrentBuild } from '../../system/process/current-build.ts'
 import { freshStart } from '../../system/mesh/fresh-meshes.ts'
+import { preferCurrentBuild } from '../../system/process/current-build.ts'
 
 preferCurrentBuild()
 

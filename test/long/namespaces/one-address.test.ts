@@ -17,8 +17,8 @@ import type { Reply } from '../../support/reply.ts'
 import { readText } from '../../support/repository.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
 import { skipReason } from '../../system/frameworks/frameworks.ts'
-import { preferCurrentBuild } from '../../system/process/current-build.ts'
 import { distantNamespacesFor } from '../../system/namespaces/namespaces.ts'
+import { preferCurrentBuild } from '../../system/process/current-build.ts'
 
 const [DATA_NODES, BALANCER, EDGE] = [[0, 1, 2], 3, 4]
 const POSITIONS_MS = [0, 0, 0, 0, 80]

@@ -2,13 +2,14 @@
  * A node that is unreachable for five minutes under writes and comes back with its data: if evict-timeout is longer,
  * it stays a member, and gets all missed writes from the log or from hints.
  */
+// runner: slots 1024
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import type { Operation } from '../../simulation/checkers/history.ts'
 import { DataClient } from '../../simulation/harness/data-client.ts'
 import { DataMesh } from '../../simulation/harness/data-mesh.ts'
 import type { DataNode } from '../../simulation/harness/data-node.ts'
-import type { Operation } from '../../simulation/checkers/history.ts'
 
 const AWAY_MS = 300_000
 const HINTS_SENT_MS_MAX = 120_000

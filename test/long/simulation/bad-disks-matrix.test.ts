@@ -1,8 +1,10 @@
 /*
  * Runs the scenario of one bad disk for every fault, role, fsync policy and placement.
  */
-import { DISK_FAULTS } from '../../support/simulated-disk.ts'
+// runner: slots 32
+
 import { testOneBadDisk } from '../../simulation/fixtures/bad-disk-fixture.ts'
+import { DISK_FAULTS } from '../../support/simulated-disk.ts'
 
 for (const fault of DISK_FAULTS)
   for (const appendfsync of ['always', 'everysec']) {

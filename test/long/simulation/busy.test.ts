@@ -1,11 +1,13 @@
+// runner: slots 1024
+
 // Commands that block nodes for seconds, alone and together with all other faults.
 
 import assert from 'node:assert/strict'
+import { BUSY_FAULTS, type FaultKind } from '../../simulation/faults/random-faults.ts'
+import { formatFailure } from '../../simulation/runner/data-report.ts'
+import { runData } from '../../simulation/workloads/data.ts'
 import { firstSeeds, seeded } from '../../support/seeded.ts'
 import { sized } from '../../support/thorough.ts'
-import { runData } from '../../simulation/workloads/data.ts'
-import { formatFailure } from '../../simulation/runner/data-report.ts'
-import { BUSY_FAULTS, type FaultKind } from '../../simulation/faults/random-faults.ts'
 
 const SEEDS = firstSeeds(sized(2, 20))
 

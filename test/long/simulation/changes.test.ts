@@ -1,10 +1,10 @@
 // Members join and leave during all other faults, so that slots change their owners under every fault.
 
 import assert from 'node:assert/strict'
-import { seeded } from '../../support/seeded.ts'
-import { runData } from '../../simulation/workloads/data.ts'
-import { formatFailure } from '../../simulation/runner/data-report.ts'
 import { type FaultKind, MEMBERSHIP_FAULTS } from '../../simulation/faults/random-faults.ts'
+import { formatFailure } from '../../simulation/runner/data-report.ts'
+import { runData } from '../../simulation/workloads/data.ts'
+import { seeded } from '../../support/seeded.ts'
 
 const CHAOS_MS = 30_000
 

@@ -2,14 +2,15 @@
  * Truncates or corrupts a small log at every byte. A standalone node either refuses to start or serves a prefix of
  * complete records. A three-node mesh loses nothing.
  */
+// runner: slots 32
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MANIFEST_NAMES } from '../../../src/disk/manifest.ts'
+import { DiskFixture } from '../../simulation/fixtures/disk-fixture.ts'
+import { runUntil, runUntilStable } from '../../simulation/harness/data-helpers.ts'
 import { AUDIT, damagedLogsOf, REFUSAL, STEPS } from '../../support/damaged-logs.ts'
 import { withFlippedBit } from '../../support/simulated-disk.ts'
-import { runUntil, runUntilStable } from '../../simulation/harness/data-helpers.ts'
-import { DiskFixture } from '../../simulation/fixtures/disk-fixture.ts'
 
 /** Runs the steps, then cuts power to all nodes. Returns the initial state and the state after each step. */
 function write(scenario: DiskFixture): string[] {

@@ -1,12 +1,14 @@
 /*
  * Tests availability after a partition heals: later requests wait briefly at most, and get no error.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
-import { seeded } from '../../support/seeded.ts'
+import type { Operation } from '../../simulation/checkers/history.ts'
 import { DataClient } from '../../simulation/harness/data-client.ts'
 import { DataMesh } from '../../simulation/harness/data-mesh.ts'
-import type { Operation } from '../../simulation/checkers/history.ts'
 import type { PlacementMode } from '../../simulation/harness/run-configuration.ts'
+import { seeded } from '../../support/seeded.ts'
 
 const SIZE = 5
 const CLIENTS = 20

@@ -1,13 +1,15 @@
 /*
  * A sharded mesh of 100 nodes forms, fails over, grows and shrinks, while clients write new keys through any node.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import type { Operation } from '../../simulation/checkers/history.ts'
+import { runUntilSettled, startShardedMesh } from '../../simulation/fixtures/large-mesh-fixture.ts'
 import { DataClient } from '../../simulation/harness/data-client.ts'
 import { replyOf, runUntil } from '../../simulation/harness/data-helpers.ts'
 import type { DataMesh } from '../../simulation/harness/data-mesh.ts'
-import type { Operation } from '../../simulation/checkers/history.ts'
-import { runUntilSettled, startShardedMesh } from '../../simulation/fixtures/large-mesh-fixture.ts'
 
 const SIZE = 100
 const CLIENT_COUNT = 20

@@ -3,11 +3,13 @@
  * keys must wait for the former ones, and evicted nodes return with their data.
  * `npm run kpi -- --only lasting-splits-three-copies --seed ...` runs more seeds.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
-import { seeded } from '../../support/seeded.ts'
-import { runData } from '../../simulation/workloads/data.ts'
-import { formatFailure } from '../../simulation/runner/data-report.ts'
 import { SLOW_PACING } from '../../simulation/faults/random-faults.ts'
+import { formatFailure } from '../../simulation/runner/data-report.ts'
+import { runData } from '../../simulation/workloads/data.ts'
+import { seeded } from '../../support/seeded.ts'
 
 const CHAOS_MS = 60_000
 

@@ -1,6 +1,8 @@
 /*
- * The floods of reply-cache-limits.test.ts at full size, with the default limits.
+ * The floods of test/system/simulation/edge/reply-cache-limits.test.ts at full size, with the default limits.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { setFlagsFromString } from 'node:v8'

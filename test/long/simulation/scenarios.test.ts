@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { runData } from '../../simulation/workloads/data.ts'
-import { formatFailure } from '../../simulation/runner/data-report.ts'
 import { SCENARIOS, type Scenario, scenarioOptions } from '../../simulation/faults/scenarios.ts'
+import { formatFailure } from '../../simulation/runner/data-report.ts'
+import { runData } from '../../simulation/workloads/data.ts'
 
 const SEEDS = [1, 2, 3]
 for (const scenario of Object.keys(SCENARIOS) as Scenario[]) {

@@ -2,12 +2,14 @@
  * Tests every split-brain strategy with partitions that last until both sides have decided. All guarantees must hold
  * whichever side survives. `npm run sim -- data --strategy keep-oldest --lasting --seeds 100` runs more seeds.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
-import { seeded } from '../../support/seeded.ts'
-import { runData } from '../../simulation/workloads/data.ts'
-import { formatFailure } from '../../simulation/runner/data-report.ts'
 import { SLOW_PACING } from '../../simulation/faults/random-faults.ts'
 import { SIMULATED_STRATEGIES, type SimulatedStrategyName } from '../../simulation/harness/strategies.ts'
+import { formatFailure } from '../../simulation/runner/data-report.ts'
+import { runData } from '../../simulation/workloads/data.ts'
+import { seeded } from '../../support/seeded.ts'
 
 const CHAOS_MS = 45_000
 const NAMES = Object.keys(SIMULATED_STRATEGIES) as SimulatedStrategyName[]

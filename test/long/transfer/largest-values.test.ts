@@ -3,7 +3,15 @@ import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
 import { type Argument, type Client, ReplyError } from '../../../resp/index.ts'
 import { MB, SmallMesh } from '../../support/small-mesh.ts'
-import { clientOf, FAR_FUTURE_MS, launch, outputOf, scratchFile, sendAll, textOf } from '../../system/transfer/servers.ts'
+import {
+  clientOf,
+  FAR_FUTURE_MS,
+  launch,
+  outputOf,
+  scratchFile,
+  sendAll,
+  textOf,
+} from '../../system/transfer/servers.ts'
 
 const OPTIONS = { timeout: 600_000 }
 

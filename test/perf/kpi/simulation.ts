@@ -4,8 +4,9 @@
  * The data simulator runs with network faults only, no persistence, and one seed per run. Any violation fails the KPI:
  * a lost write, an undone delete, or a history with no valid ordering.
  */
-import { type RunOptions, type RunReport, runData } from '../../simulation/workloads/data.ts'
+
 import { type FaultKind, SLOW_PACING } from '../../simulation/faults/random-faults.ts'
+import { type RunOptions, type RunReport, runData } from '../../simulation/workloads/data.ts'
 import { PLACEMENTS } from '../../support/mesh-processes.ts'
 import type { Kpi, KpiResult, Task } from './row.ts'
 

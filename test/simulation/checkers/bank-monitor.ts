@@ -8,9 +8,9 @@ import { Call } from '../../../src/redis/commands/call.ts'
 import { commandTableOf } from '../../../src/redis/commands/command-table.ts'
 import { createInternalSession } from '../../../src/redis/session/internal-session.ts'
 import { type Reply, ReplyParser } from '../../support/reply.ts'
-import { type Accounts, checkBalances } from '../workloads/bank-accounts.ts'
 import type { DataMesh } from '../harness/data-mesh.ts'
 import type { DataNode } from '../harness/data-node.ts'
+import { type Accounts, checkBalances } from '../workloads/bank-accounts.ts'
 
 const session = createInternalSession()
 

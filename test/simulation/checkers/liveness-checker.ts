@@ -9,13 +9,13 @@
  */
 import { HEALTH_GRACE_MS } from '../../../src/runtime/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
-import type { AddClient } from '../workloads/data.ts'
+import type { LivenessFaults } from '../faults/liveness-faults.ts'
 import { type DataMesh, nameOf } from '../harness/data-mesh.ts'
 import type { DataNode } from '../harness/data-node.ts'
-import { formatOperation } from './history.ts'
-import type { LivenessFaults } from '../faults/liveness-faults.ts'
-import { LivenessOracle } from './liveness-oracle.ts'
+import type { AddClient } from '../workloads/data.ts'
 import { isDiskFull, LivenessProbes, type ProbeResult } from '../workloads/liveness-probes.ts'
+import { formatOperation } from './history.ts'
+import { LivenessOracle } from './liveness-oracle.ts'
 
 const STEP_MS = 500
 /** Longer than it takes to declare a node dead and remove it. */

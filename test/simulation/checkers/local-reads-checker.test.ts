@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { type CheckedOperation, checkLocalReads, type Delivery } from './local-reads-checker.ts'
 import type { Request } from '../workloads/local-reads/requests.ts'
+import { type CheckedOperation, checkLocalReads, type Delivery } from './local-reads-checker.ts'
 
 const BOUND_MS = 100
 const SHARDED = { mayBeSharded: true }

@@ -10,8 +10,9 @@
  * In sharded mode, the last two cover only acknowledged writes to the same key. A write must return a version above
  * all that were seen before it began, which exposes a cached write that was later lost.
  */
-import { formatOperation, type Operation, wasRolledBack } from './history.ts'
+
 import { numbersIn, type Request } from '../workloads/local-reads/requests.ts'
+import { formatOperation, type Operation, wasRolledBack } from './history.ts'
 
 export interface CheckedOperation extends Operation {
   readonly request: Request

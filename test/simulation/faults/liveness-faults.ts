@@ -5,9 +5,9 @@
  */
 import { DISK_FAULTS, type DiskFault } from '../../support/simulated-disk.ts'
 import type { SimulatedRandom } from '../../support/simulated-random.ts'
+import type { GroundTruth } from '../checkers/liveness-oracle.ts'
 import { type DataMesh, nameOf } from '../harness/data-mesh.ts'
 import { LONG_SHUTDOWN_MS } from './departure-faults.ts'
-import type { GroundTruth } from '../checkers/liveness-oracle.ts'
 import { hasSpareCopies, startResized } from './memory-changes.ts'
 import { allPairs, type NodePair, PermanentFaults } from './permanent-faults.ts'
 import { sendRunaway } from './runaways.ts'

@@ -8,11 +8,11 @@
  */
 import { SERVING } from '../../../src/mesh/replication/roles/slot-roles.ts'
 import { DISK_FAULTS, type DiskImage } from '../../support/simulated-disk.ts'
+import type { DataClient } from '../harness/data-client.ts'
+import { type DataMesh, nameOf } from '../harness/data-mesh.ts'
 import { pick } from '../workloads/bank-accounts.ts'
 import type { ColdKeys } from '../workloads/cold-keys.ts'
 import type { AddClient } from '../workloads/data.ts'
-import type { DataClient } from '../harness/data-client.ts'
-import { type DataMesh, nameOf } from '../harness/data-mesh.ts'
 import { HAZARDS, type Hazard, type Theme } from './outage-themes.ts'
 import { acceptEmptyDisks, damageDisk, excludeFromMajorities, isFullyRecovered } from './power-losses.ts'
 

@@ -9,9 +9,9 @@ import type { Wire } from '../../../src/transport/wires.ts'
 import { encodeRequest, type Reply, ReplyParser } from '../../support/reply.ts'
 import type { SimulatedWires } from '../../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../../support/simulated-world.ts'
-import { CLIENTS_PORT } from './data-node.ts'
 import { type Operation, recordReply } from '../checkers/history.ts'
 import { commandsOf, isWriteRequest } from '../checkers/request.ts'
+import { CLIENTS_PORT } from './data-node.ts'
 
 export { transactionOf } from '../checkers/request.ts'
 

@@ -6,10 +6,10 @@
 import assert from 'node:assert/strict'
 import type { Body } from '../../../src/raft/messages.ts'
 import { slotOf } from '../../../src/store/index/hash-slot.ts'
+import type { Operation } from '../checkers/history.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import type { Operation } from '../checkers/history.ts'
 
 const LIMIT_MS = 120_000
 const STEP_MS = 100

@@ -14,12 +14,12 @@ import { SimulatedDisk } from '../../support/simulated-disk.ts'
 import { SimulatedRandom } from '../../support/simulated-random.ts'
 import { SimulatedWires } from '../../support/simulated-wires.ts'
 import { SimulatedWorld } from '../../support/simulated-world.ts'
-import { BUS_PORT, DataNode } from './data-node.ts'
-import type { Deployment } from './deployments.ts'
 import { ElectionOracle } from '../checkers/election-oracle.ts'
 import { ReplayOracle } from '../checkers/replay-oracle.ts'
 import { areShardsSettled, describeShards, isMergeBlocked, shardFaultsOf } from '../checkers/shard-oracle.ts'
 import { keysWithDifferentValues } from '../checkers/value-oracle.ts'
+import { BUS_PORT, DataNode } from './data-node.ts'
+import type { Deployment } from './deployments.ts'
 
 /** How often to check whether a leaving node has stopped. */
 const POLL_INTERVAL_MS = 250

@@ -2,10 +2,11 @@
  * Mutations that each disable one durability rule of docs/internals/disk-format.md on a node. Every mutation must fail its
  * scenario in disk-rules.test.ts, and those that concern keys also some random seed (rule-seeds.ts).
  */
-import { CLOCK_RULES } from './clock-rules.ts'
+
 import type { DataNode } from '../harness/data-node.ts'
-import { FENCING_RULES } from './fencing-rules.ts'
 import { REPLY_CACHE_RULES } from '../workloads/local-reads/rules.ts'
+import { CLOCK_RULES } from './clock-rules.ts'
+import { FENCING_RULES } from './fencing-rules.ts'
 
 const logOf = ({ mesh }: DataNode) => mesh.disk!.disk.log
 

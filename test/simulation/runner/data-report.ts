@@ -2,8 +2,9 @@
  * Formats the results of data simulator runs as text and as JSON. The report of a failed run has what is needed to
  * debug it: the seed, the injected faults and the history of each affected key.
  */
-import type { RunReport } from '../workloads/data.ts'
+
 import { formatOperation } from '../checkers/history.ts'
+import type { RunReport } from '../workloads/data.ts'
 
 export const TABLE_HEADER =
   'seed      nodes/copies  placement  disk  operations (failed, open)  calm after  equal after  virtual s  eventCount  result'

@@ -3,12 +3,13 @@
  * with the rule and fails without it. Does the same for clock-rules.ts with the data simulation.
  * The faults of a run are not tailored to the disabled rule.
  */
-import { CLOCK_RULES } from '../mutations/clock-rules.ts'
-import { type RunOptions, type RunReport, runData } from '../workloads/data.ts'
-import { formatFailure } from './data-report.ts'
-import type { DISK_RULES } from '../mutations/disk-rules.ts'
+
 import { THEMES } from '../faults/outage-themes.ts'
+import { CLOCK_RULES } from '../mutations/clock-rules.ts'
+import type { DISK_RULES } from '../mutations/disk-rules.ts'
+import { type RunOptions, type RunReport, runData } from '../workloads/data.ts'
 import { runPower } from '../workloads/power.ts'
+import { formatFailure } from './data-report.ts'
 
 /**
  * Found with 32 slots. Code changes alter what a seed does, so the search continues with later seeds of the same theme.

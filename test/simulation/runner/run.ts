@@ -20,10 +20,13 @@
 
 import { execFileSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
+import { isFaultKind, SLOW_PACING } from '../faults/random-faults.ts'
+import { isScenario, scenarioOf, scenarioOptions } from '../faults/scenarios.ts'
+import { deploymentOf } from '../harness/deployments.ts'
+import { drawShape, isPlacementMode } from '../harness/run-configuration.ts'
+import { isSimulatedStrategy } from '../harness/strategies.ts'
 import { runBank, runSwitchingBank } from '../workloads/bank.ts'
 import { type RunOptions, type RunReport, runData } from '../workloads/data.ts'
-import { formatFailure, formatRun, formatSummary, runToJson, summaryOf, TABLE_HEADER } from './data-report.ts'
-import { deploymentOf } from '../harness/deployments.ts'
 import { hotAndDeletedKeys, runForgetting } from '../workloads/forgetting.ts'
 import { runHostFailures } from '../workloads/host-failures.ts'
 import { HOT_KEY_WORKLOADS } from '../workloads/hot-key-workloads.ts'
@@ -33,15 +36,18 @@ import { runLeases } from '../workloads/leases.ts'
 import { runGraph, runLiveness } from '../workloads/liveness.ts'
 import { runLocalReads } from '../workloads/local-reads/workload.ts'
 import { runLostMachines } from '../workloads/lost-machines.ts'
-import { type FaultStats, measureLoss, measurePause, measureSize, type SizeStats } from '../workloads/membership.ts'
+import {
+  type FaultStats,
+  measureLoss,
+  measurePause,
+  measureSize,
+  type SizeStats,
+} from '../workloads/membership.ts'
 import { runPower } from '../workloads/power.ts'
 import { type ProgressReport, runHotKey, runJoin } from '../workloads/progress.ts'
-import { isFaultKind, SLOW_PACING } from '../faults/random-faults.ts'
-import { runRuleSeeds } from './rule-seeds.ts'
-import { drawShape, isPlacementMode } from '../harness/run-configuration.ts'
-import { isScenario, scenarioOf, scenarioOptions } from '../faults/scenarios.ts'
-import { isSimulatedStrategy } from '../harness/strategies.ts'
 import { runTracking } from '../workloads/tracking.ts'
+import { formatFailure, formatRun, formatSummary, runToJson, summaryOf, TABLE_HEADER } from './data-report.ts'
+import { runRuleSeeds } from './rule-seeds.ts'
 
 /** Enough for 5,000 members that each keep a list of 5,000 members. */
 const HEAP_MEGABYTES_MAX = 14_000

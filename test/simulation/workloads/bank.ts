@@ -7,6 +7,19 @@
  */
 import type { Reply } from '../../support/reply.ts'
 import { SimulatedRandom } from '../../support/simulated-random.ts'
+import { BankMonitor } from '../checkers/bank-monitor.ts'
+import { formatOperation, type Operation } from '../checkers/history.ts'
+import {
+  BUSY_FAULTS,
+  DEFAULT_FAULTS,
+  LINK_STALL_FAULTS,
+  MEMBERSHIP_FAULTS,
+  withSwitches,
+} from '../faults/random-faults.ts'
+import { transactionOf } from '../harness/data-client.ts'
+import type { DataMesh } from '../harness/data-mesh.ts'
+import type { DataNode } from '../harness/data-node.ts'
+import { drawPlacement } from '../harness/run-configuration.ts'
 import {
   Accounts,
   checkBalances,
@@ -16,20 +29,7 @@ import {
   pick,
   type RandomFn,
 } from './bank-accounts.ts'
-import { BankMonitor } from '../checkers/bank-monitor.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
-import { transactionOf } from '../harness/data-client.ts'
-import type { DataMesh } from '../harness/data-mesh.ts'
-import type { DataNode } from '../harness/data-node.ts'
-import { formatOperation, type Operation } from '../checkers/history.ts'
-import {
-  BUSY_FAULTS,
-  DEFAULT_FAULTS,
-  LINK_STALL_FAULTS,
-  MEMBERSHIP_FAULTS,
-  withSwitches,
-} from '../faults/random-faults.ts'
-import { drawPlacement } from '../harness/run-configuration.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -11

@@ -9,10 +9,10 @@ import { findDirective } from '../../../src/config/directives.ts'
 import { textOf } from '../../../src/redis/users/user.ts'
 import { SimulatedRandom } from '../../support/simulated-random.ts'
 import { connect, type Directives } from '../fixtures/client-fixture.ts'
+import { Scene } from '../fixtures/raft-scene.ts'
 import { runUntil, runUntilStable } from '../harness/data-helpers.ts'
 import type { DataNode } from '../harness/data-node.ts'
 import { EdgeNodes } from '../harness/edge-nodes.ts'
-import { Scene } from '../fixtures/raft-scene.ts'
 
 const USERS = ['ann', 'bob']
 /** Both libraries of a pair define the same function. */

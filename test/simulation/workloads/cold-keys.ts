@@ -4,10 +4,10 @@
  */
 import { TAKE_THRESHOLD_BYTES } from '../../../src/store/effects/effect-log.ts'
 import type { Reply } from '../../support/reply.ts'
-import { pick, type RandomFn } from './bank-accounts.ts'
+import { formatOperation, type Operation } from '../checkers/history.ts'
 import { transactionOf } from '../harness/data-client.ts'
 import type { DataMesh } from '../harness/data-mesh.ts'
-import { formatOperation, type Operation } from '../checkers/history.ts'
+import { pick, type RandomFn } from './bank-accounts.ts'
 import type { Request, Workload } from './workload.ts'
 
 export type Kind = 'set' | 'change' | 'delete' | 'transaction' | 'count' | 'rename' | 'audit'

@@ -8,19 +8,25 @@
  */
 
 import { SimulatedRandom } from '../../support/simulated-random.ts'
+import { formatOperation, type Operation } from '../checkers/history.ts'
+import {
+  DEFAULT_FAULTS,
+  FAST_PACING,
+  type FaultKind,
+  type Pacing,
+  RandomFaults,
+} from '../faults/random-faults.ts'
+import { allowRunaways } from '../faults/runaways.ts'
+import { type Scenario, ScriptedFaults } from '../faults/scenarios.ts'
 import { type ClientOptions, DataClient } from '../harness/data-client.ts'
 import { DataMesh } from '../harness/data-mesh.ts'
 import type { DataNode } from '../harness/data-node.ts'
 import type { Deployment } from '../harness/deployments.ts'
-import { disableRule } from '../mutations/disk-rules.ts'
 import { EdgeNodes } from '../harness/edge-nodes.ts'
-import { formatOperation, type Operation } from '../checkers/history.ts'
 import { Operator } from '../harness/operator.ts'
-import { DEFAULT_FAULTS, FAST_PACING, type FaultKind, type Pacing, RandomFaults } from '../faults/random-faults.ts'
 import { drawPersistence, drawPlacement, type PlacementMode } from '../harness/run-configuration.ts'
-import { allowRunaways } from '../faults/runaways.ts'
-import { type Scenario, ScriptedFaults } from '../faults/scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from '../harness/strategies.ts'
+import { disableRule } from '../mutations/disk-rules.ts'
 import { type Request, SingleKeys, type Workload } from './workload.ts'
 
 export interface RunOptions {

@@ -7,9 +7,9 @@
  * must remove it. A shared counter detects increments that survive a flush.
  */
 import { LAN_PROFILE } from '../../support/simulated-network.ts'
+import { formatOperation, type Operation } from '../checkers/history.ts'
 import { DataClient } from '../harness/data-client.ts'
 import { DataMesh } from '../harness/data-mesh.ts'
-import { formatOperation, type Operation } from '../checkers/history.ts'
 import { drawPlacement } from '../harness/run-configuration.ts'
 
 const SIZE = 3

@@ -4,11 +4,11 @@
  */
 import { SimulatedRandom } from '../../support/simulated-random.ts'
 import { checkHistory } from '../checkers/check-history.ts'
-import { type RunOptions, type RunReport, runData } from './data.ts'
-import type { DataMesh } from '../harness/data-mesh.ts'
-import type { DataNode } from '../harness/data-node.ts'
 import { readOf } from '../checkers/models.ts'
 import type { Pacing } from '../faults/random-faults.ts'
+import type { DataMesh } from '../harness/data-mesh.ts'
+import type { DataNode } from '../harness/data-node.ts'
+import { type RunOptions, type RunReport, runData } from './data.ts'
 import { type Request, SingleKeys, type Workload } from './workload.ts'
 
 export const SHORT_RETENTION = { 'tombstones-min-age': '60', 'hints-max-age': '30', 'repair-interval': '10' }

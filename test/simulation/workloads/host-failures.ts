@@ -11,10 +11,10 @@ import { OverviewFeed } from '../../../src/node/management/overview-feed.ts'
 import { nodeOf } from '../../../src/raft/member.ts'
 import { hasQuorum } from '../../../src/raft/quorum.ts'
 import { SimulatedRandom } from '../../support/simulated-random.ts'
-import { ColdKeys } from './cold-keys.ts'
-import { type RunOptions, type RunReport, runData } from './data.ts'
 import type { DataMesh } from '../harness/data-mesh.ts'
 import { drawPlacement } from '../harness/run-configuration.ts'
+import { ColdKeys } from './cold-keys.ts'
+import { type RunOptions, type RunReport, runData } from './data.ts'
 
 /** Yields the milliseconds to wait. */
 type Steps = Generator<number, void>

@@ -3,10 +3,10 @@
  * Their keys are registers with unique values, which the linearizability checker also covers.
  */
 import { SLOT_COUNT, slotOf } from '../../../src/store/index/hash-slot.ts'
-import type { AddClient } from './data.ts'
+import type { Operation } from '../checkers/history.ts'
 import type { DataClient } from '../harness/data-client.ts'
 import type { DataMesh } from '../harness/data-mesh.ts'
-import type { Operation } from '../checkers/history.ts'
+import type { AddClient } from './data.ts'
 
 /** A little longer than a client waits for a reply. */
 const REPLY_MS_MAX = 9000

@@ -5,12 +5,17 @@
  *   form mesh -> a few permanent faults -> served? terms stable? nobody removed? health true? -> heal -> data.ts
  */
 import { SimulatedRandom } from '../../support/simulated-random.ts'
-import { type RunOptions, type RunReport, runData } from './data.ts'
 import { LivenessChecker } from '../checkers/liveness-checker.ts'
-import { LIVENESS_FAULTS, type LivenessFault, LivenessFaults, NODE_FAULTS } from '../faults/liveness-faults.ts'
+import {
+  LIVENESS_FAULTS,
+  type LivenessFault,
+  LivenessFaults,
+  NODE_FAULTS,
+} from '../faults/liveness-faults.ts'
 import { paddingWrite, RESIZED_CACHE } from '../faults/memory-changes.ts'
 import { allPairs, type NodePair } from '../faults/permanent-faults.ts'
 import { fixLimits, SMALL_SYNC_BUFFER } from '../fixtures/raft-scene.ts'
+import { type RunOptions, type RunReport, runData } from './data.ts'
 import { SingleKeys } from './workload.ts'
 
 const SETUP_SALT = -40

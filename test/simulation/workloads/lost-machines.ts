@@ -13,14 +13,14 @@ import { SyncMark } from '../../../src/disk/sync-mark.ts'
 import { SERVING } from '../../../src/mesh/replication/roles/slot-roles.ts'
 import { type DiskImage, withFlippedBit } from '../../support/simulated-disk.ts'
 import { SimulatedRandom } from '../../support/simulated-random.ts'
+import { type Expectation, MajorityOracle } from '../checkers/majority-oracle.ts'
+import type { DataClient } from '../harness/data-client.ts'
+import { type DataMesh, nameOf } from '../harness/data-mesh.ts'
+import { drawPlacement } from '../harness/run-configuration.ts'
 import { pick } from './bank-accounts.ts'
 import { ColdKeys } from './cold-keys.ts'
 import { type AddClient, type RunOptions, type RunReport, runData } from './data.ts'
-import type { DataClient } from '../harness/data-client.ts'
-import { type DataMesh, nameOf } from '../harness/data-mesh.ts'
 import { SHORT_RETENTION } from './forgetting.ts'
-import { type Expectation, MajorityOracle } from '../checkers/majority-oracle.ts'
-import { drawPlacement } from '../harness/run-configuration.ts'
 
 /** Yields the milliseconds to wait. */
 type Steps = Generator<number, void>

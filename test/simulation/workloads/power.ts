@@ -3,15 +3,15 @@
  * workload, such as the bank, under the faults of power-losses.ts plus network faults.
  */
 import { SimulatedRandom } from '../../support/simulated-random.ts'
-import { Bank } from './bank.ts'
-import { ColdKeys } from './cold-keys.ts'
-import { type RunOptions, type RunReport, runData } from './data.ts'
-import { hotAndDeletedKeys, SHORT_RETENTION } from './forgetting.ts'
 import { OutageRounds } from '../faults/outage-rounds.ts'
 import { THEMES } from '../faults/outage-themes.ts'
 import { PowerLosses } from '../faults/power-losses.ts'
 import { DEFAULT_FAULTS, type FaultKind, MEMBERSHIP_FAULTS, withSwitches } from '../faults/random-faults.ts'
 import { drawPlacement } from '../harness/run-configuration.ts'
+import { Bank } from './bank.ts'
+import { ColdKeys } from './cold-keys.ts'
+import { type RunOptions, type RunReport, runData } from './data.ts'
+import { hotAndDeletedKeys, SHORT_RETENTION } from './forgetting.ts'
 import type { Workload } from './workload.ts'
 
 const SETUP_SALT = -13

@@ -15,12 +15,12 @@
 import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import { LAN_PROFILE } from '../../support/simulated-network.ts'
 import { checkHistory } from '../checkers/check-history.ts'
+import { formatOperation, type Operation } from '../checkers/history.ts'
 import { DataClient } from '../harness/data-client.ts'
 import { DataMesh } from '../harness/data-mesh.ts'
 import type { DataNode } from '../harness/data-node.ts'
-import { formatOperation, type Operation } from '../checkers/history.ts'
-import { HOT_KEY_WORKLOADS, type HotKeyWorkload } from './hot-key-workloads.ts'
 import { drawPlacement, type PlacementMode } from '../harness/run-configuration.ts'
+import { HOT_KEY_WORKLOADS, type HotKeyWorkload } from './hot-key-workloads.ts'
 
 const HOPS_MAX = 10
 const FRAMES_MAX = 6

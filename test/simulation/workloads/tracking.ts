@@ -12,11 +12,11 @@ import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import type { Wire } from '../../../src/transport/wires.ts'
 import { encodeRequest, type Reply, ReplyParser } from '../../support/reply.ts'
 import { SimulatedRandom } from '../../support/simulated-random.ts'
-import { type RunOptions, type RunReport, runData } from './data.ts'
+import { type FaultKind, MEMBERSHIP_FAULTS, type Pacing } from '../faults/random-faults.ts'
 import type { DataMesh } from '../harness/data-mesh.ts'
 import { CLIENTS_PORT } from '../harness/data-node.ts'
+import { type RunOptions, type RunReport, runData } from './data.ts'
 import { grantEagerly } from './leases.ts'
-import { type FaultKind, MEMBERSHIP_FAULTS, type Pacing } from '../faults/random-faults.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -14

@@ -4,12 +4,12 @@
  */
 
 import { checkHistory } from '../checkers/check-history.ts'
-import type { AddClient } from './data.ts'
-import type { ClientOptions } from '../harness/data-client.ts'
-import type { DataMesh } from '../harness/data-mesh.ts'
 import { EarlyExpiry, LONG_TTL_MS } from '../checkers/early-expiry.ts'
 import type { Operation } from '../checkers/history.ts'
 import { readOf } from '../checkers/models.ts'
+import type { ClientOptions } from '../harness/data-client.ts'
+import type { DataMesh } from '../harness/data-mesh.ts'
+import type { AddClient } from './data.ts'
 
 export type Request = readonly string[]
 

@@ -6,8 +6,9 @@ import test from 'node:test'
 import { parse } from 'yaml'
 import { readText } from '../repository.ts'
 import { fullRunJobs, GATE, gateJobs, SHARE_COUNT, shareOfCommit, stagesOf } from './ci.ts'
-import { type Job, jobsOf, testFiles } from './jobs.ts'
+import { type Job, jobsOf } from './jobs.ts'
 import { TIERS, type TierName } from './table.ts'
+import { testFiles } from './test-files.ts'
 import { TOOLS, toolsOf } from './tools.ts'
 
 const namesOf = (named: readonly { name: string }[]): string[] => named.map(({ name }) => name).sort()

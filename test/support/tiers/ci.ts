@@ -24,10 +24,10 @@ export const GATE: Readonly<Record<string, RegExp>> = {
   "the README's steps": /^test\/system\/namespaces\/readme\./,
   'npm start and the packed package': /^test\/system\/smoke\//,
   BullMQ: /^test\/system\/libraries\/libraries\./,
-  'a kill': /^test\/system\/process\/mesh-failures\./,
-  'a freeze': /^test\/system\/process\/frozen-primary\./,
-  'a partition': /^test\/system\/process\/mesh-chaos\./,
-  'a disk': /^test\/system\/process\/bad-disk\./,
+  'a kill': /^test\/system\/failures\/mesh-failures\./,
+  'a freeze': /^test\/system\/failures\/frozen-primary\./,
+  'a partition': /^test\/system\/failures\/mesh-chaos\./,
+  'a disk': /^test\/system\/failures\/bad-disk\./,
 }
 
 function commandJob(name: string, scheduling: Scheduling, command: readonly string[]): Job {

@@ -1,15 +1,15 @@
 /*
  * Turns a tier of table.ts into jobs, one process each.
  */
-import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { filesBelow, ROOT, readText } from '../repository.ts'
+import { ROOT } from '../repository.ts'
 import { ALL_SLOTS, bundleSources } from '../source-bundle.ts'
 import { sized } from '../thorough.ts'
 import { DURATIONS } from './durations.ts'
 import type { Schedulable } from './scheduler.ts'
-import { TEST_GROUPS, type TestGroup, TIERS, type TierName } from './table.ts'
+import { TIERS, type TierName } from './table.ts'
+import { jobNameOf, settingsOf, testFiles, tierOf } from './test-files.ts'
 
 export interface Job extends Schedulable {
   /** Unique across all tiers. */
@@ -32,8 +32,6 @@ export interface Job extends Schedulable {
 }
 
 export const NODE_WITH_TSX = [process.execPath, '--import', 'tsx']
-/** Matches top-level hooks, which would apply to the tests of every file sharing the process. */
-const FILE_HOOK = /^(?:test\.)?(?:before|after)(?:Each)?\(/m
 const REPORTER = '--test-reporter=spec'
 /**
  * tsx/cjs is needed because a node `require`s the Lua engine from source. All cores are running tests, so GC threads
@@ -41,16 +39,6 @@ const REPORTER = '--test-reporter=spec'
  */
 const BUNDLE_FLAGS =
   '--require tsx/cjs --enable-source-maps --single-threaded-gc --min-semi-space-size=64'.split(' ')
-
-export function testFiles(): string[] {
-  return filesBelow('test', '.test.ts').filter((file) => !file.startsWith('test/system/embedding/consumer/'))
-}
-
-/** Returns the groups that list the file, or else those that list its directory. A valid table yields exactly one. */
-export function groupsOf(file: string): TestGroup[] {
-  const groupsListing = (name: string): TestGroup[] => TEST_GROUPS.filter(({ paths }) => paths.includes(name))
-  return groupsListing(file).length > 0 ? groupsListing(file) : groupsListing(`${path.posix.dirname(file)}/`)
-}
 
 export function basePathOf(directory: string, name: string): string {
   return `dist/tests/${directory}/${name.replace(/^test\/|\/$|\.test\.ts$/g, '').replace(/\W/g, '-')}`
@@ -67,29 +55,22 @@ function commonFields(tier: TierName, selector: string, name = selector) {
   }
 }
 
-function fileJob(name: string, files: readonly string[], group: TestGroup): Job {
-  // `npm test` has no waits to fill.
-  const isBackground = group.isBackground ?? (group.tier !== 'quick' && name.startsWith('test/simulation/'))
+function fileJob(name: string, files: readonly string[]): Job {
+  const { tier, slotCount, isBackground, hasOwnNetwork, runsFromSource } = settingsOf(files[0]!)
   const job = {
-    ...commonFields(group.tier, name),
+    ...commonFields(tier, name),
     files,
     scheduling: isBackground ? 'background' : 'foreground',
     isScript: false,
-    hasOwnNetwork: group.hasOwnNetwork === true,
+    hasOwnNetwork: hasOwnNetwork === true,
   } as const
-  if (group.mode === 'tsx') return { ...job, command: [...NODE_WITH_TSX, REPORTER, name] }
+  if (runsFromSource) return { ...job, command: [...NODE_WITH_TSX, REPORTER, name] }
   const command = [process.execPath, ...BUNDLE_FLAGS, REPORTER, `${job.basePath}.mjs`]
-  return { ...job, command, slotCount: sized(group.slotCount ?? ALL_SLOTS, ALL_SLOTS) }
+  return { ...job, command, slotCount: sized(slotCount ?? ALL_SLOTS, ALL_SLOTS) }
 }
 
 function fileJobs(files: readonly string[]): Job[] {
-  const groups = new Map<string, string[]>()
-  for (const file of files) {
-    const isShared = groupsOf(file)[0]!.mode === 'folder' && !FILE_HOOK.test(readText(file))
-    const name = isShared ? `${path.posix.dirname(file)}/` : file
-    groups.set(name, [...(groups.get(name) ?? []), file])
-  }
-  return [...groups].map(([name, members]) => fileJob(name, members, groupsOf(members[0]!)[0]!))
+  return [...Map.groupBy(files, jobNameOf)].map(([name, members]) => fileJob(name, members))
 }
 
 function scriptJob(tier: TierName, script: string, argv: readonly string[]): Job {
@@ -100,12 +81,6 @@ function scriptJob(tier: TierName, script: string, argv: readonly string[]): Job
     scheduling: tier === 'seeds' ? 'background' : 'exclusive',
     isScript: true,
   }
-}
-
-function tierOf(file: string): TierName {
-  const groups = groupsOf(file)
-  assert.ok(groups.length === 1, `${file} is not in exactly one tier. Correct test/support/tiers/table.ts.`)
-  return groups[0]!.tier
 }
 
 /** Returns the selected jobs of a tier. An empty selection means all jobs. */
@@ -127,7 +102,7 @@ export function selectionError(tier: TierName, selection: readonly string[]): st
   const other = testFiles().find((file) => file.startsWith(selector))
   if (other !== undefined)
     return `${selector} is in another tier. Run: ${TIERS[tierOf(other)].command} -- ${selector}`
-  const hasFiles = TEST_GROUPS.some((group) => group.tier === tier)
+  const hasFiles = testFiles().some((file) => tierOf(file) === tier)
   const names = [...(hasFiles ? ['a path below test/'] : []), ...Object.keys(TIERS[tier].scripts(0))]
   return `${TIERS[tier].command} has nothing that is named ${selector}. Choose from: ${names.join(', ')}.`
 }

@@ -6,9 +6,10 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import test from 'node:test'
 import { ROOT, readText } from '../repository.ts'
-import { groupsOf, jobsOf, selectionError, testFiles } from './jobs.ts'
+import { jobsOf, selectionError } from './jobs.ts'
 import { reportOf } from './report.ts'
-import { TEST_GROUPS, TIERS, type TierName } from './table.ts'
+import { TIERS, type TierName } from './table.ts'
+import { DIRECTORIES, testFiles, tierOf } from './test-files.ts'
 
 test('every test file is in exactly one job of one tier', () => {
   const files = (Object.keys(TIERS) as TierName[]).flatMap((tier) =>
@@ -17,8 +18,8 @@ test('every test file is in exactly one job of one tier', () => {
   assert.deepEqual(files.sort(), testFiles())
 })
 
-test('every path in the table of tiers exists', () => {
-  const paths = TEST_GROUPS.flatMap((row) => row.paths)
+test('every directory that has settings exists', () => {
+  const paths = Object.keys(DIRECTORIES)
   assert.deepEqual(
     paths.filter((path) => !existsSync(ROOT + path)),
     [],
@@ -26,7 +27,7 @@ test('every path in the table of tiers exists', () => {
 })
 
 test('no file of npm test needs redis-server', () => {
-  const quick = testFiles().filter((file) => groupsOf(file)[0]?.tier === 'quick')
+  const quick = testFiles().filter((file) => tierOf(file) === 'quick')
   assert.deepEqual(
     quick.filter((file) => /^import .*\/real-redis\.ts'$/m.test(readText(file))),
     [],

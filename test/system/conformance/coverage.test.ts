@@ -2,6 +2,7 @@
  * Checks that every command has its own conformance case (arity cases do not count), every script is run, and case
  * names are unique.
  */
+// runner: from-source
 
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'

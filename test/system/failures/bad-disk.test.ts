@@ -1,5 +1,5 @@
 /*
- * Tests with real processes that one bad disk does not stop a mesh. bad-disk-long.test.ts has more combinations.
+ * Tests with real processes that one bad disk does not stop a mesh. test/long/failures/bad-disk.test.ts has more combinations.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,6 +1,6 @@
 /*
  * Checks that freezing and resuming a primary loses no writes. The long tier repeats this with 20 freezes
- * (frozen-primary-long.test.ts).
+ * (test/long/failures/frozen-primary.test.ts).
  */
 import test from 'node:test'
 import { assertFreezesUndoNothing } from './frozen-primary.ts'

@@ -20,8 +20,8 @@ import {
 import { show } from '../../support/reply.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
 import { CounterClients } from '../mesh/mesh-counting.ts'
-import { infoNumber } from '../process/monitored-node.ts'
 import { keysWithPrimary } from '../mesh/primaries.ts'
+import { infoNumber } from '../process/monitored-node.ts'
 
 const COUNTERS = 60
 /** About 1000 increments per second. Without a pause, the load would saturate the CPU. */

@@ -1,4 +1,4 @@
-// Tests `hypercache mesh --seeds` as the one command of each host. three-hosts-long.test.ts runs 24 nodes.
+// Tests `hypercache mesh --seeds` as the one command of each host. test/long/failures/three-hosts.test.ts runs 24 nodes.
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import net from 'node:net'

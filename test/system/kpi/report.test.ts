@@ -1,10 +1,19 @@
 /**
  * Tests that the KPI report keeps earlier results and lists every KPI.
  */
+// runner: from-source
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import test from 'node:test'
-import { definitionOf, definitionsOn, lineOf, type Measured, pageWith, tableOf } from '../../perf/kpi/report.ts'
+import {
+  definitionOf,
+  definitionsOn,
+  lineOf,
+  type Measured,
+  pageWith,
+  tableOf,
+} from '../../perf/kpi/report.ts'
 import { hasPassed, type Kpi, type KpiResult } from '../../perf/kpi/row.ts'
 import { allKpis } from '../../perf/kpi/table.ts'
 

@@ -8,9 +8,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { Prng, seedOf, seedOfRun } from '../../support/prng.ts'
 import { hasRealRedis, startRealRedis } from '../../support/real-redis.ts'
 import { sized } from '../../support/thorough.ts'
+import { evaluate } from '../../unit/redis/lua/standalone-engine.ts'
 import { randomCalls } from './random-calls.ts'
 import { randomProgram } from './random-programs.ts'
-import { evaluate } from '../../unit/redis/lua/standalone-engine.ts'
 
 const COUNT = Number(process.env.LUA_SCRIPTS ?? sized(400, 1000))
 const skip = !hasRealRedis() && 'SKIPPED: redis-server not found'

@@ -1,6 +1,8 @@
 /*
  * Checks that the scenario tests need the rules that they are about: each must fail on its mutant (mutants.ts).
  */
+// runner: from-source
+
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'

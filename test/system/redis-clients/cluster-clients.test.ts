@@ -11,9 +11,9 @@ import { createCluster as createCluster6 } from 'redis'
 import { createCluster as createCluster5 } from 'redis5'
 import { eventually } from '../../support/eventually.ts'
 import { hasRealRedis, startRealCluster } from '../../support/real-redis.ts'
+import { FIRST_NODE_LAST_SLOT, type Primary, withTwoPrimaries } from '../failures/two-primaries.ts'
 import { infoNumber, withMonitoredNode } from '../process/monitored-node.ts'
 import { cli, run } from '../process/redis-tool.ts'
-import { FIRST_NODE_LAST_SLOT, type Primary, withTwoPrimaries } from '../failures/two-primaries.ts'
 
 const KEYS = Array.from({ length: 200 }, (_, index) => `key:${index}`)
 

@@ -7,11 +7,11 @@ import test from 'node:test'
 import { OpenTelemetryTracer } from '../../../src/process/opentelemetry.ts'
 import { Log } from '../../../src/runtime/log/log.ts'
 import { OPEN_SPANS_MAX } from '../../../src/runtime/tracing/spans.ts'
+import type { Operation } from '../../simulation/checkers/history.ts'
 import { DataClient } from '../../simulation/harness/data-client.ts'
 import { keyAt, SHARDED } from '../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../simulation/harness/data-mesh.ts'
 import { CLIENTS_PORT } from '../../simulation/harness/data-node.ts'
-import type { Operation } from '../../simulation/checkers/history.ts'
 import { recorded, Trace } from './recorded-spans.ts'
 
 function stableMesh(directivesOf: (number: number) => Record<string, string> = () => ({})): DataMesh {

@@ -2,6 +2,8 @@
  * The only multi-process mesh test in `npm test`. Runs three processes of the release bundle and needs nothing but
  * Node.js.
  */
+// runner: own-process
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { until, withMesh } from '../../support/mesh-processes.ts'

@@ -170,7 +170,13 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'REPLICA_EXPIRES',
-    edits: [['../mesh/replication/writes/primary-expiry.ts', 'if (roles.roles[slot] !== SERVING) return NO_TIME', '']],
+    edits: [
+      [
+        '../mesh/replication/writes/primary-expiry.ts',
+        'if (roles.roles[slot] !== SERVING) return NO_TIME',
+        '',
+      ],
+    ],
     test: ['../../simulation/raft/mechanisms', 'a replica keeps an expired key'],
   },
   {

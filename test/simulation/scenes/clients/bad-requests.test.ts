@@ -6,6 +6,7 @@ import { Args } from '../../../../resp/index.ts'
 import type { Call } from '../../../../src/redis/commands/call.ts'
 import { AssertionFailure } from '../../../../src/runtime/assertion.ts'
 import { slotOf } from '../../../../src/store/index/hash-slot.ts'
+import { stallFailover } from '../../fixtures/failover-helpers.ts'
 import {
   keyAt,
   repeat,
@@ -17,7 +18,6 @@ import {
   threeNodes,
 } from '../../harness/data-helpers.ts'
 import { DataMesh } from '../../harness/data-mesh.ts'
-import { stallFailover } from '../../fixtures/failover-helpers.ts'
 
 /** Until the test ends, the command calls `run` first. All nodes of a process share their commands. */
 function before(t: TestContext, mesh: DataMesh, name: string, run: (call: Call) => void): void {

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { PermanentFaults } from '../../faults/permanent-faults.ts'
 import { connect, createClientFixture } from '../../fixtures/client-fixture.ts'
 import { keyAt, runUntil, runUntilStable, withoutRelays } from '../../harness/data-helpers.ts'
 import { EdgeNodes } from '../../harness/edge-nodes.ts'
-import { PermanentFaults } from '../../faults/permanent-faults.ts'
 
 /** A producer at the primary of `key`, and a worker at another node. */
 function setUp(placement: string, coordinator: 'first replica' | 'second replica' | 'edge node') {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { OutOfDescriptors } from '../../../../src/disk/data-directory.ts'
-import { runUntil } from '../../harness/data-helpers.ts'
 import { DiskFixture } from '../../fixtures/disk-fixture.ts'
+import { runUntil } from '../../harness/data-helpers.ts'
 
 for (const [method, prefix] of [
   ['create', 'log'],

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { TIMED_COMMANDS } from '../../../../src/redis/stats/response-times.ts'
+import type { Operation } from '../../checkers/history.ts'
 import { DataClient } from '../../harness/data-client.ts'
 import { isPrimary } from '../../harness/data-helpers.ts'
 import { DataMesh } from '../../harness/data-mesh.ts'
-import type { Operation } from '../../checkers/history.ts'
 
 const LATENCY_MS = 25
 

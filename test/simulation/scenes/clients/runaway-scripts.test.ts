@@ -9,13 +9,21 @@ import { REFUSED_MS } from '../../../../src/redis/scripting/refused-scripts.ts'
 import type { ScriptThread } from '../../../../src/redis/scripting/script.ts'
 import { shaOf } from '../../../../src/redis/scripting/script-cache.ts'
 import { connect } from '../../fixtures/client-fixture.ts'
+import { stallFailover } from '../../fixtures/failover-helpers.ts'
+import { assertCountedExactly, Writer } from '../../fixtures/raft-scene.ts'
 import { DataClient, transactionOf } from '../../harness/data-client.ts'
-import { ignoreMessages, keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from '../../harness/data-helpers.ts'
+import {
+  ignoreMessages,
+  keyAt,
+  repeat,
+  runUntil,
+  runUntilStable,
+  send,
+  threeNodes,
+} from '../../harness/data-helpers.ts'
 import type { DataMesh } from '../../harness/data-mesh.ts'
 import type { DataNode } from '../../harness/data-node.ts'
 import { EdgeNodes } from '../../harness/edge-nodes.ts'
-import { stallFailover } from '../../fixtures/failover-helpers.ts'
-import { assertCountedExactly, Writer } from '../../fixtures/raft-scene.ts'
 
 /** Requests are split at spaces, so the scripts have tabs. */
 const LOOP = 'while\ttrue\tdo\tend'

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
+import type { Operation } from '../../checkers/history.ts'
 import { DataClient } from '../../harness/data-client.ts'
 import { DataMesh } from '../../harness/data-mesh.ts'
 import type { DataNode } from '../../harness/data-node.ts'
-import type { Operation } from '../../checkers/history.ts'
 
 const SIZE = 3
 const SLOT_STEP = 64

@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { TRANSITION_MS } from '../../../../src/runtime/scheduling/timings.ts'
-import { catalogsAt, giveAclFile, libraryOf } from '../../workloads/catalog-changes.ts'
 import { connect } from '../../fixtures/client-fixture.ts'
+import { Scene } from '../../fixtures/raft-scene.ts'
 import { ignoreMessages, runUntilStable, SHARDED, withoutRelays } from '../../harness/data-helpers.ts'
 import type { DataNode } from '../../harness/data-node.ts'
 import { EdgeNodes } from '../../harness/edge-nodes.ts'
-import { Scene } from '../../fixtures/raft-scene.ts'
+import { catalogsAt, giveAclFile, libraryOf } from '../../workloads/catalog-changes.ts'
 
 type Request = string | string[]
 

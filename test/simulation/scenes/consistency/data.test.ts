@@ -7,8 +7,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { firstSeeds, seeded } from '../../../support/seeded.ts'
 import { sized } from '../../../support/thorough.ts'
-import { runData } from '../../workloads/data.ts'
 import { formatFailure } from '../../runner/data-report.ts'
+import { runData } from '../../workloads/data.ts'
 
 const SEEDS_FIXED = firstSeeds(sized(5, 200))
 

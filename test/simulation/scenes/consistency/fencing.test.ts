@@ -8,10 +8,10 @@ import { PERMIT_WINDOW_MS } from '../../../../src/runtime/scheduling/timings.ts'
 import type { VerbSpec } from '../../../../src/transport/verbs.ts'
 import { encodeRequest } from '../../../support/reply.ts'
 import { connect, createClientFixture, type Directives } from '../../fixtures/client-fixture.ts'
+import { failOver } from '../../fixtures/failover-helpers.ts'
 import { isPrimary, keyAt, runUntil, runUntilStable, withoutRelays } from '../../harness/data-helpers.ts'
 import type { DataMesh } from '../../harness/data-mesh.ts'
 import { EdgeNodes } from '../../harness/edge-nodes.ts'
-import { failOver } from '../../fixtures/failover-helpers.ts'
 import { FENCING_RULES } from '../../mutations/fencing-rules.ts'
 
 type Client = ReturnType<typeof connect>

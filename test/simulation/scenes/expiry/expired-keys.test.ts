@@ -5,9 +5,17 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { keyAt, ownerCountAt, runUntil, runUntilStable, SHARDED, send, threeNodes } from '../../harness/data-helpers.ts'
-import type { DataMesh } from '../../harness/data-mesh.ts'
 import { failOver } from '../../fixtures/failover-helpers.ts'
+import {
+  keyAt,
+  ownerCountAt,
+  runUntil,
+  runUntilStable,
+  SHARDED,
+  send,
+  threeNodes,
+} from '../../harness/data-helpers.ts'
+import type { DataMesh } from '../../harness/data-mesh.ts'
 
 /** Longer than a tombstone lives. */
 const ABSENCE_MS = 60_000

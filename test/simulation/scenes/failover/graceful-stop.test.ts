@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import type { Operation } from '../../checkers/history.ts'
 import { DataClient } from '../../harness/data-client.ts'
 import { runUntil, runUntilStable } from '../../harness/data-helpers.ts'
 import { DataMesh } from '../../harness/data-mesh.ts'
-import type { Operation } from '../../checkers/history.ts'
 
 /** This seed has tiny flow-control limits, so even short replies are deferred and fetched in chunks. */
 const TIGHT_FLOW_SEED = 4

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import type { Operation } from '../../checkers/history.ts'
+import { primaryOf, stallFailover } from '../../fixtures/failover-helpers.ts'
 import { DataClient } from '../../harness/data-client.ts'
 import { replyOf, runUntil, threeNodes } from '../../harness/data-helpers.ts'
 import { DataMesh } from '../../harness/data-mesh.ts'
-import { primaryOf, stallFailover } from '../../fixtures/failover-helpers.ts'
-import type { Operation } from '../../checkers/history.ts'
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `k${i}`)
 

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { PermanentFaults } from '../../faults/permanent-faults.ts'
 import { isPrimary, runUntilStable, SHARDED, send, threeNodes } from '../../harness/data-helpers.ts'
 import type { DataMesh } from '../../harness/data-mesh.ts'
-import { PermanentFaults } from '../../faults/permanent-faults.ts'
 
 /** Long enough for the links to time out, and too short for a removal. */
 const ISOLATION_MS = 6000

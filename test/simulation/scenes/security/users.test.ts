@@ -14,12 +14,12 @@ import { Catalog } from '../../../../src/redis/scripting/catalog.ts'
 import { textOf } from '../../../../src/redis/users/user.ts'
 import { Verbs } from '../../../../src/transport/verb-handlers.ts'
 import { isOpenToEdgeKeys, type VerbSpec, verbs } from '../../../../src/transport/verbs.ts'
-import { giveAclFile } from '../../workloads/catalog-changes.ts'
 import { connect, createClientFixture } from '../../fixtures/client-fixture.ts'
 import { runUntil, runUntilStable } from '../../harness/data-helpers.ts'
 import type { DataMesh } from '../../harness/data-mesh.ts'
 import type { DataNode } from '../../harness/data-node.ts'
 import { EdgeNodes } from '../../harness/edge-nodes.ts'
+import { giveAclFile } from '../../workloads/catalog-changes.ts'
 
 const NO_COMMAND = /no permissions to run the '|no permission to execute/
 

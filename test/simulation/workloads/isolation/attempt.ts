@@ -8,8 +8,9 @@
  * - A committed write vouches for everything that the same request read, whatever the read level.
  */
 import { type Reply, show } from '../../../support/reply.ts'
-import type { Level } from '../../harness/data-client.ts'
 import type { Operation } from '../../checkers/history.ts'
+import type { Read, Transaction, Write } from '../../checkers/isolation/transaction.ts'
+import type { Level } from '../../harness/data-client.ts'
 import {
   CONTENTS_PREFIX,
   changesData,
@@ -19,7 +20,6 @@ import {
   type Step,
   SWAPPED_DATABASES,
 } from './plan.ts'
-import type { Read, Transaction, Write } from '../../checkers/isolation/transaction.ts'
 
 export interface Levels {
   readonly readLevel: Level

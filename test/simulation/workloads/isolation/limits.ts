@@ -4,8 +4,8 @@
 
 import type { ShardHost } from '../../../../src/mesh/replication/shard-host.ts'
 import type { Limits } from '../../../../src/raft/limits.ts'
-import type { DataNode } from '../../harness/data-node.ts'
 import { fixLimits, SMALL_SYNC_BUFFER } from '../../fixtures/raft-scene.ts'
+import type { DataNode } from '../../harness/data-node.ts'
 
 export const LIMITS = [
   'tombstones',

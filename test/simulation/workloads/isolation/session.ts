@@ -1,8 +1,9 @@
 /*
  * Turns plans into the requests of one client, with the SELECT and WATCH that they need, and records what was sent.
  */
-import type { ClientOptions } from '../../harness/data-client.ts'
+
 import type { Operation } from '../../checkers/history.ts'
+import type { ClientOptions } from '../../harness/data-client.ts'
 import type { Request } from '../workload.ts'
 import type { Attempt, Levels } from './attempt.ts'
 import { isExpectedError, type Plan, requestOf } from './plan.ts'

@@ -5,16 +5,17 @@
  *   swarm.ts draws the run -> planner.ts -> session.ts sends -> attempt.ts interprets the replies -> checker.ts
  */
 import { SimulatedRandom } from '../../../support/simulated-random.ts'
-import { type AddClient, type RunOptions, type RunReport, runData } from '../data.ts'
-import type { ClientOptions, DataClient, Level } from '../../harness/data-client.ts'
-import type { DataMesh } from '../../harness/data-mesh.ts'
 import { formatOperation } from '../../checkers/history.ts'
+import { findAnomalies } from '../../checkers/isolation/checker.ts'
+import type { Anomaly } from '../../checkers/isolation/transaction.ts'
 import { PADDING, paddingWrite, RESIZED_CACHE } from '../../faults/memory-changes.ts'
 import { RandomFaults } from '../../faults/random-faults.ts'
+import type { ClientOptions, DataClient, Level } from '../../harness/data-client.ts'
+import type { DataMesh } from '../../harness/data-mesh.ts'
 import { drawPlacement } from '../../harness/run-configuration.ts'
+import { type AddClient, type RunOptions, type RunReport, runData } from '../data.ts'
 import type { Request, Workload } from '../workload.ts'
 import { type Attempt, type Levels, transactionsOf } from './attempt.ts'
-import { findAnomalies } from '../../checkers/isolation/checker.ts'
 import { FollowUps, OVERDUE_MS } from './follow-ups.ts'
 import { directivesOf, shrinkInternalLimits } from './limits.ts'
 import { changesData, isEvictable, TTL_SECONDS } from './plan.ts'
@@ -22,7 +23,6 @@ import { Planner } from './planner.ts'
 import { awaitEndOfRepair, REPAIR_INTERVAL_SECONDS } from './repair-traffic.ts'
 import { Session } from './session.ts'
 import { drawSwarm, type Feature, formatSwarm, PACINGS, type Swarm } from './swarm.ts'
-import type { Anomaly } from '../../checkers/isolation/transaction.ts'
 
 const WORKLOAD_SALT = -41
 const QUORUM: Levels = { readLevel: 'quorum', writeLevel: 'quorum' }

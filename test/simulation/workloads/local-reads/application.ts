@@ -5,8 +5,8 @@
  * one immediately reads that key, and the key that was last written anywhere.
  */
 import type { Reply } from '../../../support/reply.ts'
-import type { DataMesh } from '../../harness/data-mesh.ts'
 import type { CheckedOperation } from '../../checkers/local-reads-checker.ts'
+import type { DataMesh } from '../../harness/data-mesh.ts'
 import { type Command, LocalConnection } from './connection.ts'
 import type { Recorder } from './recorder.ts'
 import { CHANNEL, QUEUE, type Request, type Requests } from './requests.ts'

@@ -1,13 +1,13 @@
 /*
  * Overload scenarios for the reply cache. reply-cache-limits.test.ts runs them at a small size, and
- * reply-cache-limits-long.test.ts at full size.
+ * test/long/simulation/reply-cache-limits.test.ts at full size.
  */
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
+import { formatOperation } from '../../checkers/history.ts'
 import { DataClient } from '../../harness/data-client.ts'
 import { runUntil } from '../../harness/data-helpers.ts'
 import type { DataNode } from '../../harness/data-node.ts'
-import { formatOperation } from '../../checkers/history.ts'
 import { type CacheFixture, NEW, OLD, stepUntil } from './fixture.ts'
 import { RestClient } from './rest-client.ts'
 

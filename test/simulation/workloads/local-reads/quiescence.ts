@@ -2,10 +2,10 @@
  * Checks the caches after all faults have healed and the clients have stopped.
  */
 import { show } from '../../../support/reply.ts'
-import type { DataNode } from '../../harness/data-node.ts'
 import { formatOperation } from '../../checkers/history.ts'
-import { RecordedConnection, type Traffic } from './application.ts'
 import type { CheckedOperation } from '../../checkers/local-reads-checker.ts'
+import type { DataNode } from '../../harness/data-node.ts'
+import { RecordedConnection, type Traffic } from './application.ts'
 import { type Request, readsOf, TAGS } from './requests.ts'
 
 /** Enough for an invalidation to arrive. It is below most bounds, so a proof cannot stand in for the invalidation. */

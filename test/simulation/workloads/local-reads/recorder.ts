@@ -5,9 +5,9 @@
 import { SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
 import { slotOf } from '../../../../src/store/index/hash-slot.ts'
 import type { Reply } from '../../../support/reply.ts'
-import type { DataMesh } from '../../harness/data-mesh.ts'
 import { recordReply } from '../../checkers/history.ts'
 import type { CheckedOperation, Delivery } from '../../checkers/local-reads-checker.ts'
+import type { DataMesh } from '../../harness/data-mesh.ts'
 import { type Request, TAGS, TTL_MS_MAX, tagOf } from './requests.ts'
 
 const SLOTS = TAGS.map((tag) => slotOf(Buffer.from(tag), 0, tag.length))

@@ -1,18 +1,10 @@
 /* Exports of a simulated mesh: at any node, under all faults, and with clients that stall or vanish. */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { STALL_MS } from '../../../../src/node/standalone/snapshot-export.ts'
 import { FOOTER_BYTES } from '../../../../src/store/rdb/rdb-bytes.ts'
-import { firstSeeds, seeded } from '../../../support/seeded.ts'
-import { sized } from '../../../support/thorough.ts'
-import { createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
-import { runData } from '../../../simulation/workloads/data.ts'
-import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
-import type { DataMesh } from '../../../simulation/harness/data-mesh.ts'
-import type { DataNode } from '../../../simulation/harness/data-node.ts'
-import { formatFailure } from '../../../simulation/runner/data-report.ts'
-import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { ExportedBank, SimulatedExport } from '../../../simulation/fixtures/exports.ts'
 import {
   BUSY_FAULTS,
   DEFAULT_FAULTS,
@@ -20,6 +12,16 @@ import {
   MEMBERSHIP_FAULTS,
   withSwitches,
 } from '../../../simulation/faults/random-faults.ts'
+import { createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
+import { ExportedBank, SimulatedExport } from '../../../simulation/fixtures/exports.ts'
+import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
+import type { DataMesh } from '../../../simulation/harness/data-mesh.ts'
+import type { DataNode } from '../../../simulation/harness/data-node.ts'
+import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
+import { formatFailure } from '../../../simulation/runner/data-report.ts'
+import { runData } from '../../../simulation/workloads/data.ts'
+import { firstSeeds, seeded } from '../../../support/seeded.ts'
+import { sized } from '../../../support/thorough.ts'
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `key:${at}`)
 const setAll = (value: string): string[] => ['MSET', ...KEYS.flatMap((key) => [key, value])]

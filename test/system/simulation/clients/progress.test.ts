@@ -2,11 +2,13 @@
  * Tests that a healthy mesh serves any number of clients contending for one key without errors, late replies or
  * redundant work. SEED=... runs another seed; `npm run sim -- progress --seeds 20` prints the stats.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
-import { firstSeeds, seeded } from '../../../support/seeded.ts'
-import { sized } from '../../../support/thorough.ts'
 import { HOT_KEY_WORKLOADS } from '../../../simulation/workloads/hot-key-workloads.ts'
 import { runHotKey, runJoin } from '../../../simulation/workloads/progress.ts'
+import { firstSeeds, seeded } from '../../../support/seeded.ts'
+import { sized } from '../../../support/thorough.ts'
 
 const PIPELINES = [1, 4]
 

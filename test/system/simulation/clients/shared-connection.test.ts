@@ -4,12 +4,14 @@
  * A deposed primary refuses the reads that it has not confirmed. On such a connection they cannot be repeated, because later
  * writes may have run already. A primary must therefore confirm its reads before it gives up its role.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ignoreMessages } from '../../../simulation/harness/data-helpers.ts'
 import { failOver } from '../../../simulation/fixtures/failover-helpers.ts'
-import { LocalConnection } from '../../../simulation/workloads/local-reads/connection.ts'
 import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
+import { ignoreMessages } from '../../../simulation/harness/data-helpers.ts'
+import { LocalConnection } from '../../../simulation/workloads/local-reads/connection.ts'
 
 const TASK_COUNT = 8
 

@@ -2,15 +2,17 @@
  * Tests that a mesh in single-primary mode behaves like one Redis when accessed through a replica or a standby:
  * pipeline ordering, PUBLISH, transactions and WAIT.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
 import type { Wire } from '../../../../src/transport/wires.ts'
-import { encodeRequest, type Reply, ReplyParser, show } from '../../../support/reply.ts'
 import { createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
 import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from '../../../simulation/harness/data-node.ts'
+import { encodeRequest, type Reply, ReplyParser, show } from '../../../support/reply.ts'
 
 let clientCount = 0
 

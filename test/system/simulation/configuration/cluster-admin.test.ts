@@ -2,16 +2,25 @@
  * Tests the administrative commands of Redis Cluster and Sentinel: RESET, MEET, FORGET, the failover commands and the
  * replication offsets.
  */
+// runner: slots 256
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { splitAddress } from '../../../../gossip/index.ts'
 import { INVITATIONS_MAX } from '../../../../gossip/invitations.ts'
-import { connect, createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
-import { repeat, replyOf, runUntil, runUntilStable, SHARDED, send } from '../../../simulation/harness/data-helpers.ts'
-import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
-import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
-import { post, status } from '../../../simulation/harness/operator.ts'
 import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
+import { connect, createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
+import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
+import {
+  repeat,
+  replyOf,
+  runUntil,
+  runUntilStable,
+  SHARDED,
+  send,
+} from '../../../simulation/harness/data-helpers.ts'
+import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
+import { post, status } from '../../../simulation/harness/operator.ts'
 
 const viewAt = (mesh: DataMesh, number: number) => mesh.nodes[number]!.node.state.mesh
 const call = (mesh: DataMesh, number: number, request: string) =>

@@ -1,6 +1,8 @@
 /*
  * Tests the precedence between CONFIG SET and node configuration across restarts, and how secrets are stored on disk.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { type Directive, isReplicatedDirective } from '../../../../src/config/directive.ts'
@@ -8,8 +10,8 @@ import { directives as ROWS } from '../../../../src/config/directives.ts'
 import { FORMER_RECORDS_MAX } from '../../../../src/mesh/services/catalogs/directives.ts'
 import { meshKeyOf } from '../../../../src/transport/mesh-keys.ts'
 import { connect, type Directives } from '../../../simulation/fixtures/client-fixture.ts'
-import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
+import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
 import { warningsOf } from '../../../simulation/harness/operator.ts'
 

@@ -2,6 +2,7 @@
  * Tests CONFIG SET in a mesh with the default placement, and how that mesh appears to clients that inspect the server.
  * Requests go through a replica.
  */
+// runner: slots 1024
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

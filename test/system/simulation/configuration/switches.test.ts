@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SLOT_COUNT } from '../../../../src/store/index/hash-slot.ts'
+import type { Operation } from '../../../simulation/checkers/history.ts'
+import { fixLimits } from '../../../simulation/fixtures/raft-scene.ts'
 import { DataClient } from '../../../simulation/harness/data-client.ts'
 import { SHARDED } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
-import type { Operation } from '../../../simulation/checkers/history.ts'
-import { fixLimits } from '../../../simulation/fixtures/raft-scene.ts'
 
 const KEYS = 300
 

@@ -1,14 +1,15 @@
 /*
  * A flush takes effect once, and never between the writes of a transaction or script.
  */
+// runner: slots 256
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { connect } from '../../../simulation/fixtures/client-fixture.ts'
-import { repeat, runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
-import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
 import { primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
+import { repeat, runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
+import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 
 const UNITS = 60
 const KEYS = Array.from({ length: UNITS }, (_, at) => `{a}${at}`)

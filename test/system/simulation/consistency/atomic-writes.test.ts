@@ -6,16 +6,16 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
-import { Prng } from '../../../support/prng.ts'
-import { Bank, violationIn } from '../../../simulation/workloads/bank.ts'
-import type { Accounts } from '../../../simulation/workloads/bank-accounts.ts'
+import type { Operation } from '../../../simulation/checkers/history.ts'
+import { stallFailover } from '../../../simulation/fixtures/failover-helpers.ts'
 import { DataClient } from '../../../simulation/harness/data-client.ts'
 import { ignoreMessages } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
-import { stallFailover } from '../../../simulation/fixtures/failover-helpers.ts'
-import type { Operation } from '../../../simulation/checkers/history.ts'
+import { Bank, violationIn } from '../../../simulation/workloads/bank.ts'
+import type { Accounts } from '../../../simulation/workloads/bank-accounts.ts'
 import type { Request } from '../../../simulation/workloads/workload.ts'
+import { Prng } from '../../../support/prng.ts'
 
 class Scenario {
   readonly mesh: DataMesh

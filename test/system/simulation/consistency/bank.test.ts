@@ -1,9 +1,11 @@
+// runner: slots 1024
+
 // Bank transfers under all faults. `npm run sim -- bank` runs thousands.
 import assert from 'node:assert/strict'
+import { formatFailure } from '../../../simulation/runner/data-report.ts'
+import { runBank } from '../../../simulation/workloads/bank.ts'
 import { firstSeeds, seeded } from '../../../support/seeded.ts'
 import { sized } from '../../../support/thorough.ts'
-import { runBank } from '../../../simulation/workloads/bank.ts'
-import { formatFailure } from '../../../simulation/runner/data-report.ts'
 
 const SEEDS = firstSeeds(sized(2, 12))
 

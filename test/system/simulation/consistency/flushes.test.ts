@@ -2,13 +2,15 @@
  * FLUSHALL while clients write. As with Redis no client gets an error or waits for more than the flush, earlier writes
  * are removed, and later ones stay.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { type Operation, recordReply } from '../../../simulation/checkers/history.ts'
+import { checkFlushes, runFlushes } from '../../../simulation/workloads/flushes.ts'
 import type { ReplyType } from '../../../support/reply.ts'
 import { firstSeeds, seeded } from '../../../support/seeded.ts'
 import { sized } from '../../../support/thorough.ts'
-import { checkFlushes, runFlushes } from '../../../simulation/workloads/flushes.ts'
-import { type Operation, recordReply } from '../../../simulation/checkers/history.ts'
 
 const SEEDS = firstSeeds(sized(2, 10))
 

@@ -2,16 +2,25 @@
  * Tests the isolation workload itself, which must be quiet without faults, and runs the features and faults with which it
  * has found defects.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { show } from '../../../support/reply.ts'
-import { firstSeeds } from '../../../support/seeded.ts'
-import type { RunOptions } from '../../../simulation/workloads/data.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { formatFailure } from '../../../simulation/runner/data-report.ts'
+import type { RunOptions } from '../../../simulation/workloads/data.ts'
 import { LIMITS } from '../../../simulation/workloads/isolation/limits.ts'
-import { drawSwarm, FEATURES, type Feature, formatSwarm, parseSwarm, type Swarm } from '../../../simulation/workloads/isolation/swarm.ts'
+import {
+  drawSwarm,
+  FEATURES,
+  type Feature,
+  formatSwarm,
+  parseSwarm,
+  type Swarm,
+} from '../../../simulation/workloads/isolation/swarm.ts'
 import { type IsolationReport, runIsolation } from '../../../simulation/workloads/isolation/workload.ts'
+import { show } from '../../../support/reply.ts'
+import { firstSeeds } from '../../../support/seeded.ts'
 
 const THREE_NODES = { size: 3, placement: 'single-primary', isPersistent: false } as const
 

@@ -1,15 +1,17 @@
 /*
  * Tests how a mesh handles slow, hung and full disks (src/disk/disk-failover.ts).
  */
+// runner: slots 256
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DiskFailure } from '../../../../src/disk/data-directory.ts'
 import { slotOf } from '../../../../src/store/index/hash-slot.ts'
-import type { DiskFault } from '../../../support/simulated-disk.ts'
 import { BadDiskFixture, testOneBadDisk } from '../../../simulation/fixtures/bad-disk-fixture.ts'
-import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import type { DiskFixtureOptions } from '../../../simulation/fixtures/disk-fixture.ts'
+import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { status } from '../../../simulation/harness/operator.ts'
+import type { DiskFault } from '../../../support/simulated-disk.ts'
 
 testOneBadDisk('very slow', 'primary', 'everysec', 'sharded')
 testOneBadDisk('full', 'replica', 'always', 'single-primary')

@@ -2,16 +2,18 @@
  * Tests when a persistent mesh resumes without one of its machines, and when it must wait
  * (docs/internals/consensus.md).
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
 import { checkDisk } from '../../../../src/process/cli/check-disk.ts'
-import { withFlippedBit } from '../../../support/simulated-disk.ts'
-import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
+import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { post } from '../../../simulation/harness/operator.ts'
+import { withFlippedBit } from '../../../support/simulated-disk.ts'
 
 const RESUME_MS = 20_000
 const ADMISSION_MS = 25_000

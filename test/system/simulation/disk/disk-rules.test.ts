@@ -1,12 +1,13 @@
 /*
  * Each persistence rule (disk-rules.ts) has a scenario that passes with the rule and fails without it.
  */
+// runner: slots 256
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { TAKE_THRESHOLD_BYTES } from '../../../../src/store/effects/effect-log.ts'
-import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { DiskFixture, type DiskFixtureOptions } from '../../../simulation/fixtures/disk-fixture.ts'
+import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { type DISK_RULES, disableRule } from '../../../simulation/mutations/disk-rules.ts'
 import { SHORT_RETENTION } from '../../../simulation/workloads/forgetting.ts'
 

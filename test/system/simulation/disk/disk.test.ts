@@ -2,6 +2,7 @@
  * Tests persistence in the simulator: what survives a power loss, how the mesh resumes, and stale, full, slow or failing
  * disks.
  */
+// runner: slots 256
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -9,9 +10,9 @@ import { DiskFailure } from '../../../../src/disk/data-directory.ts'
 import { MANIFEST_NAMES } from '../../../../src/disk/manifest.ts'
 import { slotOf } from '../../../../src/store/index/hash-slot.ts'
 import { hashBytes } from '../../../../src/store/xxhash.ts'
-import { withFlippedBit } from '../../../support/simulated-disk.ts'
-import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
+import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
+import { withFlippedBit } from '../../../support/simulated-disk.ts'
 
 const LIBRARY = "#!lua name=mine\nredis.register_function('seven', function() return 7 end)"
 const WRITES = [

@@ -1,11 +1,13 @@
 /*
  * Tests that a node whose disk stays hung gives up its slots, and takes them back (rule 6 in src/disk/disk-failover.ts).
  */
+// runner: slots 256
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { BadDiskFixture } from '../../../simulation/fixtures/bad-disk-fixture.ts'
-import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import type { DiskFixtureOptions } from '../../../simulation/fixtures/disk-fixture.ts'
+import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
 
 /** Longer than the removal of a dead node takes. */

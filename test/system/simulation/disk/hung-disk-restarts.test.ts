@@ -1,6 +1,7 @@
 /*
  * Tests restarts and drains while an owner's disk hangs. That owner stays a member, but acknowledges nothing.
  */
+// runner: slots 256
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

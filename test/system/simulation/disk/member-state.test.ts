@@ -1,20 +1,21 @@
 /*
- * What a persistent member keeps across a restart. ../disk.test.ts covers the files, and ../bad-disks.test.ts slow and full disks.
+ * What a persistent member keeps across a restart. disk.test.ts covers the files, and bad-disks.test.ts slow and full disks.
  */
+// runner: slots 32
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ORDER_KEY } from '../../../../src/mesh/replication/store/database-order.ts'
 import { isHandoffTarget } from '../../../../src/redis/session/client-handoff.ts'
 import { hashBytes } from '../../../../src/store/xxhash.ts'
-import type { DiskImage } from '../../../support/simulated-disk.ts'
+import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 import type { Directives } from '../../../simulation/fixtures/client-fixture.ts'
+import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
+import { Scene, type SceneOptions, testIdleAndLoaded } from '../../../simulation/fixtures/raft-scene.ts'
 import { keyAt, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { BUS_PORT } from '../../../simulation/harness/data-node.ts'
-import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
 import { dissolveHistoryAt, status } from '../../../simulation/harness/operator.ts'
-import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
-import { Scene, type SceneOptions, testIdleAndLoaded } from '../../../simulation/fixtures/raft-scene.ts'
+import type { DiskImage } from '../../../support/simulated-disk.ts'
 
 function withDisks(directives: Directives = {}, options: SceneOptions = {}): SceneOptions {
   return { ...options, directives: { appendonly: 'yes', ...directives } }

@@ -1,6 +1,8 @@
 /*
  * Tests when a node with a slow disk becomes a replica again, and its health then (rule 4 in src/disk/disk-failover.ts).
  */
+// runner: slots 256
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { BadDiskFixture } from '../../../simulation/fixtures/bad-disk-fixture.ts'

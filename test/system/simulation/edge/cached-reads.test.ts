@@ -2,14 +2,16 @@
  * Tests the features of the reply cache on a healthy simulated mesh: what is cached, where, and what invalidates it.
  * The `local-reads` simulation and its rule tests cover faults.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MISS_PREFIXES_MAX } from '../../../../src/redis/stats/miss-reasons.ts'
-import { encodeRequest } from '../../../support/reply.ts'
 import { connect, createClientFixture, type Directives } from '../../../simulation/fixtures/client-fixture.ts'
 import { runUntil, SHARDED } from '../../../simulation/harness/data-helpers.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
+import { encodeRequest } from '../../../support/reply.ts'
 
 /** Long enough for an invalidation or a proof to arrive. */
 const SETTLE_MS = 60

@@ -2,18 +2,24 @@
  * Tests the edge node guarantees of docs/operations/edge-nodes.md in a simulated mesh, in virtual time. SIM=500 runs more
  * histories.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { decodeMemberList, encodeMembers } from '../../../../src/mesh/membership/member-list.ts'
-import { encodeRequest, ReplyParser, show } from '../../../support/reply.ts'
-import { seeded } from '../../../support/seeded.ts'
-import { runData } from '../../../simulation/workloads/data.ts'
+import {
+  BUSY_FAULTS,
+  LINK_STALL_FAULTS,
+  MEMBERSHIP_FAULTS,
+} from '../../../simulation/faults/random-faults.ts'
 import { SHARDED, withoutRelays } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from '../../../simulation/harness/data-node.ts'
-import { formatFailure } from '../../../simulation/runner/data-report.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { BUSY_FAULTS, LINK_STALL_FAULTS, MEMBERSHIP_FAULTS } from '../../../simulation/faults/random-faults.ts'
+import { formatFailure } from '../../../simulation/runner/data-report.ts'
+import { runData } from '../../../simulation/workloads/data.ts'
+import { encodeRequest, ReplyParser, show } from '../../../support/reply.ts'
+import { seeded } from '../../../support/seeded.ts'
 
 /** A few round trips, and less than any timeout. */
 const IMMEDIATE_MS = 50

@@ -1,6 +1,8 @@
 /*
  * What operators see of edge nodes and reply caches, and what frozen or compromised edge nodes can do to that view.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import test from 'node:test'

@@ -1,16 +1,22 @@
 /*
  * An edge node that is 80 ms from its mesh, and reaches it only through a TCP load balancer. All times are virtual.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { meshKeyOf } from '../../../../src/transport/mesh-keys.ts'
 import { checkHistory } from '../../../simulation/checkers/check-history.ts'
+import { formatOperation, type Operation } from '../../../simulation/checkers/history.ts'
 import { DataClient } from '../../../simulation/harness/data-client.ts'
 import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { formatOperation, type Operation } from '../../../simulation/checkers/history.ts'
-import { BALANCER_POLICIES, type BalancerPolicy, LoadBalancer } from '../../../simulation/harness/load-balancer.ts'
+import {
+  BALANCER_POLICIES,
+  type BalancerPolicy,
+  LoadBalancer,
+} from '../../../simulation/harness/load-balancer.ts'
 
 const FAR = { latencyMsMin: 39, latencyMsMax: 41 }
 const [PRIMARY, REPLICA] = [0, 1]

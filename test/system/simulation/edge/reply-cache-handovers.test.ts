@@ -1,10 +1,18 @@
 /* Planned changes of the primary or of a link must go unnoticed by the clients of a distant caching edge node. */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../../../src/store/index/hash-slot.ts'
 import { primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
 import { setRoundTrip } from '../../../simulation/workloads/local-reads/distance.ts'
-import { CacheFixture, NEW, OLD, ROUND_TRIP_MS, stepUntil } from '../../../simulation/workloads/local-reads/fixture.ts'
+import {
+  CacheFixture,
+  NEW,
+  OLD,
+  ROUND_TRIP_MS,
+  stepUntil,
+} from '../../../simulation/workloads/local-reads/fixture.ts'
 
 for (const { replicaMs, writeEvery } of [
   { replicaMs: 0, writeEvery: 1 },

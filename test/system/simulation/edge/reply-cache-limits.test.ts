@@ -1,7 +1,9 @@
 /*
  * Bad input for the reply cache. Memory must stay bounded on both sides, no client may see a value beyond the staleness
- * bound, and other clients must get no error. reply-cache-limits-long.test.ts repeats the floods at full size.
+ * bound, and other clients must get no error. test/long/simulation/reply-cache-limits.test.ts repeats the floods at full size.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { EMPTY_BODY } from '../../../../src/transport/link-ports.ts'
@@ -13,7 +15,13 @@ import {
   reconnectAtOnce,
   withBystanders,
 } from '../../../simulation/workloads/local-reads/bad-input.ts'
-import { CacheFixture, NEW, OLD, ROUND_TRIP_MS, stepUntil } from '../../../simulation/workloads/local-reads/fixture.ts'
+import {
+  CacheFixture,
+  NEW,
+  OLD,
+  ROUND_TRIP_MS,
+  stepUntil,
+} from '../../../simulation/workloads/local-reads/fixture.ts'
 
 const MB = 2 ** 20
 const BOUND_MS = 1000

@@ -1,6 +1,8 @@
 /*
  * Hits continue for `max-staleness` while no primary serves, and end as soon as a new primary shows a write.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DOWN } from '../../../../src/mesh/routing/forwarding/refusals.ts'

@@ -2,12 +2,20 @@
  * One counterexample for each rule of docs/internals/reply-cache.md. Each scenario runs twice: it must give the correct
  * result with all rules, and the predicted wrong result without its rule (local-reads/rules.ts).
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
-import { keyAt, runUntil, runUntilStable, SHARDED, withoutRelays } from '../../../simulation/harness/data-helpers.ts'
-import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { failOver } from '../../../simulation/fixtures/failover-helpers.ts'
+import {
+  keyAt,
+  runUntil,
+  runUntilStable,
+  SHARDED,
+  withoutRelays,
+} from '../../../simulation/harness/data-helpers.ts'
+import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { setRoundTrip } from '../../../simulation/workloads/local-reads/distance.ts'
 import {
   CacheFixture,

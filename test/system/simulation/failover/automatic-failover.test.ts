@@ -1,12 +1,20 @@
 /* A primary that is alive but serves badly is replaced, and one that any other owner would only match is not. */
+// runner: slots 32
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { verbs } from '../../../../src/transport/verbs.ts'
-import { createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
-import { ignoreMessages, repeat, runUntil, runUntilStable, send, withoutRelays } from '../../../simulation/harness/data-helpers.ts'
-import { failOver, moveReasons, primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
 import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
+import { createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
+import { failOver, moveReasons, primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
+import {
+  ignoreMessages,
+  repeat,
+  runUntil,
+  runUntilStable,
+  send,
+  withoutRelays,
+} from '../../../simulation/harness/data-helpers.ts'
 
 const WRITE_INTERVAL_MS = 400
 

@@ -1,13 +1,21 @@
 /* Manual failover: the primary moves without a client error, or the request is refused with a reason. */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 import { connect, createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
-import { repeat, replyOf, runUntil, runUntilStable, SHARDED } from '../../../simulation/harness/data-helpers.ts'
+import { failOver, primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
+import {
+  repeat,
+  replyOf,
+  runUntil,
+  runUntilStable,
+  SHARDED,
+} from '../../../simulation/harness/data-helpers.ts'
 import type { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { failOver, primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
-import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 
 /** The data nodes and a new edge node. */
 function withEdgeNode(mesh: DataMesh): DataNode[] {

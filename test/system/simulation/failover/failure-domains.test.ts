@@ -1,14 +1,16 @@
 /*
  * Compares what `status` predicts for the loss of a host, zone or data center with what then happens.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { statusText } from '../../../../src/process/cli/views.ts'
 import { runUntil, runUntilStable, SHARDED, send } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { assertNoHostIsNeeded } from '../../../simulation/workloads/host-failures.ts'
 import { status, warningsOf } from '../../../simulation/harness/operator.ts'
+import { assertNoHostIsNeeded } from '../../../simulation/workloads/host-failures.ts'
 
 type Directives = Readonly<Record<string, string>>
 

@@ -2,13 +2,15 @@
  * Tests that a frozen or powered-off primary is replaced in under a second, that nothing else is mistaken for it, and
  * that the old primary returns no stale value (docs/internals/slow-nodes.md). All times are simulated.
  */
+// runner: slots 256
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
 import { RAISED_FOR_MS } from '../../../../src/mesh/services/failure-detection.ts'
+import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 import { createClientFixture, type Directives } from '../../../simulation/fixtures/client-fixture.ts'
 import { keyAt, runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
-import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 import { READ_LEASE_RULES } from '../../../simulation/mutations/read-lease-rules.ts'
 
 type Scenario = ReturnType<typeof setUp>

@@ -2,18 +2,20 @@
  * Tests the health rule in both directions: a node whose requests fail attracts no client, and a node whose requests
  * succeed is ready. Health is read before any request is sent, because it must not depend on client traffic.
  */
+// runner: slots 256
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { HEALTH_ROUTES } from '../../../../src/http/health-routes.ts'
 import type { HttpContext, HttpRequest } from '../../../../src/http/route.ts'
+import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 import { connect, createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
+import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
 import { runUntil, runUntilStable, withoutRelays } from '../../../simulation/harness/data-helpers.ts'
 import type { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
-import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
 import { status, warningsOf } from '../../../simulation/harness/operator.ts'
-import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 
 /** Enough for an idle node to close a silent link, and for the grace period after that. */
 const DETECTION_MS = 7000

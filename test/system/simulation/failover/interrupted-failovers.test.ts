@@ -1,11 +1,13 @@
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
 import type { FailoverResult } from '../../../../src/redis/session/mesh-interface.ts'
-import { createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
-import { runUntil, runUntilStable, withoutRelays } from '../../../simulation/harness/data-helpers.ts'
-import { failOver, moveReasons, primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
 import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
+import { createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
+import { failOver, moveReasons, primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
+import { runUntil, runUntilStable, withoutRelays } from '../../../simulation/harness/data-helpers.ts'
 
 function createFixture() {
   const fixture = createClientFixture()

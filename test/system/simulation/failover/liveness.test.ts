@@ -1,10 +1,12 @@
 /*
  * Scripted cases that the liveness simulation (liveness.ts) has found, and a check that it detects an outage.
  */
+// runner: slots 32
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { RunOptions } from '../../../simulation/workloads/data.ts'
+import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
+import { failOver } from '../../../simulation/fixtures/failover-helpers.ts'
 import {
   isPrimary,
   keyAt,
@@ -18,9 +20,8 @@ import {
 } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import { formatFailure } from '../../../simulation/runner/data-report.ts'
-import { failOver } from '../../../simulation/fixtures/failover-helpers.ts'
+import type { RunOptions } from '../../../simulation/workloads/data.ts'
 import { CONNECTED_GRAPHS, type FaultScript, runScript } from '../../../simulation/workloads/liveness.ts'
-import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 
 const DEFAULTS = {
   seed: 5,

@@ -2,12 +2,20 @@
  * Tests realistic operator restarts with the documented configurations. Most cases come from a review of ways to lose
  * writes.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { BEACON_TARGETS_MAX } from '../../../../gossip/beacons.ts'
 import { FOREIGN_NODES_MAX } from '../../../../src/node/control/other-meshes.ts'
 import { noPeer } from '../../../../src/transport/link-ports.ts'
-import { restartCutOff, runUntil, runUntilStable, send, threeNodes } from '../../../simulation/harness/data-helpers.ts'
+import {
+  restartCutOff,
+  runUntil,
+  runUntilStable,
+  send,
+  threeNodes,
+} from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh, type DataMeshOptions } from '../../../simulation/harness/data-mesh.ts'
 import { type DeploymentName, deploymentNamed } from '../../../simulation/harness/deployments.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'

@@ -2,11 +2,19 @@
  * The old primary stalls while its slot is handed over. When it resumes, it first runs the request buffered in its
  * socket.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../../../src/store/index/hash-slot.ts'
 import { connect, createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
-import { isPrimary, repeat, replyOf, runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
+import {
+  isPrimary,
+  repeat,
+  replyOf,
+  runUntil,
+  runUntilStable,
+} from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 
 /** Shorter than the `failover-timeout` of these tests. With the default, the primary would be replaced instead. */

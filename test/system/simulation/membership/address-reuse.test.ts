@@ -1,12 +1,18 @@
 /*
  * Two deployments share a network, a secret and a mesh name, and their nodes inherit each other's addresses.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SEED_CHECK_ENTRIES_MAX } from '../../../../src/node/control/seed-check.ts'
 import { runUntil, runUntilStable, send, threeNodes } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh, type DataMeshOptions } from '../../../simulation/harness/data-mesh.ts'
-import { type Deployment, type DeploymentName, deploymentNamed } from '../../../simulation/harness/deployments.ts'
+import {
+  type Deployment,
+  type DeploymentName,
+  deploymentNamed,
+} from '../../../simulation/harness/deployments.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
 import { status } from '../../../simulation/harness/operator.ts'
 

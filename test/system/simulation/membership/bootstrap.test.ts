@@ -2,14 +2,16 @@
  * Tests the operator actions that can cause divergent histories, and the safeguards that prevent or report them: empty
  * disks and a second mesh. raft/gone-members.test.ts covers `forget` during a partition.
  */
+// runner: slots 256
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { dissolveProgress } from '../../../../src/process/cli/long-running.ts'
 import type { Directives } from '../../../simulation/fixtures/client-fixture.ts'
+import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
 import { runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import { deploymentNamed } from '../../../simulation/harness/deployments.ts'
-import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
 import { status } from '../../../simulation/harness/operator.ts'
 
 const SHAPE = {

@@ -2,6 +2,8 @@
  * Tests members that start concurrently: exactly one bootstraps the mesh, regardless of seed order and of which nodes
  * are missing. Failures print their random seed.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../../../support/prng.ts'

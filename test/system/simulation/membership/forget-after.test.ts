@@ -1,6 +1,8 @@
 /*
  * Two nodes of a cache without disks crash, and the platform replaces them under new names and addresses.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { connect } from '../../../simulation/fixtures/client-fixture.ts'

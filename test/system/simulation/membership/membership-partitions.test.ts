@@ -2,10 +2,10 @@
  * Tests membership under network faults and after healing: partitions, one-way links, blocked datagrams and packet
  * loss. Runs in virtual time; failures print their seed.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import { PEKKO_DEFAULTS, type SplitBrainSettings } from '../../../../gossip/index.ts'
-import { MemoryLease } from '../../../support/memory-lease.ts'
-import { seeded } from '../../../support/seeded.ts'
 import {
   addressOf,
   awaitCondition,
@@ -18,6 +18,8 @@ import {
   preformedMesh,
   SimulatedMesh,
 } from '../../../simulation/fixtures/membership-helpers.ts'
+import { MemoryLease } from '../../../support/memory-lease.ts'
+import { seeded } from '../../../support/seeded.ts'
 
 /**
  * Partitions the mesh for a minute. Exactly the survivors must stay members, and the others must rejoin with new

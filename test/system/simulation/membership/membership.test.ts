@@ -1,9 +1,9 @@
 /* Members of simulated meshes: joining, crashing, leaving, coming back. Virtual time; failures print their seed. */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { GossipEvent, Membership } from '../../../../gossip/index.ts'
-import { seeded } from '../../../support/seeded.ts'
-import { subjectOf } from '../../../support/simulated-mesh.ts'
 import {
   addressOf,
   awaitCondition,
@@ -16,6 +16,8 @@ import {
   others,
   SimulatedMesh,
 } from '../../../simulation/fixtures/membership-helpers.ts'
+import { seeded } from '../../../support/seeded.ts'
+import { subjectOf } from '../../../support/simulated-mesh.ts'
 
 function livenessAt(one: Membership, id: string): string | undefined {
   return one.generation.swim.get(id)?.liveness

@@ -2,15 +2,17 @@
  * Nodes that get almost no CPU time while they start act on outdated replies, so two of them can each bootstrap a mesh.
  * They must still end up in one mesh that has every acknowledged write.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Prng } from '../../../support/prng.ts'
-import { sized } from '../../../support/thorough.ts'
+import type { Operation } from '../../../simulation/checkers/history.ts'
 import { connect } from '../../../simulation/fixtures/client-fixture.ts'
 import { DataClient } from '../../../simulation/harness/data-client.ts'
 import { replyOf, runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
-import type { Operation } from '../../../simulation/checkers/history.ts'
+import { Prng } from '../../../support/prng.ts'
+import { sized } from '../../../support/thorough.ts'
 
 const STARVATION_MS = 20_000
 const PAUSE_MS_MAX = 4000

@@ -2,13 +2,22 @@
  * A node whose round trips take seconds keeps its links and stays a member, but finishes no election and no handshake.
  * The other nodes must not depend on it.
  */
+// runner: slots 256
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../../../src/store/index/hash-slot.ts'
-import { isPrimary, runUntil, runUntilStable, SHARDED, send, threeNodes } from '../../../simulation/harness/data-helpers.ts'
-import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
-import { failOver, primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
 import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
+import { failOver, primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
+import {
+  isPrimary,
+  runUntil,
+  runUntilStable,
+  SHARDED,
+  send,
+  threeNodes,
+} from '../../../simulation/harness/data-helpers.ts'
+import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 
 /** Node 0 is the primary and the membership leader. */
 function createMesh(areDatagramsBlocked = true): DataMesh {

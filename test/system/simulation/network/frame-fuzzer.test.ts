@@ -3,20 +3,21 @@
  * so histories are not checked. But no node may throw: one bad frame reaches all replicas and must not crash them
  * (src/runtime/assertion.ts).
  */
+// runner: slots 1024
 
 import assert from 'node:assert/strict'
 import { HeaderCodec, headerLengthBytes } from '../../../../src/transport/frame.ts'
 import { Link } from '../../../../src/transport/link.ts'
+import { FAST_PACING, RandomFaults } from '../../../simulation/faults/random-faults.ts'
+import { DataClient } from '../../../simulation/harness/data-client.ts'
+import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
+import { drawPlacement } from '../../../simulation/harness/run-configuration.ts'
+import { Bank } from '../../../simulation/workloads/bank.ts'
+import { SingleKeys } from '../../../simulation/workloads/workload.ts'
 import { headerIn } from '../../../support/frame-header.ts'
 import { Prng } from '../../../support/prng.ts'
 import { firstSeeds, seeded } from '../../../support/seeded.ts'
 import { sized } from '../../../support/thorough.ts'
-import { Bank } from '../../../simulation/workloads/bank.ts'
-import { DataClient } from '../../../simulation/harness/data-client.ts'
-import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
-import { FAST_PACING, RandomFaults } from '../../../simulation/faults/random-faults.ts'
-import { drawPlacement } from '../../../simulation/harness/run-configuration.ts'
-import { SingleKeys } from '../../../simulation/workloads/workload.ts'
 
 const FUZZ_MS = 10_000
 const CHANGED_SHARE = 0.1

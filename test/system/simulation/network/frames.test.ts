@@ -1,11 +1,13 @@
+// runner: slots 1024
+
 // Links that stall because packets are lost, alone and together with all other faults.
 
 import assert from 'node:assert/strict'
+import { type FaultKind, LINK_STALL_FAULTS } from '../../../simulation/faults/random-faults.ts'
+import { formatFailure } from '../../../simulation/runner/data-report.ts'
+import { runData } from '../../../simulation/workloads/data.ts'
 import { firstSeeds, seeded } from '../../../support/seeded.ts'
 import { sized } from '../../../support/thorough.ts'
-import { runData } from '../../../simulation/workloads/data.ts'
-import { formatFailure } from '../../../simulation/runner/data-report.ts'
-import { type FaultKind, LINK_STALL_FAULTS } from '../../../simulation/faults/random-faults.ts'
 
 const SEEDS = firstSeeds(sized(2, 20))
 

@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
-import { encodeRequest } from '../../../support/reply.ts'
 import { connect } from '../../../simulation/fixtures/client-fixture.ts'
+import { primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
 import { runUntil, threeNodes } from '../../../simulation/harness/data-helpers.ts'
 import type { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { primaryOf } from '../../../simulation/fixtures/failover-helpers.ts'
+import { encodeRequest } from '../../../support/reply.ts'
 
 const ROUND_TRIP_MS = 80
 /** About what TCP achieves on such a link with the default buffer sizes of Linux. */

@@ -1,15 +1,23 @@
 /*
  * Meshes with broken links that never heal by themselves. Every node must keep serving through relays.
  */
+// runner: slots 256
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { connect } from '../../../simulation/fixtures/client-fixture.ts'
-import { isPrimary, runUntil, runUntilStable, SHARDED, send, withoutRelays } from '../../../simulation/harness/data-helpers.ts'
-import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { failOver } from '../../../simulation/fixtures/failover-helpers.ts'
 import type { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
+import { connect } from '../../../simulation/fixtures/client-fixture.ts'
+import { failOver } from '../../../simulation/fixtures/failover-helpers.ts'
 import { RelayFixture } from '../../../simulation/fixtures/relay-fixture.ts'
+import {
+  isPrimary,
+  runUntil,
+  runUntilStable,
+  SHARDED,
+  send,
+  withoutRelays,
+} from '../../../simulation/harness/data-helpers.ts'
+import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
 
 /** Covers the link timeout without UDP probes, and the search for a route. */
 const DETOUR_MS = 3500

@@ -2,11 +2,17 @@
  * Nodes that share no shard rarely ping each other (rule 7 of src/transport/failure-detector.ts). Tests that clients still get
  * a fast failover across such links. All times are simulated.
  */
+// runner: slots 256
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { connect } from '../../../simulation/fixtures/client-fixture.ts'
+import {
+  runUntilSettled,
+  startClusterClients,
+  startShardedMesh,
+} from '../../../simulation/fixtures/large-mesh-fixture.ts'
 import { keyAt } from '../../../simulation/harness/data-helpers.ts'
-import { runUntilSettled, startClusterClients, startShardedMesh } from '../../../simulation/fixtures/large-mesh-fixture.ts'
 
 /** `failover-timeout`, an election and a few ticks. A missed heartbeat would take more than twice as long. */
 const FAILOVER_MS = 650

@@ -2,13 +2,19 @@
  * Budgets for the messages and the slot scans of each node in a mesh of 30. Work that grows with the square or the cube of the
  * size is easily added, and small meshes hide it. The budgets are printed with what was used.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
 import { OwnerLists } from '../../../../src/mesh/replication/roles/owners-table.ts'
 import { verbs } from '../../../../src/transport/verbs.ts'
+import {
+  runUntilSettled,
+  startClusterClients,
+  startShardedMesh,
+} from '../../../simulation/fixtures/large-mesh-fixture.ts'
 import { runUntil } from '../../../simulation/harness/data-helpers.ts'
 import type { DataMesh } from '../../../simulation/harness/data-mesh.ts'
-import { runUntilSettled, startClusterClients, startShardedMesh } from '../../../simulation/fixtures/large-mesh-fixture.ts'
 import { DATAGRAM, measureTraffic } from '../../../simulation/harness/traffic-meter.ts'
 
 const [SMALL, LARGE] = [9, 30]

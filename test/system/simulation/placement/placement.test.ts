@@ -2,17 +2,25 @@
  * Tests `placement auto` on full nodes: when the mesh switches to sharded mode, what keeps it in single-primary mode,
  * and faults at chosen steps of a switch.
  */
+// runner: slots 1024
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { FIRST_SHARDED_EPOCH } from '../../../../src/mesh/placement/epoch.ts'
 import { SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
-import { show } from '../../../support/reply.ts'
 import { connect } from '../../../simulation/fixtures/client-fixture.ts'
 import { DataClient, transactionOf } from '../../../simulation/harness/data-client.ts'
-import { ignoreMessages, ownerCountAt, repeat, runUntil, runUntilStable, send } from '../../../simulation/harness/data-helpers.ts'
+import {
+  ignoreMessages,
+  ownerCountAt,
+  repeat,
+  runUntil,
+  runUntilStable,
+  send,
+} from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh, type DataMeshOptions } from '../../../simulation/harness/data-mesh.ts'
 import { status, warningsOf } from '../../../simulation/harness/operator.ts'
+import { show } from '../../../support/reply.ts'
 
 const DAY_MS = 86_400_000
 

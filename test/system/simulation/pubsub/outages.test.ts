@@ -2,10 +2,12 @@
  * What subscribers see when links and nodes fail (src/mesh/routing/pubsub/pubsub-relay.ts). `finish` checks that those which are still
  * connected have got every acknowledged message, once and in order.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { PubsubScene } from '../../../simulation/fixtures/pubsub-scene.ts'
+import type { DataNode } from '../../../simulation/harness/data-node.ts'
 
 const PLACES: Record<string, (scene: PubsubScene) => DataNode> = {
   'a data node': (scene) => scene.dataNodes[2],

@@ -2,14 +2,22 @@
  * Clients publish and subscribe at data nodes and edge nodes, while random faults hit one node after another. Besides the checks of
  * audience.ts, the faults that must be invisible may disconnect nobody. Set FROM and RUNS for other seeds.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SimulatedRandom } from '../../../support/simulated-random.ts'
-import { sized } from '../../../support/thorough.ts'
+import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
 import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
-import { Audience, PUBLISH_COMMANDS, type Publisher, type PublishKind, type Subscriber } from '../../../simulation/workloads/audience.ts'
+import {
+  Audience,
+  PUBLISH_COMMANDS,
+  type Publisher,
+  type PublishKind,
+  type Subscriber,
+} from '../../../simulation/workloads/audience.ts'
+import { SimulatedRandom } from '../../../support/simulated-random.ts'
+import { sized } from '../../../support/thorough.ts'
 
 const FAULT_COUNT = 4
 const CHANNELS = ['news', 'sport']

@@ -1,8 +1,10 @@
 /* Where pub/sub messages are sent, and what happens if they are published faster than a node takes them. */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { PubsubScene } from '../../../simulation/fixtures/pubsub-scene.ts'
+import type { DataNode } from '../../../simulation/harness/data-node.ts'
 
 const MESSAGE_BYTES = 100_000
 const FLOOD = { bytes: MESSAGE_BYTES, intervalMs: 1 }

@@ -1,6 +1,8 @@
 /*
  * What the log says about a lost node if the primary is not the node that ranks first.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Scene } from '../../../simulation/fixtures/raft-scene.ts'

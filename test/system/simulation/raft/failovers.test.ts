@@ -1,16 +1,18 @@
 /*
  * The primary is cut off, paused or killed while requests are in flight.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Prng } from '../../../support/prng.ts'
+import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 import { connect } from '../../../simulation/fixtures/client-fixture.ts'
+import { failOver } from '../../../simulation/fixtures/failover-helpers.ts'
+import { Scene, testIdleAndLoaded } from '../../../simulation/fixtures/raft-scene.ts'
 import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { failOver } from '../../../simulation/fixtures/failover-helpers.ts'
-import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
-import { Scene, testIdleAndLoaded } from '../../../simulation/fixtures/raft-scene.ts'
+import { Prng } from '../../../support/prng.ts'
 
 const WITHDRAW = `
   if redis.call('GET', KEYS[1]) + redis.call('GET', KEYS[2]) < 100 then return 'refused' end

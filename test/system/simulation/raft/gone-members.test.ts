@@ -2,16 +2,18 @@
  * A member is gone only if its successor has replied, or if it was forgotten. A forgotten member may still be running, and its
  * side then keeps its data until a history is discarded.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { HELD_UPDATES_MAX } from '../../../../src/mesh/services/catalogs/held-updates.ts'
-import { catalogsAt } from '../../../simulation/workloads/catalog-changes.ts'
+import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
 import { runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { deploymentNamed } from '../../../simulation/harness/deployments.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
 import { dissolveHistoryAt, status } from '../../../simulation/harness/operator.ts'
-import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
+import { catalogsAt } from '../../../simulation/workloads/catalog-changes.ts'
 
 const CACHE = { 'maxmemory-policy': 'allkeys-lru', 'forget-after': '5' }
 /** Enough to meet again, and far less than the time for which a forgotten node is banned. */

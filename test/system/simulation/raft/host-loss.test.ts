@@ -1,19 +1,21 @@
 /*
  * Three hosts run six, two and two nodes, and the first is lost. Gossip then downs the others, which must go on serving.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { nodeOf } from '../../../../src/raft/member.ts'
 import { SLOT_COUNT } from '../../../../src/store/index/hash-slot.ts'
-import type { Reply } from '../../../support/reply.ts'
-import { sized } from '../../../support/thorough.ts'
 import { connect, type Directives } from '../../../simulation/fixtures/client-fixture.ts'
+import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
 import { runUntil } from '../../../simulation/harness/data-helpers.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { LocalConnection } from '../../../simulation/workloads/local-reads/connection.ts'
 import { status } from '../../../simulation/harness/operator.ts'
-import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
+import { LocalConnection } from '../../../simulation/workloads/local-reads/connection.ts'
+import type { Reply } from '../../../support/reply.ts'
+import { sized } from '../../../support/thorough.ts'
 
 /** The host of each node. Those on `d` are added later. */
 const HOSTS = 'aaaaaabbccdd'

@@ -1,3 +1,5 @@
+// runner: slots 32
+
 // A node without persistence that stops together with its host. Each simulated node is a host of its own.
 import assert from 'node:assert/strict'
 import test from 'node:test'

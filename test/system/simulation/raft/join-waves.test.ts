@@ -1,3 +1,5 @@
+// runner: slots 32
+
 // Gossip admits many nodes in several waves. Following each wave left 24 real nodes with over a hundred shards.
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,11 +1,13 @@
 /*
  * Reads of the whole keyspace wait for a failover, as reads of a key do.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SHARDED } from '../../../simulation/harness/data-helpers.ts'
 import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
+import { SHARDED } from '../../../simulation/harness/data-helpers.ts'
 
 const REPLIES: Readonly<Record<string, string>> = {
   'GET key': '"value"',

@@ -1,11 +1,13 @@
 /*
  * Large keys and full caches. The sizes are small, and the limits are scaled down with them.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { status } from '../../../simulation/harness/operator.ts'
 import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 import { Scene, testIdleAndLoaded } from '../../../simulation/fixtures/raft-scene.ts'
+import { status } from '../../../simulation/harness/operator.ts'
 
 const ADD_MEMBERS = "for i = 1, 20000 do redis.call('ZADD', KEYS[1], i, 'member' .. i) end return 1"
 const PUSH_ELEMENTS = "for i = 1, 5000 do redis.call('RPUSH', KEYS[1], string.rep('x', 100)) end return 1"

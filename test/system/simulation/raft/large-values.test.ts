@@ -1,6 +1,8 @@
 /*
  * Syncs of large values between whole nodes. Messages are small here, so that a short list takes hundreds of slices.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'

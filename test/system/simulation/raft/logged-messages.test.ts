@@ -1,6 +1,8 @@
 /*
  * The messages of scripts and transactions are delivered once, and only after their commit (src/mesh/replication/writes/pending-messages.ts).
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Scene } from '../../../simulation/fixtures/raft-scene.ts'

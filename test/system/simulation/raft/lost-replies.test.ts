@@ -2,13 +2,15 @@
  * The primary dies before the replies to forwarded writes have arrived (src/mesh/routing/forwarding/resolver.ts). The clients are
  * connected to a standby, which has no copy of its own to learn from.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { newMark } from '../../../../src/mesh/routing/forwarding/forward-frame.ts'
+import { Scene, testIdleAndLoaded } from '../../../simulation/fixtures/raft-scene.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
-import { Scene, testIdleAndLoaded } from '../../../simulation/fixtures/raft-scene.ts'
 
 const WITH_STANDBY = { size: 4 }
 

@@ -2,6 +2,7 @@
  * Quorums, hinted handoff, tombstones, Merkle repair and read repair each have a job beside the log. Every test runs the same
  * scene with and without one of them.
  */
+// runner: slots 32
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

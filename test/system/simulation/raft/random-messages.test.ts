@@ -2,13 +2,15 @@
  * Scripts publish at every node while random faults hit one node after another. Each script appends its ID to a list and
  * publishes it, so the list is the committed history of the messages. Set RUNS for more seeds.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Reply } from '../../../support/reply.ts'
-import { SimulatedRandom } from '../../../support/simulated-random.ts'
+import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
 import { runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { LocalConnection } from '../../../simulation/workloads/local-reads/connection.ts'
-import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
+import type { Reply } from '../../../support/reply.ts'
+import { SimulatedRandom } from '../../../support/simulated-random.ts'
 
 const SCRIPT = "redis.call('RPUSH', KEYS[1], ARGV[1]) redis.call('PUBLISH', 'news', ARGV[1]) return 1"
 const SIZE = 4

@@ -1,16 +1,22 @@
 /*
  * Nodes of a diskless mesh start, crash, restart and leave. Unless a test says otherwise, there is no operator.
  */
+// runner: slots 32
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ALL_SLOTS } from '../../../../src/mesh/replication/shard-map.ts'
 import { pointsOf } from '../../../../src/raft/store.ts'
+import {
+  assertCountedExactly,
+  Scene,
+  testIdleAndLoaded,
+  Writer,
+} from '../../../simulation/fixtures/raft-scene.ts'
 import { restartCutOff, runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import { deploymentNamed } from '../../../simulation/harness/deployments.ts'
 import { status } from '../../../simulation/harness/operator.ts'
-import { assertCountedExactly, Scene, testIdleAndLoaded, Writer } from '../../../simulation/fixtures/raft-scene.ts'
 
 /** A sync of a thousand keys then takes many round trips, so that a fault can interrupt it. */
 const SLOW_SYNC = { limits: { logBytes: 8000, keysPerMessage: 2, inFlightMessages: 1, syncBufferBytes: 100 } }
@@ -58,7 +64,7 @@ for (const isLoaded of [false, true]) {
   })
 }
 
-// ../starved-bootstrap.test.ts makes two of them bootstrap.
+// ../membership/starved-bootstrap.test.ts makes two of them bootstrap.
 test('nodes that start at the same time with common seeds form one shard, while clients write', () => {
   for (const seed of [1, 2, 3, 5]) {
     const mesh = newMesh(seed)

@@ -2,10 +2,17 @@
  * A primary rolls back a script, and is synced by its successor (src/raft/orphaned-log.ts). The limits are scaled down,
  * so that the data exceeds the buffer of a sync, and the log.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { allowRunaways, runawayScript } from '../../../simulation/faults/runaways.ts'
-import { fixLimits, Scene, type SceneOptions, SMALL_SYNC_BUFFER } from '../../../simulation/fixtures/raft-scene.ts'
+import {
+  fixLimits,
+  Scene,
+  type SceneOptions,
+  SMALL_SYNC_BUFFER,
+} from '../../../simulation/fixtures/raft-scene.ts'
 
 const KEY_COUNT = 200
 const ROLLED_BACK = /^-ERR Script killed.*Nothing was written/

@@ -1,6 +1,8 @@
 /*
  * The scrub in simulated meshes: copies are corrupted in memory, without a new version.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { DeepRun } from '../../../../src/mesh/replication/scrub/scrubber.ts'
@@ -11,11 +13,11 @@ import type { Keyspace } from '../../../../src/store/keyspace.ts'
 import { DELIVERY_COUNT } from '../../../../src/store/streams/consumer-group.ts'
 import { streamOf } from '../../../../src/store/streams/stream.ts'
 import { StreamId } from '../../../../src/store/streams/stream-id.ts'
+import { keysWithDifferentValues } from '../../../simulation/checkers/value-oracle.ts'
 import { connect, type Directives } from '../../../simulation/fixtures/client-fixture.ts'
 import { isPrimary, repeat, runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
-import { keysWithDifferentValues } from '../../../simulation/checkers/value-oracle.ts'
 
 type Damage = (space: Keyspace, ref: number) => void
 

@@ -7,11 +7,11 @@ import { GROUP_ROLE, roleValue } from '../../../../src/config/roles.ts'
 import { nodeOf } from '../../../../src/raft/member.ts'
 import type { Shard } from '../../../../src/raft/shard.ts'
 import { slotOf } from '../../../../src/store/index/hash-slot.ts'
+import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 import type { Directives } from '../../../simulation/fixtures/client-fixture.ts'
+import { assertCountedExactly, Scene, type SceneOptions } from '../../../simulation/fixtures/raft-scene.ts'
 import { keyAt, runUntilStable, SHARDED, withoutRelays } from '../../../simulation/harness/data-helpers.ts'
 import { warningsOf } from '../../../simulation/harness/operator.ts'
-import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
-import { assertCountedExactly, Scene, type SceneOptions } from '../../../simulation/fixtures/raft-scene.ts'
 
 const PERSISTENT = { appendonly: 'yes' }
 

@@ -1,12 +1,14 @@
 /*
  * Nodes of a full cache that restart with less memory than the others.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { Directives } from '../../../simulation/fixtures/client-fixture.ts'
+import { Scene, type SceneOptions } from '../../../simulation/fixtures/raft-scene.ts'
 import { runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { status } from '../../../simulation/harness/operator.ts'
-import { Scene, type SceneOptions } from '../../../simulation/fixtures/raft-scene.ts'
 
 const MB = 2 ** 20
 const VALUE = 'v'.repeat(4000)

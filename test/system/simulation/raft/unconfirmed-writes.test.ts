@@ -1,6 +1,8 @@
 /*
  * Writes at level ONE may be lost with their primary. The log, the status and a metric must say so, but only then.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Scene } from '../../../simulation/fixtures/raft-scene.ts'

@@ -1,6 +1,8 @@
 /*
  * One credential tries to fill a table that all share, and another one must still be served.
  */
+// runner: slots 32
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'

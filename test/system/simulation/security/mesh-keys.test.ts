@@ -2,16 +2,24 @@
  * Tests full nodes with edge keys, certificates and compressed links. Simulated sockets have no TLS; everything else is
  * as in production.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import zlib from 'node:zlib'
 import type { FindValues } from '../../../../src/transport/compression.ts'
 import { type VerbSpec, verbs } from '../../../../src/transport/verbs.ts'
-import { encodeRequest, ReplyParser, show } from '../../../support/reply.ts'
-import { keyAt, runUntil, runUntilStable, SHARDED, threeNodes } from '../../../simulation/harness/data-helpers.ts'
+import {
+  keyAt,
+  runUntil,
+  runUntilStable,
+  SHARDED,
+  threeNodes,
+} from '../../../simulation/harness/data-helpers.ts'
 import type { DataMesh } from '../../../simulation/harness/data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from '../../../simulation/harness/data-node.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
+import { encodeRequest, ReplyParser, show } from '../../../support/reply.ts'
 
 const SECRET = { 'mesh-secret': 'of the simulated mesh' }
 const LIBRARY = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)"

@@ -3,7 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { NO_MEMBER, OwnerLists, type OwnersTable } from '../../../../src/mesh/replication/roles/owners-table.ts'
+import {
+  NO_MEMBER,
+  OwnerLists,
+  type OwnersTable,
+} from '../../../../src/mesh/replication/roles/owners-table.ts'
 import { SLOT_COUNT } from '../../../../src/store/index/hash-slot.ts'
 
 const members = ['a', 'b', 'c', 'd']

@@ -2,6 +2,8 @@
  * Maxmemory in a mesh: which node evicts what if replica keys fill a node, and what happens if nothing can be
  * evicted.
  */
+// runner: slots 16384
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { HarnessNode } from './harness-node.ts'

@@ -1,3 +1,5 @@
+// runner: slots 16384
+
 // The slot ranges for clients are computed once, and again only when they change.
 
 import assert from 'node:assert/strict'

@@ -7,7 +7,12 @@ import { WRITE } from '../../../../src/redis/commands/command.ts'
 import { ReplyCounter } from '../../../perf/bench/commands/counting-client.ts'
 import { Calls, SIZES, setupOf } from '../../../perf/bench/commands/inputs.ts'
 import { formatResults } from '../../../perf/bench/commands/results.ts'
-import { DATA_COMMANDS, selectWorkloads, UNMEASURED, WORKLOADS } from '../../../perf/bench/commands/workloads.ts'
+import {
+  DATA_COMMANDS,
+  selectWorkloads,
+  UNMEASURED,
+  WORKLOADS,
+} from '../../../perf/bench/commands/workloads.ts'
 import { NodeHarness } from './node-harness.ts'
 
 test('every data command has a workload in test/perf/bench/commands/workloads.ts', () => {

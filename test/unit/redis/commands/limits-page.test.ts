@@ -40,88 +40,97 @@ type TestReference = readonly [file: string, title: string]
 
 /** Maps each MESH LIMITS entry to the test that hits it. */
 const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
-  'evaluated-scripts': ['unit/scripting/limits', 'scripts of EVAL are evicted, and loaded scripts stay'],
-  'loaded-scripts-bytes': ['unit/scripting/limits', 'loading is refused above script-cache-limit'],
-  'function-libraries-bytes': ['unit/scripting/limits', 'loading is refused above script-cache-limit'],
-  'long-script-held-bytes': ['unit/scripting/limits', 'a pause reports when it is full'],
-  'refused-scripts': ['unit/scripting/limits', 'the list of refused scripts drops the oldest'],
+  'evaluated-scripts': [
+    'unit/redis/scripting/limits',
+    'scripts of EVAL are evicted, and loaded scripts stay',
+  ],
+  'loaded-scripts-bytes': ['unit/redis/scripting/limits', 'loading is refused above script-cache-limit'],
+  'function-libraries-bytes': ['unit/redis/scripting/limits', 'loading is refused above script-cache-limit'],
+  'long-script-held-bytes': ['unit/redis/scripting/limits', 'a pause reports when it is full'],
+  'refused-scripts': ['unit/redis/scripting/limits', 'the list of refused scripts drops the oldest'],
   'reply-cache-bytes': [
-    'unit/routing/reply-cache',
+    'unit/mesh/routing/reply-cache',
     'entries and placeholders stay within the limit, and a scan does not evict a hot entry',
   ],
   'cache-subscriptions': [
-    'simulation/cached-reads',
+    'system/simulation/edge/cached-reads',
     'a subscriber that is displaced by another still reads its own writes',
   ],
   'cache-tracking-bytes': [
-    'unit/routing/reply-cache',
+    'unit/mesh/routing/reply-cache',
     'a full tracking table invalidates the keys that it drops',
   ],
-  'cache-invalidations-bytes': ['simulation/cached-reads', 'too many queued invalidations empty the cache'],
+  'cache-invalidations-bytes': [
+    'system/simulation/edge/cached-reads',
+    'too many queued invalidations empty the cache',
+  ],
   snapshots: [
-    'unit/node/snapshots',
+    'unit/node/standalone/snapshots',
     'a fifth snapshot is refused, and snapshots that nobody reads are dropped',
   ],
   'snapshot-bytes': [
-    'unit/node/snapshots',
+    'unit/node/standalone/snapshots',
     'a snapshot fails and frees its memory when preserved old values exceed the limit, and writes continue',
   ],
   'parked-requests': [
-    'unit/routing/parking',
+    'unit/mesh/routing/parking',
     'a request over the limit is refused and counted, and freed capacity is reused',
   ],
   'parked-bytes': [
-    'unit/routing/parking',
+    'unit/mesh/routing/parking',
     'the bytes of all parked requests are limited, but a single long one is always accepted',
   ],
   forwards: [
-    'unit/routing/forwards',
+    'unit/mesh/routing/forwards',
     'forwarded requests count against the limit until their replies arrive',
   ],
   'forward-bytes': [
-    'unit/routing/forwards',
+    'unit/mesh/routing/forwards',
     'the bytes of forwarded requests are also counted, including while they await a retry',
   ],
   'forward-large-bytes': [
-    'unit/routing/deferred-replies',
+    'unit/mesh/routing/deferred-replies',
     'backpressure applies to a client that forwards heavily, and to other clients once capacity runs out',
   ],
   'deferred-replies-bytes': [
-    'unit/routing/deferred-replies',
+    'unit/mesh/routing/deferred-replies',
     'when the reply backlog is full, reads are rerun when their replies are fetched',
   ],
   'fetched-replies-bytes': [
-    'unit/routing/deferred-replies',
+    'unit/mesh/routing/deferred-replies',
     'large replies wait for buffer space at the coordinator, and small ones do not',
   ],
   'blocked-requests-outgoing': [
-    'unit/routing/blocking-requests',
+    'unit/mesh/routing/blocking-requests',
     "blocking requests above the limits are refused, at the client's node and at the primary",
   ],
   'blocked-requests-incoming-per-peer': [
-    'unit/routing/blocking-requests',
+    'unit/mesh/routing/blocking-requests',
     "blocking requests above the limits are refused, at the client's node and at the primary",
   ],
   'blocked-requests-bytes': [
-    'unit/routing/blocking-requests',
+    'unit/mesh/routing/blocking-requests',
     'requests that block on many keys are refused when memory is short, and ordinary ones are not',
   ],
   'blocked-replies-bytes': [
-    'unit/routing/wait-replies',
+    'unit/mesh/routing/wait-replies',
     'postponed pops keep their order, and those of disconnected clients pop nothing',
   ],
-  'undelivered-pop-bytes': ['simulation/single-primary', 'elements are restored only up to a byte limit'],
+  'undelivered-pop-bytes': [
+    'system/simulation/clients/single-primary',
+    'elements are restored only up to a byte limit',
+  ],
   'link-output-bytes': ['unit/transport/link', 'output for a peer that does not read is limited'],
   'message-backlog-bytes': [
-    'simulation/pubsub/traffic',
+    'system/simulation/pubsub/traffic',
     'each of many publishers may exceed the window by one message, within the limit of the backlog',
   ],
   'held-message-bytes': [
-    'simulation/pubsub/outages',
+    'system/simulation/pubsub/outages',
     'the messages that wait for those of a previous primary are limited',
   ],
   'remote-subscriptions-bytes': [
-    'simulation/observers',
+    'simulation/scenes/clients/observers',
     'the counts of other nodes are limited, and keyspace events still reach their subscribers',
   ],
   'link-pending-requests': ['unit/transport/link', 'pending requests are limited in count and bytes'],
@@ -133,7 +142,10 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
   'non-member-links': ['unit/transport/pool', 'the numbers of unknown nodes and of links are limited'],
   'log-bytes': ['unit/raft/replication', 'uncommitted entries are never trimmed, and cause backpressure'],
   'hint-bytes': ['unit/raft/log', 'hints name the keys of trimmed entries, until a flush or their limit'],
-  'scrub-unresolved': ['simulation/scrub', 'the keys that are remembered, listed and saved are limited'],
+  'scrub-unresolved': [
+    'system/simulation/raft/scrub',
+    'the keys that are remembered, listed and saved are limited',
+  ],
   tombstones: [
     'unit/store/tombstones',
     'above the limit of count or bytes the oldest tombstones are purged and counted',
@@ -148,14 +160,17 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
     'a full member list rejects and counts new members until an eviction frees capacity',
   ],
   'edge-nodes': [
-    'simulation/edge-nodes',
+    'system/simulation/edge/edge-nodes',
     'edge nodes beyond the limit are refused, and data nodes still join',
   ],
   'sync-tokens': [
-    'unit/session/sync-tokens',
+    'unit/redis/session/sync-tokens',
     'forged tokens evict the oldest one, which then requires a newer proof',
   ],
-  'edge-input-bytes': ['simulation/edge-keys', 'incomplete frames from all edge nodes share one limit'],
+  'edge-input-bytes': [
+    'simulation/scenes/edge/edge-keys',
+    'incomplete frames from all edge nodes share one limit',
+  ],
   'gossip-broadcasts': [
     'unit/gossip/swim-limits',
     'the broadcast queue is bounded and counts dropped entries',
@@ -164,7 +179,7 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
 
 const CONNECTION = defaultConnectionLimits()
 const DISCOVERY_LIMITS_TEST: TestReference = [
-  'simulation/restarts',
+  'system/simulation/failover/restarts',
   'the number of beacon addresses and of tracked nodes from other meshes is bounded',
 ]
 
@@ -214,56 +229,56 @@ const OTHERS: readonly (readonly [
     'reply size of a read-only command',
     '`proto-max-reply-len`',
     'the command is aborted with an error',
-    'unit/routing/long-requests',
+    'unit/mesh/routing/long-requests',
     'a read command is stopped when its reply grows too long, on any node; a pop is not',
   ],
   [
     'memory that a command, transaction or script allocates',
     '`request-memory-limit`',
     'refused; the earlier writes of a transaction or script stay',
-    'unit/commands/request-budget',
+    'system/components/request-budget',
     'no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated',
   ],
   [
     'replication data (counted twice) or replies produced by one batch of forwarded requests',
     '`request-memory-limit`',
     'the remaining writes in the batch are refused with -TRYAGAIN',
-    'unit/routing/long-requests',
+    'unit/mesh/routing/long-requests',
     'writes of a forwarded pipeline are refused once the earlier ones have used up the budget',
   ],
   [
     'size of a collection',
     '`collection-size-limit`',
     'refused',
-    'unit/commands/collection-limit',
+    'unit/redis/commands/collection-limit',
     'every way to grow a collection is refused before its encoding is too long for a frame',
   ],
   [
     'subscriptions per client',
     SUBSCRIPTIONS_MAX,
     'refused',
-    'unit/session/pub-sub',
+    'unit/redis/session/pub-sub',
     'the subscriptions of one client are limited',
   ],
   [
     'queued bytes per transaction',
     '`client-query-buffer-limit`',
     'the command is refused, and EXEC fails',
-    'unit/session/transaction',
+    'unit/redis/session/transaction',
     'a transaction above the size limit is refused, with an error at EXEC',
   ],
   [
     'keys tracked for client-side caching',
     '`tracking-table-max-keys`',
     'the oldest is invalidated',
-    'simulation/tracking',
+    'simulation/scenes/clients/tracking',
     'a full table invalidates its oldest key',
   ],
   [
     'tracked prefixes per client',
     PREFIXES_MAX,
     'refused',
-    'simulation/tracking',
+    'simulation/scenes/clients/tracking',
     'the number and the length of prefixes are limited',
   ],
   [
@@ -277,35 +292,35 @@ const OTHERS: readonly (readonly [
     'bytes of a JSON document',
     JSON_BYTES_MAX,
     'refused',
-    'unit/commands/json',
+    'unit/redis/commands/json',
     'a document that is too deep or too large is refused, and changes nothing',
   ],
   [
     'bytes waiting to be written to disk',
     BACKLOG_BYTES_MAX,
     'refused with -MISCONF',
-    'simulation/disk',
+    'system/simulation/disk/disk',
     'writes are refused while too many changes wait for the disk',
   ],
   [
     'slow log entries',
     new SlowLog().entriesMax,
     'the oldest is dropped',
-    'unit/stats/slow-log',
+    'unit/redis/stats/slow-log',
     'a smaller limit applies with the next entry',
   ],
   [
     'data points in the metrics history',
     POINTS_MAX,
     'the oldest is dropped',
-    'unit/stats/history',
+    'unit/redis/stats/history',
     'the history keeps one hour',
   ],
   [
     'hot keys tracked by `hypercache top`',
     HOT_KEYS_MAX,
     'the less frequently used half is dropped',
-    'unit/stats/hot-keys',
+    'unit/redis/stats/hot-keys',
     'above the limit the colder half of the keys is dropped',
   ],
   [
@@ -319,14 +334,14 @@ const OTHERS: readonly (readonly [
     'latency event types',
     64,
     'not recorded',
-    'unit/stats/latency-monitor',
+    'unit/redis/stats/latency-monitor',
     'the number of events is limited',
   ],
   [
     'error types with their own counter',
     128,
     'the rest are aggregated',
-    'unit/stats/statistics',
+    'unit/redis/stats/statistics',
     'the number of error types with separate counters is limited',
   ],
   [
@@ -354,7 +369,7 @@ const OTHERS: readonly (readonly [
     'peers tracked to keep forwarded requests in order',
     new FrameOrder(() => true).limits.peersMax,
     'the first disconnected peer is dropped',
-    'unit/routing/frame-order',
+    'unit/mesh/routing/frame-order',
     'over the limit of tracked peers, the first disconnected one is evicted',
   ],
   [
@@ -392,7 +407,7 @@ const OTHERS: readonly (readonly [
     'updates of users or functions that are held for a peer with another history',
     HELD_UPDATES_MAX,
     'the link is closed and reopened',
-    'simulation/raft/gone-members',
+    'system/simulation/raft/gone-members',
     'the side that serves can change its users any number of times during a conflict',
   ],
   [
@@ -406,7 +421,7 @@ const OTHERS: readonly (readonly [
     'former members whose configuration is remembered, per directive',
     FORMER_RECORDS_MAX,
     'the oldest is dropped',
-    'simulation/config-precedence',
+    'system/simulation/configuration/config-precedence',
     'the records of nodes that are no longer members are limited',
   ],
 ]

@@ -7,7 +7,11 @@ import test from 'node:test'
 import { Args } from '../../../../resp/index.ts'
 import { idOf, REFUSED_COUNT_MAX, REFUSED_MS } from '../../../../src/redis/scripting/refused-scripts.ts'
 import type { Script } from '../../../../src/redis/scripting/script.ts'
-import { EVICTABLE_BYTES_MAX, EVICTABLE_COUNT_MAX, shaOf } from '../../../../src/redis/scripting/script-cache.ts'
+import {
+  EVICTABLE_BYTES_MAX,
+  EVICTABLE_COUNT_MAX,
+  shaOf,
+} from '../../../../src/redis/scripting/script-cache.ts'
 import { Pause } from '../../../../src/runtime/scheduling/pause.ts'
 import { NodeHarness } from '../commands/node-harness.ts'
 

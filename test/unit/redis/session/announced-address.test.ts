@@ -6,7 +6,12 @@ import test from 'node:test'
 import { loadConfig } from '../../../../src/config/index.ts'
 import { decodeNodeMeta, encodeNodeMeta } from '../../../../src/mesh/membership/peer-status.ts'
 import { meshSettings } from '../../../../src/mesh/membership/settings.ts'
-import { ALL_IPV4, ALL_IPV6, hostOf, listensOnAllOf } from '../../../../src/redis/session/announced-address.ts'
+import {
+  ALL_IPV4,
+  ALL_IPV6,
+  hostOf,
+  listensOnAllOf,
+} from '../../../../src/redis/session/announced-address.ts'
 import { SessionHarness } from './session-harness.ts'
 
 function announcedTo(localAddress: string, host: string, listensOnAll: number): string {

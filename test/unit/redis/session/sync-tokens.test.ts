@@ -1,7 +1,12 @@
 // Tests which freshness proofs a sync token requires, and that forged tokens use bounded memory.
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ANY_PROOF, isSyncToken, NO_SYNC_TOKEN, SyncTokens } from '../../../../src/redis/session/sync-tokens.ts'
+import {
+  ANY_PROOF,
+  isSyncToken,
+  NO_SYNC_TOKEN,
+  SyncTokens,
+} from '../../../../src/redis/session/sync-tokens.ts'
 
 function twoNodes() {
   const clock = { nowMs: 100 }
