@@ -5,7 +5,7 @@ import type { Keyspace } from './keyspace.ts'
 
 export type KeyVersion = Readonly<Pick<KeyState, 'presence' | 'version' | 'term'>>
 
-/** The version token: version and term as text, `none ...` after a removal. WATCH and RENAME compare it to detect a change. */
+/** The version token: version and term as text, `none ...` after a removal. WATCH compares it to detect a change. */
 export function tokenOf({ presence, term, version }: KeyVersion): string {
   return `${presence === 'entry' ? 'entry' : 'none'} ${version} ${term}`
 }

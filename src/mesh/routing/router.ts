@@ -54,7 +54,7 @@ import {
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
 import { refuseOrSignal } from './forwarding/signals.ts'
-import { isOneSlot, isSinglePrimary, needsOneSlot, referencesOtherSlots } from './forwarding/slot-rule.ts'
+import { findCrossSlotPattern, isOneSlot, isSinglePrimary, needsOneSlot } from './forwarding/slot-rule.ts'
 import { populateItem, TurnBarriers } from './forwarding/turn-barriers.ts'
 import { wrapRequest } from './forwarding/user-wrapper.ts'
 import { checkShardChannels, isPublishCommand } from './pubsub/shard-channels.ts'
@@ -461,10 +461,12 @@ export class Router implements RequestRouter {
     if (spec.script !== undefined) return this.#admitScript(session, spec, args)
     if (keys.count === 0) return true
     const first = keys.slots[0]!
-    const mayUseOtherSlots = referencesOtherSlots(spec, call, args, first)
+    const patternAt = findCrossSlotPattern(spec, call, args, first)
+    const mayUseOtherSlots = patternAt !== 0
     if (!mayUseOtherSlots && isOneSlot(keys.slots, first)) return this.#admitSlot(session, spec, args, first)
     if (!this.isSinglePrimary) {
-      if (needsOneSlot(spec, keys)) return this.#refuse(session, crossSlot(keys.crossSlotExamples(args)))
+      if (needsOneSlot(spec, keys))
+        return this.#refuse(session, crossSlot(keys.crossSlotExamples(args, patternAt)))
       if (mayUseOtherSlots || !this.#areTogether(keys.slots)) return this.#admitManyNodes(session, spec, args)
     }
     for (let i = 0; i < keys.count; i++) {

@@ -4,12 +4,11 @@
  *
  *   keys on several nodes      split-by-node         MGET MSET DEL UNLINK EXISTS TOUCH
  *                              gather-and-run        SINTER ZUNION LCS ... (reads)
- *                              multi-step-commands   SINTERSTORE COPY RENAME LMOVE LMPOP ... (multi-step writes)
  *   reads over all keys        all-nodes             DBSIZE KEYS RANDOMKEY SCAN
  *   whole databases            shard-flush           FLUSHDB FLUSHALL
  *   transactions               transactions          WATCH MULTI EXEC
  *
- * The router refuses all other cross-slot commands before they get here (slot-rule.ts).
+ * The router refuses all other writes across slots before they get here (slot-rule.ts).
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -20,7 +19,6 @@ import { isFlushMode } from '../../redis/commands/keys/databases.ts'
 import { ReplyPlaceholder } from '../../redis/session/reply-placeholder.ts'
 import { acceptsStaleReads, refuse, type Session } from '../../redis/session/session.ts'
 import { SERVING } from '../replication/roles/slot-roles.ts'
-import { runInSteps } from './cross-slot/multi-step-commands.ts'
 import { clientFlagsOf } from './forwarding/forward-codec.ts'
 import type { ForwardItem } from './forwarding/forward-frame.ts'
 import { tryAwaitPrimary } from './forwarding/parking.ts'
@@ -50,7 +48,7 @@ export class ScatterGather {
   readonly counters = { bySlot: 0 }
   readonly #deps: SubRequestDeps
   readonly #allNodes: AllNodes
-  readonly #multiStep: GatherDeps
+  readonly #gatherDeps: GatherDeps
 
   constructor(deps: RoutingDeps, remote: InternalCommands) {
     const { call, node, space } = deps
@@ -58,7 +56,7 @@ export class ScatterGather {
     const shared = { ...deps, groups: space.groups, writer: new RequestWriter(), sender }
     this.#deps = shared
     this.#allNodes = new AllNodes(shared)
-    this.#multiStep = withScratchStore(shared, () => new ScratchStore(node, commandTableOf(call)))
+    this.#gatherDeps = withScratchStore(shared, () => new ScratchStore(node, commandTableOf(call)))
     this.transactions = new Transactions({
       ...shared,
       remote,
@@ -106,7 +104,9 @@ export class ScatterGather {
     const unserved = keys.slots.find((slot) => roles.primaryId(slot) === undefined)
     if (unserved !== undefined)
       return !tryAwaitPrimary(this.#deps, session, args, unserved, NOT_SERVED) && refuse(session, NOT_SERVED)
-    this.#begin(session, spec, args, keys)
+    this.counters.bySlot++
+    if (spec.crossNode === 'by-slot') runBySlot(this.#deps, session, spec, args)
+    else gatherAndRun(this.#gatherDeps, session, spec, args, keys)
     return false
   }
 
@@ -137,16 +137,6 @@ export class ScatterGather {
     else if (spec.crossNode === 'by-slot') split(this.#deps, item, spec, args, fill)
     else fill(STALE)
     return true
-  }
-
-  #begin(session: Session, spec: CommandSpec, args: Args, keys: RequestKeys): void {
-    if (spec.crossNode === 'by-slot') {
-      this.counters.bySlot++
-      runBySlot(this.#deps, session, spec, args)
-    } else if (isReadOnlyRequest(spec, keys)) {
-      this.counters.bySlot++
-      gatherAndRun(this.#multiStep, session, spec, args, keys)
-    } else runInSteps(this.#multiStep, session, spec, args, keys)
   }
 }
 

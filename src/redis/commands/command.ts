@@ -113,14 +113,11 @@ export type Group =
  * How a command executes when it involves several nodes.
  * - by-slot, all-nodes: the request is split and the replies are merged as `Gather` specifies: summed, required to be
  *   all OK, put in key order, concatenated, picked from any one node, or paged with a cursor.
- * - to-first, to-last: the result is stored under the first or last key.
- * - rename, element: a value or an element moves from the first key to the second.
- * - first-of: the keys are tried in order.
  * - one-slot: needs an atomic view of all keys, so it is refused unless they share a slot or the mesh is in
  *   single-primary mode.
+ * Without a strategy, a write is treated as one-slot, and a read runs on a node that has fetched the values.
  */
-export type CrossNodeStrategy =
-  'by-slot' | 'all-nodes' | 'to-first' | 'to-last' | 'rename' | 'element' | 'first-of' | 'one-slot'
+export type CrossNodeStrategy = 'by-slot' | 'all-nodes' | 'one-slot'
 export type Gather = 'sum' | 'all-ok' | 'in-order' | 'concat' | 'any' | 'cursor'
 
 /** How the first argument identifies the script: by source, SHA-1 or function name. */

@@ -329,17 +329,13 @@ export class Dispatch {
     }
   }
 
-  /**
-   * Evicts keys if needed, and returns an error message if memory or disk is still full. If `slot` is given, also
-   * checks the slot's other owners.
-   */
-  ensureCapacity(slot?: number): string | undefined {
-    const { disk, router } = this.#node
+  /** Evicts keys if needed, and returns whether memory and disk have room. */
+  ensureCapacity(): boolean {
+    const { disk } = this.#node
     // A node that has stepped down only forwards writes, and their primary decides.
     const isDiskFull = disk?.isFull === true && !disk.hasSteppedDown
     const isFull = (this.#eviction.isNeeded && !this.#tryFreeMemory()) || isDiskFull
-    const isFullElsewhere = slot !== undefined && router?.isFullAt(slot) === true
-    return isFull || isFullElsewhere ? outOfSpaceError(this.#node) : undefined
+    return !isFull
   }
 
   /**
@@ -415,7 +411,7 @@ export class Dispatch {
     if (scripting.long !== null) return this.#admitDuringScript(scripting.long, session, spec, args)
     if (scripting.remote !== null && reportsBusyPrimary(session, spec))
       return this.#holdOrRejectAsBusy(scripting.remote, session, spec, args)
-    scripting.isMemoryFull = this.ensureCapacity() !== undefined
+    scripting.isMemoryFull = !this.ensureCapacity()
     if ((flags & DENYOOM) !== 0 && this.#lacksCapacity(scripting.isMemoryFull, spec, args))
       return this.#rejectOutOfSpace(session, spec)
     if (

@@ -49,7 +49,7 @@ const HEAD_BYTES = 9
 /** Encoded size of an Origin (effect-log.ts): the source key of a TAKE effect, which moves or copies a value. */
 const ORIGIN_BYTES = 14
 /** Suffix of the temporary key that holds a new value until it is fully validated. */
-export const STAGING_SUFFIX = Buffer.from('\0staging', 'latin1')
+const STAGING_SUFFIX = Buffer.from('\0staging', 'latin1')
 
 const NO_VIEW: DataView = new DataView(new ArrayBuffer(0))
 

@@ -62,7 +62,7 @@ export interface RequestRouter {
   /** Returns true if the request should run locally now, or false if it was forwarded, parked, split or refused. */
   route(session: Session, spec: RoutedCommand, args: Args): boolean
   /**
-   * Call after `route` returned false. Returns true if the request runs on another node or in steps, or false if it was
+   * Call after `route` returned false. Returns true if the request runs on other nodes, or false if it was
    * parked or refused (with an error at `replyOffset`).
    */
   hasTakenOver(session: Session, replyOffset: number): boolean

@@ -240,8 +240,7 @@ export const SCENARIOS: readonly Scenario[] = [
     async run(harness) {
       const [port] = harness.ports
       for (const command of ['SADD', 'ZADD']) {
-        await timed(harness, 'same slot', port, 'RENAME', `{z}${command}`, `{z}${command}2`)
-        await timed(harness, 'other slot', port, 'RENAME', `{z}${command}2`, `{y}${command}`)
+        await timed(harness, 'rename', port, 'RENAME', `{z}${command}`, `{z}${command}2`)
       }
     },
   },

@@ -88,17 +88,14 @@ export class Bank implements Workload {
     )
     this.firstRequests = [...LOAD_SCRIPTS, ...this.branches.map(({ opening }) => opening)]
     this.lastRequests = this.branches.map(({ audit }) => audit)
-    // In sharded mode a cross-slot command would run non-atomically. Wrap it in a transaction, which is refused
-    // instead.
+    // In sharded mode an MGET across slots is not atomic. A transaction is refused instead.
     const asAtomic = (request: Request): Request =>
-      !switches || !request[1]!.startsWith('south:')
-        ? request
-        : transactionOf(
-            request[0] === 'MGET' ? request.slice(1).map((key) => `GET ${key}`) : [request.join(' ')],
-          )
+      switches && request[0] === 'MGET' && request[1]!.startsWith('south:')
+        ? transactionOf(request.slice(1).map((key) => `GET ${key}`))
+        : request
     const read = (random: RandomFn): Request => asAtomic(pick(this.branches, random).read(random))
     const next = (random: RandomFn): Request =>
-      random() < 0.8 ? asAtomic(pick(this.branches, random).write(random)) : read(random)
+      random() < 0.8 ? pick(this.branches, random).write(random) : read(random)
     this.clients = [
       ...(['quorum', 'one', 'one'] as const).map((readLevel) => ({ readLevel, next })),
       // READONLY must not weaken or break reads at a higher level.

@@ -18,7 +18,7 @@ import type { RespSocket } from '../../support/resp-socket.ts'
 import { type Action, actionOf, type Case, MAIN } from './script.ts'
 
 /** How requests are sent: one by one, one byte per write, or all in one write. */
-type Delivery = 'stepwise' | 'bytewise' | 'single-primary'
+type Delivery = 'stepwise' | 'bytewise' | 'pipelined'
 
 /** The result of one case on one server: a reply for each action, then all other output of each connection. */
 interface Transcript {
@@ -44,6 +44,9 @@ const MESH_WIDE = /^(flushall|flushdb|swapdb)$/i
 const NOT_PIPELINED =
   /^(p|s|pun|un|sun)?subscribe$|^monitor$|^quit$|^client$|^reset$|^auth$|^hello$|^debug$|^scan$/i
 
+/** Leaving out a command could make these wait forever, or change what they do. */
+const DEPENDS_ON_OTHERS = /^b[lrz]|^xread|^multi$|subscribe$|^monitor$/i
+
 export interface ConformanceOptions {
   /** The reference server; by default a redis-server. */
   readonly startOracle?: (flags: readonly string[]) => Promise<Subject>
@@ -54,8 +57,8 @@ export interface ConformanceOptions {
   /** Extra flags for the server under test. */
   readonly ourFlags?: readonly string[]
   /**
-   * An error that intentionally differs from Redis. The rest of the case depends on the failed command and is not
-   * compared. The callback runs for each command that returned the error.
+   * An error that intentionally differs from Redis. If the case cannot block, it is compared without the commands that
+   * fail in this way, and otherwise only up to the first. The callback runs for each command that returned the error.
    */
   readonly expectedDifference?: { readonly error: RegExp; onMatch(command: string): void }
   /** Alternates cases between RESP2 and RESP3 and skips byte-by-byte delivery. */
@@ -87,10 +90,11 @@ export function conformance(family: string, cases: readonly Case[], options: Con
   })
   for (const [index, one] of cases.entries()) {
     test(`${family}: ${one.name}`, { timeout: 120_000 }, async () => {
-      const actions = one.run.map(actionOf).flatMap((action) => {
+      const scripted = one.run.map(actionOf).flatMap((action) => {
         const isRepeated = action.client === MAIN && repeated.has(String(action.argv[0]).toLowerCase())
         return isRepeated ? [action, action] : [action]
       })
+      const actions = await withoutRefused(ours, one, scripted, options.expectedDifference)
       const protocols = ([2, 3] as const).filter((protocol) => !isBrief || protocol % 2 === index % 2)
       for (const protocol of one.protocol === undefined ? protocols : [one.protocol]) {
         for (const delivery of deliveriesOf(index, actions, isBrief)) {
@@ -133,16 +137,34 @@ async function nonblockingReadsOf(oracle: Subject): Promise<Set<string>> {
   return new Set((await namesIn('read')).filter((name) => !blocking.includes(name)))
 }
 
+/** Finds the commands that our server refuses on purpose by a trial run, and leaves them out. */
+async function withoutRefused(
+  server: Subject,
+  testCase: Case,
+  actions: readonly Action[],
+  expectedDifference: ConformanceOptions['expectedDifference'],
+): Promise<readonly Action[]> {
+  const isIndependent = ({ argv, client, kind }: Action): boolean =>
+    kind === 'send' && client === MAIN && !DEPENDS_ON_OTHERS.test(String(argv[0]))
+  if (expectedDifference === undefined || !actions.every(isIndependent)) return actions
+  const protocol = testCase.protocol ?? 2
+  const { replies } = await transcriptOf(server, { testCase, actions, protocol, delivery: 'stepwise' })
+  return actions.filter((_, at) => {
+    const isRefused =
+      replies[at]?.type === 'error' && expectedDifference.error.test(String(replies[at].value))
+    if (isRefused) expectedDifference.onMatch(nameOf(actions, at))
+    return !isRefused
+  })
+}
+
 function deliveriesOf(index: number, actions: readonly Action[], isBrief: boolean): Delivery[] {
   const isSingleClient = actions.every((action) => action.client === MAIN && action.kind === 'send')
   const names = actions.map((action) => String(action.argv[0] ?? ''))
   if (!isSingleClient || names.some((name) => NOT_PIPELINED.test(name))) return ['stepwise']
   if (index % SAMPLE_EVERY !== 0) return ['stepwise']
-  if (isBrief) return ['stepwise', 'single-primary']
+  if (isBrief) return ['stepwise', 'pipelined']
   const bytes = actions.reduce((sum, action) => sum + encodeRequest(action.argv).length, 0)
-  return bytes <= BYTEWISE_BYTES_MAX
-    ? ['stepwise', 'bytewise', 'single-primary']
-    : ['stepwise', 'single-primary']
+  return bytes <= BYTEWISE_BYTES_MAX ? ['stepwise', 'bytewise', 'pipelined'] : ['stepwise', 'pipelined']
 }
 
 /** The servers run a case one after the other, so times in their replies differ by up to the duration of both runs. */
@@ -259,7 +281,7 @@ async function transcriptOf(
   const harness = await Harness.open(server, one, actions, protocol)
   try {
     const replies =
-      delivery === 'single-primary'
+      delivery === 'pipelined'
         ? await harness.runPipelined(actions)
         : await harness.run(actions, delivery, stopError)
     const hasEnded = replies.some((reply) => reply?.type === 'error' && stopError?.test(String(reply.value)))

@@ -164,7 +164,7 @@ test('requests that wait or take several steps have one span each, which has end
   const [client, trace] = await connect(context)
   const [here, there] = [await keyAt(client, 'node-1'), await keyAt(client, 'node-2')]
   const requests = [
-    ...[`Set ${here} v`, `Rename ${here} ${there}`, `Mget ${here} ${there}`, 'Dbsize', 'Keys *', 'Flushall'],
+    ...[`Set ${here} v`, `Lcs ${here} ${there}`, `Mget ${here} ${there}`, 'Dbsize', 'Keys *', 'Flushall'],
     ...[`Blpop ${here} 0.01`, `Blpop ${there} 0.01`, 'Publish channel text'],
   ].map((line) => line.split(' '))
   await client.call('CLIENT', 'PAUSE', '50')

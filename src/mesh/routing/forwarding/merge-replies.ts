@@ -23,18 +23,13 @@ export function isError(reply: Buffer): boolean {
 }
 
 /** Whether the reply is a -TIMEOUT error, meaning that the request's writes may or may not take effect. */
-export function isUnknownOutcome(reply: Buffer): boolean {
+function isUnknownOutcome(reply: Buffer): boolean {
   return reply.subarray(0, TIMEOUT_PREFIX.length).equals(TIMEOUT_PREFIX)
 }
 
 /** `_`, `$-1` or `*-1`. */
 export function isNil(reply: Buffer): boolean {
   return reply[0] === UNDERSCORE || (reply[1] === MINUS && (reply[0] === ASTERISK || reply[0] === DOLLAR))
-}
-
-/** The content of a bulk string. */
-export function textOf(reply: Buffer): string {
-  return reply.toString('latin1', reply.indexOf('\r\n', 0, 'latin1') + 2, reply.length - 2)
 }
 
 /**

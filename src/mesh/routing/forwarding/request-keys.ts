@@ -25,10 +25,13 @@ export class RequestKeys {
     this.count = this.positions.length
   }
 
-  /** Returns the first key of each of the first two slots, for use in an error message. */
-  crossSlotExamples(args: Args): Buffer[] {
+  /**
+   * Returns the first key of each of the first two slots, for use in an error message. If all keys share a slot, the
+   * second is the pattern at `patternAt`, which can reference other slots.
+   */
+  crossSlotExamples(args: Args, patternAt = 0): Buffer[] {
     const other = this.slots.findIndex((slot) => slot !== this.slots[0])
-    return (other === -1 ? [0] : [0, other]).map((i) => args.copy(this.positions[i]!))
+    return [args.copy(this.positions[0]!), args.copy(other === -1 ? patternAt : this.positions[other]!)]
   }
 
   /**

@@ -24,11 +24,12 @@ export function isOneSlot(slots: readonly number[], slot: number): boolean {
 }
 
 /**
- * Whether the request can be neither split by node nor run in steps. Commands marked 'one-slot' need an atomic view of
- * their keys, whereas 'by-slot' commands such as MGET can be split.
+ * Whether sharded mode refuses the request if it spans slots. 'by-slot' commands such as MSET are split by node, and reads
+ * fetch their values, unless they are marked 'one-slot'. Any other write would not be atomic across shards.
  */
 export function needsOneSlot(spec: CommandSpec, keys: RequestKeys): boolean {
-  return spec.crossNode === 'one-slot' || (spec.crossNode === undefined && !isReadOnlyRequest(spec, keys))
+  if (spec.crossNode === 'by-slot') return false
+  return spec.crossNode === 'one-slot' || !isReadOnlyRequest(spec, keys)
 }
 
 /** Whether the request is read-only. This includes SORT without STORE, recognized by having only one key argument. */

@@ -4,8 +4,6 @@
  *
  *   versions      key [key ...]                     -> one version token per key
  *   entries       key [key ...]                     -> each entry in replication format, or empty if missing
- *   sources       key [key ...]                     -> like entries, once this node's earlier writes have committed
- *   store         (conditional-store.ts)            -> sets the key to a given entry
  *   shard         (shard-requests.ts)               -> the reply to DBSIZE, FLUSHALL or a similar command, for one shard
  *   catalog       (catalog-requests.ts)             -> the reply to a change of the users or functions
  *   transaction   {database key version}* requests  -> the EXEC reply
@@ -49,13 +47,11 @@ import { isSignalError, refuseOrSignal } from '../forwarding/signals.ts'
 import { findCrossSlotPattern, isSinglePrimary } from '../forwarding/slot-rule.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { CATALOG, runCatalogRequest } from './catalog-requests.ts'
-import { ConditionalStore, STORE } from './conditional-store.ts'
 import { FETCHED_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
 import { IN_SHARD, runInShard } from './shard-requests.ts'
 
 export const VERSIONS = 'MESH-VERSIONS'
 export const ENTRIES = 'MESH-ENTRIES'
-export const SOURCES = 'MESH-SOURCES'
 export const TRANSACTION = 'MESH-TRANSACTION'
 
 const PREFIX = 'MESH-'
@@ -65,7 +61,6 @@ const EXEC = Args.from('EXEC')
 const ARGS_PER_WATCH = 3
 
 const READ_ANY_TYPE = ['GET', 'HGETALL', 'LRANGE 0 -1', 'SMEMBERS', 'ZRANGE 0 -1', 'XRANGE - +']
-const REPLACE = ['DEL', 'SET value']
 /**
  * For each internal command, the equivalent client commands that the user must be allowed to run, and the first and
  * last key argument to check.
@@ -74,8 +69,6 @@ const EQUIVALENTS = (
   [
     [VERSIONS, ['WATCH'], 1, Number.POSITIVE_INFINITY],
     [ENTRIES, READ_ANY_TYPE, 1, Number.POSITIVE_INFINITY],
-    [SOURCES, READ_ANY_TYPE, 1, Number.POSITIVE_INFINITY],
-    [STORE, REPLACE, 1, 1],
     [TRANSACTION, ['MULTI', 'EXEC'], 0, 0],
   ] as const
 ).map(
@@ -90,7 +83,6 @@ export interface InternalCommandsDeps extends RoutingDeps {
 
 export class InternalCommands {
   readonly queued: QueuedKeys
-  readonly #writes: ConditionalStore
   readonly #deps: InternalCommandsDeps
   readonly #keyState: KeyState
   readonly #entry = new ByteWriter()
@@ -102,7 +94,6 @@ export class InternalCommands {
   constructor(deps: InternalCommandsDeps) {
     this.#deps = deps
     this.queued = new QueuedKeys(deps.call)
-    this.#writes = new ConditionalStore(deps.call, deps.dispatch)
     this.#keyState = new KeyState(deps.space)
   }
 
@@ -120,12 +111,8 @@ export class InternalCommands {
       session.writer.error(refusal)
       return true
     }
-    const writes = this.#writes
     if (args.is(0, VERSIONS)) this.#replyWithKeys(session, args, false)
     else if (args.is(0, ENTRIES)) this.#replyToRead(session, args)
-    else if (args.is(0, SOURCES)) this.#replyAfterCommit(session, args)
-    else if (args.is(0, STORE) && args.count > 3)
-      this.#write(session, args, () => writes.store(session, args))
     else if (args.is(0, TRANSACTION)) this.#runTransaction(session, args)
     else if (args.is(0, CATALOG))
       runCatalogRequest(this.#deps, session, args, this.checkAdmission(session, args, [0], true))
@@ -270,18 +257,6 @@ export class InternalCommands {
   }
 
   /**
-   * Replies only after pending writes have committed, because the result may be stored on nodes that do not have those
-   * writes.
-   */
-  #replyAfterCommit(session: Session, args: Args): void {
-    const { logWriter } = this.#deps
-    const { length } = session.writer
-    if (!this.#replyWithKeys(session, args, true)) return
-    logWriter.flush()
-    this.#confirmTerm(session, args, length)
-  }
-
-  /**
    * Holds the reply, which begins at `length`, until this node is confirmed as the primary, and all that it has read is committed.
    * All keys of an admitted request are in one shard.
    */
@@ -292,19 +267,6 @@ export class InternalCommands {
 
   #slotOfFirstKey(args: Args): number {
     return args.count > 1 ? this.#deps.space.groups.slotOf(args.bytes, args.starts[1]!, args.ends[1]!) : 0
-  }
-
-  #write(session: Session, args: Args, write: () => void): void {
-    const { dispatch, readRounds } = this.#deps
-    const slot = this.#slotOfFirstKey(args)
-    const blocker = this.checkAdmission(session, args, [slot], true)
-    if (blocker === 'parked') return
-    if (blocker !== undefined) return void refuseOrSignal(session, blocker)
-    const { length } = session.writer
-    // A write that changes nothing, for example because its condition fails, has still read the key.
-    if (session.writeLevel !== 'one') readRounds.noteSlot(slot)
-    write()
-    if (readRounds.hasNoted) dispatch.onWritten(session, length)
   }
 
   /** Returns false if the request was refused or parked. */

@@ -42,7 +42,7 @@ export function runInShard(deps: RoutingDeps, session: Session, args: Args, chec
   if (blocker === 'parked') return
   if (blocker !== undefined) return void refuseOrSignal(session, blocker)
   // Otherwise the request would evict in this shard alone, and might conclude that nothing can be evicted.
-  dispatch.ensureCapacity(slot)
+  dispatch.ensureCapacity()
   const { servedSlots } = node
   node.shardSlots = shard!.slots
   node.servedSlots = new Uint8Array(SLOT_COUNT)

@@ -52,16 +52,13 @@ export function gatherAndRun(
   // Two rounds of reads are needed; block later commands of this client until both are done.
   if (spec.indirectKeys !== undefined) placeholder.hold()
   const fetch = fetchAllEntries(deps, query, work, (error, entries) => {
-    if (error !== undefined) return placeholder.fill(error)
-    const reply = scratch.run({ ...work, entries })
-    scratch.clear()
-    placeholder.fill(reply)
+    placeholder.fill(error ?? scratch.run({ ...work, entries }))
   })
   if (fetch.isWaiting) placeholder.hold()
 }
 
 /** Fetches all entries that the command reads: the keys in `query`, and any keys that their values reference. */
-export function fetchAllEntries(
+function fetchAllEntries(
   deps: GatherDeps,
   query: KeyQuery,
   work: Omit<ScratchWork, 'entries'>,

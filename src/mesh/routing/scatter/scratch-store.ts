@@ -1,9 +1,8 @@
 /**
- * A temporary keyspace in which a command runs over entries fetched from several nodes. It is cleared after each
- * command. Until then, each key's resulting entry and keyspace events can be read back.
+ * A temporary keyspace in which a read runs over entries fetched from several nodes. It is empty between commands.
  */
 import type { Args } from '../../../../resp/index.ts'
-import { Call, NOTIFY_KEY_MISS } from '../../../redis/commands/call.ts'
+import { Call } from '../../../redis/commands/call.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
 import type { CommandTable } from '../../../redis/commands/command-table.ts'
 import { Replay } from '../../../redis/commands/replay.ts'
@@ -12,14 +11,11 @@ import { createInternalSession } from '../../../redis/session/internal-session.t
 import type { NodeState } from '../../../redis/session/node-state.ts'
 import { Waiters } from '../../../redis/session/waiters.ts'
 import { Watches } from '../../../redis/session/watches.ts'
-import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
+import { ByteReader } from '../../../store/byte-writer.ts'
 import { EffectLog } from '../../../store/effects/effect-log.ts'
-import { writeEntry } from '../../../store/entry-codec.ts'
-import { KeyState } from '../../../store/key-state.ts'
 import { Keyspace } from '../../../store/keyspace.ts'
 
 const FETCH_FAILED = 'ERR a value could not be fetched from its node'
-const EVERY_EVENT = -1
 const NAMED_KEYS_MAX = 262_144
 const NAMES_BYTES_MAX = 32 * 2 ** 20
 
@@ -35,30 +31,12 @@ export interface ScratchWork {
   readonly isHttp?: boolean
 }
 
-/** A key in a logical database. */
-export interface ScratchKey {
-  readonly database: number
-  readonly key: Buffer
-}
-
-export interface KeyEvent {
-  readonly eventClass: number
-  readonly name: string
-}
-
-interface RecordedEvent extends KeyEvent {
-  readonly database: number
-  readonly key: Buffer
-}
-
 export class ScratchStore {
   readonly #space: Keyspace
   readonly #replay: Replay
   readonly #call: Call
   readonly #limit: ReplyLimit
   readonly #node: NodeState
-  readonly #keyState: KeyState
-  #events: RecordedEvent[] = []
 
   constructor(node: NodeState, table: CommandTable) {
     this.#node = node
@@ -68,12 +46,9 @@ export class ScratchStore {
       space: this.#space,
       waiters: new Waiters(this.#space, node.ports),
       watches: new Watches(this.#space),
-      notifyFlags: EVERY_EVENT,
+      notifyFlags: 0,
       router: null,
       servedSlots: null,
-      notifyKeyspace: (eventClass, name, database, key, start, end) => {
-        this.#events.push({ eventClass, name, database, key: Buffer.from(key.subarray(start, end)) })
-      },
     }
     this.#replay = new Replay(scratchNode, table)
     this.#call = new Call(
@@ -87,10 +62,9 @@ export class ScratchStore {
     )
     this.#limit = new ReplyLimit(this.#call)
     this.#call.reply.limit = this.#limit
-    this.#keyState = new KeyState(this.#space)
   }
 
-  /** Runs the command and returns its reply, or an error if an entry is malformed. Written keys remain until `clear`. */
+  /** Runs the command and returns its reply, or an error if an entry is malformed. */
   run({ args, database, entries, isHttp = false, protocol, spec }: ScratchWork): Buffer {
     const space = this.#space
     const call = this.#call
@@ -116,6 +90,7 @@ export class ScratchStore {
     }
     const reply = Buffer.from(writer.bytes.subarray(0, writer.length))
     writer.reset(true)
+    this.clear()
     return reply
   }
 
@@ -138,33 +113,7 @@ export class ScratchStore {
     return isWithinLimits() ? [...names].map((name) => Buffer.from(name, 'latin1')) : undefined
   }
 
-  /** The version token of a key among these entries, as its primary sees it. */
-  tokenOf(entries: readonly Buffer[], { database, key }: ScratchKey): string {
-    this.#load(entries)
-    this.#keyState.load(this.#space.databaseMap[database]!, key, 0, key.length)
-    this.clear()
-    return this.#keyState.token
-  }
-
-  /** Returns the key's entry after the command, or an empty buffer if the key does not exist. */
-  entryOf({ database, key }: ScratchKey): Buffer {
-    const space = this.#space
-    const ref = space.peek(space.databaseMap[database]!, key, 0, key.length)
-    const out = new ByteWriter()
-    if (ref !== 0) writeEntry(space, ref, out)
-    return out.bytes.subarray(0, out.length)
-  }
-
-  /** The keyspace events that the command has caused for the key. */
-  eventsOf({ database, key }: ScratchKey): readonly KeyEvent[] {
-    const physical = this.#space.databaseMap[database]!
-    return this.#events.filter((event) => {
-      return event.eventClass !== NOTIFY_KEY_MISS && event.database === physical && event.key.equals(key)
-    })
-  }
-
   clear(): void {
-    this.#events = []
     this.#space.clear(-1)
   }
 

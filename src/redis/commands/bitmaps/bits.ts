@@ -310,7 +310,6 @@ export const bitCommands: readonly Command[] = [
     keys: { first: 2, last: -1, step: 1 },
     group: 'bitmap',
     effect: 'declared',
-    crossNode: 'to-first',
     run: bitop,
     summary: 'Combines strings bit by bit and stores the result',
     since: '2.6.0',

@@ -141,40 +141,13 @@ function mergeKeys(call: Call): boolean | undefined {
 function pfmerge(call: Call): void {
   const hasDense = mergeKeys(call)
   if (hasDense === undefined) return
-  storeRegisters(call, call.database, call.findForWrite(1), hasDense, call.args)
+  storeRegisters(call, call.findForWrite(1), hasDense)
   call.notify(NOTIFY_STRING, 'pfadd', 1)
   call.reply.ok()
 }
 
-/**
- * Final step of a cross-node PFMERGE: merges `source` into the key at argument 1, whose entry is `ref`. Overwriting the
- * key instead would lose concurrent additions. Returns an error message on failure.
- */
-export function mergeInto(
-  call: Call,
-  database: number,
-  ref: number,
-  args: Call['args'],
-  source: Buffer,
-): string | undefined {
-  const error = ref === 0 ? undefined : open(call.space, ref)
-  if (error !== undefined || !isHyperLogLog(source, 0, source.length)) return error ?? NOT_VALID
-  const isValid =
-    mergeRegisters(registers.fill(0), source, 0, source.length) &&
-    (ref === 0 || mergeRegisters(registers, value.bytes, value.start, value.length))
-  if (!isValid) return CORRUPTED
-  storeRegisters(call, database, ref, isDense(source, 0), args)
-  return undefined
-}
-
 /** The entry was already merged into `registers`, so its sparse encoding is known to be valid. */
-function storeRegisters(
-  { effects, space }: Call,
-  database: number,
-  ref: number,
-  forceDense: boolean,
-  args: Call['args'],
-): void {
+function storeRegisters({ args, database, effects, space }: Call, ref: number, forceDense: boolean): void {
   if (ref === 0) ref = createHyperLogLog(space, database, args.bytes, args.starts[1]!, args.ends[1]!, value)
   else open(space, ref)
   if (forceDense) ref = makeDense(space, ref, value)
@@ -275,7 +248,6 @@ export const hyperLogLogCommands: readonly Command[] = [
     flags: WRITE | DENYOOM,
     keys: ALL_KEYS,
     effect: 'declared',
-    crossNode: 'to-first',
     run: pfmerge,
     summary: 'Merges HyperLogLogs into a destination key',
     complexity: 'O(N) where N is the number of keys',

@@ -332,7 +332,6 @@ export const setCommands: readonly Command[] = [
     keys: TWO_KEYS,
     group: 'set',
     effect: 'declared',
-    crossNode: 'element',
     run: smove,
     summary: 'Moves a member from one set to another',
     since: '1.0.0',

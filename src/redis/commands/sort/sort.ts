@@ -387,7 +387,6 @@ export const sortCommands: readonly Command[] = [
     findKeys: findSortKeys,
     effect: 'declared',
     onlyReads: (args) => storeArgumentOf(args) === 0,
-    crossNode: 'to-last',
     run: (call) => sort(call, true),
     since: '1.0.0',
     syntax: `${SYNTAX} [STORE destination]`,

@@ -163,7 +163,6 @@ export const sortedSetPopCommands: readonly Command[] = [
     group: 'sorted-set',
     effect: 'declared',
     findKeys: (call, into) => keysAfterCount(call, 1, into),
-    crossNode: 'first-of',
     isBulkPop: true,
     run: (call) => multiPop(call, SORTED_SET, false),
     summary: 'Removes and returns members from either end of the first non-empty sorted set',

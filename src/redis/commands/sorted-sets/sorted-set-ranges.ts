@@ -335,7 +335,6 @@ export const sortedSetRangeCommands: readonly Command[] = [
     keys: TWO_KEYS,
     group: 'sorted-set',
     effect: 'declared',
-    crossNode: 'to-first',
     run: zrangestore,
     summary: 'Stores a range of members as another sorted set',
     since: '6.2.0',

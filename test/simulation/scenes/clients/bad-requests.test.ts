@@ -45,7 +45,7 @@ test('an exception in a forwarded command or in the scratch store fails only tha
   const mesh = threeNodes(SHARDED)
   const reports = reportsOf(mesh)
   const [key, other] = [keyAt(mesh, 1), keyAt(mesh, 2)]
-  for (const name of ['STRLEN', 'SUNION', 'SUNIONSTORE']) before(t, mesh, name, runOutOfMemory)
+  for (const name of ['STRLEN', 'SUNION']) before(t, mesh, name, runOutOfMemory)
   send(mesh, 0, `SADD ${key} a`)
   const clients = [`STRLEN ${key}`, `SCARD ${key}`].map((request) => repeat(mesh, 0, request, 1))
   runUntil(mesh, 'both have replies', () => clients.every(({ isDone }) => isDone), 1)
@@ -54,10 +54,10 @@ test('an exception in a forwarded command or in the scratch store fails only tha
     ['ERR internal error', '1'],
   )
   assert.equal(send(mesh, 0, `SUNION ${key} ${other}`), '-ERR')
-  assert.equal(send(mesh, 0, `SUNIONSTORE ${other} ${key}`), '-ERR')
   send(mesh, 0, `DEL ${key}`)
-  assert.equal(send(mesh, 0, `SDIFFSTORE ${other} ${key}`), '0', 'the scratch store is empty again')
-  assert.equal(reports.length, 3)
+  send(mesh, 0, `SADD ${other} a`)
+  assert.equal(send(mesh, 0, `SINTERCARD 2 ${key} ${other}`), '0', 'the scratch store is empty again')
+  assert.equal(reports.length, 2)
 })
 
 test('an exception after waiting for a slot, a pause or an element fails only that request', (t) => {

@@ -256,7 +256,6 @@ test('data nodes check every request of a link with an edge key against its user
     ['GET', 'b'],
     ['FLUSHALL'],
     ['MESH-ENTRIES', 'b'],
-    ['MESH-STORE', 'b', 'any', ''],
     ['MESH-TRANSACTION', bytes('DEL', 'b')],
     ['MESH-AS', 'default', '~* &* +@all', bytes('GET', 'b')],
   ])

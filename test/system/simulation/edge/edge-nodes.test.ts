@@ -273,18 +273,18 @@ test('a resumed node catches up on function changes and SWAPDB commands that it 
 
 test('commands over several nodes find their keys after SWAPDB, and after a restart of all data nodes', () => {
   const { atData, atEdge, edges, keyOf, mesh, until } = createScenario(1, 3, SHARDED)
-  const rename = () =>
-    [`SET ${keyOf(1)} v`, `RENAME ${keyOf(1)} ${keyOf(2)}`, `GETDEL ${keyOf(2)}`].map((args) =>
+  const union = () =>
+    [`SADD ${keyOf(1)} a`, `SUNION ${keyOf(1)} ${keyOf(2)}`, `DEL ${keyOf(1)} ${keyOf(2)}`].map((args) =>
       atEdge.call(args),
     )
   atData.call('SWAPDB 0 1')
-  assert.deepEqual(rename(), ['+OK', '+OK', '"v"'])
+  assert.deepEqual(union(), [':1', '["a"]', ':1'])
   for (const number of [0, 1, 2]) mesh.crash(number, false)
   for (const number of [0, 1, 2]) mesh.start(number)
   // Only a node that is in its own seed list bootstraps a mesh.
   for (const node of mesh.up) node.mesh.membership.useSeeds(mesh.addresses)
   until(() => mesh.isStable && edges.areStable)
-  assert.deepEqual(rename(), ['+OK', '+OK', '"v"'])
+  assert.deepEqual(union(), [':1', '["a"]', ':1'])
 })
 
 test('clients of an edge node wait for a busy primary without an error', () => {

@@ -10,7 +10,7 @@ import { slotOf } from '../../../../src/store/index/hash-slot.ts'
 import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
 import type { Directives } from '../../../simulation/fixtures/client-fixture.ts'
 import { assertCountedExactly, Scene, type SceneOptions } from '../../../simulation/fixtures/raft-scene.ts'
-import { keyAt, runUntilStable, SHARDED, withoutRelays } from '../../../simulation/harness/data-helpers.ts'
+import { keyAt, runUntilStable, SHARDED } from '../../../simulation/harness/data-helpers.ts'
 import { warningsOf } from '../../../simulation/harness/operator.ts'
 
 const PERSISTENT = { appendonly: 'yes' }
@@ -282,29 +282,6 @@ test('a mesh drains from six nodes to one without an error', () => {
   )
   assertCountedExactly(scene.mesh, scene.writers, 0)
 })
-
-const READS_OF_A_DEPOSED_PRIMARY: Record<string, (there: string, here: string) => string> = {
-  'the source of a COPY': (there, here) => `COPY ${there} ${here} REPLACE`,
-  'the destination of a COPY that is refused': (there, here) => `COPY ${here} ${there}`,
-  'the absent destination of an empty intersection': (there, here) => `SINTERSTORE {${there}}2 {${here}}2`,
-}
-
-for (const [name, requestOf] of Object.entries(READS_OF_A_DEPOSED_PRIMARY)) {
-  test(`a primary that is cut off from its replicas does not vouch for ${name}`, () => {
-    const scene = shardedScene(6)
-    const { addresses, world } = withoutRelays(scene.mesh)
-    const there = keyAt(scene.mesh, 0)
-    const [, ...replicas] = ownersOf(scene, there)
-    const coordinator = [1, 2, 3].find((number) => !replicas.includes(number))!
-    const here = keyAt(scene.mesh, coordinator)
-    setAll(scene, coordinator, [there, here])
-    const client = scene.connect(coordinator)
-    for (const replica of replicas) world.cut(addresses[0]!, addresses[replica]!)
-    client.send(requestOf(there, here))
-    scene.runFor(50)
-    assert.deepEqual(client.replies, [])
-  })
-}
 
 test('a READONLY client does not read several shards from a copy that is not whole', () => {
   const scene = shardedScene(3)

@@ -8,7 +8,6 @@ import test from 'node:test'
 import { requestBody } from '../../../../src/mesh/routing/forwarding/forward-codec.ts'
 import { Forwarded } from '../../../../src/mesh/routing/forwarding/forwarded-requests.ts'
 import { RequestWriter } from '../../../../src/mesh/routing/forwarding/request-writer.ts'
-import { STORE } from '../../../../src/mesh/routing/internal-commands/conditional-store.ts'
 import { TRANSACTION } from '../../../../src/mesh/routing/internal-commands/internal-commands.ts'
 import { ADMIN, NO_AUTH } from '../../../../src/redis/commands/command.ts'
 import type { CommandSpec } from '../../../../src/redis/commands/command-spec.ts'
@@ -102,7 +101,5 @@ test('internal commands that no coordinator sends are refused, and change nothin
     const queue = Buffer.concat([rawOf(args), rawOf(['INCR', KEY])])
     assert.match(forward(node, [TRANSACTION, queue.toString('latin1')]), /^-EXECABORT /)
   }
-  assert.match(forward(node, [STORE, KEY, 'any']), /^-ERR unknown command/)
-  assert.equal(forward(node, [STORE, KEY, 'any', 'not an entry']), '-ERR malformed entry\r\n')
   assert.equal(forward(node, ['GET', KEY]), '$1\r\n1\r\n')
 })

@@ -20,7 +20,7 @@ test('MONITOR shows each request once, at every node, wherever it runs', () => {
   const harness = new MeshHarness(3)
   const shown = harness.nodes.map((_, number) => startMonitor(harness, number))
   const requests = [
-    ...[`SET ${A} 1`, `SET ${B} 2`, `MGET ${A} ${B} ${C}`, `SUNION ${C} none:1`, `RENAME ${A} ${C}`],
+    ...[`SET ${A} 1`, `SET ${B} 2`, `MGET ${A} ${B} ${C}`, `SUNION ${C} none:1`, `DEL ${A} ${C}`],
     ...['DBSIZE', `RPUSH ${A} x`, `BLPOP ${A} 0`, `RPUSH ${B} y`, `BLPOP ${B} 0`, 'FLUSHALL'],
   ]
   harness.nodes[0]!.client().request(...requests)
@@ -62,8 +62,8 @@ test('a full node forwards writes for other nodes, and refuses those for its own
   assert.match(client.request(`SET ${A} v`), FULL)
   assert.equal(client.request(`SET ${C} v`), '+OK\r\n')
   assert.match(client.request(`MSET ${A} v ${B}x v`), /OOM command not allowed/, 'its own part has no room')
-  assert.equal(client.request(`SUNIONSTORE ${C} ${A} ${B}`), ':2\r\n', 'what is read here takes none')
-  assert.match(client.request(`SUNIONSTORE ${A} ${A} ${B}`), FULL)
+  assert.equal(client.request(`SINTERCARD 2 ${A} ${B}`), ':0\r\n', 'what is fetched takes no room')
+  assert.match(client.request(`SUNIONSTORE {${A}}copy ${A}`), FULL)
   assert.match(client.request('MULTI', `SET ${C} v`, 'EXEC'), /\+QUEUED\r\n\*1\r\n\+OK/)
 })
 
@@ -72,12 +72,6 @@ test('a full primary refuses forwarded writes', () => {
   harness.nodes[1]!.client().request('CONFIG SET maxmemory-policy noeviction', 'CONFIG SET maxmemory 1')
   const client = harness.nodes[0]!.client()
   assert.match(client.request(`SET ${B} v`), FULL)
-  assert.match(
-    client.request(`SUNIONSTORE ${B} ${A} ${C}`, `SADD ${A} 1`),
-    /^:0/,
-    'nothing is nothing to keep',
-  )
-  assert.match(client.request(`SUNIONSTORE ${B} ${A} ${C}`), FULL)
   assert.match(client.request('MULTI', `SET ${B} v`, 'EXEC'), /\+QUEUED\r\n-EXECABORT/)
   assert.equal(client.request(`SET ${A} v`), '+OK\r\n')
 })
