@@ -1,5 +1,5 @@
 /**
- * What the mesh-wide features ask of replication. src/node/wiring/replication.ts provides it, from a higher layer.
+ * What the mesh-wide features ask of replication. src/mesh/replication/mesh-replication.ts provides it, from a higher layer.
  */
 import type { PlacementMode } from '../../config/placement-mode.ts'
 import type { HistoryConflict } from '../../redis/session/mesh-interface.ts'

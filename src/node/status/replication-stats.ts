@@ -2,10 +2,10 @@
  * The stats of replication, in the format of stats.ts.
  */
 
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import type { Resolver } from '../../mesh/routing/forwarding/resolver.ts'
 import type { Stat } from '../../redis/session/mesh-interface.ts'
 import { metrics } from '../metrics/mesh-metrics.ts'
-import type { MeshReplication } from '../wiring/replication.ts'
 
 export function replicationStats(replication: MeshReplication, resolver: Resolver): Stat[] {
   return [

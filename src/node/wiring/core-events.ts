@@ -2,6 +2,7 @@
  * Tells the components that are built on replication when the role of this node or its databases change.
  */
 
+import type { MeshReplication, ReplicationListeners } from '../../mesh/replication/mesh-replication.ts'
 import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshCatalogs } from '../../mesh/services/catalogs/catalogs.ts'
 import type { OrderedChanges } from '../../mesh/services/catalogs/ordered-changes.ts'
@@ -19,7 +20,6 @@ import {
 import type { OtherMeshes } from '../control/other-meshes.ts'
 import type { MeshReadiness } from '../control/readiness.ts'
 import type { Node } from '../standalone/node.ts'
-import type { MeshReplication, ReplicationListeners } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
 /** The mesh node. It is still under construction when the listeners are created, so they must not read it before they are called. */

@@ -3,6 +3,7 @@
  * separate handlers.
  */
 
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import type { MeshScripts } from '../../mesh/services/catalogs/scripts.ts'
 import type { FailureDetection } from '../../mesh/services/failure-detection.ts'
 import type { MeshObservers } from '../../mesh/services/observers.ts'
@@ -20,7 +21,6 @@ import type { EdgeLinks } from '../edge/edge-links.ts'
 import type { EdgeNode } from '../edge/edge-node.ts'
 import { edgePolicyOf } from '../edge/edge-policy.ts'
 import { linkCompression } from './link-compression.ts'
-import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
 export type PoolCallbacks = Required<Pick<PoolOptions, 'events' | 'isBusy' | 'meshes'>> & {

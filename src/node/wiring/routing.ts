@@ -10,6 +10,7 @@ import { RECOVERING, type SlotRoles } from '../../mesh/replication/roles/slot-ro
 import { BlockingRequests } from '../../mesh/routing/blocking/blocking-requests.ts'
 import type { RequestListeners } from '../../mesh/routing/forwarding/forward-protocol.ts'
 import { ForwardProtocol, type ProtocolDeps } from '../../mesh/routing/forwarding/forward-protocol.ts'
+import { ForwardSpans } from '../../mesh/routing/forwarding/forward-spans.ts'
 import { NO_OWNERS, Parking, timeoutErrorFor } from '../../mesh/routing/forwarding/parking.ts'
 import { TOO_MANY_WAITING } from '../../mesh/routing/forwarding/refusals.ts'
 import type { RouterSettings } from '../../mesh/routing/forwarding/router-settings.ts'
@@ -28,9 +29,8 @@ import type { Level } from '../../redis/session/consistency-level.ts'
 import { ConsistencyPolicy } from '../../redis/session/consistency-policy.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import type { Session } from '../../redis/session/session.ts'
+import { FrameContexts } from '../../transport/frame-contexts.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { ForwardSpans } from '../tracing/forward-spans.ts'
-import { FrameContexts } from '../tracing/frame-contexts.ts'
 
 export interface MeshRoutingDeps
   extends Omit<ProtocolDeps, 'tracer'>,

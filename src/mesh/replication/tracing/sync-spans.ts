@@ -2,10 +2,10 @@
  * Tracing spans for the syncs of a primary. `HintReplay` compares the keys that a member has missed, and `MerkleSync` descends
  * the Merkle tree. The consensus core knows nothing of tracing, so the spans follow its state.
  */
-import { nodeOf } from '../../raft/member.ts'
-import type { Progress } from '../../raft/primary/progress.ts'
-import type { SyncSender } from '../../raft/sync/sync-sender.ts'
-import type { Span, Spans } from '../../runtime/tracing/spans.ts'
+import { nodeOf } from '../../../raft/member.ts'
+import type { Progress } from '../../../raft/primary/progress.ts'
+import type { SyncSender } from '../../../raft/sync/sync-sender.ts'
+import type { Span, Spans } from '../../../runtime/tracing/spans.ts'
 
 const NAMES = { 'changed-keys': 'HintReplay', 'merkle-tree': 'MerkleSync' }
 

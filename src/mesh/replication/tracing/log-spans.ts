@@ -5,15 +5,15 @@
  * While tracing is on, effects are routed through this object so that it can see which entry a request writes to.
  */
 
-import type { ShardHost } from '../../mesh/replication/shard-host.ts'
-import { peersForMajority } from '../../raft/majority.ts'
-import type { Append } from '../../raft/messages.ts'
-import type { Primary } from '../../raft/primary/primary.ts'
-import type { Shard } from '../../raft/shard.ts'
-import type { Span, Spans } from '../../runtime/tracing/spans.ts'
-import type { ByteWriter } from '../../store/byte-writer.ts'
-import type { EffectRoute } from '../../store/effects/effect-log.ts'
-import type { FrameContexts } from './frame-contexts.ts'
+import { peersForMajority } from '../../../raft/majority.ts'
+import type { Append } from '../../../raft/messages.ts'
+import type { Primary } from '../../../raft/primary/primary.ts'
+import type { Shard } from '../../../raft/shard.ts'
+import type { Span, Spans } from '../../../runtime/tracing/spans.ts'
+import type { ByteWriter } from '../../../store/byte-writer.ts'
+import type { EffectRoute } from '../../../store/effects/effect-log.ts'
+import type { FrameContexts } from '../../../transport/frame-contexts.ts'
+import type { ShardHost } from '../shard-host.ts'
 
 /** The traced entries of one primary, by log index in ascending order, and then by request span. */
 interface TracedEntries {

@@ -3,24 +3,14 @@
  * `Execute`, lasts from the frame's arrival until the replies are sent.
  */
 
-import {
-  EARLY_BYTES,
-  frameNumberOf,
-  parseEarlyPrefix,
-  replyEndsOf,
-} from '../../mesh/routing/forwarding/forward-codec.ts'
-import type {
-  ForwardItem,
-  ForwardTracer,
-  Frame,
-  FrameTracer,
-} from '../../mesh/routing/forwarding/forward-frame.ts'
-import type { Forwarded } from '../../mesh/routing/forwarding/forwarded-requests.ts'
-import { takeSignal } from '../../mesh/routing/forwarding/signals.ts'
-import type { Session } from '../../redis/session/session.ts'
-import { errorOf, type Span, type Spans } from '../../runtime/tracing/spans.ts'
-import type { Traceparent } from '../../runtime/tracing/traceparent.ts'
-import type { FrameContexts } from './frame-contexts.ts'
+import type { Session } from '../../../redis/session/session.ts'
+import { errorOf, type Span, type Spans } from '../../../runtime/tracing/spans.ts'
+import type { Traceparent } from '../../../runtime/tracing/traceparent.ts'
+import type { FrameContexts } from '../../../transport/frame-contexts.ts'
+import { EARLY_BYTES, frameNumberOf, parseEarlyPrefix, replyEndsOf } from './forward-codec.ts'
+import type { ForwardItem, ForwardTracer, Frame, FrameTracer } from './forward-frame.ts'
+import type { Forwarded } from './forwarded-requests.ts'
+import { takeSignal } from './signals.ts'
 
 export class ForwardSpans implements ForwardTracer {
   readonly #spans: Spans

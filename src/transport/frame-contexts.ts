@@ -4,12 +4,12 @@
  *
  *   field: number of the following frame      body: { u32 request index | traceparent, 55 characters }*
  */
-import { OPEN_SPANS_MAX } from '../../runtime/tracing/spans.ts'
-import { isSampled, parseTraceparent, type Traceparent } from '../../runtime/tracing/traceparent.ts'
-import type { PeerIdentity } from '../../transport/link-ports.ts'
-import type { Pool } from '../../transport/pool.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
-import type { Verb } from '../../transport/verbs.ts'
+import { OPEN_SPANS_MAX } from '../runtime/tracing/spans.ts'
+import { isSampled, parseTraceparent, type Traceparent } from '../runtime/tracing/traceparent.ts'
+import type { PeerIdentity } from './link-ports.ts'
+import type { Pool } from './pool.ts'
+import type { Verbs } from './verb-handlers.ts'
+import type { Verb } from './verbs.ts'
 
 /** Keyed by request index. */
 export type Contexts = ReadonlyMap<number, Traceparent>
