@@ -2,10 +2,10 @@
  * Lease stub for a primary that has granted no leases. Used to test components that check leases before exposing a
  * write.
  */
-import type { StableWrites } from '../../src/mesh/replication/context.ts'
+import type { GrantedLeases } from '../../src/mesh/replication/leases/granted-leases.ts'
 import type { ForwardedHost } from '../../src/mesh/routing/forwarding/forwarded-requests.ts'
 
-export const NO_LEASES: StableWrites & ForwardedHost['grantedLeases'] = {
+export const NO_LEASES: Pick<GrantedLeases, 'isHolding' | 'whenStable'> & ForwardedHost['grantedLeases'] = {
   count: 0,
   lastNumber: 0,
   isHolding: false,

@@ -13,17 +13,6 @@ import type { Verbs } from '../../transport/verb-handlers.ts'
 import type { PeerPort } from './peer-port.ts'
 import type { SlotRoles } from './roles/slot-roles.ts'
 
-/** While replicas hold leases, no write may be exposed until they have it (leases/granted-leases.ts). */
-export interface StableWrites {
-  /** If false, `whenStable` runs its callback immediately. */
-  readonly isHolding: boolean
-  /**
-   * Calls `run`, possibly synchronously, once all writes up to the end of this event loop iteration are stable.
-   * Callbacks run in order.
-   */
-  whenStable(run: () => void): void
-}
-
 /** The methods do not use `this` and can be destructured. */
 export interface MeshContext {
   readonly selfId: string

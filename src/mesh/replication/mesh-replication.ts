@@ -1,5 +1,6 @@
 /**
- * Wires together a node's replication: the shards and their host, replica leases, WATCH history, anti-entropy and scrubbing.
+ * The entry point of replication, which routing and the layers above it use. It wires together the shards and their host,
+ * replica leases, WATCH history, anti-entropy and scrubbing.
  * docs/internals/consensus.md explains the protocol. disk/raft-disk.ts adds persistence.
  *
  * An edge node has the same parts, but never becomes a member. It only follows the primaries' notices.
@@ -19,7 +20,6 @@ import type { Link } from '../../transport/link.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { Forgetting } from '../membership/members.ts'
 import { FIRST_EPOCH } from '../placement/epoch.ts'
-import { DOWN, OVERRULED } from '../routing/forwarding/refusals.ts'
 import { GrantedLeases } from './leases/granted-leases.ts'
 import { HeldLeases } from './leases/held-leases.ts'
 import { LocalCopies } from './local-copies.ts'
@@ -31,7 +31,6 @@ import { ReplicaView } from './reads/replica-view.ts'
 import { WatchHistory, type WatchHistoryDeps } from './reads/watch-history.ts'
 import { Rebalance } from './rebalance-progress.ts'
 import { RepairSchedule } from './repair-schedule.ts'
-import type { ReplicationCore } from './replication-core.ts'
 import { PrimaryNotices } from './roles/primary-notices.ts'
 import { type RoleListeners, RoleTracker } from './roles/role-tracker.ts'
 import { SERVING } from './roles/slot-roles.ts'
@@ -77,7 +76,7 @@ const HANDOVER_TIMEOUT_MS = 5000
 const INSUFFICIENT_CAPACITY_MESSAGE =
   'this node cannot hold its share of the keys: raise its maxmemory, or add nodes'
 
-export class MeshReplication implements ReplicationCore {
+export class MeshReplication {
   readonly host: ShardHost
   readonly logWriter: LogWriter
   readonly replicaView: ReplicaView
@@ -184,6 +183,7 @@ export class MeshReplication implements ReplicationCore {
     }
   }
 
+  /** Sets what runs before entries or a sync are sent on a link. */
   beforeEntries(run: (link: Link) => void): void {
     this.host.links.beforeEntries = run
   }
@@ -198,11 +198,15 @@ export class MeshReplication implements ReplicationCore {
 
   // State
 
+  /** True if this node has all the data that it should have, and serves if it is the primary. */
   get hasRecovered(): boolean {
     return this.missingCount === 0 && this.#deps.roles.recoveringSlot === -1
   }
 
-  /** While a voter is missing, this node may be about to replace it. */
+  /**
+   * True if the owners are known, and this node is none of them, whether or not gossip has admitted it.
+   * While a voter is missing, this node may be about to replace it.
+   */
   get isStandby(): boolean {
     const { members, roles, selfId } = this.#deps
     const { decided, voterIds } = this.#roleTracker.routes[0]!
@@ -215,27 +219,33 @@ export class MeshReplication implements ReplicationCore {
     )
   }
 
+  /** The number of slots that this node should store, but has no complete copy of. */
   get missingCount(): number {
     return this.localCopies.missingCount
   }
 
+  /** True if this node has run out of memory while it copied those slots. */
   get isTooSmall(): boolean {
     return this.#outOfMemory.isReported && this.missingCount > 0
   }
 
+  /** The number of slots that this node has yet to hand over. */
   get migratingCount(): number {
     return this.localCopies.migratingCount
   }
 
+  /** The number of slots that this node has handed over, but not yet deleted. */
   get droppingCount(): number {
     return this.localCopies.droppingCount
   }
 
+  /** Absent nodes without which some slot cannot be served, besides its owners. */
   get awaitedIds(): string[] {
     return this.#deps.isEdge ? [] : this.host.awaitedIds
   }
 
-  get runningNodes(): ReplicationCore['runningNodes'] {
+  /** This node and the data nodes that it reaches, and how many of them have no vote in a shard that is not served. */
+  get runningNodes(): ShardHost['runningNodes'] {
     return this.host.runningNodes
   }
 
@@ -243,31 +253,43 @@ export class MeshReplication implements ReplicationCore {
     return [...new Set(this.host.shards.members.map(nodeOf))]
   }
 
+  /** Running nodes that have lost their disks. The mesh waits until the operator brings one back or gives one up. */
   get lostDiskIds(): readonly string[] {
     return [...new Set(this.host.shards.all.flatMap(({ lostDisks }) => lostDisks))]
   }
 
+  /** On the primary: replicas that cannot keep up with the writes, and are no longer allowed to slow them. */
   get laggingIds(): string[] {
     const { followers } = this.host.shards
     const lagging = followers.filter(({ isCaughtUp, throttle }) => throttle.isSuspended && !isCaughtUp)
     return [...new Set(lagging.map(({ nodeId }) => nodeId))]
   }
 
+  /** Whether a write has been executed here whose outcome is still open. */
   get hasUnsettledWrites(): boolean {
     return this.logWriter.hasOpen || this.logWriter.waitingCount > 0
   }
 
-  /** With the default strategy, only the voters decide who serves. An operator who chose another one wants it enforced. */
-  get refusal(): string | undefined {
-    const { members, node } = this.#deps
-    if (this.host.table.isOverruled) return OVERRULED
-    return members.isDowned && node.config.text('split-brain-strategy') !== 'keep-majority' ? DOWN : undefined
+  /** Whether the mesh has gone on without this node, which keeps its own history. It must not serve then. */
+  get isOverruled(): boolean {
+    return this.host.table.isOverruled
   }
 
+  /**
+   * Whether the split-brain strategy forbids serving. With the default strategy, only the voters decide who serves. An operator
+   * who chose another one wants it enforced.
+   */
+  get isDowned(): boolean {
+    const { members, node } = this.#deps
+    return members.isDowned && node.config.text('split-brain-strategy') !== 'keep-majority'
+  }
+
+  /** Stands for the forced elections that this node's shards descend from. Undefined while it has no shards. */
   get historyId(): string | undefined {
     return this.host.shards.all.length === 0 ? undefined : this.host.table.historyId
   }
 
+  /** Whether the peer is known to have another history. */
   conflictsWith(peerId: string): boolean {
     return this.host.table.conflicts.keys().some((member) => nodeOf(member) === peerId)
   }
@@ -285,7 +307,8 @@ export class MeshReplication implements ReplicationCore {
   /** This holds for at most one node, on a side of a partition that can commit in every shard. */
   get leadsMajority(): boolean {
     const { roles } = this.#deps
-    const isLeading = this.host.shards.at(0)?.primary?.readObstacle === null && this.refusal === undefined
+    const isLeading =
+      this.host.shards.at(0)?.primary?.readObstacle === null && !this.isOverruled && !this.isDowned
     return isLeading && !roles.hasQuorumLoss && roles.shards.every(({ primaryId }) => primaryId !== undefined)
   }
 
@@ -293,10 +316,12 @@ export class MeshReplication implements ReplicationCore {
     return this.#roleTracker.announcedPrimaryId
   }
 
+  /** Changes whenever this node learns that another one has been elected. */
   get electionCount(): number {
     return this.host.shards.all.reduce((sum, { state }) => sum + state.term, 0)
   }
 
+  /** Whole keys that were transferred outside the stream of writes. */
   get keysSent(): number {
     return this.host.counters.keysSent
   }
@@ -305,6 +330,7 @@ export class MeshReplication implements ReplicationCore {
     return this.host.counters.keysReceived
   }
 
+  /** Changes while this node is spending time on such transfers. */
   get transferProgress(): number {
     return this.keysSent + this.keysReceived
   }
@@ -317,14 +343,17 @@ export class MeshReplication implements ReplicationCore {
     return this.localCopies.isMigrating(slot)
   }
 
+  /** Whether both nodes are voters or learners of one shard. Every node depends on a sole shard, so that counts too. */
   sharesShardWith(peerId: string): boolean {
     return this.host.shards.all.length <= 1 || this.#partnerIds.has(peerId)
   }
 
+  /** On the primary: whether the peer lacks writes that are no longer simply in flight. */
   isBehind(peerId: string): boolean {
     return this.host.shards.all.some((shard) => progressOf(shard, peerId)?.isReplicating === false)
   }
 
+  /** On the primary: returns a test of whether a peer has all the writes that have been sent by now, at least those to the slot. */
   markWrites(): (peerId: string, slot: number) => boolean {
     const { shards } = this.host
     const lastIndexes = new Map(shards.led.map(({ primary, state }) => [primary, state.log.lastIndex]))
@@ -361,11 +390,13 @@ export class MeshReplication implements ReplicationCore {
 
   // Events
 
+  /** Sends the acknowledgment that this replica is holding back, if any. */
   acknowledge(primaryId: string): void {
     this.host.releaseAcks()
     this.host.outbox.sendAck(primaryId)
   }
 
+  /** Called when the mesh-wide settings name a new preferred primary. */
   onPreferred(nodeId: string): void {
     const { clock, selfId } = this.#deps
     const untilMs = clock.monotonicMs() + HANDOVER_TIMEOUT_MS
@@ -373,6 +404,7 @@ export class MeshReplication implements ReplicationCore {
     this.#deps.wake()
   }
 
+  /** What forgetting this node would give up. */
   forgettingOf(id: string): Forgetting {
     const { directory, links } = this.host
     const keepsNode = this.lostDiskIds.includes(id)
@@ -390,6 +422,7 @@ export class MeshReplication implements ReplicationCore {
     return (!keepsNode && directory.forgetNode(id)) || members.length > 0
   }
 
+  /** Discards one of two conflicting histories. Returns false if this node knows of no such conflict. */
   discardHistory(historyId: string): boolean {
     return this.host.discardHistory(historyId)
   }

@@ -9,12 +9,11 @@ import type { RepairState } from '../../redis/session/mesh-interface.ts'
 import { DurationHistogram } from '../../redis/stats/duration-histogram.ts'
 import type { Span } from '../../runtime/tracing/spans.ts'
 import type { MeshContext } from './context.ts'
-import type { RepairControl } from './replication-core.ts'
 import type { ShardHost } from './shard-host.ts'
 
 type Outcome = 'clean' | 'dirty' | 'failed'
 
-export class RepairSchedule implements RepairControl {
+export class RepairSchedule {
   readonly counters = { clean: 0, dirty: 0, failed: 0, keysRepaired: 0, bytes: 0, lastMs: 0 }
   readonly #durations = new DurationHistogram()
   readonly #deps: Pick<MeshContext, 'clock' | 'node' | 'wake'>
@@ -38,7 +37,7 @@ export class RepairSchedule implements RepairControl {
     return this.#run !== undefined || this.#isRequested
   }
 
-  get summary(): RepairControl['summary'] {
+  get summary(): { readonly pending: number; readonly failed: number; readonly keysRepaired: number } {
     const { failed, keysRepaired } = this.counters
     return { pending: Number(this.isActive), failed, keysRepaired }
   }

@@ -10,7 +10,7 @@ import type { Clock } from '../../runtime/scheduling/clock.ts'
 import type { Link } from '../../transport/link.ts'
 import type { MembershipMessage } from '../membership/membership-message.ts'
 import { decodeNodeMeta } from '../membership/peer-status.ts'
-import type { MessageLog } from '../replication/ports.ts'
+import type { LoggedMessages } from '../replication/writes/logged-messages.ts'
 import type { Message } from '../replication/writes/message-codec.ts'
 import type { Parking } from '../routing/forwarding/parking.ts'
 import { HeldMessages } from '../routing/pubsub/held-messages.ts'
@@ -36,7 +36,7 @@ export interface MeshPubsubDeps
     | 'wake'
   > {
   readonly counts: SubscriberCounts
-  readonly log: MessageLog
+  readonly log: LoggedMessages
   readonly routing: { readonly parking: Parking; readonly replyCache: { onDataFrom(peerId: string): void } }
   /** The latest term of slot 0's shard that this node knows. */
   term(): number

@@ -11,8 +11,8 @@ import type { PeerStatuses } from '../membership/peer-status.ts'
 import type { MeshSettings } from '../membership/settings.ts'
 import type { MeshContext } from '../replication/context.ts'
 import type { GrantedLeases } from '../replication/leases/granted-leases.ts'
-import type { PendingWrites } from '../replication/ports.ts'
-import type { ReplicationCore } from '../replication/replication-core.ts'
+import type { MeshReplication } from '../replication/mesh-replication.ts'
+import type { LogWriter } from '../replication/writes/log-writer.ts'
 import type { ForwardProtocol } from '../routing/forwarding/forward-protocol.ts'
 import type { Forwards } from '../routing/forwarding/forwards.ts'
 
@@ -23,8 +23,8 @@ export interface MeshServices extends MeshContext {
   readonly members: MeshMembers
   readonly membership: Membership
   readonly peerStatuses: PeerStatuses
-  readonly replication: ReplicationCore
-  readonly logWriter: PendingWrites
+  readonly replication: MeshReplication
+  readonly logWriter: LogWriter
   readonly grantedLeases: GrantedLeases
   readonly forwards: Forwards
   readonly forwardProtocol: ForwardProtocol

@@ -15,7 +15,13 @@
 import { meshIdText } from '../../../gossip/index.ts'
 import { NO_PRIMARY, type SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { NO_OWNERS } from '../../mesh/routing/forwarding/parking.ts'
-import { WAS_FORGOTTEN, WAS_RESET, waitingForData } from '../../mesh/routing/forwarding/refusals.ts'
+import {
+  DOWN,
+  OVERRULED,
+  WAS_FORGOTTEN,
+  WAS_RESET,
+  waitingForData,
+} from '../../mesh/routing/forwarding/refusals.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
 import type { MeshServices } from '../../mesh/services/services.ts'
 import { majorityOf } from '../../raft/majority.ts'
@@ -250,7 +256,7 @@ export class MeshReadiness {
   }
 
   #updateRouter(): void {
-    const { edge, members, otherMeshes, roles, routing } = this.#deps
+    const { edge, members, otherMeshes, replication, roles, routing } = this.#deps
     const { router } = routing
     const wasClosed = router.isClosed
     this.#knowsOwners ||= edge === undefined ? areAllServed(roles) || this.#servesSomeShards : members.isReady
@@ -261,7 +267,8 @@ export class MeshReadiness {
       (detachment && DETACHED[detachment]) ??
       otherMeshes.refusal ??
       this.#missingDataRefusal ??
-      this.#deps.replication.refusal
+      (replication.isOverruled ? OVERRULED : undefined) ??
+      (replication.isDowned ? DOWN : undefined)
     const isLinking = edge?.mustWait(roles.isSinglePrimary ? roles.primaryId(0) : undefined) === true
     router.isClosed = !this.#knowsOwners || isLinking || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])

@@ -67,7 +67,7 @@ export class AutomaticFailover {
   #failedId: string | undefined
   /** The last process that this node has replaced. */
   #replaced = { processKey: '', atMs: 0 }
-  /** `ReplicationCore.electionCount` when this node last replaced `#failedId`. It rises if another owner is elected since. */
+  /** `MeshReplication.electionCount` when this node last replaced `#failedId`. It rises if another owner is elected since. */
   #electionCountAtReplacement: number | undefined
 
   constructor(deps: AutomaticFailoverDeps) {

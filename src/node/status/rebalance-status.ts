@@ -1,7 +1,7 @@
 /** Builds the operator-facing status of the slots that are moving to or from this node. Computed on demand. */
 
 import type { Decommission } from '../../mesh/membership/decommission.ts'
-import type { ReplicationCore } from '../../mesh/replication/replication-core.ts'
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import {
   ELSEWHERE,
   NO_PRIMARY,
@@ -11,7 +11,7 @@ import {
 } from '../../mesh/replication/roles/slot-roles.ts'
 import type { RebalanceStatus, SlotState } from '../../redis/session/mesh-interface.ts'
 
-export function slotStateOf(roles: SlotRoles, replication: ReplicationCore, slot: number): SlotState {
+export function slotStateOf(roles: SlotRoles, replication: MeshReplication, slot: number): SlotState {
   const role = roles.roles[slot]!
   if (role === SERVING) return 'serving'
   if (role === RECOVERING) return 'recovering'
@@ -22,7 +22,7 @@ export function slotStateOf(roles: SlotRoles, replication: ReplicationCore, slot
 }
 
 export function rebalanceStatusOf(
-  replication: ReplicationCore,
+  replication: MeshReplication,
   decommission: Decommission,
   nameOf: (id: string) => string,
 ): RebalanceStatus {

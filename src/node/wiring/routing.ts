@@ -5,7 +5,7 @@
 import type { Args } from '../../../resp/index.ts'
 import { policyRules } from '../../config/index.ts'
 import type { MeshMembers } from '../../mesh/membership/members.ts'
-import type { ServingLease } from '../../mesh/replication/ports.ts'
+import type { PrimaryLease } from '../../mesh/replication/reads/primary-lease.ts'
 import { RECOVERING, type SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { BlockingRequests } from '../../mesh/routing/blocking/blocking-requests.ts'
 import type { RequestListeners } from '../../mesh/routing/forwarding/forward-protocol.ts'
@@ -39,7 +39,7 @@ export interface MeshRoutingDeps
     Pick<RoutingDeps, 'logWriter' | 'readRounds'> {
   readonly members: MeshMembers
   readonly eviction: FullOwners
-  readonly primaryLease: ServingLease
+  readonly primaryLease: PrimaryLease
 }
 
 /** How long a node drains its sockets after a process pause before running the requests it read. */
@@ -89,7 +89,7 @@ function failParked(
 
 export class MeshRouting {
   readonly forwardProtocol: ForwardProtocol
-  readonly primaryLease: ServingLease
+  readonly primaryLease: PrimaryLease
   readonly parking: Parking
   readonly internalCommands: InternalCommands
   readonly scatterGather: ScatterGather

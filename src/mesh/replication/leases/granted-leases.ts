@@ -36,23 +36,15 @@ import { LEASE_MS } from '../../../runtime/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../../transport/link-ports.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshContext, StableWrites } from '../context.ts'
-import type { LeaseHolders } from '../ports.ts'
+import type { MeshContext } from '../context.ts'
 import { SERVING } from '../roles/slot-roles.ts'
+import type { LogWriter } from '../writes/log-writer.ts'
+import type { LeaseHolders } from '../writes/outbox.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 import { databaseOrderOf, type LeaseReply, REFUSED, usesLeases } from './lease-protocol.ts'
 
 export interface GrantedLeasesDeps extends MeshContext {
-  readonly logWriter: {
-    /** Set while there are holders. */
-    holders: LeaseHolders | null
-    /** The number of the open batch, or else of the last one sent. */
-    readonly lastNumber: number
-    readonly lastSent: number
-    flush(): void
-    /** Asks the peer to acknowledge without its usual delay. */
-    remindNow(peerId: string): void
-  }
+  readonly logWriter: LogWriter
   /** Whether the replica cannot acknowledge new writes yet. */
   isBehind(peerId: string): boolean
   /** Whether this primary could be replaced before a lease granted now expires (primary-lease.ts). */
@@ -94,7 +86,7 @@ const PENALTY_MS_MAX = 64_000
 /** A larger divergence between the wall clock and the monotonic clock is treated as a clock step. */
 const CLOCK_STEP_MS = 50
 
-export class GrantedLeases implements LeaseHolders, StableWrites {
+export class GrantedLeases implements LeaseHolders {
   readonly limits = { readsPerWriteMin: 6, roundTripMsMax: 5, lagMsMax: 20 }
   readonly counters = { granted: 0, refused: 0, revoked: 0, late: 0 }
   /** Last batch number per slot. Updated only while there are holders, since a new holder has all earlier batches. */
@@ -130,6 +122,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     return this.#deps.logWriter.lastNumber
   }
 
+  /** If false, `whenStable` runs its callback immediately. */
   get isHolding(): boolean {
     return this.#holders.length + this.#deferred.length + this.#barriers.length > 0
   }
@@ -163,6 +156,10 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     this.#deps.wake()
   }
 
+  /**
+   * Calls `run`, possibly synchronously, once all writes up to the end of this event loop iteration are stable.
+   * Callbacks run in order.
+   */
   whenStable(run: () => void): void {
     if (!this.isHolding) return run()
     this.#deferred.push(run)

@@ -17,13 +17,13 @@ import type { Pool } from '../../../transport/pool.ts'
 import { verbs } from '../../../transport/verbs.ts'
 import type { MeshContext } from '../context.ts'
 import { KeyNames } from '../peer-port.ts'
-import type { ReplicaState } from '../ports.ts'
+import type { ReplicaView } from '../reads/replica-view.ts'
 import { SERVING } from '../roles/slot-roles.ts'
 import { databaseOrderOf, type LeaseRequest, usesLeases } from './lease-protocol.ts'
 
 export interface HeldLeasesDeps extends MeshContext {
   readonly pool: Pick<Pool, 'send'>
-  readonly replicaView: ReplicaState
+  readonly replicaView: ReplicaView
 }
 
 const VALID_MS = LEASE_MS * CLOCK_RATE_MIN

@@ -8,12 +8,11 @@
 import type { PlacementMode } from '../../../config/placement-mode.ts'
 import type { MeshMembers } from '../../membership/members.ts'
 import { FIRST_EPOCH, FIRST_SHARDED_EPOCH, isShardedEpoch } from '../../placement/epoch.ts'
-import type { ModeSwitchControl } from '../replication-core.ts'
 import type { ShardMap } from '../shard-map.ts'
 
 const PLACEMENT_EPOCH = 'placement-epoch'
 
-export class ModeSwitch implements ModeSwitchControl {
+export class ModeSwitch {
   epoch = FIRST_EPOCH
   readonly #members: MeshMembers
   readonly #shards: ShardMap
@@ -24,6 +23,8 @@ export class ModeSwitch implements ModeSwitchControl {
   }
 
   /**
+   * Switches to the other mode. This node must be serving all slots.
+   *
    * A mesh is back in single-primary mode only when its last two shards have been merged. The other direction must not wait for
    * that: after a power loss, the disks may have a split but not the epoch that caused it, and a merge needs every voter.
    */
@@ -33,7 +34,10 @@ export class ModeSwitch implements ModeSwitchControl {
       agreement.set(PLACEMENT_EPOCH, String(this.epoch + 1))
   }
 
-  /** A node that gossip has removed has no settings, and keeps its epoch. */
+  /**
+   * Called when the mesh-wide settings first become known, and when they change.
+   * A node that gossip has removed has no settings, and keeps its epoch.
+   */
   onSettings(bootstrapMode: PlacementMode | undefined): void {
     if (bootstrapMode === undefined) return
     const stored = Number(this.#members.setting(PLACEMENT_EPOCH)) >>> 0

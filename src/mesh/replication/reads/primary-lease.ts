@@ -19,7 +19,6 @@ import type { Shard } from '../../../raft/shard.ts'
 import { LEASE_MS } from '../../../runtime/scheduling/timings.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { MeshContext } from '../context.ts'
-import type { ServingLease } from '../ports.ts'
 import type { ShardMap } from '../shard-map.ts'
 
 export interface PrimaryLeaseDeps extends Pick<MeshContext, 'node' | 'pauses' | 'roles'> {
@@ -29,7 +28,7 @@ export interface PrimaryLeaseDeps extends Pick<MeshContext, 'node' | 'pauses' | 
 
 const RENEW_INTERVAL_MS = 100
 
-export class PrimaryLease implements ServingLease {
+export class PrimaryLease {
   hasLapsed = false
   lastCheckMs: number
   readonly #deps: PrimaryLeaseDeps
@@ -49,6 +48,7 @@ export class PrimaryLease implements ServingLease {
     })
   }
 
+  /** Called on each tick, and before the requests of a connection run. */
   check(): void {
     const { node, pauses, roles } = this.#deps
     pauses.check()

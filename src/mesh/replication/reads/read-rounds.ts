@@ -9,7 +9,6 @@ import { hasQuorum } from '../../../raft/quorum.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
 import type { MeshContext } from '../context.ts'
 import { nameOf } from '../peer-port.ts'
-import type { ReadConfirmations } from '../ports.ts'
 import type { LogWriter, LogWriterDeps } from '../writes/log-writer.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 
@@ -19,7 +18,8 @@ export interface ReadRoundsDeps
   readonly writer: LogWriter
 }
 
-export class ReadRounds implements ReadConfirmations {
+export class ReadRounds {
+  /** Whether the current request needs a confirmation. */
   hasNoted = false
   readonly #deps: ReadRoundsDeps
   /** One slot of each shard that the current request has read. */
@@ -53,6 +53,8 @@ export class ReadRounds implements ReadConfirmations {
   }
 
   /**
+   * Returns true if the commit of the touched writes is confirmation enough. `voterId` is a coordinator that follows this node.
+   *
    * The commit of the request's own write confirms the term. So does a coordinator that followed this primary when it sent the
    * request, if the two are a majority: no later primary can have been elected by then.
    */
@@ -69,7 +71,12 @@ export class ReadRounds implements ReadConfirmations {
     return true
   }
 
-  /** Callers leave out the slots that have no replicas. A sole shard is confirmed anyway, because its writes may be waiting for the disk. */
+  /**
+   * Checks with a quorum that this node is still the primary of the slots. `done` may be called synchronously.
+   *
+   * Callers leave out the slots that have no replicas. A sole shard is confirmed anyway, because its writes may be
+   * waiting for the disk.
+   */
   confirm(slots: readonly number[], done: (isConfirmed: boolean) => void): void {
     const barrier = new Barrier(false, { onConfirmed: () => done(true), onUnconfirmed: () => done(false) })
     const distinct = this.#deps.shards.all.length > 1 ? [] : [0]

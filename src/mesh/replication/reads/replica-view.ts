@@ -3,12 +3,12 @@
  */
 
 import type { Shard } from '../../../raft/shard.ts'
-import type { ReplicaState } from '../ports.ts'
 import type { RoleTracker } from '../roles/role-tracker.ts'
 import type { ShardHost } from '../shard-host.ts'
 
-export class ReplicaView implements ReplicaState {
-  readonly counters: ReplicaState['counters']
+export class ReplicaView {
+  readonly counters: { readonly applied: number }
+  /** For each slot, the last batch that has changed it. */
   readonly batchOf: Float64Array
   readonly #selfId: string
   readonly #host: ShardHost
@@ -22,6 +22,7 @@ export class ReplicaView implements ReplicaState {
     this.batchOf = host.store.batchOf
   }
 
+  /** Whether this node's copy is complete, and so may serve reads. */
   isReadable(slot: number): boolean {
     const shard = this.#host.shards.at(slot)
     return shard !== undefined && hasReadableCopy(shard)
@@ -31,6 +32,7 @@ export class ReplicaView implements ReplicaState {
     return this.#host.shards.at(slot)?.state.term ?? 0
   }
 
+  /** The primary whose term this node has accepted, or empty if there is none. */
   holderOf(slot: number): string {
     return this.#host.shards.at(slot)?.primary ? this.#selfId : (this.#roles.routeAt(slot).followedId ?? '')
   }
@@ -42,10 +44,12 @@ export class ReplicaView implements ReplicaState {
     return isWhole && log.last.term === term ? log.lastIndex : 0
   }
 
+  /** Whether this replica has applied everything from the primary up to this batch, and has not voted for another since. */
   hasApplied(primaryId: string, index: number): boolean {
     return this.receivedUpTo(primaryId) >= index
   }
 
+  /** Whether this node follows the peer in all slots. */
   followsInAllSlots(peerId: string): boolean {
     return this.#host.shards.sole !== undefined && this.#roles.routeAt(0).followedId === peerId
   }

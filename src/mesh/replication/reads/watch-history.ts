@@ -21,7 +21,6 @@ import { KeyState } from '../../../store/key-state.ts'
 import type { DatabaseObserver } from '../../../store/keyspace-observer.ts'
 import type { Tombstones } from '../../../store/tombstones.ts'
 import type { MeshContext } from '../context.ts'
-import type { WatchTokens } from '../ports.ts'
 
 export interface WatchHistoryDeps extends Pick<MeshContext, 'clock' | 'node' | 'space'> {
   readonly tombstones: Tombstones
@@ -29,7 +28,7 @@ export interface WatchHistoryDeps extends Pick<MeshContext, 'clock' | 'node' | '
 
 const PURGE_BUDGET_US = 500
 
-export class WatchHistory implements WatchTokens, DatabaseObserver {
+export class WatchHistory implements DatabaseObserver {
   readonly #deps: WatchHistoryDeps
   readonly #keyState: KeyState
   /** For each slot, the newest removal that has no tombstone. */
@@ -87,7 +86,10 @@ export class WatchHistory implements WatchTokens, DatabaseObserver {
     space.tombstones?.collect(space.hlc.timeMs(clock.wallMs()) - ageMs, PURGE_BUDGET_US)
   }
 
-  /** A single node records removals only once an edge node needs that. */
+  /**
+   * Returns the token for a WATCH of a key that has this version token now.
+   * A single node records removals only once an edge node needs that.
+   */
   extend(versionToken: string, slot: number): string {
     const { hlc, terms } = this.#deps.space
     this.start()

@@ -13,12 +13,12 @@ import type { OutcomeOf } from '../../../transport/link-ports.ts'
 import { verbs } from '../../../transport/verbs.ts'
 import type { MeshContext } from '../context.ts'
 import { type SlottedKey, writeKeyName } from '../peer-port.ts'
-import type { PendingWrites } from '../ports.ts'
 import { SERVING } from '../roles/slot-roles.ts'
+import type { LogWriter } from '../writes/log-writer.ts'
 import { findEntry } from './scrub-protocol.ts'
 
 export interface ScrubContext extends MeshContext {
-  readonly logWriter: Pick<PendingWrites, 'flush' | 'forgetTouched'>
+  readonly logWriter: Pick<LogWriter, 'flush' | 'forgetTouched'>
 }
 
 /** Remaining quota for backups of replaced values in one run of `hypercache repair --deep`. */

@@ -15,12 +15,12 @@ import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { EffectRoute } from '../../../store/effects/effect-log.ts'
 import { writeRemovalOf } from '../../../store/effects/full-entries.ts'
 import type { MeshContext } from '../context.ts'
-import type { LeaseHolders, PendingWrites } from '../ports.ts'
 import type { ShardMap } from '../shard-map.ts'
 import { finishBatch } from '../store/batch-layout.ts'
 import { takeBatch } from '../store/span.ts'
 import { LoggedMessages } from './logged-messages.ts'
 import { OpenBatch } from './open-batch.ts'
+import type { LeaseHolders } from './outbox.ts'
 import type { PendingReplies } from './pending-replies.ts'
 import type { ReceiptWriter } from './receipts.ts'
 import type { Barrier } from './reply-barrier.ts'
@@ -34,13 +34,19 @@ export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'roles' | '
   send(): void
 }
 
-export class LogWriter implements EffectRoute, PendingWrites {
+export class LogWriter implements EffectRoute {
   readonly counters = { batches: 0, bytes: 0, strayWrites: 0 }
   readonly messages: LoggedMessages
   /** One for each shard that this node has written to or been elected in. */
   batches: OpenBatch[] = []
+  /** Whether the current request has written, or depends on a write that is not committed. */
   hasTouched = false
+  /** The slot of the latest effect. */
   lastSlot = 0
+  /**
+   * The slot of the script, transaction or internal command that is about to run, or -1 if it has no keys. It names the log for
+   * the request's messages and for a rollback, which need not follow a write.
+   */
   requestSlot = -1
   #holders: LeaseHolders | null = null
   readonly #deps: LogWriterDeps
@@ -54,6 +60,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     this.messages = new LoggedMessages(this, deps.wake)
   }
 
+  /** Set while replicas hold leases. */
   get holders(): LeaseHolders | null {
     return this.#holders
   }
@@ -93,6 +100,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     return this.#deps.shards.sole?.state.log.lastIndex ?? 0
   }
 
+  /** The index of the open batch, or else of the last entry. */
   get lastNumber(): number {
     return this.soleBatch?.lastIndex ?? 0
   }
@@ -101,6 +109,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     return this.#deps.replies.count
   }
 
+  /** Whether writes are failing for lack of a quorum. */
   get isStalled(): boolean {
     return this.#deps.replies.isStalled
   }
@@ -153,6 +162,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     return this.#open(batch, slot)
   }
 
+  /** Identifies this node as the primary of the slot. Undefined if it cannot write there now. */
   termAt(slot: number): PrimaryTerm | undefined {
     const shard = this.#deps.shards.at(slot)
     if (!shard?.primary?.mayPropose) return undefined
@@ -160,6 +170,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     return [epoch, Number.parseInt(id.slice(0, 12), 16), shard.state.term]
   }
 
+  /** Makes the current request depend on the next entry of the slot's log, even if that has no effects. */
   requireEntry(slot: number): void {
     this.writerFor(slot)
     this.batchAt(slot)!.isRequired = true
@@ -203,6 +214,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     empty(this.#touched)
   }
 
+  /** For a request at level ONE: forgets the writes that it has touched, unless even that level must wait for them. */
   skipCommit(): void {
     if (!this.hasTouched) return
     const { primary, state } = this.#lastTouched.shard
@@ -211,6 +223,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     if (primary?.requestUnconfirmedWrites()) this.forgetTouched()
   }
 
+  /** Makes the barrier wait for the writes that the current request has touched. */
   joinTouched(barrier: Barrier): void {
     for (const batch of this.#touched) this.#join(barrier, batch)
     this.forgetTouched()
@@ -226,6 +239,7 @@ export class LogWriter implements EffectRoute, PendingWrites {
     wake()
   }
 
+  /** The batch whose application by this peer commits the touched writes, or 0 if its copy is not enough. */
   lastSharedWith(peerId: string): number {
     const batch = this.soleBatch
     // The reply of a publisher follows its messages, which wait for the commit.
@@ -237,13 +251,14 @@ export class LogWriter implements EffectRoute, PendingWrites {
     return isShared ? batch.lastIndex : 0
   }
 
-  /** A read round makes every voter acknowledge at once. */
+  /** Asks the peer to acknowledge without its usual delay. A read round makes every voter acknowledge at once. */
   remindNow(peerId: string): void {
     this.holders?.awaits(peerId, this.lastSent)
     this.#deps.shards.sole?.primary?.readIndex()
     this.#deps.wake()
   }
 
+  /** Sends the open writes now. Must not be called in the middle of a request. */
   flush(): void {
     this.#deps.send()
     this.#deps.wake()

@@ -3,8 +3,8 @@
  */
 
 import type { ByteWriter } from '../../../store/byte-writer.ts'
-import type { MessageLog } from '../ports.ts'
 import type { OpenBatch } from './open-batch.ts'
+import type { PendingMessagesDeps } from './pending-messages.ts'
 
 export interface BatchSource {
   readonly batches: readonly OpenBatch[]
@@ -13,8 +13,9 @@ export interface BatchSource {
   touch(batch: OpenBatch): void
 }
 
-export class LoggedMessages implements MessageLog {
-  onReady: MessageLog['onReady'] = () => {}
+export class LoggedMessages {
+  /** Gets encoded messages that are due, and their position if they are in the log. */
+  onReady: PendingMessagesDeps['onReady'] = () => {}
   readonly #writer: BatchSource
   readonly #wake: () => void
   /** The batch behind whose messages the unlogged ones wait. It changes only when none does, which keeps them in order. */
@@ -25,14 +26,17 @@ export class LoggedMessages implements MessageLog {
     this.#wake = wake
   }
 
+  /** Whether some messages wait for a commit. */
   get hasPending(): boolean {
     return this.#writer.batches.some(({ messages }) => messages.hasPending)
   }
 
+  /** Whether the open batch can take a message of this size. */
   hasRoomFor(bytes: number): boolean {
     return this.#writer.requestBatch?.messages.hasRoomFor(bytes) !== false
   }
 
+  /** Returns where to encode a message of this size, or null if it is due now. `isLogged` means that it belongs in the log. */
   writerFor(isLogged: boolean, bytes: number): ByteWriter | null {
     const own = isLogged ? this.#writer.requestBatch : undefined
     const batch = own ?? this.#writer.soleBatch ?? this.#last
@@ -45,6 +49,7 @@ export class LoggedMessages implements MessageLog {
     return out
   }
 
+  /** Drops the logged messages of the running request. */
   discardRequest(): void {
     this.#writer.requestBatch?.messages.discardRequest()
   }

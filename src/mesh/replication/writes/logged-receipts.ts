@@ -4,14 +4,27 @@
 
 import type { Primary } from '../../../raft/primary/primary.ts'
 import type { Shard } from '../../../raft/shard.ts'
-import type { LogMark, ReceiptBatches, ReceiptLog } from '../ports.ts'
+import type { SlotSet } from '../../../raft/slot-set.ts'
 import type { RoleTracker } from '../roles/role-tracker.ts'
 import type { ShardHost } from '../shard-host.ts'
 import { receiptsOf } from '../store/batch-layout.ts'
 import { spanOf } from '../store/span.ts'
 import type { ReceiptWriter } from './receipts.ts'
 
-export class LoggedReceipts implements ReceiptLog {
+/** A committed position in the log of a shard. */
+export interface LogMark {
+  /** Empty if the shard is not known. */
+  shardId: string
+  slots: SlotSet
+  index: number
+}
+
+/** The encoded receipts of consecutive log entries. Undefined stands for an entry that is no longer available. */
+export type ReceiptBatches = Iterable<
+  { readonly bytes: Buffer; readonly start: number; readonly end: number } | undefined
+>
+
+export class LoggedReceipts {
   readonly #host: ShardHost
   readonly #roles: RoleTracker
 
@@ -20,10 +33,12 @@ export class LoggedReceipts implements ReceiptLog {
     this.#roles = roles
   }
 
+  /** The receipts of the batch that the current request has written to. Null while no effects are recorded. */
   get writer(): ReceiptWriter | null {
     return this.#host.isUnlogged ? null : this.#host.writer.receipts
   }
 
+  /** The commit positions of the shards that this node leads. */
   get ownMarks(): LogMark[] {
     return this.#host.shards.led.map(({ descriptor: { id, slots }, state }) => ({
       shardId: id,
@@ -32,6 +47,7 @@ export class LoggedReceipts implements ReceiptLog {
     }))
   }
 
+  /** Sets `mark` to the latest position that this node knows to be committed in the shard of this slot. */
   markCommit(mark: LogMark, slot: number): void {
     const { id, noticedCommitIndex, shard, slots } = this.#roles.routeAt(slot)
     mark.shardId = id
@@ -39,6 +55,7 @@ export class LoggedReceipts implements ReceiptLog {
     mark.index = Math.max(noticedCommitIndex, shard?.state.commit.index ?? 0)
   }
 
+  /** On the primary: whether the log of a successor may soon begin after the index, because of trimming or a sync. */
   isOutdated(shardId: string, index: number): boolean {
     const shard = this.#host.table.shardWithId(shardId)
     if (!shard?.primary) return false
@@ -47,6 +64,7 @@ export class LoggedReceipts implements ReceiptLog {
     return log.bytesAfter(index) > host.limits.logBytes / 4
   }
 
+  /** The encoded receipts of the entries after the index, or undefined if this node does not have all of them. */
   after(shardId: string, index: number): ReceiptBatches | undefined {
     const { isUnlogged, table } = this.#host
     // A split or merge begins a new log. A forced election may have dropped entries that were committed.

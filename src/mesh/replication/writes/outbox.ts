@@ -17,7 +17,16 @@ import { empty } from '../../../runtime/scheduling/reused-lists.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { MeshContext } from '../context.ts'
 import type { Envelope, LinkedMember, MemberLinks } from '../members/member-links.ts'
-import type { LeaseHolders } from '../ports.ts'
+
+/** The calls from the log to leases/granted-leases.ts, while replicas serve reads under a lease. */
+export interface LeaseHolders {
+  /** Last batch number per slot. */
+  readonly batchOf: Float64Array
+  /** Called before a frame is sent. Returns true if the peer holds a lease and a reply is waiting for its ack. */
+  awaits(peerId: string, number: number): boolean
+  /** Returns the stable batch number to report to this peer. */
+  stableFor(peerId: string): number
+}
 
 export interface OutboxDeps extends Pick<MeshContext, 'clock' | 'wake'> {
   readonly pool: Pool

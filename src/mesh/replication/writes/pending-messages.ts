@@ -22,13 +22,13 @@
 import type { Shard } from '../../../raft/shard.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { MeshContext } from '../context.ts'
-import type { MessageLog } from '../ports.ts'
 import { mayWrite, type ShardRole } from '../roles/slot-roles.ts'
 import { messagesOf } from '../store/batch-layout.ts'
 import { spanOf } from '../store/span.ts'
 import type { MessagePosition } from './message-codec.ts'
 
-export interface PendingMessagesDeps extends Pick<MeshContext, 'roles'>, Pick<MessageLog, 'onReady'> {
+export interface PendingMessagesDeps extends Pick<MeshContext, 'roles'> {
+  readonly onReady: (messages: Buffer, position: MessagePosition | undefined) => void
   isUnlogged(): boolean
 }
 

@@ -24,7 +24,7 @@ import { NOTHING } from '../../../redis/session/reply-placeholder.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import { EMPTY_BODY, type FailReason, type PeerIdentity } from '../../../transport/link-ports.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { LogMark } from '../../replication/ports.ts'
+import type { LogMark } from '../../replication/writes/logged-receipts.ts'
 import { IS_BLOCKED, type ReceiptWriter, requestOfWait } from '../../replication/writes/receipts.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
 import {

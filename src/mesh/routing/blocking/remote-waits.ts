@@ -29,7 +29,7 @@ import { ByteReader } from '../../../store/byte-writer.ts'
 import { NO_GENERATION } from '../../../transport/link-fencing.ts'
 import { EMPTY_BODY, type OutcomeOf } from '../../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../../transport/verbs.ts'
-import type { LogMark } from '../../replication/ports.ts'
+import type { LogMark } from '../../replication/writes/logged-receipts.ts'
 import { clientFlagsOf, clientOf, headOf, writeLevelOf } from '../forwarding/forward-codec.ts'
 import { newMark } from '../forwarding/forward-frame.ts'
 import {

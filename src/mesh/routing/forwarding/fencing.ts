@@ -51,7 +51,7 @@ import {
 import type { Pool } from '../../../transport/pool.ts'
 import { type ReplyFields, verbs } from '../../../transport/verbs.ts'
 import type { MeshContext } from '../../replication/context.ts'
-import type { ReadConfirmations } from '../../replication/ports.ts'
+import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
 import { SERVING } from '../../replication/roles/slot-roles.ts'
 import type { WritePermit } from './write-permit.ts'
 
@@ -80,7 +80,7 @@ type FenceCallback = (reason: FenceReason) => void
 
 export interface FencingDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
   readonly pool: Pick<Pool, 'announceFencingToken' | 'context' | 'isUp' | 'linkCountTo' | 'request' | 'to'>
-  readonly readRounds: Pick<ReadConfirmations, 'confirm'>
+  readonly readRounds: Pick<ReadRounds, 'confirm'>
 }
 
 /** One attempt to fence the writes that were sent to a peer before the attempt began. */

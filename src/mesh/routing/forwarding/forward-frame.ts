@@ -9,7 +9,7 @@ import { empty } from '../../../runtime/scheduling/reused-lists.ts'
 import type { Span } from '../../../runtime/tracing/spans.ts'
 import type { Traceparent } from '../../../runtime/tracing/traceparent.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
-import type { LogMark } from '../../replication/ports.ts'
+import type { LogMark } from '../../replication/writes/logged-receipts.ts'
 
 /** A request's retry history. */
 export interface Tries {

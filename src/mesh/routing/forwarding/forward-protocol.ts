@@ -32,7 +32,9 @@ import { type ReplyFields, verbs } from '../../../transport/verbs.ts'
 import type { MeshContext } from '../../replication/context.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { HeldLeases } from '../../replication/leases/held-leases.ts'
-import type { ReadConfirmations, ReceiptLog, ReplicaState } from '../../replication/ports.ts'
+import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
+import type { ReplicaView } from '../../replication/reads/replica-view.ts'
+import type { LoggedReceipts } from '../../replication/writes/logged-receipts.ts'
 import { RefusedClients } from './client-order.ts'
 import { EarlyReplies } from './early-replies.ts'
 import { Fencing, type IssuedPermit } from './fencing.ts'
@@ -66,9 +68,9 @@ export interface ProtocolDeps extends MeshContext {
   readonly pool: Pool
   readonly executor: Executor
   readonly dispatch: Dispatch
-  readonly replicaView: ReplicaState
-  readonly readRounds: ReadConfirmations
-  readonly receipts: ReceiptLog
+  readonly replicaView: ReplicaView
+  readonly readRounds: ReadRounds
+  readonly receipts: LoggedReceipts
   readonly grantedLeases: GrantedLeases
   readonly heldLeases: HeldLeases
   readonly tracer: ForwardTracer | null

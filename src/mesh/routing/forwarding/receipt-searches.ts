@@ -7,7 +7,7 @@
 
 import { isAfter } from '../../../transport/pending-requests.ts'
 import type { MeshContext } from '../../replication/context.ts'
-import type { ReceiptBatches } from '../../replication/ports.ts'
+import type { ReceiptBatches } from '../../replication/writes/logged-receipts.ts'
 import {
   type FrameOrigin,
   IS_BLOCKED,

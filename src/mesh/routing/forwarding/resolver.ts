@@ -30,8 +30,10 @@ import { EMPTY_BODY, type PeerIdentity } from '../../../transport/link-ports.ts'
 import { isAfter } from '../../../transport/pending-requests.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import { type VerbFields, verbs } from '../../../transport/verbs.ts'
-import type { MeshContext, StableWrites } from '../../replication/context.ts'
-import type { LogMark, ReadConfirmations, ReceiptLog } from '../../replication/ports.ts'
+import type { MeshContext } from '../../replication/context.ts'
+import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
+import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
+import type { LoggedReceipts, LogMark } from '../../replication/writes/logged-receipts.ts'
 import {
   IS_BLOCKED,
   type Receipt,
@@ -44,9 +46,9 @@ import { ReceiptSearches, SEARCH_TIMEOUT_MS } from './receipt-searches.ts'
 
 export interface ResolverDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
   readonly pool: Pick<Pool, 'context' | 'isUp' | 'request'>
-  readonly readRounds: Pick<ReadConfirmations, 'confirm'>
-  readonly grantedLeases: StableWrites
-  readonly receipts: ReceiptLog
+  readonly readRounds: Pick<ReadRounds, 'confirm'>
+  readonly grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenStable'>
+  readonly receipts: LoggedReceipts
   /** Called before replies are delivered that have bypassed the invalidations of the reply cache. */
   onResolved(): void
 }

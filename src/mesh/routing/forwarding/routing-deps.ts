@@ -8,7 +8,10 @@ import type { Dispatch } from '../../../redis/commands/dispatch.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import type { MeshContext } from '../../replication/context.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
-import type { PendingWrites, ReadConfirmations, ReceiptLog, ReplicaState } from '../../replication/ports.ts'
+import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
+import type { ReplicaView } from '../../replication/reads/replica-view.ts'
+import type { LogWriter } from '../../replication/writes/log-writer.ts'
+import type { LoggedReceipts } from '../../replication/writes/logged-receipts.ts'
 import type { Fencing } from './fencing.ts'
 import type { ForwardedHost } from './forwarded-requests.ts'
 import type { Forwards } from './forwards.ts'
@@ -19,10 +22,10 @@ import type { RouterSettings } from './router-settings.ts'
 export interface RoutingDeps extends MeshContext {
   readonly call: Call
   readonly dispatch: Dispatch
-  readonly logWriter: PendingWrites
-  readonly replicaView: ReplicaState
-  readonly readRounds: ReadConfirmations
-  readonly receipts: ReceiptLog
+  readonly logWriter: LogWriter
+  readonly replicaView: ReplicaView
+  readonly readRounds: ReadRounds
+  readonly receipts: LoggedReceipts
   readonly resolver: Resolver
   readonly grantedLeases: GrantedLeases
   readonly forwards: Forwards

@@ -11,7 +11,7 @@ import { needsWriteQuorum } from '../../../redis/commands/scripting/script-looku
 import { NOTHING } from '../../../redis/session/reply-placeholder.ts'
 import type { Session, SessionConnection } from '../../../redis/session/session.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
-import type { ServingLease } from '../../replication/ports.ts'
+import type { PrimaryLease } from '../../replication/reads/primary-lease.ts'
 import { SERVING } from '../../replication/roles/slot-roles.ts'
 import {
   Barrier,
@@ -37,7 +37,7 @@ export interface TurnBarriersDeps extends RoutingDeps {
    * Refreshed before each turn. While the lease has lapsed, even reads at level ONE need confirmation from other
    * owners.
    */
-  readonly primaryLease: Pick<ServingLease, 'check' | 'hasLapsed' | 'lastCheckMs' | 'needsVotes'>
+  readonly primaryLease: Pick<PrimaryLease, 'check' | 'hasLapsed' | 'lastCheckMs' | 'needsVotes'>
 }
 
 export class TurnBarriers {

@@ -27,7 +27,8 @@ import { writeLiveEntry } from '../../../store/effects/full-entries.ts'
 import { TYPE_STREAM } from '../../../store/entry.ts'
 import { KeyState } from '../../../store/key-state.ts'
 import { streamOf } from '../../../store/streams/stream.ts'
-import type { ServingLease, WatchTokens } from '../../replication/ports.ts'
+import type { PrimaryLease } from '../../replication/reads/primary-lease.ts'
+import type { WatchHistory } from '../../replication/reads/watch-history.ts'
 import { RECOVERING, SERVING, type SlotRoles } from '../../replication/roles/slot-roles.ts'
 import { writePermitOf } from '../forwarding/forwarded-requests.ts'
 import { POSTPONED, tryAwaitWriteQuorum } from '../forwarding/parking.ts'
@@ -77,8 +78,8 @@ const EQUIVALENTS = (
 )
 
 export interface InternalCommandsDeps extends RoutingDeps {
-  readonly primaryLease: Pick<ServingLease, 'hasLapsed' | 'needsVotes'>
-  readonly watchHistory: WatchTokens
+  readonly primaryLease: Pick<PrimaryLease, 'hasLapsed' | 'needsVotes'>
+  readonly watchHistory: WatchHistory
 }
 
 export class InternalCommands {

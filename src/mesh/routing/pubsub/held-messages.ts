@@ -6,14 +6,14 @@
 
 import { NOTHING } from '../../../redis/session/reply-placeholder.ts'
 import type { Session, SessionConnection } from '../../../redis/session/session.ts'
-import type { StableWrites } from '../../replication/context.ts'
+import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 
 export class HeldMessages {
-  readonly #grantedLeases: StableWrites
+  readonly #grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenStable'>
   /** Subscribers that got a message in this event loop iteration, with the placeholder that holds it back. */
   #placeholders = new Map<SessionConnection, number>()
 
-  constructor(grantedLeases: StableWrites) {
+  constructor(grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenStable'>) {
     this.#grantedLeases = grantedLeases
   }
 

@@ -14,7 +14,7 @@ import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { PeerIdentity } from '../../../transport/link-ports.ts'
 import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../../transport/verbs.ts'
-import type { StableWrites } from '../../replication/context.ts'
+import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import {
   type FramePosition,
   type Message,
@@ -29,7 +29,7 @@ export interface OutboundStreamsDeps extends Pick<StreamSource, 'pool' | 'term'>
   readonly clock: Clock
   readonly counts: Pick<SubscriberCounts, 'hasSubscribers' | 'wants'>
   readonly handlers: Verbs
-  readonly grantedLeases: StableWrites
+  readonly grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenStable'>
   /** Returns the ACL check for a peer with an edge key, and undefined for a trusted one. */
   accessOf(peerId: string): ((message: Message) => boolean) | undefined
   wake(): void

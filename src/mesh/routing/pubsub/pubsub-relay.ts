@@ -32,7 +32,7 @@ import type { MessageRelay } from '../../../redis/session/channels.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { PeerIdentity } from '../../../transport/link-ports.ts'
-import type { MessageLog } from '../../replication/ports.ts'
+import type { LoggedMessages } from '../../replication/writes/logged-messages.ts'
 import {
   FRAME_BYTES,
   type FramePosition,
@@ -56,7 +56,7 @@ export type PubsubRelayDeps = Omit<OutboundStreamsDeps, 'counts'> &
   Omit<MonitorRelayDeps, 'counts' | 'edgeBytesMax'> & {
     readonly counts: SubscriberCounts
     readonly isEdge: boolean
-    readonly log: MessageLog
+    readonly log: LoggedMessages
     /** Resumes the requests that have waited for the lease. */
     onLeaseAcquired(): void
   }
