@@ -5,12 +5,12 @@
 import type { GrantedLeases } from '../../src/mesh/replication/leases/granted-leases.ts'
 import type { ForwardedHost } from '../../src/mesh/routing/forwarding/forwarded-requests.ts'
 
-export const NO_LEASES: Pick<GrantedLeases, 'isHolding' | 'whenStable'> & ForwardedHost['grantedLeases'] = {
+export const NO_LEASES: Pick<GrantedLeases, 'isHolding' | 'whenVisible'> & ForwardedHost['grantedLeases'] = {
   count: 0,
-  lastNumber: 0,
+  lastIndex: 0,
   isHolding: false,
-  isStable: () => true,
-  whenStable: (run) => run(),
+  isVisible: () => true,
+  whenVisible: (run) => run(),
   hasOtherHolders: () => false,
   join() {},
   onForwardedWrites() {},

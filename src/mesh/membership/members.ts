@@ -54,8 +54,8 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
 /** Calls from membership to the components that are built on it. None is made before gossip starts. */
 export interface MembersCallbacks {
   epoch(): number
-  /** True if no slot of this node is recovering or being copied. */
-  hasRecovered(): boolean
+  /** True if no slot of this node is pending or being copied. */
+  isSettled(): boolean
   /** The number of slots that this node has yet to hand over. */
   migratingCount(): number
   /** The number of slots that this node has handed over, but not yet deleted. */
@@ -353,7 +353,7 @@ export class MeshMembers {
     if (step === 0 || agreement.leaderId !== this.#settings.id) return
     const isSeen = agreement.state.seen.size === agreement.state.members.size
     const areReady = this.placement.members.every((id) => this.peerStatuses.mayBePrimary(id))
-    if (isSeen && areReady && this.#deps.hasRecovered())
+    if (isSeen && areReady && this.#deps.isSettled())
       agreement.set(FACTOR, String(this.replicationFactor + step))
   }
 

@@ -10,7 +10,7 @@ import type { MeshMembers } from '../membership/members.ts'
 import type { MeshContext } from './context.ts'
 import { DesiredShards } from './members/desired-shards.ts'
 import { hasReadableCopy } from './reads/replica-view.ts'
-import { ELSEWHERE, RECOVERING, SERVING } from './roles/slot-roles.ts'
+import { ELSEWHERE, PENDING, SERVING } from './roles/slot-roles.ts'
 import { ALL_SLOTS, type ShardMap } from './shard-map.ts'
 
 export interface LocalCopiesDeps extends Pick<MeshContext, 'roles' | 'selfId'> {
@@ -103,7 +103,7 @@ export class LocalCopies {
   #hasCaughtUpIn(shard: Shard): boolean {
     const { configuration, descriptor } = shard.state
     if (!isCompleteVoter(shard) || !hasEntryOfTerm(shard) || lacksCommitted(shard)) return false
-    if (this.#deps.roles.roles[descriptor.slots.first] === RECOVERING) return false
+    if (this.#deps.roles.roles[descriptor.slots.first] === PENDING) return false
     return shard.hasWorkingPrimary && configuration.isCommitted && !configuration.awaitsSecondCopy
   }
 

@@ -143,7 +143,7 @@ export class MeshReplication {
     this.grantedLeases = new GrantedLeases({
       ...deps,
       logWriter,
-      // The batch numbers of a lease are the indexes of a single log.
+      // A lease refers to the indexes of a single log.
       isBehind: (peerId) => shards.sole === undefined || this.isBehind(peerId),
       mayBeReplaced: () => !this.primaryLease.outlastsReplicaLease(),
     })
@@ -154,7 +154,7 @@ export class MeshReplication {
       // A report is exact only if it follows all entries on the link.
       isBehind: (peerId) => progressOf(shards.sole, peerId)?.isFullySent !== true,
       streamedBytes: () => logWriter.counters.bytes + host.store.counters.bytes,
-      hasRecovered: () => this.hasRecovered,
+      isSettled: () => this.isSettled,
     })
     this.rebalance = new Rebalance({
       ...deps,
@@ -199,8 +199,8 @@ export class MeshReplication {
   // State
 
   /** True if this node has all the data that it should have, and serves if it is the primary. */
-  get hasRecovered(): boolean {
-    return this.missingCount === 0 && this.#deps.roles.recoveringSlot === -1
+  get isSettled(): boolean {
+    return this.missingCount === 0 && this.#deps.roles.pendingSlot === -1
   }
 
   /**
@@ -523,11 +523,11 @@ export class MeshReplication {
     this.grantedLeases.revokeAll()
   }
 
-  #beforeReceive(nodeId: string, { body }: ShardMessage, { stableIndex }: Envelope): void {
+  #beforeReceive(nodeId: string, { body }: ShardMessage, { visibleIndex }: Envelope): void {
     this.watchHistory.setHidden(true)
     // A sync changes keys without telling the lease which ones.
     if (body.type !== 'append') return this.heldLeases.end()
-    this.heldLeases.onBatchProgress(nodeId, stableIndex)
+    this.heldLeases.onProgress(nodeId, visibleIndex)
     this.#tracer?.beforeApply(nodeId, body)
   }
 
@@ -626,7 +626,7 @@ export class MeshReplication {
     return {
       onElected: ({ descriptor }) => {
         // The indexes of an earlier term may be higher than those of this log.
-        this.grantedLeases.batchOf.fill(0)
+        this.grantedLeases.lastChangeIndexes.fill(0)
         this.logWriter.batchAt(descriptor.slots.first)!.messages.onElected()
       },
       beforeServing: ({ descriptor: { slots }, state }) => {

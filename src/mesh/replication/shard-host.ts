@@ -186,7 +186,7 @@ export class ShardHost {
       ...deps,
       links: this.links,
       shardWithId: (id) => this.table.shardWithId(id)!,
-      holders: () => this.writer.holders,
+      leaseHolders: () => this.writer.leaseHolders,
       beforeAppend: listeners.beforeAppend,
     })
     this.table = this.#createTable([], EMPTY_LINEAGE)

@@ -1,8 +1,8 @@
 /**
  * Decides where a request runs. In a mesh, dispatch consults the router before each request that accesses keys:
  *
- *   this node is the primary, slot recovered     -> run locally
- *   this node is the primary, slot recovering    -> park until the slot is recovered
+ *   this node is the primary, and serves         -> run locally
+ *   this node is about to serve (PENDING)        -> park until it does
  *   a write to a key that a sync is encoding     -> park until that is done (encoding-waits.ts)
  *   another node is the primary                  -> forward (or -MOVED, if redirects are enabled)
  *   a read on a replica that holds a lease       -> run locally (lease-reads.ts)
@@ -25,7 +25,7 @@ import type { RequestRouter, ScriptScope } from '../../redis/session/request-rou
 import { acceptsStaleReads, type Session } from '../../redis/session/session.ts'
 import type { WaitCheck } from '../../redis/session/waiters.ts'
 import { assertionFailed } from '../../runtime/assertion.ts'
-import { ELSEWHERE, NO_PRIMARY, RECOVERING, SERVING } from '../replication/roles/slot-roles.ts'
+import { ELSEWHERE, NO_PRIMARY, PENDING, SERVING } from '../replication/roles/slot-roles.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { EncodingWaits } from './forwarding/encoding-waits.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
@@ -127,7 +127,7 @@ export class Router implements RequestRouter {
 
   get isServingAllSlots(): boolean {
     const { roles } = this.#deps
-    return isSinglePrimary(roles) && roles.roles[0] === SERVING && roles.recoveringSlot === -1
+    return isSinglePrimary(roles) && roles.roles[0] === SERVING && roles.pendingSlot === -1
   }
 
   get turnEffectBytes(): number {
@@ -202,7 +202,7 @@ export class Router implements RequestRouter {
   }
 
   /**
-   * Was a slot of this forwarded write recovered after its fencing token (`permit`) was issued (fencing.ts)? A
+   * Did this node begin to serve a slot of this forwarded write after its `permit` was issued (fencing.ts)? A
    * transaction is checked as a whole.
    */
   #isFencedByTerm(session: Session, spec: CommandSpec, args: Args): boolean {
@@ -224,7 +224,7 @@ export class Router implements RequestRouter {
   /** Like `#isServed`, for all slots. */
   #servesAll(session: Session): boolean {
     const { roles } = this.#deps
-    return roles.isSinglePrimary && this.#isServed(session, 0) && roles.recoveringSlot === -1
+    return roles.isSinglePrimary && this.#isServed(session, 0) && roles.pendingSlot === -1
   }
 
   hasTakenOver(session: Session, replyOffset: number): boolean {
@@ -426,7 +426,7 @@ export class Router implements RequestRouter {
         node.relay?.onForwarded(session, args, roles.primaryId(0)!)
         return this.#forwardToPrimary(session, spec, args, 0)
       }
-      if (role === RECOVERING) return this.#park(session, args, 0)
+      if (role === PENDING) return this.#park(session, args, 0)
       if (role === NO_PRIMARY || roles.isQuorumLost(0))
         return awaitPrimaryOrRefuse(this.#deps, session, args, 0, DOWN)
     } else if (heldLeases.isOn && this.#parkBehindEarlier(session, args)) {
@@ -477,7 +477,7 @@ export class Router implements RequestRouter {
       if (roles.roles[slot] === ELSEWHERE && !mayReadHere) break
     }
     // SORT BY and GET can reference keys in any slot.
-    return !mayUseOtherSlots || roles.recoveringSlot === -1 || this.#park(session, args, roles.recoveringSlot)
+    return !mayUseOtherSlots || roles.pendingSlot === -1 || this.#park(session, args, roles.pendingSlot)
   }
 
   /** `#keys` must already be loaded. */
@@ -507,10 +507,10 @@ export class Router implements RequestRouter {
         ? this.#admitSlot(session, spec, args, slot)
         : this.#refuse(session, crossSlot(this.#keys.crossSlotExamples(args)))
     }
-    const { recoveringSlot } = this.#deps.roles
-    return recoveringSlot === -1
+    const { pendingSlot } = this.#deps.roles
+    return pendingSlot === -1
       ? this.#admitSlot(session, spec, args, slot)
-      : this.#park(session, args, recoveringSlot)
+      : this.#park(session, args, pendingSlot)
   }
 
   #areTogether(slots: readonly number[]): boolean {

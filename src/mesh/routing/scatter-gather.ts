@@ -69,7 +69,7 @@ export class ScatterGather {
     return this.#deps
   }
 
-  /** Requests forwarded by a coordinator come here too: this node's part of the result waits until its slots are recovered. */
+  /** Requests forwarded by a coordinator come here too: this node's part of the result waits while its slots are pending. */
   onAllNodes(session: Session, spec: CommandSpec, args: Args): boolean {
     return this.#allNodes.route(session, spec, args)
   }

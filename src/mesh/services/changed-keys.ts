@@ -80,7 +80,7 @@ export class ChangedKeys implements TrackingPeers {
   readonly #subscriptions = new Map<string, Subscription>()
   /** `subscribe` calls that are waiting for first replies. */
   readonly #waiting = new Set<{ onEnded(peerId: string): void }>()
-  #lastNumber = 0
+  #lastIndex = 0
   #quorumLossCount = 0
 
   constructor(deps: ChangedKeysDeps) {
@@ -209,7 +209,7 @@ export class ChangedKeys implements TrackingPeers {
     const targetId = redirectPeerId!
     const relayId = observers.linkedIds.includes(targetId) ? undefined : edge?.relayId
     const edgeId = relayId === undefined ? NO_RELAY : targetId
-    grantedLeases.whenStable(() =>
+    grantedLeases.whenVisible(() =>
       pool.request(relayId ?? targetId, verbs.invalidate, [redirectId, edgeId], body, DEADLINE_MS, onOutcome),
     )
   }
@@ -231,7 +231,7 @@ export class ChangedKeys implements TrackingPeers {
     this.#tracking.setSubscribed(this.#feeds.size > 0)
   }
 
-  /** Called at the end of each event loop iteration, after the batches are sent. */
+  /** Called at the end of each event loop iteration, after the log entries are sent. */
   flush(): void {
     if (!this.#tracking.isOn) return
     this.#tracking.flush()
@@ -269,7 +269,7 @@ export class ChangedKeys implements TrackingPeers {
     const body = hasGap ? EMPTY_BODY : names.copy()
     names.clear()
     feed.hasGap = false
-    this.#deps.grantedLeases.whenStable(() => from.reply(correlation, [hasGap], body))
+    this.#deps.grantedLeases.whenVisible(() => from.reply(correlation, [hasGap], body))
   }
 
   /** Returns the other primaries. */
@@ -277,7 +277,7 @@ export class ChangedKeys implements TrackingPeers {
     const ids = this.#deps.roles.primaryIds.filter((id) => id !== this.#deps.selfId)
     for (const id of ids) {
       if (this.#subscriptions.has(id)) continue
-      const subscription = { number: ++this.#lastNumber, hasReply: false }
+      const subscription = { number: ++this.#lastIndex, hasReply: false }
       this.#subscriptions.set(id, subscription)
       this.#request(id, subscription)
     }

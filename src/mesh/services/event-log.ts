@@ -18,7 +18,7 @@ import { PAUSE_MS } from '../../runtime/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { NodeNames } from '../membership/node-names.ts'
 import type { OwnerLists } from '../replication/roles/owners-table.ts'
-import { NO_PRIMARY, RECOVERING } from '../replication/roles/slot-roles.ts'
+import { NO_PRIMARY, PENDING } from '../replication/roles/slot-roles.ts'
 import type { MeshServices } from './services.ts'
 
 export interface EventLogDeps
@@ -220,10 +220,10 @@ export class MeshEventLog implements OperatorLog {
       others: this.#others(),
       ...this.#unavailableKeys(),
       // A quorum of owners is not enough: a new primary on another node may be waiting for the former owners.
-      isRecovered:
+      isSettled:
         this.#deps.areAllSlotsAvailable() &&
         !roles.hasQuorumLoss &&
-        !roles.roles.includes(RECOVERING) &&
+        !roles.roles.includes(PENDING) &&
         !roles.roles.includes(NO_PRIMARY),
       serversFor: (ids) => this.#successorsOf(ids),
       keysReceived: replication.keysReceived,

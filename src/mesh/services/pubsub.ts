@@ -108,7 +108,7 @@ export class MeshPubsub {
     this.relay.streams.whenDelivered(done)
   }
 
-  /** Called at the end of each event loop iteration, after the batches were sent. */
+  /** Called at the end of each event loop iteration, after the log entries were sent. */
   flush(): void {
     this.relay.flush()
     this.#held.flush()

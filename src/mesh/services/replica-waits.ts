@@ -278,7 +278,7 @@ export class ReplicaWaits implements ReplicaCounter {
   #minReplicaCount(qualifies: (peerId: string, slot: number) => boolean): number {
     const { roles, selfId } = this.#deps
     let minCount = NEVER
-    if (roles.recoveringSlot !== -1) return 0
+    if (roles.pendingSlot !== -1) return 0
     roles.lists.forEachRange((slot) => {
       if (roles.primaryId(slot) === selfId)
         minCount = Math.min(minCount, roles.peersOf(slot).filter((id) => qualifies(id, slot)).length)

@@ -238,7 +238,7 @@ export class PlacementController {
   #switchIfConsolidated(nowMs: number): void {
     const { replication, members, roles } = this.#deps
     if (!this.#maySwitch) return
-    this.#ifOwnersRecovered(nowMs, () => {
+    this.#ifOwnersSettled(nowMs, () => {
       const isWanted = members.targetPlacement === 'single-primary' && !roles.isSinglePrimary
       if (isWanted && this.#maySwitch) replication.modeSwitch.begin()
     })
@@ -248,7 +248,7 @@ export class PlacementController {
    * Polls the owners, at a limited rate. Calls `run` if they all report this placement's hash and have recovered their
    * slots.
    */
-  #ifOwnersRecovered(nowMs: number, run: () => void): void {
+  #ifOwnersSettled(nowMs: number, run: () => void): void {
     const { management, members, node, roles } = this.#deps
     if (nowMs - this.#queriedMs < POLL_INTERVAL_MS) return
     this.#queriedMs = nowMs

@@ -163,7 +163,7 @@ export class MeshReadiness {
     return (this.#deps.edge ?? this.#deps.members.membership).silentSeeds
   }
 
-  /** The absent nodes without which this node cannot join its mesh, or cannot recover some slot. */
+  /** The absent nodes without which this node cannot join its mesh, or cannot serve some slot. */
   get awaited(): LocalMeshView['awaited'] {
     const { replication, edge, eventLog, members, membership, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
@@ -180,8 +180,8 @@ export class MeshReadiness {
     if (hasCopies && this.reports.availableCountMax === SLOT_COUNT) return []
     const owners = roles.lists.all.filter((list) => this.#slots.quorumMargin(list) < 0).flat()
     const isWaiting = this.#slots.isStalled || !members.isReady
-    const recovering = isWaiting ? [...replication.awaitedIds, ...roles.table.members] : []
-    return [...new Set([...owners, ...recovering])].filter((id) => !peerStatuses.mayHold(id)).map(named)
+    const needed = isWaiting ? [...replication.awaitedIds, ...roles.table.members] : []
+    return [...new Set([...owners, ...needed])].filter((id) => !peerStatuses.mayHold(id)).map(named)
   }
 
   /** Like `awaited`, but empty if a reachable node serves all keys. Giving up one of these nodes may lose writes. */
@@ -274,8 +274,8 @@ export class MeshReadiness {
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
   }
 
-  /** Called when this node has recovered the last of its primary slots, so that peers need not wait for a tick. */
-  onRecovered(): void {
+  /** Called when this node serves the last of its primary slots, so that peers need not wait for a tick. */
+  onServing(): void {
     if (this.#hasReportedSinceTick) return this.#markStale()
     this.#hasReportedSinceTick = true
     this.#report()
@@ -298,7 +298,7 @@ export class MeshReadiness {
     this.#isStale = false
     slots.update()
     if (slots.availableCount < SLOT_COUNT) node.idleMode.end()
-    const hasData = members.isReady && replication.hasRecovered && node.users.isKnown
+    const hasData = members.isReady && replication.isSettled && node.users.isKnown
     const isFirstReady = !this.#hasBeenReady && hasData && slots.isServing && slots.isSettled
     this.#hasBeenReady ||= isFirstReady
     if (isFirstReady) this.#onReady?.()

@@ -20,7 +20,7 @@
  * When the link returns, A sends its report on it, and C serves again without having received a request.
  */
 
-import { RECOVERING } from '../../mesh/replication/roles/slot-roles.ts'
+import { PENDING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshServices } from '../../mesh/services/services.ts'
 import { majorityMargin } from '../../raft/majority.ts'
 import type { DiskStatus } from '../../redis/session/disk.ts'
@@ -108,7 +108,7 @@ export class ServedSlots {
       !routing.router.isClosed &&
       !roles.hasQuorumLoss &&
       !(roles.hasWritePause && roles.shards.some(({ lacksWriteQuorum }) => lacksWriteQuorum)) &&
-      roles.recoveringSlot === -1
+      roles.pendingSlot === -1
     if (isSteady && this.availableCount === SLOT_COUNT && changeCount === this.#changeCount) return
     this.#changeCount = changeCount
     // The deadlines of waiting requests use this clock too.
@@ -163,10 +163,10 @@ export class ServedSlots {
     let servesAll = true
     roles.lists.forEachRange((start, end) => {
       if (roles.primaryId(start) !== selfId) return
-      const isRecovering = roles.roles[start] === RECOVERING
+      const isPending = roles.roles[start] === PENDING
       const hasQuorum =
         this.#commitMargin(start) >= 0 && !roles.isQuorumLost(start) && !roles.lacksWriteQuorum(start)
-      if (isRecovering || !hasQuorum || routing.router.refusal !== undefined) {
+      if (isPending || !hasQuorum || routing.router.refusal !== undefined) {
         servesAll = false
         return
       }

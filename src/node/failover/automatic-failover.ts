@@ -123,7 +123,7 @@ export class AutomaticFailover {
 
   #check(primaryId: string, nowMs: number): void {
     const { replication, failover, roles, selfId } = this.#deps
-    const isEligible = roles.mayBePrimary(selfId) && replication.hasRecovered
+    const isEligible = roles.mayBePrimary(selfId) && replication.isSettled
     this.#isWatching = isEligible && this.#problemOf(primaryId, 0) !== undefined
     const isMeasured = this.#isWatching && this.#times.hasRecentReport(primaryId, nowMs)
     const problem = isMeasured ? this.#problemOf(primaryId, this.#times.noiseMs) : undefined

@@ -61,7 +61,7 @@ interface ProcessSample {
   readonly atMs: number
   readonly delayMs: number
   readonly cpuMs: number
-  /** The keys that recovery has transferred so far. */
+  /** The keys that syncs have transferred so far. */
   readonly keyCount: number
 }
 
@@ -249,7 +249,7 @@ export class CommitTimes {
     const { logWriter, node, roles } = this.#deps
     if (node.pause.isOn) return false
     if (roles.hasQuorumLoss || logWriter.isStalled) return true
-    // A long recovery is not a fault as long as it transfers keys.
-    return roles.recoveringSlot !== -1 && this.#samples.at(-2)?.keyCount === this.#samples.at(-1)?.keyCount
+    // A long sync is not a fault as long as it transfers keys.
+    return roles.pendingSlot !== -1 && this.#samples.at(-2)?.keyCount === this.#samples.at(-1)?.keyCount
   }
 }

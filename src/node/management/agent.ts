@@ -109,7 +109,7 @@ export class Agent implements AgentMethods {
       mesh !== undefined && mesh.members.targetFactor !== mesh.members.replicationFactor
     return {
       fingerprint: this.#node.mesh.fingerprint,
-      isRecovering: isChangingFactor || mesh?.replication.hasRecovered === false,
+      isRecovering: isChangingFactor || mesh?.replication.isSettled === false,
       problem: this.#node.mesh.health.problem ?? null,
       awaited: mesh?.readiness.awaited ?? [],
       isFull: mesh?.eviction.isFull === true,
@@ -283,7 +283,7 @@ export class Agent implements AgentMethods {
     }
   }
 
-  /** Slots that are still recovering count too, so that the total of the mesh does not dip at each failover. */
+  /** Slots that are still pending count too, so that the total of the mesh does not dip at each failover. */
   #keysServed(): number {
     const { mesh, space } = this.#node
     let keys = 0

@@ -5,7 +5,7 @@ import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts
 import {
   ELSEWHERE,
   NO_PRIMARY,
-  RECOVERING,
+  PENDING,
   SERVING,
   type SlotRoles,
 } from '../../mesh/replication/roles/slot-roles.ts'
@@ -14,7 +14,8 @@ import type { RebalanceStatus, SlotState } from '../../redis/session/mesh-interf
 export function slotStateOf(roles: SlotRoles, replication: MeshReplication, slot: number): SlotState {
   const role = roles.roles[slot]!
   if (role === SERVING) return 'serving'
-  if (role === RECOVERING) return 'recovering'
+  // Operators know this role as `recovering`.
+  if (role === PENDING) return 'recovering'
   if (roles.owns(slot) && !replication.isComplete(slot)) return 'importing'
   if (replication.isMigrating(slot)) return 'migrating'
   if (role === NO_PRIMARY) return 'failed'

@@ -8,7 +8,7 @@ import { joinAddress, splitAddress } from '../../../gossip/index.ts'
 import type { PlacementMode } from '../../config/placement-mode.ts'
 import { BUS_OFFSET, HTTP_OFFSET } from '../../config/ports.ts'
 import { DEFAULT_VIRTUAL_NODES, weightOf } from '../../mesh/membership/settings.ts'
-import { RECOVERING, SERVING } from '../../mesh/replication/roles/slot-roles.ts'
+import { PENDING, SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import { OK } from '../../mesh/routing/forwarding/merge-replies.ts'
 import { errorReply } from '../../mesh/routing/forwarding/refusals.ts'
 import { SlotRanges } from '../../mesh/routing/slot-ranges.ts'
@@ -93,7 +93,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   get slotsSuspect(): number {
-    return Math.min(this.#mesh.roles.countWithRole(RECOVERING), SLOT_COUNT - this.slotsFailed)
+    return Math.min(this.#mesh.roles.countWithRole(PENDING), SLOT_COUNT - this.slotsFailed)
   }
 
   get slotsFailed(): number {
@@ -363,7 +363,7 @@ export class MeshStatus implements MeshInterface {
     if (role === SERVING && roles.isQuorumLost(slot))
       return 'this node is the primary of the slot, but too few other owners respond for a quorum'
     if (role === SERVING) return 'this node is the primary of the slot and has recovered it'
-    if (role === RECOVERING)
+    if (role === PENDING)
       return 'this node is the primary of the slot and is recovering it from the other owners: requests wait'
     if (primaryId === undefined)
       return 'no owner of the slot can be its primary: all are unreachable or not ready'

@@ -60,9 +60,9 @@ export class CoreEvents {
 
   #beforeServing(slots: readonly number[]): void {
     this.#mesh.meshTime.start()
-    this.#mesh.routing.replyCache.onRecovered()
-    this.#mesh.routing.cacheSubscribers.onRecovered(slots)
-    this.#mesh.routing.forwardProtocol.fencing.onRecovered(slots)
+    this.#mesh.routing.replyCache.beforeServing()
+    this.#mesh.routing.cacheSubscribers.beforeServing(slots)
+    this.#mesh.routing.forwardProtocol.fencing.beforeServing(slots)
   }
 
   #reportPossibleLoss(
@@ -111,8 +111,7 @@ export class CoreEvents {
   /** Whether this node is the only owner of every slot, and nothing else needs the router. */
   get #isAlone(): boolean {
     // The router tracks remote blocked clients until they are served, even if their keys are local by now.
-    const isQuiet =
-      this.#mesh.replication.hasRecovered && this.#mesh.routing.blockingRequests.remote.count === 0
+    const isQuiet = this.#mesh.replication.isSettled && this.#mesh.routing.blockingRequests.remote.count === 0
     return this.#mesh.members.isAlone && isQuiet && this.#mesh.otherMeshes.refusal === undefined
   }
 
@@ -140,8 +139,8 @@ export class CoreEvents {
         this.#mesh.readiness.refresh()
         const { roles, routing } = this.#mesh
         routing.parking.releaseWhere((slot) => roles.isServed(slot))
-        if (roles.recoveringSlot === -1 && roles.shards.some(({ role }) => role === SERVING))
-          this.#mesh.readiness.onRecovered()
+        if (roles.pendingSlot === -1 && roles.shards.some(({ role }) => role === SERVING))
+          this.#mesh.readiness.onServing()
         this.#mesh.wake()
       },
       onDatabasesChanged: () => this.#onDatabasesChanged(),

@@ -431,7 +431,7 @@ export class MeshNode {
         isAlive && isLinkUp && this.clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
       if (!isResponsive || !peerStatuses.mayBePrimary(id)) return false
     }
-    return decommission.state === 'staying' && this.replication.hasRecovered && this.readiness.isSteady
+    return decommission.state === 'staying' && this.replication.isSettled && this.readiness.isSteady
   }
 
   /** True if a request, a client or a reply is waiting for other nodes. */
@@ -542,7 +542,7 @@ export class MeshNode {
   #memberCallbacks(): MembersCallbacks {
     return {
       epoch: () => this.replication.modeSwitch.epoch,
-      hasRecovered: () => this.replication.hasRecovered,
+      isSettled: () => this.replication.isSettled,
       migratingCount: () => this.replication.migratingCount,
       droppingCount: () => this.replication.droppingCount,
       owesReplies: () => this.routing.forwardProtocol.backlog.isBeingFetched,

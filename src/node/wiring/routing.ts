@@ -6,7 +6,7 @@ import type { Args } from '../../../resp/index.ts'
 import { policyRules } from '../../config/index.ts'
 import type { MeshMembers } from '../../mesh/membership/members.ts'
 import type { PrimaryLease } from '../../mesh/replication/reads/primary-lease.ts'
-import { RECOVERING, type SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
+import { PENDING, type SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { BlockingRequests } from '../../mesh/routing/blocking/blocking-requests.ts'
 import type { RequestListeners } from '../../mesh/routing/forwarding/forward-protocol.ts'
 import { ForwardProtocol, type ProtocolDeps } from '../../mesh/routing/forwarding/forward-protocol.ts'
@@ -112,7 +112,7 @@ export class MeshRouting {
       run,
       (session, slot, refusal) => failParked(baseDeps, session, slot, refusal),
       clock.pausableMs,
-      () => [...roles.roles.keys()].filter((slot) => roles.roles[slot] === RECOVERING),
+      () => [...roles.roles.keys()].filter((slot) => roles.roles[slot] === PENDING),
       () => baseDeps.soon(() => this.parking.releasePostponed(node.pause)),
     )
     const settings: RouterSettings = {
@@ -203,7 +203,7 @@ export class MeshRouting {
     )
   }
 
-  /** Resumes requests parked for these slots: the slots have recovered, or have another primary. */
+  /** Resumes requests parked for these slots: the slots are served again, or have another primary. */
   release(slots: readonly number[]): void {
     if (!this.parking.isIdle) this.parking.release(new Set(slots))
   }

@@ -128,7 +128,7 @@ async function untilReady(
 function isSettled({ replication, peerStatuses, readiness }: MeshNode, all: readonly MeshNode[]): boolean {
   return (
     readiness.isReady &&
-    replication.hasRecovered &&
+    replication.isSettled &&
     all.every(({ settings }) => settings.isEdge || peerStatuses.mayBePrimary(settings.id))
   )
 }

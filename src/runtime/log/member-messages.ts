@@ -238,7 +238,7 @@ export class MemberMessages {
     }
     const back = entries.filter(({ state }) => state !== 'met')
     if (back.length === 0) return
-    const isQuorumBack = this.#lostShare > 0 && view.lostShare === 0 && view.isRecovered
+    const isQuorumBack = this.#lostShare > 0 && view.lostShare === 0 && view.isSettled
     const returnedMs = Math.min(...back.map((entry) => entry.returnedMs))
     const caughtUp = {
       keys: view.keysSent - Math.min(...back.map(({ keysSentBefore }) => keysSentBefore)),
@@ -275,7 +275,7 @@ export class MemberMessages {
   /** Reports quorum loss and recovery that the membership messages did not cover. */
   #checkQuorum(view: MemberView, nowMs: number): void {
     const { lostShare } = view
-    const hasChanged = this.#lostShare === 0 ? lostShare > 0 : lostShare === 0 && view.isRecovered
+    const hasChanged = this.#lostShare === 0 ? lostShare > 0 : lostShare === 0 && view.isSettled
     if (!hasChanged) this.#quorumChangedMs = Number.POSITIVE_INFINITY
     else if (this.#quorumChangedMs === Number.POSITIVE_INFINITY) this.#quorumChangedMs = nowMs
     if (nowMs - this.#quorumChangedMs < QUORUM_REPORT_DELAY_MS || !hasChanged) return

@@ -34,7 +34,7 @@ export interface MemberView {
   /** How many owners have to return before some of these keys are available again. */
   readonly missingCount: number
   /** True if every slot has a primary that serves it. */
-  readonly isRecovered: boolean
+  readonly isSettled: boolean
   /** Names of the primaries that serve the slots in place of these nodes. */
   serversFor(ids: readonly string[]): readonly string[]
   /** Since the process started: keys received from other nodes, and keys sent to nodes that had missed them. */
@@ -111,7 +111,7 @@ export function unreachable(names: Names, consequence: string): string {
   return consequence === '' ? message : `${message}: ${consequence}`
 }
 
-/** The new primaries serve only after a recovery, which may stall. control/readiness.ts reports that. */
+/** The new primaries serve only after an election, which may stall. src/node/control/readiness.ts reports that. */
 export function failingOverTo(primaries: Names): string {
   return primaries.length === 0 ? '' : `failing over to ${formatList(primaries)}`
 }

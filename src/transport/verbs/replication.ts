@@ -24,7 +24,7 @@ export const replicationVerbs = {
     fields: tuple<[reads: number, roundTripMs: number, databaseOrder: number]>(isCount, isCount, isU32),
     bodyBytesMax: 0,
     reply: {
-      fields: tuple<[generation: number, last: number, stable: number, wallMs: number]>(
+      fields: tuple<[generation: number, lastIndex: number, visibleIndex: number, wallMs: number]>(
         isCount,
         isCount,
         isCount,

@@ -48,8 +48,8 @@ export const routingVerbs = {
    * none), and the write permit: a fencing token generation and a deadline for starting writes (fencing.ts).
    *
    * Reply: the raw replies. If the previous frame has not arrived, nothing is executed and the reply identifies the
-   * last frame received. The reply fields are for replicas with a read lease: the last replication batch they must have
-   * applied, and the last stable batch (the newest whose writes they may serve).
+   * last frame received. The reply fields are for replicas with a read lease: the log index up to which they must have
+   * applied, and the visible index, up to which they may serve reads (granted-leases.ts).
    */
   forward: {
     number: 17,
@@ -61,7 +61,7 @@ export const routingVerbs = {
       [fingerprint: number, previousFrame: number, permitGeneration: number, permitDeadlineMs: number]
     >(isFingerprint, isU32, isCount, isCount),
     bodyBytesMax: longBodyBytesMax,
-    reply: { ...values, fields: tuple<[lastBatch: number, stableBatch: number]>(isCount, isCount) },
+    reply: { ...values, fields: tuple<[requiredIndex: number, visibleIndex: number]>(isCount, isCount) },
   },
   /**
    * Fetches more of the replies that `forward` deferred. Fields: client number, byte count (0 if the client
@@ -328,13 +328,13 @@ export const routingVerbs = {
   /**
    * The result of a wait: its number (0 = all waits) and its reply. Interim frames may precede it: one without a body
    * means the result is being committed, and one with a body carries the rewritten form in which the request is
-   * blocked. The last field is a batch the receiver must have applied, or 0.
+   * blocked. The last field is the log index up to which the receiver must have applied, or 0.
    */
   waitResult: {
     number: 46,
     name: 'wait-result',
     isPausable: true,
-    fields: tuple<[waitId: number, isFinal: boolean, batch: number]>(isCount, isFlag, isCount),
+    fields: tuple<[waitId: number, isFinal: boolean, index: number]>(isCount, isFlag, isCount),
     bodyBytesMax: longBodyBytesMax,
     reply: empty,
   },

@@ -13,7 +13,7 @@ const shardMessage = {
       sender: number,
       addressee: number,
       isAwaited: boolean,
-      stableIndex: number,
+      visibleIndex: number,
       serial: number,
       remainingBytes: number,
       isFirst: boolean,

@@ -355,7 +355,7 @@ export class DataMesh {
       // A standby is ready before gossip has admitted it.
       if (!mesh.members.isUp) return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
-      if (!mesh.replication.hasRecovered || !areShardsSettled(mesh)) return false
+      if (!mesh.replication.isSettled || !areShardsSettled(mesh)) return false
     }
     const areServed = up.every(({ mesh }) =>
       hasExpectedRoles(mesh.roles, first!.mesh.roles, mesh.settings.id),

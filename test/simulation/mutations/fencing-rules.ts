@@ -13,6 +13,6 @@ export const FENCING_RULES = {
     fencing.issue = (...args) => ({ ...issue(...args), deadlineMs: Number.MAX_SAFE_INTEGER })
   },
   'recovery-fences-permits'(node) {
-    fencingOf(node).onRecovered = () => {}
+    fencingOf(node).beforeServing = () => {}
   },
 } satisfies Record<string, (node: DataNode) => void>

@@ -5,25 +5,25 @@
  * client could write a value and then read the old one. A replica therefore serves reads only under a lease, during
  * which the primary waits for it.
  *
- * Rules (Paxos Quorum Leases; CRAQ). A batch is "stable" once every lease holder has acknowledged it.
- * 1. No reply or message exposes a write before it is stable. This includes reads, which could otherwise go back in
- *    time. A reply need not wait for its own coordinator's ack: it carries the last batch number, which the coordinator
+ * Rules (Paxos Quorum Leases; CRAQ). A log entry is "visible" once every lease holder has acknowledged it.
+ * 1. No reply or message exposes a write before it is visible. This includes reads, which could otherwise go back in
+ *    time. A reply need not wait for its own coordinator's ack: it carries the last log index, which the coordinator
  *    checks locally.
- * 2. A holder serves a slot only if the slot's last batch is stable, and its copy is whole and has every batch that
+ * 2. A holder serves a slot only if the slot's last entry is visible, and its copy is whole and has every entry that
  *    the primary has reported (held-leases.ts).
  * 3. The holder measures the lease from before sending its request, the primary from its arrival. Closing a link does
  *    not end a lease.
  * 4. If the primary changes keys without replicating the change or loses a slot, it revokes all leases. Nothing is
- *    stable until each holder has replied or its lease has expired. The next grant has a new generation, which makes
- *    the holder forget its batch numbers.
+ *    visible until each holder has replied or its lease has expired. The next grant has a new generation, which makes
+ *    the holder forget its log indexes.
  * 5. A new primary must not write while the old primary's leases are valid. So a primary grants a lease only if its own
  *    outlasts it (primary-lease.ts), and transfers its role only once there are no holders.
  *
  * Example: P is the primary. A and C hold leases.
- *   client -> A -> P   SET k new, in batch 8.
- *   P -> A, C          batch 8; stable up to 7. A and C now forward reads of k's slot, and P delays the replies.
- *   C -> P             ack 8. P replies to A, citing batch 8. A has it, so the client gets OK.
- *   P -> A, C          next frame: stable up to 8. Both serve the slot again.
+ *   client -> A -> P   SET k new, in entry 8.
+ *   P -> A, C          entry 8; visible up to 7. A and C now forward reads of k's slot, and P delays the replies.
+ *   C -> P             ack 8. P replies to A, citing entry 8. A has it, so the client gets OK.
+ *   P -> A, C          next frame: visible up to 8. Both serve the slot again.
  * If C stalls, the SET waits for C's lease to expire. C is then denied leases for one second, doubling on each repeat.
  *
  * A lease makes writes from other nodes' clients wait for one more node, so it is granted only if the forwarded reads
@@ -56,11 +56,11 @@ class Grant {
   readonly id: string
   untilMs = 0
   isRevoked = false
-  /** The last batch the replica has acknowledged, and the last one for which an immediate ack was requested. */
+  /** The last entry that the replica has acknowledged, and the last one for which an immediate ack was requested. */
   acknowledged = 0
   awaited = 0
-  /** The batch whose ack is being timed (0 if none), and when a reply started waiting for it. */
-  timedBatch = 0
+  /** The entry whose ack is being timed (0 if none), and when a reply started waiting for it. */
+  timedIndex = 0
   timedSinceMs = 0
   /** Moving average of the ack wait time. */
   lagMs = 0
@@ -89,17 +89,17 @@ const CLOCK_STEP_MS = 50
 export class GrantedLeases implements LeaseHolders {
   readonly limits = { readsPerWriteMin: 6, roundTripMsMax: 5, lagMsMax: 20 }
   readonly counters = { granted: 0, refused: 0, revoked: 0, late: 0 }
-  /** Last batch number per slot. Updated only while there are holders, since a new holder has all earlier batches. */
-  readonly batchOf = new Float64Array(SLOT_COUNT)
+  /** For each slot, the last entry that changed it. Updated only while there are holders, since a new holder has all earlier entries. */
+  readonly lastChangeIndexes = new Float64Array(SLOT_COUNT)
   /** Number of writes from this node's own clients. */
   ownWriteCount = 0
   #forwardedWriteCount = 0
   readonly #deps: GrantedLeasesDeps
   readonly #grants = new Map<string, Grant>()
   readonly #holders: Grant[] = []
-  /** Parallel arrays: each waiting barrier, the batch its replies expose, and the holder whose ack is not required. */
+  /** Parallel arrays: each waiting barrier, the entry that its replies expose, and the holder whose ack is not required. */
   readonly #barriers: Barrier[] = []
-  readonly #batchNumbers: number[] = []
+  readonly #indexes: number[] = []
   readonly #exceptIds: string[] = []
   readonly #released: Barrier[] = []
   readonly #deferred: (() => void)[] = []
@@ -112,27 +112,27 @@ export class GrantedLeases implements LeaseHolders {
     deps.handlers.bind('lease', (from, frame) => this.#onRequest(from, frame))
   }
 
-  /** Number of lease holders. While it is 0, every batch is stable. */
+  /** Number of lease holders. While it is 0, every entry is visible. */
   get count(): number {
     return this.#holders.length
   }
 
-  /** Number of the latest batch. */
-  get lastNumber(): number {
-    return this.#deps.logWriter.lastNumber
+  /** The index of the latest entry, which may still be open. */
+  get lastIndex(): number {
+    return this.#deps.logWriter.lastIndex
   }
 
-  /** If false, `whenStable` runs its callback immediately. */
+  /** If false, `whenVisible` runs its callback immediately. */
   get isHolding(): boolean {
     return this.#holders.length + this.#deferred.length + this.#barriers.length > 0
   }
 
   /**
-   * Whether a reply exposing batches up to `number` can be sent. `exceptId` is its coordinator, if that node checks the
-   * batch itself.
+   * Whether a reply exposing entries up to `index` can be sent. `exceptId` is its coordinator, if that node checks the
+   * index itself.
    */
-  isStable(number: number, exceptId = ''): boolean {
-    for (const holder of this.#holders) if (!this.#hasBatch(holder, number, exceptId)) return false
+  isVisible(index: number, exceptId = ''): boolean {
+    for (const holder of this.#holders) if (!this.#hasEntry(holder, index, exceptId)) return false
     return true
   }
 
@@ -142,16 +142,16 @@ export class GrantedLeases implements LeaseHolders {
     return false
   }
 
-  /** Makes the barrier wait until `isStable` holds. This wait never fails. */
-  join(barrier: Barrier, number: number, exceptId = ''): void {
+  /** Makes the barrier wait until `isVisible` holds. This wait never fails. */
+  join(barrier: Barrier, index: number, exceptId = ''): void {
     const last = this.#barriers.length - 1
     if (last >= 0 && this.#barriers[last] === barrier) {
-      if (number > this.#batchNumbers[last]!) this.#batchNumbers[last] = number
+      if (index > this.#indexes[last]!) this.#indexes[last] = index
       return
     }
     barrier.expectOneMore()
     this.#barriers.push(barrier)
-    this.#batchNumbers.push(number)
+    this.#indexes.push(index)
     this.#exceptIds.push(exceptId)
     this.#deps.wake()
   }
@@ -160,7 +160,7 @@ export class GrantedLeases implements LeaseHolders {
    * Calls `run`, possibly synchronously, once all writes up to the end of this event loop iteration are stable.
    * Callbacks run in order.
    */
-  whenStable(run: () => void): void {
+  whenVisible(run: () => void): void {
     if (!this.isHolding) return run()
     this.#deferred.push(run)
     this.#deps.wake()
@@ -186,7 +186,7 @@ export class GrantedLeases implements LeaseHolders {
     for (const holder of this.#holders) this.revoke(holder.id)
   }
 
-  /** Revokes the lease of a peer that may have missed a batch without noticing. */
+  /** Revokes the lease of a peer that may have missed an entry without noticing. */
   revoke(peerId: string): void {
     const holder = this.#holderOf(peerId)
     if (holder === undefined || holder.isRevoked) return
@@ -207,23 +207,23 @@ export class GrantedLeases implements LeaseHolders {
     this.#grants.delete(peerId)
   }
 
-  /** Called after this event loop iteration's batches have been sent. */
+  /** Called after this event loop iteration's entries have been sent. */
   flush(): void {
     if (this.#barriers.length === 0) return
     this.#release()
     const { logWriter, clock } = this.#deps
     for (const holder of this.#holders) {
-      const number = Math.min(this.#awaitedOf(holder.id), logWriter.lastSent)
-      if (number <= holder.acknowledged || holder.isRevoked) continue
-      // No reply was waiting on this holder when the batch was sent, so the holder would delay its ack.
-      if (holder.awaited < number) logWriter.remindNow(holder.id)
-      if (holder.timedBatch !== 0) continue
-      holder.timedBatch = number
+      const index = Math.min(this.#awaitedOf(holder.id), logWriter.lastSentIndex)
+      if (index <= holder.acknowledged || holder.isRevoked) continue
+      // No reply was waiting on this holder when the entry was sent, so the holder would delay its ack.
+      if (holder.awaited < index) logWriter.remindNow(holder.id)
+      if (holder.timedIndex !== 0) continue
+      holder.timedIndex = index
       holder.timedSinceMs = clock.monotonicMs()
     }
   }
 
-  /** Called after this event loop iteration's messages have been passed to `whenStable`. */
+  /** Called after this event loop iteration's messages have been passed to `whenVisible`. */
   flushDeferred(): void {
     if (this.#deferred.length === 0) return
     const runs = this.#deferred.splice(0)
@@ -231,39 +231,39 @@ export class GrantedLeases implements LeaseHolders {
       for (const run of runs) run()
     }
     const barrier = new Barrier(false, { onConfirmed, onUnconfirmed: onConfirmed })
-    this.join(barrier, this.lastNumber)
+    this.join(barrier, this.lastIndex)
     barrier.seal()
     this.flush()
   }
 
-  awaits(peerId: string, number: number): boolean {
+  awaits(peerId: string, index: number): boolean {
     const holder = this.#holderOf(peerId)
     if (holder === undefined || this.#awaitedOf(peerId) === 0) return false
-    holder.awaited = number
+    holder.awaited = index
     return true
   }
 
-  stableFor(peerId: string): number {
-    let stable = this.#deps.logWriter.lastSent
+  visibleIndexFor(peerId: string): number {
+    let visibleIndex = this.#deps.logWriter.lastSentIndex
     for (const { acknowledged, id, isRevoked } of this.#holders) {
       if (id === peerId) continue
       if (isRevoked) return 0
-      stable = Math.min(stable, acknowledged)
+      visibleIndex = Math.min(visibleIndex, acknowledged)
     }
-    return stable
+    return visibleIndex
   }
 
-  /** Returns the batch this peer must have before relaying a forwarded reply, or 0 if it holds no lease. */
-  lastBatchFor(peerId: string): number {
-    return this.#holderOf(peerId) === undefined ? 0 : this.#deps.logWriter.lastSent
+  /** Returns the entry that this peer must have before it passes on a forwarded reply, or 0 if it holds no lease. */
+  requiredIndexFor(peerId: string): number {
+    return this.#holderOf(peerId) === undefined ? 0 : this.#deps.logWriter.lastSentIndex
   }
 
   onAcknowledged(peerId: string, upTo: number): void {
     const holder = this.#holderOf(peerId)
     if (holder === undefined || upTo <= holder.acknowledged) return
     holder.acknowledged = upTo
-    if (holder.timedBatch !== 0 && upTo >= holder.timedBatch) {
-      holder.timedBatch = 0
+    if (holder.timedIndex !== 0 && upTo >= holder.timedIndex) {
+      holder.timedIndex = 0
       holder.lagMs += (this.#deps.clock.monotonicMs() - holder.timedSinceMs - holder.lagMs) / 4
     }
     this.#release()
@@ -274,17 +274,17 @@ export class GrantedLeases implements LeaseHolders {
     return undefined
   }
 
-  #hasBatch(holder: Grant, number: number, exceptId: string): boolean {
-    if (holder.isRevoked || number > this.#deps.logWriter.lastSent) return false
-    return holder.id === exceptId || number <= holder.acknowledged
+  #hasEntry(holder: Grant, index: number, exceptId: string): boolean {
+    if (holder.isRevoked || index > this.#deps.logWriter.lastSentIndex) return false
+    return holder.id === exceptId || index <= holder.acknowledged
   }
 
-  /** Returns the latest batch for which a reply needs this peer's ack, or 0 if none. */
+  /** Returns the latest entry for which a reply needs this peer's ack, or 0 if none. */
   #awaitedOf(peerId: string): number {
-    let number = 0
-    for (let at = 0; at < this.#batchNumbers.length; at++)
-      if (this.#exceptIds[at] !== peerId && this.#batchNumbers[at]! > number) number = this.#batchNumbers[at]!
-    return number
+    let index = 0
+    for (let at = 0; at < this.#indexes.length; at++)
+      if (this.#exceptIds[at] !== peerId && this.#indexes[at]! > index) index = this.#indexes[at]!
+    return index
   }
 
   /** Releasing a barrier may add new ones. Those wake the node and are checked by the next flush. */
@@ -292,24 +292,24 @@ export class GrantedLeases implements LeaseHolders {
     if (this.#isReleasing) return
     this.#isReleasing = true
     const barriers = this.#barriers
-    const batchNumbers = this.#batchNumbers
+    const indexes = this.#indexes
     const exceptIds = this.#exceptIds
     const released = this.#released
     let kept = 0
     for (let at = 0; at < barriers.length; at++) {
-      if (this.isStable(batchNumbers[at]!, exceptIds[at]!)) released.push(barriers[at]!)
+      if (this.isVisible(indexes[at]!, exceptIds[at]!)) released.push(barriers[at]!)
       else {
         barriers[kept] = barriers[at]!
-        batchNumbers[kept] = batchNumbers[at]!
+        indexes[kept] = indexes[at]!
         exceptIds[kept++] = exceptIds[at]!
       }
     }
     while (barriers.length > kept) {
       barriers.pop()
-      batchNumbers.pop()
+      indexes.pop()
       exceptIds.pop()
     }
-    for (const barrier of released) barrier.onBatchConfirmed()
+    for (const barrier of released) barrier.completeOne()
     empty(released)
     this.#isReleasing = false
   }
@@ -331,13 +331,18 @@ export class GrantedLeases implements LeaseHolders {
     logWriter.flush()
     if (!this.#holders.includes(grant)) {
       grant.isRevoked = false
-      grant.acknowledged = logWriter.lastSent
-      grant.timedBatch = 0
+      grant.acknowledged = logWriter.lastSentIndex
+      grant.timedIndex = 0
     }
     this.counters.granted++
     this.#clockOffsetMs = clock.wallMs() - nowMs
     this.#extend(grant, nowMs + LEASE_MS)
-    const reply: LeaseReply = [this.#generation, logWriter.lastSent, this.stableFor(id), clock.wallMs()]
+    const reply: LeaseReply = [
+      this.#generation,
+      logWriter.lastSentIndex,
+      this.visibleIndexFor(id),
+      clock.wallMs(),
+    ]
     from.reply(correlation, reply)
   }
 
@@ -375,7 +380,7 @@ export class GrantedLeases implements LeaseHolders {
   }
 
   #isLagging(grant: Grant, nowMs: number): boolean {
-    const waitMs = grant.timedBatch === 0 ? 0 : nowMs - grant.timedSinceMs
+    const waitMs = grant.timedIndex === 0 ? 0 : nowMs - grant.timedSinceMs
     if (grant.lagMs > this.limits.lagMsMax) this.#penalize(grant, nowMs)
     return nowMs < grant.refusedUntilMs || waitMs > this.limits.lagMsMax
   }
@@ -383,7 +388,7 @@ export class GrantedLeases implements LeaseHolders {
   #penalize(grant: Grant, nowMs: number): void {
     // A single late ack after this penalty triggers the next one.
     grant.lagMs = this.limits.lagMsMax
-    grant.timedBatch = 0
+    grant.timedIndex = 0
     if (nowMs < grant.refusedUntilMs) return
     this.counters.late++
     const isRepeated = nowMs - grant.refusedUntilMs < grant.penaltyMs + PENALTY_MS_MIN
@@ -396,13 +401,13 @@ export class GrantedLeases implements LeaseHolders {
     if (untilMs < grant.untilMs) assertionFailed('A lease is never shortened.', { id: grant.id })
     grant.untilMs = untilMs
     if (!this.#holders.includes(grant)) this.#holders.push(grant)
-    logWriter.holders = this
+    logWriter.leaseHolders = this
     const checkExpiry = (): void => {
       if (grant.untilMs !== untilMs) return
       const nowMs = clock.monotonicMs()
       // A timer may run a little early.
       if (nowMs < untilMs) return void clock.after(Math.ceil(untilMs - nowMs), checkExpiry)
-      const hasDelayed = grant.timedBatch !== 0 && nowMs - grant.timedSinceMs > this.limits.lagMsMax
+      const hasDelayed = grant.timedIndex !== 0 && nowMs - grant.timedSinceMs > this.limits.lagMsMax
       if (hasDelayed) this.#penalize(grant, nowMs)
       this.#end(grant)
     }
@@ -413,8 +418,8 @@ export class GrantedLeases implements LeaseHolders {
     const at = this.#holders.indexOf(holder)
     if (at === -1) return
     this.#holders.splice(at, 1)
-    holder.untilMs = holder.timedBatch = 0
-    if (this.count === 0) this.#deps.logWriter.holders = null
+    holder.untilMs = holder.timedIndex = 0
+    if (this.count === 0) this.#deps.logWriter.leaseHolders = null
     this.#release()
   }
 }

@@ -3,8 +3,8 @@
  * this node, and renewed after a third of its duration. A slot is read locally if:
  *
  * - the lease from its primary is valid, and this node has not voted for another primary since
- * - the copy is complete, and has every batch that the primary has reported
- * - its last batch of writes is stable: every lease holder has acknowledged it
+ * - the copy is complete, and has every entry that the primary has reported
+ * - the last entry that changed it is visible: every lease holder has acknowledged it
  *
  * Only the primary evicts, based on its own LRU/LFU metadata, so keys read here are reported to it.
  */
@@ -48,11 +48,11 @@ export class HeldLease {
   /** Within this margin of a key's expiry time, this node and the primary may disagree on whether the key exists. */
   expiryMarginMs = 0
   generation = 0
-  stable = 0
-  /** For batches up to this one, it is unknown which slots they changed. */
+  visibleIndex = 0
+  /** For entries up to this one, it is unknown which slots they changed. */
   unknownUpTo = 0
-  /** The last batch that was found missing. */
-  missing = 0
+  /** The last entry that was found missing. */
+  missingIndex = 0
   /** Reads that the lease saved from forwarding since the last request, or would have saved. */
   reads = 0
   readsSinceMs = 0
@@ -103,12 +103,13 @@ export class HeldLeases {
     const lease = (this.#lease ??= new HeldLease(primaryId))
     // A wall clock step in either direction invalidates the expiry margin.
     const isValid = nowMs < lease.untilMs && Math.abs(wallMs - lease.sentWallMs) < VALID_MS
-    const isStable = replicaView.batchOf[slot]! <= lease.stable && lease.unknownUpTo <= lease.stable
-    if (isFirstKey && (isStable || !isValid)) lease.reads++
+    const isVisible =
+      replicaView.lastChangeIndexes[slot]! <= lease.visibleIndex && lease.unknownUpTo <= lease.visibleIndex
+    if (isFirstKey && (isVisible || !isValid)) lease.reads++
     if (nowMs >= lease.renewAtMs && !lease.isRequested) this.#request(lease, nowMs)
-    if (!isValid || !isStable || replicaView.holderOf(slot) !== primaryId) return undefined
-    const lacksBatch = lease.missing !== 0 && lease.missing > replicaView.receivedUpTo(primaryId)
-    return replicaView.isReadable(slot) && !lacksBatch ? lease : undefined
+    if (!isValid || !isVisible || replicaView.primaryOf(slot) !== primaryId) return undefined
+    const lacksEntry = lease.missingIndex !== 0 && lease.missingIndex > replicaView.receivedUpTo(primaryId)
+    return replicaView.isReadable(slot) && !lacksEntry ? lease : undefined
   }
 
   /** Records a local read of the key, to be reported to the primary. */
@@ -120,15 +121,15 @@ export class HeldLeases {
   }
 
   /**
-   * Handles the primary's report that batches up to `stable` are stable and that this node must have all batches up to
-   * `last`.
+   * Handles the primary's report that entries up to `visibleIndex` are visible, and that this node must have all
+   * entries up to `lastIndex`.
    */
-  onBatchProgress(primaryId: string, stable: number, last = 0): void {
+  onProgress(primaryId: string, visibleIndex: number, lastIndex = 0): void {
     const lease = this.#lease
     if (lease?.primaryId !== primaryId) return
-    if (stable > lease.stable) lease.stable = stable
-    if (last <= lease.missing || last <= this.#deps.replicaView.receivedUpTo(primaryId)) return
-    lease.missing = last
+    if (visibleIndex > lease.visibleIndex) lease.visibleIndex = visibleIndex
+    if (lastIndex <= lease.missingIndex || lastIndex <= this.#deps.replicaView.receivedUpTo(primaryId)) return
+    lease.missingIndex = lastIndex
   }
 
   /** Drops the lease, unless it is from another primary than the given one. In-flight grants are then ignored. */
@@ -167,14 +168,14 @@ export class HeldLeases {
   #onReply(lease: HeldLease, outcome: OutcomeOf<'lease'>, sentMs: number, sentWallMs: number): void {
     if (outcome.kind === 'failed') return
     const { clock } = this.#deps
-    const [generation, last, stable, primaryWallMs] = outcome.fields
+    const [generation, lastIndex, visibleIndex, primaryWallMs] = outcome.fields
     lease.roundTripMs = Math.min(lease.roundTripMs, clock.monotonicMs() - sentMs)
     // Back off only after a refused renewal. Without a lease, the read count overstates the benefit because it includes
     // constantly written slots.
     if (generation === 0 && sentMs < lease.untilMs) lease.renewAtMs = sentMs + REFUSAL_BACKOFF_MS
     if (generation === 0) return
-    if (generation !== lease.generation) this.#beginGeneration(lease, generation, last)
-    this.onBatchProgress(lease.primaryId, stable, last)
+    if (generation !== lease.generation) this.#beginGeneration(lease, generation, lastIndex)
+    this.onProgress(lease.primaryId, visibleIndex, lastIndex)
     lease.untilMs = sentMs + VALID_MS
     lease.sentWallMs = sentWallMs
     // The primary read its clock between these two instants.
@@ -182,13 +183,13 @@ export class HeldLeases {
     lease.expiryMarginMs = Math.ceil(2 * LEASE_MS + skewMs)
   }
 
-  /** Resets per-slot state, because the batch numbers in `batchOf` may come from another primary. */
-  #beginGeneration(lease: HeldLease, generation: number, last: number): void {
+  /** Resets per-slot state, because the indexes in `lastChangeIndexes` may come from another primary. */
+  #beginGeneration(lease: HeldLease, generation: number, lastIndex: number): void {
     const { replicaView } = this.#deps
     lease.generation = generation
-    lease.stable = 0
-    lease.unknownUpTo = Math.max(last, replicaView.receivedUpTo(lease.primaryId))
-    replicaView.batchOf.fill(0)
+    lease.visibleIndex = 0
+    lease.unknownUpTo = Math.max(lastIndex, replicaView.receivedUpTo(lease.primaryId))
+    replicaView.lastChangeIndexes.fill(0)
   }
 
   #sendTouched({ primaryId, touched }: HeldLease): void {

@@ -11,7 +11,7 @@ import type { ReplyFields, VerbFields } from '../../../transport/verbs.ts'
  */
 export type LeaseRequest = VerbFields<'lease'>
 
-/** `last`: the last batch that the primary has sent to the replica. */
+/** `lastIndex`: the last entry that the primary has sent to the replica. */
 export type LeaseReply = ReplyFields<'lease'>
 
 /** Generation 0 is never granted, so it signals a refusal. */

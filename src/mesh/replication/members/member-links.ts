@@ -49,7 +49,7 @@ export interface Envelope {
   /** A reply is waiting for the ack of this append. */
   isAwaited: boolean
   /** All other lease holders have the entries up to this index (replication/leases/granted-leases.ts). */
-  stableIndex: number
+  visibleIndex: number
 }
 
 /** None of these is called in the middle of a request. */
@@ -89,7 +89,7 @@ export class MemberLinks {
   readonly #closed = new Set<NodeId>()
   readonly #out = new ByteWriter()
   readonly #slabs = new Slabs()
-  readonly #envelope: Envelope = { isAwaited: false, stableIndex: 0 }
+  readonly #envelope: Envelope = { isAwaited: false, visibleIndex: 0 }
 
   constructor(deps: MemberLinksDeps, listeners: LinkListeners) {
     this.#deps = deps
@@ -160,7 +160,7 @@ export class MemberLinks {
   }
 
   /** The core bounds what is in flight, and a frame that was shed would cost it a retry, so the link's limit does not apply. */
-  send(peer: LinkedMember, message: Message, { isAwaited, stableIndex }: Envelope): void {
+  send(peer: LinkedMember, message: Message, { isAwaited, visibleIndex }: Envelope): void {
     const link = this.#deps.pool.upLink(peer.nodeId)
     if (link === undefined || !link.isUsable) return
     if (message.type === 'shard' && carriesEntries(message.body)) this.beforeEntries(link)
@@ -182,7 +182,7 @@ export class MemberLinks {
           this.storageId,
           peer.storageId,
           isAwaited,
-          stableIndex,
+          visibleIndex,
           serial,
           remainingBytes,
           start === 0,
@@ -279,7 +279,7 @@ export class MemberLinks {
       0: sender,
       1: addressee,
       2: isAwaited,
-      3: stableIndex,
+      3: visibleIndex,
       4: serial,
       5: remainingBytes,
       6: isFirst,
@@ -304,7 +304,7 @@ export class MemberLinks {
     peer.secret.key0 = key0 | 0
     peer.secret.key1 = key1 | 0
     this.#envelope.isAwaited = isAwaited
-    this.#envelope.stableIndex = stableIndex
+    this.#envelope.visibleIndex = visibleIndex
     this.#listeners.onMessage(peer, message, this.#envelope)
   }
 

@@ -8,8 +8,8 @@ import type { ShardHost } from '../shard-host.ts'
 
 export class ReplicaView {
   readonly counters: { readonly applied: number }
-  /** For each slot, the last batch that has changed it. */
-  readonly batchOf: Float64Array
+  /** For each slot, the index of the last entry that has changed it. */
+  readonly lastChangeIndexes: Float64Array
   readonly #selfId: string
   readonly #host: ShardHost
   readonly #roles: RoleTracker
@@ -19,7 +19,7 @@ export class ReplicaView {
     this.#host = host
     this.#roles = roles
     this.counters = host.store.counters
-    this.batchOf = host.store.batchOf
+    this.lastChangeIndexes = host.store.lastChangeIndexes
   }
 
   /** Whether this node's copy is complete, and so may serve reads. */
@@ -33,7 +33,7 @@ export class ReplicaView {
   }
 
   /** The primary whose term this node has accepted, or empty if there is none. */
-  holderOf(slot: number): string {
+  primaryOf(slot: number): string {
     return this.#host.shards.at(slot)?.primary ? this.#selfId : (this.#roles.routeAt(slot).followedId ?? '')
   }
 
@@ -44,7 +44,7 @@ export class ReplicaView {
     return isWhole && log.last.term === term ? log.lastIndex : 0
   }
 
-  /** Whether this replica has applied everything from the primary up to this batch, and has not voted for another since. */
+  /** Whether this replica has applied everything from the primary up to this index, and has not voted for another since. */
   hasApplied(primaryId: string, index: number): boolean {
     return this.receivedUpTo(primaryId) >= index
   }

@@ -2,14 +2,14 @@
  * Decides this node's role in one shard, and where it sends the shard's requests.
  *
  *   the primary, and may change its store                SERVING
- *   the primary, but starting, transferring or syncing   RECOVERING: requests are parked
+ *   the primary, but starting, transferring or syncing   PENDING: requests are parked
  *   another node is the primary                          ELSEWHERE
  *   otherwise                                            NO_PRIMARY: requests are refused
  *
  * For a few seconds after a primary is lost, the route names the likely winner of the election instead of none. Requests then
  * wait at that node, or are refused by it and sent again. Nothing but latency depends on this guess.
  *
- * A replica may still serve reads under a lease of the previous primary. A new primary therefore stays in RECOVERING until every
+ * A replica may still serve reads under a lease of the previous primary. A new primary therefore stays in PENDING until every
  * such replica has acknowledged the new term, or until that lease must have ended.
  */
 
@@ -21,7 +21,7 @@ import type { SlotSet } from '../../../raft/slot-set.ts'
 import { LEASE_MS, TRANSITION_MS } from '../../../runtime/scheduling/timings.ts'
 import type { MeshContext } from '../context.ts'
 import type { PrimaryNotice } from './primary-notices.ts'
-import { ELSEWHERE, NO_PRIMARY, RECOVERING, SERVING, type ShardRole } from './slot-roles.ts'
+import { ELSEWHERE, NO_PRIMARY, PENDING, SERVING, type ShardRole } from './slot-roles.ts'
 
 export interface ShardRouteDeps extends Pick<MeshContext, 'clock' | 'selfId' | 'wake'> {
   noticeOf(route: ShardRoute): PrimaryNotice | undefined
@@ -176,15 +176,15 @@ export class ShardRoute {
       const haveEnded =
         state.configuration.voters.every(holdsNoLease) ||
         this.#deps.clock.monotonicMs() >= this.#oldLeasesEndMs
-      if (!haveEnded) return RECOVERING
+      if (!haveEnded) return PENDING
       this.#oldLeasesEndMs = 0
       this.#predecessor = null
     }
-    return primary.mayPropose ? SERVING : RECOVERING
+    return primary.mayPropose ? SERVING : PENDING
   }
 }
 
 function roleUnder(primaryId: string | undefined, selfId: string): number {
   if (primaryId === undefined) return NO_PRIMARY
-  return primaryId === selfId ? RECOVERING : ELSEWHERE
+  return primaryId === selfId ? PENDING : ELSEWHERE
 }

@@ -3,7 +3,7 @@
  *
  *   ELSEWHERE    another node is the primary: forward
  *   SERVING      this node is the primary: run
- *   RECOVERING   this node is about to be the primary, or has paused as such: wait
+ *   PENDING      this node is about to be the primary, or has paused as such: wait
  *   NO_PRIMARY   no primary is known: refuse
  *
  * The shards decide all of this (role-tracker.ts). The *owners* of a slot are the voters of its shard.
@@ -17,7 +17,7 @@ import { NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
 export const ELSEWHERE = 0
 export const SERVING = 1
-export const RECOVERING = 2
+export const PENDING = 2
 export const NO_PRIMARY = 3
 
 const NO_PEERS: readonly string[] = []
@@ -90,8 +90,8 @@ export class SlotRoles {
   ownsAll = false
   /** Whether some shard has no reachable quorum. If so, each command must check its own shard. */
   hasQuorumLoss = false
-  /** A slot with the role RECOVERING, or -1. */
-  recoveringSlot = -1
+  /** A slot with the role PENDING, or -1. */
+  pendingSlot = -1
   /** Whether the writes of some shard must wait. */
   hasWritePause = false
   /** A node recently joined, left or became unreachable, so slots may soon change primary. */
@@ -130,7 +130,7 @@ export class SlotRoles {
     this.primaryIds = [...new Set(primaryIds)]
     this.hasAllPrimaries =
       primaryIds.length === shards.length && !shards.some(({ role }) => role === NO_PRIMARY)
-    this.recoveringSlot = shards.find(({ role }) => role === RECOVERING)?.slots.first ?? -1
+    this.pendingSlot = shards.find(({ role }) => role === PENDING)?.slots.first ?? -1
     this.hasQuorumLoss = shards.some(({ isQuorumLost }) => isQuorumLost)
     this.hasWritePause = shards.some(({ isWritePaused }) => isWritePaused)
   }

@@ -57,7 +57,7 @@ const REMOVALS_PER_TICK = 16_384
 
 export class KeyspaceStore implements Store {
   /** For each slot, the last entry from a primary that changed it (replication/leases/held-leases.ts). */
-  readonly batchOf = new Float64Array(SLOT_COUNT)
+  readonly lastChangeIndexes = new Float64Array(SLOT_COUNT)
   readonly counters = { applied: 0, bytes: 0 }
   /** While this is set, the changes to the keyspace are those of a log entry. */
   isApplyingBatch = false
@@ -132,7 +132,7 @@ export class KeyspaceStore implements Store {
       if (input.bytes[input.position]! >= EFFECT_FLUSH)
         isComplete = this.#applyDatabaseChange(readEffect(input), slots)
       else if (replay.read(input)) {
-        this.batchOf[lookAhead.slotOf(input.bytes, replay.keyStart, replay.keyEnd)] = index
+        this.lastChangeIndexes[lookAhead.slotOf(input.bytes, replay.keyStart, replay.keyEnd)] = index
         isComplete = this.#applyRead(nowMs)
       } else isComplete = false
       if (!isComplete) this.failure = { batch, appliedBytes }

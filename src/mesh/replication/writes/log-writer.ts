@@ -5,7 +5,7 @@
  * core. That never happens in the middle of a request, and the router keeps each request within one shard. Transactions and
  * scripts are therefore atomic on every copy.
  *
- * The batch numbers of leases and early replies are indexes into one log, so these are used only while there is a single shard.
+ * Leases and early replies refer to the indexes of one log, so they are used only while there is a single shard.
  */
 
 import type { Member } from '../../../raft/member.ts'
@@ -48,7 +48,7 @@ export class LogWriter implements EffectRoute {
    * the request's messages and for a rollback, which need not follow a write.
    */
   requestSlot = -1
-  #holders: LeaseHolders | null = null
+  #leaseHolders: LeaseHolders | null = null
   readonly #deps: LogWriterDeps
   /** Parallel to `shards.all`. */
   #byShard: (OpenBatch | undefined)[] = []
@@ -61,13 +61,13 @@ export class LogWriter implements EffectRoute {
   }
 
   /** Set while replicas hold leases. */
-  get holders(): LeaseHolders | null {
-    return this.#holders
+  get leaseHolders(): LeaseHolders | null {
+    return this.#leaseHolders
   }
 
   /** A leadership transfer may be waiting for the last lease to end. */
-  set holders(holders: LeaseHolders | null) {
-    this.#holders = holders
+  set leaseHolders(leaseHolders: LeaseHolders | null) {
+    this.#leaseHolders = leaseHolders
     this.#deps.wake()
   }
 
@@ -96,12 +96,12 @@ export class LogWriter implements EffectRoute {
     return bytes
   }
 
-  get lastSent(): number {
+  get lastSentIndex(): number {
     return this.#deps.shards.sole?.state.log.lastIndex ?? 0
   }
 
   /** The index of the open batch, or else of the last entry. */
-  get lastNumber(): number {
+  get lastIndex(): number {
     return this.soleBatch?.lastIndex ?? 0
   }
 
@@ -186,7 +186,7 @@ export class LogWriter implements EffectRoute {
     const { effects, shards, space } = this.#deps
     // A replica removes the key because it is replaying this very effect.
     if (!effects.isOn || space.forcedVersion !== 0 || shards.all.length === 0) return
-    const slot = this.holders === null && shards.sole !== undefined ? 0 : space.slotOfRef(ref)
+    const slot = this.leaseHolders === null && shards.sole !== undefined ? 0 : space.slotOfRef(ref)
     writeRemovalOf(space.entries, ref, this.#open(this.batchAt(slot)!, slot))
   }
 
@@ -234,13 +234,13 @@ export class LogWriter implements EffectRoute {
     if (batch?.shard.primary?.mayPropose) replies.addWrite(barrier, batch.shard, batch.lastIndex)
     else {
       barrier.expectOneMore()
-      barrier.onBatchFailed()
+      barrier.onOutcomeUnknown()
     }
     wake()
   }
 
-  /** The batch whose application by this peer commits the touched writes, or 0 if its copy is not enough. */
-  lastSharedWith(peerId: string): number {
+  /** The index of the entry whose application by this peer commits the touched writes, or 0 if its copy is not enough. */
+  sharedIndexWith(peerId: string): number {
     const batch = this.soleBatch
     // The reply of a publisher follows its messages, which wait for the commit.
     if (batch === undefined || batch.messages.isPublishing) return 0
@@ -253,7 +253,7 @@ export class LogWriter implements EffectRoute {
 
   /** Asks the peer to acknowledge without its usual delay. A read round makes every voter acknowledge at once. */
   remindNow(peerId: string): void {
-    this.holders?.awaits(peerId, this.lastSent)
+    this.leaseHolders?.awaits(peerId, this.lastSentIndex)
     this.#deps.shards.sole?.primary?.readIndex()
     this.#deps.wake()
   }
@@ -313,7 +313,7 @@ export class LogWriter implements EffectRoute {
 
   #open({ effects }: OpenBatch, slot: number): ByteWriter {
     if (effects.length === 0) this.#deps.wake()
-    if (this.holders !== null) this.holders.batchOf[slot] = this.lastSent + 1
+    if (this.leaseHolders !== null) this.leaseHolders.lastChangeIndexes[slot] = this.lastSentIndex + 1
     return effects
   }
 }

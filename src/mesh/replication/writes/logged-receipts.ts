@@ -20,7 +20,7 @@ export interface LogMark {
 }
 
 /** The encoded receipts of consecutive log entries. Undefined stands for an entry that is no longer available. */
-export type ReceiptBatches = Iterable<
+export type EntryReceipts = Iterable<
   { readonly bytes: Buffer; readonly start: number; readonly end: number } | undefined
 >
 
@@ -65,7 +65,7 @@ export class LoggedReceipts {
   }
 
   /** The encoded receipts of the entries after the index, or undefined if this node does not have all of them. */
-  after(shardId: string, index: number): ReceiptBatches | undefined {
+  after(shardId: string, index: number): EntryReceipts | undefined {
     const { isUnlogged, table } = this.#host
     // A split or merge begins a new log. A forced election may have dropped entries that were committed.
     const shard = table.shardWithId(shardId)
@@ -77,7 +77,7 @@ export class LoggedReceipts {
 }
 
 /** The caller reads in steps. Meanwhile the log may be trimmed, or replaced if the primary is deposed. */
-function* receiptsIn(shard: Shard, primary: Primary, firstIndex: number, lastIndex: number): ReceiptBatches {
+function* receiptsIn(shard: Shard, primary: Primary, firstIndex: number, lastIndex: number): EntryReceipts {
   for (let index = firstIndex; index <= lastIndex; index++) {
     const { log } = shard.state
     if (shard.primary !== primary || index <= log.baseIndex) {

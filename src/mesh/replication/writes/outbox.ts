@@ -20,19 +20,19 @@ import type { Envelope, LinkedMember, MemberLinks } from '../members/member-link
 
 /** The calls from the log to leases/granted-leases.ts, while replicas serve reads under a lease. */
 export interface LeaseHolders {
-  /** Last batch number per slot. */
-  readonly batchOf: Float64Array
+  /** For each slot, the index of the last entry that changed it. */
+  readonly lastChangeIndexes: Float64Array
   /** Called before a frame is sent. Returns true if the peer holds a lease and a reply is waiting for its ack. */
-  awaits(peerId: string, number: number): boolean
-  /** Returns the stable batch number to report to this peer. */
-  stableFor(peerId: string): number
+  awaits(peerId: string, index: number): boolean
+  /** Returns the index up to which all other holders have the log. */
+  visibleIndexFor(peerId: string): number
 }
 
 export interface OutboxDeps extends Pick<MeshContext, 'clock' | 'wake'> {
   readonly pool: Pool
   readonly links: MemberLinks
   shardWithId(id: ShardId): Shard
-  holders(): LeaseHolders | null
+  leaseHolders(): LeaseHolders | null
   /** Called before entries are sent to a node. */
   beforeAppend(nodeId: string, shard: Shard, append: Append): void
 }
@@ -48,7 +48,7 @@ interface HeldAck {
 
 const DELAY_MS = 5
 const RERANK_INTERVAL_MS = 1000
-const PLAIN: Envelope = { isAwaited: true, stableIndex: 0 }
+const PLAIN: Envelope = { isAwaited: true, visibleIndex: 0 }
 
 export class Outbox {
   demand: Demand = 'majority'
@@ -60,7 +60,7 @@ export class Outbox {
   readonly #unsent: string[] = []
   /** For each shard, the member whose ack has last advanced the commit index. */
   readonly fastest = new Map<ShardId, Member>()
-  readonly #envelope: Envelope = { isAwaited: false, stableIndex: 0 }
+  readonly #envelope: Envelope = { isAwaited: false, visibleIndex: 0 }
   #hasTimer = false
   #rerankedMs = 0
 
@@ -134,16 +134,16 @@ export class Outbox {
     const { entries, previous } = append
     const { nodeId } = peer
     const shard = this.#deps.shardWithId(message.header.shardId)
-    const holders = this.#deps.holders()
-    const isHolder = holders?.awaits(nodeId, previous.index + entries.length) === true
+    const leaseHolders = this.#deps.leaseHolders()
+    const holdsLease = leaseHolders?.awaits(nodeId, previous.index + entries.length) === true
     // Without a new batch, it is a probe, a read round or a member that is catching up.
     const isRoutine =
       entries.length > 0 &&
       entries.at(-1)!.kind === 'batch' &&
       shard.state.log.lastIndex === previous.index + entries.length
-    const isUrgent = !isRoutine || isHolder || this.#isNeeded(shard, peer.member)
+    const isUrgent = !isRoutine || holdsLease || this.#isNeeded(shard, peer.member)
     this.#envelope.isAwaited = isUrgent || this.demand !== 'nobody'
-    this.#envelope.stableIndex = holders?.stableFor(nodeId) ?? 0
+    this.#envelope.visibleIndex = leaseHolders?.visibleIndexFor(nodeId) ?? 0
     pool.context.isFlushDelayed = !isUrgent
     beforeAppend(nodeId, shard, append)
     links.send(peer, message, this.#envelope)

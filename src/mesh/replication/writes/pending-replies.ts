@@ -121,7 +121,7 @@ export class PendingReplies {
         this.counters.expired++
         if (queue.kind === 'writes') this.#expiredMs = nowMs
         if (isRead) this.#take(queue).onReadRefused()
-        else this.#take(queue).onBatchFailed()
+        else this.#take(queue).onOutcomeUnknown()
       }
     }
     this.settle()
@@ -161,7 +161,7 @@ export class PendingReplies {
       const isConfirmed =
         !lacksVoter && (isDeposed ? isFollowedByCommit(wait) : wait.primary!.isConfirmed(wait))
       if (!isConfirmed && !isDeposed) return false
-      if (isConfirmed) this.#take(queue).onBatchConfirmed()
+      if (isConfirmed) this.#take(queue).completeOne()
       else {
         this.counters.readsRefused++
         this.#take(queue).onReadRefused()
@@ -174,7 +174,7 @@ export class PendingReplies {
     else if (shard.outcomeOf({ term: wait.term, index: wait.firstIndex }) === 'lost') {
       this.counters.discarded++
       this.#take(queue).onWritesDiscarded()
-    } else this.#take(queue).onBatchFailed()
+    } else this.#take(queue).onOutcomeUnknown()
     return true
   }
 

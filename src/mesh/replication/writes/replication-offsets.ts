@@ -19,7 +19,7 @@ export interface OffsetsDeps extends Pick<MeshContext, 'announcements' | 'roles'
   streamedBytes(): number
   /** True if the peer still lacks writes that this primary could not deliver. */
   isBehind(peerId: string): boolean
-  hasRecovered(): boolean
+  isSettled(): boolean
   isMember(id: string): boolean
 }
 
@@ -72,8 +72,8 @@ export class ReplicationOffsets {
   }
 
   #skipAhead(): void {
-    const { hasRecovered, roles } = this.#deps
-    if (!roles.isSinglePrimary || !roles.ownsAll || !hasRecovered()) return
+    const { isSettled, roles } = this.#deps
+    if (!roles.isSinglePrimary || !roles.ownsAll || !isSettled()) return
     for (const id of roles.table.members) {
       if (roles.roles[0] !== SERVING && id !== roles.primaryId(0)) continue
       this.#skippedBytes = Math.max(this.#skippedBytes, this.#received.get(id)?.missedBytes ?? 0)

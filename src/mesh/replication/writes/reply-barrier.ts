@@ -2,7 +2,7 @@
  * Holds back the replies to a run of pipelined requests until enough owners have their writes and their reads are
  * confirmed as current.
  *
- * The requests may write to several shards, so a barrier can wait for multiple batches as well as ReadIndex
+ * The requests may write to several shards, so a barrier can wait for several commits as well as ReadIndex
  * confirmations (read-rounds.ts). It notifies its `BarrierOwner` once, when nothing is outstanding.
  *
  * A forwarded frame carries writes from many clients, possibly at different consistency levels. Writes at level ALL
@@ -12,8 +12,8 @@ import { assertionFailed } from '../../../runtime/assertion.ts'
 
 const IS_WRITE = 1
 const WANTS_ALL = 2
-/** A read that waits for batches instead of a ReadIndex confirmation. */
-const JOINS_BATCHES = 4
+/** A read that waits for a commit instead of a ReadIndex confirmation. */
+const AWAITS_COMMIT = 4
 /** A script or transaction that may have had effects which no rollback takes back, such as a published message. */
 export const IS_IRREVERSIBLE = 8
 
@@ -61,7 +61,7 @@ export class Barrier {
 
   /** Separate from `at`, because a function containing a closure in any branch allocates on every call. */
   #makeForAll(): Barrier {
-    const ended = (): void => this.onBatchConfirmed()
+    const ended = (): void => this.completeOne()
     this.expectOneMore()
     return new Barrier(true, { onConfirmed: ended, onUnconfirmed: ended })
   }
@@ -69,7 +69,7 @@ export class Barrier {
   /** Whether replies with these `waitOf` flags are invalid. */
   hasFailed(wait: number): boolean {
     const barrier = (wait & WANTS_ALL) === 0 ? this : (this.#forAll ?? this)
-    return (wait & (IS_WRITE | JOINS_BATCHES)) === 0 ? barrier.hasRefusedReads : barrier.hasUnknownOutcome
+    return (wait & (IS_WRITE | AWAITS_COMMIT)) === 0 ? barrier.hasRefusedReads : barrier.hasUnknownOutcome
   }
 
   /** Whether a failed write with these `waitOf` flags has had no effect at all, so that its client may repeat it. */
@@ -91,31 +91,31 @@ export class Barrier {
     else if (this.#waitingFor === 0) this.#release()
   }
 
-  onBatchConfirmed(): void {
+  completeOne(): void {
     if (--this.#waitingFor < 0) assertionFailed('A barrier gets only the results that it waits for.')
     if (this.#isSealed && this.#waitingFor === 0) this.#release()
   }
 
   onWritesCommitted(): void {
     this.#mayHaveEffect = true
-    this.onBatchConfirmed()
+    this.completeOne()
   }
 
   /** A later primary has committed a log without these writes. */
   onWritesDiscarded(): void {
     this.hasUnknownOutcome = true
-    this.onBatchConfirmed()
+    this.completeOne()
   }
 
-  onBatchFailed(): void {
+  onOutcomeUnknown(): void {
     this.#mayHaveEffect = true
     this.hasUnknownOutcome = true
-    this.onBatchConfirmed()
+    this.completeOne()
   }
 
   onReadRefused(): void {
     this.hasRefusedReads = true
-    this.onBatchConfirmed()
+    this.completeOne()
   }
 
   #release(): void {
@@ -130,8 +130,8 @@ export class Barrier {
 }
 
 /** Encodes what a reply waits for as bit flags. */
-export function waitOf(wantsAll: boolean, isWrite: boolean, joinsBatches = false): number {
-  return (wantsAll ? WANTS_ALL : 0) | (isWrite ? IS_WRITE : 0) | (joinsBatches ? JOINS_BATCHES : 0)
+export function waitOf(wantsAll: boolean, isWrite: boolean, awaitsCommit = false): number {
+  return (wantsAll ? WANTS_ALL : 0) | (isWrite ? IS_WRITE : 0) | (awaitsCommit ? AWAITS_COMMIT : 0)
 }
 
 export function isWriteWait(wait: number): boolean {

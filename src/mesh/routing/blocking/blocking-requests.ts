@@ -3,7 +3,7 @@
  * the key's primary, wherever the client is connected. Local clients may wait on other nodes (remote-waits.ts), and
  * other nodes' clients may wait here (local-waits.ts).
  *
- * When slots change primary or start recovering, the clients blocked on their keys are dequeued and their requests
+ * When slots change primary or become pending, the clients blocked on their keys are dequeued and their requests
  * restarted in the same order, because changes replicated from other nodes do not wake blocked clients.
  *
  * Requests whose keys may span primaries are refused earlier, since no single node could wait for all of them.
@@ -58,7 +58,7 @@ export class BlockingRequests {
   }
 
   /**
-   * Handles slots that changed primary or are recovering. May be called mid-command, so the blocked clients are
+   * Handles slots that changed primary or are pending. May be called mid-command, so the blocked clients are
    * processed asynchronously.
    */
   onSlots(slots: readonly number[]): void {

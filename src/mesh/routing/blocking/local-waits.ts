@@ -101,10 +101,10 @@ class ServedWait extends Forwarded implements PacedWait {
       )
   }
 
-  override barrierFor(wait: number, batch: number): Barrier {
+  override barrierFor(wait: number, index: number): Barrier {
     this.onServing()
-    const barrier = super.barrierFor(wait, batch)
-    // If the coordinator fails to apply the batch, it waits for the committed reply.
+    const barrier = super.barrierFor(wait, index)
+    // If the coordinator fails to apply the entry, it waits for the committed reply.
     barrier.isAwaited = true
     return barrier
   }
@@ -316,13 +316,13 @@ export class LocalWaits {
   flush(): void {
     if (this.#served.length === 0) return
     for (const [wait, waitId] of this.#served.splice(0)) {
-      const { remoteAddress, session, sharedBatch } = wait
+      const { remoteAddress, session, sharedIndex } = wait
       const { bytes, length } = session.writer
-      if (sharedBatch === 0 || length > EARLY_BYTES_MAX) continue
+      if (sharedIndex === 0 || length > EARLY_BYTES_MAX) continue
       this.#deps.peers.request(
         remoteAddress,
         verbs.waitResult,
-        [waitId, true, sharedBatch],
+        [waitId, true, sharedIndex],
         bytes,
         DEADLINE_MS,
         (outcome) => {

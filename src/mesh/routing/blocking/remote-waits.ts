@@ -94,7 +94,7 @@ const TRIES_MAX = 100
 /** A wait fails if no node accepts it within this time. */
 const WAIT_MS_MAX = 10_000
 /**
- * An accepted wait that lasts this long must be in the key's queue, because parking for a recovering slot times out
+ * An accepted wait that lasts this long must be in the key's queue, because parking for a pending slot times out
  * sooner.
  */
 const QUEUED_AFTER_MS = 5000
@@ -123,9 +123,9 @@ export class RemoteWaits {
     this.#lastId = this.#firstId
     deps.served.listen((waitId, isFinal, reply) => this.#onResult(deps.selfId, waitId, isFinal, reply))
     deps.handlers.bind('wait-result', (from, { body, correlation, fields }) => {
-      const [waitId, isFinal, batch] = fields
-      if (batch !== 0 && !deps.replicaView.hasApplied(from.peer.id, batch))
-        return from.fail(correlation, 'the batch of this early reply was not applied')
+      const [waitId, isFinal, index] = fields
+      if (index !== 0 && !deps.replicaView.hasApplied(from.peer.id, index))
+        return from.fail(correlation, 'the log entry of this early reply was not applied')
       from.reply(correlation, [])
       // The ack must be sent before the client gets the reply. See undelivered-pops.ts.
       if (isFinal && this.#byId.has(waitId)) from.flush()

@@ -1,11 +1,11 @@
 /**
  * Tracks early replies: replies to forwarded requests that the primary sends before the writes are committed.
  *
- *   coordinator -- forward --> primary -- batch n, then replies "valid if batch n was applied" --> coordinator
+ *   coordinator -- forward --> primary -- entry n, then replies "valid if entry n was applied" --> coordinator
  *
  * If the coordinator owns the slots, its copy and the primary's form a quorum. It then knows immediately that the
  * writes are committed, and can reply to the client without waiting for its acknowledgment to reach the primary. A
- * coordinator that could not apply the batch queries the outcome. Replies to committed writes are discarded here; the
+ * coordinator that could not apply the entry queries the outcome. Replies to committed writes are discarded here; the
  * others are kept for that query.
  */
 

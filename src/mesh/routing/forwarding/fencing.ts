@@ -100,9 +100,9 @@ interface Probe {
 export class Fencing {
   readonly counters = { byDeadline: 0, byLink: 0, byTerm: 0 }
   readonly #deps: FencingDeps
-  /** For each slot, the generation that began with its last recovery. */
-  readonly #recoveredIn = new Float64Array(SLOT_COUNT)
-  #lastRecoveredIn = NO_GENERATION
+  /** For each slot, the generation in which this node last began to serve it. */
+  readonly #servedSince = new Float64Array(SLOT_COUNT)
+  #newestServedSince = NO_GENERATION
   #tokenDueMs = 0
   /** For each peer, the probe that has not sent anything yet and that further writes can therefore join. */
   readonly #starting = new Map<string, Probe>()
@@ -124,21 +124,21 @@ export class Fencing {
   }
 
   /** Call before any request runs in these slots. */
-  onRecovered(slots: readonly number[]): void {
+  beforeServing(slots: readonly number[]): void {
     const generation = this.#nextGeneration()
-    this.#lastRecoveredIn = generation
-    if (slots.length === SLOT_COUNT) this.#recoveredIn.fill(generation)
-    else for (const slot of slots) this.#recoveredIn[slot] = generation
+    this.#newestServedSince = generation
+    if (slots.length === SLOT_COUNT) this.#servedSince.fill(generation)
+    else for (const slot of slots) this.#servedSince[slot] = generation
     this.#deps.pool.announceFencingToken()
   }
 
-  /** Whether any slot has been recovered since the permit was issued. If not, `admitsSlot` cannot fail. */
+  /** Whether this node has begun to serve any slot since the permit was issued. If not, `admitsSlot` cannot fail. */
   isStale(permit: WritePermit): boolean {
-    return permit.generation < this.#lastRecoveredIn
+    return permit.generation < this.#newestServedSince
   }
 
   admitsSlot(permit: WritePermit, slot: number): boolean {
-    return permit.generation >= this.#recoveredIn[slot]!
+    return permit.generation >= this.#servedSince[slot]!
   }
 
   /** A permit for a frame that is sent to this peer now. The result is valid until the next call. */

@@ -3,12 +3,12 @@
  *
  *   requests   u32 count | u32 frame | { u16 head | u32 client flags }*    | concatenated raw requests
  *   replies    u32 count | { u32 length }*                                 | concatenated raw replies
- *   early      u32 2^32 - 1 | f64 batch | f64 number                       | replies
+ *   early      u32 2^32 - 1 | f64 index | f64 number                       | replies
  *
  * `head` is a per-request header with the database index and flags. Requests and replies are sent as RESP bytes without
  * re-encoding. The client flags carry the session state that the primary needs: the protocol version, whether reads
  * update the access time or are tracked, the consistency levels, and a number identifying the client. A reply of length DEFERRED is
- * fetched later (reply-backlog.ts). Early replies are valid once the coordinator has applied the given batch; otherwise
+ * fetched later (reply-backlog.ts). Early replies are valid once the coordinator has applied the log up to the index; otherwise
  * it queries their outcome by number (early-replies.ts).
  */
 import { copyBytes } from '../../../../resp/index.ts'
@@ -264,9 +264,9 @@ export function lastAcceptedOf(bytes: Buffer, start: number, end: number): numbe
 const EARLY = 0xffffffff
 export const EARLY_BYTES = 4 + 8 + 8
 
-export function writeEarlyPrefix(batch: number, number: number, body: ByteWriter): void {
+export function writeEarlyPrefix(index: number, number: number, body: ByteWriter): void {
   body.u32(EARLY)
-  body.f64(batch)
+  body.f64(index)
   body.f64(number)
 }
 
@@ -275,9 +275,9 @@ export function parseEarlyPrefix(
   bytes: Buffer,
   start: number,
   end: number,
-): { readonly batch: number; readonly number: number } | undefined {
+): { readonly index: number; readonly number: number } | undefined {
   if (end - start < EARLY_BYTES || u32At(bytes, start) !== EARLY) return undefined
-  return { batch: bytes.readDoubleLE(start + 4), number: bytes.readDoubleLE(start + 12) }
+  return { index: bytes.readDoubleLE(start + 4), number: bytes.readDoubleLE(start + 12) }
 }
 
 /**

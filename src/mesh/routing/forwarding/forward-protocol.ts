@@ -191,7 +191,7 @@ export class ForwardProtocol {
       votesFor: (peerId, slot) =>
         roles.isSinglePrimary && roles.ownsAll
           ? replicaView.followsInAllSlots(peerId)
-          : roles.owns(slot) && replicaView.holderOf(slot) === peerId,
+          : roles.owns(slot) && replicaView.primaryOf(slot) === peerId,
       request: (peerId, previous, body, length, callback, permit) => {
         if (peerId === selfId) this.#runLocally(body, length, callback)
         else this.#request(peerId, previous, body, length, callback, permit)
@@ -365,13 +365,13 @@ export class ForwardProtocol {
     if (outcome.kind === 'failed') return relayTo(callback)(outcome)
     const { bytes, end, fields } = outcome
     this.#listeners.onReplies(peerId, bytes, outcome.start, end)
-    const { 0: lastBatch, 1: stableBatch } = fields
-    if (lastBatch !== 0) this.#deps.heldLeases.onBatchProgress(peerId, stableBatch, lastBatch)
+    const { 0: requiredIndex, 1: visibleIndex } = fields
+    if (requiredIndex !== 0) this.#deps.heldLeases.onProgress(peerId, visibleIndex, requiredIndex)
     const lastAccepted = lastAcceptedOf(bytes, outcome.start, end)
     if (lastAccepted !== undefined) return callback({ kind: 'out-of-order', lastAccepted })
     const early = parseEarlyPrefix(bytes, outcome.start, end)
     const start = early === undefined ? outcome.start : outcome.start + EARLY_BYTES
-    if (early === undefined || this.#deps.replicaView.hasApplied(peerId, early.batch))
+    if (early === undefined || this.#deps.replicaView.hasApplied(peerId, early.index))
       callback({ kind: 'reply', bytes, start, end })
     else this.#awaitOutcome(peerId, early.number, Buffer.from(bytes.subarray(start, end)), callback)
   }

@@ -65,7 +65,7 @@ export interface ForwardedHost {
   readonly slabs: SlabPool
   readonly grantedLeases: Pick<
     GrantedLeases,
-    'count' | 'lastNumber' | 'isStable' | 'join' | 'hasOtherHolders' | 'onForwardedWrites'
+    'count' | 'lastIndex' | 'isVisible' | 'join' | 'hasOtherHolders' | 'onForwardedWrites'
   >
   /** Returns the ACL user that this peer's requests are authorized against. */
   userOf(peerId: string): User
@@ -158,10 +158,10 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   /** The deadline and fencing token under which this frame's writes may start. */
   permit = LOCAL_PERMIT
   /**
-   * Whether the replies carry the number of the last batch that the coordinator must have (rule 1 of
+   * Whether the replies carry the index of the last entry that the coordinator must have (rule 1 of
    * granted-leases.ts).
    */
-  includesLastBatch = false
+  includesRequiredIndex = false
   /** Names the frame in the receipts of its writes. Its coordinator is empty if no reply can be lost. */
   readonly origin: FrameOrigin = { coordinatorId: '', generation: 0, frame: UNKNOWN_FRAME }
   readonly #host: ForwardedHost
@@ -183,7 +183,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #isHeld = false
   /** Other components may hold a reference to this frame or its session, so it must not be reused. */
   #hasEscaped = false
-  #sharedBatch = 0
+  #sharedIndex = 0
   #writeCount = 0
   #isSentEarly = false
   #isWaiting = false
@@ -231,7 +231,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (!this.isReusable) assertionFailed('A frame must complete before the next one replaces it.')
     if (this.#isHeld) this.#barrier.reset()
     this.#isFinished = this.#isHeld = this.#isSentEarly = false
-    this.#sharedBatch = this.#writeCount = 0
+    this.#sharedIndex = this.#writeCount = 0
     empty(this.#ends)
     empty(this.#held)
     empty(this.#waits)
@@ -267,13 +267,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /**
-   * The batch whose application on the coordinator commits all writes, or 0 if the coordinator's copy is not
+   * The entry whose application on the coordinator commits all writes, or 0 if the coordinator's copy is not
    * sufficient.
    */
-  get sharedBatch(): number {
+  get sharedIndex(): number {
     const isComplete =
       this.hasRun && !this.#isFinished && this.#deferred.length === 0 && !this.#mayDeferReplies
-    return isComplete ? this.#sharedBatch : 0
+    return isComplete ? this.#sharedIndex : 0
   }
 
   /**
@@ -283,10 +283,10 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   replyEarly(number: number, send: (body: Buffer, length: number) => void): void {
     if (this.#isSentEarly || this.#isFinished)
       assertionFailed('A frame gets its replies only once.', { number })
-    if (this.#sharedBatch === 0) assertionFailed('Early replies identify the batch that commits them.')
+    if (this.#sharedIndex === 0) assertionFailed('Early replies identify the log entry that commits them.')
     this.#isSentEarly = true
     response.clear()
-    writeEarlyPrefix(this.#sharedBatch, number, response)
+    writeEarlyPrefix(this.#sharedIndex, number, response)
     writeReplies(this.session.writer.bytes, this.#ends, this.#deferred, response)
     send(response.bytes, response.length)
   }
@@ -318,12 +318,12 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #awaitLeaseHolders(): void {
     const { grantedLeases } = this.#host
     if (this.#writeCount > 0) grantedLeases.onForwardedWrites(this.remoteAddress, this.#writeCount)
-    const exceptId = this.includesLastBatch ? this.remoteAddress : ''
-    if (grantedLeases.count === 0 || grantedLeases.isStable(grantedLeases.lastNumber, exceptId)) return
+    const exceptId = this.includesRequiredIndex ? this.remoteAddress : ''
+    if (grantedLeases.count === 0 || grantedLeases.isVisible(grantedLeases.lastIndex, exceptId)) return
     this.#isHeld = true
-    grantedLeases.join(this.#barrier, grantedLeases.lastNumber, exceptId)
+    grantedLeases.join(this.#barrier, grantedLeases.lastIndex, exceptId)
     if (!grantedLeases.hasOtherHolders(exceptId)) return
-    this.#sharedBatch = 0
+    this.#sharedIndex = 0
     this.#barrier.isAwaited = true
   }
 
@@ -365,16 +365,16 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /**
-   * Called by the router for each reply that depends on other owners (`waitOf`). If `batch` is nonzero, the reply is
-   * valid as soon as the coordinator has applied all batches up to that one.
+   * Called by the router for each reply that depends on other owners (`waitOf`). If `index` is nonzero, the reply is
+   * valid as soon as the coordinator has applied the log up to it.
    */
-  barrierFor(wait: number, batch = 0): Barrier {
+  barrierFor(wait: number, index = 0): Barrier {
     if (this.#ends.length >= this.#count) assertionFailed('Only a running request joins a barrier.')
     this.#held.push(this.#ends.length)
     this.#waits.push(wait)
     if (isWriteWait(wait)) this.#writeCount++
-    const isShared = batch > 0 && (!this.#isHeld || this.#sharedBatch > 0)
-    this.#sharedBatch = isShared ? Math.max(this.#sharedBatch, batch) : 0
+    const isShared = index > 0 && (!this.#isHeld || this.#sharedIndex > 0)
+    this.#sharedIndex = isShared ? Math.max(this.#sharedIndex, index) : 0
     this.#isHeld = true
     this.#barrier.isAwaited = !isShared
     return this.#barrier.at(wait)

@@ -2,7 +2,7 @@
  * Indexes the parked frames by the clients that have requests left in them.
  *
  * A request that waits for its slot also delays the rest of its frame. If the frame is `GET a, SET b 1` and the slot of
- * `a` is recovering, then `SET b 2` in the next frame could run immediately, and would later be overwritten.
+ * `a` is pending, then `SET b 2` in the next frame could run immediately, and would later be overwritten.
  */
 import type { Session } from '../../../redis/session/session.ts'
 import { Forwarded } from './forwarded-requests.ts'

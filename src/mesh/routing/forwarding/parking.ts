@@ -1,5 +1,5 @@
 /**
- * Parks requests that cannot run yet because their slot is recovering, forwarding is at capacity, or this node has just
+ * Parks requests that cannot run yet because their slot is pending, forwarding is at capacity, or this node has just
  * started and does not know the slot owners. A session reads no further requests until its parked one resumes, which
  * preserves order.
  *
@@ -82,18 +82,18 @@ export class Parking {
   readonly #run: (session: Session, args: Args) => void
   readonly #onExpired: (session: Session, slot: number, refusal?: string) => void
   readonly #nowMs: () => number
-  readonly #recoveringSlots: () => Iterable<number>
+  readonly #pendingSlots: () => Iterable<number>
 
   /** `nowMs` is the clock used for timeouts. */
   constructor(
     run: (session: Session, args: Args) => void,
     onExpired: (session: Session, slot: number, refusal?: string) => void,
     nowMs: () => number,
-    recoveringSlots: () => Iterable<number>,
+    pendingSlots: () => Iterable<number>,
     onPostponed: () => void,
   ) {
     this.#onPostponed = onPostponed
-    this.#recoveringSlots = recoveringSlots
+    this.#pendingSlots = pendingSlots
     this.#nowMs = nowMs
     this.#run = run
     this.#onExpired = onExpired
@@ -249,7 +249,7 @@ export class Parking {
       assertionFailed('The parked byte count must match the parked requests.')
   }
 
-  /** Resumes the requests for slots that have been recovered or have a new primary. */
+  /** Resumes the requests for slots that are served again or have a new primary. */
   release(slots: ReadonlySet<number>): void {
     if (this.#failFastSlots.size > 0) for (const slot of slots) this.#failFastSlots.delete(slot)
     for (const parked of this.#parkedInOrder())
@@ -307,7 +307,7 @@ export class Parking {
   #markFailFast(slot: number): void {
     if (this.#failFastSlots.has(slot)) return
     this.#failFastSlots.add(slot)
-    if (slot >= 0) for (const other of this.#recoveringSlots()) this.#failFastSlots.add(other)
+    if (slot >= 0) for (const other of this.#pendingSlots()) this.#failFastSlots.add(other)
   }
 
   #resume(parked: Parked, action: () => void): void {

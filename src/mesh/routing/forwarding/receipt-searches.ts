@@ -7,7 +7,7 @@
 
 import { isAfter } from '../../../transport/pending-requests.ts'
 import type { MeshContext } from '../../replication/context.ts'
-import type { ReceiptBatches } from '../../replication/writes/logged-receipts.ts'
+import type { EntryReceipts } from '../../replication/writes/logged-receipts.ts'
 import {
   type FrameOrigin,
   IS_BLOCKED,
@@ -45,12 +45,12 @@ export class ReceiptSearches {
   }
 
   /** Finds the receipts of this frame and the later ones of its coordinator. With UNKNOWN_FRAME, finds those of its blocking requests. */
-  add(batches: ReceiptBatches, first: FrameOrigin, done: Search['done']): void {
+  add(entries: EntryReceipts, first: FrameOrigin, done: Search['done']): void {
     const clock = this.#clock
     if (this.#queue.length >= SEARCHES_MAX) return done(undefined)
     if (this.#queue.length === 0) clock.after(0, () => this.#step())
     this.#queue.push({
-      scan: scanReceipts(batches, first),
+      scan: scanReceipts(entries, first),
       deadlineMs: clock.pausableMs() + SEARCH_TIMEOUT_MS,
       done,
     })
@@ -70,14 +70,14 @@ export class ReceiptSearches {
   }
 }
 
-function* scanReceipts(batches: ReceiptBatches, first: FrameOrigin): Scan {
+function* scanReceipts(entries: EntryReceipts, first: FrameOrigin): Scan {
   const found = new ReceiptWriter()
   /** By client. It sends a blocking request only after the reply to the previous one, so only the last can be in doubt. */
   const lastPops = new Map<number, Receipt>()
-  for (const batch of batches) {
-    if (batch === undefined) return undefined
+  for (const entry of entries) {
+    if (entry === undefined) return undefined
     yield ITEM_BYTES
-    for (const receipt of readReceipts(batch.bytes, batch.start, batch.end)) {
+    for (const receipt of readReceipts(entry.bytes, entry.start, entry.end)) {
       yield ITEM_BYTES
       if (!isWanted(receipt, first)) continue
       if (receipt.client < IS_BLOCKED) yield addTo(found, receipt)

@@ -47,7 +47,7 @@ import { ReceiptSearches, SEARCH_TIMEOUT_MS } from './receipt-searches.ts'
 export interface ResolverDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
   readonly pool: Pick<Pool, 'context' | 'isUp' | 'request'>
   readonly readRounds: Pick<ReadRounds, 'confirm'>
-  readonly grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenStable'>
+  readonly grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenVisible'>
   readonly receipts: LoggedReceipts
   /** Called before replies are delivered that have bypassed the invalidations of the reply cache. */
   onResolved(): void
@@ -222,13 +222,13 @@ export class Resolver {
     const { grantedLeases, readRounds, receipts, roles, selfId } = this.#deps
     readRounds.confirm([slot], (isConfirmed) => {
       if (!isConfirmed) return done('not-primary')
-      const batches = receipts.after(shardId, index)
-      if (batches === undefined) return done(undefined)
+      const entries = receipts.after(shardId, index)
+      if (entries === undefined) return done(undefined)
       const first = { coordinatorId: id, generation, frame: firstFrame }
-      this.#searches.add(batches, first, (found) => {
+      this.#searches.add(entries, first, (found) => {
         // This node was deposed during the search, but its successor may have the receipts.
         if (found === undefined && roles.primaryId(slot) !== selfId) done('not-primary')
-        else grantedLeases.whenStable(() => done(found))
+        else grantedLeases.whenVisible(() => done(found))
       })
     })
   }

@@ -53,7 +53,7 @@ export class ServedFrame {
       this.#recycle()
     })
     this.#forwarded.refused = deps.refused
-    this.#forwarded.includesLastBatch = true
+    this.#forwarded.includesRequiredIndex = true
     this.#forwarded.permit = new WritePermit()
   }
 
@@ -80,14 +80,14 @@ export class ServedFrame {
     forwarded.permit.set(from.fencing, permitGeneration, permitDeadlineMs)
     forwarded.begin(id, bytes, start, end, this.#flow).run()
     session.maySuspend = false
-    if (forwarded.sharedBatch !== 0) return true
+    if (forwarded.sharedIndex !== 0) return true
     this.#isInUse = false
     this.#recycle()
     return false
   }
 
   replyEarly(): void {
-    if (this.#forwarded.sharedBatch !== 0) {
+    if (this.#forwarded.sharedIndex !== 0) {
       this.#earlyNumber = this.#deps.early.open()
       this.#forwarded.replyEarly(this.#earlyNumber, this.#reply)
     }
@@ -102,7 +102,9 @@ export class ServedFrame {
     const { grantedLeases } = this.#deps
     const { id } = from.peer
     const fields: ReplyFields<'forward'> =
-      grantedLeases.count === 0 ? NO_LEASE : [grantedLeases.lastBatchFor(id), grantedLeases.stableFor(id)]
+      grantedLeases.count === 0
+        ? NO_LEASE
+        : [grantedLeases.requiredIndexFor(id), grantedLeases.visibleIndexFor(id)]
     from.reply(this.#correlation, fields, replies, 0, length)
   }
 

@@ -129,7 +129,7 @@ export class TurnBarriers {
           ? this.#turnFor(session, length, !isWrite).hold(length, wait)
           : forwarded.barrierFor(
               wait,
-              wantsAll || readRounds.hasNoted ? 0 : logWriter.lastSharedWith(forwarded.remoteAddress),
+              wantsAll || readRounds.hasNoted ? 0 : logWriter.sharedIndexWith(forwarded.remoteAddress),
             )
       logWriter.joinTouched(barrier)
       if (readRounds.hasNoted) readRounds.join(barrier)
@@ -145,10 +145,11 @@ export class TurnBarriers {
    */
   #awaitLeaseHolders(session: Session, length: number): void {
     const { grantedLeases } = this.#deps
-    const number = this.readSlot === -1 ? grantedLeases.lastNumber : grantedLeases.batchOf[this.readSlot]!
+    const index =
+      this.readSlot === -1 ? grantedLeases.lastIndex : grantedLeases.lastChangeIndexes[this.readSlot]!
     this.readSlot = -1
-    if (!grantedLeases.isStable(number))
-      grantedLeases.join(this.#turnFor(session, length, false).barrier, number)
+    if (!grantedLeases.isVisible(index))
+      grantedLeases.join(this.#turnFor(session, length, false).barrier, index)
   }
 
   /** `length` is the output offset at which the reply begins. */

@@ -29,7 +29,7 @@ import { KeyState } from '../../../store/key-state.ts'
 import { streamOf } from '../../../store/streams/stream.ts'
 import type { PrimaryLease } from '../../replication/reads/primary-lease.ts'
 import type { WatchHistory } from '../../replication/reads/watch-history.ts'
-import { RECOVERING, SERVING, type SlotRoles } from '../../replication/roles/slot-roles.ts'
+import { PENDING, SERVING, type SlotRoles } from '../../replication/roles/slot-roles.ts'
 import { writePermitOf } from '../forwarding/forwarded-requests.ts'
 import { POSTPONED, tryAwaitWriteQuorum } from '../forwarding/parking.ts'
 import {
@@ -147,7 +147,7 @@ export class InternalCommands {
   }
 
   /**
-   * Returns undefined if these slots can be served here now, `'parked'` if the request was parked (for slot recovery or
+   * Returns undefined if these slots can be served here now, `'parked'` if the request was parked (for a pending slot or
    * CLIENT PAUSE, for example), and otherwise the error. A forwarded write also needs a current fencing token
    * (`permit`).
    */
@@ -165,7 +165,7 @@ export class InternalCommands {
       return parking.park(session, args, POSTPONED) ? 'parked' : TOO_MANY_WAITING
     for (const slot of slots) {
       const role = roles.roles[slot]!
-      if (role === RECOVERING) return parking.park(session, args, slot) ? 'parked' : TOO_MANY_WAITING
+      if (role === PENDING) return parking.park(session, args, slot) ? 'parked' : TOO_MANY_WAITING
       if (role !== SERVING || !roles.areTogether(slot, slots[0]!)) return NOT_PRIMARY
       if (permit !== undefined && !fencing.admitsSlot(permit, slot)) return FENCED
       const isQuorumLost = roles.hasQuorumLoss && roles.isQuorumLost(slot)
@@ -202,7 +202,7 @@ export class InternalCommands {
     const { catalogCommand, followsWrites, hasUndeclaredKeys } = this.queued
     const mayOvertake = followsWrites && session.isProxied && roles.roles[0] !== SERVING
     const needsAll = (hasUndeclaredKeys || mayOvertake) && isSinglePrimary(roles)
-    const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
+    const needed = needsAll ? [Math.max(0, roles.pendingSlot)] : slots
     const { flags, commands: specs } = session.transaction!
     const blocker = this.checkAdmission(
       session,
@@ -365,7 +365,7 @@ export function execAbortError(error: string): string {
 
 /** Collects the slots of all keys in a queued transaction. One instance is reused across transactions. */
 export class QueuedKeys {
-  /** The distinct slots. In single-primary mode with no slot recovering, only the first is recorded. */
+  /** The distinct slots. In single-primary mode with no slot pending, only the first is recorded. */
   readonly slots: number[] = []
   readonly #known = new Set<number>()
   #areSlotsEquivalent = false
@@ -387,8 +387,8 @@ export class QueuedKeys {
     this.#keys = new RequestKeys(call)
   }
 
-  read(transaction: Transaction, roles: Pick<SlotRoles, 'isSinglePrimary' | 'recoveringSlot'>): void {
-    const areSlotsEquivalent = roles.isSinglePrimary && roles.recoveringSlot === -1
+  read(transaction: Transaction, roles: Pick<SlotRoles, 'isSinglePrimary' | 'pendingSlot'>): void {
+    const areSlotsEquivalent = roles.isSinglePrimary && roles.pendingSlot === -1
     empty(this.slots)
     if (this.#known.size > 0) this.#known.clear()
     this.#areSlotsEquivalent = areSlotsEquivalent

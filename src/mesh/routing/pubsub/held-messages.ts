@@ -1,5 +1,5 @@
 /**
- * While replicas hold read leases, delays a pub/sub message until the preceding writes are stable, meaning that all
+ * While replicas hold read leases, delays a pub/sub message until the preceding writes are visible, meaning that all
  * those replicas have them (granted-leases.ts). This matters because applications publish that a key has changed, and
  * the subscriber may then read it from any node.
  */
@@ -9,11 +9,11 @@ import type { Session, SessionConnection } from '../../../redis/session/session.
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 
 export class HeldMessages {
-  readonly #grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenStable'>
+  readonly #grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenVisible'>
   /** Subscribers that got a message in this event loop iteration, with the placeholder that holds it back. */
   #placeholders = new Map<SessionConnection, number>()
 
-  constructor(grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenStable'>) {
+  constructor(grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenVisible'>) {
     this.#grantedLeases = grantedLeases
   }
 
@@ -26,7 +26,7 @@ export class HeldMessages {
     const placeholders = this.#placeholders
     placeholders.set(connection, connection.reserveReply(writer.length))
     if (placeholders.size > 1) return
-    this.#grantedLeases.whenStable(() => {
+    this.#grantedLeases.whenVisible(() => {
       for (const [held, placeholder] of placeholders) held.fillReply(placeholder, NOTHING)
     })
   }

@@ -29,7 +29,7 @@ export interface OutboundStreamsDeps extends Pick<StreamSource, 'pool' | 'term'>
   readonly clock: Clock
   readonly counts: Pick<SubscriberCounts, 'hasSubscribers' | 'wants'>
   readonly handlers: Verbs
-  readonly grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenStable'>
+  readonly grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenVisible'>
   /** Returns the ACL check for a peer with an edge key, and undefined for a trusted one. */
   accessOf(peerId: string): ((message: Message) => boolean) | undefined
   wake(): void
@@ -133,7 +133,7 @@ export class OutboundStreams implements StreamSource {
     }
     const { nextSequence } = backlog
     // As for local subscribers, messages wait until all replicas with read leases have the preceding writes (held-messages.ts).
-    grantedLeases.whenStable(() => {
+    grantedLeases.whenVisible(() => {
       this.unreleasedSequence = Math.max(this.unreleasedSequence, nextSequence)
       this.#pump()
     })

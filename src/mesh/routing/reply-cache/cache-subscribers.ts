@@ -220,7 +220,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   }
 
   /**
-   * Another primary does not report its writes. While this node merely lacks a quorum, is recovering or knows of no
+   * Another primary does not report its writes. While this node merely lacks a quorum, is pending or knows of no
    * primary, it shows no such write and grants no proof, and the caches keep their entries.
    */
   onPrimariesChanged(): void {
@@ -229,7 +229,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   }
 
   /** Another primary may have written to these slots meanwhile. */
-  onRecovered(slots: readonly number[]): void {
+  beforeServing(slots: readonly number[]): void {
     const tracked = this.proofs.slots
     if (tracked.size > 0 && slots.some((slot) => tracked.has(slot))) this.onGap()
   }

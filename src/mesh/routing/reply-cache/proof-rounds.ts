@@ -40,7 +40,7 @@ export class ProofRounds {
     if (slots.some((slot) => roles.roles[slot] !== SERVING)) return done(false)
     // Such a proof would cover no entry, but caches also take it as a sign that this node serves.
     if (slots.length === 0)
-      return done(!roles.hasQuorumLoss && roles.recoveringSlot === -1 && roles.roles.includes(SERVING))
+      return done(!roles.hasQuorumLoss && roles.pendingSlot === -1 && roles.roles.includes(SERVING))
     const replicated = slots.filter((slot) => roles.peersOf(slot).length > 0)
     readRounds.confirm(replicated, done)
   }

@@ -562,7 +562,7 @@ export class ReplyCache {
   }
 
   /** This node is about to serve slots itself. */
-  onRecovered(): void {
+  beforeServing(): void {
     this.#clear()
   }
 

@@ -10,7 +10,7 @@ import { ReplyPlaceholder } from '../../../redis/session/reply-placeholder.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import { randomIndex } from '../../../store/collections/random-choice.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
-import { NO_PRIMARY, RECOVERING, SERVING, type ShardRole } from '../../replication/roles/slot-roles.ts'
+import { NO_PRIMARY, PENDING, SERVING, type ShardRole } from '../../replication/roles/slot-roles.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { checkReplySize, concatOf, errorAmong, integerOf, isNil, sumOf } from '../forwarding/merge-replies.ts'
@@ -63,7 +63,7 @@ export class AllNodes {
 
   #routeAllSlots(session: Session, args: Args): boolean {
     const { roles, settings } = this.#deps
-    const slot = roles.recoveringSlot
+    const slot = roles.pendingSlot
     if (slot >= 0) return this.#park(session, args, slot)
     return (
       !roles.hasQuorumLoss ||
@@ -76,7 +76,7 @@ export class AllNodes {
     const { roles, settings } = this.#deps
     const slot = slotOfCursor(cursor)
     const role = roles.roles[slot]!
-    if (role === RECOVERING) return this.#park(session, args, slot)
+    if (role === PENDING) return this.#park(session, args, slot)
     if (role !== SERVING) return refuseOrSignal(session, NOT_PRIMARY)
     const isQuorumLost = roles.hasQuorumLoss && roles.isQuorumLost(slot)
     return (

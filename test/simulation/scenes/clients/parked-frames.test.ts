@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { RECOVERING, SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
+import { PENDING, SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
 import { slotOf } from '../../../../src/store/index/hash-slot.ts'
 import { SHARDED } from '../../harness/data-helpers.ts'
 import { CacheFixture } from '../../workloads/local-reads/fixture.ts'
@@ -17,7 +17,7 @@ for (const ending of ['ends', 'times out']) {
     const { roles } = primary.mesh.roles
     const keys = [...'abcdefghijklmnopqrstuvwxyz'].filter((key) => roles[slotOfKey(key)] === SERVING)
     const [delayed, served] = keys as [string, string]
-    roles[slotOfKey(delayed)] = RECOVERING
+    roles[slotOfKey(delayed)] = PENDING
     atEdge.send(`GET ${delayed}`, `SET ${served} first`)
     world.runFor(10)
     atEdge.send(`SET ${served} second`)

@@ -65,9 +65,9 @@ test('a write still in flight to the replicas is not reported as missing there',
   // A replica reads its own copy immediately, and queries the primary over the network.
   const { management } = mesh.nodes[replica]!.mesh
   const { logWriter } = mesh.nodes[primary]!.mesh.replication
-  const { lastSent } = logWriter
+  const { lastSentIndex } = logWriter
   client.send('INCR visits')
-  runUntil(mesh, 'the write is sent', () => logWriter.lastSent > lastSent, 0.05)
+  runUntil(mesh, 'the write is sent', () => logWriter.lastSentIndex > lastSentIndex, 0.05)
   let summary: string | undefined
   lookUpOwners(management, Buffer.from('visits'), 0, (found) => (summary = found.summary))
   runUntil(mesh, 'the owners have replied', () => summary !== undefined, 5)

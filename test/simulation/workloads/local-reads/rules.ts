@@ -54,7 +54,7 @@ export const REPLY_CACHE_RULES = {
   'new-primaries-clear'(node) {
     const cache = cacheOf(node)
     cache.onPrimariesChanged = ignore
-    cache.onRecovered = ignore
+    cache.beforeServing = ignore
     cache.onDataFrom = ignore
   },
   'hits-wait-for-earlier-requests'(node) {

@@ -389,7 +389,7 @@ test('with one copy, a former owner brings no deleted key back', () => {
   runUntil(
     mesh,
     'the second node serves its slots',
-    () => roles.roles.includes(SERVING) && roles.recoveringSlot === -1,
+    () => roles.roles.includes(SERVING) && roles.pendingSlot === -1,
     1,
   )
   mesh.world.runFor(100)

@@ -46,7 +46,7 @@ function shutDown(scene: Scene, number: number): void {
   members.resign()
   scene.runUntil(
     'another node is the primary',
-    () => ![settings.id, ''].includes(replication.replicaView.holderOf(0)),
+    () => ![settings.id, ''].includes(replication.replicaView.primaryOf(0)),
   )
   scene.runFor(20)
   disk!.disk.finish(() => (isFinished = true))

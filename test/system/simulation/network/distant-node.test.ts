@@ -61,7 +61,7 @@ test('slots that move away from a distant node wait only a few seconds for it', 
   runUntil(mesh, 'the node has joined', () => members.isUp)
   mesh.world.runFor(15_000)
   assert.equal(members.agreed.size, 4)
-  for (const node of mesh.up.slice(1)) assert.equal(node.mesh.roles.recoveringSlot, -1, node.name)
+  for (const node of mesh.up.slice(1)) assert.equal(node.mesh.roles.pendingSlot, -1, node.name)
 })
 
 for (const placement of ['single-primary', 'sharded']) {

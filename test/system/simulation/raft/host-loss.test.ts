@@ -117,7 +117,7 @@ class HostLoss {
     const hasRecovered = ({ mesh: { replication, members } }: DataNode): boolean =>
       members.isUp &&
       members.agreed.size === ids.length &&
-      replication.hasRecovered &&
+      replication.isSettled &&
       replication.host.shards.members.every((member) => ids.includes(nodeOf(member)))
     do {
       assert.ok(scene.mesh.world.nowMs < lostMs + RECOVERY_MS, `no recovery: ${scene.mesh.describe()}`)

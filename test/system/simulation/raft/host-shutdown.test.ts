@@ -14,7 +14,7 @@ testIdleAndLoaded(
     members.resign()
     scene.runUntil(
       'another node is the primary',
-      () => ![settings.id, ''].includes(replication.replicaView.holderOf(0)),
+      () => ![settings.id, ''].includes(replication.replicaView.primaryOf(0)),
     )
     scene.runFor(3000)
     assert.deepEqual([replication.host.shards.led.length, roles.ownersOf(0).includes(settings.id)], [0, true])

@@ -10,7 +10,7 @@ import {
   ELSEWHERE,
   mayWrite,
   NO_PRIMARY,
-  RECOVERING,
+  PENDING,
   SERVING,
   type ShardRole,
   SlotRoles,
@@ -69,10 +69,10 @@ test('a node that knows no shards owns and serves nothing', () => {
 
 test('every slot gets the role and the primary of its shard', () => {
   const { follow, roles } = setup()
-  follow({ [SECOND]: { primaryId: 'a', role: RECOVERING }, [FOURTH]: LEADERLESS })
+  follow({ [SECOND]: { primaryId: 'a', role: PENDING }, [FOURTH]: LEADERLESS })
   const expected = [
     [SERVING, 'a', true],
-    [RECOVERING, 'a', false],
+    [PENDING, 'a', false],
     [ELSEWHERE, 'b', true],
     [NO_PRIMARY, undefined, false],
   ]
@@ -82,9 +82,9 @@ test('every slot gets the role and the primary of its shard', () => {
       assert.equal(roles.shardIndexAt(slot), at)
     }
   }
-  assert.equal(roles.recoveringSlot, SECOND)
+  assert.equal(roles.pendingSlot, SECOND)
   follow()
-  assert.equal(roles.recoveringSlot, -1)
+  assert.equal(roles.pendingSlot, -1)
 })
 
 test('a primary that is not in the table of owners counts as none', () => {
@@ -96,12 +96,12 @@ test('a primary that is not in the table of owners counts as none', () => {
 
 test('slots are counted by role, and by whether this node stores them', () => {
   const { follow, roles } = setup()
-  const counts = () => [SERVING, RECOVERING, ELSEWHERE].map((role) => roles.countWithRole(role) / QUARTER)
+  const counts = () => [SERVING, PENDING, ELSEWHERE].map((role) => roles.countWithRole(role) / QUARTER)
   follow()
   assert.deepEqual(counts(), [1, 0, 3])
   assert.deepEqual([roles.ownedCount, roles.ownsAll], [3 * QUARTER, false])
   assert.deepEqual([roles.owns(THIRD - 1), roles.owns(THIRD)], [true, false])
-  follow({ [SECOND]: { primaryId: 'a', role: SERVING }, [FOURTH]: { primaryId: 'a', role: RECOVERING } })
+  follow({ [SECOND]: { primaryId: 'a', role: SERVING }, [FOURTH]: { primaryId: 'a', role: PENDING } })
   assert.deepEqual(counts(), [2, 1, 1])
   roles.follow(tableOf(['abc', 'bca', 'bca', 'dab']), shardsWith(), 0)
   assert.deepEqual([roles.ownedCount, roles.ownsAll], [SLOT_COUNT, true])
@@ -167,7 +167,7 @@ test('changes of the primary and of the quorum are counted once', () => {
     { [FIRST]: { isQuorumLost: true } },
     {},
     { [FIRST]: { primaryId: 'b', role: ELSEWHERE } },
-    { [FIRST]: { role: RECOVERING } },
+    { [FIRST]: { role: PENDING } },
     {},
   ]) {
     follow(changes)

@@ -6,18 +6,18 @@ import { Barrier } from '../../../../src/mesh/replication/writes/reply-barrier.t
 import { AssertionFailure } from '../../../../src/runtime/assertion.ts'
 import { keyOf, MeshHarness, slotOfKey } from '../routing/mesh-harness.ts'
 
-test('a router that lets a write run in a recovering slot fails an assertion', () => {
+test('a router that lets a write run in a pending slot fails an assertion', () => {
   const harness = new MeshHarness(3)
   const primary = harness.nodes[0]!
   const key = keyOf(0, 'key')
-  harness.isRecoveryHeld = true
+  harness.holdsAcks = true
   primary.standFor(slotOfKey(key))
   primary.router.route = () => true
   assert.throws(() => primary.client().send(`SET ${key} value`), /only in slots that it serves/)
 })
 
 test('a barrier completes only once', () => {
-  for (const call of ['seal', 'expectOneMore', 'onBatchConfirmed', 'onBatchFailed'] as const) {
+  for (const call of ['seal', 'expectOneMore', 'completeOne', 'onOutcomeUnknown'] as const) {
     const barrier = new Barrier(false, { onConfirmed() {}, onUnconfirmed() {} })
     barrier.seal()
     assert.throws(() => barrier[call](), AssertionFailure, call)

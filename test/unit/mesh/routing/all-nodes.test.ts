@@ -131,15 +131,15 @@ test('RANDOMKEY can return a key from any node, and returns nil when there are n
   assert.equal(empty.request('RANDOMKEY'), '_\r\n')
 })
 
-test('DBSIZE waits for a node that is recovering, instead of omitting its keys', () => {
+test('DBSIZE waits for a primary whose slots are pending, instead of omitting its keys', () => {
   const { harness } = filled()
-  harness.isRecoveryHeld = true
+  harness.holdsAcks = true
   harness.kill(1)
   const client = harness.nodes[0]!.client()
   client.send('DBSIZE')
   harness.advance(500)
   assert.equal(client.read(), '')
-  harness.endRecovery()
+  harness.releaseAcks()
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), `:${COUNT}\r\n`)
 })

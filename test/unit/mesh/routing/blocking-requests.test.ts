@@ -169,14 +169,14 @@ test('a single node keeps the order of its blocked clients when the roles of its
   assert.deepEqual(after(harness, waiting), [POPPED(B, 'x')])
 })
 
-test('a blocked client gets an element that arrived while its node recovered the slot', () => {
+test('a blocked client gets an element that arrived while the slot was pending', () => {
   const harness = new MeshHarness(3)
   const clients = [1, 0].map((number) => begin(harness, number, `BLPOP ${B} 0`))
-  harness.isRecoveryHeld = true
+  harness.holdsAcks = true
   harness.nodes[1]!.standFor(slotOfKey(B))
   harness.settle(() => harness.nodes[1]!.parking.count === 2)
   assert.equal(harness.nodes[1]!.parking.count, 2)
-  harness.endRecovery()
+  harness.releaseAcks()
   assert.equal(harness.nodes[1]!.client().request(`RPUSH ${B} x y`), ':2\r\n')
   assert.deepEqual(after(harness, ...clients).sort(), [POPPED(B, 'x'), POPPED(B, 'y')])
 })
@@ -307,11 +307,11 @@ test('when only the peer notices a link closure, it reports it and its waits are
   assert.deepEqual(after(harness, waiting), [POPPED(B, 'x')])
 })
 
-test('a node that never recovers does not block its clients forever', () => {
+test('a new primary that never serves does not block its clients forever', () => {
   const harness = new MeshHarness(3)
   const startMs = harness.nowMs
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
-  harness.isRecoveryHeld = true
+  harness.holdsAcks = true
   harness.nodes[1]!.standFor(slotOfKey(B))
   assert.match(after(harness, waiting)[0]!, /^-CLUSTERDOWN /)
   assert.ok(harness.nowMs - startMs >= 10_000, 'it is tried for a while')

@@ -258,7 +258,7 @@ testAtBothDistances(
     near.client().request(`SET ${BIG} ${HUGE}`)
     far.dropsFramesTo.add(near.id)
     // Otherwise the coordinator would vote with its request.
-    near.replication.replicaView.holderOf = () => ''
+    near.replication.replicaView.primaryOf = () => ''
     for (let i = 0; i < 30; i++) {
       const client = near.client()
       client.session.readLevel = 'quorum'
@@ -277,7 +277,7 @@ testAtBothDistances(
     far.backlog.limits.heldBytes = 25_000
     far.dropsFramesTo.add(near.id)
     // Otherwise the coordinator would vote with its request.
-    near.replication.replicaView.holderOf = () => ''
+    near.replication.replicaView.primaryOf = () => ''
     emptyLargePool()
     const client = near.client()
     client.session.readLevel = 'quorum'

@@ -62,7 +62,7 @@ test('early replies from a previous process, or for frames whose uncommitted wri
  * Runs a request whose writes went into these batches (0: the copy of the requesting node is not enough), and sends
  * early replies if that is allowed.
  */
-function serve(batches: readonly number[], { wantsAll = false, isWrite = true } = {}) {
+function serve(indexes: readonly number[], { wantsAll = false, isWrite = true } = {}) {
   const reported: string[] = []
   const replies: (string | undefined)[] = []
   let barrier: Barrier | undefined
@@ -75,8 +75,8 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
     onLookAhead: () => {},
     userOf: () => TRUSTED,
     onRequest: ({ writer }) => {
-      for (const batch of batches) {
-        barrier = forwarded.barrierFor(waitOf(wantsAll, isWrite), batch)
+      for (const index of indexes) {
+        barrier = forwarded.barrierFor(waitOf(wantsAll, isWrite), index)
         barrier.expectOneMore()
       }
       writer.ok()
@@ -89,10 +89,10 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
     replies.push(bytes?.toString('latin1', 0, length))
   }).begin('p', body)
   forwarded.run()
-  if (forwarded.sharedBatch > 0)
+  if (forwarded.sharedIndex > 0)
     forwarded.replyEarly(4, (bytes, length) => {
-      const { batch, number } = parseEarlyPrefix(bytes, 0, length)!
-      reported.push(`${batch} ${number} ${bytes.toString('latin1', EARLY_BYTES + 8, length)}`)
+      const { index, number } = parseEarlyPrefix(bytes, 0, length)!
+      reported.push(`${index} ${number} ${bytes.toString('latin1', EARLY_BYTES + 8, length)}`)
     })
   return { answers: replies, barrier: barrier!, reported }
 }
@@ -101,25 +101,25 @@ test('a frame gets an early reply up to its last batch, and needs no second mess
   const { answers: replies, barrier, reported } = serve([7, 9, 8])
   assert.deepEqual(reported, ['9 4 +OK\r\n'])
   assert.equal(barrier.isAwaited, false, 'no owner has to hurry')
-  for (let i = 0; i < 3; i++) barrier.onBatchConfirmed()
+  for (let i = 0; i < 3; i++) barrier.completeOne()
   assert.deepEqual(replies, [''])
 })
 
 test('an early reply is corrected if its write does not commit', () => {
   const { answers: replies, barrier } = serve([7])
-  barrier.onBatchFailed()
+  barrier.onOutcomeUnknown()
   assert.match(replies[0]!, /-TIMEOUT the write was run but not acknowledged/)
 })
 
 test("a frame gets no early reply if one of its writes needs more than the coordinator's copy", () => {
-  for (const batches of [
+  for (const indexes of [
     [0, 7],
     [7, 0],
   ]) {
-    const { answers: replies, barrier, reported } = serve(batches)
+    const { answers: replies, barrier, reported } = serve(indexes)
     assert.deepEqual(reported, [])
     assert.equal(barrier.isAwaited, true)
-    for (let i = 0; i < 2; i++) barrier.onBatchConfirmed()
+    for (let i = 0; i < 2; i++) barrier.completeOne()
     assert.deepEqual(
       replies.map((reply) => reply!.slice(8)),
       ['+OK\r\n'],

@@ -58,7 +58,7 @@ export class HarnessNode {
   readonly dropsEntriesTo = new Set<string>()
   readonly #announcements: Announcements
   readonly #harness: MeshHarness
-  /** The acks that were sent to this node while `isRecoveryHeld` was set, for each shard that it has yet to serve. */
+  /** The acks that were sent to this node while `holdsAcks` was set, for each shard that it has yet to serve. */
   readonly #heldAcks = new Map<Shard, (() => void)[]>()
   #onMembershipEvent: (event: { type: string }) => void = () => {}
 
@@ -300,7 +300,7 @@ export class HarnessNode {
       message.type === 'shard' ? this.replication.host.table.shardWithId(message.header.shardId) : undefined
     if (shard === undefined) return undefined
     const isNew = shard.primary !== null && shard.state.commit.term < shard.state.term
-    if (this.#harness.isRecoveryHeld && isNew && !this.#heldAcks.has(shard)) this.#heldAcks.set(shard, [])
+    if (this.#harness.holdsAcks && isNew && !this.#heldAcks.has(shard)) this.#heldAcks.set(shard, [])
     return this.#heldAcks.get(shard)
   }
 

@@ -25,7 +25,7 @@ test('a script whose writes have committed keeps its reply when the votes on its
   barrier.expectOneMore()
   barrier.seal()
   writer.integer(2)
-  barrier.onBatchConfirmed()
+  barrier.completeOne()
   barrier.onReadRefused()
   assert.equal(pending.release().detach().toString(), ':1\r\n:2\r\n')
 })

@@ -30,8 +30,8 @@ export class MeshHarness implements MessageNetwork {
   readonly alive: Set<string>
   /** Where the shards should be. */
   placement: Placement
-  /** A primary that is elected while this is set gets no acks, so its slots stay RECOVERING until `endRecovery`. */
-  isRecoveryHeld = false
+  /** A primary that is elected while this is set gets no acks, so its slots stay PENDING until `releaseAcks`. */
+  holdsAcks = false
   #nextTickMs = 0
   readonly #queue: (() => void)[] = []
   readonly #timers: { readonly atMs: number; readonly run: () => void }[] = []
@@ -90,9 +90,9 @@ export class MeshHarness implements MessageNetwork {
     this.#link(first, second)
   }
 
-  /** Lets the primaries that `isRecoveryHeld` has held up serve. Parked requests then run. */
-  endRecovery(): void {
-    this.isRecoveryHeld = false
+  /** Lets the primaries that `holdsAcks` has held up serve. Parked requests then run. */
+  releaseAcks(): void {
+    this.holdsAcks = false
     for (const node of this.#running) node.releaseAcks()
     this.awaitPrimaries()
   }
@@ -166,7 +166,7 @@ export class MeshHarness implements MessageNetwork {
   #awaitPlacement(): void {
     const { placement } = this
     const isPlaced = ({ replication }: HarnessNode): boolean =>
-      replication.hasRecovered &&
+      replication.isSettled &&
       replication.migratingCount + replication.droppingCount === 0 &&
       replication.host.shards.all.every(({ state }) => state.configuration.isCommitted)
     this.#await(

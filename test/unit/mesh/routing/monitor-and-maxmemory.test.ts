@@ -38,14 +38,14 @@ test('MONITOR shows a forwarded transaction: the queued commands, then EXEC', ()
 
 test('MONITOR shows no refused requests, and parked requests only once', () => {
   const harness = new MeshHarness(3)
-  harness.isRecoveryHeld = true
+  harness.holdsAcks = true
   const shown = startMonitor(harness, 1)
   const client = harness.nodes[1]!.client()
   client.request(`BLPOP ${A} ${B} 0`)
   harness.kill(0)
   client.send(`GET ${A}`)
   assert.deepEqual(shown(), [], 'it waits')
-  harness.endRecovery()
+  harness.releaseAcks()
   client.request('DBSIZE')
   assert.deepEqual(shown(), [`GET ${A}`, 'DBSIZE'])
 })

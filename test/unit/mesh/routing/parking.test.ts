@@ -119,23 +119,23 @@ for (const parksAgain of ['before', 'after']) {
     const pause = new Pause()
     const request = Args.from('GET', 'k')
     const run: Session[] = []
-    let isRecovering = true
+    let isPending = true
     const parking = createParking((session) => {
-      if (session === script && isRecovering) pause.stage = 'waiting'
-      else if (isRecovering) parking.park(session, request, 1)
+      if (session === script && isPending) pause.stage = 'waiting'
+      else if (isPending) parking.park(session, request, 1)
       else run.push(session)
     })
     for (const session of [early, script, late]) parking.tryPostpone(session, request)
     parking.releasePostponed(pause)
     if (parksAgain === 'after') parking.park(script, request, 1)
-    const recover = (): void => {
-      isRecovering = false
+    const serve = (): void => {
+      isPending = false
       parking.release(new Set([1]))
     }
-    if (parksAgain === 'before') recover()
+    if (parksAgain === 'before') serve()
     pause.stage = 'off'
     pause.release()
-    recover()
+    serve()
     const order = run.map((session) => [early, script, late].indexOf(session))
     assert.deepEqual(order, parksAgain === 'before' ? [0, 2] : [0, 1, 2])
   })

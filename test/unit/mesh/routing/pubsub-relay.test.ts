@@ -129,9 +129,9 @@ test("with redirects on, SSUBSCRIBE replies -MOVED with the primary of the chann
   assert.equal(node.node.state.channels.shardChannelCount, 0)
 })
 
-test('shard channels work immediately, even while their slots are recovering', () => {
+test('shard channels work immediately, even while their slots are pending', () => {
   const harness = new MeshHarness(3)
-  harness.isRecoveryHeld = true
+  harness.holdsAcks = true
   harness.kill(1)
   const client = harness.nodes[0]!.client()
   assert.match(client.request(`SSUBSCRIBE ${B}`), /:1\r\n$/)

@@ -27,7 +27,7 @@ class FakePrimary {
         pausableMs: () => this.nowMs,
       },
       handlers: { bind: (_verb: string, handler: () => void) => (this.#handler = handler) },
-      grantedLeases: { whenStable: (run: () => void) => run() },
+      grantedLeases: { whenVisible: (run: () => void) => run() },
       readRounds: { confirm: (_slots: number[], done: (isConfirmed: boolean) => void) => done(true) },
       receipts: { after: () => this.#entries(entryCount, replyBytes) },
       roles: { primaryId: () => this.primaryId },

@@ -68,12 +68,12 @@ test('in single-primary mode, a request waits until the new primary has committe
       const harness = singlePrimaryHarness()
       const client = harness.nodes[entry]!.client()
       client.request('SET w:x 7', 'RPUSH list x')
-      harness.isRecoveryHeld = true
+      harness.holdsAcks = true
       harness.kill(0)
       client.send(...lines)
       harness.advance(500)
       assert.equal(client.hasReply, false, lines.join())
-      harness.endRecovery()
+      harness.releaseAcks()
       harness.settle(() => client.hasReply)
       assert.equal(client.read().slice(-ending.length), ending, lines.join())
       assert.equal(harness.nodes[entry]!.scatterGather.counters.bySlot, 0)

@@ -53,7 +53,7 @@ test('a request is not overtaken by later requests from the same client', () => 
 
 test('a parked part makes the client wait, and no later request overtakes it', () => {
   const harness = new MeshHarness(3)
-  harness.isRecoveryHeld = true
+  harness.holdsAcks = true
   const node = harness.nodes[0]!
   const client = node.client()
   client.request(`MSET ${A} 1 ${B} 1`)
@@ -62,7 +62,7 @@ test('a parked part makes the client wait, and no later request overtakes it', (
   assert.equal(client.read(), '')
   harness.settle(() => true)
   assert.equal(client.hasReply, false)
-  harness.endRecovery()
+  harness.releaseAcks()
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), '*2\r\n$1\r\n1\r\n$1\r\n1\r\n+OK\r\n')
 })

@@ -197,16 +197,16 @@ test('a transaction follows its slots to their new primary', () => {
   assert.equal(client.read(), '+OK\r\n+QUEUED\r\n*1\r\n:2\r\n')
 })
 
-test('a transaction waits until its slot has recovered', () => {
+test('a transaction waits while its slot is pending', () => {
   const harness = new MeshHarness(3)
   const client = harness.nodes[0]!.client()
   client.request(`SET ${B} 0`, `WATCH ${B}`)
-  harness.isRecoveryHeld = true
+  harness.holdsAcks = true
   harness.nodes[1]!.standFor(slotOfKey(B!))
   client.send('MULTI', `INCR ${B}`, `INCR ${B}`, 'EXEC')
   harness.settle(() => true)
   assert.equal(client.hasReply, false)
-  harness.endRecovery()
+  harness.releaseAcks()
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), '+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:2\r\n')
 })

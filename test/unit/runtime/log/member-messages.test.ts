@@ -15,7 +15,7 @@ class World {
   isReady = true
   lostShare = 0
   missingCount = 1
-  isRecovered = true
+  isSettled = true
   servers: readonly string[] = []
   keysReceived = 0
   keysSent = 0
@@ -59,11 +59,11 @@ class World {
   }
 
   get #sight(): MemberView {
-    const { isReady, isRecovered, keysReceived, keysSent, lostShare, missingCount, servers } = this
+    const { isReady, isSettled, keysReceived, keysSent, lostShare, missingCount, servers } = this
     const others = [...this.nodes.values()]
     return {
       isReady,
-      isRecovered,
+      isSettled,
       others,
       lostShare,
       missingCount,
@@ -286,10 +286,10 @@ test('the node keeps polling while keys are unavailable, because no event signal
   const world = new World('node-2')
   world.lostShare = 0.3
   world.pass(5000)
-  Object.assign(world, { lostShare: 0, isRecovered: false })
+  Object.assign(world, { lostShare: 0, isSettled: false })
   world.pass(5000)
   assert.ok(world.story.isWaiting)
-  world.isRecovered = true
+  world.isSettled = true
   world.pass(5000)
   assert.match(world.heard().at(-1)!, /all keys can be read and written again/)
   assert.ok(!world.story.isWaiting)
