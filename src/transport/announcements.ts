@@ -20,7 +20,6 @@ import { areFields, isBytes, isCount, isFlag, isU32 } from '../../gossip/index.t
 import { assertionFailed } from '../runtime/assertion.ts'
 import type { Link } from './link.ts'
 import type { PeerChannel } from './link-ports.ts'
-import type { Pool } from './pool.ts'
 import type { Verbs } from './verb-handlers.ts'
 import { type Fields, tuple, type ValuesOf } from './verb-spec.ts'
 import { type VerbFields, verbs } from './verbs.ts'
@@ -62,9 +61,8 @@ export interface Topic<Name extends TopicName> {
 
 export interface AnnouncementsDeps {
   readonly handlers: Verbs
-  readonly pool: Pick<Pool, 'upLink'>
-  /** An edge node only receives announcements. */
-  readonly isEdge: boolean
+  /** The link on which to announce to this peer. An edge node has none, because it only receives announcements. */
+  linkTo(peerId: string): Link | undefined
   wake(): void
 }
 
@@ -107,7 +105,7 @@ export class Announcements {
   onLinkUp(peerId: string): void {
     const received = this.#peers.get(peerId)?.received ?? new Map()
     this.#peers.set(peerId, {
-      link: this.#deps.pool.upLink(peerId),
+      link: this.#deps.linkTo(peerId),
       sent: new Map(),
       unsent: new Set(),
       received,
@@ -123,18 +121,18 @@ export class Announcements {
 
   onTick(): void {
     for (const [peerId, { link, unsent }] of this.#peers) {
-      if (link !== this.#deps.pool.upLink(peerId)) this.onLinkUp(peerId)
+      if (link !== this.#deps.linkTo(peerId)) this.onLinkUp(peerId)
       else for (const name of [...unsent]) this.#send(peerId, name)
     }
   }
 
   #send(peerId: string, name: TopicName): void {
     const peer = this.#peers.get(peerId)
-    if (peer === undefined || this.#deps.isEdge) return
+    if (peer?.link === undefined) return
     const values = this.#owners.get(name)!.describe(peerId)
     peer.unsent.delete(name)
     if (values === undefined || areEqual(values, peer.sent.get(name))) return
-    if (peer.link?.send(verbs.announcement, [name, ++this.#version, values])) {
+    if (peer.link.send(verbs.announcement, [name, ++this.#version, values])) {
       peer.sent.set(name, values)
       this.#deps.wake()
     } else peer.unsent.add(name)
@@ -145,8 +143,7 @@ export class Announcements {
     const received = this.#peers.get(peer.id)?.received
     const owner = this.#owners.get(name)
     // A closing link can still deliver frames after `onLinkDown`, and nothing would remove their values.
-    if (received === undefined || owner === undefined || peer.isEdge || !areFields(TOPICS[name], values))
-      return
+    if (received === undefined || owner === undefined || !areFields(TOPICS[name], values)) return
     const last = received.get(name)
     if (last?.generation === peer.generation && last.version >= version) return
     received.set(name, { generation: peer.generation, version })

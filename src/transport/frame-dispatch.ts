@@ -110,6 +110,7 @@ function dispatchVerb(
   //    key is the restricted credential of a proxy node, tied to one ACL user.
   if (link.peer.edgeUser !== undefined && !isOpenToEdgeKeys(spec))
     return `an edge key (user ${link.peer.edgeUser}) is not permitted to send ${spec.name}`
+  if (link.peer.isEdge && spec.isForDataNodesOnly) return `an edge node is not permitted to send ${spec.name}`
   const isRequest = spec.reply !== undefined || number === verbs.failure.number
   if (
     !areFields(spec.fields, fields) ||

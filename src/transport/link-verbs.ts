@@ -35,7 +35,7 @@ type Introduction = readonly [
   linkSerial: number,
   keyId: string,
   edgeUser: string,
-  isEdge: boolean,
+  claimsEdge: boolean,
   isTracing: boolean,
   isRenewal: boolean,
   compression: string,
@@ -57,7 +57,7 @@ const introduction = tuple<Introduction>(
   isCount, // sender's serial number for this link
   isText(8), // ID of the dialer's key; empty without a secret
   isText(64), // ACL user that the key is limited to; empty if unrestricted
-  isFlag, // whether it is an edge node
+  isFlag, // whether it says that it is an edge node
   isFlag, // whether it reads trace contexts
   isFlag, // whether this link replaces one that still works
   isText(80), // compression offer (compression.ts)

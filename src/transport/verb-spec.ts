@@ -40,6 +40,8 @@ export interface VerbSpec {
    * checks the request against that key's user.
    */
   readonly isForEdgeKeys?: boolean
+  /** No edge node may send it, not even one that has the mesh secret: the receiver takes the sender for an owner of data. */
+  readonly isForDataNodesOnly?: boolean
   /** The shape of the reply, or undefined for a one-way verb. */
   readonly reply: ReplyShape | undefined
 }

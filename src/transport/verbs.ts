@@ -7,7 +7,7 @@
  * definitions (verb-spec.ts).
  *
  * A `fingerprint` field is a hash of the sender's slot-to-node assignment. `isForEdgeKeys` marks the verbs allowed with
- * an edge key.
+ * an edge key, and `isForDataNodesOnly` those that no edge node may send.
  */
 
 import { linkVerbs } from './link-verbs.ts'

@@ -378,8 +378,7 @@ export class MeshMembers {
   /** The members that clients are told of. A downed node may have no member list, but must still name the primaries. */
   get advertised(): StateMember[] {
     const { agreed } = this
-    const isDowned = this.isDowned && !this.#settings.isEdge
-    return [...agreed.values(), ...(isDowned ? this.#runningShardMembersBesides(agreed) : [])]
+    return [...agreed.values(), ...(this.isDowned ? this.#runningShardMembersBesides(agreed) : [])]
   }
 
   #runningShardMembersBesides(members: ReadonlyMap<string, StateMember>): StateMember[] {
@@ -413,7 +412,7 @@ export class MeshMembers {
 
   /** Applies a member list from a data node. On an edge node this replaces all gossip events. */
   applyMemberList(list: MemberList): void {
-    if (!this.#settings.isEdge) assertionFailed('A data node must learn of members only through gossip.')
+    if (this.membership.isRunning) assertionFailed('A data node must learn of members only through gossip.')
     for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#onEvicted(id)
     this.#edgeMemberList = list
     this.#deps.onListedEpoch(list.epoch)
@@ -489,7 +488,7 @@ export class MeshMembers {
 
   /** Gossip starts afresh when this node rejoins, so it never reports the death of a peer that failed just before. */
   #markUntrackedPeersDead(): void {
-    if (this.#settings.isEdge) return
+    if (!this.membership.isRunning) return
     for (const { id, isAlive, isLost, record } of this.peerStatuses.all()) {
       if (!isAlive || !isLost || this.membership.generation.swim.get(id) !== undefined) continue
       this.peerStatuses.onGossip(record, false)
@@ -508,7 +507,7 @@ export class MeshMembers {
   becomeReady(): void {
     if (this.isReady || this.hasResigned || this.hasSteppedDown) return
     this.isReady = true
-    if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })
+    if (this.#edgeMemberList === undefined) this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#deps.onMembers(false)
   }
 

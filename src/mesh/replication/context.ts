@@ -16,7 +16,6 @@ import type { SlotRoles } from './roles/slot-roles.ts'
 /** The methods do not use `this` and can be destructured. */
 export interface MeshContext {
   readonly selfId: string
-  readonly isEdge: boolean
   readonly node: NodeState
   readonly space: Keyspace
   readonly effects: EffectLog

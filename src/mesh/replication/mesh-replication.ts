@@ -44,7 +44,9 @@ import { PrimaryExpiry } from './writes/primary-expiry.ts'
 import { ReplicationOffsets } from './writes/replication-offsets.ts'
 import { ShardRollback } from './writes/script-rollback.ts'
 
-export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {}
+export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {
+  readonly isEdge: boolean
+}
 
 /** Calls to the components that are built on the core. None is made during construction. */
 export interface ReplicationListeners

@@ -72,6 +72,7 @@ export interface FullOwners {
 }
 
 export interface RouterDeps extends LeaseReadsDeps {
+  readonly scriptsNeedLinks: boolean
   readonly linkContext: { onWork(): void }
   readonly eviction: FullOwners
   readonly replyCache: ReplyCache
@@ -352,13 +353,10 @@ export class Router implements RequestRouter {
     this.#deps.readRounds.forget()
   }
 
-  /**
-   * A node that has yet to find its peers would publish only to its own subscribers. Without its links, an edge node would also
-   * reply from a stale script cache.
-   */
+  /** A node that has yet to find its peers would publish only to its own subscribers. */
   #needsPeers(spec: CommandSpec): boolean {
     if (needsOwners(spec) || isPublishCommand(spec)) return true
-    return this.#deps.isEdge && /^(?:script|function)\|/.test(spec.fullName)
+    return this.#deps.scriptsNeedLinks && /^(?:script|function)\|/.test(spec.fullName)
   }
 
   /** A forwarded request keeps the consistency levels that its coordinator has determined. */
@@ -414,12 +412,12 @@ export class Router implements RequestRouter {
   }
 
   /**
-   * In single-primary mode, the primary also publishes, so that a message follows the preceding writes on every link. An edge
-   * node relays nothing, because subscribers would be disconnected whenever it is frozen (pubsub-relay.ts).
+   * In single-primary mode, the primary also publishes, so that a message follows the preceding writes on every link. So it
+   * does for a node that relays no messages itself (pubsub-relay.ts).
    */
   #admitPublish(session: Session, spec: CommandSpec, args: Args): boolean {
-    const { heldLeases, isEdge, node, parking, roles } = this.#deps
-    if (roles.isSinglePrimary || isEdge) {
+    const { heldLeases, node, parking, relaysMessages, roles } = this.#deps
+    if (roles.isSinglePrimary || !relaysMessages) {
       const role = roles.roles[0]
       if (role === ELSEWHERE) {
         if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
@@ -501,8 +499,8 @@ export class Router implements RequestRouter {
     const slot = count === 0 ? 0 : slots[0]!
     this.#deps.logWriter.requestSlot = count === 0 ? -1 : slot
     if (!this.isSinglePrimary) {
-      // The script may publish, which an edge node cannot do.
-      if (count === 0) return !this.#deps.isEdge || this.#admitSlot(session, spec, args, 0)
+      // The script may publish.
+      if (count === 0) return this.#deps.relaysMessages || this.#admitSlot(session, spec, args, 0)
       return isOneSlot(slots, slot)
         ? this.#admitSlot(session, spec, args, slot)
         : this.#refuse(session, crossSlot(this.#keys.crossSlotExamples(args)))

@@ -13,7 +13,6 @@
  *
  * After `busy-timeout` the notices stop, and peers treat the node like any other unresponsive node.
  */
-import { isGone } from '../../../gossip/index.ts'
 import type { Clock } from '../../runtime/scheduling/clock.ts'
 import {
   type BusyNotice,
@@ -43,7 +42,15 @@ export interface BusyPort {
 export interface MeshBusyDeps
   extends Pick<
     MeshServices,
-    'clock' | 'handlers' | 'membership' | 'node' | 'pauses' | 'peerStatuses' | 'pool' | 'settings'
+    | 'clock'
+    | 'handlers'
+    | 'memberSource'
+    | 'membership'
+    | 'node'
+    | 'pauses'
+    | 'peerStatuses'
+    | 'pool'
+    | 'settings'
   > {
   readonly datagrams: MeshDatagrams
   readonly pausableClock: PausableClock
@@ -54,7 +61,6 @@ export class MeshBusy {
   readonly peers = new BusyPeers()
   readonly #deps: MeshBusyDeps
   readonly #notifier: BusyPort
-  readonly #isEdge: boolean
   /** Unlike the timers of `deps.clock`, these run during a long script. */
   readonly #after: Clock['after']
   #plan: BusyPlan = { peers: [], generation: 0, limitMs: 0 }
@@ -65,8 +71,6 @@ export class MeshBusy {
   #isNoticeDue = false
 
   constructor(deps: MeshBusyDeps, notifier: BusyPort, after: Clock['after']) {
-    const { isEdge } = deps.settings
-    this.#isEdge = isEdge
     this.#notifier = notifier
     this.#deps = deps
     deps.pauses.busyMs = () => Math.max(this.#awakeMs, this.#notifiedMs, this.#notifier.awakeMs())
@@ -87,23 +91,15 @@ export class MeshBusy {
   }
 
   #onNotice(notice: BusyNotice): void {
-    const { clock, edgeLinks, membership, pool } = this.#deps
+    const { clock, edgeLinks, memberSource, membership, pool } = this.#deps
     // A busy notice does not revive a member that is dead or gone: the member has to refute that itself.
-    if (this.#liveGenerationOf(notice.id) !== notice.generation) return
+    if (memberSource.liveGenerationOf(notice.id) !== notice.generation) return
     if (!this.peers.onNotice(notice, clock.monotonicMs())) return
     if (notice.isAliveOnly) return pool.upLink(notice.id)?.detector?.onAlive(clock.monotonicMs())
     membership.onPeerActivity(notice.id)
     pool.onPeerActivity(notice.id)
     pool.relays.forwardBusyNotice(notice)
     edgeLinks.relayBusyNotice(notice)
-  }
-
-  #liveGenerationOf(id: string): number | undefined {
-    const { membership, peerStatuses } = this.#deps
-    // An edge node does not gossip. The data node that relayed the notice checked liveness.
-    if (this.#isEdge) return peerStatuses.get(id)?.record.generation
-    const member = membership.generation.swim.get(id)
-    return member === undefined || isGone(member.liveness) ? undefined : member.record.generation
   }
 
   #notifySoon(): void {
@@ -177,11 +173,8 @@ export class MeshBusy {
 
   /** Called when the live peers, their encryption keys or `busy-timeout` have changed. */
   onMembers(): void {
-    // No node waits for an edge node.
-    if (this.#isEdge) return
-    const { datagrams, peerStatuses, membership } = this.#deps
-    const peers = [...peerStatuses.all()]
-      .filter(({ isAlive }) => isAlive)
+    const { datagrams, memberSource, membership } = this.#deps
+    const peers = memberSource.watchingPeers
       .map(({ id, record }) => ({ address: record.address, key: datagrams.keyFor(id) }))
       .filter(({ key }) => key !== undefined || !datagrams.areSealed)
     const limitMs = this.#deps.node.config.number('busy-timeout') * 1000

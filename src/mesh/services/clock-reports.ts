@@ -17,7 +17,9 @@ import type { Topic, TopicFields } from '../../transport/announcements.ts'
 import type { MeshTime } from '../membership/mesh-time.ts'
 import type { MeshContext } from '../replication/context.ts'
 
-export interface ClockReportsDeps extends Pick<MeshContext, 'announcements' | 'clock' | 'isEdge'> {
+export interface ClockReportsDeps extends Pick<MeshContext, 'announcements' | 'clock'> {
+  /** If false, the reports serve only the mesh time. */
+  readonly comparesClocks: boolean
   readonly eventLog: OperatorLog
   readonly meshTime: MeshTime
 }
@@ -93,12 +95,11 @@ export class ClockReports {
   }
 
   #onReport(peerId: string, report: TopicFields<'clock'> | undefined): void {
-    const { clock, isEdge, meshTime } = this.#deps
+    const { clock, comparesClocks, meshTime } = this.#deps
     if (report === undefined) return void this.#peers.delete(peerId)
     const [wallMs, meshTimeMs, ownLeadMs] = report
     if (meshTimeMs !== 0) meshTime.observe(Math.min(meshTimeMs, PHYSICAL_MS_MAX))
-    // An edge node stores no keys, so it needs only the mesh time.
-    if (!isEdge) this.#peers.set(peerId, { offsetMs: wallMs - clock.monotonicMs(), ownLeadMs })
+    if (comparesClocks) this.#peers.set(peerId, { offsetMs: wallMs - clock.monotonicMs(), ownLeadMs })
   }
 
   /** A lower bound on how far the peer's wall clock is ahead of this node's, or 0 if it is not known to be ahead. */

@@ -24,7 +24,15 @@ import type { MeshServices } from './services.ts'
 export interface EventLogDeps
   extends Pick<
     MeshServices,
-    'clock' | 'replication' | 'members' | 'membership' | 'node' | 'peerStatuses' | 'roles' | 'settings'
+    | 'clock'
+    | 'replication'
+    | 'members'
+    | 'memberSource'
+    | 'membership'
+    | 'node'
+    | 'peerStatuses'
+    | 'roles'
+    | 'settings'
   > {
   readonly pauses: PauseDetector
   /** True if the primaries report that they serve all slots. */
@@ -216,7 +224,7 @@ export class MeshEventLog implements OperatorLog {
     const { replication, members, roles } = this.#deps
     return {
       isReady: (members.isReady || members.hasResigned || members.hasSteppedDown) && members.isUp,
-      isEdge: this.#deps.settings.isEdge,
+      selfCount: this.#deps.memberSource.selfCount,
       others: this.#others(),
       ...this.#unavailableKeys(),
       // A quorum of owners is not enough: a new primary on another node may be waiting for the former owners.

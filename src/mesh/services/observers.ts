@@ -16,7 +16,7 @@ import type { Session } from '../../redis/session/session.ts'
 import type { SlowLogEntry } from '../../redis/stats/slow-log.ts'
 import { mayRun, type User } from '../../redis/users/user.ts'
 import type { Clock } from '../../runtime/scheduling/clock.ts'
-import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
+import type { FrameOf, PeerChannel, PeerIdentity } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { RequestWriter } from '../routing/forwarding/request-writer.ts'
 import { tryParseRequest } from '../routing/forwarding/sub-request-sender.ts'
@@ -49,8 +49,6 @@ export class MeshObservers implements OtherNodes {
   readonly counts: SubscriberCounts
   readonly #deps: MeshObserversDeps
   readonly #waits: BriefWaits
-  /** Maps the id of each connected peer to whether it is an edge node. */
-  readonly #linked = new Map<string, boolean>()
   readonly #writer = new RequestWriter()
   readonly #slabs = new SlabPool(0, INITIAL_REPLY_BYTES)
   readonly #slowClients: SlowClients
@@ -76,23 +74,21 @@ export class MeshObservers implements OtherNodes {
   }
 
   get linkedIds(): string[] {
-    return [...this.#linked.keys()]
+    return this.counts.linkedIds
   }
 
   get linkedEdgeIds(): string[] {
-    return this.linkedIds.filter((id) => this.#linked.get(id))
+    return this.counts.edgeIds
   }
 
-  onLinkUp(peerId: string, isEdge: boolean): void {
-    this.#linked.set(peerId, isEdge)
-    this.counts.onLinkUp(peerId, isEdge)
+  onLinkUp(peer: PeerIdentity): void {
+    this.counts.onLinkUp(peer)
     this.#deps.node.others = this
   }
 
   onLinkDown(peerId: string): void {
-    this.#linked.delete(peerId)
     this.counts.onLinkDown(peerId)
-    if (this.#linked.size === 0) this.#deps.node.others = null
+    if (this.linkedIds.length === 0) this.#deps.node.others = null
   }
 
   whenCountsPropagate(done: () => void): void {

@@ -35,6 +35,7 @@ export interface MeshPubsubDeps
     | 'settings'
     | 'wake'
   > {
+  readonly relaysMessages: boolean
   readonly counts: SubscriberCounts
   readonly log: LoggedMessages
   readonly routing: { readonly parking: Parking; readonly replyCache: { onDataFrom(peerId: string): void } }
@@ -58,7 +59,6 @@ export class MeshPubsub {
     channels.gate = this.#held = new HeldMessages(grantedLeases)
     this.relay = new PubsubRelay({
       ...deps,
-      isEdge: settings.isEdge,
       monitors: node.monitors,
       self: pool.context.identity,
       accessOf: (peerId) => this.#accessOf(peerId),
@@ -84,16 +84,21 @@ export class MeshPubsub {
     })
   }
 
-  onLinkUp(link: Link): void {
-    this.relay.onLinkUp(link.peer)
+  onDataLinkUp(link: Link): void {
+    this.relay.onDataLinkUp(link.peer)
+    this.onMembers()
+  }
+
+  onEdgeLinkUp(link: Link): void {
+    this.relay.onEdgeLinkUp(link.peer)
     this.onMembers()
   }
 
   /** Called when the peers have changed, and when streams may have expired. */
   onMembers(): void {
-    const { clock, node, peerStatuses, settings } = this.#deps
+    const { clock, node, peerStatuses, relaysMessages } = this.#deps
     const { streams } = this.relay
-    const isAlone = !settings.isEdge && streams.count === 0 && peerStatuses.all().next().done === true
+    const isAlone = relaysMessages && streams.count === 0 && peerStatuses.all().next().done === true
     // Without a relay, publishing is as cheap as on a standalone node.
     node.relay = isAlone ? null : this.relay
     if (!node.channels.hasUnrelayedMessages) return

@@ -5,6 +5,7 @@
 
 import type { Membership } from '../../../gossip/index.ts'
 import type { Pool } from '../../transport/pool.ts'
+import type { MemberSource } from '../membership/member-source.ts'
 import type { MeshMembers } from '../membership/members.ts'
 import type { MeshTime } from '../membership/mesh-time.ts'
 import type { PeerStatuses } from '../membership/peer-status.ts'
@@ -22,6 +23,7 @@ export interface MeshServices extends MeshContext {
   readonly meshTime: MeshTime
   readonly members: MeshMembers
   readonly membership: Membership
+  readonly memberSource: MemberSource
   readonly peerStatuses: PeerStatuses
   readonly replication: MeshReplication
   readonly logWriter: LogWriter

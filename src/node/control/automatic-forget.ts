@@ -17,8 +17,7 @@ import { forgottenAutomatically } from '../../runtime/log/member-texts.ts'
 import type { Management } from '../management/management.ts'
 import type { MeshReadiness } from './readiness.ts'
 
-export interface AutomaticForgetDeps
-  extends Pick<MeshServices, 'replication' | 'members' | 'node' | 'settings'> {
+export interface AutomaticForgetDeps extends Pick<MeshServices, 'replication' | 'members' | 'node'> {
   readonly eventLog: MeshEventLog
   readonly management: Pick<Management, 'forgetEverywhere'>
   readonly readiness: Pick<MeshReadiness, 'indispensable'>
@@ -36,9 +35,9 @@ export class AutomaticForget {
   }
 
   onTick(nowMs: number): void {
-    const { eventLog, management, members, node, readiness, settings } = this.#deps
+    const { eventLog, management, members, node, readiness } = this.#deps
     const afterMs = 1000 * node.config.number('forget-after')
-    if (afterMs === 0 || settings.isEdge) return this.#sinceMs.clear()
+    if (afterMs === 0) return this.#sinceMs.clear()
     const missing = readiness.indispensable
     if (missing.length === 0 && members.isUp)
       this.#formerSize = [...members.agreed.values()].filter(({ status }) => status === 'up').length

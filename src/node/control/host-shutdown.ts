@@ -11,9 +11,9 @@ import { majorityOf } from '../../raft/majority.ts'
 import type { MeshNode } from '../wiring/mesh-node.ts'
 
 /** False, for example, on one or two hosts, or while the host that was restarted before is still copying its data. */
-export function servesWithoutThisHost({ node, roles, settings }: MeshNode): boolean {
+export function servesWithoutThisHost({ memberSource, node, roles }: MeshNode): boolean {
   // Another strategy could down the remaining nodes, which it does not after a graceful leave.
-  if (settings.isEdge || node.state.config.text('split-brain-strategy') !== 'keep-majority') return false
+  if (memberSource.splitBrainStrategy !== 'keep-majority') return false
   const nodes = node.state.mesh.nodes()
   const hosts = locationsOf(
     nodes.map(({ busHost, busPort, roles }) => ({ address: joinAddress(busHost, busPort), roles })),

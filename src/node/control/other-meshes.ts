@@ -16,13 +16,7 @@
  *
  * All of this applies only to meshes that were meant to be one (seed-check.ts). Any other mesh is logged and ignored.
  */
-import {
-  type Address,
-  type MeshIdentity,
-  meshIdText,
-  NO_IDENTITY,
-  NO_MESH_ID,
-} from '../../../gossip/index.ts'
+import { type Address, type MeshIdentity, meshIdText, NO_MESH_ID } from '../../../gossip/index.ts'
 import type { Holder } from '../../disk/roster.ts'
 import { OTHER_MESH } from '../../mesh/routing/forwarding/refusals.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
@@ -103,10 +97,9 @@ export class OtherMeshes implements MeshCheck {
   }
 
   describeTo(peer: PeerIdentity, dialedAddress?: Address): PeerMesh {
-    const { membership, settings } = this.#deps
+    const { membership } = this.#deps
     if (dialedAddress !== undefined) this.seedCheck.onDialAnswered(dialedAddress, peer)
     const summary = this.seedCheck.summaryFor(peer)
-    if (settings.isEdge) return { ...NO_IDENTITY, demand: 'none', summary }
     return { ...membership.identity, demand: this.#demandOf(peer), summary }
   }
 
@@ -129,9 +122,7 @@ export class OtherMeshes implements MeshCheck {
   }
 
   admits(peer: PeerIdentity, mesh: PeerMesh): boolean {
-    const { membership, settings, soon } = this.#deps
-    if (peer.isEdge) return true
-    if (settings.isEdge) return this.#verify(peer, mesh) || this.seedCheck.isAllowed(mesh.meshId)
+    const { membership, soon } = this.#deps
     if (membership.isOtherMesh(mesh)) {
       // Deferred, because switching to another mesh closes all links.
       soon(() => this.#onOtherMesh(peer, mesh))
@@ -155,7 +146,7 @@ export class OtherMeshes implements MeshCheck {
     const isAllowed = mayJoin(this.seedCheck.summaryFor(peer), mesh.summary)
     // The two may only have different DNS results for a moment. Gossip sees the first refusal as `pending`, which
     // postpones the bootstrap of a second mesh.
-    if (!isAllowed && !this.#deps.settings.isEdge) this.#deps.membership.onMeshDiscovered(peer.address, mesh)
+    if (!isAllowed) this.#deps.membership.onMeshDiscovered(peer.address, mesh)
     this.seedCheck.record(mesh.meshId, isAllowed ? 'allowed' : 'refused')
     return isAllowed
   }

@@ -43,10 +43,8 @@ import { ServiceReports, type ServiceReportsDeps } from './service-reports.ts'
 export interface ReadinessDeps
   extends ServedSlotsDeps,
     ServiceReportsDeps,
-    Pick<MeshServices, 'replication' | 'membership' | 'node' | 'pool' | 'settings'> {
-  readonly edge:
-    | { mustWait(solePrimaryId: string | undefined): boolean; readonly silentSeeds: readonly string[] }
-    | undefined
+    Pick<MeshServices, 'replication' | 'memberSource' | 'membership' | 'node' | 'pool' | 'settings'> {
+  readonly edge: { mustWait(solePrimaryId: string | undefined): boolean } | undefined
   readonly eventLog: MeshEventLog
   readonly disk: { readonly failover: { readonly isBreakingLinks: boolean } } | undefined
   readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
@@ -160,7 +158,7 @@ export class MeshReadiness {
   }
 
   get silentSeeds(): readonly string[] {
-    return (this.#deps.edge ?? this.#deps.members.membership).silentSeeds
+    return this.#deps.memberSource.silentSeeds
   }
 
   /** The absent nodes without which this node cannot join its mesh, or cannot serve some slot. */
@@ -331,9 +329,9 @@ export class MeshReadiness {
   }
 
   get #discovery(): LocalMeshView['discovery'] {
-    const { edge, members, membership } = this.#deps
+    const { members, memberSource, membership } = this.#deps
     if (members.isUp || membership.detachment !== undefined) return undefined
-    return edge === undefined ? membership.awaited : { count: 0, seeds: edge.silentSeeds, isEdge: true }
+    return memberSource.discovery
   }
 
   get #waitReason(): Pick<ServiceProblem, 'text' | 'advice'> | undefined {

@@ -11,9 +11,11 @@
 
 import type { Address } from '../../../gossip/index.ts'
 import { bestOf, decodeMemberList, type MemberList } from '../../mesh/membership/member-list.ts'
+import type { MemberSource } from '../../mesh/membership/member-source.ts'
 import type { MemberLiveness } from '../../mesh/replication/roles/slot-roles.ts'
 import { isDatabaseOrder } from '../../mesh/replication/store/database-order.ts'
 import type { MeshServices } from '../../mesh/services/services.ts'
+import type { Discovery } from '../../redis/session/mesh-interface.ts'
 import * as messages from '../../runtime/log/edge-messages.ts'
 import type { OperatorLog } from '../../runtime/log/operator-log.ts'
 import { backoffMs } from '../../transport/backoff.ts'
@@ -47,7 +49,12 @@ const PING_TIMEOUT_MS = 500
 /** After a freeze this long, the data nodes have closed the links, so wait only long enough to read buffered input. */
 const [LONG_FREEZE_MS, READ_GRACE_MS] = [5000, 10]
 
-export class EdgeNode implements MemberLiveness {
+export class EdgeNode implements MemberLiveness, MemberSource {
+  readonly selfCount = 0
+  /** The directive of this node has no effect. */
+  readonly splitBrainStrategy = undefined
+  /** No node waits for an edge node. */
+  readonly watchingPeers = []
   seeds: readonly Address[] = []
   readonly #deps: EdgeDeps
   readonly #seedDialer: SeedDialer
@@ -104,6 +111,10 @@ export class EdgeNode implements MemberLiveness {
     return this.linkedCount === 0 ? this.seeds : []
   }
 
+  get discovery(): Discovery {
+    return { count: 0, seeds: this.silentSeeds, requiredSeeds: 'one' }
+  }
+
   /** True if all linked data nodes agree on the primaries. */
   get isConverged(): boolean {
     return new Set([...this.#lists.values()].map(({ routing }) => routing)).size === 1
@@ -121,6 +132,15 @@ export class EdgeNode implements MemberLiveness {
 
   mayHold(id: string): boolean {
     return this.#deps.peerStatuses.mayHold(id)
+  }
+
+  hasJoined(ownerIds: readonly string[]): boolean {
+    return ownerIds.length > 0
+  }
+
+  /** Only data nodes know who is alive, and they check that before they relay a busy notice. */
+  liveGenerationOf(id: string): number | undefined {
+    return this.#deps.peerStatuses.get(id)?.record.generation
   }
 
   start(seeds: readonly Address[]): void {

@@ -12,6 +12,7 @@ import { printable } from '../../redis/stats/key-prefix.ts'
 import { largestMissCounts, type MissCount } from '../../redis/stats/miss-reasons.ts'
 import { compareNames } from '../../runtime/log/member-messages.ts'
 import type { Clock } from '../../runtime/scheduling/clock.ts'
+import type { Pause } from '../../runtime/scheduling/pause.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY, NO_DEADLINE } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -23,16 +24,11 @@ import {
   type EdgeReport,
 } from '../management/cache-reports.ts'
 import { knownFieldsOf, readJson } from '../management/schema.ts'
+import type { EdgeLinks } from './edge-links.ts'
 import type { EdgeNode } from './edge-node.ts'
 
-export interface EdgeReportsDeps extends Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'settings'> {
-  readonly edge: EdgeNode | undefined
-  linksToEdges(): Iterable<Link>
-  cacheReport(): CacheReport
-  missCounts(): MissCount[]
-}
-
 type Listener = (list: EdgeList) => void
+type NodeReport = EdgeReport & { readonly id: string; readonly isResponding: boolean }
 
 interface LinkState {
   report: EdgeReport | undefined
@@ -45,33 +41,25 @@ const REPORT_TIMEOUT_MS = 500
 const LIST_TIMEOUT_MS = 2 * REPORT_TIMEOUT_MS
 const NAME_LENGTH_MAX = 64
 
-export class EdgeReports {
-  readonly #deps: EdgeReportsDeps
-  readonly #clock: Clock
-  readonly #states = new WeakMap<Link, LinkState>()
+/** Lets concurrent callers share one collection. */
+export abstract class EdgeListCollector {
+  readonly #pause: Pause
   /** The callers that share the collection in progress. */
   #listeners: Listener[] = []
-  #isListInFlight = false
 
-  /** The timers of `clock` must keep running during a long script. */
-  constructor(deps: EdgeReportsDeps, clock: Clock) {
-    this.#deps = deps
-    this.#clock = clock
-    if (deps.settings.isEdge)
-      deps.handlers.bind('edge-report', (from, { correlation }) =>
-        from.reply(correlation, [], jsonBytesOf(this.#ownReport())),
-      )
-    else
-      deps.handlers.bind('edge-list', (from, { correlation }) =>
-        this.collect((list) => from.reply(correlation, [], jsonBytesOf(list))),
-      )
+  constructor(pause: Pause) {
+    this.#pause = pause
   }
+
+  /** Calls `finish` at least once. Without a list, `lastReports` are used. */
+  protected abstract request(finish: (list?: EdgeList) => void): void
+
+  protected abstract lastReports(): NodeReport[]
 
   /** Calls `done` exactly once, possibly synchronously. */
   collect(done: Listener): void {
-    const { edge, node } = this.#deps
     // No replies are read during a long script.
-    if (node.pause.isOn) return done(this.#knownNodes())
+    if (this.#pause.isOn) return done(this.#knownNodes())
     const listeners = this.#listeners
     listeners.push(done)
     if (listeners.length > 1) return
@@ -81,12 +69,44 @@ export class EdgeReports {
       const result = list ?? this.#knownNodes()
       for (const listener of listeners) listener(result)
     }
-    if (edge === undefined) this.#requestReports(finish)
-    else this.#requestList(edge, finish)
+    this.request(finish)
   }
 
-  #requestReports(finish: () => void): void {
-    const links = [...this.#deps.linksToEdges()].filter((link) => !this.#stateOf(link).isInFlight)
+  #knownNodes(): EdgeList {
+    const known = this.lastReports()
+    return {
+      edgeNodes: known.map(({ missCounts, ...node }) => node).sort((a, b) => compareNames(a.name, b.name)),
+      missCounts: largestMissCounts(known.flatMap(({ missCounts }) => missCounts)),
+    }
+  }
+}
+
+export interface EdgeReportsDeps extends Pick<MeshServices, 'handlers' | 'node'> {
+  readonly edgeLinks: Pick<EdgeLinks, 'all'>
+}
+
+/** The data node's side. */
+export class EdgeReports extends EdgeListCollector {
+  readonly #edgeLinks: EdgeReportsDeps['edgeLinks']
+  readonly #clock: Clock
+  readonly #states = new WeakMap<Link, LinkState>()
+
+  /** The timers of `clock` must keep running during a long script. */
+  constructor({ edgeLinks, handlers, node }: EdgeReportsDeps, clock: Clock) {
+    super(node.pause)
+    this.#edgeLinks = edgeLinks
+    this.#clock = clock
+    handlers.bind('edge-list', (from, { correlation }) =>
+      this.collect((list) => from.reply(correlation, [], jsonBytesOf(list))),
+    )
+  }
+
+  protected lastReports(): NodeReport[] {
+    return Array.from(this.#edgeLinks.all(), (link) => this.#lastReportOf(link))
+  }
+
+  protected request(finish: () => void): void {
+    const links = [...this.#edgeLinks.all()].filter((link) => !this.#stateOf(link).isInFlight)
     const awaited = new Set(links.filter((link) => !this.#stateOf(link).isLate))
     for (const link of links)
       this.#requestReport(link, () => {
@@ -112,9 +132,49 @@ export class EdgeReports {
     })
   }
 
-  #requestList({ relayId }: EdgeNode, finish: (list?: EdgeList) => void): void {
-    const { pool, settings } = this.#deps
-    const link = relayId === undefined ? undefined : pool.upLink(relayId)
+  #lastReportOf(link: Link): NodeReport {
+    const { id } = link.peer
+    const { isLate, report } = this.#stateOf(link)
+    const unknown = { name: id.slice(0, 8), roundTripMs: null, replyCache: null, missCounts: [] }
+    return { ...(report ?? unknown), id, isResponding: report !== undefined && !isLate }
+  }
+
+  #stateOf(link: Link): LinkState {
+    const state = this.#states.get(link) ?? { report: undefined, isInFlight: false, isLate: false }
+    this.#states.set(link, state)
+    return state
+  }
+}
+
+export interface EdgeReporterDeps extends Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'settings'> {
+  readonly edge: Pick<EdgeNode, 'relayId'>
+  cacheReport(): CacheReport
+  missCounts(): MissCount[]
+}
+
+/** The edge node's side. */
+export class EdgeReporter extends EdgeListCollector {
+  readonly #deps: EdgeReporterDeps
+  readonly #clock: Clock
+  #isListInFlight = false
+
+  /** The timers of `clock` must keep running during a long script. */
+  constructor(deps: EdgeReporterDeps, clock: Clock) {
+    super(deps.node.pause)
+    this.#deps = deps
+    this.#clock = clock
+    deps.handlers.bind('edge-report', (from, { correlation }) =>
+      from.reply(correlation, [], jsonBytesOf(this.#ownReport())),
+    )
+  }
+
+  protected lastReports(): NodeReport[] {
+    return [{ ...this.#ownReport(), id: this.#deps.settings.id, isResponding: true }]
+  }
+
+  protected request(finish: (list?: EdgeList) => void): void {
+    const { edge, pool, settings } = this.#deps
+    const link = edge.relayId === undefined ? undefined : pool.upLink(edge.relayId)
     if (link === undefined || settings.edgeUser !== undefined || this.#isListInFlight) return finish()
     this.#isListInFlight = true
     this.#clock.after(LIST_TIMEOUT_MS, () => finish())
@@ -124,33 +184,9 @@ export class EdgeReports {
     })
   }
 
-  #knownNodes(): EdgeList {
-    const { linksToEdges, settings } = this.#deps
-    const known = settings.isEdge
-      ? [{ ...this.#ownReport(), id: settings.id, isResponding: true }]
-      : Array.from(linksToEdges(), (link) => this.#lastReportOf(link))
-    return {
-      edgeNodes: known.map(({ missCounts, ...node }) => node).sort((a, b) => compareNames(a.name, b.name)),
-      missCounts: largestMissCounts(known.flatMap(({ missCounts }) => missCounts)),
-    }
-  }
-
-  #lastReportOf(link: Link): EdgeReport & { id: string; isResponding: boolean } {
-    const { id } = link.peer
-    const { isLate, report } = this.#stateOf(link)
-    const unknown = { name: id.slice(0, 8), roundTripMs: null, replyCache: null, missCounts: [] }
-    return { ...(report ?? unknown), id, isResponding: report !== undefined && !isLate }
-  }
-
   #ownReport(): EdgeReport {
     const { cacheReport, missCounts, settings } = this.#deps
     return { name: settings.name.slice(0, NAME_LENGTH_MAX), ...cacheReport(), missCounts: missCounts() }
-  }
-
-  #stateOf(link: Link): LinkState {
-    const state = this.#states.get(link) ?? { report: undefined, isInFlight: false, isLate: false }
-    this.#states.set(link, state)
-    return state
   }
 }
 

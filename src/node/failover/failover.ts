@@ -41,7 +41,7 @@ import { CommitTimes, type CommitTimesDeps } from './commit-times.ts'
 
 export interface FailoverDeps
   extends CommitTimesDeps,
-    Pick<MeshServices, 'isEdge' | 'members' | 'membership' | 'peerStatuses' | 'pool'> {
+    Pick<MeshServices, 'members' | 'membership' | 'peerStatuses' | 'pool'> {
   readonly eventLog: MeshEventLog
 }
 
@@ -183,8 +183,7 @@ export class Failover {
   }
 
   get #meshRefusal(): string | undefined {
-    const { isEdge, members, roles } = this.#deps
-    if (isEdge) return REFUSALS.notAMember
+    const { members, roles } = this.#deps
     if (!members.isUp) return REFUSALS.notReady(this.#nameOf(this.#deps.selfId))
     return roles.isSinglePrimary ? undefined : REFUSALS.sharded
   }

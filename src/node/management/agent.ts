@@ -12,6 +12,7 @@ import type { MeshServices } from '../../mesh/services/services.ts'
 import type { OtherMesh } from '../../redis/session/mesh-interface.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import type { LatencyBuckets } from '../../redis/stats/latency-buckets.ts'
+import type { MissCount } from '../../redis/stats/miss-reasons.ts'
 import type { Clock } from '../../runtime/scheduling/clock.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
@@ -19,9 +20,9 @@ import { KeyState } from '../../store/key-state.ts'
 import { certificateProblems } from '../../transport/certificate-problems.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshReadiness } from '../control/readiness.ts'
-import type { EdgeReportsDeps } from '../edge/edge-reports.ts'
-
+import type { EdgeListCollector } from '../edge/edge-reports.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
+import type { CacheReport } from './cache-reports.ts'
 import { KeySizeWalk, LISTED_MAX } from './key-sizes.ts'
 import { memoryReportOf } from './memory-diagnosis.ts'
 import type { KeyCopy, NodeCondition, NodeStats } from './reports.ts'
@@ -29,8 +30,11 @@ import { logMismatch, runIdOf, runReportOf } from './scrub-reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
 
 export interface ManagedMesh
-  extends EdgeReportsDeps,
-    Pick<MeshServices, 'clock' | 'handlers' | 'members' | 'membership' | 'pool' | 'roles'> {
+  extends Pick<
+    MeshServices,
+    'clock' | 'handlers' | 'members' | 'membership' | 'pool' | 'roles' | 'settings'
+  > {
+  readonly edgeReports: EdgeListCollector
   readonly clockReports: { readonly skewMs: number }
   readonly readiness: MeshReadiness
   readonly eventLog: MeshEventLog
@@ -41,6 +45,8 @@ export interface ManagedMesh
   readonly replication: MeshServices['replication']
 
   possibleLossMs(): number
+  cacheReport(): CacheReport
+  missCounts(): MissCount[]
 }
 
 const PROBE_TIMEOUT_MS = 5000

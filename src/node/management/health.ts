@@ -10,7 +10,7 @@
  */
 
 import { differingDirectives } from '../../config/index.ts'
-import type { LocalMeshView, OtherMesh } from '../../redis/session/mesh-interface.ts'
+import type { Discovery, LocalMeshView, OtherMesh } from '../../redis/session/mesh-interface.ts'
 import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from '../../runtime/log/clock-messages.ts'
 import { conflictingHistories } from '../../runtime/log/failover-messages.ts'
 import { formatList, pluralize } from '../../runtime/log/operator-log.ts'
@@ -188,10 +188,13 @@ export function waitingFor(nodes: LocalMeshView['awaited'], prefix: string): Tex
   }
 }
 
-export function discoveryText(
-  { count, isEdge, needsAllSeeds, seeds }: NonNullable<LocalMeshView['discovery']>,
-  prefix: string,
-): Text {
+const SEED_ADVICE: Record<Discovery['requiredSeeds'], string> = {
+  one: '--seeds takes the bus port (by default the client port plus 10000), not the client port.',
+  majority: 'A new mesh needs a majority of the seeds.',
+  all: 'With appendonly yes, a new mesh needs all seeds, because a missing one may hold the data. To start an empty mesh without them, remove them from seeds, or set bootstrap-expect.',
+}
+
+export function discoveryText({ count, requiredSeeds, seeds }: Discovery, prefix: string): Text {
   if (count > 0)
     return {
       text: `${prefix}: this node has found no mesh, and is waiting for ${count} more ${count === 1 ? 'node' : 'nodes'} to bootstrap one.`,
@@ -203,13 +206,9 @@ export function discoveryText(
       advice:
         'Run hypercache status on a seed: the mesh may be waiting for lost nodes. A new mesh is bootstrapped only by nodes that are among their own seeds.',
     }
-  const portHint = '--seeds takes the bus port (by default the client port plus 10000), not the client port.'
-  const rule = needsAllSeeds
-    ? 'With appendonly yes, a new mesh needs all seeds, because a missing one may hold the data. To start an empty mesh without them, remove them from seeds, or set bootstrap-expect.'
-    : 'A new mesh needs a majority of the seeds.'
   return {
     text: `${prefix}: this node has found no mesh, and is waiting for the seeds ${formatList(seeds)}.`,
-    advice: `Start the nodes at these addresses, or open their bus ports. ${isEdge ? portHint : rule}`,
+    advice: `Start the nodes at these addresses, or open their bus ports. ${SEED_ADVICE[requiredSeeds]}`,
   }
 }
 

@@ -7,7 +7,6 @@ import { Buffer } from 'node:buffer'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import type { Clock } from '../../runtime/scheduling/clock.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { EdgeReports } from '../edge/edge-reports.ts'
 import { Agent, type ManagedMesh } from './agent.ts'
 import {
   AGENT_REQUESTS,
@@ -38,7 +37,6 @@ export class Management {
   readonly clock: Clock
   readonly #mesh: ManagedMesh | undefined
   readonly #agent: AgentMethods
-  readonly #edgeReports: EdgeReports | undefined
   readonly #overdue = new Set<string>()
 
   /** `mesh` is undefined on a standalone node. The timers of `clock` must keep running during a long script. */
@@ -47,7 +45,6 @@ export class Management {
     this.clock = clock
     this.#mesh = mesh
     this.#agent = new Agent(node, mesh, clock)
-    this.#edgeReports = mesh && new EdgeReports(mesh, clock)
     mesh?.handlers.bind('manage', (from, { body, correlation, fields }) => {
       const [name] = fields
       if (!isRequestName(name)) return from.fail(correlation, 'unknown management request')
@@ -112,8 +109,8 @@ export class Management {
   }
 
   collectEdgeNodes(done: (list: EdgeList) => void): void {
-    if (this.#edgeReports === undefined) done(NO_EDGE_NODES)
-    else this.#edgeReports.collect(done)
+    if (this.#mesh === undefined) done(NO_EDGE_NODES)
+    else this.#mesh.edgeReports.collect(done)
   }
 
   /** Tells the nodes that can be reached now. The others learn of it from gossip and the descriptors. */

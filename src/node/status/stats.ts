@@ -23,7 +23,7 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ['mesh_node_name', settings.name],
     ['mesh_ready', readiness.isReady ? 1 : 0, metrics.ready],
     ['mesh_nodes', members.agreed.size, metrics.nodes, 'known'],
-    ['mesh_nodes_alive', peersAlive + (settings.isEdge ? 0 : 1), metrics.nodes, 'alive'],
+    ['mesh_nodes_alive', peersAlive + mesh.memberSource.selfCount, metrics.nodes, 'alive'],
     ['mesh_edge_nodes', edgeLinks.count, metrics.edge_nodes],
     ['mesh_leader', snapshot.leader ?? ''],
     ['mesh_converged', (edge?.isConverged ?? snapshot.isConverged) ? 1 : 0, metrics.converged],

@@ -1,7 +1,6 @@
 /**
  * Exposes the state of the mesh to commands, computed on demand from the mesh node's components. Only operator commands
- * (such as meet, forget, leave and repair) modify anything. Edge nodes are not members, so they refuse forget and
- * leave.
+ * (such as meet, forget, leave and repair) modify anything. Edge nodes refuse most of those (edge-status.ts).
  */
 
 import { joinAddress, splitAddress } from '../../../gossip/index.ts'
@@ -42,8 +41,6 @@ import { limitsOf } from './limits.ts'
 import { rebalanceStatusOf, slotStateOf } from './rebalance-status.ts'
 import { statsOf } from './stats.ts'
 
-const NOT_A_MEMBER = 'an edge node is not a member of the mesh'
-
 export class MeshStatus implements MeshInterface {
   readonly isOn = true
   readonly selfId: string
@@ -82,8 +79,7 @@ export class MeshStatus implements MeshInterface {
 
   failureDomains(): readonly FailureDomain[] {
     const { replication, members, placement, settings } = this.#mesh
-    // An edge node does not know the split-brain strategy of the members.
-    if (settings.isEdge || !members.isUp) return []
+    if (!members.isUp) return []
     const configurations = replication.host.shards.all.map(({ state }) => state.configuration)
     return failureDomainsOf([...this.#members()], placement, configurations, settings.membership.splitBrain)
   }
@@ -199,7 +195,6 @@ export class MeshStatus implements MeshInterface {
   }
 
   explainPartition(): string {
-    if (this.#mesh.settings.isEdge) return `${NOT_A_MEMBER}: the data nodes resolve partitions`
     return this.#mesh.eventLog.names.replaceIds(this.#mesh.membership.explain())
   }
 
@@ -224,8 +219,6 @@ export class MeshStatus implements MeshInterface {
   }
 
   forget(nodeId: string): string | undefined {
-    if (this.#mesh.settings.isEdge && this.#mesh.members.agreed.has(nodeId))
-      return `ERR ${NOT_A_MEMBER}: send this to a data node`
     if (nodeId === this.selfId) return "ERR I tried hard but I can't forget myself..."
     if (!this.#mesh.members.forget(nodeId)) return `ERR Unknown node ${nodeId}`
     this.#mesh.management.forgetEverywhere(nodeId, () => {})
@@ -233,16 +226,14 @@ export class MeshStatus implements MeshInterface {
   }
 
   leave(): string | undefined {
-    if (this.#mesh.settings.isEdge) return `ERR ${NOT_A_MEMBER}: stop it with SHUTDOWN`
     const { members, node } = this.#mesh
     members.decommission.begin(node.state.config.number('shutdown-timeout') * 1000)
     return undefined
   }
 
   reset(done: (error: string | undefined) => void): void {
-    const { clock, management, members, membership, node, settings } = this.#mesh
-    if (settings.isEdge) done(`ERR ${NOT_A_MEMBER}: stop it with SHUTDOWN`)
-    else resetNode({ clock, management, members, membership, node: node.state }, done)
+    const { clock, management, members, membership, node } = this.#mesh
+    resetNode({ clock, management, members, membership, node: node.state }, done)
   }
 
   setPlacement(session: Session, mode: PlacementMode, isForced: boolean): void {

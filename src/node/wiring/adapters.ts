@@ -40,7 +40,7 @@ import { TlsEncryption } from '../../transport/tls-wires.ts'
 import { encryptionLayer } from '../../transport/wire-stream.ts'
 import type { AcceptWire } from '../../transport/wires.ts'
 import type { Node } from '../standalone/node.ts'
-import { MeshStatus } from '../status/status.ts'
+import { meshStatusOf } from '../status/edge-status.ts'
 import { MeshNode } from './mesh-node.ts'
 
 export interface RunningMesh {
@@ -119,7 +119,7 @@ export async function openMesh(
     isThisMachine: isOwnAddress,
     canonicalAddress: (address) => canonicalAddress(address, { ...settings, bindHosts: options.bindHosts }),
   })
-  node.state.mesh = new MeshStatus(mesh, faults)
+  node.state.mesh = meshStatusOf(mesh, faults)
   logNewPassword(node)
   const secretFile = watchSecretFile(node, settings, options)
   if (wires instanceof StreamWires) bus = await openTransport(mesh, options, { wires, faults, datagrams })

@@ -15,7 +15,7 @@ import type { MeshServices } from '../../mesh/services/services.ts'
 import type { Clock, MeshClock } from '../../runtime/scheduling/clock.ts'
 import { PauseDetector } from '../../runtime/scheduling/pause-detector.ts'
 import { Tombstones } from '../../store/tombstones.ts'
-import { Announcements } from '../../transport/announcements.ts'
+import { Announcements, type AnnouncementsDeps } from '../../transport/announcements.ts'
 import { PausableClock } from '../../transport/pausable-clock.ts'
 import { Verbs } from '../../transport/verb-handlers.ts'
 import type { Node } from '../standalone/node.ts'
@@ -68,18 +68,17 @@ type ContextDeps = Pick<
   | 'wake'
 >
 
-export function createContext(deps: ContextDeps): MeshContext {
+export function createContext(deps: ContextDeps, linkTo: AnnouncementsDeps['linkTo']): MeshContext {
   const { clock, effects, handlers, members, node, pauses, pool, roles, settings, space, wake } = deps
   return {
     selfId: settings.id,
-    isEdge: settings.isEdge,
     node,
     space,
     effects,
     roles,
     peers: pool,
     handlers,
-    announcements: new Announcements({ handlers, isEdge: settings.isEdge, pool, wake }),
+    announcements: new Announcements({ handlers, linkTo, wake }),
     clock,
     pauses,
     wake,

@@ -4,6 +4,7 @@
  */
 
 import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { MeshCatalogs } from '../../mesh/services/catalogs/catalogs.ts'
 import type { MeshScripts } from '../../mesh/services/catalogs/scripts.ts'
 import type { FailureDetection } from '../../mesh/services/failure-detection.ts'
 import type { MeshObservers } from '../../mesh/services/observers.ts'
@@ -13,6 +14,7 @@ import { assertionFailed } from '../../runtime/assertion.ts'
 import { IDLE_PEER_TIMEOUT_MS } from '../../runtime/scheduling/timings.ts'
 import type { Zlib } from '../../transport/compression.ts'
 import type { MeshDatagrams } from '../../transport/datagrams.ts'
+import type { Link } from '../../transport/link.ts'
 import type { PoolOptions } from '../../transport/pool.ts'
 import { Pool } from '../../transport/pool.ts'
 import type { PoolEvents } from '../../transport/pool-ports.ts'
@@ -38,6 +40,7 @@ interface PoolDeps
 }
 
 interface EdgeLinkDeps extends Pick<MeshServices, 'announcements' | 'clock' | 'peerStatuses'> {
+  readonly catalogs: MeshCatalogs
   readonly observers: MeshObservers
   readonly replication: MeshReplication
   readonly routing: MeshRouting
@@ -58,7 +61,8 @@ export function makePool(deps: PoolDeps, ports: PoolPorts): Pool {
     ports,
     wires: ports.wires,
     relayEncryption: ports.relayEncryption,
-    meshes: deps.meshes,
+    // An edge node belongs to no mesh, so it cannot conflict with this one.
+    meshes: { ...deps.meshes, admits: (peer, mesh) => peer.isEdge || deps.meshes.admits(peer, mesh) },
     edgePolicy: edgePolicyOf(deps.node),
     verbs: deps.handlers,
     pause: deps.node.pause,
@@ -100,7 +104,8 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
       expectLinked(peerId, false)
       linkedIds.add(peerId)
       replyCache.onLinkUp(peerId)
-      deps.pubsub.onLinkUp(link)
+      if (link.peer.isEdge) deps.pubsub.onEdgeLinkUp(link)
+      else deps.pubsub.onDataLinkUp(link)
       deps.replication.onLinkUp(link)
       deps.announcements.onLinkUp(peerId)
       events.onLinkUp(peerId, link)
@@ -124,20 +129,21 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
 }
 
 function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
-  const { clock, observers, peerStatuses, routing, scripts } = deps
+  const { catalogs, clock, observers, peerStatuses, routing, scripts } = deps
   return {
     onLinkUp: (peerId, link) => {
       // The timeouts for the remaining links depend on the round-trip time.
       link.ping()
       peerStatuses.onLinkUp(peerId, clock.monotonicMs())
+      catalogs.onDataLinkUp(peerId)
       scripts.onLinkUp(peerId)
-      observers.onLinkUp(peerId, false)
+      observers.onLinkUp(link.peer)
       routing.blockingRequests.onLinkUp(peerId, link.peer.generation)
     },
     onLinkDown: (peerId) => {
       edge.onLinkDown(peerId)
       peerStatuses.onLinkDown(peerId, false)
-      scripts.onLinkDown(peerId)
+      catalogs.onLinkDown(peerId)
       observers.onLinkDown(peerId)
       routing.blockingRequests.onLinkDown(peerId)
       edge.reconnect(peerId)
@@ -153,10 +159,10 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
 function dataNodeEvents(deps: LinkDeps): PoolEvents {
   return {
     onLinkUp: (peerId, link) => {
-      // Scripts first: an edge node serves as soon as it has the member list.
-      deps.scripts.onLinkUp(peerId, link.peer.isEdge)
-      deps.observers.onLinkUp(peerId, link.peer.isEdge === true)
-      if (link.peer.isEdge) return deps.edgeLinks.onLinkUp(link)
+      if (link.peer.isEdge) return onEdgeLinkUp(deps, link)
+      deps.catalogs.onDataLinkUp(peerId)
+      deps.scripts.onLinkUp(peerId)
+      deps.observers.onLinkUp(link.peer)
       deps.datagrams.onLinkUp(link)
       // A peer that returns only through a relay did not stall: its direct path has failed.
       if (!link.isRelayed) deps.failureDetection.onLinkUp(link.peer)
@@ -175,25 +181,35 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
     },
     onLinkDown: (peerId, isLost) => {
       deps.observers.onLinkDown(peerId)
-      if (deps.edgeLinks.has(peerId)) {
-        deps.edgeLinks.onLinkDown(peerId)
-        deps.scripts.onLinkDown(peerId)
-        deps.routing.forwardProtocol.backlog.forget(peerId)
-        return deps.routing.blockingRequests.served.forget(peerId)
-      }
+      if (deps.edgeLinks.has(peerId)) return onEdgeLinkDown(deps, peerId)
       deps.datagrams.onLinkDown(peerId)
       deps.peerStatuses.onLinkDown(peerId, isLost)
       deps.replication.grantedLeases.onLinkDown(peerId)
       deps.replication.heldLeases.end(peerId)
       deps.routing.forwardProtocol.backlog.forget(peerId)
       deps.routing.blockingRequests.onLinkDown(peerId)
-      deps.scripts.onLinkDown(peerId)
+      deps.catalogs.onLinkDown(peerId)
       deps.membership.onLinkDown(peerId)
       deps.onMembers(false)
       deps.routing.primaryLease.onDisconnected()
     },
     onUnreachable: (address, peerId, wasRefused) => onDialFailed(deps, address, peerId, wasRefused),
   }
+}
+
+function onEdgeLinkUp(deps: LinkDeps, link: Link): void {
+  // Catalogs first: an edge node serves as soon as it has the member list.
+  deps.catalogs.onEdgeLinkUp(link.peer.id)
+  deps.scripts.onLinkUp(link.peer.id)
+  deps.observers.onLinkUp(link.peer)
+  deps.edgeLinks.onLinkUp(link)
+}
+
+function onEdgeLinkDown(deps: LinkDeps, peerId: string): void {
+  deps.edgeLinks.onLinkDown(peerId)
+  deps.catalogs.onLinkDown(peerId)
+  deps.routing.forwardProtocol.backlog.forget(peerId)
+  deps.routing.blockingRequests.served.forget(peerId)
 }
 
 function onDialFailed(deps: LinkDeps, address: string, peerId: string, wasRefused: boolean): void {

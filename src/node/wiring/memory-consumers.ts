@@ -12,7 +12,6 @@ import type { Pool } from '../../transport/pool.ts'
 import type { MeshRouting } from './routing.ts'
 
 interface MeshComponents {
-  readonly settings: { readonly isEdge: boolean }
   readonly observers: MeshObservers
   readonly pool: Pool
   readonly pubsub: MeshPubsub
@@ -42,8 +41,6 @@ export function registerMeshMemoryConsumers(node: NodeState, mesh: MeshComponent
   memory.scale(observers.counts.limits, 'bytesMax', 1 / 8)
 
   registerRouting(memory, routing)
-  // An edge node stores no data, so these reservations are left to its reply cache and its clients.
-  if (!mesh.settings.isEdge) registerReplication(node, mesh)
 }
 
 function registerRouting(
@@ -75,7 +72,8 @@ function registerRouting(
   )
 }
 
-function registerReplication(node: NodeState, mesh: MeshComponents): void {
+/** An edge node stores no data, so it leaves these reservations to its reply cache and its clients. */
+export function registerDataMemoryConsumers(node: NodeState, mesh: MeshComponents): void {
   const { memory } = node
   const { replication, routing, tombstones } = mesh
   const { keys } = routing.cacheSubscribers

@@ -15,6 +15,7 @@
 import type { Address, Membership } from '../../../gossip/index.ts'
 import type { Disk } from '../../disk/disk.ts'
 import type { MeshDisk } from '../../disk/mesh-disk.ts'
+import { GossipSource, type MemberSource } from '../../mesh/membership/member-source.ts'
 import type { MembersCallbacks } from '../../mesh/membership/members.ts'
 import { type MembersPorts, MeshMembers } from '../../mesh/membership/members.ts'
 import type { MeshTime } from '../../mesh/membership/mesh-time.ts'
@@ -55,7 +56,7 @@ import type { Tombstones } from '../../store/tombstones.ts'
 import type { Zlib } from '../../transport/compression.ts'
 import type { DatagramCallbacks } from '../../transport/datagrams.ts'
 import { MeshDatagrams } from '../../transport/datagrams.ts'
-import type { Link } from '../../transport/link.ts'
+import type { MeshCheck } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { PoolEvents } from '../../transport/pool-ports.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
@@ -67,8 +68,10 @@ import { MeshReadiness } from '../control/readiness.ts'
 import { RelayedLinks } from '../control/relayed-links.ts'
 import { SentinelClients } from '../control/sentinel-clients.ts'
 import { EdgeLinks } from '../edge/edge-links.ts'
+import { EdgeMeshCheck } from '../edge/edge-mesh-check.ts'
 import type { EdgeCallbacks } from '../edge/edge-node.ts'
 import { EdgeNode } from '../edge/edge-node.ts'
+import { EdgeReporter, EdgeReports } from '../edge/edge-reports.ts'
 import { AutomaticFailover } from '../failover/automatic-failover.ts'
 import { Failover } from '../failover/failover.ts'
 import { SlowOwner } from '../failover/slow-owner.ts'
@@ -82,7 +85,8 @@ import { CoreEvents } from './core-events.ts'
 import { createBase, createContext, createDisk, dataPathOf } from './deps.ts'
 import type { PoolCallbacks } from './links.ts'
 import { linkEvents, makePool } from './links.ts'
-import { registerMeshMemoryConsumers } from './memory-consumers.ts'
+import { registerDataMemoryConsumers, registerMeshMemoryConsumers } from './memory-consumers.ts'
+import { DATA_NODE, EDGE_NODE, type NodeProfile } from './profiles.ts'
 import { MeshRouting } from './routing.ts'
 
 export interface MeshNodePorts extends MembersPorts {
@@ -108,11 +112,13 @@ export class MeshNode {
   readonly busAddress: Address
   readonly datagrams: MeshDatagrams
   readonly members: MeshMembers
+  readonly memberSource: MemberSource
   /** Set only on an edge node. */
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
   readonly otherMeshes: OtherMeshes
-  readonly #automaticForget: AutomaticForget
+  readonly #automaticForget: AutomaticForget | undefined
+  readonly #meshCheck: MeshCheck
   readonly busy: MeshBusy
   readonly failureDetection: FailureDetection
   readonly pool: Pool
@@ -163,7 +169,13 @@ export class MeshNode {
   #nextTickMs = 0
 
   constructor(node: Node, settings: MeshSettings, ports: MeshNodePorts) {
-    const base = { ...createBase(node, settings, ports), wake: this.wake, onMembers: this.onMembers }
+    const profile = settings.isEdge ? EDGE_NODE : DATA_NODE
+    const base = {
+      ...createBase(node, settings, ports),
+      ...profile,
+      wake: this.wake,
+      onMembers: this.onMembers,
+    }
     this.node = node
     this.settings = settings
     this.soon = ports.soon
@@ -179,14 +191,36 @@ export class MeshNode {
     const members = (this.members = new MeshMembers({ ...network, ...this.#memberCallbacks() }, ports))
     const view = { ...network, members, membership: members.membership, peerStatuses: members.peerStatuses }
     this.edge = settings.isEdge ? new EdgeNode({ ...view, ...this.#edgeCallbacks() }) : undefined
-    this.roles = new SlotRoles(settings.id, this.edge ?? members.peerStatuses)
-    const context = (this.#context = createContext({ ...view, roles: this.roles }))
+    const { edge } = this
+    const isStandby = (): boolean => this.replication.isStandby
+    const memberSource = (this.memberSource =
+      edge ?? new GossipSource({ config: node.state.config, members, isStandby }))
+    this.roles = new SlotRoles(settings.id, edge ?? members.peerStatuses)
+    const announcementLinkTo = edge ? () => undefined : (peerId: string) => pool.upLink(peerId)
+    const context = (this.#context = createContext({ ...view, roles: this.roles }, announcementLinkTo))
     const sharesEvictions = (): boolean => this.replication.localCopies.sharesEvictions
     const eviction = (this.eviction = new MeshEviction(node.eviction, context, sharesEvictions))
-    const replicationDeps = { ...view, ...context, eviction: node.eviction, replay: node.replay }
+    const replicationDeps = {
+      ...view,
+      ...context,
+      isEdge: settings.isEdge,
+      eviction: node.eviction,
+      replay: node.replay,
+    }
     const replication = (this.replication = new MeshReplication(replicationDeps, this.#events.listeners()))
-    this.routing = this.#makeRouting(node, context, { replication, eviction, members, pool })
-    const deps = { ...view, ...context, ...dataPathOf(replication, this.routing), edge: this.edge, eviction }
+    this.routing = this.#makeRouting(
+      node,
+      { ...context, ...profile },
+      { replication, eviction, members, pool },
+    )
+    const deps = {
+      ...view,
+      ...context,
+      ...dataPathOf(replication, this.routing),
+      edge,
+      eviction,
+      memberSource,
+    }
 
     const edgeLinks = (this.edgeLinks = new EdgeLinks(deps))
     const busy = (this.busy = new MeshBusy({ ...deps, edgeLinks }, ports.busyNotifier, ports.after))
@@ -217,13 +251,31 @@ export class MeshNode {
     const otherMeshes = (this.otherMeshes = new OtherMeshes({ ...control, disk: this.disk }))
     const readiness = (this.readiness = new MeshReadiness({ ...control, disk: this.disk, otherMeshes }))
     this.sentinelClients = new SentinelClients({ ...deps, readiness })
-    this.management = new Management(node.state, { ...control, otherMeshes, readiness, relayedLinks }, ports)
-    this.#automaticForget = new AutomaticForget({ ...control, management: this.management, readiness })
+    this.#meshCheck = edge ? new EdgeMeshCheck(otherMeshes.seedCheck) : otherMeshes
+    const edgeReports = edge
+      ? new EdgeReporter({ ...control, edge }, ports)
+      : new EdgeReports({ ...deps, edgeLinks }, ports)
+    this.management = new Management(
+      node.state,
+      { ...control, edgeReports, otherMeshes, readiness, relayedLinks },
+      ports,
+    )
+    this.#automaticForget = edge
+      ? undefined
+      : new AutomaticForget({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
     this.#slowOwner = new SlowOwner(control)
     this.failover = new Failover(control)
     this.#automaticFailover = new AutomaticFailover({ ...control, failover: this.failover })
-    this.#linkEvents = linkEvents({ ...control, failureDetection, edgeLinks, observers, pubsub, scripts })
+    this.#linkEvents = linkEvents({
+      ...control,
+      catalogs,
+      failureDetection,
+      edgeLinks,
+      observers,
+      pubsub,
+      scripts,
+    })
     node.snapshotSource = new MeshSnapshots(deps)
     this.#attach()
   }
@@ -254,14 +306,16 @@ export class MeshNode {
       this.#isIdle = false
       this.#scheduleTick(TICK_MS)
     })
-    this.#attachDetection()
     registerMeshMemoryConsumers(state, this)
+    if (this.edge === undefined) {
+      registerDataMemoryConsumers(state, this)
+      this.#attachDetection()
+    }
     pressure.onLag = (lagMs) => this.membership.onLoopLag(lagMs)
   }
 
   /** The watchdog thread notices a blocked event loop only by a missed tick, so ticks must be frequent when it matters. */
   #attachDetection(): void {
-    if (this.settings.isEdge) return
     const { context } = this.pool
     context.detection = this.failureDetection
     context.onWork = () => {
@@ -305,8 +359,7 @@ export class MeshNode {
   }
 
   start(seeds: readonly Address[]): void {
-    if (this.edge === undefined) this.membership.start(seeds)
-    else this.edge.start(seeds)
+    this.memberSource.start(seeds)
     const { silentSeeds } = this.membership
     const logFields = { seeds: silentSeeds.join(', ') }
     if (silentSeeds.length > 0) this.node.state.log.notice('discovering the nodes of the mesh', logFields)
@@ -376,7 +429,7 @@ export class MeshNode {
     this.placementController.onTick(nowMs)
     this.#automaticFailover.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
-    this.#automaticForget.onTick(nowMs)
+    this.#automaticForget?.onTick(nowMs)
     this.pubsub.onTick(nowMs)
     this.changedKeys.onTick(nowMs)
     this.observers.counts.onTick()
@@ -520,8 +573,8 @@ export class MeshNode {
         onUnreachable: (...args) => this.#linkEvents.onUnreachable(...args),
       },
       meshes: {
-        describeTo: (peer, dialedAddress) => this.otherMeshes.describeTo(peer, dialedAddress),
-        admits: (peer, mesh) => this.otherMeshes.admits(peer, mesh),
+        describeTo: (peer, dialedAddress) => this.#meshCheck.describeTo(peer, dialedAddress),
+        admits: (peer, mesh) => this.#meshCheck.admits(peer, mesh),
       },
       isBusy: (peerId) => this.busy.isBusy(peerId),
       lastHeartbeatMs: (peerId) => this.members.lastHeartbeatMs(peerId),
@@ -603,7 +656,6 @@ export class MeshNode {
       },
       cacheReport: (): CacheReport => cacheReportOf(this),
       missCounts: (): MissCount[] => missCountsOf(this),
-      linksToEdges: (): Iterable<Link> => this.edgeLinks.all(),
       syncMs: (): number => this.disk?.failover.monitor.syncMs ?? 0,
       possibleLossMs: (): number => this.members.possibleLossMs,
       onDissolving: (meshId: string): void => this.management.dissolveEverywhere(meshId, () => {}),
@@ -612,7 +664,7 @@ export class MeshNode {
 
   #makeRouting(
     node: Node,
-    context: MeshContext,
+    context: MeshContext & NodeProfile,
     components: Pick<MeshNode, 'replication' | 'eviction' | 'members' | 'pool'>,
   ): MeshRouting {
     const { replication, eviction, members, pool } = components

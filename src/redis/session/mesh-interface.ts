@@ -225,6 +225,16 @@ export const HEALTHY: ServiceHealth = {
   problem: undefined,
 }
 
+/** What a node that has found no mesh is waiting for. */
+export interface Discovery {
+  /** The unresponsive seeds. */
+  readonly seeds: readonly string[]
+  /** How many more nodes are needed to bootstrap a mesh. */
+  readonly count: number
+  /** How many seeds must respond. One is enough for a node that cannot bootstrap a mesh. */
+  readonly requiredSeeds: 'one' | 'majority' | 'all'
+}
+
 /** A node's local view of its mesh. */
 export interface LocalMeshView {
   /** False on a standalone node. */
@@ -236,15 +246,8 @@ export interface LocalMeshView {
   readonly problem: ServiceProblem | undefined
   /** The absent nodes without which some keys cannot be served. */
   readonly awaited: readonly (NamedNode & { readonly isEmpty?: boolean })[]
-  /** Until this node is a member: the unresponsive seeds, and how many more nodes are needed to bootstrap a mesh. */
-  readonly discovery:
-    | {
-        readonly seeds: readonly string[]
-        readonly count: number
-        readonly needsAllSeeds?: boolean
-        readonly isEdge?: boolean
-      }
-    | undefined
+  /** Set until this node is a member. */
+  readonly discovery: Discovery | undefined
   /** The nodes that can be queried while this node is not a member. */
   readonly peerIds: readonly string[]
   readonly replicationFactor: number

@@ -26,7 +26,8 @@ export interface SeenNode {
 export interface MemberView {
   /** This node is a member and has caught up. */
   readonly isReady: boolean
-  readonly isEdge?: boolean
+  /** What this node adds to the count of members: 0 if it is an edge node. */
+  readonly selfCount: number
   /** The other members, and the nodes that are joining. */
   readonly others: readonly SeenNode[]
   /** The fraction of keys (0 to 1) that are unavailable because too few of their owners are reachable. */
@@ -42,9 +43,8 @@ export interface MemberView {
   readonly keysSent: number
 }
 
-/** Includes this node unless it is an edge node. */
-export function membersCount({ isEdge, others }: MemberView): number {
-  return others.filter(({ state }) => state !== 'joining').length + (isEdge ? 0 : 1)
+export function membersCount({ others, selfCount }: MemberView): number {
+  return others.filter(({ state }) => state !== 'joining').length + selfCount
 }
 
 function absentCount({ others }: MemberView): number {

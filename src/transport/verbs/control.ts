@@ -107,6 +107,7 @@ export const controlVerbs = {
     ...notice,
     number: 71,
     name: 'catalog',
+    isForDataNodesOnly: true,
     fields: tuple<[catalog: number, meshId: number, historyId: string]>(isOrderedCatalog, isCount, isId),
     bodyBytesMax: longBodyBytesMax,
   },
@@ -160,6 +161,7 @@ export const controlVerbs = {
     ...notice,
     number: 83,
     name: 'announcement',
+    isForDataNodesOnly: true,
     // An offset must be read in order with the log entries.
     kind: 'data',
     isRoutine: true,

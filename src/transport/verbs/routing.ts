@@ -32,6 +32,20 @@ const areRelayRecords = isListOf(
   RELAYS_MAX,
 ) as FieldCheck<readonly RelayRecord[]>
 
+const relayQuery = {
+  ...notice,
+  fields: [],
+  reply: {
+    ...empty,
+    fields: tuple<[epoch: number, term: number, uptimeMs: number, relays: readonly RelayRecord[]]>(
+      isCount,
+      isCount,
+      isCount,
+      areRelayRecords,
+    ),
+  },
+} as const
+
 export type HitSample = readonly [database: number, key: string, commandNumber: number]
 
 export const HIT_SAMPLES_MAX = 32
@@ -165,6 +179,7 @@ export const routingVerbs = {
   invalidations: {
     number: 67,
     name: 'invalidations',
+    isForDataNodesOnly: true,
     isRoutine: true,
     fields: tuple<[subscriptionId: number, sequence: number]>(isU32, isCount),
     bodyBytesMax: 2 ** 20,
@@ -230,23 +245,10 @@ export const routingVerbs = {
     bodyBytesMax: 0,
     reply: empty,
   },
-  /** Asks which nodes relay messages, and with `isRenewal` adds the sender to them (relay-witnesses.ts). */
-  relayStatus: {
-    ...notice,
-    number: 25,
-    name: 'relay-status',
-    isForEdgeKeys: true,
-    fields: tuple<[isRenewal: boolean]>(isFlag),
-    reply: {
-      ...empty,
-      fields: tuple<[epoch: number, term: number, uptimeMs: number, relays: readonly RelayRecord[]]>(
-        isCount,
-        isCount,
-        isCount,
-        areRelayRecords,
-      ),
-    },
-  },
+  /** Asks which nodes relay messages (relay-witnesses.ts). */
+  relayStatus: { ...relayQuery, number: 25, name: 'relay-status', isForEdgeKeys: true },
+  /** The same, after adding the sender to them. */
+  renewRelay: { ...relayQuery, number: 26, name: 'renew-relay', isForDataNodesOnly: true },
   /** The receiver replies once all earlier messages have been delivered, with the epoch whose frames it has accepted. */
   delivered: {
     number: 40,

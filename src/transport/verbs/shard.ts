@@ -62,6 +62,7 @@ export const shardVerbs = {
   shardPrimary: {
     number: 37,
     name: 'shard-primary',
+    isForDataNodesOnly: true,
     isRoutine: true,
     fields: empty.fields,
     bodyBytesMax,

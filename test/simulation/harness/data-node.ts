@@ -14,7 +14,7 @@ import { DiskFailure } from '../../../src/disk/data-directory.ts'
 import { Disk } from '../../../src/disk/disk.ts'
 import { meshSettings } from '../../../src/mesh/membership/settings.ts'
 import { Node } from '../../../src/node/standalone/node.ts'
-import { MeshStatus } from '../../../src/node/status/status.ts'
+import { meshStatusOf } from '../../../src/node/status/edge-status.ts'
 import { MeshNode } from '../../../src/node/wiring/mesh-node.ts'
 import { scriptEngine } from '../../../src/redis/lua/index.ts'
 import { hexIdOf } from '../../../src/redis/session/hex-id.ts'
@@ -152,7 +152,7 @@ export class DataNode {
     })
     if (options.isFlowTight === true) this.restoreChunkSize = tightenFlow(this.mesh)
     if (options.arePeersDistant === true) this.mesh.pool.distanceMs = () => 80
-    this.node.state.mesh = new MeshStatus(this.mesh)
+    this.node.state.mesh = meshStatusOf(this.mesh)
     world.attach(this.address, {
       onDatagram: (from, bytes) => {
         this.mesh.membership.onTurn()

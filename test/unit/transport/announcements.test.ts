@@ -21,19 +21,18 @@ class AnnouncingNode {
   #link: Link | undefined
   #handler!: Handler
 
-  constructor(isEdge = false) {
+  constructor({ hasLink = true } = {}) {
     const handlers = { bind: (_name: string, handler: Handler) => (this.#handler = handler) }
     this.announcements = new Announcements({
       handlers: handlers as unknown as AnnouncementsDeps['handlers'],
-      pool: { upLink: () => this.#link },
-      isEdge,
+      linkTo: () => this.#link,
       wake: () => {},
     })
     this.topic = this.announcements.register('space', {
       describe: () => this.space,
       onChange: (_peerId, values) => this.changes.push(values),
     })
-    this.replaceLink()
+    if (hasLink) this.replaceLink()
     this.announcements.onLinkUp('P')
   }
 
@@ -45,8 +44,8 @@ class AnnouncingNode {
     this.#link = { send } as unknown as Link
   }
 
-  receive(version: number, values: Fields, { generation = 1, isEdge = false, topic = 'space' } = {}): void {
-    this.#handler({ peer: { id: 'P', generation, isEdge } }, { fields: [topic, version, values] })
+  receive(version: number, values: Fields, { generation = 1, topic = 'space' } = {}): void {
+    this.#handler({ peer: { id: 'P', generation } }, { fields: [topic, version, values] })
   }
 }
 
@@ -105,9 +104,9 @@ test('unknown topics and malformed values are ignored', () => {
   assert.deepEqual(node.changes, [])
 })
 
-test('an edge node receives announcements, but makes none', () => {
-  const node = new AnnouncingNode(true)
+test('a node without links to announce on, such as an edge node, only receives', () => {
+  const node = new AnnouncingNode({ hasLink: false })
   node.receive(1, FULL)
-  node.receive(2, ROOMY, { isEdge: true })
+  node.announcements.onTick()
   assert.deepEqual([node.sent, node.changes], [[], [FULL]])
 })

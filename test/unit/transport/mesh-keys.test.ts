@@ -81,6 +81,26 @@ test('a link with an edge key is closed on any message type not allowed for edge
   }
 })
 
+test('an edge node with the mesh secret cannot send the message types of data nodes', () => {
+  for (const row of [
+    verbs.announcement,
+    verbs.catalog,
+    verbs.invalidations,
+    verbs.renewRelay,
+    verbs.shardPrimary,
+  ]) {
+    const world = new TransportHarness()
+    const data = world.node('data')
+    const edge = world.node('edge', { isEdge: true })
+    data.verbs.bind(row.name, () => assert.fail(row.name))
+    edge.pool.onMembers([{ id: 'data', address: 'data:7000' }])
+    edge.pool.send('data', { ...row, fields: [], reply: undefined }, [])
+    world.run(20)
+    assert.deepEqual([data.events, data.faultsSeen], [['up edge', 'down edge'], []])
+    assert.match(data.logLines.join(), new RegExp(`an edge node is not permitted to send ${row.name}`))
+  }
+})
+
 for (const [name, id, before, after] of [
   ['a data node', 'peer', OLD, NEW],
   ['an edge node', SHOP_ID, SHOP, edgeKeyOf(NEW, 'shop')],

@@ -18,6 +18,7 @@ import type { MeshPorts } from '../../../src/transport/wires.ts'
 import { type InProcessHooks, InProcessNetwork } from '../../support/in-process-wires.ts'
 
 export interface NodeOptions {
+  isEdge?: boolean
   secret?: string
   keys?: MeshKeys
   cluster?: string
@@ -89,7 +90,7 @@ export function identityOf(id: string, options: NodeOptions = {}): NodeIdentity 
     id,
     generation: options.generation ?? 1,
     address: `${id}:7000`,
-    isEdge: false,
+    isEdge: options.isEdge ?? false,
     isTracing: false,
     layout: '',
     keys: options.keys ?? keysOf(options.secret),

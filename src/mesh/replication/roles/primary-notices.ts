@@ -83,11 +83,10 @@ export class PrimaryNotices {
   constructor(deps: PrimaryNoticesDeps) {
     this.#deps = deps
     deps.handlers.bind('shard-primary', (from, { bytes, end, start }) => {
-      const { id, isEdge } = from.peer
-      if (isEdge || from.fencing.isClosed) return
+      if (from.fencing.isClosed) return
       const notices = this.#decode(from, new ByteReader(bytes, start, end))
       if (notices === undefined) return
-      this.#replace(id, notices)
+      this.#replace(from.peer.id, notices)
       deps.onNotice()
     })
   }

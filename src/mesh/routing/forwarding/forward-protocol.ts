@@ -65,6 +65,8 @@ import { unwrapRequest } from './user-wrapper.ts'
 import { LOCAL_PERMIT, WritePermit } from './write-permit.ts'
 
 export interface ProtocolDeps extends MeshContext {
+  /** If false, a request fails unless its link is up, and is retried. */
+  readonly queuesWhileDialing: boolean
   readonly pool: Pool
   readonly executor: Executor
   readonly dispatch: Dispatch
@@ -348,10 +350,8 @@ export class ForwardProtocol {
     const call = this.#calls.take()
     call.peerId = peerId
     call.callback = callback
-    const { pool } = this.#deps
-    // An edge node may be unable to reach a peer's advertised address, and has no failure detector that would end the
-    // dial. A request that is queued on it would miss the next primary, so it is retried instead.
-    if (pool.context.identity.isEdge && !pool.isUp(peerId))
+    const { pool, queuesWhileDialing } = this.#deps
+    if (!queuesWhileDialing && !pool.isUp(peerId))
       return pool.context.fail(call.onOutcome, 'refused', 'the link is not up')
     const fields = [this.#deps.fingerprint(), previous, permit.generation, permit.deadlineMs] as const
     pool.request(peerId, verbs.forward, fields, body, FORWARD_DEADLINE_MS, call.onOutcome, 0, length)

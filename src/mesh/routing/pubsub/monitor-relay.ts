@@ -6,6 +6,7 @@
  */
 import type { Monitors } from '../../../redis/session/monitors.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
+import type { Link } from '../../../transport/link.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
@@ -13,7 +14,7 @@ import { FRAME_BYTES } from '../../replication/writes/message-codec.ts'
 import type { SubscriberCounts } from './subscriber-counts.ts'
 
 export interface MonitorRelayDeps {
-  readonly counts: Pick<SubscriberCounts, 'monitoringPeers' | 'relaysFor'>
+  readonly counts: Pick<SubscriberCounts, 'dataNodeIds' | 'edgeIds' | 'hasMonitors' | 'relaysFor'>
   readonly handlers: Verbs
   readonly monitors: Monitors
   readonly pool: Pick<Pool, 'isTrusted' | 'upLink'>
@@ -34,7 +35,9 @@ export class MonitorRelay {
       // A node with an edge key could forge lines. Its requests are shown by the nodes that run them.
       if (!deps.pool.isTrusted(peer.id)) return
       this.#show(count, body)
-      if (deps.counts.relaysFor(peer.id)) this.#send(count, body, peer.id)
+      if (!deps.counts.relaysFor(peer.id)) return
+      this.#sendToEdges(count, body, peer.id)
+      deps.wake()
     })
   }
 
@@ -47,7 +50,9 @@ export class MonitorRelay {
   /** Called before forwarded requests are sent, so that monitors see a script before its commands. */
   flush(): void {
     if (this.#count === 0) return
-    this.#send(this.#count, this.#lines.bytes.subarray(0, this.#lines.length), undefined)
+    const lines = this.#lines.bytes.subarray(0, this.#lines.length)
+    this.#sendToDataNodes(this.#count, lines)
+    this.#sendToEdges(this.#count, lines)
     this.#count = 0
     this.#lines.clear()
   }
@@ -61,15 +66,22 @@ export class MonitorRelay {
     }
   }
 
-  /** The lines of the edge node `fromId` go only to the other edge nodes. */
-  #send(count: number, lines: Buffer, fromId: string | undefined): void {
-    const { counts, edgeBytesMax, mayMonitor, pool, wake } = this.#deps
-    for (const id of counts.monitoringPeers()) {
-      const link = pool.upLink(id)
-      if (link === undefined || id === fromId || !mayMonitor(id)) continue
-      if (link.peer.isEdge ? link.queuedBytes < edgeBytesMax() : fromId === undefined)
+  #sendToDataNodes(count: number, lines: Buffer): void {
+    for (const link of this.#monitoringLinks(this.#deps.counts.dataNodeIds))
+      link.send(verbs.monitorLines, [count], lines)
+  }
+
+  #sendToEdges(count: number, lines: Buffer, exceptId?: string): void {
+    const { counts, edgeBytesMax } = this.#deps
+    for (const link of this.#monitoringLinks(counts.edgeIds))
+      if (link.peer.id !== exceptId && link.queuedBytes < edgeBytesMax())
         link.send(verbs.monitorLines, [count], lines)
-    }
-    if (fromId !== undefined) wake()
+  }
+
+  #monitoringLinks(peerIds: readonly string[]): Link[] {
+    const { counts, mayMonitor, pool } = this.#deps
+    return peerIds
+      .filter((id) => counts.hasMonitors(id) && mayMonitor(id))
+      .flatMap((id) => pool.upLink(id) ?? [])
   }
 }

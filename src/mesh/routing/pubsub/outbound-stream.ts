@@ -25,11 +25,18 @@ export interface StreamSource {
   /** This node is leaving, and will relay nothing more. */
   readonly isFinished: boolean
   term(): number
-  windowBytes(isEdge: boolean): number
   hasSubscribers(peerId: string): boolean
   /** Sends the messages of the frame that the peer has subscribers for. Returns their size, or -1 if the link is full. */
   sendSelected(peerId: string, frame: MessageFrame, fields: VerbFields<'publish'>): number
   onAck(): void
+}
+
+/** Differs between data nodes and edge nodes. */
+export interface FlowControl {
+  /** How many bytes may be in flight to the peer. */
+  windowBytes(): number
+  /** Whether publishers wait while the window is full. Otherwise the peer falls behind. */
+  readonly pausesPublishers: boolean
 }
 
 type Signal = VerbFields<'publish'>[0]
@@ -41,7 +48,7 @@ const OVERDUE_MS = 2000
 export class OutboundStream {
   readonly peerId: string
   readonly generation: number
-  readonly isEdge: boolean
+  readonly flowControl: FlowControl
   /** Chosen by the peer each time that it resumes the stream. It ignores the frames of other epochs. */
   epoch = SUSPENDED
   /** Undefined while the peer has a link. */
@@ -61,11 +68,11 @@ export class OutboundStream {
   #sentPositions: StreamSource['lastPositions'] | undefined
   #wantsPositions = false
 
-  constructor(source: StreamSource, peerId: string, generation: number, isEdge: boolean) {
+  constructor(source: StreamSource, peerId: string, generation: number, flowControl: FlowControl) {
     this.#source = source
     this.peerId = peerId
     this.generation = generation
-    this.isEdge = isEdge
+    this.flowControl = flowControl
     this.#next = this.#confirmed = source.backlog.nextSequence
     this.window = this.#createWindow()
   }
@@ -76,7 +83,7 @@ export class OutboundStream {
 
   /** How many more bytes may be in flight. */
   get freeBytes(): number {
-    return this.#source.windowBytes(this.isEdge) - this.window.unackedBytes
+    return this.flowControl.windowBytes() - this.window.unackedBytes
   }
 
   /** The first frame that the backlog should keep even beyond its size. */

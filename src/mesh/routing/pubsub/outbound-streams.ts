@@ -22,7 +22,7 @@ import {
   readMessages,
 } from '../../replication/writes/message-codec.ts'
 import { MessageBacklog } from './message-backlog.ts'
-import { OutboundStream, type StreamSource } from './outbound-stream.ts'
+import { type FlowControl, OutboundStream, type StreamSource } from './outbound-stream.ts'
 import type { SubscriberCounts } from './subscriber-counts.ts'
 
 export interface OutboundStreamsDeps extends Pick<StreamSource, 'pool' | 'term'> {
@@ -53,6 +53,16 @@ export class OutboundStreams implements StreamSource {
   unreleasedSequence = 1
   lastPositions: readonly FramePosition[] = []
   isFinished = false
+  readonly linkedEdges = new Set<string>()
+  /** Edge nodes get equal shares, so that frozen ones cannot starve the others. */
+  readonly edgeFlowControl: FlowControl = {
+    windowBytes: () => Math.min(EDGE_WINDOW_BYTES_MAX, this.limits.edgeBytes / this.linkedEdges.size),
+    pausesPublishers: false,
+  }
+  readonly #dataFlowControl: FlowControl = {
+    windowBytes: () => this.limits.windowBytes,
+    pausesPublishers: true,
+  }
   readonly #deps: OutboundStreamsDeps
   readonly #streams = new Map<string, OutboundStream>()
   /** Paused clients, with the size of each one's last publish. */
@@ -62,7 +72,6 @@ export class OutboundStreams implements StreamSource {
   readonly #selected = new ByteWriter()
   /** A new frame is examined for each peer in turn. */
   #parsed: { readonly frame: MessageFrame; readonly messages: readonly Message[] } | undefined
-  #linkedEdgeCount = 0
   /** Whether any window is full, in which case publishers are paused. */
   #isFull = false
 
@@ -102,17 +111,24 @@ export class OutboundStreams implements StreamSource {
     return false
   }
 
-  onLinkUp({ generation, id, isEdge }: PeerIdentity): void {
+  onDataLinkUp(peer: PeerIdentity): void {
+    this.#attach(peer, this.#dataFlowControl)
+  }
+
+  onEdgeLinkUp(peer: PeerIdentity): void {
+    this.#attach(peer, this.edgeFlowControl)
+    this.linkedEdges.add(peer.id)
+  }
+
+  #attach({ generation, id }: PeerIdentity, flowControl: FlowControl): void {
     const known = this.#streams.get(id)
     if (known?.generation === generation) known.unlinkedMs = undefined
-    else this.#streams.set(id, new OutboundStream(this, id, generation, isEdge))
-    if (isEdge) this.#linkedEdgeCount++
+    else this.#streams.set(id, new OutboundStream(this, id, generation, flowControl))
   }
 
   onLinkDown(peerId: string): void {
-    const stream = this.#streams.get(peerId)!
-    stream.onLinkDown(this.clock.monotonicMs())
-    if (stream.isEdge) this.#linkedEdgeCount--
+    this.#streams.get(peerId)!.onLinkDown(this.clock.monotonicMs())
+    this.linkedEdges.delete(peerId)
     this.#updateBackpressure()
   }
 
@@ -194,12 +210,6 @@ export class OutboundStreams implements StreamSource {
 
   // StreamSource implementation.
 
-  /** Edge nodes get equal shares, so that frozen ones cannot starve the others. */
-  windowBytes(isEdge: boolean): number {
-    const { edgeBytes, windowBytes } = this.limits
-    return isEdge ? Math.min(EDGE_WINDOW_BYTES_MAX, edgeBytes / this.#linkedEdgeCount) : windowBytes
-  }
-
   hasSubscribers(peerId: string): boolean {
     return this.#deps.counts.hasSubscribers(peerId)
   }
@@ -269,8 +279,8 @@ export class OutboundStreams implements StreamSource {
 
 /** The bytes that may be published before clients are paused because of this peer. */
 function freeBytesOf(stream: OutboundStream): number {
-  const { isEdge, window } = stream
-  return isEdge || window.isUnresponsive || window.unackedBytes === 0
+  const { flowControl, window } = stream
+  return !flowControl.pausesPublishers || window.isUnresponsive || window.unackedBytes === 0
     ? Number.POSITIVE_INFINITY
     : stream.freeBytes
 }

@@ -55,7 +55,8 @@ export type PubsubRelayDeps = Omit<OutboundStreamsDeps, 'counts'> &
   Omit<RelayWitnessesDeps, 'streamTo'> &
   Omit<MonitorRelayDeps, 'counts' | 'edgeBytesMax'> & {
     readonly counts: SubscriberCounts
-    readonly isEdge: boolean
+    /** If false, this node only receives messages, and never has the lease. */
+    readonly relaysMessages: boolean
     readonly log: LoggedMessages
     /** Resumes the requests that have waited for the lease. */
     onLeaseAcquired(): void
@@ -86,9 +87,12 @@ export class PubsubRelay implements MessageRelay {
       ...deps,
       streamTo: (peer) => this.#streamTo(peer),
     }))
-    const ownTerm = (): number => (deps.isEdge ? Number.POSITIVE_INFINITY : this.#updateTerm())
+    const ownTerm = (): number => (deps.relaysMessages ? this.#updateTerm() : Number.POSITIVE_INFINITY)
     const inbox = (this.inbox = new MessageInbox({ ...deps, ownTerm, witnesses }))
-    this.monitorLines = new MonitorRelay({ ...deps, edgeBytesMax: () => streams.windowBytes(true) })
+    this.monitorLines = new MonitorRelay({
+      ...deps,
+      edgeBytesMax: () => streams.edgeFlowControl.windowBytes(),
+    })
     this.#lease = new RelayLease(clock, witnesses, deps.onLeaseAcquired)
     log.onReady = (messages, position) => this.#onReleased(messages, position)
     counts.listener = {
@@ -109,11 +113,15 @@ export class PubsubRelay implements MessageRelay {
   }
 
   /** Must precede the link's subscriber counts. */
-  onLinkUp(peer: PeerIdentity): void {
-    this.streams.onLinkUp(peer)
-    if (peer.isEdge) return
+  onDataLinkUp(peer: PeerIdentity): void {
+    this.streams.onDataLinkUp(peer)
     this.inbox.streams.onLinkUp(peer)
     this.witnesses.onLinkUp(peer)
+  }
+
+  /** An edge node only receives messages. */
+  onEdgeLinkUp(peer: PeerIdentity): void {
+    this.streams.onEdgeLinkUp(peer)
   }
 
   onLinkDown(peerId: string): void {
@@ -133,7 +141,7 @@ export class PubsubRelay implements MessageRelay {
     this.streams.onTick(nowMs)
     this.inbox.onTick(nowMs)
     this.#updateUnknownSubscribers()
-    if (this.streams.isOverdue(nowMs)) this.#lease.use(nowMs)
+    if (this.#deps.relaysMessages && this.streams.isOverdue(nowMs)) this.#lease.use(nowMs)
   }
 
   /** Called at the end of each event loop iteration. */
@@ -148,11 +156,11 @@ export class PubsubRelay implements MessageRelay {
   // MessageRelay implementation.
 
   tryAcquireLease(): boolean {
-    return !this.#isLeaving && this.#lease.use(this.#deps.clock.monotonicMs())
+    return this.#mayRelay && this.#lease.use(this.#deps.clock.monotonicMs())
   }
 
   get witnessSlot(): number | undefined {
-    return this.#isLeaving || this.#deps.isEdge ? undefined : this.witnesses.slot
+    return this.#mayRelay ? this.witnesses.slot : undefined
   }
 
   /** A script or transaction cannot wait for the lease, so it is enough that the lease is about to be granted. */
@@ -192,14 +200,18 @@ export class PubsubRelay implements MessageRelay {
     this.monitorLines.add(line)
   }
 
+  get #mayRelay(): boolean {
+    return this.#deps.relaysMessages && !this.#isLeaving
+  }
+
   get #hasDeferred(): boolean {
     return this.#isOpenDeferred && this.#open.length > 0
   }
 
   /** If so, the peer's publishers must also feel the backpressure from the nodes that this one relays to. */
-  #relaysFor({ isEdge }: PeerIdentity): boolean {
+  #relaysFor({ id }: PeerIdentity): boolean {
     const { roles, self } = this.#deps
-    return (roles.isSinglePrimary || isEdge) && roles.primaryId(0) === self.id
+    return (roles.isSinglePrimary || this.streams.linkedEdges.has(id)) && roles.primaryId(0) === self.id
   }
 
   #streamTo(peer: PeerIdentity | undefined): readonly [epoch: number, sentTerm: number] {

@@ -2,7 +2,7 @@
  * Records which nodes relay pub/sub messages, so that others can still find that out after such a node has failed.
  *
  * The witnesses are the voters of the lowest slot whose majority can be reached. A relay renews its lease with a majority of them,
- * and a node with subscribers asks a majority, so it learns of every relay. Both use the same request.
+ * and a node with subscribers asks a majority, so it learns of every relay. Both get the same reply.
  */
 
 import { hasMajority, majorityOf } from '../../../raft/majority.ts'
@@ -55,8 +55,11 @@ export class RelayWitnesses {
   constructor(deps: RelayWitnessesDeps) {
     this.#deps = deps
     this.#startedMs = deps.clock.monotonicMs()
-    deps.handlers.bind('relay-status', (from, { correlation, fields: [isRenewal] }) => {
-      if (isRenewal && !from.peer.isEdge) this.#register(from.peer)
+    deps.handlers.bind('relay-status', (from, { correlation }) =>
+      from.reply(correlation, this.#statusFor(from.peer)),
+    )
+    deps.handlers.bind('renew-relay', (from, { correlation }) => {
+      this.#register(from.peer)
       from.reply(correlation, this.#statusFor(from.peer))
     })
   }
@@ -123,8 +126,8 @@ export class RelayWitnesses {
     }
     pool.request(
       witnessId,
-      verbs.relayStatus,
-      [isRenewal],
+      isRenewal ? verbs.renewRelay : verbs.relayStatus,
+      [],
       EMPTY_BODY,
       Number.POSITIVE_INFINITY,
       (outcome) => (outcome.kind === 'reply' ? onStatus(outcome.fields) : done(undefined)),

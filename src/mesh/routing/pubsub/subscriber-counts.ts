@@ -14,7 +14,7 @@ import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { Kind } from '../../../redis/session/session.ts'
 import type { Clock } from '../../../runtime/scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
-import type { CallbackOf } from '../../../transport/link-ports.ts'
+import type { CallbackOf, PeerIdentity } from '../../../transport/link-ports.ts'
 import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../../transport/verbs.ts'
 import type { PeerPort } from '../../replication/peer-port.ts'
@@ -121,10 +121,22 @@ export class SubscriberCounts {
     })
   }
 
-  onLinkUp(peerId: string, isEdge: boolean): void {
-    this.onLinkDown(peerId)
-    const peer = new LinkedNode(peerId, isEdge)
-    this.#linked.set(peerId, peer)
+  get linkedIds(): string[] {
+    return [...this.#linked.keys()]
+  }
+
+  get dataNodeIds(): string[] {
+    return this.linkedIds.filter((id) => !this.#linked.get(id)!.isEdge)
+  }
+
+  get edgeIds(): string[] {
+    return this.linkedIds.filter((id) => this.#linked.get(id)!.isEdge)
+  }
+
+  onLinkUp({ id, isEdge }: PeerIdentity): void {
+    this.onLinkDown(id)
+    const peer = new LinkedNode(id, isEdge)
+    this.#linked.set(id, peer)
     this.#resync(peer)
   }
 
@@ -154,8 +166,8 @@ export class SubscriberCounts {
     return false
   }
 
-  *monitoringPeers(): Iterable<string> {
-    for (const { counts, id } of this.#linked.values()) if (counts.has(MONITORS)) yield id
+  hasMonitors(peerId: string): boolean {
+    return this.#linked.get(peerId)?.counts.has(MONITORS) === true
   }
 
   /** Whether the peer is an edge node that reaches the other edge nodes through this one. */

@@ -479,7 +479,6 @@ export class ReplyCache {
   // Events that invalidate entries or proofs
 
   #onInvalidations({ peer }: PeerChannel, { bytes, end, fields, start }: FrameOf<'invalidations'>): void {
-    if (peer.isEdge) return
     const [id, sequence] = fields
     const subscription = this.#subscriptionTo(peer.id)
     // The first frame about a subscription may report its end, while its fills are still waiting for a quorum.

@@ -91,8 +91,12 @@ export class Transactions {
     if (queued.allNodesCommand !== undefined || (queued.hasUndeclaredKeys && isSinglePrimary(roles)))
       queued.addSlot(0)
     if (queued.followsWrites && roles.isSinglePrimary && roles.roles[0] !== SERVING) queued.addSlot(0)
-    // An edge node cannot publish.
-    if (this.#deps.isEdge && slots.length === 0 && (queued.followsWrites || queued.hasUndeclaredKeys))
+    // The transaction may publish.
+    if (
+      !this.#deps.relaysMessages &&
+      slots.length === 0 &&
+      (queued.followsWrites || queued.hasUndeclaredKeys)
+    )
       queued.addSlot(0)
     const refusal = remote.checkCrossSlot(session, slots, () => [
       ...node.watches.keysOf(session).map(([, key]) => key),

@@ -18,7 +18,7 @@ import { errorReply } from '../../routing/forwarding/refusals.ts'
 import type { MeshServices } from '../services.ts'
 import { CatalogSync, type CatalogSyncPorts } from './catalog-sync.ts'
 import { HeldUpdates } from './held-updates.ts'
-import { type OrderedCatalogPorts, OrderedCatalogSync } from './ordered-catalog-sync.ts'
+import type { OrderedCatalogPorts, OrderedCatalogSync } from './ordered-catalog-sync.ts'
 
 export type CatalogsDeps = Pick<
   MeshServices,
@@ -33,7 +33,10 @@ export type CatalogsDeps = Pick<
   | 'pool'
   | 'settings'
   | 'wake'
->
+> & {
+  readonly catalogFrameBytes: number
+  readonly OrderedSync: typeof OrderedCatalogSync
+}
 
 /** A client's request that changes a catalog. */
 export interface ChangeRequest {
@@ -59,8 +62,6 @@ type MakeChange = () => Change | Buffer
 /** Wait for a majority as long as a key request would, because the node may have just started. */
 const [WAIT_MS, POLL_INTERVAL_MS] = [3000, 100]
 
-/** The whole script catalog may exceed the frame limit for edge nodes (edge/edge-policy.ts). */
-const EDGE_FRAME_BYTES = 2 ** 20
 /**
  * How far a version's timestamp may be ahead of the cluster-wide clock (mesh time) if its sender has only an edge key,
  * the restricted credential for edge nodes.
@@ -106,14 +107,13 @@ export class MeshCatalogs {
     catalog: Catalog,
     ports: Omit<CatalogSyncPorts, 'peers' | 'handlers' | 'frameBytes' | 'isTooNew'>,
   ): void {
-    const { clock, handlers, meshTime, pool: peers } = this.#deps
+    const { catalogFrameBytes: frameBytes, clock, handlers, meshTime, pool: peers } = this.#deps
     catalog.meshTimeMs = () => meshTime.nowMs()
     const isTooNew = (version: number, isTrusted: boolean): boolean => {
       if (isTrusted) return !isPossibleVersion(version)
       const latestMs = (meshTime.nowMs() ?? clock.wallMs()) + EDGE_LEAD_MS_MAX
       return wallMsOf(version) > Math.max(latestMs, wallMsOf(catalog.lastVersion) + 1)
     }
-    const frameBytes = this.#deps.settings.isEdge ? EDGE_FRAME_BYTES : Number.POSITIVE_INFINITY
     this.#syncs.set(catalog, new CatalogSync(catalog, { ...ports, frameBytes, peers, handlers, isTooNew }))
   }
 
@@ -121,22 +121,29 @@ export class MeshCatalogs {
     catalog: OrderedCatalog,
     ports: Pick<OrderedCatalogPorts, 'filterForPeer' | 'isValid' | 'onUpdated'>,
   ): void {
-    const { clock, replication, membership, pool, settings, wake } = this.#deps
+    const { clock, replication, membership, OrderedSync, pool, wake } = this.#deps
     const common = {
       clock,
       pool,
       wake,
-      isEdge: settings.isEdge,
       meshId: () => membership.identity.meshId,
       historyId: () => replication.historyId ?? historyIdOf([]),
     }
-    this.#ordered.push(new OrderedCatalogSync(catalog, { ...ports, ...common, number: this.#ordered.length }))
+    this.#ordered.push(new OrderedSync(catalog, { ...ports, ...common, number: this.#ordered.length }))
+  }
+
+  onDataLinkUp(peerId: string): void {
+    this.linkedDataNodes.add(peerId)
+    this.#sendAll(peerId)
+  }
+
+  onEdgeLinkUp(peerId: string): void {
+    this.#edges.add(peerId)
+    this.#sendAll(peerId)
   }
 
   /** The ordered catalogs come first, so that a peer has the users when it gets their file (users.ts). */
-  onLinkUp(peerId: string, isEdge: boolean): void {
-    if (isEdge) this.#edges.add(peerId)
-    else this.linkedDataNodes.add(peerId)
+  #sendAll(peerId: string): void {
     this.#sendOrdered(this.#deps.pool.upLink(peerId))
     for (const sync of this.#syncs.values()) sync.onLinkUp(peerId)
   }
@@ -153,9 +160,11 @@ export class MeshCatalogs {
   }
 
   repair(): void {
+    const { pool } = this.#deps
     for (const sync of this.#syncs.values()) sync.repair()
-    for (const peerId of this.#linkedPeerIds)
-      for (const sync of this.#ordered) sync.repair(this.#deps.pool.upLink(peerId))
+    for (const peerId of this.linkedDataNodes)
+      for (const sync of this.#ordered) sync.repair(pool.upLink(peerId))
+    for (const peerId of this.#edges) for (const sync of this.#ordered) sync.repairEdge(pool.upLink(peerId))
   }
 
   sendChanges(catalog: Catalog | OrderedCatalog, peerId: string): void {

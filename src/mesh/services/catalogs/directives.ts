@@ -28,6 +28,8 @@ import type { OrderedChanges } from './ordered-changes.ts'
 
 export interface DirectivesDeps
   extends Pick<MeshServices, 'clock' | 'members' | 'membership' | 'node' | 'pool' | 'settings'> {
+  /** If false, this node stores no records of what it has configured. */
+  readonly sharesConfiguration: boolean
   readonly catalogs: MeshCatalogs
   readonly order: OrderedChanges
 }
@@ -137,7 +139,7 @@ export class MeshDirectives implements DirectivePeers {
   }
 
   #updateRecord(directive: Directive, override: CatalogEntry): ConfigRecord {
-    const { node, settings } = this.#deps
+    const { node, settings, sharesConfiguration } = this.#deps
     const { config, users } = node
     const entries = this.catalog
       .changedSince(0)
@@ -157,7 +159,7 @@ export class MeshDirectives implements DirectivePeers {
       own,
       entries.map(({ source }) => decodeRecord(source!)!),
     )
-    if (settings.isEdge || encodeRecord(record) === stored) return record
+    if (!sharesConfiguration || encodeRecord(record) === stored) return record
     // Until a majority has sent its catalog, the record of this node's last start may still arrive.
     if (!users.isKnown) this.#hasUnsavedRecords = true
     else {

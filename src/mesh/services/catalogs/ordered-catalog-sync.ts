@@ -26,7 +26,6 @@ import { CONFIRMATION_TIMEOUT_MS, decodeEntries, encodeEntries } from './catalog
 export interface OrderedCatalogPorts {
   readonly pool: Pool
   readonly clock: Clock
-  readonly isEdge: boolean
   /** Names the catalog in frames. */
   readonly number: number
   meshId(): number
@@ -48,10 +47,7 @@ export class OrderedCatalogSync {
   /** What the peer will have at least, once it has read the link. Frames on a link that was replaced may have been lost. */
   readonly #known = new WeakMap<PeerChannel, CatalogPosition>()
   readonly #asked = new WeakSet<PeerChannel>()
-  /** An edge node may have connected before this node had a mesh, and still have the catalog of a former one. */
   readonly #sentMeshIds = new WeakMap<PeerChannel, number>()
-  /** On an edge node: the mesh that the catalog belongs to. */
-  #meshId = NO_MESH_ID
 
   constructor(catalog: OrderedCatalog, ports: OrderedCatalogPorts) {
     this.catalog = catalog
@@ -60,15 +56,14 @@ export class OrderedCatalogSync {
 
   /** Called before every append, so it allocates nothing if the peer is up to date. */
   send(link: Link | undefined): void {
-    if (link === undefined || this.#ports.isEdge) return
+    if (link === undefined) return
     const known = this.#known.get(link)
     if (known !== this.catalog.position) this.#sendUpdate(link, known)
   }
 
   /** Covers senders that have died in the middle of a broadcast. An unchanged catalog generates no traffic. */
   repair(link: Link | undefined): void {
-    if (link === undefined || this.#ports.isEdge || this.#asked.has(link)) return
-    if (link.peer.isEdge && this.#sentMeshIds.get(link) !== this.#ports.meshId()) this.#known.delete(link)
+    if (link === undefined || this.#asked.has(link)) return
     const { position } = this.catalog
     const known = this.#known.get(link)
     if (known === undefined) this.#sendUpdate(link, known)
@@ -80,6 +75,13 @@ export class OrderedCatalogSync {
       if (compare(reached, position) >= 0) this.#known.set(link, position)
       else this.send(link)
     })
+  }
+
+  /** An edge node may have connected before this node had a mesh, and still have the catalog of a former one. */
+  repairEdge(link: Link | undefined): void {
+    if (link === undefined || this.#asked.has(link)) return
+    if (this.#sentMeshIds.get(link) !== this.#ports.meshId()) this.#known.delete(link)
+    this.repair(link)
   }
 
   /** Reports whether the peer has stored the present state of the catalog, or a later one. */
@@ -103,19 +105,20 @@ export class OrderedCatalogSync {
   /** Returns an error if the frame is invalid. The link must then be closed, because later frames rely on this one. */
   onUpdate(from: PeerChannel, meshId: number, body: Buffer): string | undefined {
     const { catalog } = this
-    const { isEdge, isValid, onUpdated } = this.#ports
+    const { isValid, onUpdated } = this.#ports
     const update = decodeUpdate(body)
-    if (!update?.entries.every(isValid) || from.peer.isEdge) return 'malformed catalog entries'
+    if (!update?.entries.every(isValid)) return 'malformed catalog entries'
     const { position } = catalog
-    // An edge node outlives a mesh whose data nodes all restart, and the positions of two meshes are not comparable.
-    if (isEdge && meshId !== NO_MESH_ID && meshId !== this.#meshId && update.sinceIndex === 0) {
-      this.#meshId = meshId
-      catalog.replace(update.position, update.entries)
-    } else if (!catalog.apply(update)) return 'a catalog update that does not follow the last one'
+    if (!this.apply(update, meshId)) return 'a catalog update that does not follow the last one'
     if (catalog.position === position) return undefined
     if (this.#known.has(from)) this.#known.set(from, catalog.position)
     onUpdated?.()
     return undefined
+  }
+
+  /** Returns false if the update does not follow the last one. */
+  protected apply(update: CatalogUpdate, _meshId: number): boolean {
+    return this.catalog.apply(update)
   }
 
   #sendUpdate(link: Link, known: CatalogPosition | undefined): void {
@@ -139,6 +142,25 @@ export class OrderedCatalogSync {
       (outcome) => done(outcome.kind === 'reply' ? outcome.fields : undefined),
     )
     this.#ports.wake()
+  }
+}
+
+/** The variant for edge nodes, which only receive. */
+export class CatalogFollower extends OrderedCatalogSync {
+  /** The mesh that the catalog belongs to. */
+  #meshId = NO_MESH_ID
+
+  override send(): void {}
+
+  override repair(): void {}
+
+  /** An edge node outlives a mesh whose data nodes all restart, and the positions of two meshes are not comparable. */
+  protected override apply(update: CatalogUpdate, meshId: number): boolean {
+    const isNewMesh = meshId !== NO_MESH_ID && meshId !== this.#meshId && update.sinceIndex === 0
+    if (!isNewMesh) return super.apply(update, meshId)
+    this.#meshId = meshId
+    this.catalog.replace(update.position, update.entries)
+    return true
   }
 }
 

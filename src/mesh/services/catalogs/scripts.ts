@@ -43,7 +43,6 @@ export class MeshScripts implements ScriptPeers {
   readonly rollback: Rollback
   readonly #deps: MeshScriptsDeps
   readonly #busyPrimary: BusyPrimary
-  readonly #linked = new Set<string>()
   #repairedMs = 0
 
   constructor(deps: MeshScriptsDeps) {
@@ -73,10 +72,10 @@ export class MeshScripts implements ScriptPeers {
   }
 
   refuse(script: Script, request: Args): void {
-    const { node, pool, wake } = this.#deps
+    const { catalogs, node, pool, wake } = this.#deps
     const fields = [idOf(script, request), REFUSED_MS] as const
     node.scripting.refused.add(...fields)
-    for (const peerId of this.#linked) pool.send(peerId, verbs.refusedScript, fields, EMPTY_BODY)
+    for (const peerId of catalogs.linkedDataNodes) pool.send(peerId, verbs.refusedScript, fields, EMPTY_BODY)
     wake()
   }
 
@@ -84,17 +83,10 @@ export class MeshScripts implements ScriptPeers {
     this.#busyPrimary.announce()
   }
 
-  onLinkUp(peerId: string, isEdge = false): void {
-    if (!isEdge) this.#linked.add(peerId)
-    this.#deps.catalogs.onLinkUp(peerId, isEdge)
+  onLinkUp(peerId: string): void {
     const { node, pool } = this.#deps
     for (const fields of node.scripting.refused.list())
       pool.send(peerId, verbs.refusedScript, fields, EMPTY_BODY)
-  }
-
-  onLinkDown(peerId: string): void {
-    this.#linked.delete(peerId)
-    this.#deps.catalogs.onLinkDown(peerId)
   }
 
   onTick(nowMs: number): void {
@@ -107,20 +99,20 @@ export class MeshScripts implements ScriptPeers {
 
   share(entries: readonly CatalogEntry[], reply: PendingReply | null): void {
     const { catalogs, node } = this.#deps
-    const release = reply === null || this.#linked.size === 0 ? undefined : deferReply(reply)
+    const release = reply === null || catalogs.linkedDataNodes.size === 0 ? undefined : deferReply(reply)
     // Scripts are a cache, and need no majority: a client that gets -NOSCRIPT sends its script again.
     catalogs.share(node.scripting.cache.catalog, entries, () => release?.(undefined))
   }
 
   queryRunning(command: string, reply: PendingReply): void {
-    if (this.#linked.size === 0) return
-    const { busy, members, pool } = this.#deps
+    const { busy, catalogs, members, pool } = this.#deps
+    if (catalogs.linkedDataNodes.size === 0) return
     const fields = [RUNNING_SCRIPT_COMMANDS.indexOf(command), reply.session.protocol === 3] as const
     const release = deferReply(reply)
     let found: Buffer | undefined
     let failure: Buffer | undefined
-    let pendingCount = this.#linked.size
-    for (const peerId of this.#linked) {
+    let pendingCount = catalogs.linkedDataNodes.size
+    for (const peerId of catalogs.linkedDataNodes) {
       pool.request(peerId, verbs.runningScript, fields, EMPTY_BODY, DEADLINE_MS, (outcome) => {
         if (outcome.kind === 'reply' && outcome.body.length > 0) found ??= Buffer.from(outcome.body)
         else if (outcome.kind !== 'reply' && busy.isBusy(peerId)) {

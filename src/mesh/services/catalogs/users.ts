@@ -16,8 +16,10 @@ import type { MeshCatalogs } from './catalogs.ts'
 export interface UsersDeps
   extends Pick<
     MeshServices,
-    'roles' | 'clock' | 'replication' | 'members' | 'node' | 'peerStatuses' | 'pool' | 'settings'
+    'roles' | 'clock' | 'memberSource' | 'node' | 'peerStatuses' | 'pool' | 'settings'
   > {
+  /** If false, the users in this node's files never replace those of the mesh. */
+  readonly sharesConfiguration: boolean
   readonly catalogs: MeshCatalogs
   readonly dispatch: Dispatch
 }
@@ -35,9 +37,7 @@ export class MeshUsers {
     this.#deps = deps
     users.isKnown = false
     users.edgeUser = settings.edgeUser
-    // Edge (forwarding-only) nodes start frequently, always with the files from their image, so those files must not
-    // override the mesh's users.
-    users.restart(node.startedMs, !settings.isEdge)
+    users.restart(node.startedMs, deps.sharesConfiguration)
     const common = {
       isValid: (entry: CatalogEntry) => users.isValid(entry),
       filterForPeer: (peerId: string, entry: CatalogEntry) =>
@@ -63,15 +63,11 @@ export class MeshUsers {
 
   /** Called at each tick, and when members or links have changed. */
   checkSynced(): void {
-    const { catalogs, clock, replication, dispatch, members, node, peerStatuses, roles, settings } =
-      this.#deps
+    const { catalogs, clock, dispatch, memberSource, node, peerStatuses, roles, settings } = this.#deps
     const { users } = node
     if (users.isKnown) return
     const owners = roles.table.members
-    // A restarted node may be a voter long before gossip admits it again.
-    const isDataMember = members.isUp || owners.includes(settings.id) || replication.isStandby
-    const isMember = settings.isEdge ? owners.length > 0 : isDataMember
-    if (!isMember || !catalogs.isMajority(this.#receivedFrom)) return
+    if (!memberSource.hasJoined(owners) || !catalogs.isMajority(this.#receivedFrom)) return
     this.#majorityMs = Math.min(this.#majorityMs, clock.monotonicMs())
     const isAwaited = (id: string): boolean =>
       id !== settings.id && !this.#receivedFrom.has(id) && peerStatuses.mayHold(id)

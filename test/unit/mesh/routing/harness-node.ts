@@ -17,6 +17,7 @@ import { PubsubRelay } from '../../../../src/mesh/routing/pubsub/pubsub-relay.ts
 import { SubscriberCounts } from '../../../../src/mesh/routing/pubsub/subscriber-counts.ts'
 import { Node } from '../../../../src/node/standalone/node.ts'
 import { CoreEvents, type CoreObservers } from '../../../../src/node/wiring/core-events.ts'
+import { DATA_NODE } from '../../../../src/node/wiring/profiles.ts'
 import { MeshRouting } from '../../../../src/node/wiring/routing.ts'
 import { loadEngine } from '../../../../src/process/lua.ts'
 import type { Message } from '../../../../src/raft/messages.ts'
@@ -81,10 +82,13 @@ export class HarnessNode {
     const pauses = new PauseDetector(clock)
     pauses.busyMs = () => (this.sendsBusyNotices ? Number.POSITIVE_INFINITY : 0)
     const handlers = pool.context.verbs
-    this.#announcements = new Announcements({ handlers, isEdge: false, pool, wake: this.wake })
+    this.#announcements = new Announcements({
+      handlers,
+      linkTo: (peerId) => pool.upLink(peerId),
+      wake: this.wake,
+    })
     const context: MeshContext = {
       selfId: id,
-      isEdge: false,
       node: node.state,
       space: node.space,
       effects: node.effects,
@@ -99,7 +103,7 @@ export class HarnessNode {
       isServing: () => false,
       wake: this.wake,
     }
-    const deps = { ...context, members, pool }
+    const deps = { ...context, ...DATA_NODE, isEdge: false, members, pool }
     this.eviction = new MeshEviction(
       node.eviction,
       context,
@@ -217,9 +221,9 @@ export class HarnessNode {
   onLinkUp(peerId: string): void {
     const link = this.pool.to(peerId)!
     this.routing.replyCache.onLinkUp(peerId)
-    this.relay.onLinkUp(link.peer)
+    this.relay.onDataLinkUp(link.peer)
     this.replication.onLinkUp(link)
-    this.counts.onLinkUp(peerId, false)
+    this.counts.onLinkUp(link.peer)
     this.replication.onMembers()
     this.routing.primaryLease.onReconnected()
     this.#announcements.onLinkUp(peerId)
@@ -376,6 +380,7 @@ export class HarnessNode {
     const { replication, counts, pool, roles, routing } = this
     return new PubsubRelay({
       ...context,
+      relaysMessages: true,
       counts,
       pool,
       grantedLeases: replication.grantedLeases,

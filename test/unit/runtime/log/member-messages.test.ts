@@ -62,6 +62,7 @@ class World {
     const { isReady, isSettled, keysReceived, keysSent, lostShare, missingCount, servers } = this
     const others = [...this.nodes.values()]
     return {
+      selfCount: 1,
       isReady,
       isSettled,
       others,

@@ -92,12 +92,17 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   'memory-full': memoryFull!,
   'memory-free': memoryFree!,
   split: describeSplitBrainStrategy(new Config()),
-  'no-mesh': output(discoveryText({ count: 0, seeds: ['10.0.0.2:16379', '10.0.0.3:16379'] }, NOT_SERVING)),
-  'all-seeds': output(
-    discoveryText({ count: 0, seeds: ['10.0.0.3:16379'], needsAllSeeds: true }, NOT_SERVING),
+  'no-mesh': output(
+    discoveryText(
+      { count: 0, seeds: ['10.0.0.2:16379', '10.0.0.3:16379'], requiredSeeds: 'majority' },
+      NOT_SERVING,
+    ),
   ),
-  'too-few': output(discoveryText({ count: 1, seeds: [] }, NOT_SERVING)),
-  'not-let-in': output(discoveryText({ count: 0, seeds: [] }, NOT_SERVING)),
+  'all-seeds': output(
+    discoveryText({ count: 0, seeds: ['10.0.0.3:16379'], requiredSeeds: 'all' }, NOT_SERVING),
+  ),
+  'too-few': output(discoveryText({ count: 1, seeds: [], requiredSeeds: 'majority' }, NOT_SERVING)),
+  'not-let-in': output(discoveryText({ count: 0, seeds: [], requiredSeeds: 'majority' }, NOT_SERVING)),
   waiting: output(waitingFor([{ id: '', name: 'node-3' }], NOT_SERVING)),
   'two-meshes': output(
     twoMeshes('0d65e3f2a41c07', { meshId: '0d65e4a0b3e911', addresses: ['10.0.0.1:16379'] }),
