@@ -6,6 +6,7 @@ import { HUGE_SOURCES, MEMORY_BOMBS } from '../../unit/redis/lua/hostile-scripts
 import { MB, textOf } from '../../unit/redis/lua/standalone-engine.ts'
 
 const PROGRAM = fileURLToPath(new URL('small-heap.ts', import.meta.url))
+const V8_MODULE = new URL('../../../src/redis/lua/runtime/v8.ts', import.meta.url)
 const NO_MEMORY = /^ERR not enough memory/
 
 function checkInSmallHeap(group: string, count: number, expected: RegExp): void {
@@ -30,6 +31,13 @@ test('every kind of allocation fails at the memory limit', () => {
 
 test('a script cannot fill the heap, even if its limit is higher', () => {
   checkInSmallHeap('high limit', 2, NO_MEMORY)
+})
+
+test('the heap that a script can use is the old generation, whatever size V8 gives the young one', () => {
+  const program = `import { readHeap } from '${V8_MODULE}'; console.log(readHeap().bytesMax)`
+  const argv = ['--max-old-space-size=128', '--input-type=module', '--eval', program]
+  const { stderr, stdout } = spawnSync(process.execPath, argv, { encoding: 'utf8' })
+  assert.equal(Number(stdout), 128 * MB, stderr)
 })
 
 test('a huge script runs, or gets a compile error', () => {

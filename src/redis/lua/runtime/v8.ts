@@ -2,6 +2,7 @@
  * The V8 facilities that the Lua engine uses: the compiler, heap statistics, garbage collection and stack traces. Bun
  * emulates some of them on JavaScriptCore, and has a module of its own for the others.
  */
+import { totalmem } from 'node:os'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { compileFunction, runInNewContext } from 'node:vm'
 import { RUNTIME } from '../../../runtime/engine.ts'
@@ -18,8 +19,19 @@ export function evaluate(
   return compileFunction(code, Object.keys(parameters), { filename })(...Object.values(parameters))
 }
 
+const MEMORY_PER_SEMI_SPACE = 128
+const SEMI_SPACE_BYTES_MAX = 32 * 2 ** 20
+const SEMI_SPACES_PER_YOUNG_GENERATION = 3
+
+/** V8 does not report the limit of its young generation, so this repeats how V8 derives it from the available memory. */
+function youngGenerationBytes(): number {
+  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity)
+  const semiSpaceBytes = 2 ** Math.ceil(Math.log2(memoryBytes / MEMORY_PER_SEMI_SPACE))
+  return SEMI_SPACES_PER_YOUNG_GENERATION * Math.min(semiSpaceBytes, SEMI_SPACE_BYTES_MAX)
+}
+
 /** The heap limit includes the young generation, which cannot hold a script's long-lived values. */
-const YOUNG_BYTES = 48 * 2 ** 20
+const YOUNG_BYTES = youngGenerationBytes()
 
 interface JavaScriptCore {
   /** Includes the objects that survived the last collection, but no newer ones. */
