@@ -26,9 +26,6 @@ export const SUBSCRIBERS_COUNT_MAX = 1024
 /** Guards against listeners that emit events in an endless loop. Further events are dropped and counted. */
 export const CHAINED_EVENTS_COUNT_MAX = 16_384
 
-/** Uses the well-known symbol if the runtime has it, so that `using subscription = ...` works. No global is polyfilled. */
-const DISPOSE: typeof Symbol.dispose = Symbol.dispose ?? Symbol.for('Symbol.dispose')
-
 export interface Subscription extends Disposable {
   readonly isActive: boolean
   /** No event is delivered after this call, not even the current one. Calling it again does nothing. */
@@ -147,7 +144,7 @@ class Subscriber<E> implements Subscription {
     this.onDispose()
   }
 
-  [DISPOSE](): void {
+  [Symbol.dispose](): void {
     this.dispose()
   }
 }

@@ -7,13 +7,13 @@
 import module from 'node:module'
 import { join } from 'node:path'
 
-/** Bun and Deno may lack these functions. */
-const { enableCompileCache, flushCompileCache }: Partial<typeof module> = module
+/** Bun lacks this function. */
+const { flushCompileCache }: Partial<typeof module> = module
 
 async function main(args: readonly string[]): Promise<void> {
   // The cache holds executable code, so keep it with the installation and out of the shared temporary directory. NODE_COMPILE_CACHE
   // overrides the location, and Node.js ignores a location that is not writable.
-  if (typeof BUILD_COMMONJS !== 'undefined') enableCompileCache?.(join(__dirname, '../compile-cache'))
+  if (typeof BUILD_COMMONJS !== 'undefined') module.enableCompileCache(join(__dirname, '../compile-cache'))
   const flagsEnd = args.includes('--') ? args.indexOf('--') : args.length
   const flags = args.slice(1, flagsEnd)
   const wantsHelp = flags.includes('--help') || flags.includes('-h')

@@ -2,7 +2,8 @@
  * `npm run bundle`: compiles the sources into a few files in dist/src, because loading 800 modules would dominate startup time.
  *
  * The server is CommonJS so that `require` and `import` share one copy, and so that it can load the Lua engine synchronously in the
- * middle of a command.
+ * middle of a command. The libraries exist in both formats: Jest cannot `require` an ES module, although Node.js can, and the bundlers
+ * for edge runtimes need one.
  *
  * Applications bundle or trace this package in turn, and their tools miss whatever is found at run time. The server is therefore one
  * file that reads no other. It does not even `require` the modules of Node.js, which esbuild cannot do in an ES module.

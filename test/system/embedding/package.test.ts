@@ -118,12 +118,6 @@ test('an application can bundle the client as CommonJS or as an ES module', () =
   }
 })
 
-test('TypeScript 5 resolves the client and gossip types even when it ignores the exports field', () => {
-  const { exports, typesVersions } = JSON.parse(readFileSync(installed('package.json'), 'utf8'))
-  for (const name of ['client', 'fetch', 'next', 'gossip'])
-    assert.deepEqual(typesVersions['*'][name], [exports[`./${name}`].types])
-})
-
 test('an application that only uses the client does not load the node', (t) => {
   renameSync(installed('dist/src/process'), installed('hidden'))
   t.after(() => renameSync(installed('hidden'), installed('dist/src/process')))

@@ -243,7 +243,7 @@ test('dispose and Symbol.dispose end a subscription, even from inside an event h
     received.filter((line) => line.startsWith('second')),
     ['second peer_joined'],
   )
-  second[Symbol.dispose ?? (Symbol.for('Symbol.dispose') as typeof Symbol.dispose)]()
+  second[Symbol.dispose]()
   assert.equal(second.isActive, false)
   mesh.start(2)
   awaitConverged(mesh, 3)
