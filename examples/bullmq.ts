@@ -2,7 +2,7 @@
  * A job queue with BullMQ: the producer connects to one node, the worker to another. BullMQ needs no prefix and no hash tag,
  * because the mesh keeps all keys of a queue in one slot.
  *
- * Run `npm start` in one terminal, and in another: node --import tsx examples/bullmq.ts
+ * Run `npm start` in one terminal, and in another: node examples/bullmq.ts
  */
 import { type Job, Queue, QueueEvents, Worker } from 'bullmq'
 

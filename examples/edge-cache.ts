@@ -2,7 +2,7 @@
  * Reads from a mesh that is 80 ms away, through an edge node without a reply cache and through one with it. All nodes
  * run in this process, and a custom transport adds the delay. In your application, import from 'hypercache-mesh'.
  *
- *   node --import tsx examples/edge-cache.ts
+ *   node examples/edge-cache.ts
  */
 import { duplexPair, Transform } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -2,7 +2,7 @@
  * A mesh of three nodes inside this process, as a test would start it. One node is killed, and its keys are still there.
  * It needs no running mesh. In your application, import from 'hypercache-mesh'.
  *
- *   node --import tsx examples/embedded-mesh.ts
+ *   node examples/embedded-mesh.ts
  */
 import { Redis } from 'ioredis'
 import { startMesh } from '../src/index.ts'

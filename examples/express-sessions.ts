@@ -1,7 +1,7 @@
 /**
  * Express sessions stored in the mesh: a visitor stays logged in whichever web server responds, and when one of them stops.
  *
- * Run `npm start` in one terminal, and in another: node --import tsx examples/express-sessions.ts
+ * Run `npm start` in one terminal, and in another: node examples/express-sessions.ts
  */
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'

@@ -4,7 +4,7 @@
  *
  * It needs no running mesh. In your application, import from 'hypercache-mesh/gossip'.
  *
- *   node --import tsx examples/five-members.ts
+ *   node examples/five-members.ts
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import {

@@ -2,7 +2,7 @@
  * The cluster client of ioredis. It sends each command to the primary of its key, so that no node has to forward it, and
  * it continues with the other nodes when one fails.
  *
- * Run `npm start` in one terminal, and in another: node --import tsx examples/ioredis-cluster.ts
+ * Run `npm start` in one terminal, and in another: node examples/ioredis-cluster.ts
  */
 import { Cluster } from 'ioredis'
 

@@ -2,7 +2,7 @@
  * A cache in front of a slow database, a counter and a lock, with ioredis. Any node of the mesh serves all keys, so the
  * client needs the address of one node only.
  *
- * Run `npm start` in one terminal, and in another: node --import tsx examples/ioredis.ts
+ * Run `npm start` in one terminal, and in another: node examples/ioredis.ts
  *
  * A cache without locks should evict when it is full: `npm start -- --maxmemory 256mb --maxmemory-policy allkeys-lru`.
  */

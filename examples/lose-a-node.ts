@@ -1,7 +1,7 @@
 /**
  * Lose a node and watch: a client writes and reads 100 orders a second while one node of three is killed.
  *
- * Run `npm start` in one terminal, and in another: node --import tsx examples/lose-a-node.ts
+ * Run `npm start` in one terminal, and in another: node examples/lose-a-node.ts
  * The first terminal shows what the nodes do. There, the killed node is restarted after a moment. While it recovers
  * its keys, some orders wait a second time.
  */

@@ -2,7 +2,7 @@
  * An embedded node reports membership events: one member joins, one leaves, one fails.
  * It needs no running mesh. In your application, import from 'hypercache-mesh'.
  *
- *   node --import tsx examples/membership-events.ts
+ *   node examples/membership-events.ts
  */
 import { type MembershipMessage, startMesh } from '../src/index.ts'
 

@@ -2,7 +2,7 @@
  * A custom authenticator: it validates passwords and tokens that match no ACL user, and returns the user to log the client in as.
  * It needs no running mesh. In your application, import from 'hypercache-mesh'.
  *
- *   node --import tsx examples/own-authenticator.ts
+ *   node examples/own-authenticator.ts
  */
 import { type Authenticator, createClient, startNode } from '../src/index.ts'
 

@@ -2,7 +2,7 @@
  * A custom codec for the SDK: this one compresses JSON.
  * It needs no running mesh. In your application, import from 'hypercache-mesh'.
  *
- *   node --import tsx examples/own-codec.ts
+ *   node examples/own-codec.ts
  */
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { type CustomCodec, createClient, startNode } from '../src/index.ts'

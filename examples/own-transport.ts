@@ -2,7 +2,7 @@
  * A custom transport: three embedded nodes communicate in memory, and open no bus port.
  * It needs no running mesh. In your application, import from 'hypercache-mesh'.
  *
- *   node --import tsx examples/own-transport.ts
+ *   node examples/own-transport.ts
  */
 import { duplexPair } from 'node:stream'
 import { createClient, startMesh, type Transport, type TransportInbox } from '../src/index.ts'

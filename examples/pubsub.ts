@@ -1,7 +1,7 @@
 /**
  * Publish and subscribe over several nodes: what a client publishes at one node reaches the subscribers at all nodes.
  *
- * Run `npm start` in one terminal, and in another: node --import tsx examples/pubsub.ts
+ * Run `npm start` in one terminal, and in another: node examples/pubsub.ts
  */
 import { once } from 'node:events'
 import { Redis } from 'ioredis'

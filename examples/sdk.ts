@@ -1,7 +1,7 @@
 /**
  * The SDK: JSON values, one database query for many callers, and the outcome of a failed write.
  *
- * Run `npm start` in one terminal, and in another: node --import tsx examples/sdk.ts
+ * Run `npm start` in one terminal, and in another: node examples/sdk.ts
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 // In your application: from 'hypercache-mesh'

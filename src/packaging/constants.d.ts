@@ -1,6 +1,6 @@
 /**
- * Compile-time constants, set with esbuild's `define` option. They do not exist when the sources run under tsx, so test them with
- * `typeof` first.
+ * Compile-time constants, set with esbuild's `define` option. They do not exist when the sources run without a build, so test them
+ * with `typeof` first.
  */
 
 /** Defined in the CommonJS bundles of the package. */

@@ -24,11 +24,8 @@ function loadModule(): LuaModule {
 
 function workerCode(): string {
   if (typeof BUILD_SCRIPT_WORKER !== 'undefined') return BUILD_SCRIPT_WORKER
-  // Tests run the sources through tsx.
-  const paths = ['tsx/cjs', './script-thread/worker.ts'].map((name) =>
-    createRequire(import.meta.url).resolve(name),
-  )
-  return paths.map((path) => `require(${JSON.stringify(path)})`).join(';')
+  const path = createRequire(import.meta.url).resolve('./script-thread/worker.ts')
+  return `require(${JSON.stringify(path)})`
 }
 
 export function releaseLuaHost(): void {

@@ -138,6 +138,7 @@ export class BusyThread {
     // Passed as source text, so the thread loads only Node.js built-ins regardless of this process's module loader.
     const send = `(${createSender.toString()})(require, ${sealDatagram.toString()})`
     const args = `require, ${sharedClockMs.toString()}, ${encodeBusyNotice.toString()}, ${send}`
+    // A bundler that keeps function names, such as esbuild with `keepNames`, inserts calls of `__name`.
     const code = `const __name = (f) => f; (${runWatchdog.toString()})(${args})`
     const { diskCalls = new Int32Array(1), id, onError } = this.#settings
     const { MessageChannel, Worker } = process.getBuiltinModule('node:worker_threads')

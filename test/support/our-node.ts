@@ -12,7 +12,7 @@ const root = fileURLToPath(new URL('../../', import.meta.url))
 
 /** The arguments that start the node, without the node binary itself. */
 export function nodeCommand(isBuilt = process.env.HYPERCACHE_NODE === 'dist'): string[] {
-  return isBuilt ? [`${root}dist/src/main.js`] : ['--import', 'tsx', `${root}src/main.ts`]
+  return [isBuilt ? `${root}dist/src/main.js` : `${root}src/main.ts`]
 }
 
 /** `command` is the program and the arguments that run `hypercache`. */

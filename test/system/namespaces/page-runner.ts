@@ -39,7 +39,7 @@ const DEADLINE_MS = 120_000
 const RETRY_DELAY_MS_MIN = 250
 const RETRY_DELAY_MS_MAX = 2000
 const PROGRAMS: Readonly<Record<string, string>> = {
-  ts: 'node --import tsx program.ts',
+  ts: 'node program.ts',
   js: 'node program.mjs',
 }
 

@@ -27,13 +27,13 @@ interface Outcome {
 /** Runs the command given in the example's header comment. */
 function runExample(name: string, port: number): Promise<Outcome> {
   const head = readFileSync(`${ROOT}examples/${name}`, 'utf8').split('*/')[0]!
-  const argv = /node (--import tsx examples\/\S+)$/m.exec(head)?.[1]?.split(' ') ?? []
-  assert.equal(argv.at(-1), `examples/${name}`, 'its head comment says how to run it')
+  const path = `examples/${name}`
+  assert.ok(head.includes(` node ${path}\n`), 'its head comment says how to run it')
   const env = { ...process.env, REDIS_PORT: String(port) }
   const options = { cwd: ROOT, env, timeout: DEADLINE_MS, killSignal: 'SIGKILL' } as const
   let printedMs = 0
   return new Promise((resolve) => {
-    const child = execFile(process.execPath, argv, options, (error, out, errors) => {
+    const child = execFile(process.execPath, [path], options, (error, out, errors) => {
       const code = error === null ? 0 : (error.code ?? 'killed')
       resolve({ code, out, errors, lingeredMs: performance.now() - printedMs })
     })
