@@ -102,7 +102,7 @@ export class FailureDetector {
     return this.#ports.dependsOn(this.#peer.id)
   }
 
-  /** Rule 7. A slow round trip is measured again soon, because it counts against this node (slow-owner.ts). */
+  /** Rule 7. A slow round trip is measured again soon, because it counts against this node (symptoms.ts). */
   isCheckDue(sinceLastPingMs: number): boolean {
     const { isSettled, latestMs } = this.#roundTrip
     const isHealthy =

@@ -537,7 +537,7 @@ export class MeshMembers {
     return this.#deps.node.disk?.hasSteppedDown === true
   }
 
-  /** Announces whether this node ranks after the other owners (src/node/failover/slow-owner.ts). */
+  /** Announces whether this node ranks after the other owners (src/node/failover/automatic-failover.ts). */
   announceSlow(isSlow: boolean): void {
     this.peerStatuses.isLocalSlow = isSlow
     this.membership.updateSelf({ meta: this.#nodeMeta() })

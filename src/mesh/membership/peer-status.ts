@@ -15,7 +15,7 @@ export interface NodeMeta {
   readonly tlsPort?: number
   readonly httpsPort?: number
   readonly isReady: boolean
-  /** The node ranks after the other owners of its slots (src/node/failover/slow-owner.ts). */
+  /** The node ranks after the other owners of its slots (src/node/failover/automatic-failover.ts). */
   readonly isSlow?: boolean
   /** The node is shutting down, but stays an owner. */
   readonly hasResigned?: boolean

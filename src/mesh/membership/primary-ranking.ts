@@ -1,11 +1,11 @@
 /**
  * Ranks the owners of a shard as primaries. Elections, leadership transfers and failovers all use this order.
  *
- * Three components detect symptoms, and none of them moves the role. Each changes one input of the ranking, which gossip spreads,
+ * Two controllers detect symptoms, and neither moves the role. They change an input of the ranking, which gossip spreads,
  * and the primary then transfers its role to the best owner. Their probations (scheduling/probation.ts) keep it from moving back too soon.
  *
- *   a bad disk                    disk/disk-failover.ts                  the node is unfit
- *   repeated stalls, slow links   src/node/failover/slow-owner.ts            the node is slow
+ *   a bad disk                    src/disk/disk-failover.ts                  the node is unfit
+ *   repeated stalls, slow links   src/node/failover/automatic-failover.ts    the node is slow
  *   a slow or distant primary     src/node/failover/automatic-failover.ts    a better replica is preferred
  *
  * The ranking only decides who stands first. Raft keeps writes safe while nodes disagree about it.

@@ -1,114 +1,208 @@
 /**
- * Replaces a primary that is alive but serves badly, in single-primary mode. Failure detection never does, because such
- * a node still replies to pings. The healthy replica acts, since the primary may be too slow to.
+ * Takes the primary role from a node that is alive but serves badly.
  *
- * A replica takes over (failover.ts) if the primary is:
- * - slow: for 5 s, its commit time (commit-times.ts) was more than twice the replica's, plus 20 ms, plus the replica's
- *   own worst scheduling delay. The last term keeps the role in place when all machines are throttled or contended.
- * - stalled: for 5 s, it did not serve or its writes did not commit, whatever the cause.
- * - unstable: the replica has replaced the same process for the second time in ten minutes. It then becomes the preferred primary,
- *   so that not even replica-priority brings the role back.
+ * PROBLEM. Failure detection never replaces such a node, because it replies just often enough to stay a member. If it
+ * does fail, it takes the role back when it returns, and stalls again.
  *
- * Against flapping:
- * - The role never moves back merely because the former primary has recovered.
- * - After an automatic move, the replicas are on probation (scheduling/probation.ts). The number of moves is part of the
- *   mesh-wide preference, because a different node may make the next one.
- * - A primary that an operator chose, by a failover or by replica-priority, may be up to 250 ms from a quorum. The
- *   clients may be next to it.
- * - Time by which the replica's own ticks are late does not count toward the 5 s. On starved machines an election can
- *   take that long, and the replica's would be no faster.
- * - Replicas wait longer the worse they rank, so that only the best one acts.
+ * RULES.
+ *   1. A node suspects at most one node at a time (symptoms.ts): itself if its links are slow, and otherwise, in
+ *      single-primary mode, the primary. A healthy replica judges the primary, which may be too slow to act.
+ *   2. The suspect is demoted once its symptom has lasted for 5 s, or when it keeps failing and returning.
+ *   3. A demotion only changes the ranking (primary-ranking.ts), and the primary then hands over.
+ *      - A node demotes itself by announcing that it is slow. It remains a replica, and is the primary only if no other
+ *        owner can be. It regains its rank after a probation (probation.ts).
+ *      - A replica demotes the primary by making itself the preferred one (failover.ts). The role does not move back
+ *        when the former primary recovers, and the next move waits for a probation. The number of moves is part of
+ *        the mesh-wide preference, because a different node may make the next one.
+ *   4. Replicas wait longer the worse they rank, so that only the best one acts.
  *
- * Example: A and B are 1 ms apart, and C is 80 ms from both. After A and B have restarted, C is the oldest member and
- * the primary. It reports 80 ms, and the others 1 ms. After 5 s, A takes over. B would have waited 7 s, and now sees a
- * primary that is as fast as itself.
+ * EXAMPLES. A and B are 1 ms apart, and the primary C is 80 ms from both. It reports 80 ms, and the others 1 ms. After
+ * 5 s, A takes over. B would have waited 7 s, and now sees a primary that is as fast as itself.
+ *
+ * In a sharded mesh, a CPU quota stops A for 2.5 s at a time. After the first two stops, B hands A's slots back. After
+ * the third, A announces that it is slow, and B keeps them until the quota has been raised.
  */
 
 import { compareFitness } from '../../mesh/membership/primary-ranking.ts'
-import { comparePriorities } from '../../mesh/placement/priority.ts'
 import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
 import type { MeshServices } from '../../mesh/services/services.ts'
 import { takingOver } from '../../runtime/log/failover-messages.ts'
-import { isRelapse, probationMs } from '../../runtime/scheduling/probation.ts'
-import type { CommitTimes } from './commit-times.ts'
-import { type Failover, SIGNIFICANT_DIFFERENCE_MS } from './failover.ts'
+import { isRelapse, Probation, probationMs } from '../../runtime/scheduling/probation.ts'
+import type { Failover } from './failover.ts'
+import {
+  EXCESSIVE_COMMIT_MS,
+  type LinkSymptom,
+  linkSymptomOf,
+  type PrimarySymptom,
+  primarySymptomOf,
+  reachesMajority,
+  type SymptomDeps,
+} from './symptoms.ts'
 
-export interface AutomaticFailoverDeps
-  extends Pick<
-    MeshServices,
-    'replication' | 'members' | 'node' | 'pauses' | 'peerStatuses' | 'roles' | 'selfId'
-  > {
+export interface AutomaticFailoverDeps extends SymptomDeps, Pick<MeshServices, 'node' | 'pauses'> {
   readonly eventLog: MeshEventLog
   readonly failover: Failover
 }
 
-type Problem = 'slow' | 'stalled'
+interface Suspicion {
+  readonly suspectId: string
+  /** The latest symptom. */
+  symptom: LinkSymptom | PrimarySymptom
+  lastedMs: number
+}
 
-const CHECK_INTERVAL_MS = 250
-const PROBLEM_DURATION_MS = 5000
+const SYMPTOM_MS = 5000
+/** Longer, so that the nodes at the other end of the slow links can announce first that they are the cause. */
+const SLOW_QUORUM_MS = 2 * SYMPTOM_MS
 /** Each replica waits this much longer than the next better one. */
 const STAGGER_MS = 2000
-/** A commit time that not even an operator's choice justifies. */
-const EXCESSIVE_COMMIT_MS = 250
-/** A replica with a longer commit time would do no better than a stalled primary. */
-const USABLE_COMMIT_MS = 1000
-const UNSTABLE_WINDOW_MS = 600_000
+const PAUSE_MS_MIN = 700
+/** This many failures of one process, each within `gapMs` of the last, demote it. */
+const UNSTABLE_OWNER = { count: 3, gapMs: 20_000 }
+const UNSTABLE_PRIMARY = { count: 2, gapMs: 600_000 }
 
 export class AutomaticFailover {
   readonly #deps: AutomaticFailoverDeps
-  readonly #times: CommitTimes
-  #primaryId: string | undefined
-  #problemSinceMs: number | undefined
-  #nextCheckMs = Number.NEGATIVE_INFINITY
-  /** The primary may have a problem, so measurements continue in idle mode. */
-  #isWatching = false
-  /** The failed primary that this node is replacing. */
-  #failedId: string | undefined
-  /** The last process that this node has replaced. */
-  #replaced = { processKey: '', atMs: 0 }
-  /** `MeshReplication.electionCount` when this node last replaced `#failedId`. It rises if another owner is elected since. */
-  #electionCountAtReplacement: number | undefined
+  readonly #probation = new Probation('slow-node')
+  #suspicion: Suspicion | undefined
+  /** The latest series of failures of one process. */
+  #failures = { process: '', count: 0, lastMs: Number.NEGATIVE_INFINITY }
+  /** The failed primary that this node stands in for, and `electionCount` when its failure was last counted. */
+  #replaced: { readonly id: string; electionCount?: number } | undefined
+  /** What the previous tick saw. */
+  readonly #previous = { atMs: 0, primaryId: undefined as string | undefined, wasIsolated: false }
 
   constructor(deps: AutomaticFailoverDeps) {
     this.#deps = deps
-    this.#times = deps.failover.commitTimes
   }
 
   onTick(nowMs: number): void {
-    const { pauses, roles, selfId } = this.#deps
-    this.#times.onTick(nowMs, this.#isWatching)
-    if (this.#problemSinceMs !== undefined) this.#problemSinceMs += pauses.lateMs
+    const { roles, selfId } = this.#deps
+    const isOwner = roles.table.members.includes(selfId)
+    const isShardedOwner = isOwner && !roles.isSinglePrimary
+    const isIsolated = isShardedOwner && !reachesMajority(this.#deps)
     const primaryId = roles.isSinglePrimary && roles.ownsAll ? roles.primaryId(0) : undefined
-    if (primaryId !== this.#primaryId) {
-      const hasFailed = this.#primaryId !== undefined && !roles.mayBePrimary(this.#primaryId)
-      this.#failedId = hasFailed && primaryId === selfId ? this.#primaryId : undefined
-      this.#electionCountAtReplacement = undefined
-      this.#primaryId = primaryId
-      this.#problemSinceMs = undefined
-      this.#isWatching = false
-    }
-    if (this.#failedId !== undefined && roles.roles[0] === SERVING)
-      this.#countReplacement(this.#failedId, nowMs)
-    if (primaryId === undefined || primaryId === selfId || nowMs < this.#nextCheckMs) return
-    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS
-    this.#check(primaryId, nowMs)
+    const previous = this.#previous
+
+    if (isShardedOwner) this.#countOutage(isIsolated && !previous.wasIsolated, nowMs)
+    this.#countReplacement(primaryId, nowMs)
+
+    const linkSymptom = isOwner ? linkSymptomOf(this.#deps) : undefined
+    const primarySymptom = this.#examinePrimary(primaryId, nowMs)
+    if (linkSymptom !== undefined) this.#suspectSelf(linkSymptom, nowMs)
+    else if (primarySymptom !== undefined) this.#suspectPrimary(primaryId!, primarySymptom, nowMs)
+    else this.#easeSuspicion(nowMs)
+    if (this.#mayRegainRank(nowMs)) this.#regainRank(nowMs)
+
+    previous.atMs = nowMs
+    previous.primaryId = primaryId
+    previous.wasIsolated = isIsolated
   }
 
-  #countReplacement(id: string, nowMs: number): void {
-    const { replication, failover, members, peerStatuses, selfId } = this.#deps
-    const { electionCount } = replication
-    if (electionCount === this.#electionCountAtReplacement) return
-    this.#electionCountAtReplacement = electionCount
+  /** Only a replica that could take over judges the primary, and only by a recent report. */
+  #examinePrimary(primaryId: string | undefined, nowMs: number): PrimarySymptom | undefined {
+    const { replication, failover, selfId } = this.#deps
+    const times = failover.commitTimes
+    const isWatching =
+      primaryId !== undefined &&
+      primaryId !== selfId &&
+      primarySymptomOf(this.#deps, times, primaryId, 0) !== undefined &&
+      failover.isEligible(selfId) &&
+      replication.isSettled
+    // While the primary may have a problem, measurements continue in idle mode.
+    times.onTick(nowMs, isWatching)
+    if (!isWatching || !times.hasRecentReport(primaryId, nowMs)) return undefined
+    return primarySymptomOf(this.#deps, times, primaryId, times.noiseMs)
+  }
+
+  /** Adds to the time for which the suspect has had a symptom. Another suspect starts from zero. */
+  #suspect(suspectId: string, symptom: Suspicion['symptom'], elapsedMs: number): Suspicion {
+    if (this.#suspicion?.suspectId !== suspectId) this.#suspicion = { suspectId, symptom, lastedMs: 0 }
+    else this.#suspicion.lastedMs += elapsedMs
+    this.#suspicion.symptom = symptom
+    return this.#suspicion
+  }
+
+  /**
+   * One good report clears a primary. This node's own time counts down instead, because slow links come and go: a
+   * handshake may briefly succeed at one end only.
+   */
+  #easeSuspicion(nowMs: number): void {
+    const suspicion = this.#suspicion
+    if (suspicion?.suspectId !== this.#deps.selfId) this.#suspicion = undefined
+    else suspicion.lastedMs = Math.max(0, suspicion.lastedMs - (nowMs - this.#previous.atMs))
+  }
+
+  #suspectSelf(symptom: LinkSymptom, nowMs: number): void {
+    const { node, pauses, selfId } = this.#deps
+    this.#probation.onSymptom(nowMs)
+    // An idle node rarely pings, so one slow round trip would count for too long.
+    const areSamplesStale = node.idleMode.isOn || pauses.lateMs >= PAUSE_MS_MIN
+    if (areSamplesStale && symptom !== 'cut-off') return this.#easeSuspicion(nowMs)
+    const suspicion = this.#suspect(selfId, symptom, Math.min(PAUSE_MS_MIN, nowMs - this.#previous.atMs))
+    if (suspicion.lastedMs < (symptom === 'slow-quorum' ? SLOW_QUORUM_MS : SYMPTOM_MS)) return
+    suspicion.lastedMs = 0
+    this.#announceSlow(nowMs)
+  }
+
+  #suspectPrimary(primaryId: string, symptom: PrimarySymptom, nowMs: number): void {
+    const { failover, members, pauses, selfId } = this.#deps
+    // On starved machines an election can take as long as this node's ticks are late, and its own would be no faster.
+    const { lastedMs } = this.#suspect(primaryId, symptom, nowMs - this.#previous.atMs - pauses.lateMs)
+    const cause = `${symptom}-primary` as const
+    const sinceMoveMs = nowMs - failover.changedMs
+    const { preference } = members
+    const streak = isRelapse(cause, sinceMoveMs) && preference?.id === primaryId ? preference.streak : 0
+    // Even without a probation, a replica that has just acted gets time to finish.
+    const waitMs = streak === 0 ? SYMPTOM_MS : probationMs(cause, streak - 1)
+    const overdueMs = Math.min(lastedMs - SYMPTOM_MS, sinceMoveMs - waitMs)
+    if (overdueMs < 0 || overdueMs < STAGGER_MS * failover.candidateIds.indexOf(selfId)) return
+    this.#suspicion = undefined
+    this.#takeOver(primaryId, symptom, streak + 1)
+  }
+
+  /** Counts a failure, and returns whether the process is now unstable. */
+  #countFailure(process: string, limit: typeof UNSTABLE_OWNER, nowMs: number): boolean {
+    const last = this.#failures
+    const isRepeated = process === last.process && nowMs - last.lastMs < limit.gapMs
+    this.#failures = { process, count: isRepeated ? last.count + 1 : 1, lastMs: nowMs }
+    return this.#failures.count >= limit.count
+  }
+
+  /** A sharded owner fails by a pause, or by losing its links. A long command is no failure, because it would follow the role. */
+  #countOutage(hasLostMajority: boolean, nowMs: number): void {
+    const { pauses, selfId } = this.#deps
+    const hasPaused = pauses.lateMs >= PAUSE_MS_MIN && !pauses.wasBusy(pauses.lateMs)
+    if (!hasPaused && !hasLostMajority) return
+    this.#probation.onSymptom(nowMs)
+    // Links that close just after a pause belong to the same outage.
+    if (nowMs - this.#failures.lastMs < PAUSE_MS_MIN) return
+    if (this.#countFailure(selfId, UNSTABLE_OWNER, nowMs)) this.#announceSlow(nowMs)
+  }
+
+  /** A single primary fails each time that this node is elected in its place. */
+  #countReplacement(primaryId: string | undefined, nowMs: number): void {
+    const { replication, failover, members, peerStatuses, roles, selfId } = this.#deps
+    const formerId = this.#previous.primaryId
+    if (primaryId !== formerId) {
+      const hasFailed = formerId !== undefined && !roles.mayBePrimary(formerId)
+      this.#replaced = hasFailed && primaryId === selfId ? { id: formerId } : undefined
+    }
+    const replaced = this.#replaced
+    if (replaced === undefined || roles.roles[0] !== SERVING) return
+    // Without a link to the failed primary, only another election shows that it had returned.
+    if (replaced.electionCount === replication.electionCount) return
+    replaced.electionCount = replication.electionCount
+
+    const { id } = replaced
     const generation = members.agreed.get(id)?.generation
     // A restarted node looks like the primary again from its first link until gossip reports the new process.
     if (generation !== peerStatuses.get(id)?.record.generation) return
-    const processKey = `${id} ${generation}`
-    const isRepeated =
-      processKey === this.#replaced.processKey && nowMs - this.#replaced.atMs < UNSTABLE_WINDOW_MS
-    this.#replaced = { processKey, atMs: nowMs }
-    // The role does not move, so there is no probation: this node may itself be a poor choice.
-    if (isRepeated && members.agreed.has(id) && members.preferredId !== selfId && !this.#isOutranked(id))
+    if (!this.#countFailure(`${id} ${generation}`, UNSTABLE_PRIMARY, nowMs)) return
+    // The preference keeps even replica-priority from bringing the role back. The role does not move, so there is no
+    // probation: this node may itself be a poor choice.
+    if (members.agreed.has(id) && members.preferredId !== selfId && !this.#isOutranked(id))
       failover.takeOver({ reason: 'unstable', streak: 0, isForced: true }, () => {})
   }
 
@@ -121,57 +215,11 @@ export class AutomaticFailover {
     )
   }
 
-  #check(primaryId: string, nowMs: number): void {
-    const { replication, failover, roles, selfId } = this.#deps
-    const isEligible = roles.mayBePrimary(selfId) && replication.isSettled
-    this.#isWatching = isEligible && this.#problemOf(primaryId, 0) !== undefined
-    const isMeasured = this.#isWatching && this.#times.hasRecentReport(primaryId, nowMs)
-    const problem = isMeasured ? this.#problemOf(primaryId, this.#times.noiseMs) : undefined
-    if (problem === undefined) {
-      this.#problemSinceMs = undefined
-      return
-    }
-    this.#problemSinceMs ??= nowMs
-    const streak = this.#streakOf(primaryId, problem, nowMs)
-    const waitMs = streak === 0 ? 0 : probationMs(`${problem}-primary`, streak - 1)
-    // A replica that has just acted gets time to finish.
-    const sinceMs = Math.max(this.#problemSinceMs, failover.changedMs)
-    const dueMs = Math.max(sinceMs + PROBLEM_DURATION_MS, failover.changedMs + waitMs)
-    if (nowMs < dueMs + STAGGER_MS * failover.candidateIds.indexOf(selfId)) return
-    this.#problemSinceMs = undefined
-    this.#takeOver(primaryId, problem, streak + 1)
-  }
-
-  #problemOf(primaryId: string, noiseMs: number): Problem | undefined {
-    const { members, selfId } = this.#deps
-    const primary = this.#times.of(primaryId)
-    if (primary === undefined) return undefined
-    const { commitMs } = this.#times.own
-    if (primary.isStalled) return commitMs < USABLE_COMMIT_MS ? 'stalled' : undefined
-    const limitMs = 2 * commitMs + SIGNIFICANT_DIFFERENCE_MS + noiseMs
-    if (primary.commitMs <= limitMs) return undefined
-    const { preference } = members
-    const wasRequested = preference?.id === primaryId && preference.reason === 'manual'
-    const isChosen =
-      wasRequested ||
-      comparePriorities(members.fitnessOf(primaryId).priority, members.fitnessOf(selfId).priority) < 0
-    return !isChosen || primary.commitMs > EXCESSIVE_COMMIT_MS || primary.localMs > limitMs
-      ? 'slow'
-      : undefined
-  }
-
-  /** The number of recent automatic moves that led to this primary. */
-  #streakOf(primaryId: string, problem: Problem, nowMs: number): number {
-    const { failover, members } = this.#deps
-    const isRecent = isRelapse(`${problem}-primary`, nowMs - failover.changedMs)
-    return isRecent && members.preference?.id === primaryId ? members.preference.streak : 0
-  }
-
-  #takeOver(primaryId: string, reason: Problem, streak: number): void {
+  #takeOver(primaryId: string, reason: PrimarySymptom, streak: number): void {
     const { eventLog, failover, node } = this.#deps
     const name = eventLog.names.of(primaryId)
-    const primaryMs = this.#times.of(primaryId)!.commitMs
-    const ownMs = Math.round(this.#times.own.commitMs)
+    const primaryMs = failover.commitTimes.of(primaryId)!.commitMs
+    const ownMs = Math.round(failover.commitTimes.own.commitMs)
     // This node may never catch up with such a primary.
     const isForced = reason === 'stalled' || primaryMs > EXCESSIVE_COMMIT_MS
     node.idleMode.end()
@@ -180,5 +228,32 @@ export class AutomaticFailover {
       const text = takingOver(name, fields, refusal)
       eventLog.report(refusal === undefined ? 'notice' : 'verbose', 'automatic-failover', text, fields)
     })
+  }
+
+  #announceSlow(nowMs: number): void {
+    const { eventLog, members, peerStatuses } = this.#deps
+    if (peerStatuses.isLocalSlow) return
+    this.#probation.onDemoted(nowMs)
+    members.announceSlow(true)
+    eventLog.report(
+      'warning',
+      'slow-node',
+      'this node keeps stalling or reaches its peers slowly, so other owners become the primaries of its slots. Check its CPU limit, swap and network',
+    )
+  }
+
+  #mayRegainRank(nowMs: number): boolean {
+    const { peerStatuses, roles } = this.#deps
+    if (!peerStatuses.isLocalSlow) return false
+    // After a switch to single-primary mode, the replicas judge the symptoms that they can see.
+    if (roles.isSinglePrimary && this.#suspicion?.symptom !== 'cut-off') return true
+    return this.#probation.progressAt(nowMs) >= 1
+  }
+
+  #regainRank(nowMs: number): void {
+    const { eventLog, members } = this.#deps
+    this.#probation.onReturned(nowMs)
+    members.announceSlow(false)
+    eventLog.report('notice', 'slow-node-ended', 'this node has regained its rank as a primary')
   }
 }

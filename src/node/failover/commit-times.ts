@@ -1,6 +1,6 @@
 /**
  * Estimates how long each owner would take to commit a write if it were the primary, and exchanges these estimates
- * between the owners. automatic-failover.ts compares them.
+ * between the owners. symptoms.ts compares them.
  *
  *   commit time = own scheduling delay + max(own sync time, time of the fastest quorum of peers)
  *   time of a peer = round trip + its scheduling delay + its sync time

@@ -176,7 +176,7 @@ export class Failover {
       Math.floor((this.commitTimes.of(id)?.commitMs ?? 0) / SIGNIFICANT_DIFFERENCE_MS)
     return roles
       .ownersOf(0)
-      .filter((id) => id !== roles.primaryId(0) && this.#isEligible(id))
+      .filter((id) => id !== roles.primaryId(0) && this.isEligible(id))
       .sort(
         (a, b) => compareFitness(members.fitnessOf(a), members.fitnessOf(b)) || slownessOf(a) - slownessOf(b),
       )
@@ -195,11 +195,11 @@ export class Failover {
     if (members.agreed.get(id)?.status !== 'up') return REFUSALS.unknown(name)
     const ownerNames = roles.ownersOf(0).map((owner) => this.#nameOf(owner))
     if (!roles.ownersOf(0).includes(id)) return REFUSALS.standby(name, ownerNames.sort())
-    return this.#isEligible(id) ? undefined : REFUSALS.notReady(name)
+    return this.isEligible(id) ? undefined : REFUSALS.notReady(name)
   }
 
-  /** The preference has no effect on a node that has announced that it is slow (slow-owner.ts). */
-  #isEligible(id: string): boolean {
+  /** The preference has no effect on a node that has announced that it is slow (automatic-failover.ts). */
+  isEligible(id: string): boolean {
     return this.#deps.roles.mayBePrimary(id) && !this.#deps.peerStatuses.isSlow(id)
   }
 

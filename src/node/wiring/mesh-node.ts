@@ -74,7 +74,6 @@ import { EdgeNode } from '../edge/edge-node.ts'
 import { EdgeReporter, EdgeReports } from '../edge/edge-reports.ts'
 import { AutomaticFailover } from '../failover/automatic-failover.ts'
 import { Failover } from '../failover/failover.ts'
-import { SlowOwner } from '../failover/slow-owner.ts'
 import type { CacheReport } from '../management/cache-reports.ts'
 import { Management } from '../management/management.ts'
 import { UdpProbes } from '../management/udp-probes.ts'
@@ -156,7 +155,6 @@ export class MeshNode {
   readonly soon: MeshNodePorts['soon']
   readonly #context: MeshContext
   readonly #automaticFailover: AutomaticFailover
-  readonly #slowOwner: SlowOwner
   readonly #primaryAnnouncer: PrimaryAnnouncer
   readonly #linkEvents: PoolEvents
   readonly #events: CoreEvents = new CoreEvents(this)
@@ -264,7 +262,6 @@ export class MeshNode {
       ? undefined
       : new AutomaticForget({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
-    this.#slowOwner = new SlowOwner(control)
     this.failover = new Failover(control)
     this.#automaticFailover = new AutomaticFailover({ ...control, failover: this.failover })
     this.#linkEvents = linkEvents({
@@ -412,7 +409,6 @@ export class MeshNode {
     const nowMs = this.clock.monotonicMs()
     this.pauses.onTick(nowMs)
     this.busy.onTick(nowMs)
-    this.#slowOwner.onTick(nowMs)
     this.edge?.onTick(nowMs)
     this.edgeLinks.onTick(nowMs)
     this.routing.onTick(nowMs)

@@ -159,6 +159,19 @@ test('a node of a sharded mesh waits twice as long for its rank after each relap
   assert.deepEqual(waitsMs, [20_000, 40_000, 80_000, 80_000, 20_000])
 })
 
+test('a slow node regains its rank as soon as the mesh has switched to single-primary mode', () => {
+  const mesh = threeNodes(SHARDED)
+  const faults = new PermanentFaults(mesh)
+  const { membership, peerStatuses, roles } = mesh.nodes[0]!.mesh
+  faults.throttle(0, 2000, 500)
+  runUntil(mesh, 'the node reports that it is slow', () => peerStatuses.isLocalSlow)
+  faults.heal()
+  membership.generation.agreement.set('placement', 'single-primary')
+  runUntil(mesh, 'the mesh has switched', () => roles.isSinglePrimary)
+  mesh.world.runFor(500)
+  assert.equal(peerStatuses.isLocalSlow, false)
+})
+
 test('a flapping replica causes no elections while the other replica is relayed', () => {
   assertAvailable({ size: 4 }, 10_000, (faults, runFor) => {
     faults.network.cut(0, 1)
