@@ -15,10 +15,10 @@ const namesOf = (named: readonly { name: string }[]): string[] => named.map(({ n
 const all = fullRunJobs()
 
 /** The gates of SHARE_COUNT consecutive commits. */
-function gatesFrom(firstCommit: number, jobs = all): Job[][] {
+function gatesFrom(firstCommit: number): Job[][] {
   return Array.from({ length: SHARE_COUNT }, (_, index) => {
     const git = (command: string): string => (command === 'rev-list' ? String(firstCommit + index) : 'false')
-    return gateJobs(shareOfCommit(git), jobs)
+    return gateJobs(shareOfCommit(git), all)
   })
 }
 
@@ -53,14 +53,6 @@ test('every gate has jobs for each of its fixed subjects', () => {
     assert.notDeepEqual(matching(all), [], subject)
     for (const gate of gatesFrom(1)) assert.deepEqual(matching(gate), matching(all), subject)
   }
-})
-
-test('a new job runs in every gate, and moves no other job to another share', () => {
-  const added = { ...all[0]!, name: 'new', duration: undefined }
-  assert.deepEqual(
-    gatesFrom(1, [added, ...all]).map(namesOf),
-    gatesFrom(1).map((gate) => namesOf([added, ...gate])),
-  )
 })
 
 test('a shallow clone does not choose its share by counting commits, of which it always has one', () => {

@@ -5,9 +5,8 @@
  * fixed set of jobs, plus one share of the others. The share rotates with the commit.
  */
 import { git } from '../repository.ts'
-import { DURATIONS } from './durations.ts'
 import { basePathOf, type Job, jobsOf, NODE_WITH_TSX } from './jobs.ts'
-import { costOf, type Scheduling } from './scheduler.ts'
+import type { Scheduling } from './scheduler.ts'
 import { seedOfSources, TIERS } from './table.ts'
 import { toolsOf } from './tools.ts'
 
@@ -40,7 +39,6 @@ function commandJob(name: string, scheduling: Scheduling, command: readonly stri
     minutesMax: TIERS.quick.jobMinutesMax,
     isScript: true,
     scheduling,
-    duration: DURATIONS[name],
   }
 }
 
@@ -62,25 +60,12 @@ export function fullRunJobs(): Job[] {
   ]
 }
 
-/** A job without a recorded duration is new. It always runs, which also keeps it from rearranging the shares. */
-function isAlwaysRun({ duration, name }: Job): boolean {
-  return duration === undefined || Object.values(GATE).some((pattern) => pattern.test(name))
-}
+const isAlwaysRun = ({ name }: Job): boolean => Object.values(GATE).some((pattern) => pattern.test(name))
 
-/** Divides the jobs into shares of similar cost, by giving each, the most expensive first, to the cheapest share. */
-function sharesOf(jobs: readonly Job[]): Job[][] {
-  const shares = Array.from({ length: SHARE_COUNT }, () => ({ jobs: [] as Job[], cost: 0 }))
-  for (const job of jobs.toSorted((a, b) => costOf(b) - costOf(a))) {
-    const cheapest = shares.reduce((a, b) => (b.cost < a.cost ? b : a))
-    cheapest.jobs.push(job)
-    cheapest.cost += costOf(job)
-  }
-  return shares.map((share) => share.jobs)
-}
-
-/** `share` is between 1 and SHARE_COUNT. */
+/** `share` is between 1 and SHARE_COUNT. Jobs are dealt out in turn, as by `--test-shard`, which only takes files. */
 export function gateJobs(share: number, all = fullRunJobs()): Job[] {
-  return [...all.filter(isAlwaysRun), ...sharesOf(all.filter((job) => !isAlwaysRun(job)))[share - 1]!]
+  const rotating = all.filter((job) => !isAlwaysRun(job))
+  return [...all.filter(isAlwaysRun), ...rotating.filter((_, index) => index % SHARE_COUNT === share - 1)]
 }
 
 /** Consecutive commits get consecutive shares. Without the whole history, the sources decide. */

@@ -1,11 +1,13 @@
 /*
  * Runs the process of one job, and measures it.
+ *
+ * `node --test` cannot give a file its own priority, network or time limit. It also kills only the process that it has
+ * started, and then waits for as long as a node that the test has left behind keeps the output open.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { cpuSecondsOf, killTree } from '../procfs.ts'
-import type { Duration } from './durations.ts'
 import type { Job } from './jobs.ts'
 import { environmentWithTools } from './tools.ts'
 
@@ -13,7 +15,9 @@ export interface Execution {
   readonly output: string
   /** Set if the process failed. */
   readonly exitError: string | undefined
-  readonly duration: Duration
+  readonly wallSeconds: number
+  /** Includes the processes that the job started. Only known on Linux. */
+  readonly cpuSeconds: number | undefined
 }
 
 /** A failed test may leave clients open, which reconnect forever. Its job is killed after this long without output. */
@@ -90,6 +94,7 @@ export async function execute(job: Job, isStarved: () => boolean): Promise<Execu
   return {
     output: readFileSync(logFile, 'utf8'),
     exitError: code === 0 ? undefined : failure,
-    duration: { wallSeconds, cpuSeconds: takeChildCpuSeconds() ?? wallSeconds },
+    wallSeconds,
+    cpuSeconds: takeChildCpuSeconds(),
   }
 }

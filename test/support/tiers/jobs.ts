@@ -1,12 +1,11 @@
 /*
- * Turns a tier of table.ts into jobs, one process each.
+ * Turns a tier into jobs, one process each.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { ROOT } from '../repository.ts'
 import { ALL_SLOTS, bundleSources } from '../source-bundle.ts'
 import { sized } from '../thorough.ts'
-import { DURATIONS } from './durations.ts'
 import type { Schedulable } from './scheduler.ts'
 import { TIERS, type TierName } from './table.ts'
 import { jobNameOf, settingsOf, testFiles, tierOf } from './test-files.ts'
@@ -51,16 +50,15 @@ function commonFields(tier: TierName, selector: string, name = selector) {
     basePath: basePathOf(tier, selector),
     rerunCommand: `${TIERS[tier].command} -- ${process.env.THOROUGH ? '--thorough ' : ''}${selector}`,
     minutesMax: TIERS[tier].jobMinutesMax,
-    duration: DURATIONS[name],
   }
 }
 
 function fileJob(name: string, files: readonly string[]): Job {
-  const { tier, slotCount, isBackground, hasOwnNetwork, runsFromSource } = settingsOf(files[0]!)
+  const { tier, slotCount, scheduling, hasOwnNetwork, runsFromSource } = settingsOf(files[0]!)
   const job = {
     ...commonFields(tier, name),
     files,
-    scheduling: isBackground ? 'background' : 'foreground',
+    scheduling: scheduling ?? 'foreground',
     isScript: false,
     hasOwnNetwork: hasOwnNetwork === true,
   } as const

@@ -4,14 +4,12 @@
  */
 import { execFileSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'
-import { isDeepStrictEqual } from 'node:util'
 import { Command, Option } from 'commander'
 import { childrenOf, killTree } from '../procfs.ts'
 import { ROOT } from '../repository.ts'
 import { fullRunJobs, gateJobs, SHARE_COUNT, shareOfCommit, stagesOf } from './ci.ts'
-import { type Duration, recordDurations } from './durations.ts'
 import { type Job, jobsOf, selectionError } from './jobs.ts'
-import { currentInputs, Journal, journalFileOf, sourceInputs } from './journal.ts'
+import { Journal, journalFileOf } from './journal.ts'
 import { runStages } from './runner.ts'
 import { TIERS, type TierName } from './table.ts'
 
@@ -20,7 +18,6 @@ interface Options {
   readonly share?: string
   readonly thorough?: true
   readonly resume?: true
-  readonly record?: true
   readonly list?: true
 }
 
@@ -39,7 +36,6 @@ function parseCommandLine(mode: TierName | 'ci', argv: readonly string[]): Comma
   const command = new Command(mode === 'ci' ? '.ci/run' : `${TIERS[mode].command} --`)
     .argument('[selection...]', 'path prefixes, such as test/system/http, or names of scripts')
     .option('--resume', 'continue the last run with the same arguments, without the jobs that passed')
-    .option('--record', 'store the durations of the jobs that pass, for scheduling')
     .option('--list', 'print the jobs instead of running them')
   if (mode === 'ci') {
     const shares = Array.from({ length: SHARE_COUNT }, (_, index) => String(index + 1))
@@ -50,9 +46,7 @@ function parseCommandLine(mode: TierName | 'ci', argv: readonly string[]): Comma
         .conflicts('full'),
     )
   } else {
-    command.addOption(
-      new Option('--thorough', 'run randomized tests, KPIs and soak tests at full size').conflicts('record'),
-    )
+    command.option('--thorough', 'run randomized tests, KPIs and soak tests at full size')
   }
   return command.parse(argv, { from: 'user' })
 }
@@ -80,21 +74,6 @@ function ciPlan(selection: readonly string[], { full, share }: Options): Plan {
   )
 }
 
-function record(jobs: readonly Job[], journal: Journal): void {
-  const all = [...jobsOf('quick'), ...fullRunJobs(), ...jobsOf('long')]
-  const measured = new Map<string, Duration>()
-  for (const { files, name } of jobs) {
-    // A selection may have run only some files of a directory's job.
-    const isWhole = all.some((job) => job.name === name && job.files.length === files.length)
-    const pass = journal.passOf(name)
-    if (isWhole && pass !== undefined) measured.set(name, pass)
-  }
-  recordDurations(
-    measured,
-    all.map(({ name }) => name),
-  )
-}
-
 /** Only a terminal signals the whole process group. Jobs that outlived the runner would disturb a resumed run. */
 function forwardSignals(): void {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
@@ -110,31 +89,16 @@ async function run(plan: Plan, selection: readonly string[], options: Options): 
   const cores = Number(process.env.CORES || availableParallelism())
   if (!(cores > 0)) fail('CORES must be a positive number.')
   const file = journalFileOf([title, ...selection.toSorted()])
-  const journal = options.resume
-    ? Journal.resume(file, currentInputs())
-    : Journal.create(file, currentInputs())
-  if (typeof journal === 'string') fail(journal)
-  const sources = sourceInputs()
-  let isEdited = false
-  const wereSourcesEdited = (): boolean => (isEdited ||= !isDeepStrictEqual(sourceInputs(), sources))
+  const journal = options.resume ? Journal.resume(file) : Journal.create(file)
+  if (journal === undefined)
+    fail('Cannot resume: no earlier run had these arguments. Repeat them, or omit --resume.')
   // `npm start` rebuilds if any source has changed, so tests never run a stale bundle.
   execFileSync(process.execPath, ['src/packaging/start.mjs', '--version'], { stdio: 'inherit' })
   forwardSignals()
   const stages = plan.stages(journal.seed)
   console.log(`${title}: ${stages.flat().length} jobs`)
   const isVerbose = (job: Job): boolean => !job.isSetup && (job.isScript || selection.length > 0)
-  const hasPassed = await runStages(stages, {
-    title,
-    journal,
-    cores,
-    isVerbose,
-    wereSourcesEdited,
-    print: console.log,
-  })
-  if (isEdited)
-    console.log('The sources changed during the run. --resume and --record ignore the later passes.')
-  if (options.record) record(stages.flat(), journal)
-  return hasPassed
+  return runStages(stages, { title, journal, cores, isVerbose, print: console.log })
 }
 
 process.chdir(ROOT)

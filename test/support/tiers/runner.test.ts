@@ -6,14 +6,13 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
+import { execute, takeChildCpuSeconds } from './execute.ts'
 import { type Job, jobsOf } from './jobs.ts'
-import { currentInputs, Journal } from './journal.ts'
+import { Journal } from './journal.ts'
 import { SKIP_MARK } from './report.ts'
 import { runStages } from './runner.ts'
 
-const INPUTS = { 'the commit': 'a' }
-
-function fixture(context: TestContext, wereSourcesEdited = () => false) {
+function fixture(context: TestContext) {
   const directory = mkdtempSync(join(tmpdir(), 'hypercache-runner-'))
   context.after(() => rmSync(directory, { recursive: true }))
   const file = join(directory, 'journal.json')
@@ -31,18 +30,16 @@ function fixture(context: TestContext, wereSourcesEdited = () => false) {
     minutesMax: 1,
     isScript: true,
     scheduling: 'foreground',
-    duration: undefined,
     ...fields,
   })
   const run = async (how: 'create' | 'resume', ...stages: Job[][]) => {
-    const journal = Journal[how](file, INPUTS)
-    if (typeof journal === 'string') assert.fail(journal)
+    const journal = Journal[how](file)
+    assert.ok(journal)
     writeFileSync(trace, '')
     const hasPassed = await runStages(stages, {
       title: 'run',
       journal,
       cores: 1,
-      wereSourcesEdited,
       isVerbose: () => false,
       print: () => {},
     })
@@ -70,7 +67,7 @@ test('a job that is killed or exceeds its time limit fails the run', async (cont
 test('a new run forgets earlier passes, even if it is interrupted before its first job ends', async (context) => {
   const { file, job, run } = fixture(context)
   await run('create', [job('a')])
-  Journal.create(file, INPUTS)
+  Journal.create(file)
   assert.equal((await run('resume', [job('a')])).ran, 'a')
 })
 
@@ -85,46 +82,22 @@ test('a resumed run repeats the installation, and jobs that skipped tests', asyn
   assert.equal((await run('resume', jobs)).ran, 'install b')
 })
 
-test('a resumed run repeats a job that passed after the sources were edited', async (context) => {
-  const { job, run } = fixture(context, () => true)
-  await run('create', [job('a')])
-  assert.equal((await run('resume', [job('a')])).ran, 'a')
-})
-
 test('a resumed long run simulates the same seeds', (context) => {
   const { file } = fixture(context)
   const commandOf = (seed: number) => jobsOf('long', ['data'], seed)[0]!.command
-  const { seed } = Journal.create(file, INPUTS)
-  assert.deepEqual(commandOf((Journal.resume(file, INPUTS) as Journal).seed), commandOf(seed))
+  const { seed } = Journal.create(file)
+  assert.deepEqual(commandOf(Journal.resume(file)!.seed), commandOf(seed))
   assert.notDeepEqual(commandOf(seed + 1), commandOf(seed))
-})
-
-test('resuming is refused without an intact journal, and after a change of the inputs', (context) => {
-  const { file } = fixture(context)
-  assert.match(String(Journal.resume(file, INPUTS)), /no earlier run/)
-  for (const content of ['', '{}']) {
-    writeFileSync(file, content)
-    assert.match(String(Journal.resume(file, INPUTS)), /is damaged/)
-  }
-  Journal.create(file, { ...INPUTS, 'src/main.ts': 'edited' })
-  assert.match(String(Journal.resume(file, { 'the commit': 'b' })), /the commit, src\/main\.ts changed/)
-})
-
-test('a variable that filters tests is an input, and an unrelated one is not', () => {
-  const inputs = currentInputs({ FLOWS: 'BullMQ', HYPERCACHE_TUNING: 'no', TERM: 'xterm' })
-  assert.deepEqual(
-    Object.keys(inputs).filter((name) => name.startsWith('the variable')),
-    ['the variable FLOWS', 'the variable HYPERCACHE_TUNING'],
-  )
 })
 
 test('a background job has the lowest priority, and the CPU time of its children is measured', {
   skip: process.platform !== 'linux',
 }, async (context) => {
-  const { file, job, run } = fixture(context)
+  const { job, run } = fixture(context)
   const spin = 'while (process.cpuUsage().user < 100_000);'
   const background = job('a', 'assert.equal(os.getPriority(), 19)', { scheduling: 'background' })
   const parent = job('b', `child_process.execFileSync(process.execPath, ['--eval', '${spin}'])`)
-  assert.ok((await run('create', [background], [parent])).hasPassed)
-  assert.ok((Journal.resume(file, INPUTS) as Journal).passOf('b')!.cpuSeconds >= 0.1)
+  assert.ok((await run('create', [background])).hasPassed)
+  takeChildCpuSeconds()
+  assert.ok((await execute(parent, () => false)).cpuSeconds! >= 0.1)
 })

@@ -12,8 +12,6 @@ export interface RunOptions {
   readonly title: string
   readonly journal: Journal
   readonly cores: number
-  /** True once the sources have been edited. A later pass proves nothing about those that the journal names. */
-  readonly wereSourcesEdited: () => boolean
   /** Also print the output of jobs that pass. */
   readonly isVerbose: (job: Job) => boolean
   readonly print: (text: string) => void
@@ -32,19 +30,18 @@ const formatTotals = ({ tests, failed, skipped }: Totals): string =>
 async function runJob(
   job: Job,
   isStarved: () => boolean,
-  { isVerbose, journal, print, wereSourcesEdited }: RunOptions,
+  { isVerbose, journal, print }: RunOptions,
 ): Promise<Result> {
   if (job.isScript && job.scheduling !== 'background')
     print(`start  ${job.name}: the output goes to ${logFileOf(job)}`)
-  const { duration, exitError, output } = await execute(job, isStarved)
+  const { cpuSeconds, exitError, output, wallSeconds } = await execute(job, isStarved)
   const report = reportOf(job, output, exitError)
   const hasPassed = report.error === undefined
   // A resumed run repeats a job that skipped tests, because their tool may have been installed since.
-  if (!wereSourcesEdited() && hasPassed && report.skips.length === 0 && !job.isSetup)
-    journal.addPass(job.name, { ...duration, tests: report.tests })
+  if (hasPassed && report.skips.length === 0 && !job.isSetup) journal.addPass(job.name)
   if (isVerbose(job)) print(output.trimEnd())
   else if (!hasPassed) print(output.replace(/^\s*✔ .*\n/gm, '').trimEnd())
-  const times = `${duration.wallSeconds.toFixed(0)} s (CPU ${duration.cpuSeconds.toFixed(0)} s)`
+  const times = `${wallSeconds.toFixed(0)} s${cpuSeconds === undefined ? '' : ` (CPU ${cpuSeconds.toFixed(0)} s)`}`
   print(`${hasPassed ? 'ok    ' : 'FAILED'} ${job.name}: ${formatTotals(report)}, ${times}`)
   const result = { ...report, skips: report.skips.map((line) => `skipped ${job.name}: ${line}`) }
   if (hasPassed) return result
@@ -55,14 +52,12 @@ async function runJob(
 /** Runs the stages in order, without the jobs that have passed before. A failure stops nothing. Returns whether all passed. */
 export async function runStages(stages: readonly (readonly Job[])[], options: RunOptions): Promise<boolean> {
   const { cores, journal, print, title } = options
-  const passes = stages.flat().flatMap(({ name }) => journal.passOf(name) ?? [])
-  if (passes.length > 0)
-    print(`Resuming: ${passes.length} of ${stages.flat().length} jobs have already passed.`)
-  const results = passes.map(({ tests }): Result => ({ tests, failed: 0, skipped: 0, skips: [] }))
+  const passedBefore = stages.flat().filter(({ name }) => journal.hasPassed(name)).length
+  const results: Result[] = []
   // The first job must not be charged for earlier children, such as the build.
   takeChildCpuSeconds()
   for (const stage of stages) {
-    const pending = stage.filter(({ name }) => journal.passOf(name) === undefined)
+    const pending = stage.filter(({ name }) => !journal.hasPassed(name))
     await compile(pending)
     await schedule(pending, cores, async (job, isStarved) => {
       results.push(await runJob(job, isStarved, options))
@@ -72,9 +67,10 @@ export async function runStages(stages: readonly (readonly Job[])[], options: Ru
   const sum = (key: keyof Totals): number => results.reduce((total, result) => total + result[key], 0)
   const totals = { tests: sum('tests'), failed: sum('failed'), skipped: sum('skipped') }
   const failures = results.flatMap(({ failure }) => failure ?? [])
-  if (totals.tests === totals.skipped) failures.push('FAILED: no test ran.')
+  if (totals.tests === totals.skipped && passedBefore === 0) failures.push('FAILED: no test ran.')
   for (const line of results.flatMap(({ skips }) => skips)) print(line)
   for (const text of failures) print(`\n${text}`)
+  if (passedBefore > 0) print(`\nNot repeated, because they passed in an earlier run: ${passedBefore} jobs`)
   print(`\n${title}: ${formatTotals(totals)}, ${process.uptime().toFixed(0)} s`)
   return failures.length === 0
 }

@@ -1,46 +1,27 @@
 /*
- * Decides when each job starts.
+ * Decides when each job starts. `node --test` has a single queue, whose processes all have the same priority.
  *
  * Tests with real processes spend much of their time waiting for timeouts, but fail if they are starved of CPU time.
  * Simulations use virtual time: they never wait, and starvation only delays them. The two kinds therefore run side by
  * side from separate queues, the simulations at the lowest priority, and the kernel gives them whatever the others leave.
- *
- * Each queue starts its longest job first, so that none is left running alone at the end, and admits jobs until their
- * recorded loads add up to the number of cores.
  */
-import type { Duration } from './durations.ts'
 
 /**
- * - `foreground`: depends on real time.
+ * - `foreground`: depends on real time, and gets a core.
+ * - `waiting`: the same, but it is idle for about half of the time or more, and gets part of a core.
  * - `background`: only computes, and runs at the lowest priority.
  * - `exclusive`: measures performance or uses all cores, and runs alone after the others.
  */
-export type Scheduling = 'foreground' | 'background' | 'exclusive'
+export type Scheduling = 'foreground' | 'waiting' | 'background' | 'exclusive'
 
 export interface Schedulable {
   readonly scheduling: Scheduling
-  /** Undefined if none has been recorded. */
-  readonly duration: Duration | undefined
 }
 
 /** Even a job that mostly waits has bursts, such as the start of a mesh, which must not starve its neighbors. */
-const LOAD_MIN = 0.6
-const UNKNOWN_DURATION: Duration = { wallSeconds: 60, cpuSeconds: 60 }
+const WAITING_CORES = 0.6
 
-/** The wall time of a background job only tells how long it was starved. */
-function secondsOf({ duration = UNKNOWN_DURATION, scheduling }: Schedulable): number {
-  return scheduling === 'background' ? duration.cpuSeconds : duration.wallSeconds
-}
-
-/** The number of cores to reserve. It is at most one, so that two jobs always fit on two cores. */
-function loadOf(job: Schedulable): number {
-  const { cpuSeconds } = job.duration ?? UNKNOWN_DURATION
-  return Math.min(1, Math.max(LOAD_MIN, cpuSeconds / secondsOf(job)))
-}
-
-/** The job's share of the machine, in seconds of one core. */
-export const costOf = (job: Schedulable): number =>
-  Math.max(job.duration?.cpuSeconds ?? 0, loadOf(job) * secondsOf(job))
+const coresOf = ({ scheduling }: Schedulable): number => (scheduling === 'waiting' ? WAITING_CORES : 1)
 
 async function runQueue<Job extends Schedulable>(
   jobs: readonly Job[],
@@ -49,8 +30,8 @@ async function runQueue<Job extends Schedulable>(
 ): Promise<void> {
   const running = new Map<Job, Promise<void>>()
   const fits = (job: Job): boolean =>
-    [job, ...running.keys()].reduce((sum, each) => sum + loadOf(each), 0) <= cores
-  for (const job of jobs.toSorted((a, b) => secondsOf(b) - secondsOf(a))) {
+    running.keys().reduce((sum, each) => sum + coresOf(each), coresOf(job)) <= cores
+  for (const job of jobs) {
     while (running.size > 0 && !fits(job)) await Promise.race(running.values())
     running.set(
       job,
@@ -70,7 +51,8 @@ export async function schedule<Job extends Schedulable>(
   let hasForeground = true
   const start = (job: Job): Promise<void> => run(job, () => job.scheduling === 'background' && hasForeground)
   await Promise.all([
-    runQueue(queue('foreground'), cores, start).then(() => (hasForeground = false)),
+    // The waiting jobs start together, because only then do three of them fit on two cores.
+    runQueue([...queue('waiting'), ...queue('foreground')], cores, start).then(() => (hasForeground = false)),
     runQueue(queue('background'), cores, start),
   ])
   for (const job of queue('exclusive')) await start(job)

@@ -6,10 +6,12 @@
  *
  *   // runner: slots 32       compile it for this many hash slots
  *   // runner: from-source    do not bundle it, which is required if it has computed imports
- *   // runner: own-process    do not share a process with other files; the other two imply this
+ *   // runner: mostly-waits   it is idle for half of its time or more, so other tests can use its core
+ *   // runner: own-process    do not share a process with other files; the other lines imply this
  */
 import path from 'node:path'
 import { filesBelow, readText } from '../repository.ts'
+import type { Scheduling } from './scheduler.ts'
 import type { TierName } from './table.ts'
 
 export interface Settings {
@@ -17,8 +19,8 @@ export interface Settings {
   /** Most simulation work is per hash slot, even for empty slots. The default is all 16,384. */
   readonly slotCount?: number
   readonly runsFromSource?: true
-  /** The tests only compute, so they can run at the lowest priority. */
-  readonly isBackground?: true
+  /** The default is `foreground`. */
+  readonly scheduling?: Scheduling
   /** Run in a separate network namespace, if the user is allowed to create one. */
   readonly hasOwnNetwork?: true
   /** In `npm test`, the files of one directory share a process. With this, they share the process that has this name. */
@@ -33,13 +35,14 @@ export const DIRECTORIES: Readonly<Record<string, Settings>> = {
   // Every further process would spend seconds on compiling the same code.
   'test/simulation/': { tier: 'quick', slotCount: 1024, sharedJob: 'test/simulation/' },
   'test/system/': { tier: 'system' },
-  'test/system/components/': { tier: 'system', isBackground: true },
-  'test/system/simulation/': { tier: 'system', isBackground: true },
+  'test/system/components/': { tier: 'system', scheduling: 'background' },
+  'test/system/conformance/': { tier: 'system', scheduling: 'waiting' },
+  'test/system/simulation/': { tier: 'system', scheduling: 'background' },
   // The namespace tests add addresses to this machine, which makes Chromium abort requests with ERR_NETWORK_CHANGED.
   'test/system/page/': { tier: 'system', hasOwnNetwork: true },
-  'test/models/': { tier: 'system', isBackground: true, runsFromSource: true },
+  'test/models/': { tier: 'system', scheduling: 'background', runsFromSource: true },
   'test/long/': { tier: 'long' },
-  'test/long/simulation/': { tier: 'long', isBackground: true },
+  'test/long/simulation/': { tier: 'long', scheduling: 'background' },
 }
 
 const DIRECTIVE = /^\/\/ runner: (.*)$/m
@@ -62,10 +65,11 @@ export function settingsOf(file: string): Settings {
   const directive = readText(file).match(DIRECTIVE)?.[1]
   if (directive === undefined || directive === 'own-process') return settings
   if (directive === 'from-source') return { ...settings, runsFromSource: true }
+  if (directive === 'mostly-waits') return { ...settings, scheduling: 'waiting' }
   const slotCount = directive.match(/^slots (\d+)$/)?.[1]
   if (slotCount !== undefined) return { ...settings, slotCount: Number(slotCount) }
   throw new Error(
-    `${file} has the unknown directive "${directive}". Use slots N, from-source or own-process.`,
+    `${file} has the unknown directive "${directive}". Use slots N, from-source, mostly-waits or own-process.`,
   )
 }
 

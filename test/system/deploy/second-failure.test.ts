@@ -2,6 +2,8 @@
  * One node of a cache is stopped, as in every rolling update, and the primary's machine is lost before it has returned. The survivor
  * is one of only two voters, and cannot tell that loss from a partition. So the mesh resumes only if the template sets `forget-after`.
  */
+// runner: mostly-waits
+
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
 import { eventually } from '../../support/eventually.ts'

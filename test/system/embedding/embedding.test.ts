@@ -1,6 +1,8 @@
 /*
  * Tests startNode and startMesh under node:test, with real nodes in the test process.
  */
+// runner: mostly-waits
+
 import assert from 'node:assert/strict'
 import dns from 'node:dns/promises'
 import { syncBuiltinESMExports } from 'node:module'

@@ -1,3 +1,5 @@
+// runner: mostly-waits
+
 // Tests `hypercache mesh --seeds` as the one command of each host. test/long/failures/three-hosts.test.ts runs 24 nodes.
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'

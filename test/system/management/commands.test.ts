@@ -2,6 +2,8 @@
  * Tests the operator CLI against real meshes: output, effects and exit codes. Also checks that the documentation lists
  * exactly the commands and flags that exist.
  */
+// runner: mostly-waits
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import test from 'node:test'

@@ -2,6 +2,8 @@
  * Checks that the management routes report the state of real meshes accurately and that their actions work as
  * documented.
  */
+// runner: mostly-waits
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { type EmbeddedNode, startMesh, startNode } from '../../../src/index.ts'

@@ -5,6 +5,8 @@
  * The simulator runs the same scenario a thousand times. This test runs it once with real processes, sockets and
  * signals.
  */
+// runner: mostly-waits
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { GossipProcess, type MemberEvent } from '../../support/gossip-process.ts'

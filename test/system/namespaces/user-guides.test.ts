@@ -1,4 +1,6 @@
 /* Runs the examples of the user guides. */
+// runner: mostly-waits
+
 import test from 'node:test'
 import { PAGE_SET_TIMEOUT_MS, PAGE_SETS, runPages } from './page-sets.ts'
 

@@ -1,3 +1,5 @@
+// runner: mostly-waits
+
 // Tests the web UI's data views in Chromium, through a non-primary node. UPDATE_DOCS=1 regenerates the screenshots.
 
 import assert from 'node:assert/strict'

@@ -1,3 +1,5 @@
+// runner: mostly-waits
+
 // The web page of a node without tokens, in Chromium: values of all types, hostile names, and hostile pages.
 
 import assert from 'node:assert/strict'

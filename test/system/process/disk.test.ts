@@ -2,6 +2,7 @@
  * Tests persistence with real processes and files: kill and restart, persistence commands, the directory lock,
  * `hypercache check` and `mesh --dir`.
  */
+// runner: mostly-waits
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

@@ -1,3 +1,5 @@
+// runner: mostly-waits
+
 // Tests `hypercache edge --workers`: several processes must look like one edge node to clients and operators.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

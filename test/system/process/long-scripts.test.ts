@@ -1,6 +1,8 @@
 /*
  * Checks that a node stays responsive during a long script, and that long scripts are as atomic as short ones.
  */
+// runner: mostly-waits
+
 import assert from 'node:assert/strict'
 import test, { after, before, beforeEach } from 'node:test'
 import type { ChildServer } from '../../support/child-server.ts'

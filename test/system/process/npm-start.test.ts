@@ -1,6 +1,8 @@
 /*
  * npm start compiles only when a file has changed, and its nodes run exactly as long as npm does.
  */
+// runner: mostly-waits
+
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
