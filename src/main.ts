@@ -17,13 +17,13 @@ async function main(args: readonly string[]): Promise<void> {
   const flagsEnd = args.includes('--') ? args.indexOf('--') : args.length
   const flags = args.slice(1, flagsEnd)
   const wantsHelp = flags.includes('--help') || flags.includes('-h')
-  const isEdge = args[0] === 'edge' && !wantsHelp
-  if (args[0] === 'start' || isEdge) {
+  const [command] = args
+  if (command === 'start' || (command === 'edge' && !wantsHelp)) {
     const { runNode } = await import('./server.ts')
     // By default the cache is written at exit, which a killed node never reaches.
     flushCompileCache?.()
-    await runNode(args.slice(1), isEdge)
-  } else if (args[0] === 'exec' && !wantsHelp) {
+    await runNode(command, args.slice(1))
+  } else if (command === 'exec' && !wantsHelp) {
     const { runExec } = await import('./server.ts')
     await runExec(flags, args.slice(flagsEnd + 1))
   } else {

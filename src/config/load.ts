@@ -21,8 +21,8 @@ export interface Sources {
   readonly readFile: ReadFile
   /** Flags specific to the CLI command rather than directives. Their values are returned in `own`. */
   readonly ownFlags?: readonly string[]
-  /** True for `hypercache edge` and `edge: true`, which imply `virtual-nodes 0` and require seeds. */
-  readonly isEdge?: boolean
+  /** Assigns what the command itself implies, after all other sources. Returns errors. */
+  readonly preset?: ((config: Config) => string[]) | undefined
   /** True for a command that connects to a node instead of starting one. */
   readonly isClient?: boolean
   /** The memory limit of the container, if it has one. */
@@ -62,7 +62,7 @@ export function loadConfig(sources: Sources): Loaded {
   if (file !== undefined) assign(file, 'file')
   assign(environment, 'environment')
   assign(flags, 'flag')
-  if (sources.isEdge && errors.length === 0) errors.push(...configureEdge(config))
+  if (sources.preset && errors.length === 0) errors.push(...sources.preset(config))
   if (errors.length === 0) errors.push(...constraintViolations(config, sources.isClient))
   const notices = [
     ...(file?.notices ?? []),
@@ -75,19 +75,6 @@ export function loadConfig(sources: Sources): Loaded {
     notices.push(containerNotice(containerBytes, 1))
   }
   return { action: flags.action, config, configFile, errors, notices, own: flags.own }
-}
-
-/** Overrides `virtual-nodes` from a file or the environment, which may be shared with data nodes. Returns errors. */
-function configureEdge(config: Config): string[] {
-  if (config.source('virtual-nodes') === 'flag' && config.number('virtual-nodes') > 0)
-    return ['--virtual-nodes: an edge node stores no data. Remove this setting, or start a data node']
-  if (!config.is('mesh')) return ['mesh: an edge node forwards requests to a mesh. Use mesh yes']
-  if (config.list('seeds').length === 0)
-    return [
-      'an edge node needs --seeds HOST:PORT: the bus port of a data node, or a load balancer in front of them',
-    ]
-  config.assign(findDirective('virtual-nodes')!, '0', 'flag')
-  return []
 }
 
 function assignAll(

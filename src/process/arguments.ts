@@ -14,7 +14,7 @@ import type { Machine } from './supervision.ts'
 /** Returns the loaded configuration, or undefined after printing help, the version or usage errors. */
 export function readArguments(
   argv: readonly string[],
-  command: Pick<Sources, 'isEdge' | 'ownFlags'>,
+  command: Pick<Sources, 'ownFlags' | 'preset'>,
 ): Loaded | undefined {
   const containerBytes = containerLimit(readFile, totalmem())
   const loaded = loadConfig({ argv, environment: process.env, readFile, containerBytes, ...command })

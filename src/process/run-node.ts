@@ -3,6 +3,7 @@
  * file, because loading the whole server takes longer than anything else that `hypercache` does.
  */
 
+import { edgePreset } from '../config/edge-preset.ts'
 import type { Config } from '../config/index.ts'
 import { DiskFailure } from '../disk/data-directory.ts'
 import { lostLinesText } from '../runtime/log/line-sink.ts'
@@ -24,17 +25,17 @@ const EXIT_INTERNAL_ERROR = 70
 const EXIT_DISK = 74
 
 /** `hypercache start` and `hypercache edge`. Resolves when the ports are open. */
-export async function runNode(argv: readonly string[], isEdge = false): Promise<void> {
+export async function runNode(command: 'start' | 'edge', argv: readonly string[]): Promise<void> {
   hideSecrets()
   await xxhashReady
   const workerNumber = process.env[WORKER_VARIABLE]
   delete process.env[WORKER_VARIABLE]
-  const loaded = readArguments(argv, { isEdge })
+  const loaded = readArguments(argv, { preset: command === 'edge' ? edgePreset : undefined })
   if (loaded === undefined) return
   const { config, configFile, notices } = loaded
   if (config.number('workers') > 1 && workerNumber === undefined) {
     const { runWorkers } = await import('./run-workers.ts')
-    process.exit(await runWorkers(isEdge ? 'edge' : 'start', argv, config))
+    process.exit(await runWorkers(command, argv, config))
   }
   const hasParent = process.send !== undefined
   // The parent has exited while this process was loading, so the `disconnect` event has passed.

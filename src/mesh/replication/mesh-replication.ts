@@ -3,7 +3,7 @@
  * replica leases, WATCH history, anti-entropy and scrubbing.
  * docs/internals/consensus.md explains the protocol. disk/raft-disk.ts adds persistence.
  *
- * An edge node has the same parts, but never becomes a member. It only follows the primaries' notices.
+ * An edge node runs only some of them (src/node/edge/edge-replication.ts).
  */
 
 import type { ShardId } from '../../raft/descriptor.ts'
@@ -44,9 +44,7 @@ import { PrimaryExpiry } from './writes/primary-expiry.ts'
 import { ReplicationOffsets } from './writes/replication-offsets.ts'
 import { ShardRollback } from './writes/script-rollback.ts'
 
-export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {
-  readonly isEdge: boolean
-}
+export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {}
 
 /** Calls to the components that are built on the core. None is made during construction. */
 export interface ReplicationListeners
@@ -172,9 +170,9 @@ export class MeshReplication {
 
   /** Installs the core's hooks in the store. */
   attach(): void {
-    const { effects, isEdge, roles, space } = this.#deps
+    const { effects, roles, space } = this.#deps
     effects.route = this.#tracer ?? this.logWriter
-    effects.isOn = !isEdge
+    effects.isOn = true
     space.expiryClock = new PrimaryExpiry(roles)
     space.databaseObserver = this.watchHistory
     space.onExpired = (ref) => this.logWriter.recordExpiry(ref)
@@ -243,7 +241,7 @@ export class MeshReplication {
 
   /** Absent nodes without which some slot cannot be served, besides its owners. */
   get awaitedIds(): string[] {
-    return this.#deps.isEdge ? [] : this.host.awaitedIds
+    return this.host.awaitedIds
   }
 
   /** This node and the data nodes that it reaches, and how many of them have no vote in a shard that is not served. */
@@ -434,17 +432,20 @@ export class MeshReplication {
     this.#requestTick()
   }
 
-  onLinkUp(link: Link): void {
-    if (this.#deps.isEdge) return
+  /** An edge node only needs to know the primaries. */
+  onEdgeLinkUp(link: Link): void {
     this.#notices.onLinkUp(link)
-    if (link.peer.isEdge) return
+  }
+
+  onDataLinkUp(link: Link): void {
+    this.#notices.onLinkUp(link)
     this.heldLeases.end(link.peer.id)
     this.host.links.onLinkUp(link.peer.id)
   }
 
   /** Starting over would end the primary's claim. A peer that has seen the old link close starts over by itself. */
   onLinkReplaced(link: Link): void {
-    if (!this.#deps.isEdge) this.#notices.onLinkUp(link)
+    this.#notices.onLinkUp(link)
   }
 
   onLinkDown(nodeId: string): void {
@@ -459,7 +460,7 @@ export class MeshReplication {
     this.#shardIds.clear()
     this.modeSwitch.follow(FIRST_EPOCH)
     this.host.directory.forgetMesh()
-    if (!this.#deps.isEdge) this.host.renew()
+    this.renewMember()
     this.#roleTracker.forgetMesh()
   }
 
@@ -470,7 +471,10 @@ export class MeshReplication {
     const hasCopies = this.missingCount === 0 && this.#deps.members.isReady
     if (hasCopies) this.#outOfMemory.isReported = false
     this.offsets.onTick(nowMs)
-    if (this.#deps.isEdge) return
+    this.tickShards(nowMs, share)
+  }
+
+  protected tickShards(nowMs: number, share: number): void {
     this.#partnerIds = this.host.shards.partnerIds
     this.host.onTick(nowMs)
     this.#notices.announce()
@@ -494,8 +498,16 @@ export class MeshReplication {
 
   #requestTick(): void {
     this.#roleTracker.invalidate()
-    if (!this.#deps.isEdge) this.host.requestTick()
+    this.requestShardTick()
     this.#deps.wake()
+  }
+
+  protected requestShardTick(): void {
+    this.host.requestTick()
+  }
+
+  protected renewMember(): void {
+    this.host.renew()
   }
 
   /** An operator is waiting, so this skips the tenure and the backoff of the shard's own transfers. */
@@ -555,14 +567,14 @@ export class MeshReplication {
       this.#updateWatchHistory()
       this.#listeners.onRolesChanged(false)
     }
-    if (!this.#deps.isEdge) this.#updateReadiness()
+    this.updateReadiness()
   }
 
   /**
    * Once all nodes are ready, any one of them may be stopped. That no longer holds if a voter was removed without a replacement,
    * as happens while it is frozen or cut off.
    */
-  #updateReadiness(): void {
+  protected updateReadiness(): void {
     const { members } = this.#deps
     const { localCopies } = this
     const { isVoter } = localCopies

@@ -123,7 +123,7 @@ export async function openMesh(
   logNewPassword(node)
   const secretFile = watchSecretFile(node, settings, options)
   if (wires instanceof StreamWires) bus = await openTransport(mesh, options, { wires, faults, datagrams })
-  else if (!settings.isEdge) bus = await openBus(mesh, options, { wires, faults, datagrams })
+  else if (mesh.profile.acceptsLinks) bus = await openBus(mesh, options, { wires, faults, datagrams })
   const seeds = seedNames(options, settings.busPort, node.state.log)
   inProcessAddresses.add(mesh.busAddress)
   const stop = guard(() => mesh.stop())
@@ -229,7 +229,7 @@ async function openTransport(
       onDatagram(from, bytes)
     },
   }
-  await wires.open(mesh.busAddress, mesh.settings.isEdge ? undefined : listener)
+  await wires.open(mesh.busAddress, mesh.profile.acceptsLinks ? listener : undefined)
   return { udp: { sendDatagram: (to, bytes) => wires.sendDatagram(to, bytes), close: async () => {} } }
 }
 

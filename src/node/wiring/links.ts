@@ -104,9 +104,13 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
       expectLinked(peerId, false)
       linkedIds.add(peerId)
       replyCache.onLinkUp(peerId)
-      if (link.peer.isEdge) deps.pubsub.onEdgeLinkUp(link)
-      else deps.pubsub.onDataLinkUp(link)
-      deps.replication.onLinkUp(link)
+      if (link.peer.isEdge) {
+        deps.pubsub.onEdgeLinkUp(link)
+        deps.replication.onEdgeLinkUp(link)
+      } else {
+        deps.pubsub.onDataLinkUp(link)
+        deps.replication.onDataLinkUp(link)
+      }
       deps.announcements.onLinkUp(peerId)
       events.onLinkUp(peerId, link)
     },

@@ -24,7 +24,7 @@ import type { MeshSettings } from '../../mesh/membership/settings.ts'
 import type { Placement } from '../../mesh/placement/placement.ts'
 import { planOf } from '../../mesh/placement/plan.ts'
 import type { MeshContext } from '../../mesh/replication/context.ts'
-import { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { applyOrder, INITIAL_ORDER } from '../../mesh/replication/store/database-order.ts'
 import { MeshEviction } from '../../mesh/replication/writes/remote-eviction.ts'
@@ -108,6 +108,7 @@ const IDLE_AFTER_MS = 1000
 export class MeshNode {
   readonly node: Node
   readonly settings: MeshSettings
+  readonly profile: NodeProfile
   readonly busAddress: Address
   readonly datagrams: MeshDatagrams
   readonly members: MeshMembers
@@ -167,7 +168,7 @@ export class MeshNode {
   #nextTickMs = 0
 
   constructor(node: Node, settings: MeshSettings, ports: MeshNodePorts) {
-    const profile = settings.isEdge ? EDGE_NODE : DATA_NODE
+    const profile = (this.profile = settings.isEdge ? EDGE_NODE : DATA_NODE)
     const base = {
       ...createBase(node, settings, ports),
       ...profile,
@@ -201,11 +202,13 @@ export class MeshNode {
     const replicationDeps = {
       ...view,
       ...context,
-      isEdge: settings.isEdge,
       eviction: node.eviction,
       replay: node.replay,
     }
-    const replication = (this.replication = new MeshReplication(replicationDeps, this.#events.listeners()))
+    const replication = (this.replication = new profile.Replication(
+      replicationDeps,
+      this.#events.listeners(),
+    ))
     this.routing = this.#makeRouting(
       node,
       { ...context, ...profile },

@@ -2,9 +2,13 @@
  * The parameters in which an edge node differs from a data node. Components get these values, and do not ask on which kind of
  * node they run. An edge node also has other implementations of a few components, which are in ../edge/.
  */
+import { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import { CatalogFollower, OrderedCatalogSync } from '../../mesh/services/catalogs/ordered-catalog-sync.ts'
+import { EdgeReplication } from '../edge/edge-replication.ts'
 
 export interface NodeProfile {
+  /** Whether the node opens a bus port, so that peers can dial it. */
+  readonly acceptsLinks: boolean
   /** Whether the node runs PUBLISH itself, and sends the messages to the nodes that have subscribers. */
   readonly relaysMessages: boolean
   /** Whether SCRIPT and FUNCTION wait for the links, as requests with keys do. */
@@ -18,9 +22,11 @@ export interface NodeProfile {
   /** The size at which a catalog is divided into several frames. */
   readonly catalogFrameBytes: number
   readonly OrderedSync: typeof OrderedCatalogSync
+  readonly Replication: typeof MeshReplication
 }
 
 export const DATA_NODE: NodeProfile = {
+  acceptsLinks: true,
   relaysMessages: true,
   scriptsNeedLinks: false,
   queuesWhileDialing: true,
@@ -28,9 +34,12 @@ export const DATA_NODE: NodeProfile = {
   comparesClocks: true,
   catalogFrameBytes: Number.POSITIVE_INFINITY,
   OrderedSync: OrderedCatalogSync,
+  Replication: MeshReplication,
 }
 
 export const EDGE_NODE: NodeProfile = {
+  // It may be behind NAT, or share its address with other edge nodes.
+  acceptsLinks: false,
   // Subscribers would be disconnected whenever it is frozen.
   relaysMessages: false,
   // Without its links, it would reply from a stale script cache.
@@ -44,4 +53,5 @@ export const EDGE_NODE: NodeProfile = {
   // The whole script catalog may exceed the frame limit for edge nodes (edge-policy.ts).
   catalogFrameBytes: 2 ** 20,
   OrderedSync: CatalogFollower,
+  Replication: EdgeReplication,
 }

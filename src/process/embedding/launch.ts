@@ -5,6 +5,7 @@
 
 import { readFileSync } from 'node:fs'
 import { monotonicMs } from '../../../gossip/index.ts'
+import { edgePreset } from '../../config/edge-preset.ts'
 import { type Loaded, loadConfig } from '../../config/index.ts'
 import type { MeshNode } from '../../node/wiring/mesh-node.ts'
 import { Log, type LogThreshold } from '../../runtime/log/log.ts'
@@ -58,7 +59,8 @@ export function loadOptions({
   ...directives
 }: NodeOptions): Loaded {
   const readFile = (path: string): string => readFileSync(path, 'latin1')
-  const loaded = loadConfig({ argv: flagsOf(directives), environment: {}, readFile, isEdge: edge === true })
+  const preset = edge === true ? edgePreset : undefined
+  const loaded = loadConfig({ argv: flagsOf(directives), environment: {}, readFile, preset })
   const errors = loaded.errors.map(toOptionsError)
   if (edge !== undefined && typeof edge !== 'boolean') errors.push('edge: argument must be true or false')
   if (edge === false && loaded.config.number('virtual-nodes') === 0)

@@ -162,7 +162,7 @@ export class DataNode {
       onStreamFailed() {},
     })
     const accept = this.chaos.wrapAccept((wire, remote) => this.mesh.pool.accept(wire, remote))
-    if (!settings.isEdge) wires.listen(proc, PEERS_PORT, accept)
+    if (this.mesh.profile.acceptsLinks) wires.listen(proc, PEERS_PORT, accept)
     wires.listen(proc, CLIENTS_PORT, (wire, remote) => this.#acceptClient(wire, remote))
     this.#start(options)
   }

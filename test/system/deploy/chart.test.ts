@@ -15,6 +15,7 @@ import { PodDisruptionBudget } from 'kubernetes-models/policy/v1/PodDisruptionBu
 import { Secret } from 'kubernetes-models/v1/Secret'
 import { Service } from 'kubernetes-models/v1/Service'
 import { parse } from 'yaml'
+import { edgePreset } from '../../../src/config/edge-preset.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { VERSION } from '../../../src/config/version.ts'
 import { readText } from '../../support/repository.ts'
@@ -156,7 +157,7 @@ test(
       argv: [],
       environment,
       readFile: (path) => path,
-      isEdge: true,
+      preset: edgePreset,
     })
     assert.deepEqual([...errors, ...notices], [])
     assert.deepEqual([config.number('max-staleness'), config.text('mesh-name')], [5000, 'my-mesh'])

@@ -103,7 +103,7 @@ test('on assertion failure, the process logs the invariant and its state, and ex
     const { runNode } = await import(${source('process/run-node.ts')})
     MeshReadiness.prototype.onTick = () => assertionFailed('The test wants this.', { slot: 5 })
     const [port, bus] = await freePorts(2)
-    await runNode(['--bind=127.0.0.1', '--http=no', '--port=' + port, '--bus-port=' + bus])`
+    await runNode('start', ['--bind=127.0.0.1', '--http=no', '--port=' + port, '--bus-port=' + bus])`
   const cwd = fileURLToPath(new URL('../../../', import.meta.url))
   const argv = ['--import', 'tsx', '--input-type=module', '--eval', program]
   const { status, stderr, stdout } = spawnSync(process.execPath, argv, { cwd, encoding: 'utf8' })

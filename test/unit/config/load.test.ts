@@ -2,8 +2,10 @@
  * Loading the configuration from arguments, environment and files: precedence, positions of errors, notices; and
  * writing it back to a file.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { edgePreset } from '../../../src/config/edge-preset.ts'
 import { type Loaded, loadConfig } from '../../../src/config/load.ts'
 
 interface Given {
@@ -258,7 +260,12 @@ test('REWRITE does not write a secret that came from the environment or a flag',
 
 test('hypercache edge implies virtual-nodes 0, requires seeds, and refuses the settings of a data node', () => {
   const loadEdge = (...argv: string[]) =>
-    loadConfig({ argv, environment: { HYPERCACHE_VIRTUAL_NODES: '8' }, readFile: () => '', isEdge: true })
+    loadConfig({
+      argv,
+      environment: { HYPERCACHE_VIRTUAL_NODES: '8' },
+      readFile: () => '',
+      preset: edgePreset,
+    })
   const { config, errors } = loadEdge('--seeds=a:1')
   assert.deepEqual([config.number('virtual-nodes'), errors], [0, []])
   assert.match(loadEdge().errors.join(), /needs --seeds HOST:PORT/)

@@ -1,6 +1,8 @@
 // Tests the configurations that `hypercache mesh` and `hypercache edge --workers` derive for their processes.
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { edgePreset } from '../../../src/config/edge-preset.ts'
 import { type Config, loadConfig } from '../../../src/config/index.ts'
 import type { Sources } from '../../../src/config/load.ts'
 import { OWN_FLAGS, planLocalMesh } from '../../../src/process/local-mesh.ts'
@@ -74,7 +76,7 @@ test('the nodes share the memory of the machine or --total-memory, also after CO
 })
 
 test('the workers of an edge node share the limit of its container', () => {
-  const { config } = load(`${SEEDS} --workers 4`, { isEdge: true, containerBytes: 2048 * MB })
+  const { config } = load(`${SEEDS} --workers 4`, { preset: edgePreset, containerBytes: 2048 * MB })
   assert.deepEqual(shareMemory(config, MACHINE, 4).flags, { maxmemory: '128mb', 'memory-cap': '128mb' })
 })
 
@@ -88,7 +90,7 @@ test('CONFIG REWRITE of a supervised node keeps its ports, name and directory ou
 
 test('several workers are refused with max-staleness from any source, and where they cannot work', () => {
   const errorsOf = (flags: string, sources: Partial<Sources> = {}): string =>
-    load(`${flags} ${SEEDS}`, { isEdge: true, ...sources }).errors.join()
+    load(`${flags} ${SEEDS}`, { preset: edgePreset, ...sources }).errors.join()
   const refusal = /^max-staleness: each worker would have its own cache/
   assert.match(errorsOf('--workers 2 --max-staleness 1000'), refusal)
   assert.match(errorsOf('--workers 2', { environment: { HYPERCACHE_MAX_STALENESS: '1000' } }), refusal)
@@ -96,7 +98,7 @@ test('several workers are refused with max-staleness from any source, and where 
   assert.equal(errorsOf('--workers 1 --max-staleness 1000'), '')
   assert.match(errorsOf('--workers 2 --unixsocket a.sock'), /^unixsocket: workers share only TCP ports/)
   assert.match(errorsOf('--workers 2 --port 0'), /^port: workers need a fixed port/)
-  assert.match(errorsOf('--workers 2', { isEdge: false }), /^workers: only an edge node/)
+  assert.match(errorsOf('--workers 2', { preset: undefined }), /^workers: only an edge node/)
 })
 
 test('the delay before a restart doubles up to 30 s, and a stable run resets it', () => {

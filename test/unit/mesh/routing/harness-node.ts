@@ -103,7 +103,7 @@ export class HarnessNode {
       isServing: () => false,
       wake: this.wake,
     }
-    const deps = { ...context, ...DATA_NODE, isEdge: false, members, pool }
+    const deps = { ...context, ...DATA_NODE, members, pool }
     this.eviction = new MeshEviction(
       node.eviction,
       context,
@@ -222,7 +222,7 @@ export class HarnessNode {
     const link = this.pool.to(peerId)!
     this.routing.replyCache.onLinkUp(peerId)
     this.relay.onDataLinkUp(link.peer)
-    this.replication.onLinkUp(link)
+    this.replication.onDataLinkUp(link)
     this.counts.onLinkUp(link.peer)
     this.replication.onMembers()
     this.routing.primaryLease.onReconnected()
