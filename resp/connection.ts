@@ -22,7 +22,7 @@ import {
   type OutputLimits,
   unlimitedOutput,
 } from './limits.ts'
-import { longReplyBytesMin, PendingReplies } from './pending-replies.ts'
+import { longReplyBytesMin, PendingReplies } from './reply-queue.ts'
 import { ReplyWriter } from './reply-writer.ts'
 import { FAILED, READY, RequestParser } from './request-parser.ts'
 import type { RequestScan } from './request-scan.ts'

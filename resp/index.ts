@@ -49,7 +49,7 @@ export {
 export type { ConnectionStats, OutputLimits } from './limits.ts'
 export { defaultConnectionLimits, newConnectionStats, unlimitedOutput } from './limits.ts'
 export { ObjectPool } from './object-pool.ts'
-export { longReplyBytesMin } from './pending-replies.ts'
+export { longReplyBytesMin } from './reply-queue.ts'
 export { ERROR_PREFIX, ReplyToken, replyEnd, splitArray, splitReplies } from './reply-token.ts'
 export { decimalWidth, type GrowthLimit, ReplyWriter, writeDecimal } from './reply-writer.ts'
 export {

@@ -14,7 +14,7 @@
 import type { ShardHost } from '../mesh/replication/shard-host.ts'
 import { effectsEndOf } from '../mesh/replication/store/batch-layout.ts'
 import { readEffect } from '../mesh/replication/store/encoded-effect.ts'
-import { borrowBatch, spanOf } from '../mesh/replication/store/span.ts'
+import { borrowBatch, spanOf } from '../mesh/replication/store/payload-span.ts'
 import { count, flag, list, nullable, record, reject, u32 } from '../mesh/replication/wire/codec.ts'
 import * as layouts from '../mesh/replication/wire/layouts.ts'
 import type { ShardId } from '../raft/descriptor.ts'

@@ -4,7 +4,7 @@
 import type { Descriptor } from './descriptor.ts'
 import type { Host } from './host.ts'
 import type { Entry } from './log/entry.ts'
-import { Log, type LogBase } from './log/log.ts'
+import { Log, type LogBase } from './log/raft-log.ts'
 import type { Member } from './member.ts'
 import type { ShardState } from './shard-state.ts'
 

@@ -413,7 +413,7 @@ export class Router implements RequestRouter {
 
   /**
    * In single-primary mode, the primary also publishes, so that a message follows the preceding writes on every link. So it
-   * does for a node that relays no messages itself (pubsub-relay.ts).
+   * does for a node that relays no messages itself (pubsub-broadcaster.ts).
    */
   #admitPublish(session: Session, spec: CommandSpec, args: Args): boolean {
     const { heldLeases, node, parking, relaysMessages, roles } = this.#deps

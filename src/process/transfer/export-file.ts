@@ -24,7 +24,7 @@ import { writeValue } from '../../store/rdb/write-value.ts'
 import { UntrustedNode } from '../../transport/tls-client.ts'
 import { keysOfFile, openFile } from './files.ts'
 import { sum } from './key-pages.ts'
-import type { Progress } from './progress.ts'
+import type { Progress } from './progress-display.ts'
 import {
   type Address,
   isTransientError,

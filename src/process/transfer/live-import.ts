@@ -2,7 +2,7 @@
  * Implements `hypercache import redis://...`: copies a running Redis, Valkey or Redis Cluster and keeps the mesh in
  * sync with it until the cutover (the "switch" in the CLI).
  *
- *   copy      each primary sends its snapshot, then its writes (follower.ts)
+ *   copy      each primary sends its snapshot, then its writes (redis-replica.ts)
  *   compare   check all keys while the source is live; a key that differs twice is marked dirty
  *   cutover   pause writes on the source, catch up, copy the dirty keys, compare key counts
  *
@@ -16,7 +16,6 @@ import { type Reply, ReplyError } from '../../../resp/index.ts'
 import { formatDuration, pluralize } from '../../runtime/log/operator-log.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { type DumpedKey, formatKeyName } from '../../store/rdb/rdb-file.ts'
-import { Follower } from './follower.ts'
 import {
   ABSENT,
   dumpKeys,
@@ -28,7 +27,8 @@ import {
   sizesOfRedis,
   sum,
 } from './key-pages.ts'
-import type { Progress } from './progress.ts'
+import type { Progress } from './progress-display.ts'
+import { Follower } from './redis-replica.ts'
 import { type Address, forEachConcurrently, Server, TransferError } from './server.ts'
 import type { Target } from './target.ts'
 

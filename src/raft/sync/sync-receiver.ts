@@ -16,8 +16,8 @@
  */
 import { bytesOf, type Entry } from '../log/entry.ts'
 import { commonIndex, type History } from '../log/history.ts'
-import { Log, type LogBase } from '../log/log.ts'
 import { comparePositions, type Position } from '../log/position.ts'
+import { Log, type LogBase } from '../log/raft-log.ts'
 import type { Needs, RangeDigest, Sync, SyncFrame, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Range } from '../slot-set.ts'

@@ -3,7 +3,7 @@
  * invalidation messages.
  *
  * A key is recorded when its read runs locally or is forwarded. Every later change to the key reaches this node, either
- * from its own store or from the primary (src/mesh/services/changed-keys.ts). Invalidations are sent after the current batch of
+ * from its own store or from the primary (src/mesh/services/tracking.ts). Invalidations are sent after the current batch of
  * requests, behind all replies pending at that point, so they never overtake the value they invalidate. Whenever a
  * change may have been missed, all keys are invalidated: a spurious invalidation costs one read, but a missing one
  * leaves a stale value cached forever.

@@ -42,7 +42,7 @@ export const FORWARD_DEADLINE_MS = 4000
 /** How long slots may be unavailable before the health checks fail (served-slots.ts). */
 export const HEALTH_GRACE_MS = 2000
 
-// Pub/sub (pubsub-relay.ts)
+// Pub/sub (pubsub-broadcaster.ts)
 
 /** How long a node may acknowledge published messages after it has told the witnesses that it relays some. */
 export const RELAY_LEASE_MS = 10_000

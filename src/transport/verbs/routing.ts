@@ -145,7 +145,7 @@ export const routingVerbs = {
     reply: { fields: tuple<[count: number, hasDisk: boolean]>(isU32, isFlag), bodyBytesMax: 0 },
   },
   /**
-   * Polls for changed keys (src/mesh/services/changed-keys.ts). Fields: subscription number, whether this starts the subscription,
+   * Polls for changed keys (src/mesh/services/tracking.ts). Fields: subscription number, whether this starts the subscription,
    * whether to reply immediately. The reply field says whether there was a gap.
    */
   changedKeys: {
@@ -212,7 +212,7 @@ export const routingVerbs = {
     kind: 'request',
   },
   /**
-   * A frame of pub/sub messages for the receiver's subscribers (pubsub-relay.ts). `gap` says that some are missing, and `end` that
+   * A frame of pub/sub messages for the receiver's subscribers (pubsub-broadcaster.ts). `gap` says that some are missing, and `end` that
    * no more will come. The last three fields are the position of logged messages; the shard ID is empty for others.
    */
   publish: {
@@ -245,7 +245,7 @@ export const routingVerbs = {
     bodyBytesMax: 0,
     reply: empty,
   },
-  /** Asks which nodes relay messages (relay-witnesses.ts). */
+  /** Asks which nodes relay messages (broadcaster-witnesses.ts). */
   relayStatus: { ...relayQuery, number: 25, name: 'relay-status', isForEdgeKeys: true },
   /** The same, after adding the sender to them. */
   renewRelay: { ...relayQuery, number: 26, name: 'renew-relay', isForDataNodesOnly: true },
@@ -368,7 +368,7 @@ export const routingVerbs = {
     name: 'refused-script',
     fields: tuple<[callId: string, durationMs: number]>(isName(40), isU32),
   },
-  /** MONITOR lines for the receiver's monitors (monitor-relay.ts). */
+  /** MONITOR lines for the receiver's monitors (monitor-broadcaster.ts). */
   monitorLines: {
     ...long,
     number: 92,

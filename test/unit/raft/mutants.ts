@@ -410,7 +410,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'SEAL_OUTLIVES_FORCE',
-    edits: [['log/log.ts', 'this.#seal?.shardId === shardId', 'true']],
+    edits: [['log/raft-log.ts', 'this.#seal?.shardId === shardId', 'true']],
     test: ['resharding', 'a forced election voids an uncommitted split'],
   },
   {

@@ -24,7 +24,7 @@ import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../../transport/l
 import type { Pool } from '../../../transport/pool.ts'
 import { verbs } from '../../../transport/verbs.ts'
 import type { MeshContext } from '../context.ts'
-import { borrowBatch, Slabs, Span } from '../store/span.ts'
+import { borrowBatch, Slabs, Span } from '../store/payload-span.ts'
 import { DescriptorDeltas } from '../wire/descriptor-deltas.ts'
 import { Fragments } from '../wire/fragments.ts'
 import { decodeMessage, encodeMessage, isAppendOrAck } from '../wire/message-codec.ts'

@@ -3,10 +3,10 @@
  *
  *   effects | messages | receipts | u32 length of the messages | u32 length of the receipts
  *
- * See store/effects/effect-log.ts, routing/pubsub/pubsub-relay.ts and src/mesh/replication/writes/receipts.ts for the three parts.
+ * See store/effects/effect-log.ts, src/mesh/routing/pubsub/pubsub-broadcaster.ts and src/mesh/replication/writes/receipts.ts for the three parts.
  */
 import { ByteWriter } from '../../../store/byte-writer.ts'
-import { Span } from './span.ts'
+import { Span } from './payload-span.ts'
 
 const TRAILER_BYTES = 8
 const NOTHING = new ByteWriter()

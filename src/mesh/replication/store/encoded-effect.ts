@@ -20,7 +20,7 @@ import {
 import { ALL_DATABASES, DATABASE_COUNT } from '../../../store/entry.ts'
 import { nameOf } from '../peer-port.ts'
 import { isDatabaseOrder, ORDER_KEY, versionOfOrder } from './database-order.ts'
-import { Span } from './span.ts'
+import { Span } from './payload-span.ts'
 
 export type EncodedEffect = Effect & {
   readonly bytes: Span

@@ -40,8 +40,8 @@ import { effectsEndOf, finishBatch } from './batch-layout.ts'
 import { applyOrder, INITIAL_ORDER, ORDER_KEY, orderWithRank, versionOfOrder } from './database-order.ts'
 import { argumentOf, type EncodedEffect, effectsIn, flushedDatabaseOf, readEffect } from './encoded-effect.ts'
 import { LogSlabPool, LogStorage } from './log-storage.ts'
+import { Slabs, type Span, spanOf } from './payload-span.ts'
 import { pointOfName, refsIn, summarizeRange } from './point-ranges.ts'
-import { Slabs, type Span, spanOf } from './span.ts'
 
 export interface KeyspaceStoreDeps {
   readonly node: NodeState

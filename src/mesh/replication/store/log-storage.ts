@@ -8,7 +8,7 @@
  */
 import { copyBytes, withView } from '../../../../resp/index.ts'
 import type { Payload, PayloadStorage } from '../../../raft/store.ts'
-import { COPIED_BYTES_MAX, Span, spanOf } from './span.ts'
+import { COPIED_BYTES_MAX, Span, spanOf } from './payload-span.ts'
 
 const SLAB_BYTES_MIN = 4096
 /** At most a quarter of a slab is wasted because the next batch does not fit. */

@@ -3,7 +3,7 @@
  * message's serial number and the number of bytes that remain, including its own.
  */
 import { withView } from '../../../../resp/index.ts'
-import { Span } from '../store/span.ts'
+import { Span } from '../store/payload-span.ts'
 
 /** Offsets in a batch are signed 32-bit integers. */
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1

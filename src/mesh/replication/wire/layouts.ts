@@ -12,8 +12,8 @@ import type {
 import { ELECTIONS_MAX } from '../../../raft/lineage.ts'
 import type { Entry, Seal } from '../../../raft/log/entry.ts'
 import type { History } from '../../../raft/log/history.ts'
-import type { LogBase } from '../../../raft/log/log.ts'
 import type { Position } from '../../../raft/log/position.ts'
+import type { LogBase } from '../../../raft/log/raft-log.ts'
 import type { Member } from '../../../raft/member.ts'
 import type {
   Ack,
@@ -42,7 +42,7 @@ import { PARTIAL_TERM } from '../../../store/slices/slice-effect.ts'
 import { isBatch } from '../store/batch-layout.ts'
 import { ORDER_COUNT, ORDER_KEY } from '../store/database-order.ts'
 import { readEffect } from '../store/encoded-effect.ts'
-import { Span, spanOf } from '../store/span.ts'
+import { Span, spanOf } from '../store/payload-span.ts'
 import {
   type Codec,
   checked,

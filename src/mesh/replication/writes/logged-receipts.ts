@@ -8,7 +8,7 @@ import type { SlotSet } from '../../../raft/slot-set.ts'
 import type { RoleTracker } from '../roles/role-tracker.ts'
 import type { ShardHost } from '../shard-host.ts'
 import { receiptsOf } from '../store/batch-layout.ts'
-import { spanOf } from '../store/span.ts'
+import { spanOf } from '../store/payload-span.ts'
 import type { ReceiptWriter } from './receipts.ts'
 
 /** A committed position in the log of a shard. */

@@ -24,7 +24,7 @@ import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { MeshContext } from '../context.ts'
 import { mayWrite, type ShardRole } from '../roles/slot-roles.ts'
 import { messagesOf } from '../store/batch-layout.ts'
-import { spanOf } from '../store/span.ts'
+import { spanOf } from '../store/payload-span.ts'
 import type { MessagePosition } from './message-codec.ts'
 
 export interface PendingMessagesDeps extends Pick<MeshContext, 'roles'> {

@@ -1,6 +1,6 @@
 /**
  * The receiving ends of the message streams from the data nodes. Interrupts a stream when frames may have been lost, or selected
- * by outdated subscriptions, and then asks the relay to resume it. pubsub-relay.ts has the rules.
+ * by outdated subscriptions, and then asks the relay to resume it. pubsub-broadcaster.ts has the rules.
  */
 import { setBounded } from '../../../runtime/scheduling/bounded-map.ts'
 import type { Clock } from '../../../runtime/scheduling/clock.ts'

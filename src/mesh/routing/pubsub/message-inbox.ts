@@ -1,5 +1,5 @@
 /**
- * Delivers relayed messages to this node's subscribers, and disconnects those if some messages may be missing. pubsub-relay.ts has
+ * Delivers relayed messages to this node's subscribers, and disconnects those if some messages may be missing. pubsub-broadcaster.ts has
  * the rules.
  */
 
@@ -13,8 +13,8 @@ import {
   type MessageFrame,
   readMessages,
 } from '../../replication/writes/message-codec.ts'
+import { RelayWatcher, type RelayWatcherDeps } from './broadcaster-watcher.ts'
 import { InboundStreams, type InboundStreamsDeps } from './inbound-streams.ts'
-import { RelayWatcher, type RelayWatcherDeps } from './relay-watcher.ts'
 import { TermOrder } from './term-order.ts'
 
 export interface MessageInboxDeps

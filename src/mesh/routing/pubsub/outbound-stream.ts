@@ -1,6 +1,6 @@
 /**
  * The messages that this node relays to one process of a peer: a position in the backlog, from which the frames that the peer has
- * subscribers for are sent. pubsub-relay.ts has the rules.
+ * subscribers for are sent. pubsub-broadcaster.ts has the rules.
  *
  * A stream is suspended until the peer resumes it, and again when its link closes or it starts to resend its subscriptions.
  */

@@ -148,7 +148,7 @@ export class OutboundStreams implements StreamSource {
       this.lastPositions = [...others.slice(-POSITIONS_MAX), position]
     }
     const { nextSequence } = backlog
-    // As for local subscribers, messages wait until all replicas with read leases have the preceding writes (held-messages.ts).
+    // As for local subscribers, messages wait until all replicas with read leases have the preceding writes (message-gate.ts).
     grantedLeases.whenVisible(() => {
       this.unreleasedSequence = Math.max(this.unreleasedSequence, nextSequence)
       this.#pump()

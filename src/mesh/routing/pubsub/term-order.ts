@@ -2,7 +2,7 @@
  * Keeps each publisher's messages in order when its relay changes, which happens with the primary.
  *
  * Every frame has the term of slot 0's shard, as its relay knew it. The first frames of a new term are held until all frames of
- * lower terms have arrived, which relay-watcher.ts finds out. In steady state nothing is held.
+ * lower terms have arrived, which broadcaster-watcher.ts finds out. In steady state nothing is held.
  */
 import { type MessageFrame, memoryBytesOf } from '../../replication/writes/message-codec.ts'
 

@@ -449,7 +449,7 @@ export class ReplyCache {
     }
   }
 
-  /** The feed of changed keys (src/mesh/services/changed-keys.ts) reports only the writes that follow a tracked read of a current value. */
+  /** The feed of changed keys (src/mesh/services/tracking.ts) reports only the writes that follow a tracked read of a current value. */
   flushTrackingClients(): void {
     if (!this.#hasTrackedReads) return
     this.#hasTrackedReads = false

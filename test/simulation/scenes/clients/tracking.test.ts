@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FEED_BYTES_MAX } from '../../../../src/mesh/services/changed-keys.ts'
+import { FEED_BYTES_MAX } from '../../../../src/mesh/services/tracking.ts'
 import { PREFIX_BYTES_MAX, PREFIXES_MAX } from '../../../../src/redis/commands/connection/client-tracking.ts'
 import { encodeRequest } from '../../../support/reply.ts'
 import { connect, createClientFixture, type Directives } from '../../fixtures/client-fixture.ts'

@@ -1,5 +1,5 @@
 /*
- * What subscribers see when links and nodes fail (src/mesh/routing/pubsub/pubsub-relay.ts). `finish` checks that those which are still
+ * What subscribers see when links and nodes fail (src/mesh/routing/pubsub/pubsub-broadcaster.ts). `finish` checks that those which are still
  * connected have got every acknowledged message, once and in order.
  */
 // runner: slots 32

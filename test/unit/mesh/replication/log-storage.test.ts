@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { LogSlabPool, LogStorage } from '../../../../src/mesh/replication/store/log-storage.ts'
-import { borrowBatch, COPIED_BYTES_MAX, spanOf } from '../../../../src/mesh/replication/store/span.ts'
+import { borrowBatch, COPIED_BYTES_MAX, spanOf } from '../../../../src/mesh/replication/store/payload-span.ts'
 import type { Payload } from '../../../../src/raft/store.ts'
 
 function keepFilled(storage: LogStorage, length: number, byte: number): Payload {

@@ -2,7 +2,7 @@
  * A client of one node in the mesh harness. Sends space-separated commands and returns the replies as raw RESP.
  */
 import { Args, ReplyWriter, SlabPool } from '../../../../resp/index.ts'
-import { PendingReplies } from '../../../../resp/pending-replies.ts'
+import { PendingReplies } from '../../../../resp/reply-queue.ts'
 import { Session, type SessionConnection } from '../../../../src/redis/session/session.ts'
 import type { HarnessNode } from './harness-node.ts'
 import type { MeshHarness } from './mesh-harness.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ReplyWriter, SlabPool } from '../../../../resp/index.ts'
-import { PendingReplies } from '../../../../resp/pending-replies.ts'
+import { PendingReplies } from '../../../../resp/reply-queue.ts'
 import { waitOf } from '../../../../src/mesh/replication/writes/reply-barrier.ts'
 import { HeldReplies } from '../../../../src/mesh/routing/forwarding/turn-barriers.ts'
 import type { SessionConnection } from '../../../../src/redis/session/session.ts'

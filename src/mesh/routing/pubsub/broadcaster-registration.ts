@@ -1,10 +1,10 @@
 /**
  * This node's permission to acknowledge published messages. It lasts for RELAY_LEASE_MS from the moment at which the node has told
- * a majority of the witnesses that it relays messages (relay-witnesses.ts). A node that publishes nothing lets it lapse.
+ * a majority of the witnesses that it relays messages (broadcaster-witnesses.ts). A node that publishes nothing lets it lapse.
  */
 import type { Clock } from '../../../runtime/scheduling/clock.ts'
 import { RELAY_LEASE_MS } from '../../../runtime/scheduling/timings.ts'
-import type { RelayWitnesses } from './relay-witnesses.ts'
+import type { RelayWitnesses } from './broadcaster-witnesses.ts'
 
 /** Short, so that a relay that is cut off has most of its lease left, and so that new voters soon know of it. */
 const RENEW_AFTER_MS = 1000

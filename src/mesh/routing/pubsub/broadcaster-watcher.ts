@@ -1,6 +1,6 @@
 /**
  * Decides whether this node's subscribers may have missed messages of a node that cannot be reached, and when the frames of a new
- * term may be delivered. It asks the witnesses (relay-witnesses.ts) while either question is open. pubsub-relay.ts has the rules.
+ * term may be delivered. It asks the witnesses (broadcaster-witnesses.ts) while either question is open. pubsub-broadcaster.ts has the rules.
  */
 import type { GapCause } from '../../../runtime/log/pubsub-messages.ts'
 import type { Clock } from '../../../runtime/scheduling/clock.ts'
@@ -11,8 +11,8 @@ import {
   RELAY_RECORD_MS,
   TICK_MS,
 } from '../../../runtime/scheduling/timings.ts'
+import type { RelayWitnesses, WitnessReport } from './broadcaster-witnesses.ts'
 import type { InboundStream, InboundStreams, ProcessId } from './inbound-streams.ts'
-import type { RelayWitnesses, WitnessReport } from './relay-witnesses.ts'
 import type { TermOrder } from './term-order.ts'
 
 export interface RelayWatcherDeps {

@@ -6,10 +6,10 @@ import type { MeshReplication, ReplicationListeners } from '../../mesh/replicati
 import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshCatalogs } from '../../mesh/services/catalogs/catalogs.ts'
 import type { OrderedChanges } from '../../mesh/services/catalogs/ordered-changes.ts'
-import type { ChangedKeys } from '../../mesh/services/changed-keys.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
 import type { ReplicaWaits } from '../../mesh/services/replica-waits.ts'
 import type { MeshServices } from '../../mesh/services/services.ts'
+import type { ChangedKeys } from '../../mesh/services/tracking.ts'
 import {
   conflictingHistories,
   FIXED_RULE,

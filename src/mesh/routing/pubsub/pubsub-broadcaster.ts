@@ -12,8 +12,8 @@
  *   2. The relay keeps all frames for a while (message-backlog.ts). After a link failure, the receiver resends its subscriptions
  *      and resumes the stream after its last frame. It does the same if a SUBSCRIBE has returned before the relay has confirmed
  *      it. If the backlog does not reach back far enough, the relay reports a gap.
- *   3. A relay acknowledges a PUBLISH only under a lease, which it renews with a majority of witnesses (relay-lease.ts). A node
- *      that cannot reach a peer can therefore ask them whether it may be missing messages (relay-watcher.ts).
+ *   3. A relay acknowledges a PUBLISH only under a lease, which it renews with a majority of witnesses (broadcaster-registration.ts). A node
+ *      that cannot reach a peer can therefore ask them whether it may be missing messages (broadcaster-watcher.ts).
  *   4. There is a gap if such a relay is dead, or stays away for MESSAGE_GAP_MS, or if the witnesses cannot be asked for that
  *      long. A relay that shuts down ends its streams first, and so leaves no gap.
  *   5. On a gap, the receiver disconnects its subscribers (message-inbox.ts).
@@ -43,11 +43,11 @@ import {
   writeMessage,
 } from '../../replication/writes/message-codec.ts'
 import { DOWN } from '../forwarding/refusals.ts'
+import { RelayLease } from './broadcaster-registration.ts'
+import { RelayWitnesses, type RelayWitnessesDeps } from './broadcaster-witnesses.ts'
 import { MessageInbox, type MessageInboxDeps } from './message-inbox.ts'
-import { MonitorRelay, type MonitorRelayDeps } from './monitor-relay.ts'
+import { MonitorRelay, type MonitorRelayDeps } from './monitor-broadcaster.ts'
 import { OutboundStreams, type OutboundStreamsDeps } from './outbound-streams.ts'
-import { RelayLease } from './relay-lease.ts'
-import { RelayWitnesses, type RelayWitnessesDeps } from './relay-witnesses.ts'
 import type { SubscriberCounts } from './subscriber-counts.ts'
 
 export type PubsubRelayDeps = Omit<OutboundStreamsDeps, 'counts'> &
