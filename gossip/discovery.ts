@@ -12,7 +12,7 @@ import { compareAddresses } from './member.ts'
 import type { MembershipTimings } from './membership-timings.ts'
 import type { Address, Timing } from './ports.ts'
 import type { MemberView } from './swim/members.ts'
-import { isGone } from './swim/precedence.ts'
+import { isDeadOrLeft } from './swim/precedence.ts'
 
 export interface DiscoveryPorts extends Pick<Timing, 'monotonicMs' | 'after'> {
   /** Maps an address to a canonical name, so that several addresses of one machine compare equal. */
@@ -103,7 +103,7 @@ export class Discovery {
       members.size > 0
         ? [...members.values()].filter(({ status }) => status === 'up')
         : this.bootstrap.formerMembers
-    const isMissing = ({ id }: { id: string }): boolean => isGone(swim.get(id)?.liveness ?? 'dead')
+    const isMissing = ({ id }: { id: string }): boolean => isDeadOrLeft(swim.get(id)?.liveness ?? 'dead')
     if (known.length > 0)
       return { members: known.filter(isMissing), seeds: [], count: 0, needsAllSeeds: false }
     return {
@@ -153,7 +153,7 @@ export class Discovery {
 }
 
 function isPresent({ liveness }: MemberView): boolean {
-  return !isGone(liveness)
+  return !isDeadOrLeft(liveness)
 }
 
 /** The live nodes known to a node without a mesh, including itself. */

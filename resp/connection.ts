@@ -22,7 +22,7 @@ import {
   type OutputLimits,
   unlimitedOutput,
 } from './limits.ts'
-import { longReplyBytesMin, PendingReplies } from './reply-queue.ts'
+import { longReplyBytesMin, ReplyQueue } from './reply-queue.ts'
 import { ReplyWriter } from './reply-writer.ts'
 import { FAILED, READY, RequestParser } from './request-parser.ts'
 import type { RequestScan } from './request-scan.ts'
@@ -159,7 +159,7 @@ export class Connection implements AccountOwner, PermitWaiter {
   readonly #context: ConnectionContext
   readonly #sink: Sink
   readonly #parser: RequestParser
-  readonly #pending: PendingReplies
+  readonly #pending: ReplyQueue
   readonly #meter: MemoryMeter
   readonly #inProgress = new RequestsInProgress()
   readonly #outputLimiter = new OutputLimiter()
@@ -198,7 +198,7 @@ export class Connection implements AccountOwner, PermitWaiter {
     this.#sink = sink
     this.ends = sink
     this.#parser = new RequestParser(context.limits.parser)
-    this.#pending = new PendingReplies(this.writer, context.slabs, this)
+    this.#pending = new ReplyQueue(this.writer, context.slabs, this)
     this.#nowMs = nowMs
     this.outputProgressMs = nowMs
     this.handler = createHandler(this)
@@ -398,7 +398,7 @@ export class Connection implements AccountOwner, PermitWaiter {
   }
 
   /** Exposed for inspecting pending replies and replacing those queued behind an open placeholder. */
-  get pending(): PendingReplies {
+  get pending(): ReplyQueue {
     return this.#pending
   }
 

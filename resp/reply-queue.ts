@@ -31,7 +31,7 @@ export interface ReplyListener {
   onReply(): void
 }
 
-export class PendingReplies {
+export class ReplyQueue {
   /** Number of unsent placeholders, open or filled. */
   count: number
   /** Number of placeholders not yet filled. */

@@ -56,10 +56,10 @@ export function mergeClocks(a: VectorClock, b: VectorClock): VectorClock {
 }
 
 /** Drops the entries of ended generations, whose changes all nodes already have. */
-export function prune(clock: VectorClock, isGone: (node: GenerationId) => boolean): VectorClock {
+export function prune(clock: VectorClock, isRemoved: (node: GenerationId) => boolean): VectorClock {
   let kept: Map<string, number> | undefined
   for (const key of clock.keys()) {
-    if (!isGone(parseGenerationKey(key))) continue
+    if (!isRemoved(parseGenerationKey(key))) continue
     kept ??= new Map(clock)
     kept.delete(key)
   }

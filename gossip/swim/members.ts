@@ -8,7 +8,7 @@
 import { assertionFailed } from '../assertion.ts'
 import type { Liveness, MemberRecord } from '../member.ts'
 import { BUCKET_COUNT, bucketOf, hashOfId, hashOfVersion } from './digest.ts'
-import { isGone } from './precedence.ts'
+import { isDeadOrLeft } from './precedence.ts'
 
 /** The public view of a member. */
 export interface MemberView {
@@ -54,7 +54,7 @@ export class Members {
   readonly #byId = new Map<string, Member>()
   readonly #probeOrder: Member[] = []
   /** Dead and left members, in the order in which they are contacted next. */
-  readonly #gone = new Set<Member>()
+  readonly #deadOrLeft = new Set<Member>()
   #cursor = 0
 
   constructor(self: MemberRecord, random: () => number, nowMs: number) {
@@ -70,7 +70,7 @@ export class Members {
 
   /** Alive or suspect members, this node included. */
   get aliveCount(): number {
-    return this.#byId.size - this.#gone.size
+    return this.#byId.size - this.#deadOrLeft.size
   }
 
   get(id: string): Member | undefined {
@@ -81,8 +81,8 @@ export class Members {
     return this.#byId.values()
   }
 
-  gone(): IterableIterator<Member> {
-    return this.#gone.values()
+  deadOrLeft(): IterableIterator<Member> {
+    return this.#deadOrLeft.values()
   }
 
   add(record: MemberRecord, nowMs: number): Member {
@@ -99,12 +99,12 @@ export class Members {
   change(member: Member, record: MemberRecord, liveness: Liveness, nowMs: number): void {
     if (this.#byId.get(record.id) !== member)
       assertionFailed('Only a listed member may change, and it must keep its id.', { id: record.id })
-    if (!isGone(member.liveness)) this.#updateDigest(member.record, -1)
-    if (!isGone(liveness)) this.#updateDigest(record, 1)
+    if (!isDeadOrLeft(member.liveness)) this.#updateDigest(member.record, -1)
+    if (!isDeadOrLeft(liveness)) this.#updateDigest(record, 1)
     if (liveness !== member.liveness) {
       member.changedMs = nowMs
-      if (isGone(liveness)) this.#gone.add(member)
-      else this.#gone.delete(member)
+      if (isDeadOrLeft(liveness)) this.#deadOrLeft.add(member)
+      else this.#deadOrLeft.delete(member)
     }
     member.record = record
     member.liveness = liveness
@@ -113,21 +113,21 @@ export class Members {
   remove(member: Member): void {
     if (this.#probeOrder[member.probeIndex] !== member)
       assertionFailed('Only a peer in the probe order may be removed.', { id: member.record.id })
-    if (!isGone(member.liveness)) this.#updateDigest(member.record, -1)
-    this.#gone.delete(member)
+    if (!isDeadOrLeft(member.liveness)) this.#updateDigest(member.record, -1)
+    this.#deadOrLeft.delete(member)
     this.#byId.delete(member.record.id)
     const last = this.#probeOrder.length - 1
     this.#swap(member.probeIndex, last)
     this.#probeOrder.pop()
   }
 
-  /** The next member in the probe order that is due and not gone. At the end of the array the order is shuffled. */
+  /** The next member in the probe order that is due, and neither dead nor left. At the end of the array the order is shuffled. */
   nextToProbe(isDue: (member: Member) => boolean = () => true): Member | undefined {
     // Twice the length: the rest of this round, then a complete one.
     for (let steps = 2 * this.#probeOrder.length; steps > 0; steps--) {
       if (this.#cursor >= this.#probeOrder.length) this.#shuffle()
       const member = this.#probeOrder[this.#cursor++]!
-      if (!isGone(member.liveness) && isDue(member)) return member
+      if (!isDeadOrLeft(member.liveness) && isDue(member)) return member
     }
     return undefined
   }
@@ -135,9 +135,9 @@ export class Members {
   /** Returns dead members in round-robin order. Members that left are not contacted again. */
   nextDead(): Member | undefined {
     let skips = 0
-    for (const member of this.#gone) {
-      this.#gone.delete(member)
-      this.#gone.add(member)
+    for (const member of this.#deadOrLeft) {
+      this.#deadOrLeft.delete(member)
+      this.#deadOrLeft.add(member)
       if (member.liveness === 'dead') return member
       if (++skips > SKIPS_MAX) return undefined
     }

@@ -25,7 +25,7 @@ export interface KnownState {
   readonly liveness: Liveness
 }
 
-export function isGone(liveness: Liveness): boolean {
+export function isDeadOrLeft(liveness: Liveness): boolean {
   return liveness === 'dead' || liveness === 'left'
 }
 
@@ -40,7 +40,7 @@ export function supersedes(
   if (order < 0) return false
   if (order === 0) return LIVENESS_RANK[liveness] > LIVENESS_RANK[known.liveness]
   // A newer suspicion does not revive a dead member. Either a refutation or another dead message will follow.
-  return liveness !== 'suspect' || !isGone(known.liveness)
+  return liveness !== 'suspect' || !isDeadOrLeft(known.liveness)
 }
 
 /** True if the incarnation is implausibly far ahead within the same generation, which indicates forgery. */

@@ -13,7 +13,7 @@ import type { SwimContext } from './context.ts'
 import { failedProbeDelta } from './lifeguard.ts'
 import type { Member } from './members.ts'
 import { PING, type Ping, RELAY, suspectOf } from './messages.ts'
-import { isGone } from './precedence.ts'
+import { isDeadOrLeft } from './precedence.ts'
 import type { Rumors } from './rumors.ts'
 
 /** Heartbeats come once per probe interval; after this many intervals one counts as missing. */
@@ -80,7 +80,7 @@ export class Prober {
     if (
       member === undefined ||
       member.probeIndex < 0 ||
-      isGone(member.liveness) ||
+      isDeadOrLeft(member.liveness) ||
       this.#probedOutOfTurn.has(id)
     )
       return

@@ -14,7 +14,7 @@ import { BUCKET_COUNT, bucketOf, hashOfId } from './digest.ts'
 import { pushPullScale } from './lifeguard.ts'
 import type { Member } from './members.ts'
 import { type Entry, PUSH_PULL, type PushPull, SYNC, type Sync } from './messages.ts'
-import { isGone, LIVENESS_BY_RANK, LIVENESS_RANK, supersedes } from './precedence.ts'
+import { isDeadOrLeft, LIVENESS_BY_RANK, LIVENESS_RANK, supersedes } from './precedence.ts'
 import type { Rumors } from './rumors.ts'
 
 /** Whole buckets are added to a message until it has this many entries, so that no message blocks the receiver for long. */
@@ -84,7 +84,7 @@ export class PushPullExchange {
 
   #isMissingSeed(seed: Address): boolean {
     for (const member of this.#context.members.all()) {
-      if (member.record.address === seed && !isGone(member.liveness)) return false
+      if (member.record.address === seed && !isDeadOrLeft(member.liveness)) return false
     }
     return true
   }
@@ -136,7 +136,7 @@ export class PushPullExchange {
     const known = members.get(id)
     const isUpdate =
       known === undefined
-        ? !isGone(liveness)
+        ? !isDeadOrLeft(liveness)
         : known === members.self || supersedes(liveness, generation, incarnation, known)
     if (!isUpdate) return
     if (known !== members.self) this.#hasUpdates = true
@@ -214,7 +214,7 @@ function entryOf(member: Member): Entry {
 
 /** A dead or left member is worth sending only if it corrects the other node's list. */
 function isMissing(member: Member, theirs: Entry | undefined): boolean {
-  if (theirs === undefined) return !isGone(member.liveness)
+  if (theirs === undefined) return !isDeadOrLeft(member.liveness)
   const known = {
     record: { generation: theirs[1], incarnation: theirs[2] },
     liveness: LIVENESS_BY_RANK[theirs[6]]!,

@@ -111,7 +111,7 @@ export class Rumors {
     } else if (isIncarnationJump(generation, incarnation, known)) {
       counters.jumpsRefused++
     } else if (supersedes(liveness, generation, incarnation, known)) {
-      this.#markGone(known, liveness, generation, incarnation, accuserId)
+      this.#markDeadOrLeft(known, liveness, generation, incarnation, accuserId)
     }
   }
 
@@ -134,7 +134,7 @@ export class Rumors {
     const member = members.get(id)
     if (member?.liveness !== 'suspect') return
     const { generation, incarnation } = member.record
-    this.#markGone(member, 'dead', generation, incarnation, members.self.record.id)
+    this.#markDeadOrLeft(member, 'dead', generation, incarnation, members.self.record.id)
   }
 
   /** Evicts a member permanently. No message about the same generation can bring it back. */
@@ -149,7 +149,7 @@ export class Rumors {
     const { config, members, timers, events } = this.#context
     if (config.evictAfterMs === 0) return
     const nowMs = timers.nowMs()
-    for (const member of members.gone()) {
+    for (const member of members.deadOrLeft()) {
       if (member === members.self || nowMs - member.changedMs < config.evictAfterMs) continue
       this.#forget(member, false)
       events.onEvicted(member.record)
@@ -238,7 +238,7 @@ export class Rumors {
     this.#broadcast(record.id, suspectOf(record, accuserId))
   }
 
-  #markGone(
+  #markDeadOrLeft(
     member: Member,
     liveness: 'dead' | 'left',
     generation: number,

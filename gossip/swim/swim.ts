@@ -30,7 +30,7 @@ import {
   type SwimMessage,
   SYNC,
 } from './messages.ts'
-import { isGone } from './precedence.ts'
+import { isDeadOrLeft } from './precedence.ts'
 import { Prober } from './prober.ts'
 import { PushPullExchange } from './push-pull.ts'
 import { Rumors } from './rumors.ts'
@@ -544,7 +544,7 @@ class Relays {
   onRelay(origin: Sender, originSequence: number, targetId: string): void {
     const { members, messenger, config, counters, timers } = this.#context
     const target = members.get(targetId)
-    if (target === undefined || target === members.self || isGone(target.liveness)) {
+    if (target === undefined || target === members.self || isDeadOrLeft(target.liveness)) {
       messenger.send(origin.address, [NACK, originSequence])
       return
     }

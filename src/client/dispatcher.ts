@@ -305,7 +305,7 @@ type Send = (pool: NodePool, args: CommandArgs) => Promise<unknown>
 
 /**
  * Loads the ring (the slot-to-node map) from the first seed that replies, then refreshes it periodically from any known
- * node, so the client keeps working after all its seeds are gone. Each refresh also probes the nodes that are down.
+ * node, so the client keeps working after all its seeds have stopped. Each refresh also probes the nodes that are down.
  */
 class Discovery {
   hasRing = false

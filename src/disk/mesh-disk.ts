@@ -158,7 +158,7 @@ export class MeshDisk implements OutputGate {
         { path: directory.path, lastRecord: log.synced, syncedRecord: mark.lsn },
       )
     this.raftDisk.restore(hasLostRecords, () => {
-      // The mark is the only evidence until the log records what the core has concluded from it.
+      // The mark is the only evidence until the log records what Raft has concluded from it.
       if (hasLostRecords) log.whenSynced(() => (this.#syncMark = mark))
       else this.#syncMark = mark
       pool.isAccepting = true

@@ -29,7 +29,7 @@ import { HttpConnection, type HttpConnectionContext } from './protocol/http-conn
 import type { HttpLimits } from './protocol/limits.ts'
 import { CommandBatch } from './rest/command-batch.ts'
 import { SharedTexts } from './rest/event-streams.ts'
-import { HeldReplies, RestSession } from './rest/rest-session.ts'
+import { RestSession, UnsentReplies } from './rest/rest-session.ts'
 import type { HttpContext } from './route.ts'
 
 const READ_BYTES = 65_536
@@ -43,7 +43,7 @@ export class HttpAdapter {
   readonly #context: HttpContext
   readonly #timers: TimerGroup
   readonly #batch: CommandBatch
-  readonly #held: HeldReplies
+  readonly #held: UnsentReplies
   readonly #texts: SharedTexts
   readonly #onRefused: OnRefused
   readonly #servers: Server[] = []
@@ -68,7 +68,7 @@ export class HttpAdapter {
     const { log, memory, ports } = context.node.state
     this.#onRefused = tlsRefusals(log, 'http-port', () => ports.wallMs())
     this.#batch = new CommandBatch(context.node.table)
-    this.#held = new HeldReplies(limits.repliesBytesMax)
+    this.#held = new UnsentReplies(limits.repliesBytesMax)
     this.#texts = new SharedTexts(timers.soon)
     memory.scale(this.#held, 'bytesMax', 1 / 4)
     this.limiter = new ConnectionLimiter(

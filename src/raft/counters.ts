@@ -1,5 +1,5 @@
 /**
- * What the consensus core counts for metrics and tests. All shards of a node share one set, and no decision depends on it.
+ * What Raft counts for metrics and tests. All shards of a node share one set, and no decision depends on it.
  */
 export function createCounters() {
   return {

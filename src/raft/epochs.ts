@@ -8,7 +8,7 @@ import type { ForcedElection } from './descriptor.ts'
 import { type Descriptor, firstConfiguration, type ShardId } from './descriptor.ts'
 import { credentialsOf } from './election.ts'
 import type { Host } from './host.ts'
-import { Log } from './log/raft-log.ts'
+import { RaftLog } from './log/raft-log.ts'
 import type { Member } from './member.ts'
 import type { Shard } from './shard.ts'
 import type { Copy, ShardState } from './shard-state.ts'
@@ -121,11 +121,11 @@ export function inheritCopy(host: Host, { origin, slots }: Descriptor, retired: 
       if (hasAllSlots) return { ...wholeCopyAtBase(host, origin.term), isWhole }
     }
   }
-  return { log: new Log(host), isWhole: keyCountOf(host.store, slots) === 0 }
+  return { log: new RaftLog(host), isWhole: keyCountOf(host.store, slots) === 0 }
 }
 
 /** The inherited data counts as a first entry that is committed and trimmed. */
 function wholeCopyAtBase(host: Host, term: number): Copy {
   const history = { terms: [{ term, index: 1 }], lastIndex: 1 }
-  return { log: new Log(host, { history, seal: null }), isWhole: true }
+  return { log: new RaftLog(host, { history, seal: null }), isWhole: true }
 }

@@ -5,7 +5,7 @@ import { checksumOf } from './checksum.ts'
 import { membersOf } from './descriptor.ts'
 import type { Entry } from './log/entry.ts'
 import { comparePositions, type Position } from './log/position.ts'
-import { Log } from './log/raft-log.ts'
+import { RaftLog } from './log/raft-log.ts'
 import { type Member, nodeOf } from './member.ts'
 import type { Append, CatchUp, Check, Sync } from './messages.ts'
 import type { ShardState } from './shard-state.ts'
@@ -109,7 +109,7 @@ export class Follower {
     if (isEmpty || mayBeNeeded || membersOf(configuration).includes(host.self)) return
     if (!state.hasSurvivingMajority || this.#mayReplacePredecessor) return
     state.isWhole = host.store.clearGradually(state.descriptor.slots)
-    if (state.log.lastIndex > 0) state.log = new Log(host)
+    if (state.log.lastIndex > 0) state.log = new RaftLog(host)
     this.#sync = null
   }
 

@@ -1,5 +1,5 @@
 /**
- * Everything that the consensus core needs from its node. Calls into the host must not call back into the core.
+ * Everything that Raft needs from its node. Calls into the host must not call back into Raft.
  */
 import type { Counters } from './counters.ts'
 import type { Descriptor, ShardId } from './descriptor.ts'
@@ -64,7 +64,7 @@ export interface MemberMemory {
 }
 
 /**
- * The node's write-ahead log. Its records are numbered by LSN, and each ends between two calls into the core. A record has the
+ * The node's write-ahead log. Its records are numbered by LSN, and each ends between two calls into Raft. A record has the
  * changes to the store, the appended entries, and whatever else has changed of a `StoredShard` (stored-shard.ts).
  */
 export interface Disk {

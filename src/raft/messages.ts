@@ -1,5 +1,5 @@
 /**
- * The messages of the consensus core. They may be lost, delayed, duplicated or reordered without harm to safety. Progress
+ * The messages of Raft. They may be lost, delayed, duplicated or reordered without harm to safety. Progress
  * assumes what a TCP link provides: a loss is followed, at both ends, by the end of the link.
  */
 import type { Configuration, Descriptor, ForcedElection, ShardId } from './descriptor.ts'

@@ -9,7 +9,7 @@ import { type Configuration, compareStamps, type Descriptor, type ShardId } from
 import type { Host } from './host.ts'
 import type { Entry, Seal } from './log/entry.ts'
 import { comparePositions, laterPosition, type Position } from './log/position.ts'
-import type { Log } from './log/raft-log.ts'
+import type { RaftLog } from './log/raft-log.ts'
 import type { Member, NodeId } from './member.ts'
 import type { Body, ShardMessage } from './messages.ts'
 import { hasQuorum } from './quorum.ts'
@@ -25,7 +25,7 @@ export interface TablePorts {
 }
 
 export interface Copy {
-  readonly log: Log
+  readonly log: RaftLog
   /**
    * A whole copy is exactly the result of the history up to its position. Otherwise the copy is *syncing*: its data is being
    * overwritten, or must be. It serves nothing and acknowledges no entry, but keeps its log for elections (orphaned-log.ts).
@@ -39,7 +39,7 @@ export class ShardState implements Copy {
   descriptor: Descriptor
   term: number
   votedFor: Member | null = null
-  log: Log
+  log: RaftLog
   isWhole: boolean
   /** The latest position known to be committed. Unlike `log.commitIndex`, it may lie beyond this copy. */
   commit: Position

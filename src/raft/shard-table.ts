@@ -1,5 +1,5 @@
 /**
- * The entry point of the consensus core: all shards that a node knows, whether or not it is a member of them.
+ * The entry point of Raft: all shards that a node knows, whether or not it is a member of them.
  *
  * The descriptors always cover every slot exactly once, and a node keeps the highest epoch for each slot. It never knows one
  * half of a split or merge without the other.

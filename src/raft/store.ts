@@ -1,5 +1,5 @@
 /**
- * What the consensus core needs from a node's keyspace. The core sees names and versions, but never values.
+ * What Raft needs from a node's keyspace. Raft sees names and versions, but never values.
  *
  * Every key has a *point*: its slot times POINTS_PER_SLOT, plus a hash of its name that is equal on all nodes. The nodes of
  * the Merkle tree are ranges of points.
@@ -90,7 +90,7 @@ export interface Summary {
 export interface Store {
   /** The node has no memory for more keys. */
   readonly isFull: boolean
-  /** Identifies the mapping that SWAPDB changes. The core only passes it on to the children of a split. */
+  /** Identifies the mapping that SWAPDB changes. Raft only passes it on to the children of a split. */
   readonly databaseOrder: number
   createPayloadStorage(): PayloadStorage
   /** Applies a batch to a whole copy. Returns false if an effect did not fit it. A flush affects only `slots`. */

@@ -4,7 +4,7 @@
 import type { Descriptor } from './descriptor.ts'
 import type { Host } from './host.ts'
 import type { Entry } from './log/entry.ts'
-import { Log, type LogBase } from './log/raft-log.ts'
+import { type LogBase, RaftLog } from './log/raft-log.ts'
 import type { Member } from './member.ts'
 import type { ShardState } from './shard-state.ts'
 
@@ -17,7 +17,7 @@ export interface HardState {
 }
 
 export interface StoredShard extends HardState {
-  readonly log: Log
+  readonly log: RaftLog
 }
 
 /** The least that a log needs to continue. The keys already reflect these entries. */
@@ -42,12 +42,12 @@ export function isStored(state: ShardState, stored: StoredShard | undefined): bo
   )
 }
 
-export function tailOf(log: Log): LogTail {
+export function tailOf(log: RaftLog): LogTail {
   return { base: log.committedBase, uncommitted: log.slice(log.commitIndex + 1, Number.POSITIVE_INFINITY) }
 }
 
-export function logOf(host: Pick<Host, 'counters' | 'store'>, { base, uncommitted }: LogTail): Log {
-  const log = new Log(host, base)
+export function logOf(host: Pick<Host, 'counters' | 'store'>, { base, uncommitted }: LogTail): RaftLog {
+  const log = new RaftLog(host, base)
   for (const entry of uncommitted) log.append(entry)
   return log
 }

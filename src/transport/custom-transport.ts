@@ -18,7 +18,7 @@ export interface TransportInbox {
 export interface TransportEndpoint {
   /**
    * Returns a stream that delivers all bytes in order, or closes. The node destroys it when done and reconnects after a
-   * failure. An error with code `ECONNREFUSED` or `ECONNRESET` signals that the other node is gone, which speeds up
+   * failure. An error with code `ECONNREFUSED` or `ECONNRESET` signals that the other process has exited, which speeds up
    * failover.
    */
   connect(to: string): Duplex | Promise<Duplex>

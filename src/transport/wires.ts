@@ -10,7 +10,7 @@ import type { Clock } from '../runtime/scheduling/clock.ts'
 export type Address = string
 
 /**
- * Why a connection closed. `refused`: nothing is listening; `reset`: the other process is gone; `unreachable`: no
+ * Why a connection closed. `refused`: nothing is listening; `reset`: the other process has exited; `unreachable`: no
  * route. TLS only: authentication by `secret` or `certificate` failed, the peer does not speak TLS (`malformed`), or
  * data was `damaged` in transit.
  */

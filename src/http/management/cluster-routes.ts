@@ -149,7 +149,7 @@ const doctor = operation('GET', '/cluster/doctor', 'admin', {
   needsData: true,
   run: ({ management, mesh, overviews }, _input, done) => {
     // A node that has left no longer gossips, which would look like blocked UDP.
-    if (mesh?.members.decommission.state === 'gone') return done(HAS_LEFT)
+    if (mesh?.members.decommission.state === 'left') return done(HAS_LEFT)
     collectDiagnostics(management, (diagnostics) =>
       overviews.next((overview) => done({ findings: diagnose(diagnostics, overview) })),
     )

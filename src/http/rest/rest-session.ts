@@ -66,7 +66,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
   readonly #context: HttpContext
   readonly #endpoints: Endpoints
   readonly #batch: CommandBatch
-  readonly #held: HeldReplies
+  readonly #held: UnsentReplies
   readonly #texts: SharedTexts
   #connection: InProcessConnection | undefined
   #running: InFlightRequest | undefined
@@ -75,7 +75,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
     context: HttpContext,
     endpoints: Endpoints,
     batch: CommandBatch,
-    held: HeldReplies,
+    held: UnsentReplies,
     texts: SharedTexts,
   ) {
     this.#context = context
@@ -289,7 +289,7 @@ interface ReplyHolder {
  * Tracks the reply bytes that REST requests buffer until their last reply arrives, which a blocking command can delay
  * indefinitely. Above the limit, the largest request is aborted, so small ones are unaffected.
  */
-export class HeldReplies {
+export class UnsentReplies {
   bytesMax: number
   readonly #bytesOf = new Map<ReplyHolder, number>()
   #bytes = 0

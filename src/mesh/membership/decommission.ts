@@ -2,7 +2,7 @@
  * Removes this node from the mesh without losing data. The node gives up its slots first, but stays reachable
  * until their new owners have all its data or the timeout expires.
  *
- *   staying -> handing over -> gone
+ *   staying -> handing over -> left
  *
  * A reset (CLUSTER RESET) has no timeout, and the node is `staying` again once it rejoins.
  *
@@ -35,7 +35,7 @@ type BeforeExit = (exit: () => void) => void
 const exitImmediately: BeforeExit = (exit) => exit()
 
 export class Decommission {
-  state: 'staying' | 'handing-over' | 'gone' = 'staying'
+  state: 'staying' | 'handing-over' | 'left' = 'staying'
   /** Number of slots not handed over before the timeout. */
   abandonedCount = 0
   /** True while the node checks whether it can be reset. */
@@ -72,7 +72,7 @@ export class Decommission {
 
   /** The mesh no longer lists this node, so it has nothing more to hand over. */
   onDetached(): void {
-    this.state = 'gone'
+    this.state = 'left'
   }
 
   onRejoining(): void {
@@ -90,7 +90,7 @@ export class Decommission {
         : isHandedOver || nowMs >= this.#deadlineMs
     if (!isDone) return
     this.abandonedCount = pendingCount()
-    this.state = 'gone'
+    this.state = 'left'
     this.#beforeExit(exit)
   }
 }

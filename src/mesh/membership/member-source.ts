@@ -2,7 +2,7 @@
  * Where a node's knowledge of the members comes from. A data node takes part in gossip. An edge node follows the member lists that
  * data nodes send it (src/node/edge/edge-node.ts).
  */
-import { type Address, isGone } from '../../../gossip/index.ts'
+import { type Address, isDeadOrLeft } from '../../../gossip/index.ts'
 import type { Config } from '../../config/index.ts'
 import type { Discovery } from '../../redis/session/mesh-interface.ts'
 import type { MeshMembers } from './members.ts'
@@ -69,6 +69,6 @@ export class GossipSource implements MemberSource {
 
   liveGenerationOf(id: string): number | undefined {
     const member = this.#deps.members.membership.generation.swim.get(id)
-    return member === undefined || isGone(member.liveness) ? undefined : member.record.generation
+    return member === undefined || isDeadOrLeft(member.liveness) ? undefined : member.record.generation
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Maps node ids to display names: the name set with `--id`, or else the client address. Every node announces its own
- * name, so names are consistent across the mesh. They are retained after a node is gone, because later messages may
+ * name, so names are consistent across the mesh. They are retained after a node has left, because later messages may
  * still refer to it.
  */
 import { splitAddress } from '../../../gossip/index.ts'

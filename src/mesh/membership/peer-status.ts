@@ -110,7 +110,7 @@ export interface PeerStatus {
   isAlive: boolean
   isLinkUp: boolean
   /**
-   * The peer has stopped responding, or a connection attempt showed that it is gone. Cleared when a link comes up
+   * The peer has stopped responding, or a connection attempt showed that its process has exited. Cleared when a link comes up
    * again.
    */
   isLost: boolean

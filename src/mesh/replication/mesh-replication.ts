@@ -46,7 +46,7 @@ import { ShardRollback } from './writes/script-rollback.ts'
 
 export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {}
 
-/** Calls to the components that are built on the core. None is made during construction. */
+/** Calls to the components that are built on replication. None is made during construction. */
 export interface ReplicationListeners
   extends Pick<HostListeners, 'beforeDiscard' | 'needsLog' | 'onCompatibleHistory' | 'onConflictingHistory'>,
     Pick<RoleListeners, 'onSuspended'> {
@@ -168,7 +168,7 @@ export class MeshReplication {
       node.spans && new LogSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), host)
   }
 
-  /** Installs the core's hooks in the store. */
+  /** Installs the hooks of replication in the store. */
   attach(): void {
     const { effects, roles, space } = this.#deps
     effects.route = this.#tracer ?? this.logWriter

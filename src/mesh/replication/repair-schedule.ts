@@ -18,7 +18,7 @@ export class RepairSchedule {
   readonly #durations = new DurationHistogram()
   readonly #deps: Pick<MeshContext, 'clock' | 'node' | 'wake'>
   readonly #host: ShardHost
-  /** The comparison in progress, with the core's counters at its start. */
+  /** The comparison in progress, with Raft's counters at its start. */
   #run:
     | { readonly startedMs: number; readonly before: ShardHost['counters']; readonly span: Span | null }
     | undefined

@@ -1,10 +1,10 @@
 /**
- * Runs the consensus core (src/raft) inside a node: gives it a store, links and a clock, and calls it at the right moments.
+ * Runs src/raft inside a node: gives it a store, links and a clock, and calls it at the right moments.
  * docs/internals/consensus.md has an overview of this directory.
  *
- * Every call into the core is a *step*, with the same three parts:
+ * Every call into Raft is a *step*, with the same three parts:
  *   1. The open batches are proposed, so that the logs have everything that the store has.
- *   2. The core runs. It calls only the store and the outbox, never a client.
+ *   2. Raft runs. It calls only the store and the outbox, never a client.
  *   3. The routing table is updated, and settled replies are released. Clients may continue from here.
  */
 
@@ -55,7 +55,7 @@ export type StepScope = Shard | undefined | 'all'
 export interface HostListeners {
   /** Part 3 of a step. Unless the scope is `all`, only that shard and those that this node leads can have changed. */
   afterStep(scope: StepScope): void
-  /** Called before the core sees an append or a sync from this node. */
+  /** Called before Raft sees an append or a sync from this node. */
   beforeReceive(nodeId: NodeId, message: ShardMessage, envelope: Envelope): void
   afterReceive(peer: LinkedMember): void
   beforeAppend(nodeId: NodeId, shard: Shard, append: Append): void
@@ -220,7 +220,7 @@ export class ShardHost {
     this.table.heldMessages?.release()
   }
 
-  /** Has the core look at its timers and at gossip at the end of this event loop iteration. */
+  /** Has Raft look at its timers and at gossip at the end of this event loop iteration. */
   requestTick(): void {
     this.#isTickDue = true
     this.#deps.wake()

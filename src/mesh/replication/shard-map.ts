@@ -1,5 +1,5 @@
 /**
- * Finds this node's shards by slot. It follows the shard table after each step of the core.
+ * Finds this node's shards by slot. It follows the shard table after each step of Raft.
  */
 
 import { type Configuration, membersOf } from '../../raft/descriptor.ts'

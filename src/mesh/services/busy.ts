@@ -92,7 +92,7 @@ export class MeshBusy {
 
   #onNotice(notice: BusyNotice): void {
     const { clock, edgeLinks, memberSource, membership, pool } = this.#deps
-    // A busy notice does not revive a member that is dead or gone: the member has to refute that itself.
+    // A busy notice does not revive a member that is dead or has left: the member has to refute that itself.
     if (memberSource.liveGenerationOf(notice.id) !== notice.generation) return
     if (!this.peers.onNotice(notice, clock.monotonicMs())) return
     if (notice.isAliveOnly) return pool.upLink(notice.id)?.detector?.onAlive(clock.monotonicMs())

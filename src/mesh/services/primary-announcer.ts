@@ -3,7 +3,7 @@
  * notifies its own subscribers. Nothing is published in sharded mode.
  */
 
-import type { MeshNode } from '../../redis/session/mesh-interface.ts'
+import type { NodeInfo } from '../../redis/session/mesh-interface.ts'
 import { SERVING } from '../replication/roles/slot-roles.ts'
 import type { MeshServices } from './services.ts'
 
@@ -22,7 +22,7 @@ const PREFIX = '+'
 export class PrimaryAnnouncer {
   readonly #deps: PrimaryAnnouncerDeps
   /** Includes the address, because the node may have been removed from the mesh by the time it is needed. */
-  #primary: MeshNode | undefined
+  #primary: NodeInfo | undefined
   #candidate: { readonly id: string | undefined; readonly sinceMs: number } = { id: undefined, sinceMs: 0 }
 
   constructor(deps: PrimaryAnnouncerDeps) {

@@ -13,7 +13,7 @@ import { decodeNodeMeta } from '../membership/peer-status.ts'
 import type { LoggedMessages } from '../replication/writes/logged-messages.ts'
 import type { Message } from '../replication/writes/message-codec.ts'
 import type { Parking } from '../routing/forwarding/parking.ts'
-import { HeldMessages } from '../routing/pubsub/message-gate.ts'
+import { MessageGate } from '../routing/pubsub/message-gate.ts'
 import { PubsubRelay } from '../routing/pubsub/pubsub-broadcaster.ts'
 import type { SubscriberCounts } from '../routing/pubsub/subscriber-counts.ts'
 import type { MeshServices } from './services.ts'
@@ -47,7 +47,7 @@ export interface MeshPubsubDeps
 export class MeshPubsub {
   readonly relay: PubsubRelay
   readonly channel: MeshChannel
-  readonly #held: HeldMessages
+  readonly #gate: MessageGate
   readonly #deps: MeshPubsubDeps
   #isExiting = false
 
@@ -56,7 +56,7 @@ export class MeshPubsub {
     const { grantedLeases, membership, node, peerStatuses, pool, forwardProtocol, roles, routing, settings } =
       deps
     const { channels, config } = node
-    channels.gate = this.#held = new HeldMessages(grantedLeases)
+    channels.gate = this.#gate = new MessageGate(grantedLeases)
     this.relay = new PubsubRelay({
       ...deps,
       monitors: node.monitors,
@@ -116,11 +116,11 @@ export class MeshPubsub {
   /** Called at the end of each event loop iteration, after the log entries were sent. */
   flush(): void {
     this.relay.flush()
-    this.#held.flush()
+    this.#gate.flush()
   }
 
   onTick(nowMs: number): void {
-    this.relay.setLeaving(this.#isExiting || this.#deps.members.decommission.state === 'gone')
+    this.relay.setLeaving(this.#isExiting || this.#deps.members.decommission.state === 'left')
     this.relay.onTick(nowMs)
     this.onMembers()
     this.channel.onTick(nowMs)

@@ -32,7 +32,7 @@ import { CLIENTS, newestIdOfClient } from '../routing/forwarding/forward-codec.t
 import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
 import type { MeshServices } from './services.ts'
 
-export interface ChangedKeysDeps
+export interface MeshTrackingDeps
   extends Pick<
     MeshServices,
     'clock' | 'handlers' | 'grantedLeases' | 'node' | 'pool' | 'forwardProtocol' | 'roles' | 'selfId' | 'wake'
@@ -72,8 +72,8 @@ const RELAY_WAIT_MS = 500
 /** Values of the `edgeId` field of the `invalidate` verb. */
 const [NO_RELAY, ANY_EDGE] = ['', '*']
 
-export class ChangedKeys implements TrackingPeers {
-  readonly #deps: ChangedKeysDeps
+export class MeshTracking implements TrackingPeers {
+  readonly #deps: MeshTrackingDeps
   readonly #tracking: Tracking
   readonly #waits: BriefWaits
   readonly #feeds = new Map<string, Feed>()
@@ -83,7 +83,7 @@ export class ChangedKeys implements TrackingPeers {
   #lastIndex = 0
   #quorumLossCount = 0
 
-  constructor(deps: ChangedKeysDeps) {
+  constructor(deps: MeshTrackingDeps) {
     const { clock, handlers, node } = deps
     this.#deps = deps
     this.#tracking = node.tracking

@@ -31,7 +31,7 @@ export class EdgeLinks {
   #fields = ''
   #listed: unknown
   #unadmittedCount = 0
-  #unlogged = { connected: 0, gone: 0 }
+  #unlogged = { connected: 0, disconnected: 0 }
   #loggedMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: EdgeLinksDeps) {
@@ -65,7 +65,7 @@ export class EdgeLinks {
 
   onLinkDown(id: string): void {
     this.#links.delete(id)
-    this.#unlogged.gone++
+    this.#unlogged.disconnected++
   }
 
   /** Sends the member list if it has changed. */
@@ -110,11 +110,11 @@ export class EdgeLinks {
   onTick(nowMs: number): void {
     this.#followDatabaseOrder()
     if (this.#staleLinks.size > 0 || (this.count > 0 && this.#haveMembersChanged)) this.onMembers()
-    const { connected, gone } = this.#unlogged
-    if (connected + gone === 0 || nowMs - this.#loggedMs < LOG_INTERVAL_MS) return
-    const fields = { connected, gone, count: this.count }
+    const { connected, disconnected } = this.#unlogged
+    if (connected + disconnected === 0 || nowMs - this.#loggedMs < LOG_INTERVAL_MS) return
+    const fields = { connected, disconnected, count: this.count }
     this.#deps.node.log.report('notice', 'edge-nodes', edgesChanged(fields), fields)
-    this.#unlogged = { connected: 0, gone: 0 }
+    this.#unlogged = { connected: 0, disconnected: 0 }
     this.#loggedMs = nowMs
   }
 

@@ -102,7 +102,7 @@ export class Agent implements AgentMethods {
   get #state(): OutputOf<'report'>['state'] {
     const decommission = this.#mesh?.members.decommission.state
     if (this.#node.isShuttingDown) return 'draining'
-    if (decommission === 'gone') return 'left'
+    if (decommission === 'left') return 'left'
     const { isDraining, isReady } = this.#node.mesh.health
     if (isDraining || this.#mesh?.members.decommission.isProposed) return 'draining'
     if (this.#node.pause.isOn) return 'busy'

@@ -7,7 +7,7 @@
 import { splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET } from '../../config/ports.ts'
 import { majorityOf } from '../../raft/majority.ts'
-import type { LocalMeshView, MeshInterface, MeshNode } from '../../redis/session/mesh-interface.ts'
+import type { LocalMeshView, MeshInterface, NodeInfo } from '../../redis/session/mesh-interface.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import { explainMisses, largestMissCounts } from '../../redis/stats/miss-reasons.ts'
 import { compareNames } from '../../runtime/log/member-messages.ts'
@@ -66,7 +66,7 @@ function memberOf({
   health,
   roles,
   weight,
-}: MeshNode) {
+}: NodeInfo) {
   const address = { id, name, host, port, busPort, httpPort, tlsPort, httpsPort }
   return {
     ...address,

@@ -19,8 +19,8 @@ import type {
   LinkStatus,
   LocalMeshView,
   MeshInterface,
-  MeshNode,
   NodeHealth,
+  NodeInfo,
   PlacementStatus,
   RebalanceStatus,
   RepairState,
@@ -35,7 +35,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Faults } from '../../transport/fault-injection.ts'
 import { resetNode } from '../control/node-reset.ts'
 import { meshHealthOf } from '../management/health.ts'
-import type { MeshNode as MeshNodeMachine } from '../wiring/mesh-node.ts'
+import type { MeshNode } from '../wiring/mesh-node.ts'
 import { failureDomainsOf } from './failure-domains.ts'
 import { limitsOf } from './limits.ts'
 import { rebalanceStatusOf, slotStateOf } from './rebalance-status.ts'
@@ -45,11 +45,11 @@ export class MeshStatus implements MeshInterface {
   readonly isOn = true
   readonly selfId: string
   readonly faults: Faults | null
-  readonly #mesh: MeshNodeMachine
+  readonly #mesh: MeshNode
   readonly #ranges: SlotRanges
   #pendingFailovers = 0
 
-  constructor(mesh: MeshNodeMachine, faults: Faults | null = null) {
+  constructor(mesh: MeshNode, faults: Faults | null = null) {
     this.#mesh = mesh
     this.faults = faults
     this.#ranges = new SlotRanges(mesh.roles)
@@ -104,7 +104,7 @@ export class MeshStatus implements MeshInterface {
     return Math.max(1, ...[...this.#members()].map(({ upNumber }) => upNumber))
   }
 
-  nodes(): readonly MeshNode[] {
+  nodes(): readonly NodeInfo[] {
     const others = this.#mesh.members.advertised.filter(({ id }) => id !== this.selfId)
     return [
       this.#self(),
@@ -261,7 +261,7 @@ export class MeshStatus implements MeshInterface {
     return this.#mesh.members.agreed.values()
   }
 
-  #self(): MeshNode {
+  #self(): NodeInfo {
     const { node, settings } = this.#mesh
     const member = this.#mesh.membership.generation.agreement.state.members.get(this.selfId)
     return {
@@ -297,7 +297,7 @@ export class MeshStatus implements MeshInterface {
     roles: readonly string[]
     status: string
     upNumber: number
-  }): MeshNode {
+  }): NodeInfo {
     const peerStatus = this.#mesh.peerStatuses.get(member.id)
     const bus = splitAddress(member.address)
     const host = peerStatus?.nodeMeta.host || bus.host

@@ -43,7 +43,7 @@ import { MeshObservers } from '../../mesh/services/observers.ts'
 import { PrimaryAnnouncer } from '../../mesh/services/primary-announcer.ts'
 import { MeshPubsub } from '../../mesh/services/pubsub.ts'
 import { ReplicaWaits } from '../../mesh/services/replica-waits.ts'
-import { ChangedKeys } from '../../mesh/services/tracking.ts'
+import { MeshTracking } from '../../mesh/services/tracking.ts'
 import { notifyBeforeFlush } from '../../redis/session/database-changes.ts'
 import type { MissCount } from '../../redis/stats/miss-reasons.ts'
 import { dueMs } from '../../runtime/scheduling/background-steps.ts'
@@ -85,7 +85,7 @@ import type { PoolCallbacks } from './links.ts'
 import { linkEvents, makePool } from './links.ts'
 import { registerDataMemoryConsumers, registerMeshMemoryConsumers } from './memory-consumers.ts'
 import { DATA_NODE, EDGE_NODE, type NodeProfile } from './profiles.ts'
-import { CoreEvents } from './replication-events.ts'
+import { ReplicationEvents } from './replication-events.ts'
 import { MeshRouting } from './routing.ts'
 
 export interface MeshNodePorts extends MembersPorts {
@@ -138,7 +138,7 @@ export class MeshNode {
   readonly usedSignatures: UsedSignatures
   readonly scripts: MeshScripts
   readonly replicaWaits: ReplicaWaits
-  readonly changedKeys: ChangedKeys
+  readonly tracking: MeshTracking
   readonly eventLog: MeshEventLog
   readonly management: Management
   readonly relayedLinks: RelayedLinks
@@ -158,7 +158,7 @@ export class MeshNode {
   readonly #automaticFailover: AutomaticFailover
   readonly #primaryAnnouncer: PrimaryAnnouncer
   readonly #linkEvents: PoolEvents
-  readonly #events: CoreEvents = new CoreEvents(this)
+  readonly #events: ReplicationEvents = new ReplicationEvents(this)
   #isStopped = false
   #workFrames = 0
   #lastActiveMs = 0
@@ -240,7 +240,7 @@ export class MeshNode {
     this.usedSignatures = new UsedSignatures(deps.node.memory, ports.wallMs, { ...deps, catalogs })
     const scripts = (this.scripts = new MeshScripts({ ...deps, busy, catalogs }))
     this.replicaWaits = new ReplicaWaits(deps)
-    this.changedKeys = new ChangedKeys({ ...deps, observers })
+    this.tracking = new MeshTracking({ ...deps, observers })
     this.#primaryAnnouncer = new PrimaryAnnouncer(deps)
 
     const eventLog = (this.eventLog = new MeshEventLog({ ...deps, ...this.#controlCallbacks() }))
@@ -288,7 +288,7 @@ export class MeshNode {
     eviction.remote = this.eviction
     scripting.peers = this.scripts
     state.replicas = this.replicaWaits
-    state.tracking.peers = this.changedKeys
+    state.tracking.peers = this.tracking
     state.tracking.caches = this.routing.cacheSubscribers
     state.clients.idBase = Number.parseInt(state.runId.slice(0, 12), 16)
     state.slowLog.offsetUs = state.clients.idBase % 1000
@@ -391,7 +391,7 @@ export class MeshNode {
     this.replication.grantedLeases.flush()
     this.routing.forwardProtocol.flush()
     this.routing.blockingRequests.served.flush()
-    this.changedKeys.flush()
+    this.tracking.flush()
     this.pubsub.flush()
     this.replication.grantedLeases.flushDeferred()
     this.replication.host.outbox.flush()
@@ -430,7 +430,7 @@ export class MeshNode {
     this.otherMeshes.onTick(nowMs)
     this.#automaticForget?.onTick(nowMs)
     this.pubsub.onTick(nowMs)
-    this.changedKeys.onTick(nowMs)
+    this.tracking.onTick(nowMs)
     this.observers.counts.onTick()
     this.scripts.onTick(nowMs)
     this.eventLog.onTick(nowMs)

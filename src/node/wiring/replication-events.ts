@@ -9,7 +9,7 @@ import type { OrderedChanges } from '../../mesh/services/catalogs/ordered-change
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
 import type { ReplicaWaits } from '../../mesh/services/replica-waits.ts'
 import type { MeshServices } from '../../mesh/services/services.ts'
-import type { ChangedKeys } from '../../mesh/services/tracking.ts'
+import type { MeshTracking } from '../../mesh/services/tracking.ts'
 import {
   conflictingHistories,
   FIXED_RULE,
@@ -23,13 +23,13 @@ import type { Node } from '../standalone/node.ts'
 import type { MeshRouting } from './routing.ts'
 
 /** The mesh node. It is still under construction when the listeners are created, so they must not read it before they are called. */
-export interface CoreObservers
+export interface ReplicationObservers
   extends Pick<MeshServices, 'clock' | 'forwards' | 'members' | 'meshTime' | 'pool' | 'roles' | 'wake'> {
   readonly node: Node
   readonly replication: MeshReplication
   readonly catalogs: MeshCatalogs
   readonly orderedChanges: OrderedChanges
-  readonly changedKeys: ChangedKeys
+  readonly tracking: MeshTracking
   readonly eventLog: MeshEventLog
   readonly otherMeshes: OtherMeshes
   readonly readiness: MeshReadiness
@@ -38,17 +38,17 @@ export interface CoreObservers
   forgetOrderedCatalogs(): void
 }
 
-export class CoreEvents {
-  readonly #mesh: CoreObservers
+export class ReplicationEvents {
+  readonly #mesh: ReplicationObservers
 
-  constructor(mesh: CoreObservers) {
+  constructor(mesh: ReplicationObservers) {
     this.#mesh = mesh
   }
 
   #onPrimariesChanged(): void {
     this.#mesh.forwards.order.onPrimariesChanged()
     this.#mesh.replicaWaits.onPrimariesChanged()
-    this.#mesh.changedKeys.onPrimariesChanged()
+    this.#mesh.tracking.onPrimariesChanged()
     this.#mesh.routing.replyCache.onPrimariesChanged()
     this.#mesh.routing.cacheSubscribers.onPrimariesChanged()
   }

@@ -13,7 +13,7 @@ import { exportFile } from '../transfer/export-file.ts'
 import { checkFile, importFile } from '../transfer/files.ts'
 import { millisecondsOf, sizesOfMesh, sum } from '../transfer/key-pages.ts'
 import { LiveImport, type LiveOptions } from '../transfer/live-import.ts'
-import { Progress } from '../transfer/progress-display.ts'
+import { ProgressDisplay } from '../transfer/progress-display.ts'
 import { ReplicationRefused, RestartRequired } from '../transfer/redis-replica.ts'
 import { type Address, Server, TransferError } from '../transfer/server.ts'
 import { suspendExpiry, Target } from '../transfer/target.ts'
@@ -28,7 +28,7 @@ const INCOMPLETE = 'The mesh may hold a part of the data. Empty it with FLUSHALL
 
 /** Returns the exit code. */
 export async function runTransfer(name: 'import' | 'export', context: CommandContext): Promise<number> {
-  const progress = new Progress(context.terminal.err)
+  const progress = new ProgressDisplay(context.terminal.err)
   try {
     const run = name === 'import' ? runImport : runExport
     context.terminal.out.write(`${printable(await run(context, progress))}\n`)
@@ -77,7 +77,7 @@ function interruption(): { readonly signalled: Promise<never>; end(): void } {
   return { signalled, end: () => void process.off('SIGINT', onSignal).off('SIGTERM', onSignal) }
 }
 
-async function runExport(context: CommandContext, progress: Progress): Promise<string> {
+async function runExport(context: CommandContext, progress: ProgressDisplay): Promise<string> {
   // The finished export is renamed into place, which would replace a device, pipe or symbolic link.
   if (context.operand === '-' || lstatSync(context.operand, { throwIfNoEntry: false })?.isFile() === false)
     throw new Failure('an export can only be written to a regular file', EXIT.usage)
@@ -89,7 +89,7 @@ async function runExport(context: CommandContext, progress: Progress): Promise<s
   return exportFile(context.operand, addressOfMesh(context), options, progress).finally(end)
 }
 
-async function runImport(context: CommandContext, progress: Progress): Promise<string> {
+async function runImport(context: CommandContext, progress: ProgressDisplay): Promise<string> {
   const { flags, operand } = context
   const [address, source, skips] = [addressOfMesh(context), addressOfSource(context), flags.has('skip')]
   const [control, target] = [Server.at(address), new Target(Server.ofMesh(address))]
@@ -166,7 +166,7 @@ async function whileSuspended(
 async function runLiveImport(
   address: Address,
   options: LiveOptions,
-  progress: Progress,
+  progress: ProgressDisplay,
   signal: AbortSignal,
 ): Promise<string> {
   const aborted = new Promise<string>((resolve) => signal.addEventListener('abort', () => resolve('')))

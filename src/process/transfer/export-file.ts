@@ -24,7 +24,7 @@ import { writeValue } from '../../store/rdb/write-value.ts'
 import { UntrustedNode } from '../../transport/tls-client.ts'
 import { keysOfFile, openFile } from './files.ts'
 import { sum } from './key-pages.ts'
-import type { Progress } from './progress-display.ts'
+import type { ProgressDisplay } from './progress-display.ts'
 import {
   type Address,
   isTransientError,
@@ -73,7 +73,7 @@ export async function exportFile(
   path: string,
   address: Address,
   { isForValkey, signal }: ExportOptions,
-  progress: Progress,
+  progress: ProgressDisplay,
 ): Promise<string> {
   // The pid is not unique in a container, and would collide with the file of a killed export.
   const [receivedPath, convertedPath] = [`${path}.${randomUUID()}.part`, `${path}.${randomUUID()}.part`]
@@ -103,7 +103,7 @@ async function receiveWithRetries(
   path: string,
   address: Address,
   signal: AbortSignal,
-  progress: Progress,
+  progress: ProgressDisplay,
 ): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -124,7 +124,7 @@ async function receive(
   file: FileHandle,
   address: Address,
   signal: AbortSignal,
-  progress: Progress,
+  progress: ProgressDisplay,
 ): Promise<void> {
   const name = nameOf(address)
   const socket = await openSocket(address).catch((error: Error) => {
@@ -205,7 +205,7 @@ function readHeader(text: string, name: string): { mark: string; length: number 
  * Reads the whole file and verifies its checksum. Returns a summary of its consistency and of which servers can load
  * it.
  */
-async function verify(path: string, signal: AbortSignal, progress: Progress): Promise<string> {
+async function verify(path: string, signal: AbortSignal, progress: ProgressDisplay): Promise<string> {
   const startMs = performance.now()
   const typeCounts = new Map<number, number>()
   const keys = (): string => pluralize(sum(typeCounts.values()), 'key')

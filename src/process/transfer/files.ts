@@ -6,7 +6,7 @@ import { dirname, resolve } from 'node:path'
 import { pluralize } from '../../runtime/log/operator-log.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { type DumpedKey, type FileKey, formatKeyName, type RdbRecord } from '../../store/rdb/rdb-file.ts'
-import type { Progress } from './progress-display.ts'
+import type { ProgressDisplay } from './progress-display.ts'
 import { Input, keysOf } from './rdb-input.ts'
 import { forEachConcurrently, TransferError } from './server.ts'
 import { IN_HIGH_DATABASE, type SkippedKeys, type Target } from './target.ts'
@@ -56,7 +56,7 @@ export async function importFile(
   path: string,
   total: number,
   target: Target,
-  progress: Progress,
+  progress: ProgressDisplay,
 ): Promise<string> {
   const copy = (): Promise<void> =>
     forEachConcurrently(keysOfFile(path, target.writeOther), (keys) => target.write(keys))
@@ -74,7 +74,7 @@ async function compare(
   path: string,
   total: number,
   target: Target,
-  progress: Progress,
+  progress: ProgressDisplay,
 ): Promise<string | undefined> {
   let [count, differingCount, example] = [0, 0, '']
   const comparePage = async (keys: DumpedKey[]): Promise<void> => {

@@ -27,8 +27,8 @@ import {
   sizesOfRedis,
   sum,
 } from './key-pages.ts'
-import type { Progress } from './progress-display.ts'
-import { Follower } from './redis-replica.ts'
+import type { ProgressDisplay } from './progress-display.ts'
+import { RedisReplica } from './redis-replica.ts'
 import { type Address, forEachConcurrently, Server, TransferError } from './server.ts'
 import type { Target } from './target.ts'
 
@@ -42,7 +42,7 @@ export interface LiveOptions {
 
 interface Primary {
   readonly server: Server
-  readonly follower: Follower | undefined
+  readonly replica: RedisReplica | undefined
 }
 
 const POLL_INTERVAL_MS = 1000
@@ -56,7 +56,7 @@ const STILL_WRITTEN =
 export class LiveImport {
   readonly #target: Target
   readonly #options: LiveOptions
-  readonly #progress: Progress
+  readonly #progress: ProgressDisplay
   #primaries: Primary[] = []
   /** The slot layout, if the source is a Redis Cluster. */
   #layout: string | undefined
@@ -64,7 +64,7 @@ export class LiveImport {
   #isPaused = false
   #isClosed = false
 
-  constructor(target: Target, options: LiveOptions, progress: Progress) {
+  constructor(target: Target, options: LiveOptions, progress: ProgressDisplay) {
     this.#target = target
     this.#options = options
     this.#progress = progress
@@ -72,20 +72,20 @@ export class LiveImport {
 
   async run(): Promise<string> {
     await this.#findPrimaries()
-    const following = this.#followers.map((follower) => follower.run())
+    const following = this.#replicas.map((replica) => replica.run())
     return (await Promise.race([this.#copyAndCutOver(), this.#watch(), ...following])) as string
   }
 
   /** Also unpauses the source if the cutover failed. */
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const follower of this.#followers) follower.stop()
+    for (const replica of this.#replicas) replica.stop()
     if (this.#isPaused) await this.#broadcast('CLIENT', 'UNPAUSE').catch(() => {})
     for (const { server } of this.#primaries) server.close()
   }
 
-  get #followers(): Follower[] {
-    return this.#primaries.flatMap(({ follower }) => follower ?? [])
+  get #replicas(): RedisReplica[] {
+    return this.#primaries.flatMap(({ replica }) => replica ?? [])
   }
 
   async #findPrimaries(): Promise<void> {
@@ -117,8 +117,14 @@ export class LiveImport {
     }
     this.#primaries = addresses.map((address) => {
       const server = Server.at(address)
-      const follower = new Follower(server, address, this.#target, addresses.length > 1, this.#progress.log)
-      return { server, follower: scans ? undefined : follower }
+      const replica = new RedisReplica(
+        server,
+        address,
+        this.#target,
+        addresses.length > 1,
+        this.#progress.log,
+      )
+      return { server, replica: scans ? undefined : replica }
     })
   }
 
@@ -127,7 +133,7 @@ export class LiveImport {
       await sleep(POLL_INTERVAL_MS, undefined, { ref: false })
       if (this.#isPaused) await this.#broadcast('CLIENT', 'PAUSE', CUTOVER_PAUSE_MS, 'WRITE')
       await this.#assertLayout()
-      this.#lagBytes = sum(await Promise.all(this.#followers.map((follower) => follower.lag())))
+      this.#lagBytes = sum(await Promise.all(this.#replicas.map((replica) => replica.lag())))
     }
   }
 
@@ -165,15 +171,15 @@ export class LiveImport {
   }
 
   #statusLine(): string {
-    const writeCount = sum(this.#followers.map((follower) => follower.writeCount))
-    const dirtyCount = sum(this.#followers.map(({ dirty }) => dirty.size))
+    const writeCount = sum(this.#replicas.map((replica) => replica.writeCount))
+    const dirtyCount = sum(this.#replicas.map(({ dirty }) => dirty.size))
     const behind = pluralize(this.#lagBytes, 'byte')
     return `Followed ${pluralize(writeCount, 'write')}, ${behind} behind, ${pluralize(dirtyCount, 'key')} to copy at the cutover.`
   }
 
   async #cutover(): Promise<string> {
     const { scans, skips } = this.#options
-    const writeCount = (): number => sum(this.#followers.map((follower) => follower.writeCount))
+    const writeCount = (): number => sum(this.#replicas.map((replica) => replica.writeCount))
     const startMs = performance.now()
     this.#isPaused = true
     const isPaused = await this.#broadcast('CLIENT', 'PAUSE', CUTOVER_PAUSE_MS, 'WRITE')
@@ -211,7 +217,7 @@ export class LiveImport {
   }
 
   #catchUp(): Promise<unknown> {
-    return Promise.all(this.#followers.map((follower) => follower.catchUp()))
+    return Promise.all(this.#replicas.map((replica) => replica.catchUp()))
   }
 
   /** Returns the source's key count per database. */
@@ -234,18 +240,18 @@ export class LiveImport {
   async #compareAll(): Promise<number> {
     const target = this.#target
     let [count, differingCount] = [0, 0]
-    const compare = async ({ follower, server }: Primary, keys: DumpedKey[]): Promise<void> => {
+    const compare = async ({ replica, server }: Primary, keys: DumpedKey[]): Promise<void> => {
       let differing = await target.differing(keys, expiryToleranceMs(server))
-      if (follower === undefined) await target.write(differing)
+      if (replica === undefined) await target.write(differing)
       else if (differing.length > 0) {
         // Check again, since most differences are just in-flight writes.
         const rechecked = await dumpKeys(server, {
           database: keys[0]!.database,
           names: differing.map(({ name }) => name),
         })
-        await follower.catchUp()
+        await replica.catchUp()
         differing = await target.differing(rechecked, expiryToleranceMs(server))
-        for (const { name } of differing) follower.markDirty(name)
+        for (const { name } of differing) replica.markDirty(name)
       }
       count += keys.length
       differingCount += differing.length
@@ -293,8 +299,8 @@ export class LiveImport {
     const databases = new Set([...sizes.keys(), ...(await sizesOfMesh(target.mesh)).keys()])
     // The source still counts an expired key that it no longer dumps.
     let uncertainCount = target.skipped.names.size
-    for (const { follower, server } of this.#primaries) {
-      await forEachConcurrently(dirtyPages(follower?.dirty ?? [], databases), async (page) => {
+    for (const { replica, server } of this.#primaries) {
+      await forEachConcurrently(dirtyPages(replica?.dirty ?? [], databases), async (page) => {
         const keys = await dumpKeys(server, page)
         const differing = await target.differing(keys, expiryToleranceMs(server))
         await target.write(differing)

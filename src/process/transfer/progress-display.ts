@@ -7,7 +7,7 @@ import { ERASE_LINE, type Output, printable } from '../../runtime/log/terminal.t
 /** Update intervals. A terminal redraws one line, while a log gets a new line each time and is updated less often. */
 const [TERMINAL_MS, LOG_MS] = [500, 5000]
 
-export class Progress {
+export class ProgressDisplay {
   readonly #output: Output
   #timer: NodeJS.Timeout | undefined
 

@@ -58,7 +58,7 @@ interface Write {
 /** A command's key positions, or undefined if they must be looked up with COMMAND GETKEYS. */
 type KeyRange = readonly [first: number, last: number, step: number] | undefined
 
-export class Follower {
+export class RedisReplica {
   readonly dirty = new Set<string>()
   /** Number of client writes received since the snapshot. */
   writeCount = 0

@@ -39,7 +39,7 @@ interface LogPorts {
 
 const EMPTY: LogBase = { history: { terms: [], lastIndex: 0 }, seal: null }
 
-export class Log implements History {
+export class RaftLog implements History {
   readonly terms: Position[]
   readonly hints: Hints
   last: Position

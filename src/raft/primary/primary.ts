@@ -2,7 +2,7 @@
  * The primary of one shard in one term: appends entries, commits them, confirms reads, changes the members and transfers
  * leadership.
  *
- * The caller executes requests against the store first, and then proposes their effects, with no other call into the core in
+ * The caller executes requests against the store first, and then proposes their effects, with no other call into Raft in
  * between. The store is therefore always at the end of the log, and replies must wait for `Shard.outcomeOf`.
  */
 

@@ -17,7 +17,7 @@
 import { bytesOf, type Entry } from '../log/entry.ts'
 import { commonIndex, type History } from '../log/history.ts'
 import { comparePositions, type Position } from '../log/position.ts'
-import { Log, type LogBase } from '../log/raft-log.ts'
+import { type LogBase, RaftLog } from '../log/raft-log.ts'
 import type { Needs, RangeDigest, Sync, SyncFrame, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import type { Range } from '../slot-set.ts'
@@ -45,7 +45,7 @@ export class SyncReceiver {
   readonly #state: ShardState
   readonly #copy: BufferedCopy
   /** The streamed entries, which become the member's log. */
-  readonly #log: Log
+  readonly #log: RaftLog
   /** The copy already reflects the entries up to this index. */
   #appliedIndex = 0
   #entryBytes = 0
@@ -58,7 +58,7 @@ export class SyncReceiver {
     const { store } = state.host
     this.#state = state
     this.#copy = new BufferedCopy(store, state.descriptor.slots)
-    this.#log = new Log(state.host, base)
+    this.#log = new RaftLog(state.host, base)
     // Keys from a sync that ran out of memory, or from before maxmemory was lowered, would stay in the way even if the data fits by now.
     if (state.isOutOfMemory && state.mayOverwriteCopy) state.isWhole = false
     if (state.isWhole) return

@@ -8,7 +8,7 @@
 import type { Clock } from '../../runtime/scheduling/clock.ts'
 import { hostIn, hostOf, isLoopbackHost, portOf } from './announced-address.ts'
 import type { Clients } from './clients.ts'
-import type { MeshInterface, MeshNode } from './mesh-interface.ts'
+import type { MeshInterface, NodeInfo } from './mesh-interface.ts'
 import type { MovingEndpoint, Session } from './session.ts'
 
 /** How long this node waits for clients to move. Also sent in the notification. */
@@ -107,7 +107,7 @@ export class ClientHandoff {
 }
 
 /** Can this client of a leaving node continue on that node? */
-export function isHandoffTarget(node: MeshNode, session: Session): boolean {
+export function isHandoffTarget(node: NodeInfo, session: Session): boolean {
   const { circuit, health, isLinkUp, isReady, isSelf, status } = node
   const isHealthy = isReady && health === 'online' && isLinkUp && circuit !== 'open'
   // After a restart with its disk, a node may serve before gossip has admitted it again.
@@ -116,7 +116,7 @@ export function isHandoffTarget(node: MeshNode, session: Session): boolean {
 }
 
 /** Returns undefined if the client could not reach the node or parse its address. */
-function endpointOf(node: MeshNode, session: Session, wanted: MovingEndpoint): string | undefined {
+function endpointOf(node: NodeInfo, session: Session, wanted: MovingEndpoint): string | undefined {
   const host = hostOf(node, session)
   const candidates = [wanted === 'name' ? node.hostname : host, host, node.hostname]
   const endpoint = candidates.find((candidate) => candidate !== '' && !HAS_COLON.test(candidate))
@@ -125,6 +125,6 @@ function endpointOf(node: MeshNode, session: Session, wanted: MovingEndpoint): s
   return isUnreachable ? undefined : `${endpoint}:${portOf(node, session)}`
 }
 
-function dataCenterOf(node: MeshNode | undefined): string {
+function dataCenterOf(node: NodeInfo | undefined): string {
   return node?.roles.find((role) => role.startsWith('dc-')) ?? ''
 }

@@ -10,7 +10,7 @@ import type { Session } from './session.ts'
 export type NodeHealth = 'online' | 'suspect' | 'failed' | 'loading'
 
 /** A node as shown to clients. */
-export interface MeshNode {
+export interface NodeInfo {
   /** 40 hex characters; they stay the same as long as the node keeps its name. */
   readonly id: string
   /** The configured name (`--id`), or the id. */
@@ -297,7 +297,7 @@ export interface MeshInterface {
   readonly slotsSuspect: number
   readonly slotsFailed: number
   /** This node first, then by id. */
-  nodes(): readonly MeshNode[]
+  nodes(): readonly NodeInfo[]
   /** All 16384 slots in order; empty when no node owns any. */
   ranges(): readonly SlotRange[]
   links(): readonly LinkStatus[]

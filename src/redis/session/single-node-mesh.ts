@@ -14,7 +14,7 @@ import type {
   LinkStatus,
   LocalMeshView,
   MeshInterface,
-  MeshNode,
+  NodeInfo,
   PlacementStatus,
   RebalanceStatus,
   RepairState,
@@ -80,7 +80,7 @@ export class SingleNodeMesh implements MeshInterface {
     return { mode: 'single-primary', phase: 'single-primary', primary: this.#name, ...none }
   }
 
-  nodes(): readonly MeshNode[] {
+  nodes(): readonly NodeInfo[] {
     return [this.#self()]
   }
 
@@ -184,7 +184,7 @@ export class SingleNodeMesh implements MeshInterface {
     done({ refusal: `${STANDALONE}, and has no replica` })
   }
 
-  #self(): MeshNode {
+  #self(): NodeInfo {
     const config = this.#config
     const { busPort, httpPort, httpsPort, port, tlsPort } = portsOf(config, this.#listeningPort())
     const configured = config.text('cluster-announce-ip') || config.text('advertise')

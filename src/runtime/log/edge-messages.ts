@@ -22,7 +22,7 @@ export function resumedAfterPause(ms: number, linkedCount: number): string {
 export function edgesChanged({
   connected,
   count,
-  gone,
-}: Record<'connected' | 'count' | 'gone', number>): string {
-  return `connected to ${pluralize(count, 'edge node')}: ${connected} new, ${gone} left or timed out`
+  disconnected,
+}: Record<'connected' | 'count' | 'disconnected', number>): string {
+  return `connected to ${pluralize(count, 'edge node')}: ${connected} new, ${disconnected} left or timed out`
 }

@@ -136,7 +136,7 @@ export class MemberMessages {
     const names = namesOf(readyNodes)
     const fields = { nodes: names, keys: caughtUp.keys, ms: Math.round(caughtUp.ms) }
     if (this.#isMember === false) {
-      // This node missed any removals while it was out. Assume that an unreachable node which is now gone did not leave
+      // This node missed any removals while it was out. Assume that an unreachable node which is no longer listed did not leave
       // gracefully.
       for (const entry of this.#entries.values()) if (entry.state === 'away') entry.removedBy ||= 'the mesh'
       const awayMs = nowMs - this.#excludedSinceMs

@@ -118,13 +118,13 @@ export function failingOverTo(primaries: Names): string {
 
 export function lostQuorum(view: MemberView): string {
   const { lostShare, missingCount } = view
-  const goneCount = absentCount(view)
-  const gone = `${goneCount} of ${membersCount(view)} nodes ${goneCount === 1 ? 'is' : 'are'} gone`
+  const count = absentCount(view)
+  const absent = `${count} of ${membersCount(view)} nodes ${count === 1 ? 'is' : 'are'} unreachable`
   // A node that returns without its data is not enough.
   const until = missingCount > 1 ? `at least ${missingCount} return` : 'at least one returns'
-  if (lostShare === 1) return `${gone}, no reads or writes until ${until}`
+  if (lostShare === 1) return `${absent}, no reads or writes until ${until}`
   const percent = Math.max(1, Math.round(lostShare * 100))
-  return `${gone}, no reads or writes of ${percent} % of the keys until ${until}`
+  return `${absent}, no reads or writes of ${percent} % of the keys until ${until}`
 }
 
 export function settingsMismatch(name: string, directives: Names): string {

@@ -135,7 +135,7 @@ const listCodec: SliceCodec = {
 }
 
 /** Takes the elements of a hash or set in hash order, as many at a time as fit into `bytesMax`. */
-class TableCursor {
+class ElementCursor {
   isDone = false
   #fromHash = 0
   #count = SLICE_ELEMENTS_MAX
@@ -167,7 +167,7 @@ function rejectIfEmpty(space: Keyspace, ref: number, input: ByteReader): number 
 const setCodec: SliceCodec = {
   partialType: TYPE_SET,
   createWriter(space, out) {
-    const cursor = new TableCursor()
+    const cursor = new ElementCursor()
     const writeMember: ElementVisitor = (bytes, start, end) => out.sized(bytes, start, end)
     return (ref, until) => {
       for (const element of cursor.take(space, ref, until - out.length))
@@ -189,7 +189,7 @@ const setCodec: SliceCodec = {
 const hashCodec: SliceCodec = {
   partialType: TYPE_HASH,
   createWriter(space, out) {
-    const cursor = new TableCursor()
+    const cursor = new ElementCursor()
     const writePair: ElementVisitor = (bytes, fieldStart, fieldEnd, valueStart, valueEnd) => {
       out.sized(bytes, fieldStart, fieldEnd)
       out.sized(bytes, valueStart, valueEnd)

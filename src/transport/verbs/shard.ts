@@ -1,4 +1,4 @@
-/** Verbs of the consensus core (src/shard-host). */
+/** The verbs that carry Raft (src/mesh/replication/members/member-links.ts). */
 import { type FieldCheck, isCount, isFlag, isId, isListOf, isU32 } from '../../../gossip/index.ts'
 import { bodyBytesMax, longBodyBytesMax } from '../frame.ts'
 import { empty, tuple } from '../verb-spec.ts'
@@ -27,7 +27,7 @@ const shardMessage = {
 
 export const shardVerbs = {
   /**
-   * A message of the core (wire/message-codec.ts), or a fragment of one if `serial` is not 0. The sender and the addressee are
+   * A message of Raft (wire/message-codec.ts), or a fragment of one if `serial` is not 0. The sender and the addressee are
    * storage IDs. `key0` and `key1` are the secret by which the sender hashes its keys, which changes when it adopts its
    * primary's.
    */

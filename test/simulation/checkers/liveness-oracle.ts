@@ -3,7 +3,7 @@
  *
  * The rule: a healthy node serves each slot for which it, a majority of the members and a quorum of healthy owners
  * reach each other over two-way links, through at most three healthy relays. Such a set of nodes is called a core here.
- * A connected majority of the voters must also serve, even if most members are gone.
+ * A connected majority of the voters must also serve, even if most members are unreachable.
  *
  * Links and health come from the fault injector, never from the nodes. Members and owners change during a run, and are
  * read from the nodes with these precautions:

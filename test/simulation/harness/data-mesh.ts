@@ -227,7 +227,7 @@ export class DataMesh {
     const onExit = (): void => {
       this.#departed.add(number)
       const { leftMs, state } = members.decommission
-      if (state !== 'gone' || leftMs === 0) this.#leftWithoutHandover.add(settings.id)
+      if (state !== 'left' || leftMs === 0) this.#leftWithoutHandover.add(settings.id)
     }
     this.terminate(number, onExit, timeoutMs)
   }

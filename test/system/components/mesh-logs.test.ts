@@ -98,7 +98,7 @@ test('a killed, partitioned or frozen node, or a lost majority, produces only a 
   ]
   assert.deepEqual(night.read(), {
     n0: [
-      'n1 and n2 do not respond: 2 of 3 nodes are gone, no reads or writes until at least one returns',
+      'n1 and n2 do not respond: 2 of 3 nodes are unreachable, no reads or writes until at least one returns',
       waitingFor('n1', 'n2'),
       'this node has reconnected to n1 and n2 after _ s',
     ],
@@ -122,7 +122,7 @@ test('a killed, partitioned or frozen node, or a lost majority, produces only a 
   for (const number of [0, 1]) mesh.start(number)
   night.calm()
   assert.deepEqual(night.read().n2, [
-    'n0 and n1 do not respond: 2 of 3 nodes are gone, no reads or writes until at least one returns',
+    'n0 and n1 do not respond: 2 of 3 nodes are unreachable, no reads or writes until at least one returns',
     waitingFor('n0', 'n1'),
     'most copies of the data are gone, so the mesh continues from the best remaining one, on n2: acknowledged writes may have been lost',
     'n0 and n1 are back after _ s: all keys can be read and written again',

@@ -70,7 +70,7 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
       'the lost majority is told',
       () => {
         return logMessages(first).some((line) =>
-          /2 of 3 nodes are gone, no reads or writes until at least one returns$/.test(line),
+          /2 of 3 nodes are unreachable, no reads or writes until at least one returns$/.test(line),
         )
       },
       LOGGED_MS,

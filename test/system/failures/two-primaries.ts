@@ -8,7 +8,7 @@ import { type RunningServer, startServer } from '../../../resp/index.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { Node } from '../../../src/node/standalone/node.ts'
 import { systemPorts } from '../../../src/process/system.ts'
-import type { MeshNode } from '../../../src/redis/session/mesh-interface.ts'
+import type { NodeInfo } from '../../../src/redis/session/mesh-interface.ts'
 import { Log } from '../../../src/runtime/log/log.ts'
 import { idOf, member, meshOf } from '../../unit/redis/commands/mesh-double.ts'
 
@@ -35,7 +35,7 @@ export async function withTwoPrimaries(run: (primaries: readonly Primary[]) => P
     const ports = started.map(({ server }) => server.port)
     for (const [self, { node }] of started.entries()) {
       node.state.port = ports[self]!
-      const members = LETTERS.map((letter, i): MeshNode => {
+      const members = LETTERS.map((letter, i): NodeInfo => {
         return member(letter, { host: '127.0.0.1', port: ports[i]!, isSelf: i === self })
       })
       node.state.mesh = meshOf(members, RANGES)

@@ -172,7 +172,7 @@ test('web UI on a sharded mesh', { timeout: 600_000 }, async (context) => {
   )
 })
 
-test('each view says what is wrong when two of three nodes are gone', {
+test('each view says what is wrong when two of three nodes are unreachable', {
   timeout: 600_000,
 }, async (context) => {
   const browser = await browserFor(context)

@@ -7,7 +7,7 @@ import * as fc from 'fast-check'
 import { createCounters } from '../../../src/raft/counters.ts'
 import { Hints } from '../../../src/raft/log/hints.ts'
 import { commonIndex, type History, termAt } from '../../../src/raft/log/history.ts'
-import { Log, OLD_TERMS_MAX } from '../../../src/raft/log/raft-log.ts'
+import { OLD_TERMS_MAX, RaftLog } from '../../../src/raft/log/raft-log.ts'
 import { SlotSet } from '../../../src/raft/slot-set.ts'
 import { ALL_SLOTS, ROOMY_LIMITS } from './toy-cluster.ts'
 import { type Command, ToyStore } from './toy-store.ts'
@@ -19,9 +19,9 @@ function historyOf(text: string): History {
 }
 
 /** A log whose entries are all committed and trimmed. */
-function trimmedLog(commands: readonly Command[], hintBytes: number, hintCount = 1000): Log {
+function trimmedLog(commands: readonly Command[], hintBytes: number, hintCount = 1000): RaftLog {
   const store = new ToyStore()
-  const log = new Log({ counters: createCounters(), store })
+  const log = new RaftLog({ counters: createCounters(), store })
   for (const [at, command] of commands.entries())
     log.append({ kind: 'batch', bytes: store.execute([command], ALL_SLOTS, 1, at), term: 1, index: at + 1 })
   log.commitThrough(log.lastIndex)
@@ -45,7 +45,7 @@ test('two histories are equal up to the end of their last common term', () => {
 })
 
 test('a log remembers a limited number of trimmed terms', () => {
-  const log = new Log({ counters: createCounters(), store: new ToyStore() })
+  const log = new RaftLog({ counters: createCounters(), store: new ToyStore() })
   for (let term = 1; term <= 200; term++) log.append({ kind: 'start', term, index: term })
   log.commitThrough(200)
   log.trimThrough(200)
@@ -117,7 +117,7 @@ test('slot sets behave like sets of numbers', async () => {
 
 test('changed keys are listed in bounded steps, each once, also if the log is trimmed meanwhile', () => {
   const store = new ToyStore()
-  const log = new Log({ counters: createCounters(), store })
+  const log = new RaftLog({ counters: createCounters(), store })
   for (let index = 1; index <= 2500; index++) {
     const bytes = store.execute([['set', index < 2500 ? '0:0:hot' : '0:0:last', 1]], ALL_SLOTS, 1, index)
     log.append({ kind: 'batch', bytes, term: 1, index })

@@ -479,8 +479,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       [
         'epochs.ts',
-        'return { log: new Log(host), isWhole',
-        "if (retired.some((old) => old.state.isWhole && slots.isSubsetOf(old.descriptor.slots)) && origin.kind === 'merge') return wholeCopyAtBase(host, origin.term)\nreturn { log: new Log(host), isWhole",
+        'return { log: new RaftLog(host), isWhole',
+        "if (retired.some((old) => old.state.isWhole && slots.isSubsetOf(old.descriptor.slots)) && origin.kind === 'merge') return wholeCopyAtBase(host, origin.term)\nreturn { log: new RaftLog(host), isWhole",
       ],
     ],
     test: ['resharding', 'a member that has missed a split and a merge'],
@@ -495,8 +495,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       [
         'sync/sync-receiver.ts',
-        'this.#log = new Log(state.host, base)',
-        'this.#log = new Log(state.host, base)\nstore.clear(state.descriptor.slots)',
+        'this.#log = new RaftLog(state.host, base)',
+        'this.#log = new RaftLog(state.host, base)\nstore.clear(state.descriptor.slots)',
       ],
     ],
     test: ['resharding', 'a voter whose frozen source is being synced'],

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ALL_SLOTS } from '../../../src/mesh/replication/shard-map.ts'
 import { EMPTY_BATCH } from '../../../src/mesh/replication/store/batch-layout.ts'
-import { Span } from '../../../src/mesh/replication/store/payload-span.ts'
+import { PayloadSpan } from '../../../src/mesh/replication/store/payload-span.ts'
 import { DescriptorDeltas } from '../../../src/mesh/replication/wire/descriptor-deltas.ts'
 import { Fragments } from '../../../src/mesh/replication/wire/fragments.ts'
 import { decodeMessage, encodeMessage } from '../../../src/mesh/replication/wire/message-codec.ts'
@@ -123,7 +123,7 @@ function decode(bytes: Buffer, own?: Configuration, deltas = new DescriptorDelta
 /** A decoded batch refers to the input, so batches are compared by their contents. */
 function plain(message: Message | undefined): unknown {
   const replace = (_name: string, value: unknown) =>
-    value instanceof Span ? value.bytes.toString('hex', value.start, value.end) : value
+    value instanceof PayloadSpan ? value.bytes.toString('hex', value.start, value.end) : value
   return JSON.parse(JSON.stringify(message, replace))
 }
 
@@ -206,7 +206,9 @@ test('damaged bytes never make the decoder throw', () => {
 test('fragments are joined, and a message that has lost one is dropped without harm to the next', () => {
   const fragments = new Fragments()
   const add = (serial: number, remaining: number, isFirst: boolean, text: string): string | undefined =>
-    fragments.add(serial, remaining, isFirst, new Span(Buffer.from(text), 0, text.length))?.bytes.toString()
+    fragments
+      .add(serial, remaining, isFirst, new PayloadSpan(Buffer.from(text), 0, text.length))
+      ?.bytes.toString()
   assert.deepEqual([add(1, 6, true, 'ab'), add(1, 2, false, 'ef')], [undefined, undefined])
   assert.deepEqual(
     [add(2, 5, true, 'ab'), add(2, 3, false, 'cd'), add(2, 1, false, 'e')],

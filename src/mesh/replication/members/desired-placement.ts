@@ -108,7 +108,7 @@ export class DesiredPlacement {
     return owners
   }
 
-  /** Call before each tick of the core. */
+  /** Call before each tick of Raft. */
   refresh(): void {
     const { clock, members, selfId } = this.#deps
     this.#owners.clear()

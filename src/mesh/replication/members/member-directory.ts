@@ -1,5 +1,5 @@
 /**
- * Tells the consensus core what gossip and the links know: which nodes should own the shards, and which members are gone.
+ * Tells Raft what gossip and the links know: which nodes should own the shards, and which members are gone.
  *
  * Gossip only states wishes here. A node that it has removed stays a voter until the shard's own consensus removes it, and a
  * node that has lost its gossip state keeps acting on the last one that it had.
@@ -186,7 +186,7 @@ export class MemberDirectory implements Membership {
     this.desired.forgetMesh()
   }
 
-  /** Call before each tick of the core. */
+  /** Call before each tick of Raft. */
   refresh(): void {
     const { linkedMember, members, selfId, shards } = this.#deps
     const { agreed } = members

@@ -1,7 +1,7 @@
 /**
- * Carries the messages of the consensus core over the node's links, and finds out which member is at the other end of each.
+ * Carries the messages of Raft over the node's links, and finds out which member is at the other end of each.
  *
- * PROBLEM. A link names a node, but the core talks to members. A node becomes a new member whenever it forgets its votes and
+ * PROBLEM. A link names a node, but Raft talks to members. A node becomes a new member whenever it forgets its votes and
  * its log, which can happen while its links stay up.
  *
  * RULES.
@@ -24,7 +24,7 @@ import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../../transport/l
 import type { Pool } from '../../../transport/pool.ts'
 import { verbs } from '../../../transport/verbs.ts'
 import type { MeshContext } from '../context.ts'
-import { borrowBatch, Slabs, Span } from '../store/payload-span.ts'
+import { borrowBatch, PayloadSpan, Slabs } from '../store/payload-span.ts'
 import { DescriptorDeltas } from '../wire/descriptor-deltas.ts'
 import { Fragments } from '../wire/fragments.ts'
 import { decodeMessage, encodeMessage, isAppendOrAck } from '../wire/message-codec.ts'
@@ -85,7 +85,7 @@ export class MemberLinks {
   readonly #connected = new Map<NodeId, { isAsked: boolean }>()
   readonly #byNode = new Map<NodeId, LinkedMember>()
   readonly #byMember = new Map<Member, LinkedMember>()
-  /** A link can close in the middle of a request, when the core must not run. */
+  /** A link can close in the middle of a request, when Raft must not run. */
   readonly #closed = new Set<NodeId>()
   readonly #out = new ByteWriter()
   readonly #slabs = new Slabs()
@@ -159,7 +159,7 @@ export class MemberLinks {
     }
   }
 
-  /** The core bounds what is in flight, and a frame that was shed would cost it a retry, so the link's limit does not apply. */
+  /** Raft bounds what is in flight, and a frame that was shed would cost it a retry, so the link's limit does not apply. */
   send(peer: LinkedMember, message: Message, { isAwaited, visibleIndex }: Envelope): void {
     const link = this.#deps.pool.upLink(peer.nodeId)
     if (link === undefined || !link.isUsable) return
@@ -293,7 +293,7 @@ export class MemberLinks {
     const span =
       serial === 0
         ? this.#spanOf(bytes, start, end)
-        : peer.fragments.add(serial, remainingBytes, isFirst, new Span(bytes, start, end - start))
+        : peer.fragments.add(serial, remainingBytes, isFirst, new PayloadSpan(bytes, start, end - start))
     if (span === undefined) return
     const input = new ByteReader(span.bytes, span.start, span.end)
     const message = decodeMessage(input, peer.lastShardId, peer.deltas, this.#deps.configurationOf)
@@ -309,7 +309,7 @@ export class MemberLinks {
   }
 
   /** The transport reuses its buffer, and the data of a sync outlives its frame. */
-  #spanOf(bytes: Buffer, start: number, end: number): Span {
+  #spanOf(bytes: Buffer, start: number, end: number): PayloadSpan {
     return isAppendOrAck(bytes, start, end)
       ? borrowBatch(bytes, start, end)
       : this.#slabs.copy(bytes, start, end)

@@ -77,7 +77,7 @@ export class PrimaryLease {
     this.#renew()
   }
 
-  /** The core learns of the change a moment later. Until then, it would vouch for a claim that has ended. */
+  /** Raft learns of the change a moment later. Until then, it would vouch for a claim that has ended. */
   onReconnected(): void {
     if (this.#deps.shards.led.length === 0) return
     this.#untilMs = Number.NEGATIVE_INFINITY

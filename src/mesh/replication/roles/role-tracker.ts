@@ -93,7 +93,7 @@ export class RoleTracker {
     this.#isPublishDue ||= this.#hasStaleVoters
   }
 
-  /** Call after every step of the core. It is cheap if nothing has changed. */
+  /** Call after every step of Raft. It is cheap if nothing has changed. */
   update(scope: StepScope): void {
     const { host, members, wake } = this.#deps
     const isFull = scope === 'all' || this.#needsFullUpdate || host.shards.all !== this.#shards

@@ -61,10 +61,10 @@ export interface PassOptions {
   /** Set only for a deep repair. Enables replacing the values of outvoted primaries. */
   readonly allowance?: SaveAllowance
   /**
-   * `equal`: all owners agree. `skipped`: some owner had no vote. `gone`: deleted or expired. `unserved`: this node no
+   * `equal`: all owners agree. `skipped`: some owner had no vote. `removed`: deleted or expired. `unserved`: this node no
    * longer serves the slot.
    */
-  onKey(name: SlottedKey, result: 'equal' | 'skipped' | 'gone' | 'unserved'): void
+  onKey(name: SlottedKey, result: 'equal' | 'skipped' | 'removed' | 'unserved'): void
   onMismatch(mismatch: Mismatch): void
   onDone(): void
 }
@@ -180,7 +180,7 @@ export class ScrubPass {
     this.costBytes += KEY_COST_BYTES
     if (roles.roles[name.slot] !== SERVING) return this.#options.onKey(name, 'unserved')
     const ref = this.#findLive(name, 0)
-    if (ref === 0) return this.#options.onKey(name, 'gone')
+    if (ref === 0) return this.#options.onKey(name, 'removed')
     for (const id of peerIds) if (!isPeerAlive(id)) sums.delete(id)
     if (sums.size === 1) return this.#options.onKey(name, 'skipped')
     const { costBytes, digest, names, next } = this.#digester.digest(ref, chunk)
@@ -244,7 +244,7 @@ export class ScrubPass {
     const votes = [...sums.values()]
     if (votes.every((sum) => sum === votes[0])) {
       if (sums.size === ownerCount) return this.#options.onKey(name, 'equal')
-      return this.#options.onKey(name, this.#findLive(name, EXPIRY_MARGIN_MS) === 0 ? 'gone' : 'skipped')
+      return this.#options.onKey(name, this.#findLive(name, EXPIRY_MARGIN_MS) === 0 ? 'removed' : 'skipped')
     }
     const voterIds = [...sums.keys()]
     const majority = votes.find(

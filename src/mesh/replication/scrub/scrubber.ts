@@ -88,7 +88,7 @@ export class Scrubber {
       nextKeys: () => walk.next(),
       allowance: { keys: this.limits.savedKeysMax, bytes: this.limits.savedBytesMax },
       onKey: (name, result) => {
-        if (result !== 'gone') counts[result === 'equal' ? 'equal' : 'skipped']++
+        if (result !== 'removed') counts[result === 'equal' ? 'equal' : 'skipped']++
         this.#onKey(name, result)
       },
       onMismatch: (mismatch) => {

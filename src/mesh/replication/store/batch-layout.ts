@@ -6,12 +6,12 @@
  * See store/effects/effect-log.ts, src/mesh/routing/pubsub/pubsub-broadcaster.ts and src/mesh/replication/writes/receipts.ts for the three parts.
  */
 import { ByteWriter } from '../../../store/byte-writer.ts'
-import { Span } from './payload-span.ts'
+import { PayloadSpan } from './payload-span.ts'
 
 const TRAILER_BYTES = 8
 const NOTHING = new ByteWriter()
 
-export const EMPTY_BATCH = new Span(Buffer.alloc(TRAILER_BYTES), 0, TRAILER_BYTES)
+export const EMPTY_BATCH = new PayloadSpan(Buffer.alloc(TRAILER_BYTES), 0, TRAILER_BYTES)
 
 /** Turns the effects in `out` into a batch. */
 export function finishBatch(out: ByteWriter, messages = NOTHING, receipts = NOTHING): void {
@@ -21,25 +21,25 @@ export function finishBatch(out: ByteWriter, messages = NOTHING, receipts = NOTH
   out.u32(receipts.length)
 }
 
-export function isBatch(span: Span): boolean {
+export function isBatch(span: PayloadSpan): boolean {
   return span.length >= TRAILER_BYTES && effectsEndOf(span) >= span.start
 }
 
-export function effectsEndOf(batch: Span): number {
+export function effectsEndOf(batch: PayloadSpan): number {
   return messagesEndOf(batch) - batch.bytes.readUInt32LE(batch.end - TRAILER_BYTES)
 }
 
-function messagesEndOf({ bytes, end }: Span): number {
+function messagesEndOf({ bytes, end }: PayloadSpan): number {
   return end - TRAILER_BYTES - bytes.readUInt32LE(end - 4)
 }
 
 /** Returns undefined if the batch has none. */
-export function messagesOf(batch: Span): Buffer | undefined {
+export function messagesOf(batch: PayloadSpan): Buffer | undefined {
   const [start, end] = [effectsEndOf(batch), messagesEndOf(batch)]
   return start === end ? undefined : batch.bytes.subarray(start, end)
 }
 
-export function receiptsOf(batch: Span): Span {
+export function receiptsOf(batch: PayloadSpan): PayloadSpan {
   const start = messagesEndOf(batch)
-  return new Span(batch.bytes, start, batch.end - TRAILER_BYTES - start)
+  return new PayloadSpan(batch.bytes, start, batch.end - TRAILER_BYTES - start)
 }

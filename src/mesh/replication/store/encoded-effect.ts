@@ -1,5 +1,5 @@
 /**
- * Describes encoded effects in the terms of the consensus core: which key changes, to which version, and from which base.
+ * Describes encoded effects in the terms of Raft: which key changes, to which version, and from which base.
  * Only syncs, hints and rollbacks need that. A whole copy applies its batches without it.
  */
 
@@ -20,10 +20,10 @@ import {
 import { ALL_DATABASES, DATABASE_COUNT } from '../../../store/entry.ts'
 import { nameOf } from '../peer-port.ts'
 import { isDatabaseOrder, ORDER_KEY, versionOfOrder } from './database-order.ts'
-import { Span } from './payload-span.ts'
+import { PayloadSpan } from './payload-span.ts'
 
 export type EncodedEffect = Effect & {
-  readonly bytes: Span
+  readonly bytes: PayloadSpan
   /** The version in the header. A removal has one too. */
   readonly timestamp: number
 }
@@ -41,12 +41,12 @@ export function* effectsIn(bytes: Buffer, start: number, end: number): Generator
 }
 
 /** The only argument of a FLUSH or DATABASE_ORDER effect. */
-export function argumentOf({ bytes, end, start }: Span): Buffer {
+export function argumentOf({ bytes, end, start }: PayloadSpan): Buffer {
   return bytes.subarray(start + EFFECT_HEADER_BYTES + 4, end)
 }
 
 /** Returns a physical database, or ALL_DATABASES. */
-export function flushedDatabaseOf(effect: Span): number {
+export function flushedDatabaseOf(effect: PayloadSpan): number {
   return argumentOf(effect).readInt8(0)
 }
 
@@ -64,7 +64,7 @@ export function readEffect(input: ByteReader): EncodedEffect | undefined {
   for (let at = keyAt + 1; at < argumentCount && !input.isBroken; at++) input.sized()
   if (input.isBroken) return undefined
 
-  const bytes = new Span(input.bytes, position, input.position - position)
+  const bytes = new PayloadSpan(input.bytes, position, input.position - position)
   if (verb === EFFECT_FLUSH || verb === EFFECT_DATABASE_ORDER)
     return argumentCount === 1 ? describeDatabaseChange(verb, bytes, timestamp) : undefined
   const key = nameOf(database, input.bytes, keyStart, keyEnd)
@@ -77,7 +77,11 @@ export function readEffect(input: ByteReader): EncodedEffect | undefined {
   return { kind: 'key', key, version: { term, timestamp }, base, bytes, timestamp }
 }
 
-function describeDatabaseChange(verb: number, bytes: Span, timestamp: number): EncodedEffect | undefined {
+function describeDatabaseChange(
+  verb: number,
+  bytes: PayloadSpan,
+  timestamp: number,
+): EncodedEffect | undefined {
   const argument = argumentOf(bytes)
   if (verb === EFFECT_DATABASE_ORDER) {
     if (!isDatabaseOrder(argument)) return undefined

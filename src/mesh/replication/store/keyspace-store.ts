@@ -1,5 +1,5 @@
 /**
- * The node's keyspace, as the consensus core sees it (src/raft/store.ts).
+ * The node's keyspace, as Raft sees it (src/raft/store.ts).
  *
  * An image is an effect without a base, so one decoder serves batches and syncs. Expired keys count like any other here: only
  * the primary decides when a key is gone, and it logs that.
@@ -40,7 +40,7 @@ import { effectsEndOf, finishBatch } from './batch-layout.ts'
 import { applyOrder, INITIAL_ORDER, ORDER_KEY, orderWithRank, versionOfOrder } from './database-order.ts'
 import { argumentOf, type EncodedEffect, effectsIn, flushedDatabaseOf, readEffect } from './encoded-effect.ts'
 import { LogSlabPool, LogStorage } from './log-storage.ts'
-import { Slabs, type Span, spanOf } from './payload-span.ts'
+import { type PayloadSpan, Slabs, spanOf } from './payload-span.ts'
 import { pointOfName, refsIn, summarizeRange } from './point-ranges.ts'
 
 export interface KeyspaceStoreDeps {
@@ -289,7 +289,7 @@ export class KeyspaceStore implements Store {
     return nameOf(entries.databaseOf(ref), entries.keyBuffer(ref), start, start + entries.keyLength(ref))
   }
 
-  #takeScratch(): Span {
+  #takeScratch(): PayloadSpan {
     const span = this.#slabs.copy(this.#scratch.bytes, 0, this.#scratch.length)
     this.#scratch.clear()
     return span
@@ -318,7 +318,7 @@ export class KeyspaceStore implements Store {
   }
 
   /** Returns false if the effect is malformed or does not fit. `isReplaced` means that it does not read the key's present value. */
-  #overwrite(key: Key, effect: Span, isReplaced: boolean): boolean {
+  #overwrite(key: Key, effect: PayloadSpan, isReplaced: boolean): boolean {
     if (key === ORDER_KEY) {
       applyOrder(this.#deps.node, argumentOf(effect))
       return true

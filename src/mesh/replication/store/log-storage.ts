@@ -8,7 +8,7 @@
  */
 import { copyBytes, withView } from '../../../../resp/index.ts'
 import type { Payload, PayloadStorage } from '../../../raft/store.ts'
-import { COPIED_BYTES_MAX, Span, spanOf } from './payload-span.ts'
+import { COPIED_BYTES_MAX, PayloadSpan, spanOf } from './payload-span.ts'
 
 const SLAB_BYTES_MIN = 4096
 /** At most a quarter of a slab is wasted because the next batch does not fit. */
@@ -71,11 +71,11 @@ export class LogStorage implements PayloadStorage {
     this.#pool = pool
   }
 
-  keep(payload: Payload): Span {
+  keep(payload: Payload): PayloadSpan {
     const { bytes, end, length, start } = spanOf(payload)
-    if (length > COPIED_BYTES_MAX) return new Span(bytes, start, length)
+    if (length > COPIED_BYTES_MAX) return new PayloadSpan(bytes, start, length)
     const slab = this.#slabWithRoom(length)
-    const copy = new Span(slab.bytes, slab.usedBytes, length)
+    const copy = new PayloadSpan(slab.bytes, slab.usedBytes, length)
     copyBytes(bytes, start, end, slab.bytes, slab.usedBytes)
     slab.usedBytes += length
     slab.batchCount++
@@ -93,11 +93,11 @@ export class LogStorage implements PayloadStorage {
     if (!slab.isShared) this.#pool.add(slab.bytes)
   }
 
-  share(kept: Payload): Span {
+  share(kept: Payload): PayloadSpan {
     const { bytes, length, start } = spanOf(kept)
     const slab = this.#slabs.get(bytes)
     if (slab !== undefined) slab.isShared = true
-    return new Span(bytes, start, length)
+    return new PayloadSpan(bytes, start, length)
   }
 
   #slabWithRoom(length: number): Slab {

@@ -6,7 +6,7 @@ import type { Payload } from '../../../raft/store.ts'
 import { assertionFailed } from '../../../runtime/assertion.ts'
 import type { ByteWriter } from '../../../store/byte-writer.ts'
 
-export class Span implements Payload {
+export class PayloadSpan implements Payload {
   readonly bytes: Buffer
   readonly start: number
   readonly length: number
@@ -24,9 +24,9 @@ export class Span implements Payload {
   }
 }
 
-/** The consensus core treats payloads as opaque, and returns only those that it was given. */
-export function spanOf(payload: Payload): Span {
-  const span = payload as Span
+/** Raft treats payloads as opaque, and returns only those that it was given. */
+export function spanOf(payload: Payload): PayloadSpan {
+  const span = payload as PayloadSpan
   if (span.isReleased) assertionFailed('The batch of a trimmed entry must not be read.')
   return span
 }
@@ -35,22 +35,22 @@ export function spanOf(payload: Payload): Span {
 export const COPIED_BYTES_MAX = 256 * 1024
 
 /** Returns a batch that may be appended to a log, although the caller will soon overwrite these bytes. */
-export function borrowBatch(bytes: Buffer, start: number, end: number): Span {
+export function borrowBatch(bytes: Buffer, start: number, end: number): PayloadSpan {
   const length = end - start
-  if (length <= COPIED_BYTES_MAX) return new Span(bytes, start, length)
+  if (length <= COPIED_BYTES_MAX) return new PayloadSpan(bytes, start, length)
   const copy = withView(Buffer.allocUnsafeSlow(length))
   copyBytes(bytes, start, end, copy, 0)
-  return new Span(copy, 0, length)
+  return new PayloadSpan(copy, 0, length)
 }
 
 /** A log counts only the length of a batch, so it must not keep a buffer that is much longer. */
 const UTILIZATION_MIN = 3 / 4
 
 /** Like `borrowBatch`, but takes over the buffer of a long batch instead of copying it. The caller must then clear the writer. */
-export function takeBatch(out: ByteWriter): Span {
+export function takeBatch(out: ByteWriter): PayloadSpan {
   const { bytes, length } = out
   const isWorthTaking = length > COPIED_BYTES_MAX && length >= bytes.length * UTILIZATION_MIN
-  return isWorthTaking ? new Span(out.detach(), 0, length) : borrowBatch(bytes, 0, length)
+  return isWorthTaking ? new PayloadSpan(out.detach(), 0, length) : borrowBatch(bytes, 0, length)
 }
 
 const SLAB_BYTES_MIN = 4096
@@ -61,20 +61,21 @@ export class Slabs {
   #slab: Buffer = Buffer.alloc(0)
   #usedBytes = 0
 
-  copy(bytes: Uint8Array, start: number, end: number): Span {
+  copy(bytes: Uint8Array, start: number, end: number): PayloadSpan {
     const span = this.#allocate(end - start)
     copyBytes(bytes, start, end, span.bytes, span.start)
     return span
   }
 
-  #allocate(length: number): Span {
-    if (length > SLAB_BYTES_MAX / 4) return new Span(withView(Buffer.allocUnsafeSlow(length)), 0, length)
+  #allocate(length: number): PayloadSpan {
+    if (length > SLAB_BYTES_MAX / 4)
+      return new PayloadSpan(withView(Buffer.allocUnsafeSlow(length)), 0, length)
     if (this.#usedBytes + length > this.#slab.length) {
       const slabBytes = Math.min(Math.max(2 * this.#slab.length, SLAB_BYTES_MIN, length), SLAB_BYTES_MAX)
       this.#slab = withView(Buffer.allocUnsafeSlow(slabBytes))
       this.#usedBytes = 0
     }
     this.#usedBytes += length
-    return new Span(this.#slab, this.#usedBytes - length, length)
+    return new PayloadSpan(this.#slab, this.#usedBytes - length, length)
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Tracing spans for the syncs of a primary. `HintReplay` compares the keys that a member has missed, and `MerkleSync` descends
- * the Merkle tree. The consensus core knows nothing of tracing, so the spans follow its state.
+ * the Merkle tree. Raft knows nothing of tracing, so the spans follow its state.
  */
 import { nodeOf } from '../../../raft/member.ts'
 import type { Progress } from '../../../raft/primary/progress.ts'

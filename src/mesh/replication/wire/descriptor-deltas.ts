@@ -1,7 +1,7 @@
 /**
  * Encodes the descriptors on one link as differences from the previous message in the same direction.
  *
- * The core sends all descriptors to the members of each new shard, and in single-primary mode for every change. Most of them are
+ * Raft sends all descriptors to the members of each new shard, and in single-primary mode for every change. Most of them are
  * the same as in the last such message. The same goes for the forced elections.
  *
  *   u32 serial | u8 reply wanted | u8 conflicting | forgotten members | u8 0, or u8 1 and the elections

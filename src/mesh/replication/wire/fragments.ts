@@ -3,7 +3,7 @@
  * message's serial number and the number of bytes that remain, including its own.
  */
 import { withView } from '../../../../resp/index.ts'
-import { Span } from '../store/payload-span.ts'
+import { PayloadSpan } from '../store/payload-span.ts'
 
 /** Offsets in a batch are signed 32-bit integers. */
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1
@@ -24,7 +24,12 @@ export class Fragments {
   }
 
   /** Returns the message once it is complete. After a lost fragment, the rest of its message is dropped. */
-  add(serial: number, remainingBytes: number, isFirst: boolean, fragment: Span): Span | undefined {
+  add(
+    serial: number,
+    remainingBytes: number,
+    isFirst: boolean,
+    fragment: PayloadSpan,
+  ): PayloadSpan | undefined {
     if (isFirst && remainingBytes <= MESSAGE_BYTES_MAX) {
       this.#serial = serial
       this.#message = withView(Buffer.allocUnsafeSlow(remainingBytes))
@@ -39,6 +44,6 @@ export class Fragments {
     this.#receivedBytes += fragment.bytes.copy(message, this.#receivedBytes, fragment.start, fragment.end)
     if (this.#receivedBytes < message.length) return undefined
     this.#message = null
-    return new Span(message, 0, message.length)
+    return new PayloadSpan(message, 0, message.length)
   }
 }

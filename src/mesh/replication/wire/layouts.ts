@@ -1,5 +1,5 @@
 /**
- * The wire layouts of descriptors and of the consensus messages (src/raft/messages.ts), with the checks that the core relies on.
+ * The wire layouts of descriptors and of the consensus messages (src/raft/messages.ts), with the checks that Raft relies on.
  */
 
 import type {
@@ -42,7 +42,7 @@ import { PARTIAL_TERM } from '../../../store/slices/slice-effect.ts'
 import { isBatch } from '../store/batch-layout.ts'
 import { ORDER_COUNT, ORDER_KEY } from '../store/database-order.ts'
 import { readEffect } from '../store/encoded-effect.ts'
-import { Span, spanOf } from '../store/payload-span.ts'
+import { PayloadSpan, spanOf } from '../store/payload-span.ts'
 import {
   type Codec,
   checked,
@@ -164,7 +164,7 @@ const batch: Codec<Payload> = {
   },
   read(input) {
     input.sized()
-    const span = new Span(input.bytes, input.start, input.stop - input.start)
+    const span = new PayloadSpan(input.bytes, input.start, input.stop - input.start)
     if (!isBatch(span)) reject(input)
     return span
   },

@@ -1,5 +1,5 @@
 /**
- * Encodes the messages of the consensus core.
+ * Encodes the Raft messages.
  *
  *   u8 0 | all descriptors (descriptor-deltas.ts)
  *   u8 1 | shard ID | u32 term | commit position | u32 configuration term | u32 version | u8 0                 | body
@@ -15,7 +15,7 @@ import type { Entry } from '../../../raft/log/entry.ts'
 import type { Body, Header, Message } from '../../../raft/messages.ts'
 import { ByteReader, type ByteWriter } from '../../../store/byte-writer.ts'
 import { effectsEndOf } from '../store/batch-layout.ts'
-import { type Span, spanOf } from '../store/payload-span.ts'
+import { type PayloadSpan, spanOf } from '../store/payload-span.ts'
 import { count, flag, reject } from './codec.ts'
 import type { DescriptorDeltas } from './descriptor-deltas.ts'
 import * as layouts from './layouts.ts'
@@ -98,7 +98,7 @@ export function findEffects(message: Buffer, onEffects: (start: number, end: num
   readConfiguration(input, undefined)
   const body = layouts.body.read(input)
   const content = body.type === 'sync' ? body.frame : body
-  const onBatch = (batch: Span): void => onEffects(batch.start, effectsEndOf(batch))
+  const onBatch = (batch: PayloadSpan): void => onEffects(batch.start, effectsEndOf(batch))
   if ('chunk' in content) onBatch(spanOf(content.chunk.bytes))
   else if ('entries' in content) {
     for (const entry of content.entries) if (entry.kind === 'batch') onBatch(spanOf(entry.bytes))

@@ -1,8 +1,8 @@
 /**
  * Collects the effects of the requests that this node executes as a primary, and appends them to each shard's log as one entry.
  *
- * The store is ahead of the log while a batch is open, so all batches are proposed before every other call into the consensus
- * core. That never happens in the middle of a request, and the router keeps each request within one shard. Transactions and
+ * The store is ahead of the log while a batch is open, so all batches are proposed before every other call into Raft.
+ * That never happens in the middle of a request, and the router keeps each request within one shard. Transactions and
  * scripts are therefore atomic on every copy.
  *
  * Leases and early replies refer to the indexes of one log, so they are used only while there is a single shard.
@@ -146,7 +146,7 @@ export class LogWriter implements EffectRoute {
     }
   }
 
-  /** Call after every step of the core, before replies are released. */
+  /** Call after every step of Raft, before replies are released. */
   releaseMessages(): void {
     for (const { messages } of this.batches) messages.release()
   }

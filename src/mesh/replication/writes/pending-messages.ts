@@ -146,7 +146,7 @@ export class PendingMessages {
     this.#inheritedCommitIndex = undefined
   }
 
-  /** Call after every step of the core, before replies are released. */
+  /** Call after every step of Raft, before replies are released. */
   release(): void {
     if (this.#queue.length === 0) return
     const { primary, state } = this.#shard

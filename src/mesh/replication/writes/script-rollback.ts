@@ -40,7 +40,7 @@ export class ShardRollback implements Rollback {
     return writer.openBytes > Math.min(bytesMax, payloadBytesMax)
   }
 
-  /** Whether another voter can take over. The core is paused during a long script, so only the pool knows of failed links. */
+  /** Whether another voter can take over. Raft is paused during a long script, so only the pool knows of failed links. */
   get isPossible(): boolean {
     const { pool, writer } = this.#deps
     const { primary, state } = writer.requestBatch?.shard ?? {}

@@ -42,7 +42,7 @@ export interface InboundStreamsDeps {
   wake(): void
 }
 
-/** Streams are remembered for this many processes, most of which would be gone. */
+/** Streams are remembered for this many processes, most of which would have exited. */
 const STREAMS_MAX = 4096
 
 export class InboundStreams {

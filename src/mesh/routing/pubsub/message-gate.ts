@@ -8,7 +8,7 @@ import { NOTHING } from '../../../redis/session/reply-placeholder.ts'
 import type { Session, SessionConnection } from '../../../redis/session/session.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 
-export class HeldMessages {
+export class MessageGate {
   readonly #grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenVisible'>
   /** Subscribers that got a message in this event loop iteration, with the placeholder that holds it back. */
   #placeholders = new Map<SessionConnection, number>()

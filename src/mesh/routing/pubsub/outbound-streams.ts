@@ -36,7 +36,7 @@ export interface OutboundStreamsDeps extends Pick<StreamSource, 'pool' | 'term'>
 }
 
 const EDGE_WINDOW_BYTES_MAX = 8 * 2 ** 20
-/** Limits the streams of nodes that are gone. A node whose stream was dropped can still resume a new one. */
+/** Limits the streams of nodes that have not returned. A node whose stream was dropped can still resume a new one. */
 const UNLINKED_STREAMS_MAX = 1024
 /** Positions are kept for this many shards, most of which would be retired. */
 const POSITIONS_MAX = 64

@@ -3,7 +3,7 @@
  * Mesh roles are per slot, so a node that is primary of any slot is reported as a primary. A node that only holds
  * copies is reported as a replica of the first primary whose slots it replicates.
  */
-import type { MeshInterface, MeshNode, SlotRange } from '../../session/mesh-interface.ts'
+import type { MeshInterface, NodeInfo, SlotRange } from '../../session/mesh-interface.ts'
 
 interface SlotLayout {
   /** The slots this node is primary of: first, last, first, last ...; adjacent ranges are merged. */
@@ -17,7 +17,7 @@ interface SlotLayout {
 }
 
 export interface NodeLayout extends SlotLayout {
-  readonly node: MeshNode
+  readonly node: NodeInfo
 }
 
 export const NO_NODE = -1

@@ -9,7 +9,7 @@ import { availabilityZoneOf } from '../../../config/roles.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import { hostOf, portOf } from '../../session/announced-address.ts'
 import { hexIdOf } from '../../session/hex-id.ts'
-import type { MeshInterface, MeshNode, NodeHealth } from '../../session/mesh-interface.ts'
+import type { MeshInterface, NodeHealth, NodeInfo } from '../../session/mesh-interface.ts'
 import type { Session } from '../../session/session.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
@@ -113,7 +113,7 @@ function myShardId(call: Call): void {
 /** Returns the index of the node whose id is argument i. Writes an error reply and returns NO_NODE if unknown. */
 function findNode(call: Call, i: number): number {
   const id = call.args.text(i)
-  const found = call.node.mesh.nodes().findIndex((node: MeshNode) => node.id === id)
+  const found = call.node.mesh.nodes().findIndex((node: NodeInfo) => node.id === id)
   if (found === NO_NODE) call.reply.error(`ERR Unknown node ${id.split('\0')[0]}`)
   return found
 }
@@ -171,7 +171,7 @@ function forget(call: Call): void {
   const { args, node, reply } = call
   const id = args.text(2).split('\0')[0]!
   // The node may already have been removed. FORGET then abandons any data that only that node holds.
-  const isSelf = node.mesh.nodes().some((member: MeshNode) => member.isSelf && member.id === id)
+  const isSelf = node.mesh.nodes().some((member: NodeInfo) => member.isSelf && member.id === id)
   if (isSelf) reply.error("ERR I tried hard but I can't forget myself...")
   else replyOkOrError(call, node.mesh.forget(id))
 }

@@ -3,7 +3,7 @@
  * Redis replies before the failover starts, and only logs a failure. These commands reply with the result.
  */
 import { hostOf } from '../../session/announced-address.ts'
-import type { FailoverRequest, MeshNode } from '../../session/mesh-interface.ts'
+import type { FailoverRequest, NodeInfo } from '../../session/mesh-interface.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, NOSCRIPT, STALE } from '../command.ts'
@@ -80,7 +80,7 @@ function parseOptions(call: Call): FailoverOptions | string {
   return options
 }
 
-function findReplica({ node: { mesh }, session }: Call, host: string, port: number): MeshNode | undefined {
+function findReplica({ node: { mesh }, session }: Call, host: string, port: number): NodeInfo | undefined {
   if (host === '' || port === 0) return undefined
   const primaryId = mesh.placement().phase === 'single-primary' ? mesh.explainSlot(0).primaryId : undefined
   return mesh.nodes().find((member) => {

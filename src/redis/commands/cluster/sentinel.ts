@@ -10,7 +10,7 @@
 import type { ReplyWriter } from '../../../../resp/index.ts'
 import { hostOf, portOf } from '../../session/announced-address.ts'
 import { isHandoffTarget } from '../../session/client-handoff.ts'
-import type { MeshNode } from '../../session/mesh-interface.ts'
+import type { NodeInfo } from '../../session/mesh-interface.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { sentinelFailover } from './failover.ts'
@@ -18,11 +18,11 @@ import { sentinelFailover } from './failover.ts'
 /** In Redis, the number of sentinels that must agree on a failure. Here one node is enough. */
 const QUORUM = 1
 
-function selfOf({ node }: Call): MeshNode {
+function selfOf({ node }: Call): NodeInfo {
   return node.mesh.nodes().find(({ isSelf }) => isSelf)!
 }
 
-function chooseMaster(call: Call): MeshNode | undefined {
+function chooseMaster(call: Call): NodeInfo | undefined {
   const { mesh } = call.node
   const nodes = mesh.nodes()
   const isSinglePrimary = mesh.placement().phase === 'single-primary'
@@ -34,7 +34,7 @@ function chooseMaster(call: Call): MeshNode | undefined {
 }
 
 /** Chooses the master for a reply, and notifies it that it has Sentinel clients. */
-function nameMaster(call: Call): MeshNode | undefined {
+function nameMaster(call: Call): NodeInfo | undefined {
   const chosen = chooseMaster(call)
   if (chosen !== undefined) call.node.mesh.onNamedMaster?.(chosen.id)
   return chosen
@@ -49,7 +49,7 @@ function getMasterAddrByName(call: Call): void {
   reply.bulkText(String(portOf(primary, session)))
 }
 
-function writeInstance(call: Call, node: MeshNode, name: string, flags: string): void {
+function writeInstance(call: Call, node: NodeInfo, name: string, flags: string): void {
   const { reply, session } = call
   const fields: readonly (readonly [name: string, value: string])[] = [
     ['name', name],

@@ -7,7 +7,7 @@ import type { ReplyWriter } from '../../../../resp/index.ts'
 import { availabilityZoneOf } from '../../../config/roles.ts'
 import { setBounded } from '../../../runtime/scheduling/bounded-map.ts'
 import { hostOf, portOf } from '../../session/announced-address.ts'
-import type { MeshInterface, MeshNode, SlotRange } from '../../session/mesh-interface.ts'
+import type { MeshInterface, NodeInfo, SlotRange } from '../../session/mesh-interface.ts'
 import type { Session } from '../../session/session.ts'
 
 /** All that the reply says about a node. */
@@ -41,7 +41,7 @@ export function writeSlots(reply: ReplyWriter, mesh: MeshInterface, session: Ses
   cachedReplies.set(ranges, replies)
 }
 
-function endpointOf(node: MeshNode, session: Session): Endpoint {
+function endpointOf(node: NodeInfo, session: Session): Endpoint {
   const host = hostOf(node, session)
   const zone = availabilityZoneOf(node.roles)
   const metadata: [string, string][] = []

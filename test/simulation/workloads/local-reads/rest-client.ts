@@ -4,7 +4,7 @@
 import { InProcessClient } from '../../../../src/http/in-process-client.ts'
 import { CommandBatch } from '../../../../src/http/rest/command-batch.ts'
 import { SharedTexts } from '../../../../src/http/rest/event-streams.ts'
-import { HeldReplies, REPLIES_BYTES_MAX, RestSession } from '../../../../src/http/rest/rest-session.ts'
+import { REPLIES_BYTES_MAX, RestSession, UnsentReplies } from '../../../../src/http/rest/rest-session.ts'
 import type { Handler, HttpContext, HttpHead, Requester } from '../../../../src/http/route.ts'
 import { TRUSTED } from '../../../../src/redis/users/user.ts'
 import { ReplyParser } from '../../../support/reply.ts'
@@ -65,7 +65,7 @@ export class RestClient {
       { node, mesh, client } as HttpContext,
       { remote: '127.0.0.1:1', local: '' },
       new CommandBatch(node.table),
-      new HeldReplies(REPLIES_BYTES_MAX),
+      new UnsentReplies(REPLIES_BYTES_MAX),
       new SharedTexts((run) => after(0, run)),
     )
     this.#sessions.set(target, session)

@@ -74,7 +74,7 @@ for (const placement of ['single-primary', 'sharded'])
     const { decommission } = fixture.mesh.nodes[1]!.mesh.members
     // Shards are split and moved in turns.
     if (placement === 'sharded') fixture.assertServes([0, 3], 10_000)
-    assert.equal(decommission.state, 'gone')
+    assert.equal(decommission.state, 'left')
     fixture.assertNothingLost()
   })
 

@@ -2,7 +2,7 @@
  * A client of one node in the mesh harness. Sends space-separated commands and returns the replies as raw RESP.
  */
 import { Args, ReplyWriter, SlabPool } from '../../../../resp/index.ts'
-import { PendingReplies } from '../../../../resp/reply-queue.ts'
+import { ReplyQueue } from '../../../../resp/reply-queue.ts'
 import { Session, type SessionConnection } from '../../../../src/redis/session/session.ts'
 import type { HarnessNode } from './harness-node.ts'
 import type { MeshHarness } from './mesh-harness.ts'
@@ -21,7 +21,7 @@ export class HarnessClient implements SessionConnection {
   readonly isReplying = false
   readonly #harness: MeshHarness
   readonly #node: HarnessNode
-  readonly #pending: PendingReplies
+  readonly #pending: ReplyQueue
   readonly #requests: Args[] = []
   #isBlocked = false
   #holdsCount = 0
@@ -32,7 +32,7 @@ export class HarnessClient implements SessionConnection {
     this.#node = node
     const slabs = new SlabPool()
     const writer = new ReplyWriter(slabs)
-    this.#pending = new PendingReplies(writer, slabs)
+    this.#pending = new ReplyQueue(writer, slabs)
     this.session = new Session(node.node.state.clients.nextId, writer, this, harness.nowMs)
     this.session.isAuthenticated = true
     node.node.state.clients.add(this.session)

@@ -17,7 +17,10 @@ import { PubsubRelay } from '../../../../src/mesh/routing/pubsub/pubsub-broadcas
 import { SubscriberCounts } from '../../../../src/mesh/routing/pubsub/subscriber-counts.ts'
 import { Node } from '../../../../src/node/standalone/node.ts'
 import { DATA_NODE } from '../../../../src/node/wiring/profiles.ts'
-import { CoreEvents, type CoreObservers } from '../../../../src/node/wiring/replication-events.ts'
+import {
+  ReplicationEvents,
+  type ReplicationObservers,
+} from '../../../../src/node/wiring/replication-events.ts'
 import { MeshRouting } from '../../../../src/node/wiring/routing.ts'
 import { loadEngine } from '../../../../src/process/lua.ts'
 import type { Message } from '../../../../src/raft/messages.ts'
@@ -109,7 +112,7 @@ export class HarnessNode {
       context,
       () => this.replication.localCopies.sharesEvictions,
     )
-    const events = new CoreEvents(this.#makeObservers(members))
+    const events = new ReplicationEvents(this.#makeObservers(members))
     const replication = (this.replication = new MeshReplication(
       {
         ...deps,
@@ -366,7 +369,7 @@ export class HarnessNode {
   }
 
   /** The components that the harness leaves out ignore every event. */
-  #makeObservers(members: MeshMembers): CoreObservers {
+  #makeObservers(members: MeshMembers): ReplicationObservers {
     const ignoring = new Proxy({}, { get: () => () => {} })
     const absent = ['catalogs', 'changedKeys', 'meshTime', 'readiness', 'replicaWaits'].map((name) => [
       name,

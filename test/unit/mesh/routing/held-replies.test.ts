@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ReplyWriter, SlabPool } from '../../../../resp/index.ts'
-import { PendingReplies } from '../../../../resp/reply-queue.ts'
+import { ReplyQueue } from '../../../../resp/reply-queue.ts'
 import { waitOf } from '../../../../src/mesh/replication/writes/reply-barrier.ts'
 import { HeldReplies } from '../../../../src/mesh/routing/forwarding/turn-barriers.ts'
 import type { SessionConnection } from '../../../../src/redis/session/session.ts'
@@ -9,7 +9,7 @@ import type { SessionConnection } from '../../../../src/redis/session/session.ts
 test('a script whose writes have committed keeps its reply when the votes on its reads arrive too late', () => {
   const slabs = new SlabPool()
   const writer = new ReplyWriter(slabs)
-  const pending = new PendingReplies(writer, slabs)
+  const pending = new ReplyQueue(writer, slabs)
   const connection: Partial<SessionConnection> = {
     reserveReply: pending.open.bind(pending),
     distanceFrom: pending.distanceFrom.bind(pending),

@@ -9,7 +9,7 @@ import { Config, loadConfig } from '../../../../src/config/index.ts'
 import { Node } from '../../../../src/node/standalone/node.ts'
 import { loadEngine } from '../../../../src/process/lua.ts'
 import { createInternalSession } from '../../../../src/redis/session/internal-session.ts'
-import type { MeshInterface, MeshNode, SlotRange } from '../../../../src/redis/session/mesh-interface.ts'
+import type { MeshInterface, NodeInfo, SlotRange } from '../../../../src/redis/session/mesh-interface.ts'
 import { HEALTHY } from '../../../../src/redis/session/mesh-interface.ts'
 import type { NodePorts } from '../../../../src/redis/session/node-state.ts'
 import { Session } from '../../../../src/redis/session/session.ts'
@@ -21,7 +21,7 @@ export function idOf(letter: string): string {
   return letter.repeat(40)
 }
 
-export function member(letter: string, overrides: Partial<MeshNode> = {}): MeshNode {
+export function member(letter: string, overrides: Partial<NodeInfo> = {}): NodeInfo {
   return {
     id: idOf(letter),
     name: `node-${letter}`,
@@ -92,7 +92,7 @@ export function plain(reply: Reply): unknown {
 
 /** Builds a mesh stub with these nodes and ranges. Anything not in `overrides` gets a neutral default. */
 export function meshOf(
-  nodes: readonly MeshNode[],
+  nodes: readonly NodeInfo[],
   ranges: readonly SlotRange[],
   overrides: Partial<MeshInterface> = {},
 ): MeshInterface {

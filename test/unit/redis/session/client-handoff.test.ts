@@ -3,13 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { MeshNode } from '../../../../src/redis/session/mesh-interface.ts'
+import type { NodeInfo } from '../../../../src/redis/session/mesh-interface.ts'
 import { member, meshOf } from '../commands/mesh-double.ts'
 import { type Client, SessionHarness } from './session-harness.ts'
 
 const ENABLE = 'CLIENT MAINT_NOTIFICATIONS ON MOVING-ENDPOINT-TYPE'
 
-function meshWorld(...others: readonly MeshNode[]): SessionHarness {
+function meshWorld(...others: readonly NodeInfo[]): SessionHarness {
   const world = new SessionHarness()
   world.node.mesh = meshOf([member('a'), ...others], [])
   return world
@@ -39,7 +39,7 @@ test('clients that requested notifications are distributed among the remaining n
 })
 
 test('no client is sent to a node that is leaving, not ready or unreachable, or whose address node-redis cannot parse', () => {
-  const bad: Partial<MeshNode>[] = [
+  const bad: Partial<NodeInfo>[] = [
     { status: 'leaving' },
     { health: 'loading' },
     { health: 'suspect' },

@@ -180,7 +180,7 @@ test('majority loss is logged with its consequence, and so is recovery', () => {
   world.lostShare = 1
   world.pass(20_000)
   assert.deepEqual(world.heard(), [
-    'warning: node-2 and node-3 do not respond: 2 of 3 nodes are gone, no reads or writes until at least one returns',
+    'warning: node-2 and node-3 do not respond: 2 of 3 nodes are unreachable, no reads or writes until at least one returns',
   ])
   world.set('ready', 'node-2')
   world.lostShare = 0
@@ -196,7 +196,7 @@ test('in a larger mesh the log gives the share of the keys that cannot be served
   world.lostShare = 0.3
   world.pass(5000)
   assert.deepEqual(world.heard(), [
-    'warning: d and e do not respond: 2 of 5 nodes are gone, no reads or writes of 30 % of the keys until at least one returns',
+    'warning: d and e do not respond: 2 of 5 nodes are unreachable, no reads or writes of 30 % of the keys until at least one returns',
   ])
 })
 
