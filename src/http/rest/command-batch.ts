@@ -4,12 +4,12 @@
  */
 import { Buffer } from 'node:buffer'
 import { Args, decimalWidth, writeDecimal } from '../../../resp/index.ts'
-import { ADMIN, READONLY } from '../../redis/commands/command.ts'
+import { ADMIN, READONLY, type RestAccess } from '../../redis/commands/command.ts'
 import type { CommandSpec } from '../../redis/commands/command-spec.ts'
 import type { CommandTable } from '../../redis/commands/command-table.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { accessHint, allows } from '../http-admission.ts'
-import type { Access, Requester } from '../route.ts'
+import type { Requester } from '../route.ts'
 
 const BULK = 36
 const ARRAY = 42
@@ -98,29 +98,9 @@ function writeLength(writer: ByteWriter, marker: number, length: number): void {
   writer.raw(CRLF, 0, CRLF.length)
 }
 
-// The access level that each command requires over REST. Commands that change connection state are unavailable, because
-// a proxy may multiplex many clients over one connection.
-
-/** `stream`: available only as an event stream. */
-type RequiredAccess = Access | 'stream' | 'unavailable'
-
-/** Exceptions to the rule in `requiredAccess`. */
-const EXCEPTIONS: readonly (readonly [RequiredAccess, string])[] = [
-  ['read', 'ping echo time info client|setinfo acl|whoami cluster|info cluster|keyslot'],
-  // As with Upstash, the read-only token reads only keys whose names the client knows. A script could also block the node.
-  ['write', 'keys scan randomkey eval_ro evalsha_ro fcall_ro'],
-  ['admin', 'migrate'],
-  ['stream', 'subscribe psubscribe monitor'],
-  ['unavailable', 'ssubscribe unsubscribe punsubscribe sunsubscribe readonly readwrite asking'],
-  ['unavailable', 'client|no-evict mesh|consistency mesh|scope mesh|trace'],
-]
-const ACCESS_BY_COMMAND = new Map(
-  EXCEPTIONS.flatMap(([required, names]) => names.split(' ').map((name) => [name, required])),
-)
-
-export function requiredAccess({ flags, fullName, group }: CommandSpec): RequiredAccess {
-  const exception = ACCESS_BY_COMMAND.get(fullName)
-  if (exception !== undefined) return exception
+/** The access level that the command requires over REST. */
+export function requiredAccess({ flags, group, restAccess }: CommandSpec): RestAccess {
+  if (restAccess !== undefined) return restAccess
   if ((flags & ADMIN) !== 0) return 'admin'
   if (group === 'connection' || group === 'transactions') return 'unavailable'
   return (flags & READONLY) !== 0 ? 'read' : 'write'
@@ -129,7 +109,7 @@ export function requiredAccess({ flags, fullName, group }: CommandSpec): Require
 /** The error reply, or undefined if the command may run. */
 export function checkCommandAccess(
   name: string,
-  required: RequiredAccess,
+  required: RestAccess,
   requester: Requester,
 ): string | undefined {
   if (required === 'unavailable')

@@ -356,7 +356,7 @@ export class Router implements RequestRouter {
   /** A node that has yet to find its peers would publish only to its own subscribers. */
   #needsPeers(spec: CommandSpec): boolean {
     if (needsOwners(spec) || isPublishCommand(spec)) return true
-    return this.#deps.scriptsNeedLinks && /^(?:script|function)\|/.test(spec.fullName)
+    return this.#deps.scriptsNeedLinks && spec.group === 'scripting'
   }
 
   /** A forwarded request keeps the consistency levels that its coordinator has determined. */
@@ -656,16 +656,10 @@ export class Router implements RequestRouter {
 }
 
 /** Whether a keyless command must wait for earlier requests, because it would affect their results or reports on them. */
-function mustFollowEarlierRequests({ flags, fullName, group, name }: CommandSpec): boolean {
+function mustFollowEarlierRequests({ flags, followsEarlierRequests, group }: CommandSpec): boolean {
   if ((flags & ALLOW_BUSY) !== 0) return false
   return (
-    (flags & (ADMIN | WRITE)) !== 0 ||
-    group === 'scripting' ||
-    group === 'pubsub' ||
-    fullName === 'client|tracking' ||
-    name === 'wait' ||
-    name === 'waitaof' ||
-    name === 'info'
+    (flags & (ADMIN | WRITE)) !== 0 || group === 'scripting' || group === 'pubsub' || followsEarlierRequests
   )
 }
 

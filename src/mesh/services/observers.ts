@@ -36,8 +36,6 @@ export interface MeshObserversDeps
 
 type AwaitReply = (done: (reply: Buffer) => void) => void
 
-/** The only commands that a peer may run through the `node-command` verb. */
-const NODE_COMMANDS = /^(?:client\|(?:list|kill|pause|unpause|unblock)|slowlog\|(?:get|len|reset)|acl\|log)$/
 /** How long a command waits for an unresponsive node. A relaying node must reply before the original sender times out. */
 const [WAIT_MS, RELAY_WAIT_MS] = [1000, 500]
 /** With a shorter deadline, these requests could trip the circuit breaker and block client requests. */
@@ -154,8 +152,7 @@ export class MeshObservers implements OtherNodes {
     const args = tryParseRequest(request)
     if (args === undefined || args.count < 2) return undefined
     const spec = table.find(args)?.subcommandsByName.get(args.text(1).toLowerCase())
-    if (spec === undefined || !NODE_COMMANDS.test(spec.fullName) || !spec.acceptsCount(args.count))
-      return undefined
+    if (spec === undefined || !spec.isMeshScoped || !spec.acceptsCount(args.count)) return undefined
     if (!mayRun(user, spec.number)) return undefined
     const session = createInternalSession(new ReplyWriter(this.#slabs))
     session.isProxied = true

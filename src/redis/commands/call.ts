@@ -15,6 +15,7 @@ import type { NodeState } from '../session/node-state.ts'
 import { defaultRequestLimits } from '../session/request-limits.ts'
 import type { Session } from '../session/session.ts'
 import { NO_MEMORY_TO_BLOCK, type WaitOptions } from '../session/waiters.ts'
+import type { SecretArguments } from '../stats/secret-arguments.ts'
 import { readBigInteger, readFloat, readInteger, WRONG_TYPE } from './arguments.ts'
 import { rejectIfTooLarge } from './collection-limit.ts'
 import { RequestBudget } from './request-budget.ts'
@@ -43,6 +44,7 @@ export interface RunningSpec {
   readonly group: string
   readonly effect: 'self' | 'declared' | undefined
   readonly findKeys: unknown
+  readonly isSecret: SecretArguments['isSecret']
   readonly script: unknown
   readonly isBulkPop: boolean
   handler(call: Call): void

@@ -9,6 +9,7 @@ import { arityError } from './arguments.ts'
 import type { Call } from './call.ts'
 import {
   ADMIN,
+  type ArgumentTypes,
   BLOCKING,
   type Command,
   type CrossNodeStrategy,
@@ -17,14 +18,18 @@ import {
   type Group,
   type IndirectKeyFinder,
   type KeyFinder,
-  type KeyRange,
   MAY_WRITE,
   MOVABLE_KEYS,
-  NO_KEYS,
   NO_MANDATORY_KEYS,
+  READONLY,
+  type ReplicaRead,
+  type ReplyCaching,
+  type RestAccess,
   type ScriptName,
+  type Tip,
   WRITE,
 } from './command.ts'
+import { hasFixedPositions, type KeyRange, type KeySpec, keyRangeOf } from './key-specs.ts'
 
 export class CommandSpec {
   readonly name: string
@@ -36,6 +41,8 @@ export class CommandSpec {
   readonly number: number
   readonly arity: number
   readonly flags: number
+  readonly keySpecs: readonly KeySpec[]
+  /** The keys with fixed positions. `findKeys` takes precedence. */
   readonly keys: KeyRange
   readonly findKeys: KeyFinder | undefined
   readonly indirectKeys: IndirectKeyFinder | undefined
@@ -56,6 +63,23 @@ export class CommandSpec {
   readonly changesCatalog: boolean
   readonly actsAsClient: boolean
   readonly isBulkPop: boolean
+  readonly replyCache: ReplyCaching | undefined
+  readonly replicaRead: ReplicaRead | undefined
+  readonly restAccess: RestAccess | undefined
+  readonly channels: Command['channels']
+  readonly isSecret: Command['isSecret']
+  readonly changesSubscriptions: boolean
+  readonly isNeverQueued: boolean
+  readonly isMeshScoped: boolean
+  readonly followsEarlierRequests: boolean
+  readonly changesScriptCache: boolean
+  readonly needsNoUsers: boolean
+  readonly copiesNoValues: boolean
+  readonly takesDumpPayload: boolean
+  readonly isAllowedWhileSubscribed: boolean
+  readonly needsLoadedData: boolean
+  readonly ignoresPause: boolean
+  readonly tips: readonly Tip[]
   readonly handler: (call: Call) => void
   readonly subcommandsByName: Map<string, CommandSpec>
   readonly subcommands: readonly CommandSpec[]
@@ -63,21 +87,25 @@ export class CommandSpec {
   readonly since: string
   readonly complexity: string
   readonly syntax: string
+  readonly argumentTypes: ArgumentTypes | undefined
+  readonly deprecated: Command['deprecated']
+  readonly isSystem: boolean
   readonly isSelfEffect: boolean
   /** Cheap and constant-time: consecutive calls are timed together instead of one by one. */
   readonly isTimedInBatches: boolean
   /** One request may use keys of several slots, and cannot be split by slot. */
   readonly maySpanSlots: boolean
 
-  constructor(command: Command, parent: string | undefined, numbers: { next: number }) {
+  constructor(command: Command, parent: Command | undefined, numbers: { next: number }) {
     this.name = command.name
     this.upperName = command.name.toUpperCase()
     this.upperNameBytes = Buffer.from(this.upperName)
-    this.fullName = parent === undefined ? command.name : `${parent}|${command.name}`
+    this.fullName = parent === undefined ? command.name : `${parent.name}|${command.name}`
     this.number = numbers.next++
     this.arity = command.arity
     this.flags = command.flags
-    this.keys = command.keys ?? NO_KEYS
+    this.keySpecs = command.keySpecs ?? []
+    this.keys = keyRangeOf(this.keySpecs)
     this.findKeys = command.findKeys
     this.indirectKeys = command.indirectKeys
     this.group = command.group
@@ -95,15 +123,34 @@ export class CommandSpec {
     this.isForwardable = command.run !== undefined || command.isForwardable === true || this.changesCatalog
     this.actsAsClient = command.actsAsClient === true
     this.isBulkPop = command.isBulkPop === true
-    this.subcommands = (command.subcommands ?? []).map((sub) => new CommandSpec(sub, command.name, numbers))
+    this.replyCache = command.replyCache
+    this.replicaRead = command.replicaRead
+    this.restAccess = command.restAccess
+    this.channels = command.channels
+    this.isSecret = command.isSecret
+    this.changesSubscriptions = command.changesSubscriptions === true
+    this.isNeverQueued = command.isNeverQueued === true
+    this.isMeshScoped = command.isMeshScoped === true
+    this.followsEarlierRequests = command.followsEarlierRequests === true
+    this.changesScriptCache = command.changesScriptCache === true
+    this.needsNoUsers = command.needsNoUsers === true
+    this.copiesNoValues = command.copiesNoValues === true
+    this.takesDumpPayload = command.takesDumpPayload === true
+    this.isAllowedWhileSubscribed = command.isAllowedWhileSubscribed ?? this.changesSubscriptions
+    this.needsLoadedData = command.needsLoadedData ?? parent?.needsLoadedData ?? false
+    this.ignoresPause = command.ignoresPause ?? parent?.ignoresPause ?? false
+    this.tips = command.tips ?? []
+    this.subcommands = (command.subcommands ?? []).map((sub) => new CommandSpec(sub, command, numbers))
     this.subcommandsByName = new Map(this.subcommands.map((sub) => [sub.name, sub]))
     this.summary = command.summary
     this.since = command.since
     this.complexity = command.complexity
     this.syntax = command.syntax
+    this.argumentTypes = command.argumentTypes
+    this.deprecated = command.deprecated
+    this.isSystem = command.isSystem === true
     this.isSelfEffect = command.effect === 'self'
-    this.isTimedInBatches =
-      (command.flags & FAST) !== 0 || this.fullName === 'set' || this.fullName === 'mset'
+    this.isTimedInBatches = command.isTimedInBatches ?? (command.flags & FAST) !== 0
     const hasSeveralKeys = this.keys.first !== this.keys.last || this.findKeys !== undefined
     this.maySpanSlots = (hasSeveralKeys && this.crossNode !== 'by-slot') || this.fullName === 'exec'
     this.handler = command.run ?? command.serve ?? noHandler
@@ -177,6 +224,24 @@ export class CommandSpec {
     if (blocksOnKeys !== (this.timeout !== 0 || this.findTimeoutMs !== undefined))
       fail('waits without a timeout')
     if (this.flags & NO_MANDATORY_KEYS && !hasKeys) fail('optional keys without a key finder')
+    if (this.findKeys === undefined && !this.keySpecs.every(hasFixedPositions))
+      fail('has key specs that need findKeys')
+    if (this.findKeys !== undefined && this.keySpecs.length === 0) fail('has findKeys without keySpecs')
+    this.#validateLocalReads(fail)
+  }
+
+  /** A cache or a replica can only vouch for the keys that it knows of. */
+  #validateLocalReads(fail: (reason: string) => never): void {
+    const { findKeys, flags, indirectKeys, keys, keySpecs, replicaRead, replyCache, script, tips } = this
+    if (replyCache === undefined && replicaRead === undefined) return
+    const declaresAllKeys = keySpecs.length > 0 && indirectKeys === undefined && script === undefined
+    if ((flags & READONLY) === 0 || !declaresAllKeys)
+      fail('replyCache and replicaRead are only for reads that declare all their keys')
+    if (replyCache === undefined) return
+    if (findKeys !== undefined || keys.first !== 1 || Math.abs(keys.last) !== 1)
+      fail('replyCache needs the first argument, or all arguments, to be the keys')
+    if (tips.includes('nondeterministic_output') && !replyCache.startsWith('ttl'))
+      fail('replyCache is only for deterministic replies')
   }
 }
 

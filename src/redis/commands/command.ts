@@ -9,7 +9,9 @@
  * - `declared`: the changes that the handler records, one per key.
  */
 import type { Args } from '../../../resp/index.ts'
+import type { SecretArguments } from '../stats/secret-arguments.ts'
 import type { Call } from './call.ts'
+import type { KeySpec } from './key-specs.ts'
 
 export const WRITE = 1 << 0
 export const READONLY = 1 << 1
@@ -60,12 +62,6 @@ export const FLAG_NAMES: readonly string[] = [
   'no_async_loading',
 ]
 
-/** Positions of keys: first, last (negative: from the end), step. first 0 = no keys. */
-export interface KeyRange {
-  readonly first: number
-  readonly last: number
-  readonly step: number
-}
 /**
  * Appends the key argument indices to `into`, for commands with variable key positions (SORT ... STORE, ZUNION
  * numkeys).
@@ -81,14 +77,6 @@ export interface IndirectKeyFinder {
   /** Stops when `visit` returns false. */
   readonly keys: (call: Call, visit: (key: Buffer) => boolean) => void
 }
-
-export const NO_KEYS: KeyRange = { first: 0, last: 0, step: 0 }
-export const FIRST_KEY: KeyRange = { first: 1, last: 1, step: 1 }
-export const SECOND_KEY: KeyRange = { first: 2, last: 2, step: 1 }
-export const TWO_KEYS: KeyRange = { first: 1, last: 2, step: 1 }
-export const ALL_KEYS: KeyRange = { first: 1, last: -1, step: 1 }
-export const KEYS_BUT_LAST: KeyRange = { first: 1, last: -2, step: 1 }
-export const PAIRS: KeyRange = { first: 1, last: -1, step: 2 }
 
 export type Group =
   | 'generic'
@@ -123,13 +111,50 @@ export type Gather = 'sum' | 'all-ok' | 'in-order' | 'concat' | 'any' | 'cursor'
 /** How the first argument identifies the script: by source, SHA-1 or function name. */
 export type ScriptName = 'source' | 'sha' | 'function'
 
-export interface Command {
+/**
+ * How a reply cache may keep a read's reply. Only for replies that change when their key is written or expires, and at
+ * no other time. The key must be the first argument.
+ * - key: as one entry. A command that takes any number of keys, as EXISTS does, is cached only when it has one.
+ * - each-key: the reply is an array with one element for each key, and each element is an entry.
+ * - fields: the other arguments are the only hash fields that the reply depends on.
+ * - ttl-seconds, ttl-milliseconds: the reply is the key's remaining time, which the cache counts down.
+ */
+export type ReplyCaching = 'key' | 'each-key' | 'fields' | 'ttl-seconds' | 'ttl-milliseconds'
+
+/**
+ * A replica that holds a lease may answer the read. Only for replies that are the same on every node, so not for those
+ * that depend on the clock, the LRU/LFU data, the encoding or the node's hash seed (cursors, and the order of HKEYS).
+ * - touches: the read counts as an access to its keys, which the replica reports to the primary.
+ * - peeks: as in Redis, it does not update their LRU/LFU data.
+ */
+export type ReplicaRead = 'touches' | 'peeks'
+
+/**
+ * The token that a REST request needs. As with Upstash, the read-only token reads only keys whose names the client knows.
+ * - stream: the command is available only as an event stream.
+ * - unavailable: it changes the state of its connection, which a proxy may share between many clients.
+ */
+export type RestAccess = 'read' | 'write' | 'admin' | 'stream' | 'unavailable'
+
+/** Advice for clients and proxies, as in Redis. The node only reports it. */
+export type Tip =
+  | 'nondeterministic_output'
+  | 'nondeterministic_output_order'
+  | `request_policy:${'all_nodes' | 'all_shards' | 'multi_shard' | 'special'}`
+  | `response_policy:${'all_succeeded' | 'one_succeeded' | 'agg_sum' | 'agg_min' | 'agg_logical_and' | 'special'}`
+
+/** The types of arguments in COMMAND DOCS, by name. */
+export type ArgumentTypes = Readonly<Record<string, 'string' | 'integer' | 'double'>>
+
+/** Everything that the node knows about a command. Shortcuts and exemptions are off unless the definition asks for them. */
+export interface Command extends SecretArguments {
   /** Lower case; a sub-command has only its own name here. */
   readonly name: string
   /** As in Redis: counts the name; negative = at least. */
   readonly arity: number
   readonly flags: number
-  readonly keys?: KeyRange
+  readonly keySpecs?: readonly KeySpec[]
+  /** Required if a key spec has no fixed positions. */
   readonly findKeys?: KeyFinder
   readonly indirectKeys?: IndirectKeyFinder
   readonly group: Group
@@ -162,6 +187,39 @@ export interface Command {
   readonly actsAsClient?: true
   /** A write that can return a whole collection. It must build its reply before its first change, so that a limit can abort it. */
   readonly isBulkPop?: true
+  /** By default, the reply is never cached. */
+  readonly replyCache?: ReplyCaching
+  /** By default, only the primary answers. */
+  readonly replicaRead?: ReplicaRead
+  /** By default, it follows from the flags and the group. */
+  readonly restAccess?: RestAccess
+  /** The arguments that ACL rules check as channels: the first, all, or all as patterns. */
+  readonly channels?: 'first' | 'all' | 'patterns'
+  /** Starts or ends a subscription. Implies `isAllowedWhileSubscribed`. */
+  readonly changesSubscriptions?: true
+  /** A subscribed RESP2 client may run it. RESP2 does not mark messages, so its reply must not look like one. */
+  readonly isAllowedWhileSubscribed?: true
+  /** Runs immediately inside MULTI. */
+  readonly isNeverQueued?: true
+  /** Subcommands only: peers may run it here for their clients, because it covers all nodes (mesh-scope.ts). */
+  readonly isMeshScoped?: true
+  /** Has no keys, but reports on the client's earlier requests or affects them, so it waits for their replies. */
+  readonly followsEarlierRequests?: true
+  /** The change reaches other nodes at once, so the rollback of a transaction cannot undo it. */
+  readonly changesScriptCache?: true
+  /** Runs before the node knows the mesh's users. */
+  readonly needsNoUsers?: true
+  /** Refused while loading despite the LOADING flag, because the disk may hold newer settings. Subcommands inherit it. */
+  readonly needsLoadedData?: true
+  /** CLIENT PAUSE does not hold it. Subcommands inherit it. */
+  readonly ignoresPause?: true
+  /** Needs no memory for values, however large they are, so it stays possible when memory is short. */
+  readonly copiesNoValues?: true
+  /** An argument is a DUMP payload, which may be longer than a value. The handler checks the value in it. */
+  readonly takesDumpPayload?: true
+  /** As cheap as a FAST command, although Redis does not give it that flag. */
+  readonly isTimedInBatches?: true
+  readonly tips?: readonly Tip[]
   readonly subcommands?: readonly Command[]
   /** One-line description, not copied from Redis, without a trailing period. */
   readonly summary: string
@@ -170,4 +228,9 @@ export interface Command {
   readonly complexity: string
   /** Arguments after the name in Redis' notation: `key value [NX|XX] [GET] [EX seconds|PX milliseconds|KEEPTTL]`. */
   readonly syntax: string
+  /** Only for arguments whose type does not follow from their name (command-docs.ts). */
+  readonly argumentTypes?: ArgumentTypes
+  readonly deprecated?: { readonly since: string; readonly replacedBy: string }
+  /** Meant for tests and tools, not for applications. */
+  readonly isSystem?: true
 }

@@ -46,8 +46,6 @@ const SHORT_REQUEST_BYTES = 2 ** 20
 const FRAME_OVER_BUDGET =
   'TRYAGAIN earlier requests of this pipeline have used up request-memory-limit: nothing was run'
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
-/** Commands that run immediately inside MULTI instead of being queued. Subcommands such as CLUSTER RESET do not. */
-const RUNS_INSIDE_MULTI = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
 
 export class Dispatch {
   readonly #node: NodeState
@@ -96,8 +94,7 @@ export class Dispatch {
     session.replyStart = before
     const spec = this.#admit(session, args)
     if (spec !== null) {
-      if (session.transaction !== null && !RUNS_INSIDE_MULTI.has(spec.fullName))
-        this.#queue(session, spec, args)
+      if (session.transaction !== null && !spec.isNeverQueued) this.#queue(session, spec, args)
       else this.#run(session, spec, args)
     }
     if (session.replyMode !== 'on') this.#suppressReply(session, spec, before)
@@ -278,11 +275,10 @@ export class Dispatch {
     return isRefused
   }
 
-  /** ACL and configuration changes are also rejected while loading, because the disk may hold newer values. */
   #admitWhileLoading(disk: NodeDisk, session: Session, spec: CommandSpec): CommandSpec | null {
-    const isChange =
-      spec.fullName === 'config|set' || spec.fullName.startsWith('acl|') || spec.name === 'debug'
-    return (spec.flags & LOADING) !== 0 && !isChange ? spec : this.#reject(session, spec, disk.loadingError)
+    return (spec.flags & LOADING) !== 0 && !spec.needsLoadedData
+      ? spec
+      : this.#reject(session, spec, disk.loadingError)
   }
 
   /**
@@ -422,10 +418,8 @@ export class Dispatch {
       return this.#rejectOutOfSpace(session, spec)
     const mayRefuse = (disk !== null || this.#node.replicasMin !== 0) && this.#node.router === null
     if (mayRefuse && this.#rejectIfNotWritable(session, spec, args)) return null
-    if (session.subscriptions !== null) {
-      const refusal = subscribedModeError(session, spec.fullName)
-      if (refusal !== undefined) return this.#reject(session, spec, refusal)
-    }
+    if (session.subscriptions !== null && session.protocol !== 3 && !spec.isAllowedWhileSubscribed)
+      return this.#reject(session, spec, subscribedModeError(spec.fullName))
     if (session.isMonitor && (flags & (READONLY | WRITE | MAY_REPLICATE)) !== 0) {
       return this.#reject(session, spec, MONITOR_ERROR)
     }
@@ -443,8 +437,7 @@ export class Dispatch {
     const allowanceBytes = dumpAllowanceBytes(config)
     if (!session.isProxied && allowanceBytes === 0) return undefined
     if (session.isProxied && length > config.number('client-query-buffer-limit')) return ABOVE_QUERY_LIMIT
-    const bulkBytesMax =
-      config.number('proto-max-bulk-len') + (spec.name.startsWith('restore') ? allowanceBytes : 0)
+    const bulkBytesMax = config.number('proto-max-bulk-len') + (spec.takesDumpPayload ? allowanceBytes : 0)
     if (!hasLongerArgument(args, bulkBytesMax)) return undefined
     return session.isProxied ? ABOVE_BULK_LIMIT : STRING_TOO_LONG
   }
@@ -576,8 +569,7 @@ export class Dispatch {
       this.endPause()
       return false
     }
-    if (spec.name === 'client' || spec.fullName.startsWith('client|') || spec.name === 'quit') return false
-    if (spec.fullName === 'mesh|scope') return false
+    if (spec.ignoresPause) return false
     if (session.isProxied && nowMs < node.pausesPeersFromMs) return false
     // A forwarded transaction is held as a whole (`holdIfPaused`).
     if (!node.pausesWritesOnly) return !session.isProxied || spec.name !== 'multi'
@@ -598,7 +590,7 @@ export class Dispatch {
   /** CLIENT REPLY OFF and SKIP: removes the reply to this request from the buffer. */
   #suppressReply(session: Session, spec: CommandSpec | null, before: number): void {
     // Subscription acknowledgments are push messages, not replies.
-    if (spec?.name.endsWith('subscribe')) return
+    if (spec?.changesSubscriptions) return
     if (session.replyMode === 'skip-next') session.replyMode = 'skip'
     else {
       if (session.replyMode === 'skip') session.replyMode = 'on'

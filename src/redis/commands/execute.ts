@@ -107,7 +107,7 @@ export class Executor {
   feedMonitors(session: Session, spec: CommandSpec, args: Args): void {
     const isSkipped = (spec.flags & (SKIP_MONITOR | ADMIN)) !== 0 && spec.script === undefined
     if (!isShownHere(session) || isSkipped || spec.name === 'quit') return
-    this.#node.monitors.feed(session, args, this.call.nowMs)
+    this.#node.monitors.feed(session, spec, args, this.call.nowMs)
   }
 
   /** Runs the command. Returns false if the client blocked without a reply. */
@@ -222,11 +222,12 @@ export class Executor {
     session.replyStart = session.writer.length
     if (!this.#checkBudget(session, spec, args)) return
     // These arguments bypassed the parser's length checks. RESTORE checks the value in its payload itself.
-    if (!this.#isSmall(args) && spec.name !== 'restore' && hasLongerArgument(args, stringBytesMax(this.call)))
+    if (!this.#isSmall(args) && !spec.takesDumpPayload && hasLongerArgument(args, stringBytesMax(this.call)))
       return session.writer.error(STRING_TOO_LONG)
     this.execute(session, spec, args, false)
     const { monitors } = this.#node
-    if (monitors.isWatched && (spec.flags & ADMIN) === 0) monitors.feed(session, args, this.call.nowMs, 'lua')
+    if (monitors.isWatched && (spec.flags & ADMIN) === 0)
+      monitors.feed(session, spec, args, this.call.nowMs, 'lua')
   }
 
   /** Restores the call's fields for the request that ran the script. */
@@ -304,7 +305,9 @@ export class Executor {
     if (hotKeys.isOn && elapsedUs > SLOW_US) this.#recordHotKeys(session, spec, args, elapsedUs)
     const client = session.caller ?? session
     const entry =
-      (spec.flags & SKIP_SLOWLOG) === 0 ? slowLog.recordIfSlow(elapsedUs, client, args, nowMs) : undefined
+      (spec.flags & SKIP_SLOWLOG) === 0
+        ? slowLog.recordIfSlow(elapsedUs, client, spec, args, nowMs)
+        : undefined
     if (entry !== undefined && client.isProxied) others?.resolveClient(client, entry)
     if (elapsedUs > 1000 && !client.isProxied) latency.sample('command', elapsedUs / 1000, nowMs)
   }

@@ -9,20 +9,6 @@ import type { Call } from './call.ts'
 import { FAST, READONLY } from './command.ts'
 import type { CommandSpec } from './command-spec.ts'
 
-/** Commands that copy no values, however large their keys are. Deleting must stay possible when memory is short. */
-const COPIES_NO_VALUES = new Set([
-  'del',
-  'unlink',
-  'exists',
-  'type',
-  'strlen',
-  'ttl',
-  'pttl',
-  'expire',
-  'pexpire',
-  'watch',
-])
-
 export function estimateReplyBytes(call: Call, session: Session, spec: CommandSpec, args: Args): number {
   // During a long script, the keyspace must not be accessed, and the request will be held or refused.
   if (call.node.scripting.long !== null || !spec.acceptsCount(args.count)) return 0
@@ -37,7 +23,7 @@ export function estimateReplyBytes(call: Call, session: Session, spec: CommandSp
 }
 
 function estimateCommand(call: Call, session: Session, spec: CommandSpec, args: Args): number {
-  if (COPIES_NO_VALUES.has(spec.name)) return 0
+  if (spec.copiesNoValues) return 0
   const { node, space } = call
   const isFast = (spec.flags & FAST) !== 0
   const { isExhausted } = node.memory.clients

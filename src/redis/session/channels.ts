@@ -286,25 +286,8 @@ function encodeBulks(prefix: string, values: readonly Uint8Array[]): Buffer {
   return Buffer.concat([Buffer.from(prefix), ...parts])
 }
 
-const ALLOWED_WHILE_SUBSCRIBED = new Set([
-  'subscribe',
-  'unsubscribe',
-  'psubscribe',
-  'punsubscribe',
-  'ssubscribe',
-  'sunsubscribe',
-  'ping',
-  'quit',
-  'reset',
-])
-
-/**
- * The error for a command that a subscribed RESP2 client may not run, or undefined. RESP2 does not
- * mark messages, so only commands whose replies differ from messages are allowed.
- */
-export function subscribedModeError(session: Session, commandName: string): string | undefined {
-  if (session.subscriptions === null || session.protocol === 3) return undefined
-  if (ALLOWED_WHILE_SUBSCRIBED.has(commandName)) return undefined
+/** The error for a command that a subscribed RESP2 client may not run. */
+export function subscribedModeError(commandName: string): string {
   return (
     `ERR Can't execute '${commandName}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET ` +
     'are allowed in this context'

@@ -4,7 +4,7 @@
  * lines while another node has a monitor.
  */
 import { type Args, longReplyBytesMin } from '../../../resp/index.ts'
-import { isSecretArgument, REDACTED } from '../stats/secret-arguments.ts'
+import { isSecretArgument, REDACTED, type SecretArguments } from '../stats/secret-arguments.ts'
 import type { Session } from './session.ts'
 
 /**
@@ -49,9 +49,15 @@ export class Monitors {
   }
 
   /** Reports a request that `session` has just run. Commands called from scripts override `address`. */
-  feed(session: Session, args: Args, nowMs: number, address = addressOf(session)): void {
+  feed(
+    session: Session,
+    command: SecretArguments,
+    args: Args,
+    nowMs: number,
+    address = addressOf(session),
+  ): void {
     if (!this.isWatched) return
-    const line = monitorLine(session.database, address, args, nowMs)
+    const line = monitorLine(session.database, address, command, args, nowMs)
     if (this.remoteCount !== 0) this.#relay(relayedText(line))
     this.#send(line, false)
   }
@@ -86,12 +92,18 @@ export function isShownHere({ isFromEdgeKey, isProxied }: Session): boolean {
  * Returns a status reply such as `+1700000000.123000 [0 127.0.0.1:5000] "SET" "k" "\x00"`. It can be four times as long as
  * the request, so it is measured first and then written in place.
  */
-export function monitorLine(database: number, address: string, args: Args, nowMs: number): Buffer {
+export function monitorLine(
+  database: number,
+  address: string,
+  command: SecretArguments,
+  args: Args,
+  nowMs: number,
+): Buffer {
   const seconds = Math.floor(nowMs / 1000)
   const microseconds = Math.floor((nowMs - seconds * 1000) * 1000)
   const head = `+${seconds}.${String(microseconds).padStart(6, '0')} [${database} ${withoutLineBreaks(address)}]`
   const shown = (i: number): Uint8Array =>
-    isSecretArgument(args, i) ? REDACTED_BYTES : args.bytes.subarray(args.starts[i]!, args.ends[i]!)
+    isSecretArgument(command, args, i) ? REDACTED_BYTES : args.bytes.subarray(args.starts[i]!, args.ends[i]!)
   let length = head.length + '\r\n'.length
   for (let i = 0; i < args.count; i++) length += ' ""'.length + escapedLength(shown(i))
   const line = Buffer.allocUnsafe(length)

@@ -5,7 +5,7 @@
  * The common case, a request below the threshold, costs two comparisons.
  */
 import type { Args } from '../../../resp/index.ts'
-import { isSecretArgument, REDACTED } from './secret-arguments.ts'
+import { isSecretArgument, REDACTED, type SecretArguments } from './secret-arguments.ts'
 
 const ARGS_MAX = 32
 const ARG_BYTES_MAX = 128
@@ -58,6 +58,7 @@ export class SlowLog {
   recordIfSlow(
     elapsedUs: number,
     client: SlowLogClient,
+    command: SecretArguments,
     args: Args,
     nowMs: number,
   ): SlowLogEntry | undefined {
@@ -69,7 +70,7 @@ export class SlowLog {
       meshId: this.#meshId,
       unixSeconds: Math.floor(nowMs / 1000),
       elapsedUs: Math.floor(elapsedUs),
-      args: truncateArgs(args),
+      args: truncateArgs(command, args),
       address: client.isProxied ? UNKNOWN_ADDRESS : client.connection.remoteAddress,
       clientName: client.name,
     })
@@ -92,11 +93,12 @@ export class SlowLog {
   }
 }
 
-function truncateArgs(args: Args): string[] {
+function truncateArgs(command: SecretArguments, args: Args): string[] {
   const argv: string[] = []
   const isTruncated = args.count > ARGS_MAX
   const shown = isTruncated ? ARGS_MAX - 1 : args.count
-  for (let i = 0; i < shown; i++) argv.push(isSecretArgument(args, i) ? REDACTED : truncateArg(args, i))
+  for (let i = 0; i < shown; i++)
+    argv.push(isSecretArgument(command, args, i) ? REDACTED : truncateArg(args, i))
   if (isTruncated) argv.push(`... (${args.count - shown} more arguments)`)
   return argv
 }

@@ -3,16 +3,14 @@
  * primary would return, so even with a lease the read is forwarded if:
  *
  * - it could overtake an earlier request from its client, or a write to its slot that this node has forwarded
- * - its reply depends on which node serves it
+ * - its definition has no `replicaRead`, so its reply may depend on which node serves it
  * - one of its keys or hash fields is about to expire, or may just have expired
  * - the client caches the reply and it depends on an expiry, since a clock jump would leave the cached value wrong
  *   forever
  */
 
 import type { Args } from '../../../../resp/index.ts'
-import { READONLY } from '../../../redis/commands/command.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
-import { commandTableOf } from '../../../redis/commands/command-table.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import type { Eviction } from '../../../store/eviction/eviction.ts'
 import { firstFieldExpiry } from '../../../store/hashes/field-expiry.ts'
@@ -20,20 +18,6 @@ import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import { ELSEWHERE } from '../../replication/roles/slot-roles.ts'
 import { clientFlagsOf, clientOf } from './forward-codec.ts'
 import type { TurnBarriersDeps } from './turn-barriers.ts'
-
-const PRIMARY_ONLY = 0
-const TOUCHES = 1
-/** As in Redis, the command does not update the LRU/LFU data of its keys. */
-const PEEKS = 2
-
-/** Reads not listed here default to TOUCHES. */
-const KINDS: readonly (readonly [kind: number, names: RegExp])[] = [
-  // Each node has its own hash seed, so cursors and the matching order of HKEYS and HVALS are specific to one node.
-  [PRIMARY_ONLY, /^(?:[hsz]scan|hkeys|hvals)$/],
-  // These depend on the clock, the LRU/LFU data or the encoding.
-  [PRIMARY_ONLY, /^(?:h?p?ttl|xpending|xinfo\|.*|object\|.*|memory\|.*|touch)$/],
-  [PEEKS, /^(?:exists|type|p?expiretime)$/],
-]
 
 /** Unless LRU eviction depends on it, the access time behind OBJECT IDLETIME may lag by up to 2^IDLE_SHIFT seconds. */
 const IDLE_SHIFT = 3
@@ -47,22 +31,18 @@ export class LeaseReads {
   /** Number of reads served locally. */
   count = 0
   readonly #deps: LeaseReadsDeps
-  /** Indexed by command number. */
-  readonly #kinds: Uint8Array
   readonly #positions: number[] = []
 
   constructor(deps: LeaseReadsDeps) {
     this.#deps = deps
-    this.#kinds = Uint8Array.from(commandTableOf(deps.call).byNumber, kindOf)
   }
 
   /** Whether the request can be served locally now. Called when another node is the primary of all its keys. */
   tryAdmit(session: Session, spec: CommandSpec, args: Args): boolean {
     const { call, forwards, heldLeases } = this.#deps
-    const kind = this.#kinds[spec.number]
-    if (kind === PRIMARY_ONLY || !heldLeases.isOn || session.readLevel !== 'one') return false
+    if (spec.replicaRead === undefined || !heldLeases.isOn || session.readLevel !== 'one') return false
     if (spec.mayWait(args) || forwards.mayHavePending(clientOf(clientFlagsOf(session)))) return false
-    const touches = kind === TOUCHES && !session.isNoTouch
+    const touches = spec.replicaRead === 'touches' && !session.isNoTouch
     const positions = this.#positions
     spec.keysOf(call, args, positions)
     for (let i = 0; i < positions.length; i++)
@@ -109,18 +89,4 @@ export class LeaseReads {
     if (changed === 0 || changed >>> IDLE_SHIFT !== 0) return changed !== 0
     return evictionSettings.maxmemoryBytes > 0 && evictionSettings.policy.endsWith('lru')
   }
-}
-
-function kindOf({
-  findKeys,
-  flags,
-  fullName,
-  keys,
-  indirectKeys: namedByValues,
-  script,
-}: CommandSpec): number {
-  const declaresAllKeys =
-    (keys.first !== 0 || findKeys !== undefined) && namedByValues === undefined && script === undefined
-  if ((flags & READONLY) === 0 || !declaresAllKeys) return PRIMARY_ONLY
-  return KINDS.find(([, names]) => names.test(fullName))?.[0] ?? TOUCHES
 }

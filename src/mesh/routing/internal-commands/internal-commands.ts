@@ -46,7 +46,6 @@ import { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isSignalError, refuseOrSignal } from '../forwarding/signals.ts'
 import { findCrossSlotPattern, isSinglePrimary } from '../forwarding/slot-rule.ts'
-import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { CATALOG, runCatalogRequest } from './catalog-requests.ts'
 import { FETCHED_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
 import { IN_SHARD, runInShard } from './shard-requests.ts'
@@ -408,7 +407,7 @@ export class QueuedKeys {
       if (!spec.isForwardable || spec.name === 'select' || spec.changesCatalog) this.needsSession = true
       if (spec.name === 'publish' || spec.name === 'wait') this.followsWrites = true
       // Their arguments are channels, not keys.
-      if (isSubscribing(spec) || (areSlotsEquivalent && this.slots.length > 0)) continue
+      if (spec.changesSubscriptions || (areSlotsEquivalent && this.slots.length > 0)) continue
       keys.read(spec, args)
       for (const slot of keys.slots) this.addSlot(slot)
     }
@@ -431,7 +430,7 @@ export class QueuedKeys {
     const found: Buffer[] = []
     let first = -1
     const visit = (spec: CommandSpec, args: Args): void => {
-      if (isSubscribing(spec)) return
+      if (spec.changesSubscriptions) return
       const keys = this.#keys
       keys.read(spec, args)
       for (const [i, slot] of keys.slots.entries()) {

@@ -14,11 +14,6 @@ import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RouterSettings } from '../forwarding/router-settings.ts'
 import { isOneSlot, isSinglePrimary } from '../forwarding/slot-rule.ts'
 
-/** Whether the command starts or ends a subscription. It affects only its own client, and its channels are not keys. */
-export function isSubscribing(spec: RoutedCommand): boolean {
-  return (spec.flags & PUBSUB) !== 0 && spec.fullName.endsWith('subscribe')
-}
-
 /** PUBLISH or SPUBLISH. */
 export function isPublishCommand({ flags }: RoutedCommand): boolean {
   return (flags & (PUBSUB | MAY_REPLICATE)) === (PUBSUB | MAY_REPLICATE)

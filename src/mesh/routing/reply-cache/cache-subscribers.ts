@@ -24,7 +24,7 @@ import { type VerbFields, verbs } from '../../../transport/verbs.ts'
 import type { MeshContext } from '../../replication/context.ts'
 import { KeyNames } from '../../replication/peer-port.ts'
 import { ELSEWHERE } from '../../replication/roles/slot-roles.ts'
-import { CacheableReads, REPLY_BYTES_MAX } from './cacheable-reads.ts'
+import { isCacheableRead, keyCountOf, REPLY_BYTES_MAX, readsOnlyFields, readsTtl } from './cacheable-reads.ts'
 import { endTrailer, LIFETIME_MS_MAX, NO_EXPIRY, NO_KEY, UNCACHEABLE, writeLifetime } from './fill-trailer.ts'
 import { ProofRounds, type ProofRoundsDeps } from './proof-rounds.ts'
 import { ONE_FIELD } from './scopes.ts'
@@ -74,7 +74,6 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   readonly proofs: ProofRounds
   queuedBytes = 0
   readonly #deps: CacheSubscribersDeps
-  readonly #cacheable: CacheableReads
   /** Ordered by last use. */
   readonly #byPeer = new Map<string, Subscriber>()
   /** The subscribers that the pending timer will send to. */
@@ -83,9 +82,8 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   #isTimerSet = false
 
   constructor(deps: CacheSubscribersDeps) {
-    const { call, handlers, space } = deps
+    const { handlers, space } = deps
     this.#deps = deps
-    this.#cacheable = new CacheableReads(commandTableOf(call).byNumber)
     this.keys = new TrackedKeys(space.secret, (subscriber, invalidation) =>
       this.#queue(subscriber, invalidation),
     )
@@ -112,13 +110,13 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
   onFill(session: Session, spec: CommandSpec, args: Args, replyStart: number): void {
     const { node, space } = this.#deps
     const { connection, writer } = session
-    if (!this.#cacheable.includes(spec, args) || writer.bytes[replyStart] === ERROR_PREFIX) return
+    if (!isCacheableRead(spec, args) || writer.bytes[replyStart] === ERROR_PREFIX) return
     if (writer.length - replyStart > REPLY_BYTES_MAX) return
     const subscriber = this.#subscribe(connection.remoteAddress)
-    const keyCount = this.#cacheable.keyCountOf(spec, args)
+    const keyCount = keyCountOf(spec, args)
     for (let at = 1; at <= keyCount; at++) {
       subscriber.mayHaveKeys = true
-      if (this.#cacheable.readsFields(spec, args)) this.keys.addFields(subscriber, args)
+      if (readsOnlyFields(spec, args)) this.keys.addFields(subscriber, args)
       else this.keys.add(subscriber, args.bytes, args.starts[at]!, args.ends[at]!)
       this.proofs.slots.add(space.lookAhead.slotOf(args.bytes, args.starts[at]!, args.ends[at]!))
       writeLifetime(this.lifetimeOf(session, spec, args, at), writer)
@@ -142,13 +140,13 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     const lifetimeMs = Math.max(UNCACHEABLE, Math.floor(expiryMs - space.nowMs) - 1)
     // A cache derives the TTL from the lifetime.
     const isTtl = expiryMs === keyExpiryMs && lifetimeMs <= LIFETIME_MS_MAX
-    return this.#cacheable.readsTtl(spec) && !isTtl ? UNCACHEABLE : Math.min(lifetimeMs, LIFETIME_MS_MAX)
+    return readsTtl(spec) && !isTtl ? UNCACHEABLE : Math.min(lifetimeMs, LIFETIME_MS_MAX)
   }
 
   #fieldExpiryOf(ref: number, spec: CommandSpec, args: Args): number {
     const { space } = this.#deps
     let earliestMs = Number.POSITIVE_INFINITY
-    if (!this.#cacheable.readsFields(spec, args)) return firstFieldExpiry(space, ref) || earliestMs
+    if (!readsOnlyFields(spec, args)) return firstFieldExpiry(space, ref) || earliestMs
     for (let at = 2; at < args.count; at++) {
       const expiryMs = fieldExpiryOf(space, ref, args.bytes, args.starts[at]!, args.ends[at]!)
       if (expiryMs !== 0) earliestMs = Math.min(earliestMs, expiryMs)

@@ -29,7 +29,7 @@ import { arrayHeader, checkReplySize } from '../forwarding/merge-replies.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
 import type { SubRequestDeps } from '../forwarding/sub-request-sender.ts'
 import { split } from '../scatter/split-by-node.ts'
-import { CacheableReads, REPLY_BYTES_MAX } from './cacheable-reads.ts'
+import { isCacheableRead, keyCountOf, REPLY_BYTES_MAX, readsOnlyFields, readsTtl } from './cacheable-reads.ts'
 import { describeEntry, type EntryDescription } from './entry-description.ts'
 import { Fill } from './fill.ts'
 import { Hedges } from './hedges.ts'
@@ -73,7 +73,6 @@ export class ReplyCache {
   readonly hedges: Hedges
   readonly missReasons = new MissReasons()
   readonly #deps: ReplyCacheDeps
-  readonly #cacheable: CacheableReads
   readonly #counters = { hits: 0, misses: 0 }
   readonly #subscriptions = new Map<string, Subscription>()
   /** For each slot with entries, the primary that they came from. */
@@ -91,10 +90,9 @@ export class ReplyCache {
   #hasTrackedReads = false
 
   constructor(deps: ReplyCacheDeps) {
-    const { call, clock, handlers, node, space } = deps
+    const { clock, handlers, node, space } = deps
     this.#deps = deps
     this.#now = instantOf(clock)
-    this.#cacheable = new CacheableReads(commandTableOf(call).byNumber)
     this.table = new ReplyTable(space.secret)
     this.hedges = new Hedges({
       isValid: ({ fill, proofAfterMs }) =>
@@ -177,7 +175,7 @@ export class ReplyCache {
   admits(session: Session, spec: CommandSpec, args: Args): boolean {
     const { isSinglePrimary, roles } = this.#deps.roles
     if (isSinglePrimary && roles[0] === SERVING) return false
-    return this.#cacheable.includes(spec, args) && !this.isBypassed(session)
+    return isCacheableRead(spec, args) && !this.isBypassed(session)
   }
 
   /** A stale reply must not decide a transaction. */
@@ -206,7 +204,7 @@ export class ReplyCache {
   tryHit(session: Session, spec: CommandSpec, args: Args): boolean {
     if (this.hasOpenRequests(session)) return false
     const variant = this.variantOf(session, spec)
-    if (this.#cacheable.isPerKey(spec)) {
+    if (spec.replyCache === 'each-key') {
       if (!this.#tryHitEach(session, variant, args)) return false
     } else {
       const entry = this.table.find(variant, args, 1, args.count - 1)
@@ -278,10 +276,7 @@ export class ReplyCache {
     spec.keysOf(this.#deps.call, args, this.#keyPositions)
     const [keyAt] = this.#keyPositions
     if (keyAt === undefined) return
-    this.missReasons.add(
-      prefixAt(args, keyAt),
-      this.#cacheable.includes(spec, args) ? 'bypassed' : 'uncacheable',
-    )
+    this.missReasons.add(prefixAt(args, keyAt), isCacheableRead(spec, args) ? 'bypassed' : 'uncacheable')
   }
 
   #countMiss(prefix: string, reason: MissReason): void {
@@ -336,13 +331,13 @@ export class ReplyCache {
   #beginFill(session: Session, spec: CommandSpec, args: Args, placeholder: number): Fill {
     const { table } = this
     const { connection, proofAfterMs } = session
-    const isPerKey = this.#cacheable.isPerKey(spec)
+    const isPerKey = spec.replyCache === 'each-key'
     const variant = this.variantOf(session, spec)
     const entries: Entry[] = []
     let reason: MissReason | undefined
     let missedAt = 1
     this.#hasTrackedReads ||= session.tracker !== null
-    for (let at = 1; at <= this.#cacheable.keyCountOf(spec, args); at++) {
+    for (let at = 1; at <= keyCountOf(spec, args); at++) {
       const lastAt = isPerKey ? at : args.count - 1
       if (reason === undefined) missedAt = at
       const existing = table.find(variant, args, at, lastAt)
@@ -392,9 +387,9 @@ export class ReplyCache {
       return existing
     if (!this.#origins.has(slot)) this.#origins.set(slot, primaryId)
     subscription.mayHaveEntries = true
-    const readsFields = this.#cacheable.readsFields(spec, args)
+    const readsFields = readsOnlyFields(spec, args)
     const entry = this.table.reserve(subscription, variant, args, keyAt, lastAt, readsFields)
-    if (this.#cacheable.readsTtl(spec)) entry.ttlUnitMs = spec.name === 'ttl' ? 1000 : 1
+    if (readsTtl(spec)) entry.ttlUnitMs = spec.replyCache === 'ttl-seconds' ? 1000 : 1
     entry.touchPeriod = subscription.touchPeriod
     return entry
   }

@@ -41,7 +41,7 @@ import {
   TRANSACTION,
   VERSIONS,
 } from '../internal-commands/internal-commands.ts'
-import { isPublishCommand, isSubscribing } from '../pubsub/shard-channels.ts'
+import { isPublishCommand } from '../pubsub/shard-channels.ts'
 
 export interface TransactionsDeps extends SubRequestDeps {
   readonly queued: QueuedKeys
@@ -59,7 +59,7 @@ export class Transactions {
   /** Returns an error if the request cannot be queued in the transaction. */
   admitQueued(session: Session, spec: CommandSpec, args: Args): string | undefined {
     const { call, keys, queued, roles, settings } = this.#deps
-    if (session.isProxied || isSubscribing(spec)) return undefined
+    if (session.isProxied || spec.changesSubscriptions) return undefined
     const isSharded = !isSinglePrimary(roles)
     const transaction = session.transaction!
     if (spec.crossNode === 'all-nodes')
@@ -249,7 +249,7 @@ class ForwardedTransaction implements SubRequestReceiver {
     if (kept === null || isError(reply) || isNil(reply)) return this.#placeholder.fill(reply)
     const merged = this.#complete(kept, reply)
     const { others } = this.#deps.node
-    if (others === null || !(kept.commands as CommandSpec[]).some(isSubscribing))
+    if (others === null || !(kept.commands as CommandSpec[]).some((spec) => spec.changesSubscriptions))
       this.#placeholder.fill(merged)
     else others.whenCountsPropagate(() => this.#placeholder.fill(merged))
   }
@@ -275,7 +275,7 @@ class ForwardedTransaction implements SubRequestReceiver {
         this.#session.database = readInteger(args.bytes, args.starts[1]!, args.ends[1]!)
       if (spec.isForwardable) chunks.push(remoteReplies[next++]!)
       // A subscription for a disconnected client would never be cleaned up.
-      else if (!isSubscribing(spec) || this.#deps.node.clients.get(this.#session.id) === this.#session)
+      else if (!spec.changesSubscriptions || this.#deps.node.clients.get(this.#session.id) === this.#session)
         chunks.push(this.#deps.dispatch.runQueued(this.#session, spec, args))
     }
     finishForwardedTracking(this.#deps.node.tracking, this.#session, transaction)

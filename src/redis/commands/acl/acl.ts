@@ -266,20 +266,22 @@ const FOR_ADMINS = { ...FOR_ALL, flags: FOR_ALL.flags | ADMIN, complexity: 'O(N)
 
 const names = (call: Call): string[] => call.node.users.all().map(({ name }) => name)
 
+const isUserOrRule = (_args: Args, i: number): boolean => i >= 2
+
 // biome-ignore format: one definition per line
 const subcommands: readonly Command[] = [
   { ...FOR_ALL, name: 'cat', arity: -2, serve: categories, syntax: '[categoryname]', summary: 'Lists the ACL categories, or the commands in a category' },
-  { ...FOR_ADMINS, name: 'deluser', arity: -3, serve: deleteUsers, changesCatalog: true, syntax: 'username [username ...]', summary: 'Deletes users on all nodes, and closes their connections' },
+  { ...FOR_ADMINS, name: 'deluser', arity: -3, serve: deleteUsers, changesCatalog: true, syntax: 'username [username ...]', isSecret: isUserOrRule, tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'], summary: 'Deletes users on all nodes, and closes their connections' },
   { ...FOR_ADMINS, name: 'dryrun', arity: -4, ...forwardable(dryRun), since: '7.0.0', complexity: 'O(1)', syntax: 'username command [arg [arg ...]]', summary: 'Returns whether a user may send a request, without running it' },
   { ...FOR_ALL, name: 'genpass', arity: -2, serve: generatePassword, syntax: '[bits]', summary: 'Returns a random password' },
-  { ...FOR_ADMINS, name: 'getuser', arity: 3, ...forwardable(getUser), complexity: 'O(N) for N rules', syntax: 'username', summary: 'Returns the rules of a user' },
+  { ...FOR_ADMINS, name: 'getuser', arity: 3, ...forwardable(getUser), complexity: 'O(N) for N rules', syntax: 'username', isSecret: isUserOrRule, summary: 'Returns the rules of a user' },
   { ...FOR_ADMINS, name: 'list', arity: 2, ...forwardable((call) => writeTexts(call, userLines(call.node.users.all().map(withPayloadFlag)))), syntax: '', summary: 'Returns all users as the lines of an ACL file' },
   { ...FOR_ADMINS, name: 'load', arity: 2, serve: load, syntax: '', summary: 'Replaces the users of all nodes by those in the ACL file of this node' },
-  { ...FOR_ADMINS, name: 'log', arity: -2, serve: showLog, complexity: 'O(N) for N entries', syntax: '[count|RESET]', summary: 'Returns the latest denied requests and failed logins of all nodes' },
-  { ...FOR_ADMINS, name: 'save', arity: 2, serve: save, syntax: '', summary: 'Writes all users into the ACL file of this node' },
-  { ...FOR_ADMINS, name: 'setuser', arity: -3, serve: setUser, changesCatalog: true, syntax: 'username [rule [rule ...]]', summary: 'Creates or changes a user on all nodes' },
+  { ...FOR_ADMINS, name: 'log', arity: -2, serve: showLog, complexity: 'O(N) for N entries', syntax: '[count|RESET]', isMeshScoped: true, summary: 'Returns the latest denied requests and failed logins of all nodes' },
+  { ...FOR_ADMINS, name: 'save', arity: 2, serve: save, syntax: '', tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'], summary: 'Writes all users into the ACL file of this node' },
+  { ...FOR_ADMINS, name: 'setuser', arity: -3, serve: setUser, changesCatalog: true, syntax: 'username [rule [rule ...]]', isSecret: isUserOrRule, tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'], summary: 'Creates or changes a user on all nodes' },
   { ...FOR_ADMINS, name: 'users', arity: 2, ...forwardable((call) => writeTexts(call, names(call))), syntax: '', summary: 'Returns the names of all users' },
-  { ...FOR_ALL, name: 'whoami', arity: 2, serve: ({ reply, session }) => reply.bulkText(session.user.name), syntax: '', summary: 'Returns the user of this connection' },
+  { ...FOR_ALL, name: 'whoami', arity: 2, serve: ({ reply, session }) => reply.bulkText(session.user.name), syntax: '', restAccess: 'read', summary: 'Returns the user of this connection' },
   { ...FOR_ALL, name: 'help', arity: 2, flags: LOADING | STALE, serve: ({ reply }) => writeHelp(reply, 'ACL', HELP), syntax: '', summary: 'Lists the subcommands of ACL' },
 ]
 
@@ -289,6 +291,7 @@ export const aclCommands: readonly Command[] = [
     name: 'acl',
     arity: -2,
     flags: 0,
+    needsLoadedData: true,
     complexity: 'Depends on subcommand',
     syntax: '',
     summary: 'Shows and changes users and their permissions',

@@ -22,8 +22,6 @@ import type { CommandSpec } from '../command-spec.ts'
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.'
 /** Matches how long a starting node holds requests for keys. */
 const WAIT_MS = 10_000
-/** Startup scripts wait for a PONG before starting the next node, which the first node needs in order to form a mesh. */
-const NEED_NO_USERS = new Set(['ping', 'quit'])
 
 /** The authenticator's result per session: a user name, undefined if it refused, or null while pending. */
 const authResults = new WeakMap<Session, string | undefined | null>()
@@ -62,8 +60,7 @@ export function checkLoginState(
     verifyCredentials(node, credentials, () => isFromThisMachine(session)) === undefined
   if (
     !users.isKnown &&
-    (hasInvalidCredentials ||
-      (credentials === undefined && session.user === UNDECIDED && !NEED_NO_USERS.has(spec.name)))
+    (hasInvalidCredentials || (credentials === undefined && session.user === UNDECIDED && !spec.needsNoUsers))
   ) {
     const refusal = coldStartError(node, credentials)
     if (refusal !== undefined) return refusal

@@ -20,7 +20,7 @@ import { NO_AUTH, PUBSUB } from '../command.ts'
 import type { CommandSpec } from '../command-spec.ts'
 import type { CommandTable } from '../command-table.ts'
 import { ACL_CATEGORIES, categoriesOf } from '../documentation/command-info.ts'
-import { keyAccessFlags } from '../documentation/key-specs.ts'
+import { keyAccessFlags } from '../key-specs.ts'
 
 export interface Denial {
   /** `BY` and `GET` are the SORT options that read keys not listed in the request. */
@@ -30,14 +30,6 @@ export interface Denial {
 }
 
 const COMMAND_DENIED: Denial = { reason: 'command', at: 0 }
-/** Index of each command's last channel argument, or -1 if all arguments are channels. Unsubscribing is always allowed. */
-const LAST_CHANNEL: ReadonlyMap<string, number> = new Map([
-  ['publish', 1],
-  ['spublish', 1],
-  ['subscribe', -1],
-  ['ssubscribe', -1],
-  ['psubscribe', -1],
-])
 const positions: number[] = []
 
 export function checkPermissions(call: Call, user: User, spec: CommandSpec, args: Args): Denial | undefined {
@@ -61,9 +53,11 @@ function checkSelector(selector: Selector, call: Call, spec: CommandSpec, args: 
   }
   const { bytes, ends, starts } = args
   if ((spec.flags & PUBSUB) !== 0) {
-    const last = LAST_CHANNEL.get(spec.fullName) ?? 0
-    for (let at = 1; at < args.count && (last === -1 || at <= last); at++)
-      if (!selector.allowsChannel(bytes, starts[at]!, ends[at]!, spec.name === 'psubscribe'))
+    // Unsubscribing is always allowed.
+    if (spec.channels === undefined) return undefined
+    const last = spec.channels === 'first' ? 1 : args.count - 1
+    for (let at = 1; at <= last; at++)
+      if (!selector.allowsChannel(bytes, starts[at]!, ends[at]!, spec.channels === 'patterns'))
         return { reason: 'channel', at }
     return undefined
   }
@@ -72,7 +66,12 @@ function checkSelector(selector: Selector, call: Call, spec: CommandSpec, args: 
   for (let i = 0; i < positions.length; i++) {
     const at = positions[i]!
     if (
-      !selector.allowsKey(bytes, starts[at]!, ends[at]!, requiredPermissions(keyAccessFlags(spec, args, i)))
+      !selector.allowsKey(
+        bytes,
+        starts[at]!,
+        ends[at]!,
+        requiredPermissions(keyAccessFlags(spec.keySpecs, args, i)),
+      )
     )
       return { reason: 'key', at }
   }

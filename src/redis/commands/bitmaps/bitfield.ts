@@ -11,7 +11,8 @@ import { readField, writeField } from '../../../store/strings/bits.ts'
 import { growString } from '../../../store/strings/string.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, FAST, READONLY, WRITE } from '../command.ts'
+import { type KeyAccess, keyAt, READS_KEY } from '../key-specs.ts'
 import { readBitOffset } from './bits.ts'
 
 const BAD_TYPE =
@@ -201,12 +202,23 @@ function onlyGets(args: Args): boolean {
   return true
 }
 
+function accessOfBitfield(args: Args): KeyAccess {
+  for (let at = 2; at < args.count; at++)
+    if (args.is(at, 'SET') || args.is(at, 'INCRBY')) return 'RW access update'
+  return 'RO access'
+}
+
 export const bitfieldCommands: readonly Command[] = [
   {
     name: 'bitfield',
     arity: -2,
     flags: WRITE | DENYOOM,
-    keys: FIRST_KEY,
+    keySpecs: [
+      keyAt(1, 'RW access update', {
+        accessOf: accessOfBitfield,
+        notes: 'This command allows both access and modification of the key',
+      }),
+    ],
     group: 'bitmap',
     effect: 'self',
     onlyReads: onlyGets,
@@ -217,14 +229,17 @@ export const bitfieldCommands: readonly Command[] = [
     syntax:
       'key [GET encoding offset|[OVERFLOW WRAP|SAT|FAIL] SET encoding offset value|INCRBY encoding offset increment ' +
       '[GET encoding offset|[OVERFLOW WRAP|SAT|FAIL] SET encoding offset value|INCRBY encoding offset increment ...]]',
+    argumentTypes: { increment: 'integer', value: 'integer' },
   },
   {
     name: 'bitfield_ro',
     arity: -2,
     flags: READONLY | FAST,
-    keys: FIRST_KEY,
+    keySpecs: READS_KEY,
     group: 'bitmap',
     run: bitfieldReadonly,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Reads integers of any width inside a string',
     since: '6.0.0',
     complexity: 'O(1) for each subcommand specified',

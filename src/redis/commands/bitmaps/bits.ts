@@ -13,7 +13,8 @@ import { combineInto, invert, markRepeated } from '../../../store/strings/bitwis
 import { growString, writeString } from '../../../store/strings/string.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, FAST, READONLY, WRITE } from '../command.ts'
+import { keyAt, keysFrom, READS_AND_UPDATES_KEY, READS_KEY } from '../key-specs.ts'
 import { stringBytesMax } from '../strings/string-limit.ts'
 
 const BAD_BIT = 'ERR bit is not an integer or out of range'
@@ -258,7 +259,7 @@ export const bitCommands: readonly Command[] = [
     name: 'setbit',
     arity: 4,
     flags: WRITE | DENYOOM,
-    keys: FIRST_KEY,
+    keySpecs: READS_AND_UPDATES_KEY,
     group: 'bitmap',
     effect: 'self',
     run: setbit,
@@ -266,14 +267,17 @@ export const bitCommands: readonly Command[] = [
     since: '2.2.0',
     complexity: 'O(1)',
     syntax: 'key offset value',
+    argumentTypes: { value: 'integer' },
   },
   {
     name: 'getbit',
     arity: 3,
     flags: READONLY | FAST,
-    keys: FIRST_KEY,
+    keySpecs: READS_KEY,
     group: 'bitmap',
     run: getbit,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Returns one bit of a string',
     since: '2.2.0',
     complexity: 'O(1)',
@@ -283,9 +287,11 @@ export const bitCommands: readonly Command[] = [
     name: 'bitcount',
     arity: -2,
     flags: READONLY,
-    keys: FIRST_KEY,
+    keySpecs: READS_KEY,
     group: 'bitmap',
     run: bitcount,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Counts the bits that are set in a string or a range of it',
     since: '2.6.0',
     complexity: 'O(N)',
@@ -295,9 +301,11 @@ export const bitCommands: readonly Command[] = [
     name: 'bitpos',
     arity: -3,
     flags: READONLY,
-    keys: FIRST_KEY,
+    keySpecs: READS_KEY,
     group: 'bitmap',
     run: bitpos,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Finds the first bit that is set, or clear, in a string or a range of it',
     since: '2.8.7',
     complexity: 'O(N)',
@@ -307,7 +315,7 @@ export const bitCommands: readonly Command[] = [
     name: 'bitop',
     arity: -4,
     flags: WRITE | DENYOOM,
-    keys: { first: 2, last: -1, step: 1 },
+    keySpecs: [keyAt(2, 'OW update'), keysFrom(3, 'RO access')],
     group: 'bitmap',
     effect: 'declared',
     run: bitop,

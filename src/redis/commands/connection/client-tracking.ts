@@ -258,6 +258,7 @@ export const trackingSubcommands: readonly Command[] = [
     name: 'tracking',
     arity: -3,
     serve: tracking,
+    followsEarlierRequests: true,
     summary: 'Enables or disables invalidation messages for client-side caching',
     syntax:
       'ON|OFF [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]',

@@ -2,6 +2,7 @@
  * Connection commands: AUTH, HELLO, SELECT, PING, ECHO, RESET and QUIT.
  */
 
+import type { Args } from '../../../../resp/index.ts'
 import type { Config } from '../../../config/index.ts'
 import { availabilityZoneOf } from '../../../config/roles.ts'
 import { REDIS_VERSION } from '../../../config/version.ts'
@@ -174,6 +175,18 @@ function reset(call: Call): void {
 
 const ALWAYS_ALLOWED = NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | ALLOW_BUSY
 
+/** HELLO [protover [AUTH username password] [SETNAME name]] */
+function isHelloSecret(args: Args, i: number): boolean {
+  let at = 2
+  while (at < i) {
+    if (args.is(at, 'AUTH')) {
+      if (i <= at + 2) return true
+      at += 3
+    } else at += 2
+  }
+  return false
+}
+
 export const connectionCommands: readonly Command[] = [
   {
     name: 'hello',
@@ -181,6 +194,7 @@ export const connectionCommands: readonly Command[] = [
     flags: ALWAYS_ALLOWED,
     group: 'connection',
     serve: hello,
+    isSecret: isHelloSecret,
     summary: 'Selects the protocol, optionally authenticates and names the client, and describes the server',
     since: '6.0.0',
     complexity: 'O(1)',
@@ -192,6 +206,7 @@ export const connectionCommands: readonly Command[] = [
     flags: ALWAYS_ALLOWED,
     group: 'connection',
     serve: auth,
+    isSecret: () => true,
     summary: 'Authenticates the client',
     since: '1.0.0',
     complexity: 'O(N) where N is the number of passwords defined for the user',
@@ -204,6 +219,11 @@ export const connectionCommands: readonly Command[] = [
     group: 'connection',
     serve: ping,
     isForwardable: true,
+    restAccess: 'read',
+    // Startup scripts wait for a PONG before starting the next node, which the first needs to form a mesh.
+    needsNoUsers: true,
+    isAllowedWhileSubscribed: true,
+    tips: ['request_policy:all_shards', 'response_policy:all_succeeded'],
     summary: 'Returns PONG, or the given message',
     since: '1.0.0',
     complexity: 'O(1)',
@@ -216,6 +236,7 @@ export const connectionCommands: readonly Command[] = [
     group: 'connection',
     serve: echo,
     isForwardable: true,
+    restAccess: 'read',
     summary: 'Returns the given message',
     since: '1.0.0',
     complexity: 'O(1)',
@@ -239,10 +260,15 @@ export const connectionCommands: readonly Command[] = [
     flags: ALWAYS_ALLOWED,
     group: 'connection',
     serve: quit,
+    needsNoUsers: true,
+    isNeverQueued: true,
+    isAllowedWhileSubscribed: true,
+    ignoresPause: true,
     summary: 'Replies OK and closes the connection',
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: '',
+    deprecated: { since: '7.2.0', replacedBy: 'just closing the connection' },
   },
   {
     name: 'reset',
@@ -250,6 +276,8 @@ export const connectionCommands: readonly Command[] = [
     flags: ALWAYS_ALLOWED,
     group: 'connection',
     serve: reset,
+    isNeverQueued: true,
+    isAllowedWhileSubscribed: true,
     summary: 'Resets the state of the connection',
     since: '6.2.0',
     complexity: 'O(1)',

@@ -26,6 +26,7 @@ export const monitorCommands: readonly Command[] = [
     flags: ADMIN | NOSCRIPT | LOADING | STALE,
     group: 'server',
     serve: monitor,
+    restAccess: 'stream',
     summary: 'Streams all client commands from all nodes',
     since: '1.0.0',
     complexity: 'O(1)',

@@ -9,9 +9,9 @@ import { type Command, LOADING, NO_MANDATORY_KEYS, STALE } from '../command.ts'
 import type { CommandSpec } from '../command-spec.ts'
 import { type CommandTable, commandTableOf } from '../command-table.ts'
 import { writeHelp } from '../help-lines.ts'
+import { type KeySpec, keyAccessFlags } from '../key-specs.ts'
 import { writeCommandDocs } from './command-docs.ts'
 import { ACL_CATEGORIES, categoriesOf, writeCommandInfo, writeStatusSet } from './command-info.ts'
-import { type KeySpec, keyAccessFlags, keySpecsOf } from './key-specs.ts'
 
 const HELP: readonly string[] = [
   '(no subcommand)',
@@ -193,7 +193,7 @@ interface UsedKey {
 const NOT_A_KEY = 'not_key'
 
 function hasKeys(command: CommandSpec): boolean {
-  return keySpecsOf(command).some((spec) => !spec.accessFlags.includes(NOT_A_KEY))
+  return command.keySpecs.some((spec) => !spec.accessFlags.includes(NOT_A_KEY))
 }
 
 /**
@@ -201,7 +201,7 @@ function hasKeys(command: CommandSpec): boolean {
  * need not exist. Returns undefined if the arguments are invalid.
  */
 function keyPositions(call: Call, command: CommandSpec): UsedKey[] | undefined {
-  const specs = keySpecsOf(command)
+  const specs = command.keySpecs
   // The keywords of GEORADIUS and MIGRATE may be absent or collide with key names.
   if (specs.some(({ keyword = 'STREAMS', kind }) => kind === 'unknown' || keyword !== 'STREAMS'))
     return keysFromFinder(call, command)
@@ -209,7 +209,8 @@ function keyPositions(call: Call, command: CommandSpec): UsedKey[] | undefined {
   for (const spec of specs) {
     const keys = keysOfSpec(call.args, spec)
     if (keys === undefined) return undefined
-    for (const at of keys) found.push({ at, accessFlags: keyAccessFlags(command, call.args, found.length) })
+    for (const at of keys)
+      found.push({ at, accessFlags: keyAccessFlags(command.keySpecs, call.args, found.length) })
   }
   return found
 }
@@ -217,7 +218,7 @@ function keyPositions(call: Call, command: CommandSpec): UsedKey[] | undefined {
 function keysFromFinder(call: Call, command: CommandSpec): UsedKey[] {
   const positions: number[] = []
   command.findKeys?.(call, positions)
-  return positions.map((at, i) => ({ at, accessFlags: keyAccessFlags(command, call.args, i) }))
+  return positions.map((at, i) => ({ at, accessFlags: keyAccessFlags(command.keySpecs, call.args, i) }))
 }
 
 function keysOfSpec(args: Args, spec: KeySpec): number[] | undefined {
@@ -245,6 +246,7 @@ export const commandCommand: Command = {
   name: 'command',
   arity: -1,
   serve: all,
+  tips: ['nondeterministic_output_order'],
   since: '2.8.13',
   complexity: 'O(N) for N commands',
   syntax: '',
@@ -265,6 +267,7 @@ export const commandCommand: Command = {
       name: 'list',
       arity: -2,
       serve: list,
+      tips: ['nondeterministic_output_order'],
       since: '7.0.0',
       complexity: 'O(N) for N commands',
       syntax: '[FILTERBY MODULE module-name|ACLCAT category|PATTERN pattern]',
@@ -275,6 +278,8 @@ export const commandCommand: Command = {
       name: 'info',
       arity: -2,
       serve: info,
+      followsEarlierRequests: true,
+      tips: ['nondeterministic_output_order'],
       since: '2.8.13',
       complexity: 'O(N) for N names',
       syntax: '[command-name [command-name ...]]',
@@ -285,6 +290,7 @@ export const commandCommand: Command = {
       name: 'docs',
       arity: -2,
       serve: docs,
+      tips: ['nondeterministic_output_order'],
       since: '7.0.0',
       complexity: 'O(N) for N names',
       syntax: '[command-name [command-name ...]]',

@@ -2,39 +2,34 @@
  * Writes a command's COMMAND DOCS entry (summary, version, complexity and arguments), as used by redis-cli.
  */
 import type { ReplyWriter } from '../../../../resp/index.ts'
+import type { ArgumentTypes } from '../command.ts'
 import type { CommandSpec } from '../command-spec.ts'
-import { deprecationOf } from './command-tips.ts'
-import { keySpecsOf } from './key-specs.ts'
-
-/** Commands for tests and tools, not for applications: shown with the flag `syscmd`. */
-const SYSTEM_COMMANDS = new Set(['debug', 'pfdebug', 'pfselftest', 'replconf', 'restore-asking'])
 
 export function writeCommandDocs(reply: ReplyWriter, spec: CommandSpec): void {
   const isContainer = spec.subcommands.length !== 0
-  const args = isContainer ? [] : parseSyntax(spec.syntax, spec.fullName)
-  const deprecation = deprecationOf(spec.fullName)
-  const isSystem = SYSTEM_COMMANDS.has(spec.name)
+  const args = isContainer ? [] : parseSyntax(spec.syntax, spec.argumentTypes)
+  const { deprecated, isSystem } = spec
   const mark = reply.mark()
   let pairs = 4
   writePair(reply, 'summary', spec.summary)
   writePair(reply, 'since', spec.since)
   writePair(reply, 'group', spec.group)
   writePair(reply, 'complexity', spec.complexity)
-  if (deprecation !== undefined || isSystem) {
+  if (deprecated !== undefined || isSystem) {
     pairs++
     reply.bulkText('doc_flags')
     reply.set(1)
-    reply.status(deprecation === undefined ? 'syscmd' : 'deprecated')
+    reply.status(deprecated === undefined ? 'syscmd' : 'deprecated')
   }
-  if (deprecation !== undefined) {
+  if (deprecated !== undefined) {
     pairs += 2
-    writePair(reply, 'deprecated_since', deprecation.since)
-    writePair(reply, 'replaced_by', deprecation.replacedBy)
+    writePair(reply, 'deprecated_since', deprecated.since)
+    writePair(reply, 'replaced_by', deprecated.replacedBy)
   }
   if (args.length !== 0) {
     pairs++
     reply.bulkText('arguments')
-    writeArguments(reply, args, new KeySpecAssigner(keySpecsOf(spec).length))
+    writeArguments(reply, args, new KeySpecAssigner(spec.keySpecs.length))
   }
   if (isContainer) {
     pairs++
@@ -175,40 +170,22 @@ const INTEGERS = new Set([
 const DOUBLES = new Set(['score', 'weight', 'timeout', 'longitude', 'latitude', 'radius', 'width', 'height'])
 const TIMES = new Set(['unix-time-seconds', 'unix-time-milliseconds'])
 
-/** Per-command overrides of argument types, keyed by `command argument`. */
-const TYPE_OVERRIDES: ReadonlyMap<string, ArgumentType> = new Map([
-  ...typeOverrides('integer', 'increment', 'incrby hincrby zincrby bitfield'),
-  ...typeOverrides('double', 'increment', 'incrbyfloat hincrbyfloat'),
-  ...typeOverrides('integer', 'value', 'setbit bitfield'),
-  ...typeOverrides('double', 'min', 'zrangebyscore zrevrangebyscore zcount zremrangebyscore'),
-  ...typeOverrides('double', 'max', 'zrangebyscore zrevrangebyscore zcount zremrangebyscore'),
-  ...typeOverrides('string', 'start', 'zrange xrange xrevrange xpending xautoclaim'),
-  ...typeOverrides('string', 'end', 'xrange xrevrange xpending'),
-  ...typeOverrides('integer', 'min-idle-time', 'xpending'),
-  ...typeOverrides('string', 'stop', 'zrange'),
-  ...typeOverrides('integer', 'timeout', 'migrate wait waitaof client|pause'),
-])
-
-function typeOverrides(type: ArgumentType, word: string, commands: string): [string, ArgumentType][] {
-  return commands.split(' ').map((command) => [`${command} ${word}`, type])
-}
-
 /**
  * Parses a syntax line such as `key [NX|XX] [EX seconds|PX milliseconds] value [value ...]` into the argument tree for
- * COMMAND DOCS. Argument types are inferred from their names. `command` is the command's full name.
+ * COMMAND DOCS. Argument types are inferred from their names, unless `types` lists them.
  * Angle brackets enclose a required choice whose alternatives may consist of several arguments.
  */
-export function parseSyntax(syntax: string, command: string): ArgumentDocs[] {
+export function parseSyntax(syntax: string, types: ArgumentTypes = {}): ArgumentDocs[] {
   const lexemes = syntax.match(/\.\.\.|[[\]<>|]|[^\s[\]<>|]+/g) ?? []
-  return new SyntaxReader(lexemes, syntax).sequence(false).map((arg) => applyTypeOverrides(command, arg))
+  return new SyntaxReader(lexemes, syntax).sequence(false).map((arg) => applyTypeOverrides(types, arg))
 }
 
-function applyTypeOverrides(command: string, arg: ArgumentDocs): ArgumentDocs {
-  const type = TYPE_OVERRIDES.get(`${command} ${arg.name}`)
+function applyTypeOverrides(types: ArgumentTypes, arg: ArgumentDocs): ArgumentDocs {
+  const type = types[arg.name]
   if (type !== undefined) return { ...arg, type }
   return arg.parts.length === 0
     ? arg
-    : { ...arg, parts: arg.parts.map((part) => applyTypeOverrides(command, part)) }
+    : { ...arg, parts: arg.parts.map((part) => applyTypeOverrides(types, part)) }
 }
 
 class SyntaxReader {

@@ -15,8 +15,7 @@ import {
   WRITE,
 } from '../command.ts'
 import type { CommandSpec } from '../command-spec.ts'
-import { tipsOf } from './command-tips.ts'
-import { type KeySpec, keySpecsOf } from './key-specs.ts'
+import type { KeySpec } from '../key-specs.ts'
 
 const FIELDS = 10
 
@@ -32,12 +31,11 @@ export function writeCommandInfo(reply: ReplyWriter, command: CommandSpec): void
     reply,
     categoriesOf(command).map((category) => `@${category}`),
   )
-  const tips = tipsOf(command.fullName)
+  const { keySpecs, tips } = command
   reply.set(tips.length)
   for (const tip of tips) reply.bulkText(tip)
-  const specs = keySpecsOf(command)
-  reply.set(specs.length)
-  for (const spec of specs) writeKeySpec(reply, spec)
+  reply.set(keySpecs.length)
+  for (const spec of keySpecs) writeKeySpec(reply, spec)
   reply.set(command.subcommands.length)
   for (const sub of command.subcommands) writeCommandInfo(reply, sub)
 }
@@ -81,7 +79,7 @@ function writeKeySpec(reply: ReplyWriter, spec: KeySpec): void {
     writeStep(reply, 'range', [
       ['lastkey', spec.last],
       ['keystep', spec.step],
-      ['limit', spec.keyword === 'STREAMS' ? 2 : 0],
+      ['limit', spec.limit ?? 0],
     ])
 }
 

@@ -13,7 +13,8 @@ import { countBelow, countMembers } from '../../../store/sorted-sets/sorted-set.
 import { SortedSetWalk } from '../../../store/sorted-sets/sorted-set-walk.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, refuse, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, DENYOOM, FIRST_KEY, MOVABLE_KEYS, READONLY, TWO_KEYS, WRITE } from '../command.ts'
+import { type Command, DENYOOM, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
+import { keyAfter, keyAt, READS_KEY } from '../key-specs.ts'
 import { storeSortedSet } from '../sorted-sets/sorted-set-store.ts'
 import { findPoint, readPoint, readUnit, writeDistance, writePoint } from './geo-arguments.ts'
 import { Area, GeoPoint } from './geohash.ts'
@@ -254,7 +255,6 @@ const WITH = '[WITHCOORD] [WITHDIST] [WITHHASH]'
 const AREA = `<FROMMEMBER member|FROMLONLAT longitude latitude> <BYRADIUS radius <${UNIT}>|BYBOX width height <${UNIT}>>`
 const COMMON = {
   group: 'geo',
-  keys: FIRST_KEY,
   complexity: 'O(N+log(M)) for N members around the area, and M in the set',
 } as const
 
@@ -265,19 +265,29 @@ function radiusCommands(name: string, form: Form, center: string): Command[] {
     syntax: `key ${center} radius ${UNIT} ${WITH} ${ORDER}`,
   }
   const around = `the members within a radius of ${form === 'member' ? 'a member' : 'a point'}`
+  const options = form === 'member' ? 'the `BYRADIUS` and `FROMMEMBER` arguments' : 'the `BYRADIUS` argument'
   return [
     {
       ...spec,
       name: `${name}_ro`,
       flags: READONLY,
+      keySpecs: READS_KEY,
       run: (call) => search(call, form, false),
+      replyCache: 'key',
+      replicaRead: 'touches',
       since: '3.2.10',
       summary: `Returns ${around}`,
+      deprecated: { since: '6.2.0', replacedBy: `\`GEOSEARCH\` with ${options}` },
     },
     {
       ...spec,
       name,
       flags: WRITE | DENYOOM | MOVABLE_KEYS,
+      keySpecs: [
+        keyAt(1, 'RO access'),
+        keyAfter('STORE', OPTIONS_AT[form], 'OW update'),
+        keyAfter('STOREDIST', OPTIONS_AT[form], 'OW update'),
+      ],
       findKeys: ({ args }, into) =>
         void (destinationOf(args) === 0 ? into.push(1) : into.push(1, destinationOf(args))),
       effect: 'declared',
@@ -286,6 +296,7 @@ function radiusCommands(name: string, form: Form, center: string): Command[] {
       since: '3.2.0',
       summary: `Returns or stores ${around}`,
       syntax: `${spec.syntax} [STORE key|STOREDIST key]`,
+      deprecated: { since: '6.2.0', replacedBy: `\`GEOSEARCH\` and \`GEOSEARCHSTORE\` with ${options}` },
     },
   ]
 }
@@ -296,7 +307,10 @@ export const geoSearchCommands: readonly Command[] = [
     name: 'geosearch',
     arity: -7,
     flags: READONLY,
+    keySpecs: READS_KEY,
     run: (call) => search(call, 'search', false),
+    replyCache: 'key',
+    replicaRead: 'touches',
     since: '6.2.0',
     summary: 'Returns the members in a circle or box',
     syntax: `key ${AREA} ${ORDER} ${WITH}`,
@@ -306,7 +320,7 @@ export const geoSearchCommands: readonly Command[] = [
     name: 'geosearchstore',
     arity: -8,
     flags: WRITE | DENYOOM,
-    keys: TWO_KEYS,
+    keySpecs: [keyAt(1, 'OW update'), keyAt(2, 'RO access')],
     effect: 'declared',
     run: (call) => search(call, 'search-store', true),
     since: '6.2.0',

@@ -6,7 +6,8 @@
 import { TYPE_SORTED_SET } from '../../../store/entry.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, DENYOOM, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, READONLY, WRITE } from '../command.ts'
+import { READS_KEY, UPDATES_KEY } from '../key-specs.ts'
 import { addMembers, CHANGED, NX, optionAt, reserveScores, XX } from '../sorted-sets/sorted-sets.ts'
 import { findPoint, readPoint, readUnit, writeDistance, writePoint } from './geo-arguments.ts'
 import { geoSearchCommands } from './geo-search.ts'
@@ -65,7 +66,7 @@ function geodist(call: Call): void {
   writeDistance(reply, point.distanceTo(other.longitude, other.latitude) / unit)
 }
 
-const COMMON = { group: 'geo', keys: FIRST_KEY, since: '3.2.0', complexity: 'O(1) for each member' } as const
+const COMMON = { group: 'geo', since: '3.2.0', complexity: 'O(1) for each member' } as const
 const MEMBERS = 'key [member [member ...]]'
 
 export const geoCommands: readonly Command[] = [
@@ -74,6 +75,7 @@ export const geoCommands: readonly Command[] = [
     name: 'geoadd',
     arity: -5,
     flags: WRITE | DENYOOM,
+    keySpecs: UPDATES_KEY,
     effect: 'self',
     run: geoadd,
     summary: 'Adds geospatial members to a sorted set',
@@ -85,7 +87,10 @@ export const geoCommands: readonly Command[] = [
     name: 'geopos',
     arity: -2,
     flags: READONLY,
+    keySpecs: READS_KEY,
     run: geopos,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Returns the longitude and latitude of members',
     syntax: MEMBERS,
   },
@@ -94,7 +99,10 @@ export const geoCommands: readonly Command[] = [
     name: 'geohash',
     arity: -2,
     flags: READONLY,
+    keySpecs: READS_KEY,
     run: geohash,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Returns the geohashes of members',
     syntax: MEMBERS,
   },
@@ -103,7 +111,10 @@ export const geoCommands: readonly Command[] = [
     name: 'geodist',
     arity: -4,
     flags: READONLY,
+    keySpecs: READS_KEY,
     run: geodist,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Returns the distance between two members',
     syntax: 'key member1 member2 [M|KM|FT|MI]',
   },

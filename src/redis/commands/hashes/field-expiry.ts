@@ -17,7 +17,14 @@ import { reusable } from '../../../store/reusable.ts'
 import { Span } from '../../../store/span.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_HASH, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, FAST, READONLY, WRITE } from '../command.ts'
+import {
+  INSERTS_INTO_KEY,
+  POPS_FROM_KEY,
+  READS_AND_UPDATES_KEY,
+  READS_KEY,
+  UPDATES_KEY,
+} from '../key-specs.ts'
 import {
   EXPIRY_EX,
   EXPIRY_EXAT,
@@ -315,7 +322,6 @@ function readTime(call: Call): boolean {
 
 const COMMON = {
   group: 'hash',
-  keys: FIRST_KEY,
   since: '7.4.0',
   complexity: 'O(N*log(M)) for N fields out of M',
 } as const
@@ -330,6 +336,7 @@ function setter(name: string, expiryMode: number, amount: string, when: string):
     name,
     arity: -6,
     flags: WRITE | FAST,
+    keySpecs: UPDATES_KEY,
     effect: 'declared',
     run: (call) => hexpire(call, expiryMode),
     summary,
@@ -344,7 +351,10 @@ function getter(name: string, isInSeconds: boolean, isAbsolute: boolean, what: s
     name,
     arity: -5,
     flags: READONLY | FAST,
+    keySpecs: READS_KEY,
     run,
+    // The remaining time depends on the clock.
+    ...(isAbsolute && { replyCache: 'key', replicaRead: 'touches' }),
     summary: `Returns ${what} fields expire`,
     syntax: `key ${FIELDS}`,
   }
@@ -364,6 +374,7 @@ export const fieldExpiryCommands: readonly Command[] = [
     name: 'hpersist',
     arity: -5,
     flags: WRITE | FAST,
+    keySpecs: UPDATES_KEY,
     effect: 'self',
     run: hpersist,
     summary: 'Removes the expiry of fields',
@@ -374,6 +385,7 @@ export const fieldExpiryCommands: readonly Command[] = [
     name: 'hgetdel',
     arity: -5,
     flags: WRITE | FAST,
+    keySpecs: POPS_FROM_KEY,
     effect: 'self',
     run: hgetdel,
     since: '8.0.0',
@@ -385,6 +397,7 @@ export const fieldExpiryCommands: readonly Command[] = [
     name: 'hgetex',
     arity: -5,
     flags: WRITE | FAST,
+    keySpecs: READS_AND_UPDATES_KEY,
     effect: 'declared',
     onlyReads: (args) => args.is(2, 'FIELDS'),
     run: hgetex,
@@ -397,6 +410,7 @@ export const fieldExpiryCommands: readonly Command[] = [
     name: 'hsetex',
     arity: -6,
     flags: WRITE | DENYOOM | FAST,
+    keySpecs: INSERTS_INTO_KEY,
     effect: 'declared',
     run: hsetex,
     since: '8.0.0',

@@ -29,18 +29,8 @@ import {
 } from '../../../store/strings/hyperloglog.ts'
 import { WRONG_TYPE } from '../arguments.ts'
 import { type Call, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
-import {
-  ADMIN,
-  ALL_KEYS,
-  type Command,
-  DENYOOM,
-  FAST,
-  FIRST_KEY,
-  MAY_REPLICATE,
-  READONLY,
-  SECOND_KEY,
-  WRITE,
-} from '../command.ts'
+import { ADMIN, type Command, DENYOOM, FAST, MAY_REPLICATE, READONLY, WRITE } from '../command.ts'
+import { INSERTS_INTO_KEY, keyAt, keysFrom } from '../key-specs.ts'
 import { isServed } from '../keys/served-slots.ts'
 import { printable } from '../printable.ts'
 
@@ -223,7 +213,7 @@ export const hyperLogLogCommands: readonly Command[] = [
     name: 'pfadd',
     arity: -2,
     flags: WRITE | DENYOOM | FAST,
-    keys: FIRST_KEY,
+    keySpecs: INSERTS_INTO_KEY,
     effect: 'self',
     run: pfadd,
     summary: 'Adds elements to a HyperLogLog',
@@ -235,8 +225,14 @@ export const hyperLogLogCommands: readonly Command[] = [
     name: 'pfcount',
     arity: -2,
     flags: READONLY | MAY_REPLICATE,
-    keys: ALL_KEYS,
+    keySpecs: [
+      keysFrom(1, 'RW access', {
+        notes: 'RW because it may change the internal representation of the key, and propagate to replicas',
+      }),
+    ],
     run: pfcount,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Estimates how many different elements were added to HyperLogLogs',
     complexity: 'O(N) where N is the number of keys',
     syntax: 'key [key ...]',
@@ -246,7 +242,7 @@ export const hyperLogLogCommands: readonly Command[] = [
     name: 'pfmerge',
     arity: -2,
     flags: WRITE | DENYOOM,
-    keys: ALL_KEYS,
+    keySpecs: [keyAt(1, 'RW access insert'), keysFrom(2, 'RO access')],
     effect: 'declared',
     run: pfmerge,
     summary: 'Merges HyperLogLogs into a destination key',
@@ -258,12 +254,13 @@ export const hyperLogLogCommands: readonly Command[] = [
     name: 'pfdebug',
     arity: 3,
     flags: WRITE | DENYOOM | ADMIN,
-    keys: SECOND_KEY,
+    keySpecs: [keyAt(2, 'RW access')],
     effect: 'declared',
     run: pfdebug,
     summary: 'Shows the registers or the encoding of a HyperLogLog',
     complexity: 'O(1)',
     syntax: 'subcommand key',
+    isSystem: true,
   },
   {
     ...COMMON,
@@ -274,5 +271,6 @@ export const hyperLogLogCommands: readonly Command[] = [
     summary: 'Runs a self-test of the sparse and dense HyperLogLog encodings',
     complexity: 'O(1)',
     syntax: '',
+    isSystem: true,
   },
 ]

@@ -2,12 +2,12 @@
  * JSON commands for arrays, objects, strings, numbers and booleans. See json.ts for reply compatibility.
  */
 import { type JsonType, typeOfJson } from '../../../store/json/json-text.ts'
-import { type Command, DENYOOM, READONLY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, WRITE } from '../command.ts'
 import { reserveReply } from '../reply-limit.ts'
 import { JsonDocument, type Match, unquoted } from './json-document.ts'
 import { expand, numberOf, parseFormat } from './json-format.ts'
 import { JsonError } from './json-path.ts'
-import { type JsonRequest, jsonCommand, type Result } from './json-request.ts'
+import { type JsonRequest, jsonCommand, jsonRead, type Result } from './json-request.ts'
 
 const COMMA = Buffer.from(',')
 export const NULL = Buffer.from('null')
@@ -255,8 +255,8 @@ export const jsonEditCommands: readonly Command[] = [
     'key path index value [value ...]',
     'Inserts values into arrays',
   ),
-  jsonCommand('arrindex', -4, READONLY, arrindex, 'key path value [start [stop]]', 'Finds a value in arrays'),
-  jsonCommand('arrlen', -2, READONLY, readHandler('array', countOf), PATH, 'Returns the lengths of arrays'),
+  jsonRead('arrindex', -4, arrindex, 'key path value [start [stop]]', 'Finds a value in arrays'),
+  jsonRead('arrlen', -2, readHandler('array', countOf), PATH, 'Returns the lengths of arrays'),
   jsonCommand(
     'arrpop',
     -2,
@@ -273,15 +273,8 @@ export const jsonEditCommands: readonly Command[] = [
     'key path start stop',
     'Trims the arrays at a path to a range of elements',
   ),
-  jsonCommand('objkeys', -2, READONLY, readHandler('object', namesOf), PATH, 'Returns the keys of objects'),
-  jsonCommand(
-    'objlen',
-    -2,
-    READONLY,
-    readHandler('object', countOf),
-    PATH,
-    'Returns the number of keys in objects',
-  ),
+  jsonRead('objkeys', -2, readHandler('object', namesOf), PATH, 'Returns the keys of objects'),
+  jsonRead('objlen', -2, readHandler('object', countOf), PATH, 'Returns the number of keys in objects'),
   jsonCommand(
     'strappend',
     -3,
@@ -290,14 +283,7 @@ export const jsonEditCommands: readonly Command[] = [
     'key [path] value',
     'Appends text to the strings at a path',
   ),
-  jsonCommand(
-    'strlen',
-    -2,
-    READONLY,
-    readHandler('string', lengthOf),
-    PATH,
-    'Returns the lengths of strings in bytes',
-  ),
+  jsonRead('strlen', -2, readHandler('string', lengthOf), PATH, 'Returns the lengths of strings in bytes'),
   jsonCommand(
     'numincrby',
     4,

@@ -10,7 +10,8 @@ import { compact, type Json, type JsonType } from '../../../store/json/json-text
 import { writeString } from '../../../store/strings/string.ts'
 import { NOT_AN_INTEGER, WRONG_TYPE } from '../arguments.ts'
 import type { Call } from '../call.ts'
-import { type Command, FIRST_KEY, WRITE } from '../command.ts'
+import { type Command, READONLY, WRITE } from '../command.ts'
+import { READS_AND_UPDATES_KEY, READS_KEY } from '../key-specs.ts'
 import { reserveReply } from '../reply-limit.ts'
 import { BUFFER_BYTES } from '../request-budget.ts'
 import { JsonDocument, type Match, WorkBudget } from './json-document.ts'
@@ -175,7 +176,7 @@ export function jsonCommand(
     name: `json.${name}`,
     arity,
     flags,
-    keys: FIRST_KEY,
+    keySpecs: (flags & WRITE) === 0 ? READS_KEY : READS_AND_UPDATES_KEY,
     group: 'json',
     run: toHandler(run),
     syntax,
@@ -184,4 +185,19 @@ export function jsonCommand(
     complexity: 'O(N) where N is the size of the document',
   } as const
   return (flags & WRITE) === 0 ? spec : { ...spec, effect: 'self' }
+}
+
+/** Defines a read whose reply depends only on one document, so that a reply cache or a replica may answer it. */
+export function jsonRead(
+  name: string,
+  arity: number,
+  run: (request: JsonRequest) => Result,
+  syntax: string,
+  summary: string,
+): Command {
+  return {
+    ...jsonCommand(name, arity, READONLY, run, syntax, summary),
+    replyCache: 'key',
+    replicaRead: 'touches',
+  }
 }

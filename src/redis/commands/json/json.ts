@@ -12,15 +12,16 @@ import { TYPE_JSON } from '../../../store/entry.ts'
 import { documentOf } from '../../../store/json/document.ts'
 import { type Json, type JsonLayout, prettyPrint } from '../../../store/json/json-text.ts'
 import { arityError, SYNTAX_ERROR } from '../arguments.ts'
-import { type Command, KEYS_BUT_LAST, READONLY, SECOND_KEY, WRITE } from '../command.ts'
+import { type Command, READONLY, WRITE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
+import { keyAt, keysFrom } from '../key-specs.ts'
 import { abortReply, replyBytesMax } from '../reply-limit.ts'
 import { JsonDocument, type Match, unquoted } from './json-document.ts'
 import { joinWithCommas, jsonEditCommands, NULL, PATH, WRITE_DENYOOM } from './json-edits.ts'
 import { type Expansion, expand, numberOf, parseFormat } from './json-format.ts'
 import { applyMergePatch, mergeAll } from './json-merge.ts'
 import { JsonError, type JsonPath } from './json-path.ts'
-import { type JsonRequest, jsonCommand, noSuchPath, type Result } from './json-request.ts'
+import { type JsonRequest, jsonCommand, jsonRead, noSuchPath, type Result } from './json-request.ts'
 
 const NOT_AT_ROOT = 'ERR new objects must be created at the root'
 const COLON = Buffer.from(':')
@@ -261,7 +262,7 @@ export const jsonCommands: readonly Command[] = [
       'key path value [key path value ...]',
       'Sets values in several documents atomically',
     ),
-    keys: { first: 1, last: -1, step: 3 },
+    keySpecs: [keysFrom(1, 'RW access update', { step: 3 })],
     effect: 'declared',
     crossNode: 'one-slot',
   },
@@ -276,10 +277,9 @@ export const jsonCommands: readonly Command[] = [
     ),
     effect: 'declared',
   },
-  jsonCommand(
+  jsonRead(
     'get',
     -2,
-    READONLY,
     get,
     'key [INDENT indent] [NEWLINE newline] [SPACE space] [FORMAT STRING|EXPAND1|EXPAND] [path [path ...]]',
     'Returns values as JSON',
@@ -293,7 +293,8 @@ export const jsonCommands: readonly Command[] = [
       'key [key ...] path',
       'Returns the values at one path of several documents',
     ),
-    keys: KEYS_BUT_LAST,
+    keySpecs: [keysFrom(1, 'RO access', { last: -2 })],
+    replicaRead: 'touches',
   },
   jsonCommand(
     'del',
@@ -304,8 +305,8 @@ export const jsonCommands: readonly Command[] = [
     'Removes the values at a path, or the whole key for the root path',
   ),
   jsonCommand('forget', -2, WRITE, del, PATH, 'Alias for JSON.DEL'),
-  jsonCommand('type', -2, READONLY, type, PATH, 'Returns the types of values'),
-  jsonCommand('resp', -2, READONLY, resp, PATH, 'Returns the values at a path as nested RESP arrays'),
+  jsonRead('type', -2, type, PATH, 'Returns the types of values'),
+  jsonRead('resp', -2, resp, PATH, 'Returns the values at a path as nested RESP arrays'),
   {
     name: 'json.debug',
     arity: -2,
@@ -316,7 +317,7 @@ export const jsonCommands: readonly Command[] = [
     syntax: '',
     summary: 'Inspects JSON documents',
     subcommands: [
-      { ...MEMORY, name: 'memory', keys: SECOND_KEY },
+      { ...MEMORY, name: 'memory', keySpecs: [keyAt(2, 'RO access')], replicaRead: 'touches' },
       {
         name: 'help',
         arity: 2,

@@ -5,6 +5,7 @@
  * `effect: 'declared'` means that the handler records the changes to replicate.
  */
 
+import type { Args } from '../../../../resp/index.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
 import { TYPE_JSON, TYPE_STRING } from '../../../store/entry.ts'
 import { readEntry } from '../../../store/entry-codec.ts'
@@ -25,7 +26,6 @@ import {
   ASKING,
   type Command,
   DENYOOM,
-  FIRST_KEY,
   LOADING,
   MOVABLE_KEYS,
   NO_ASYNC_LOADING,
@@ -35,6 +35,7 @@ import {
   STALE,
   WRITE,
 } from '../command.ts'
+import { keyAt, keysAfter, OVERWRITES_KEY, READS_KEY } from '../key-specs.ts'
 import { CommandStopped } from '../request-budget.ts'
 import { STRING_TOO_LONG } from '../strings/string-limit.ts'
 
@@ -177,6 +178,14 @@ function findMigrateKeys(call: Call, into: number[]): void {
   else if (call.args.length(3) === 0) for (let i = keysAt + 1; i < call.args.count; i++) into.push(i)
 }
 
+/** The password after AUTH, and the user and password after AUTH2. */
+function isMigrateSecret(args: Args, i: number): boolean {
+  return (
+    i > MIGRATE_OPTIONS_START &&
+    (args.is(i - 1, 'AUTH') || args.is(i - 1, 'AUTH2') || args.is(i - 2, 'AUTH2'))
+  )
+}
+
 function readMigration(call: Call): Migration | string {
   const { args } = call
   const keysAt = findKeysToken(call)
@@ -228,7 +237,6 @@ function sync({ node, reply, session }: Call): void {
 
 const KEY_SPEC = {
   group: 'generic',
-  keys: FIRST_KEY,
   since: '2.6.0',
   complexity: 'O(N) for N bytes',
 } as const
@@ -253,8 +261,11 @@ export const dumpCommands: readonly Command[] = [
     name: 'dump',
     arity: 2,
     flags: READONLY,
+    keySpecs: READS_KEY,
     categories: ['keyspace'],
     run: dump,
+    replicaRead: 'touches',
+    tips: ['nondeterministic_output'],
     summary: 'Returns a value in the RDB format',
     syntax: 'key',
   },
@@ -262,28 +273,37 @@ export const dumpCommands: readonly Command[] = [
     ...RESTORE_SPEC,
     name: 'restore',
     flags: WRITE | DENYOOM,
+    keySpecs: OVERWRITES_KEY,
+    takesDumpPayload: true,
     summary: 'Creates a key from the reply to DUMP',
   },
   {
     ...RESTORE_SPEC,
     name: 'restore-asking',
     flags: WRITE | DENYOOM | ASKING,
+    keySpecs: OVERWRITES_KEY,
     group: 'server',
+    takesDumpPayload: true,
     since: '3.0.0',
     summary: 'An internal variant of RESTORE that Redis Cluster sends during MIGRATE',
+    isSystem: true,
   },
   {
     ...DANGEROUS,
     name: 'migrate',
     arity: -6,
     flags: WRITE | MOVABLE_KEYS | NOSCRIPT | NO_MULTI,
-    keys: { first: 3, last: 3, step: 1 },
+    keySpecs: [keyAt(3, 'RW access delete'), keysAfter('KEYS', -2, 'RW access delete incomplete')],
     findKeys: findMigrateKeys,
     serve: migrate,
     actsAsClient: true,
+    restAccess: 'admin',
+    isSecret: isMigrateSecret,
+    tips: ['nondeterministic_output'],
     summary: 'Moves keys to another server',
     syntax:
       'host port key destination-db timeout [COPY] [REPLACE] [AUTH password|AUTH2 username password] [KEYS key [key ...]]',
+    argumentTypes: { timeout: 'integer' },
   },
   {
     ...SERVER_SPEC,
@@ -293,6 +313,7 @@ export const dumpCommands: readonly Command[] = [
     serve: configureReplication,
     since: '3.0.0',
     summary: 'Accepts the replication options that redis-cli --rdb sends before SYNC',
+    isSystem: true,
   },
   {
     ...SERVER_SPEC,

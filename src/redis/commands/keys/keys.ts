@@ -8,7 +8,8 @@
 
 import { TYPE_NAMES } from '../../../store/entry.ts'
 import type { Call } from '../call.ts'
-import { ALL_KEYS, type Command, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { type Command, FAST, READONLY, WRITE } from '../command.ts'
+import { INSPECTS_KEY, keysFrom } from '../key-specs.ts'
 import { sortCommands } from '../sort/sort.ts'
 import { databaseCommands } from './databases.ts'
 import { dumpCommands } from './dump.ts'
@@ -55,7 +56,6 @@ function type(call: Call): void {
 
 const MULTI_KEY_SPEC = {
   arity: -2,
-  keys: ALL_KEYS,
   group: 'generic',
   categories: ['keyspace'],
   crossNode: 'by-slot',
@@ -69,8 +69,11 @@ const plainCommands: readonly Command[] = [
     ...MULTI_KEY_SPEC,
     name: 'del',
     flags: WRITE,
+    keySpecs: [keysFrom(1, 'RM delete')],
     effect: 'declared',
     run: remove,
+    copiesNoValues: true,
+    tips: ['request_policy:multi_shard', 'response_policy:agg_sum'],
     since: '1.0.0',
     summary: 'Removes keys',
   },
@@ -78,8 +81,11 @@ const plainCommands: readonly Command[] = [
     ...MULTI_KEY_SPEC,
     name: 'unlink',
     flags: WRITE | FAST,
+    keySpecs: [keysFrom(1, 'RM delete')],
     effect: 'declared',
     run: remove,
+    copiesNoValues: true,
+    tips: ['request_policy:multi_shard', 'response_policy:agg_sum'],
     since: '4.0.0',
     summary: 'Removes keys',
   },
@@ -87,7 +93,12 @@ const plainCommands: readonly Command[] = [
     ...MULTI_KEY_SPEC,
     name: 'exists',
     flags: READONLY | FAST,
+    keySpecs: [keysFrom(1, 'RO')],
     run: exists,
+    replyCache: 'key',
+    replicaRead: 'peeks',
+    copiesNoValues: true,
+    tips: ['request_policy:multi_shard', 'response_policy:agg_sum'],
     since: '1.0.0',
     summary: 'Counts how many of the keys exist',
   },
@@ -95,7 +106,9 @@ const plainCommands: readonly Command[] = [
     ...MULTI_KEY_SPEC,
     name: 'touch',
     flags: READONLY | FAST,
+    keySpecs: [keysFrom(1, 'RO')],
     run: touch,
+    tips: ['request_policy:multi_shard', 'response_policy:agg_sum'],
     since: '3.2.1',
     summary: 'Updates the last access time of keys and counts those that exist',
   },
@@ -103,10 +116,13 @@ const plainCommands: readonly Command[] = [
     name: 'type',
     arity: 2,
     flags: READONLY | FAST,
-    keys: FIRST_KEY,
+    keySpecs: INSPECTS_KEY,
     group: 'generic',
     categories: ['keyspace'],
     run: type,
+    replyCache: 'key',
+    replicaRead: 'peeks',
+    copiesNoValues: true,
     since: '1.0.0',
     summary: 'Returns the type of a value',
     complexity: 'O(1)',

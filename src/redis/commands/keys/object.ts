@@ -6,6 +6,7 @@ import { idleSeconds, lfuCounter, lruClock } from '../../../store/eviction/acces
 import type { Call } from '../call.ts'
 import { type Command, LOADING, READONLY, STALE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
+import { keyAt } from '../key-specs.ts'
 import { findNoTouchNoNotify } from './no-touch-lookup.ts'
 
 const SHARED_INTEGERS = 10_000
@@ -91,7 +92,6 @@ function policyOf(call: Call): string {
 const COMMON = {
   arity: 3,
   flags: READONLY,
-  keys: { first: 2, last: 2, step: 1 },
   group: 'generic',
   categories: ['keyspace'],
   complexity: 'O(1)',
@@ -111,28 +111,36 @@ export const objectCommand: Command = {
     {
       ...COMMON,
       name: 'encoding',
+      keySpecs: [keyAt(2, 'RO')],
       run: encoding,
+      tips: ['nondeterministic_output'],
       since: '2.2.3',
       summary: 'Returns the encoding of a value',
     },
     {
       ...COMMON,
       name: 'refcount',
+      keySpecs: [keyAt(2, 'RO')],
       run: referenceCount,
+      tips: ['nondeterministic_output'],
       since: '2.2.3',
       summary: 'Returns the number of references to a value',
     },
     {
       ...COMMON,
       name: 'idletime',
+      keySpecs: [keyAt(2, 'RO')],
       run: idleTime,
+      tips: ['nondeterministic_output'],
       since: '2.2.3',
       summary: 'Returns the number of seconds since a key was last accessed',
     },
     {
       ...COMMON,
       name: 'freq',
+      keySpecs: [keyAt(2, 'RO')],
       run: frequency,
+      tips: ['nondeterministic_output'],
       since: '4.0.0',
       summary: 'Returns the logarithmic access frequency counter of a key',
     },

@@ -9,8 +9,9 @@ import type { Origin } from '../../../store/effects/effect-log.ts'
 import { copyEntry } from '../../../store/entry-codec.ts'
 import { NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC } from '../call.ts'
-import { type Command, DENYOOM, FAST, FIRST_KEY, TWO_KEYS, WRITE } from '../command.ts'
+import { type Command, DENYOOM, FAST, WRITE } from '../command.ts'
 import { isSelectable } from '../connection/connection.ts'
+import { keyAt, READS_AND_UPDATES_KEY } from '../key-specs.ts'
 
 const INT32_MAX = 2147483647
 const INT32_MIN = -2147483648
@@ -158,7 +159,7 @@ export const renameCommands: readonly Command[] = [
     name: 'rename',
     arity: 3,
     flags: WRITE,
-    keys: TWO_KEYS,
+    keySpecs: [keyAt(1, 'RW access delete'), keyAt(2, 'OW update')],
     run: rename,
     since: '1.0.0',
     summary: 'Renames a key',
@@ -170,7 +171,7 @@ export const renameCommands: readonly Command[] = [
     name: 'renamenx',
     arity: 3,
     flags: WRITE | FAST,
-    keys: TWO_KEYS,
+    keySpecs: [keyAt(1, 'RW access delete'), keyAt(2, 'OW insert')],
     run: renamenx,
     since: '1.0.0',
     summary: 'Renames a key if the new key does not exist',
@@ -182,7 +183,7 @@ export const renameCommands: readonly Command[] = [
     name: 'copy',
     arity: -3,
     flags: WRITE | DENYOOM,
-    keys: TWO_KEYS,
+    keySpecs: [keyAt(1, 'RO access'), keyAt(2, 'OW update')],
     run: copy,
     since: '6.2.0',
     summary: 'Copies a value to another key',
@@ -194,7 +195,7 @@ export const renameCommands: readonly Command[] = [
     name: 'move',
     arity: 3,
     flags: WRITE | FAST,
-    keys: FIRST_KEY,
+    keySpecs: READS_AND_UPDATES_KEY,
     run: move,
     since: '1.0.0',
     summary: 'Moves a key to another database',

@@ -7,7 +7,8 @@
 
 import { INT64_MAX } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC } from '../call.ts'
-import { type Command, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { type Command, FAST, READONLY, WRITE } from '../command.ts'
+import { READS_KEY, UPDATES_KEY } from '../key-specs.ts'
 import { printable } from '../printable.ts'
 import { EXPIRY_EX, EXPIRY_EXAT, EXPIRY_PX, EXPIRY_PXAT, readExpiry } from './expiry-arguments.ts'
 import { findNoTouch } from './no-touch-lookup.ts'
@@ -110,7 +111,7 @@ function replyLargeExpiry(call: Call, expiryMs: number, fromMs: number, isInSeco
   call.reply.integerBig(isInSeconds ? (ms + 500n) / 1000n : ms)
 }
 
-const COMMON = { group: 'generic', keys: FIRST_KEY, categories: ['keyspace'], complexity: 'O(1)' } as const
+const COMMON = { group: 'generic', categories: ['keyspace'], complexity: 'O(1)' } as const
 const SETTER = { ...COMMON, arity: -3, flags: WRITE | FAST, effect: 'declared' } as const
 const GETTER = { ...COMMON, arity: 2, flags: READONLY | FAST, syntax: 'key' } as const
 const CONDITIONS = '[NX|XX|GT|LT]'
@@ -119,7 +120,9 @@ export const timeToLiveCommands: readonly Command[] = [
   {
     ...SETTER,
     name: 'expire',
+    keySpecs: UPDATES_KEY,
     run: (call) => expire(call, EXPIRY_EX),
+    copiesNoValues: true,
     since: '1.0.0',
     summary: 'Makes a key expire after a number of seconds',
     syntax: `key seconds ${CONDITIONS}`,
@@ -127,7 +130,9 @@ export const timeToLiveCommands: readonly Command[] = [
   {
     ...SETTER,
     name: 'pexpire',
+    keySpecs: UPDATES_KEY,
     run: (call) => expire(call, EXPIRY_PX),
+    copiesNoValues: true,
     since: '2.6.0',
     summary: 'Makes a key expire after a number of milliseconds',
     syntax: `key milliseconds ${CONDITIONS}`,
@@ -135,6 +140,7 @@ export const timeToLiveCommands: readonly Command[] = [
   {
     ...SETTER,
     name: 'expireat',
+    keySpecs: UPDATES_KEY,
     run: (call) => expire(call, EXPIRY_EXAT),
     since: '1.2.0',
     summary: 'Makes a key expire at a Unix time in seconds',
@@ -143,6 +149,7 @@ export const timeToLiveCommands: readonly Command[] = [
   {
     ...SETTER,
     name: 'pexpireat',
+    keySpecs: UPDATES_KEY,
     run: (call) => expire(call, EXPIRY_PXAT),
     since: '2.6.0',
     summary: 'Makes a key expire at a Unix time in milliseconds',
@@ -153,6 +160,7 @@ export const timeToLiveCommands: readonly Command[] = [
     name: 'persist',
     arity: 2,
     flags: WRITE | FAST,
+    keySpecs: UPDATES_KEY,
     effect: 'declared',
     run: persist,
     since: '2.2.0',
@@ -162,28 +170,42 @@ export const timeToLiveCommands: readonly Command[] = [
   {
     ...GETTER,
     name: 'ttl',
+    keySpecs: READS_KEY,
     run: (call) => timeToLive(call, true, false),
+    replyCache: 'ttl-seconds',
+    copiesNoValues: true,
+    tips: ['nondeterministic_output'],
     since: '1.0.0',
     summary: 'Returns the remaining time to live of a key, in seconds',
   },
   {
     ...GETTER,
     name: 'pttl',
+    keySpecs: READS_KEY,
     run: (call) => timeToLive(call, false, false),
+    replyCache: 'ttl-milliseconds',
+    copiesNoValues: true,
+    tips: ['nondeterministic_output'],
     since: '2.6.0',
     summary: 'Returns the remaining time to live of a key, in milliseconds',
   },
   {
     ...GETTER,
     name: 'expiretime',
+    keySpecs: READS_KEY,
     run: (call) => timeToLive(call, true, true),
+    replyCache: 'key',
+    replicaRead: 'peeks',
     since: '7.0.0',
     summary: 'Returns the Unix time in seconds at which a key expires',
   },
   {
     ...GETTER,
     name: 'pexpiretime',
+    keySpecs: READS_KEY,
     run: (call) => timeToLive(call, false, true),
+    replyCache: 'key',
+    replicaRead: 'peeks',
     since: '7.0.0',
     summary: 'Returns the Unix time in milliseconds at which a key expires',
   },

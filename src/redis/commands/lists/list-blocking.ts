@@ -21,8 +21,9 @@ import {
 } from '../blocking.ts'
 import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
 import { rejectIfTooLarge } from '../collection-limit.ts'
-import { BLOCKING, type Command, DENYOOM, KEYS_BUT_LAST, MOVABLE_KEYS, TWO_KEYS, WRITE } from '../command.ts'
+import { BLOCKING, type Command, DENYOOM, MOVABLE_KEYS, WRITE } from '../command.ts'
 import { keysAfterCount } from '../counted-keys.ts'
+import { countedKeysAt, keysFrom, MOVES_BETWEEN_KEYS } from '../key-specs.ts'
 import { dropFromEnd, takeFromEnd } from './list-ends.ts'
 
 const SCRATCH_BYTES = 4096
@@ -150,7 +151,7 @@ export const listBlockingCommands: readonly Command[] = [
     name: 'lmove',
     arity: 5,
     flags: WRITE | DENYOOM,
-    keys: TWO_KEYS,
+    keySpecs: MOVES_BETWEEN_KEYS,
     group: 'list',
     effect: 'declared',
     run: lmove,
@@ -163,7 +164,7 @@ export const listBlockingCommands: readonly Command[] = [
     name: 'rpoplpush',
     arity: 3,
     flags: WRITE | DENYOOM,
-    keys: TWO_KEYS,
+    keySpecs: MOVES_BETWEEN_KEYS,
     group: 'list',
     effect: 'declared',
     run: rpoplpush,
@@ -171,6 +172,7 @@ export const listBlockingCommands: readonly Command[] = [
     since: '1.2.0',
     complexity: 'O(1)',
     syntax: 'source destination',
+    deprecated: { since: '6.2.0', replacedBy: '`LMOVE` with the `RIGHT` and `LEFT` arguments' },
   },
   {
     name: 'lmpop',
@@ -178,6 +180,7 @@ export const listBlockingCommands: readonly Command[] = [
     flags: WRITE | MOVABLE_KEYS,
     group: 'list',
     effect: 'declared',
+    keySpecs: [countedKeysAt(1, 'RW access delete')],
     findKeys: (call, into) => keysAfterCount(call, 1, into),
     isBulkPop: true,
     run: (call) => multiPop(call, LIST, false),
@@ -191,7 +194,7 @@ export const listBlockingCommands: readonly Command[] = [
     arity: -3,
     flags: WRITE | BLOCKING,
     timeout: -1,
-    keys: KEYS_BUT_LAST,
+    keySpecs: [keysFrom(1, 'RW access delete', { last: -2 })],
     group: 'list',
     effect: 'declared',
     crossNode: 'one-slot',
@@ -206,7 +209,7 @@ export const listBlockingCommands: readonly Command[] = [
     arity: -3,
     flags: WRITE | BLOCKING,
     timeout: -1,
-    keys: KEYS_BUT_LAST,
+    keySpecs: [keysFrom(1, 'RW access delete', { last: -2 })],
     group: 'list',
     effect: 'declared',
     crossNode: 'one-slot',
@@ -221,7 +224,7 @@ export const listBlockingCommands: readonly Command[] = [
     arity: 6,
     flags: WRITE | DENYOOM | BLOCKING,
     timeout: -1,
-    keys: TWO_KEYS,
+    keySpecs: MOVES_BETWEEN_KEYS,
     group: 'list',
     effect: 'declared',
     crossNode: 'one-slot',
@@ -236,7 +239,7 @@ export const listBlockingCommands: readonly Command[] = [
     arity: 4,
     flags: WRITE | DENYOOM | BLOCKING,
     timeout: -1,
-    keys: TWO_KEYS,
+    keySpecs: MOVES_BETWEEN_KEYS,
     group: 'list',
     effect: 'declared',
     crossNode: 'one-slot',
@@ -245,6 +248,7 @@ export const listBlockingCommands: readonly Command[] = [
     since: '2.2.0',
     complexity: 'O(1)',
     syntax: 'source destination timeout',
+    deprecated: { since: '6.2.0', replacedBy: '`BLMOVE` with the `RIGHT` and `LEFT` arguments' },
   },
   {
     name: 'blmpop',
@@ -253,6 +257,7 @@ export const listBlockingCommands: readonly Command[] = [
     timeout: 1,
     group: 'list',
     effect: 'declared',
+    keySpecs: [countedKeysAt(2, 'RW access delete')],
     findKeys: (call, into) => keysAfterCount(call, 2, into),
     crossNode: 'one-slot',
     isBulkPop: true,

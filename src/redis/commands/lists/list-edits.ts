@@ -8,7 +8,8 @@ import { ListCursor, listErase, listInsert, listLength, listSet } from '../../..
 import { reusable } from '../../../store/reusable.ts'
 import { NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, DENYOOM, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, READONLY, WRITE } from '../command.ts'
+import { DELETES_FROM_KEY, INSERTS_INTO_KEY, READS_KEY, UPDATES_KEY } from '../key-specs.ts'
 import { readSignedCount } from '../signed-count.ts'
 
 const RANK_IS_ZERO =
@@ -159,7 +160,7 @@ export const listEditCommands: readonly Command[] = [
     name: 'lset',
     arity: 4,
     flags: WRITE | DENYOOM,
-    keys: FIRST_KEY,
+    keySpecs: UPDATES_KEY,
     group: 'list',
     effect: 'self',
     run: lset,
@@ -172,7 +173,7 @@ export const listEditCommands: readonly Command[] = [
     name: 'linsert',
     arity: 5,
     flags: WRITE | DENYOOM,
-    keys: FIRST_KEY,
+    keySpecs: INSERTS_INTO_KEY,
     group: 'list',
     effect: 'self',
     run: linsert,
@@ -185,7 +186,7 @@ export const listEditCommands: readonly Command[] = [
     name: 'lrem',
     arity: 4,
     flags: WRITE,
-    keys: FIRST_KEY,
+    keySpecs: DELETES_FROM_KEY,
     group: 'list',
     effect: 'self',
     run: lrem,
@@ -198,9 +199,11 @@ export const listEditCommands: readonly Command[] = [
     name: 'lpos',
     arity: -3,
     flags: READONLY,
-    keys: FIRST_KEY,
+    keySpecs: READS_KEY,
     group: 'list',
     run: lpos,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Returns the position of a value in a list',
     since: '6.0.6',
     complexity: 'O(N) where N is the number of elements compared',

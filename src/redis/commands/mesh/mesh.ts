@@ -28,6 +28,7 @@ import {
   STALE,
 } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
+import { keyAt } from '../key-specs.ts'
 import { CHAOS_HELP, CHAOS_SYNTAX, chaos } from './mesh-chaos.ts'
 import { REBALANCE_HELP, rebalanceCommand, SLOTS_HELP, slotsCommand } from './mesh-slots.ts'
 
@@ -416,9 +417,10 @@ const itemCommand: Command = {
   name: 'item',
   arity: 3,
   flags: READONLY | FAST,
-  keys: { first: 2, last: 2, step: 1 },
+  keySpecs: [keyAt(2, 'RO access')],
   group: 'cluster',
   run: item,
+  replicaRead: 'touches',
   since: '0.1.0',
   complexity: 'O(1)',
   syntax: 'key',
@@ -441,11 +443,11 @@ const subcommands: readonly Command[] = [
   { ...READ_SPEC, name: 'hints', arity: 2, serve: hints, complexity: PER_NODE, syntax: '', summary: 'Reports the missed writes (hints) recorded for unreachable nodes' },
   { ...READ_SPEC, name: 'events', arity: -2, serve: events, complexity: 'O(N) where N is the number of events', syntax: '[count]', summary: 'Returns the latest membership events' },
   { ...READ_SPEC, name: 'limits', arity: 2, serve: limits, syntax: '', summary: 'Returns the size and the limit of every bounded resource' },
-  { ...READ_SPEC, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns statistics of the mesh' },
-  { ...READ_SPEC, name: 'consistency', arity: -2, serve: consistency, syntax: '[READ one|quorum|all] [WRITE one|quorum|all]', summary: 'Sets or returns the consistency levels of this connection' },
-  { ...READ_SPEC, name: 'scope', arity: -2, flags: NOSCRIPT | LOADING | STALE, serve: scope, syntax: '[MESH|NODE]', summary: 'Sets or returns whether commands such as CLIENT LIST and MONITOR cover all nodes or only this one' },
+  { ...READ_SPEC, name: 'info', arity: 2, serve: info, syntax: '', followsEarlierRequests: true, summary: 'Returns statistics of the mesh' },
+  { ...READ_SPEC, name: 'consistency', arity: -2, serve: consistency, syntax: '[READ one|quorum|all] [WRITE one|quorum|all]', restAccess: 'unavailable', summary: 'Sets or returns the consistency levels of this connection' },
+  { ...READ_SPEC, name: 'scope', arity: -2, flags: NOSCRIPT | LOADING | STALE, serve: scope, syntax: '[MESH|NODE]', restAccess: 'unavailable', ignoresPause: true, summary: 'Sets or returns whether commands such as CLIENT LIST and MONITOR cover all nodes or only this one' },
   { ...READ_SPEC, name: 'chaos', arity: -3, flags: ADMIN | NOSCRIPT | LOADING | STALE, serve: chaos, complexity: PER_NODE, syntax: CHAOS_SYNTAX, summary: "Injects faults into this node's peer traffic, for testing" },
-  { ...READ_SPEC, name: 'trace', arity: 3, flags: NOSCRIPT | LOADING | STALE, serve: trace, syntax: 'traceparent|OFF', summary: 'Sets the trace context of this connection' },
+  { ...READ_SPEC, name: 'trace', arity: 3, flags: NOSCRIPT | LOADING | STALE, serve: trace, syntax: 'traceparent|OFF', restAccess: 'unavailable', summary: 'Sets the trace context of this connection' },
   itemCommand,
   rebalanceCommand,
   repairCommand,

@@ -21,6 +21,7 @@ import {
   STALE,
 } from '../command.ts'
 import { keysAfterCount } from '../counted-keys.ts'
+import { countedKeysAt } from '../key-specs.ts'
 import { NO_SCRIPT, resolveScript } from './script-lookup.ts'
 
 const KEY_COUNT_AT = 2
@@ -28,7 +29,8 @@ const KEY_COUNT_AT = 2
 function run(call: Call, lookupBy: ScriptName): void {
   const { args, node, reply, session } = call
   // Monitors see the script before its commands.
-  if (node.monitors.isWatched && isShownHere(session)) node.monitors.feed(session, args, call.nowMs)
+  if (node.monitors.isWatched && isShownHere(session))
+    node.monitors.feed(session, call.spec, args, call.nowMs)
   const keyCount = call.integer(KEY_COUNT_AT)
   if (!(keyCount >= 0 && keyCount < args.count - KEY_COUNT_AT))
     return reply.error(keyCountError(call, lookupBy))
@@ -68,12 +70,27 @@ function withReadOnlyVariant(
     complexity: 'Depends on the script',
     syntax: `${first} numkeys [key [key ...]] [arg [arg ...]]`,
   } satisfies Partial<Command>
+  // Redis has no note for EVALSHA.
+  const worstCase = (assumed: string): { notes?: string } =>
+    lookupBy === 'sha'
+      ? {}
+      : { notes: `We cannot tell how the keys will be used so we assume the worst, ${assumed}` }
   return [
-    { ...common, name, flags: flags | MAY_REPLICATE | SCRIPT_MAY_WRITE, since, summary },
+    {
+      ...common,
+      name,
+      flags: flags | MAY_REPLICATE | SCRIPT_MAY_WRITE,
+      keySpecs: [countedKeysAt(KEY_COUNT_AT, 'RW access update', worstCase('RW and UPDATE'))],
+      since,
+      summary,
+    },
     {
       ...common,
       name: `${name}_ro`,
       flags: flags | READONLY,
+      keySpecs: [countedKeysAt(KEY_COUNT_AT, 'RO access', worstCase('RO and ACCESS'))],
+      // A script could block the node.
+      restAccess: 'write',
       since: '7.0.0',
       summary: `${summary} in read-only mode`,
     },

@@ -181,14 +181,14 @@ const PER_FUNCTION = 'O(N) for N functions'
 
 // biome-ignore format: one definition per line
 const SUBCOMMANDS: readonly Command[] = [
-  { ...COMMON, name: 'load', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: ordered(load), changesCatalog: true, complexity: 'O(N) for code of N bytes', syntax: '[REPLACE] function-code', summary: 'Creates a library on all nodes' },
-  { ...COMMON, name: 'delete', arity: 3, flags: WRITE | NOSCRIPT, serve: ordered(remove), changesCatalog: true, syntax: 'library-name', summary: 'Removes a library from all nodes' },
-  { ...COMMON, name: 'flush', arity: -2, flags: WRITE | NOSCRIPT, serve: ordered(flush), changesCatalog: true, complexity: PER_FUNCTION, syntax: '[ASYNC|SYNC]', summary: 'Removes all libraries from all nodes' },
-  { ...COMMON, name: 'restore', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: ordered(restore), changesCatalog: true, complexity: PER_FUNCTION, syntax: 'serialized-value [FLUSH|APPEND|REPLACE]', summary: 'Restores libraries from a FUNCTION DUMP payload on all nodes' },
+  { ...COMMON, name: 'load', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: ordered(load), changesCatalog: true, complexity: 'O(N) for code of N bytes', syntax: '[REPLACE] function-code', tips: ['request_policy:all_shards', 'response_policy:all_succeeded'], summary: 'Creates a library on all nodes' },
+  { ...COMMON, name: 'delete', arity: 3, flags: WRITE | NOSCRIPT, serve: ordered(remove), changesCatalog: true, syntax: 'library-name', tips: ['request_policy:all_shards', 'response_policy:all_succeeded'], summary: 'Removes a library from all nodes' },
+  { ...COMMON, name: 'flush', arity: -2, flags: WRITE | NOSCRIPT, serve: ordered(flush), changesCatalog: true, complexity: PER_FUNCTION, syntax: '[ASYNC|SYNC]', tips: ['request_policy:all_shards', 'response_policy:all_succeeded'], summary: 'Removes all libraries from all nodes' },
+  { ...COMMON, name: 'restore', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: ordered(restore), changesCatalog: true, complexity: PER_FUNCTION, syntax: 'serialized-value [FLUSH|APPEND|REPLACE]', tips: ['request_policy:all_shards', 'response_policy:all_succeeded'], summary: 'Restores libraries from a FUNCTION DUMP payload on all nodes' },
   { ...COMMON, name: 'dump', arity: 2, serve: dump, isForwardable: true, complexity: PER_FUNCTION, summary: 'Returns all libraries as a payload that Redis can read too' },
-  { ...COMMON, name: 'list', arity: -2, serve: list, isForwardable: true, complexity: PER_FUNCTION, syntax: '[LIBRARYNAME library-name-pattern] [WITHCODE]', summary: 'Lists the libraries and their functions' },
-  { ...COMMON, name: 'stats', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: stats, summary: 'Describes the running function and counts the libraries' },
-  { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'FUNCTION'), summary: 'Kills the running function if it has not performed a write' },
+  { ...COMMON, name: 'list', arity: -2, serve: list, isForwardable: true, complexity: PER_FUNCTION, syntax: '[LIBRARYNAME library-name-pattern] [WITHCODE]', tips: ['nondeterministic_output_order'], summary: 'Lists the libraries and their functions' },
+  { ...COMMON, name: 'stats', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: stats, tips: ['nondeterministic_output', 'request_policy:all_shards', 'response_policy:special'], summary: 'Describes the running function and counts the libraries' },
+  { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'FUNCTION'), tips: ['request_policy:all_shards', 'response_policy:one_succeeded'], summary: 'Kills the running function if it has not performed a write' },
   { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, serve: (call) => writeHelp(call.reply, 'FUNCTION', HELP), summary: 'Lists the subcommands' },
 ]
 

@@ -49,10 +49,10 @@ const COMMON = {
 
 // biome-ignore format: one definition per line
 const SUBCOMMANDS: readonly Command[] = [
-  { ...COMMON, name: 'load', arity: 3, flags: NOSCRIPT | STALE, serve: load, isForwardable: true, complexity: 'O(N) for a script of N bytes', syntax: 'script', summary: 'Puts a script into the caches of all nodes' },
-  { ...COMMON, name: 'exists', arity: -3, serve: exists, isForwardable: true, complexity: 'O(N) for N scripts', syntax: 'sha1 [sha1 ...]', summary: 'Returns which scripts are in the cache' },
-  { ...COMMON, name: 'flush', arity: -2, serve: flush, isForwardable: true, complexity: 'O(N) for N cached scripts', syntax: '[ASYNC|SYNC]', summary: 'Removes all scripts from the caches of all nodes' },
-  { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'SCRIPT'), summary: 'Kills the running script if it has not performed a write' },
+  { ...COMMON, name: 'load', arity: 3, flags: NOSCRIPT | STALE, serve: load, isForwardable: true, complexity: 'O(N) for a script of N bytes', syntax: 'script', changesScriptCache: true, tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'], summary: 'Puts a script into the caches of all nodes' },
+  { ...COMMON, name: 'exists', arity: -3, serve: exists, isForwardable: true, complexity: 'O(N) for N scripts', syntax: 'sha1 [sha1 ...]', tips: ['request_policy:all_shards', 'response_policy:agg_logical_and'], summary: 'Returns which scripts are in the cache' },
+  { ...COMMON, name: 'flush', arity: -2, serve: flush, isForwardable: true, complexity: 'O(N) for N cached scripts', syntax: '[ASYNC|SYNC]', changesScriptCache: true, tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'], summary: 'Removes all scripts from the caches of all nodes' },
+  { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'SCRIPT'), tips: ['request_policy:all_shards', 'response_policy:one_succeeded'], summary: 'Kills the running script if it has not performed a write' },
   { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, since: '5.0.0', serve: (call) => writeHelp(call.reply, 'SCRIPT', HELP), summary: 'Lists the subcommands' },
 ]
 

@@ -2,7 +2,8 @@
  * CONFIG GET, SET, REWRITE and RESETSTAT. Directives are defined in src/config.
  */
 
-import { replicatedDirectivesOf } from '../../../config/directives.ts'
+import type { Args } from '../../../../resp/index.ts'
+import { findDirective, replicatedDirectivesOf } from '../../../config/directives.ts'
 import { quoteToken } from '../../../config/tokens.ts'
 import { createKeyspaceStats } from '../../../store/keyspace.ts'
 import { createDefragmentationStats } from '../../../store/memory/defragmentation.ts'
@@ -98,6 +99,11 @@ function help(call: Call): void {
   writeHelp(call.reply, 'CONFIG', HELP)
 }
 
+/** CONFIG SET name value [name value ...] */
+function isSecretValue(args: Args, i: number): boolean {
+  return i > 2 && i % 2 === 1 && findDirective(args.text(i - 1))?.isSecret === true
+}
+
 const COMMON = { flags: ADMIN | NOSCRIPT | LOADING | STALE, group: 'server', since: '2.0.0' } as const
 
 export const configCommand: Command = {
@@ -124,6 +130,9 @@ export const configCommand: Command = {
       name: 'set',
       arity: -4,
       serve: set,
+      needsLoadedData: true,
+      isSecret: isSecretValue,
+      tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'],
       complexity: 'O(N) for N directives',
       syntax: 'parameter value [parameter value ...]',
       summary: 'Sets configuration parameters atomically; most apply to all nodes',
@@ -133,6 +142,7 @@ export const configCommand: Command = {
       name: 'resetstat',
       arity: 2,
       serve: resetStatistics,
+      tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'],
       complexity: 'O(1)',
       syntax: '',
       summary: 'Resets the INFO counters',
@@ -142,6 +152,7 @@ export const configCommand: Command = {
       name: 'rewrite',
       arity: 2,
       serve: rewrite,
+      tips: ['request_policy:all_nodes', 'response_policy:all_succeeded'],
       since: '2.8.0',
       complexity: 'O(1)',
       syntax: '',

@@ -359,8 +359,10 @@ export const debugCommand: Command = {
   flags: ADMIN | NOSCRIPT | LOADING | STALE,
   group: 'server',
   serve: debug,
+  needsLoadedData: true,
   since: '1.0.0',
   complexity: 'Depends on subcommand',
   syntax: 'subcommand [argument [argument ...]]',
   summary: 'Runs internal functions for tests and tools',
+  isSystem: true,
 }

@@ -9,6 +9,7 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, READONLY, STALE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
+import { keyAt } from '../key-specs.ts'
 import { findNoTouchNoNotify } from '../keys/no-touch-lookup.ts'
 import { type MemoryStats, memoryStats, ratio } from './memory-stats.ts'
 
@@ -204,21 +205,40 @@ export const memoryCommand: Command = {
   complexity: 'Depends on subcommand',
   summary: 'Returns information about memory',
   subcommands: [
-    { ...COMMON, name: 'doctor', serve: doctor, summary: 'Reports on problems with memory' },
+    {
+      ...COMMON,
+      name: 'doctor',
+      serve: doctor,
+      tips: ['nondeterministic_output', 'request_policy:all_shards', 'response_policy:special'],
+      summary: 'Reports on problems with memory',
+    },
     {
       ...COMMON,
       name: 'malloc-stats',
       serve: allocatorStats,
+      tips: ['nondeterministic_output', 'request_policy:all_shards', 'response_policy:special'],
       summary: 'Returns statistics of the allocators',
     },
-    { ...COMMON, name: 'purge', serve: purge, summary: 'Returns unused memory to the system' },
-    { ...COMMON, name: 'stats', serve: stats, summary: 'Returns a breakdown of memory usage' },
+    {
+      ...COMMON,
+      name: 'purge',
+      serve: purge,
+      tips: ['request_policy:all_shards', 'response_policy:all_succeeded'],
+      summary: 'Returns unused memory to the system',
+    },
+    {
+      ...COMMON,
+      name: 'stats',
+      serve: stats,
+      tips: ['nondeterministic_output', 'request_policy:all_shards', 'response_policy:special'],
+      summary: 'Returns a breakdown of memory usage',
+    },
     {
       ...COMMON,
       name: 'usage',
       arity: -3,
       flags: READONLY,
-      keys: { first: 2, last: 2, step: 1 },
+      keySpecs: [keyAt(2, 'RO')],
       run: usage,
       syntax: 'key [SAMPLES count]',
       summary: 'Returns the memory usage of a key and its value',

@@ -183,6 +183,7 @@ export const persistenceCommands: readonly Command[] = [
     flags: LOADING | STALE | FAST,
     categories: ['admin', 'dangerous'],
     serve: lastSave,
+    tips: ['nondeterministic_output'],
     complexity: 'O(1)',
     summary: 'Returns the time of the last snapshot of this node',
   },
@@ -194,10 +195,13 @@ export const persistenceCommands: readonly Command[] = [
     categories: ['connection'],
     serve: waitForSync,
     isForwardable: true,
+    followsEarlierRequests: true,
+    tips: ['request_policy:all_shards', 'response_policy:agg_min'],
     since: '7.2.0',
     complexity: 'O(1)',
     summary:
       'Waits until the primary and the given number of replicas have synced all preceding writes to disk',
     syntax: 'numlocal numreplicas timeout',
+    argumentTypes: { timeout: 'integer' },
   },
 ]

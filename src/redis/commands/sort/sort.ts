@@ -22,13 +22,13 @@ import { LIST_ELEMENT_BYTES, rejectIfTooLarge, TOO_LARGE } from '../collection-l
 import {
   type Command,
   DENYOOM,
-  FIRST_KEY,
   type IndirectKeyFinder,
   type KeyFinder,
   MOVABLE_KEYS,
   READONLY,
   WRITE,
 } from '../command.ts'
+import { keyAt, unknownKeys } from '../key-specs.ts'
 import { CommandStopped } from '../request-budget.ts'
 import { SortElements } from './sort-elements.ts'
 
@@ -369,9 +369,12 @@ const patternKeyFinder: IndirectKeyFinder = {
   },
 }
 
+const PATTERN_KEYS = unknownKeys('RO access', {
+  notes:
+    "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive from the content of the key we sort",
+})
 const COMMON = {
   arity: -2,
-  keys: FIRST_KEY,
   indirectKeys: patternKeyFinder,
   group: 'generic',
   categories: ['set', 'sortedset', 'list', 'dangerous'],
@@ -384,6 +387,14 @@ export const sortCommands: readonly Command[] = [
     ...COMMON,
     name: 'sort',
     flags: WRITE | DENYOOM | MOVABLE_KEYS,
+    keySpecs: [
+      keyAt(1, 'RO access'),
+      PATTERN_KEYS,
+      unknownKeys('OW update', {
+        notes:
+          "For the optional STORE keyword. It is marked 'unknown' because the keyword can appear anywhere in the argument array",
+      }),
+    ],
     findKeys: findSortKeys,
     effect: 'declared',
     onlyReads: (args) => storeArgumentOf(args) === 0,
@@ -396,6 +407,7 @@ export const sortCommands: readonly Command[] = [
     ...COMMON,
     name: 'sort_ro',
     flags: READONLY | MOVABLE_KEYS,
+    keySpecs: [keyAt(1, 'RO access'), PATTERN_KEYS],
     findKeys: (_call, into) => into.push(1),
     run: (call) => sort(call, false),
     since: '7.0.0',

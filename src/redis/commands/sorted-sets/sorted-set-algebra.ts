@@ -9,8 +9,9 @@ import { LargeSortedSet } from '../../../store/sorted-sets/large-sorted-set.ts'
 import { SortedSetWalk } from '../../../store/sorted-sets/sorted-set-walk.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from '../arguments.ts'
 import type { Call } from '../call.ts'
-import { type Command, DENYOOM, FIRST_KEY, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
 import { keysAfterCount } from '../counted-keys.ts'
+import { countedKeysAt, keyAt } from '../key-specs.ts'
 import { eachMember, type ScoredVisitor, type Source, scoreIn, sourceOf } from './sorted-set-sources.ts'
 import { storeSortedSet } from './sorted-set-store.ts'
 
@@ -268,9 +269,11 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     name: 'zunion',
     arity: -3,
     flags: READONLY | MOVABLE_KEYS,
+    keySpecs: [countedKeysAt(1, 'RO access')],
     findKeys: sourcesOnly,
     group: 'sorted-set',
     run: replyHandler(union, true),
+    replicaRead: 'touches',
     summary: 'Returns the union of sorted sets, with combined scores',
     since: '6.2.0',
     complexity: UNION_COST,
@@ -280,9 +283,11 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     name: 'zinter',
     arity: -3,
     flags: READONLY | MOVABLE_KEYS,
+    keySpecs: [countedKeysAt(1, 'RO access')],
     findKeys: sourcesOnly,
     group: 'sorted-set',
     run: replyHandler(intersect, true),
+    replicaRead: 'touches',
     summary: 'Returns the intersection of sorted sets, with combined scores',
     since: '6.2.0',
     complexity: INTERSECTION_COST,
@@ -292,9 +297,11 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     name: 'zdiff',
     arity: -3,
     flags: READONLY | MOVABLE_KEYS,
+    keySpecs: [countedKeysAt(1, 'RO access')],
     findKeys: sourcesOnly,
     group: 'sorted-set',
     run: replyHandler(subtract, false),
+    replicaRead: 'touches',
     summary: 'Returns the difference between the first sorted set and the others',
     since: '6.2.0',
     complexity: DIFFERENCE_COST,
@@ -304,7 +311,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     name: 'zunionstore',
     arity: -4,
     flags: WRITE | DENYOOM | MOVABLE_KEYS,
-    keys: FIRST_KEY,
+    keySpecs: [keyAt(1, 'OW update'), countedKeysAt(2, 'RO access')],
     findKeys: targetAndSources,
     group: 'sorted-set',
     effect: 'declared',
@@ -318,7 +325,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     name: 'zinterstore',
     arity: -4,
     flags: WRITE | DENYOOM | MOVABLE_KEYS,
-    keys: FIRST_KEY,
+    keySpecs: [keyAt(1, 'OW update'), countedKeysAt(2, 'RO access')],
     findKeys: targetAndSources,
     group: 'sorted-set',
     effect: 'declared',
@@ -332,7 +339,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     name: 'zdiffstore',
     arity: -4,
     flags: WRITE | DENYOOM | MOVABLE_KEYS,
-    keys: FIRST_KEY,
+    keySpecs: [keyAt(1, 'OW update'), countedKeysAt(2, 'RO access')],
     findKeys: targetAndSources,
     group: 'sorted-set',
     effect: 'declared',
@@ -346,9 +353,11 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     name: 'zintercard',
     arity: -3,
     flags: READONLY | MOVABLE_KEYS,
+    keySpecs: [countedKeysAt(1, 'RO access')],
     findKeys: sourcesOnly,
     group: 'sorted-set',
     run: zintercard,
+    replicaRead: 'touches',
     summary: 'Counts the members of the intersection of sorted sets',
     since: '7.0.0',
     complexity: 'O(N*K) with N members in the smallest of K inputs',

@@ -11,8 +11,9 @@ import { SortedSetWalk } from '../../../store/sorted-sets/sorted-set-walk.ts'
 import { MUST_BE_POSITIVE, SYNTAX_ERROR } from '../arguments.ts'
 import { blockingPop, multiPop, type Poppable } from '../blocking.ts'
 import { type Call, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
-import { BLOCKING, type Command, FAST, FIRST_KEY, KEYS_BUT_LAST, MOVABLE_KEYS, WRITE } from '../command.ts'
+import { BLOCKING, type Command, FAST, MOVABLE_KEYS, WRITE } from '../command.ts'
 import { keysAfterCount } from '../counted-keys.ts'
+import { countedKeysAt, keysFrom, POPS_FROM_KEY } from '../key-specs.ts'
 
 const walk = reusable(new SortedSetWalk())
 
@@ -100,7 +101,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     name: 'zpopmin',
     arity: -2,
     flags: WRITE | FAST,
-    keys: FIRST_KEY,
+    keySpecs: POPS_FROM_KEY,
     group: 'sorted-set',
     effect: 'self',
     isBulkPop: true,
@@ -114,7 +115,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     name: 'zpopmax',
     arity: -2,
     flags: WRITE | FAST,
-    keys: FIRST_KEY,
+    keySpecs: POPS_FROM_KEY,
     group: 'sorted-set',
     effect: 'self',
     isBulkPop: true,
@@ -129,7 +130,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     arity: -3,
     flags: WRITE | BLOCKING | FAST,
     timeout: -1,
-    keys: KEYS_BUT_LAST,
+    keySpecs: [keysFrom(1, 'RW access delete', { last: -2 })],
     group: 'sorted-set',
     effect: 'declared',
     crossNode: 'one-slot',
@@ -145,7 +146,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     arity: -3,
     flags: WRITE | BLOCKING | FAST,
     timeout: -1,
-    keys: KEYS_BUT_LAST,
+    keySpecs: [keysFrom(1, 'RW access delete', { last: -2 })],
     group: 'sorted-set',
     effect: 'declared',
     crossNode: 'one-slot',
@@ -162,6 +163,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     flags: WRITE | MOVABLE_KEYS,
     group: 'sorted-set',
     effect: 'declared',
+    keySpecs: [countedKeysAt(1, 'RW access delete')],
     findKeys: (call, into) => keysAfterCount(call, 1, into),
     isBulkPop: true,
     run: (call) => multiPop(call, SORTED_SET, false),
@@ -177,6 +179,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     timeout: 1,
     group: 'sorted-set',
     effect: 'declared',
+    keySpecs: [countedKeysAt(2, 'RW access delete')],
     findKeys: (call, into) => keysAfterCount(call, 2, into),
     crossNode: 'one-slot',
     isBulkPop: true,

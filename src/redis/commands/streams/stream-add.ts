@@ -9,7 +9,8 @@ import { LOWEST_ID, StreamId } from '../../../store/streams/stream-id.ts'
 import { NODE_BYTES_MAX, opensNode, TrimRequest } from '../../../store/streams/stream-layout.ts'
 import { arityError, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, refuse, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, DENYOOM, FAST, FIRST_KEY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, FAST, WRITE } from '../command.ts'
+import { DELETES_FROM_KEY, keyAt } from '../key-specs.ts'
 import { type IdForm, INVALID_ID, parseId, readId } from './stream-arguments.ts'
 import { commit, commitMetadata, createStream, editsOf, wholeMs } from './stream-changes.ts'
 import { writeId } from './stream-replies.ts'
@@ -160,10 +161,13 @@ export const streamAddCommands: readonly Command[] = [
     name: 'xadd',
     arity: -5,
     flags: WRITE | DENYOOM | FAST,
-    keys: FIRST_KEY,
+    keySpecs: [
+      keyAt(1, 'RW update', { notes: 'UPDATE instead of INSERT because of the optional trimming feature' }),
+    ],
     group: 'stream',
     effect: 'declared',
     run: xadd,
+    tips: ['nondeterministic_output'],
     summary: 'Appends an entry to a stream, and optionally trims it',
     since: '5.0.0',
     complexity: 'O(1), and O(N) for N entries trimmed',
@@ -174,10 +178,11 @@ export const streamAddCommands: readonly Command[] = [
     name: 'xtrim',
     arity: -4,
     flags: WRITE,
-    keys: FIRST_KEY,
+    keySpecs: DELETES_FROM_KEY,
     group: 'stream',
     effect: 'declared',
     run: xtrim,
+    tips: ['nondeterministic_output'],
     summary: 'Removes the oldest entries of a stream',
     since: '5.0.0',
     complexity: 'O(N) for N entries removed',

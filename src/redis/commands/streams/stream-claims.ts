@@ -17,7 +17,8 @@ import { LOWEST_ID, StreamId } from '../../../store/streams/stream-id.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, refuse } from '../call.ts'
 import { rejectIfTooManyPending } from '../collection-limit.ts'
-import { type Command, FAST, FIRST_KEY, WRITE } from '../command.ts'
+import { type Command, FAST, WRITE } from '../command.ts'
+import { DELETES_FROM_KEY, UPDATES_KEY } from '../key-specs.ts'
 import { isReplyFull } from '../reply-limit.ts'
 import { groupOfCommand } from './group-lookup.ts'
 import { checkName, isId, parseId, quoted, readBound, readId } from './stream-arguments.ts'
@@ -219,10 +220,11 @@ export const streamClaimCommands: readonly Command[] = [
     name: 'xclaim',
     arity: -6,
     flags: WRITE | FAST,
-    keys: FIRST_KEY,
+    keySpecs: UPDATES_KEY,
     group: 'stream',
     effect: 'declared',
     run: xclaim,
+    tips: ['nondeterministic_output'],
     summary: 'Transfers pending entries to another consumer',
     since: '5.0.0',
     complexity: 'O(log N) for each id',
@@ -233,13 +235,15 @@ export const streamClaimCommands: readonly Command[] = [
     name: 'xautoclaim',
     arity: -6,
     flags: WRITE | FAST,
-    keys: FIRST_KEY,
+    keySpecs: DELETES_FROM_KEY,
     group: 'stream',
     effect: 'declared',
     run: xautoclaim,
+    tips: ['nondeterministic_output'],
     summary: 'Finds idle pending entries and transfers them to another consumer',
     since: '6.2.0',
     complexity: 'O(M log N) for a count of M',
     syntax: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
+    argumentTypes: { start: 'string' },
   },
 ]

@@ -9,7 +9,8 @@ import { type Stream, streamOf } from '../../../store/streams/stream.ts'
 import { StreamId } from '../../../store/streams/stream-id.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, refuse, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, FAST, FIRST_KEY, WRITE } from '../command.ts'
+import { type Command, FAST, WRITE } from '../command.ts'
+import { DELETES_FROM_KEY, keyAt } from '../key-specs.ts'
 import { groupAt } from './group-lookup.ts'
 import { checkIds, parseId, readId } from './stream-arguments.ts'
 import { commit, commitMetadata, editsOf } from './stream-changes.ts'
@@ -115,7 +116,6 @@ function readOptions(call: Call, from: number): boolean {
 
 const COMMON = {
   flags: WRITE | FAST,
-  keys: FIRST_KEY,
   group: 'stream',
   effect: 'declared',
   complexity: 'O(log N) for each id',
@@ -127,6 +127,7 @@ export const streamDeleteCommands: readonly Command[] = [
     ...COMMON,
     name: 'xdel',
     arity: -3,
+    keySpecs: DELETES_FROM_KEY,
     run: xdel,
     since: '5.0.0',
     summary: 'Removes entries from a stream',
@@ -136,6 +137,7 @@ export const streamDeleteCommands: readonly Command[] = [
     ...COMMON,
     name: 'xdelex',
     arity: -5,
+    keySpecs: DELETES_FROM_KEY,
     run: (call) => deleteByPolicy(call, false),
     since: '8.2.0',
     summary: 'Removes entries from a stream, with control over consumer group references',
@@ -145,6 +147,7 @@ export const streamDeleteCommands: readonly Command[] = [
     ...COMMON,
     name: 'xackdel',
     arity: -6,
+    keySpecs: [keyAt(1, 'RW update delete')],
     run: (call) => deleteByPolicy(call, true),
     since: '8.2.0',
     summary: 'Acknowledges entries for a group and removes them',

@@ -11,8 +11,9 @@ import { LOWEST_ID, StreamId } from '../../../store/streams/stream-id.ts'
 import { NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { rejectIfTooManyPending } from '../collection-limit.ts'
-import { type Command, DENYOOM, LOADING, SECOND_KEY, STALE, WRITE } from '../command.ts'
+import { type Command, DENYOOM, LOADING, STALE, WRITE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
+import { keyAt } from '../key-specs.ts'
 import { groupAt, groupOfSubcommand } from './group-lookup.ts'
 import { checkName, counterAt, nameAt, parseMinOrMaxId, readId } from './stream-arguments.ts'
 import { commit, commitMetadata, createStream, editsOf, touchConsumer } from './stream-changes.ts'
@@ -163,7 +164,7 @@ export const streamGroupCommands: readonly Command[] = [
         name: 'create',
         arity: -5,
         flags: WRITE | DENYOOM,
-        keys: SECOND_KEY,
+        keySpecs: [keyAt(2, 'RW insert')],
         group: 'stream',
         effect: 'declared',
         run: create,
@@ -176,7 +177,7 @@ export const streamGroupCommands: readonly Command[] = [
         name: 'setid',
         arity: -5,
         flags: WRITE,
-        keys: SECOND_KEY,
+        keySpecs: [keyAt(2, 'RW update')],
         group: 'stream',
         effect: 'declared',
         run: setId,
@@ -189,7 +190,7 @@ export const streamGroupCommands: readonly Command[] = [
         name: 'destroy',
         arity: 4,
         flags: WRITE,
-        keys: SECOND_KEY,
+        keySpecs: [keyAt(2, 'RW delete')],
         group: 'stream',
         effect: 'declared',
         run: destroy,
@@ -202,7 +203,7 @@ export const streamGroupCommands: readonly Command[] = [
         name: 'createconsumer',
         arity: 5,
         flags: WRITE | DENYOOM,
-        keys: SECOND_KEY,
+        keySpecs: [keyAt(2, 'RW insert')],
         group: 'stream',
         effect: 'declared',
         run: createConsumer,
@@ -215,7 +216,7 @@ export const streamGroupCommands: readonly Command[] = [
         name: 'delconsumer',
         arity: 5,
         flags: WRITE,
-        keys: SECOND_KEY,
+        keySpecs: [keyAt(2, 'RW delete')],
         group: 'stream',
         effect: 'declared',
         run: removeConsumer,

@@ -17,8 +17,9 @@ import { type Stream, streamOf } from '../../../store/streams/stream.ts'
 import { HIGHEST_ID, LOWEST_ID, StreamId } from '../../../store/streams/stream-id.ts'
 import { NO_SUCH_KEY, NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, LOADING, READONLY, SECOND_KEY, STALE } from '../command.ts'
+import { type Command, LOADING, READONLY, STALE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
+import { keyAt } from '../key-specs.ts'
 import { groupOfSubcommand } from './group-lookup.ts'
 import { wholeMs } from './stream-changes.ts'
 import { cursor, writeEntry, writeId, writeRange } from './stream-replies.ts'
@@ -180,7 +181,7 @@ export const streamInfoCommands: readonly Command[] = [
         name: 'stream',
         arity: -3,
         flags: READONLY,
-        keys: SECOND_KEY,
+        keySpecs: [keyAt(2, 'RO access')],
         group: 'stream',
         run: describeStream,
         summary: 'Returns the counters of a stream; with FULL also its entries and groups',
@@ -192,7 +193,7 @@ export const streamInfoCommands: readonly Command[] = [
         name: 'groups',
         arity: 3,
         flags: READONLY,
-        keys: SECOND_KEY,
+        keySpecs: [keyAt(2, 'RO access')],
         group: 'stream',
         run: describeGroups,
         summary: 'Lists the consumer groups of a stream',
@@ -204,9 +205,10 @@ export const streamInfoCommands: readonly Command[] = [
         name: 'consumers',
         arity: 4,
         flags: READONLY,
-        keys: SECOND_KEY,
+        keySpecs: [keyAt(2, 'RO access')],
         group: 'stream',
         run: describeConsumers,
+        tips: ['nondeterministic_output'],
         summary: 'Lists the consumers of a group',
         since: '5.0.0',
         complexity: 'O(N log N) for N consumers',

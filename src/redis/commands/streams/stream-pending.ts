@@ -14,7 +14,8 @@ import type { IdTable } from '../../../store/streams/id-table.ts'
 import { LOWEST_ID, StreamId } from '../../../store/streams/stream-id.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { type Command, FAST, READONLY, WRITE } from '../command.ts'
+import { READS_KEY, UPDATES_KEY } from '../key-specs.ts'
 import { groupAt, groupOfCommand } from './group-lookup.ts'
 import { checkIds, nameAt, parseId, readBound } from './stream-arguments.ts'
 import { commitMetadata, editsOf, wholeMs } from './stream-changes.ts'
@@ -107,7 +108,7 @@ export const streamPendingCommands: readonly Command[] = [
     name: 'xack',
     arity: -4,
     flags: WRITE | FAST,
-    keys: FIRST_KEY,
+    keySpecs: UPDATES_KEY,
     group: 'stream',
     effect: 'declared',
     run: xack,
@@ -120,12 +121,14 @@ export const streamPendingCommands: readonly Command[] = [
     name: 'xpending',
     arity: -3,
     flags: READONLY,
-    keys: FIRST_KEY,
+    keySpecs: READS_KEY,
     group: 'stream',
     run: xpending,
+    tips: ['nondeterministic_output'],
     summary: 'Returns the pending entries of a group, or a summary of them',
     since: '5.0.0',
     complexity: 'O(log N + M) for M entries or consumers visited',
     syntax: 'key group [[IDLE min-idle-time] start end count [consumer]]',
+    argumentTypes: { start: 'string', end: 'string', 'min-idle-time': 'integer' },
   },
 ]

@@ -22,6 +22,7 @@ import { timeoutError } from '../blocking.ts'
 import { type Call, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { rejectIfTooManyPending } from '../collection-limit.ts'
 import { BLOCKING, type Command, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
+import { keysAfter } from '../key-specs.ts'
 import { isReplyFull } from '../reply-limit.ts'
 import { groupAt, noKeyOrGroup } from './group-lookup.ts'
 import { checkName, nameAt, parseId, readId } from './stream-arguments.ts'
@@ -304,11 +305,13 @@ export const streamReadCommands: readonly Command[] = [
     name: 'xread',
     arity: -4,
     flags: READONLY | BLOCKING | MOVABLE_KEYS,
+    keySpecs: [keysAfter('STREAMS', 1, 'RO access', { limit: 2 })],
     findKeys: findStreamKeys,
     findTimeoutMs: findBlockTime,
     crossNode: 'one-slot',
     group: 'stream',
     run: (call) => read(call, false),
+    replicaRead: 'touches',
     summary: 'Returns the entries of streams after the given ids, optionally blocking until entries arrive',
     since: '5.0.0',
     complexity: 'O(log N + M) for M entries returned',
@@ -318,6 +321,7 @@ export const streamReadCommands: readonly Command[] = [
     name: 'xreadgroup',
     arity: -7,
     flags: WRITE | BLOCKING | MOVABLE_KEYS,
+    keySpecs: [keysAfter('STREAMS', 4, 'RO access', { limit: 2 })],
     findKeys: findStreamKeys,
     findTimeoutMs: findBlockTime,
     crossNode: 'one-slot',

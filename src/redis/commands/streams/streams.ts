@@ -9,7 +9,8 @@ import { streamOf } from '../../../store/streams/stream.ts'
 import { StreamId } from '../../../store/streams/stream-id.ts'
 import { NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, FAST, READONLY, WRITE } from '../command.ts'
+import { INSPECTS_KEY, READS_KEY, UPDATES_KEY } from '../key-specs.ts'
 import { streamAddCommands } from './stream-add.ts'
 import { counterAt, readBound, readId } from './stream-arguments.ts'
 import { commitMetadata, editsOf } from './stream-changes.ts'
@@ -98,9 +99,11 @@ export const streamCommands: readonly Command[] = [
     name: 'xlen',
     arity: 2,
     flags: READONLY | FAST,
-    keys: FIRST_KEY,
+    keySpecs: INSPECTS_KEY,
     group: 'stream',
     run: xlen,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Returns the number of entries in a stream',
     since: '5.0.0',
     complexity: 'O(1)',
@@ -110,32 +113,38 @@ export const streamCommands: readonly Command[] = [
     name: 'xrange',
     arity: -4,
     flags: READONLY,
-    keys: FIRST_KEY,
+    keySpecs: READS_KEY,
     group: 'stream',
     run: (call) => range(call, 1),
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Returns the entries of a stream between two ids',
     since: '5.0.0',
     complexity: 'O(log N + M) for M entries returned',
     syntax: 'key start end [COUNT count]',
+    argumentTypes: { start: 'string', end: 'string' },
   },
   {
     name: 'xrevrange',
     arity: -4,
     flags: READONLY,
-    keys: FIRST_KEY,
+    keySpecs: READS_KEY,
     group: 'stream',
     run: (call) => range(call, -1),
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Returns the entries of a stream between two ids, the newest first',
     since: '5.0.0',
     complexity: 'O(log N + M) for M entries returned',
     syntax: 'key end start [COUNT count]',
+    argumentTypes: { start: 'string', end: 'string' },
   },
   ...streamDeleteCommands,
   {
     name: 'xsetid',
     arity: -3,
     flags: WRITE | DENYOOM | FAST,
-    keys: FIRST_KEY,
+    keySpecs: UPDATES_KEY,
     group: 'stream',
     effect: 'declared',
     run: xsetid,

@@ -16,7 +16,8 @@ import {
 import { FLAG_TEXT, writeString } from '../../../store/strings/string.ts'
 import { INT64_MIN, NOT_A_FLOAT, NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, DENYOOM, FAST, FIRST_KEY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, FAST, WRITE } from '../command.ts'
+import { READS_AND_UPDATES_KEY } from '../key-specs.ts'
 
 const OVERFLOW = 'ERR increment or decrement would overflow'
 
@@ -118,7 +119,7 @@ export const counterCommands: readonly Command[] = [
     name: 'incr',
     arity: 2,
     flags: WRITE | DENYOOM | FAST,
-    keys: FIRST_KEY,
+    keySpecs: READS_AND_UPDATES_KEY,
     group: 'string',
     effect: 'self',
     run: incr,
@@ -131,7 +132,7 @@ export const counterCommands: readonly Command[] = [
     name: 'decr',
     arity: 2,
     flags: WRITE | DENYOOM | FAST,
-    keys: FIRST_KEY,
+    keySpecs: READS_AND_UPDATES_KEY,
     group: 'string',
     effect: 'self',
     run: decr,
@@ -144,7 +145,7 @@ export const counterCommands: readonly Command[] = [
     name: 'incrby',
     arity: 3,
     flags: WRITE | DENYOOM | FAST,
-    keys: FIRST_KEY,
+    keySpecs: READS_AND_UPDATES_KEY,
     group: 'string',
     effect: 'self',
     run: incrby,
@@ -152,12 +153,13 @@ export const counterCommands: readonly Command[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key increment',
+    argumentTypes: { increment: 'integer' },
   },
   {
     name: 'decrby',
     arity: 3,
     flags: WRITE | DENYOOM | FAST,
-    keys: FIRST_KEY,
+    keySpecs: READS_AND_UPDATES_KEY,
     group: 'string',
     effect: 'self',
     run: decrby,
@@ -170,7 +172,7 @@ export const counterCommands: readonly Command[] = [
     name: 'incrbyfloat',
     arity: 3,
     flags: WRITE | DENYOOM | FAST,
-    keys: FIRST_KEY,
+    keySpecs: READS_AND_UPDATES_KEY,
     group: 'string',
     effect: 'declared',
     run: incrbyfloat,
@@ -178,5 +180,6 @@ export const counterCommands: readonly Command[] = [
     since: '2.6.0',
     complexity: 'O(1)',
     syntax: 'key increment',
+    argumentTypes: { increment: 'double' },
   },
 ]

@@ -6,7 +6,8 @@
 import { TYPE_STRING } from '../../../store/entry.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
-import { type Command, READONLY, TWO_KEYS } from '../command.ts'
+import { type Command, READONLY } from '../command.ts'
+import { keysFrom } from '../key-specs.ts'
 import { stringBytesMax } from './string-limit.ts'
 
 const CELL_BYTES = 4
@@ -176,9 +177,10 @@ export const lcsCommands: readonly Command[] = [
     name: 'lcs',
     arity: -3,
     flags: READONLY,
-    keys: TWO_KEYS,
+    keySpecs: [keysFrom(1, 'RO access', { last: 1 })],
     group: 'string',
     run: lcs,
+    replicaRead: 'touches',
     summary: 'Returns the longest common subsequence of two strings',
     since: '7.0.0',
     complexity: 'O(N*M) where N and M are the lengths of the strings.',

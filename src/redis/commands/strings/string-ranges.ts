@@ -8,7 +8,8 @@ import { TYPE_STRING } from '../../../store/entry.ts'
 import { growString, writeString } from '../../../store/strings/string.ts'
 import { NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
-import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { type Command, DENYOOM, FAST, READONLY, WRITE } from '../command.ts'
+import { INSERTS_INTO_KEY, INSPECTS_KEY, READS_KEY, UPDATES_KEY } from '../key-specs.ts'
 import { rejectIfTooLong } from './string-limit.ts'
 
 function strlen(call: Call): void {
@@ -100,7 +101,7 @@ export const stringRangeCommands: readonly Command[] = [
     name: 'append',
     arity: 3,
     flags: WRITE | DENYOOM | FAST,
-    keys: FIRST_KEY,
+    keySpecs: INSERTS_INTO_KEY,
     group: 'string',
     effect: 'self',
     run: append,
@@ -113,9 +114,12 @@ export const stringRangeCommands: readonly Command[] = [
     name: 'strlen',
     arity: 2,
     flags: READONLY | FAST,
-    keys: FIRST_KEY,
+    keySpecs: INSPECTS_KEY,
     group: 'string',
     run: strlen,
+    replyCache: 'key',
+    replicaRead: 'touches',
+    copiesNoValues: true,
     summary: 'Returns the length of a string in bytes',
     since: '2.2.0',
     complexity: 'O(1)',
@@ -125,9 +129,11 @@ export const stringRangeCommands: readonly Command[] = [
     name: 'getrange',
     arity: 4,
     flags: READONLY,
-    keys: FIRST_KEY,
+    keySpecs: READS_KEY,
     group: 'string',
     run: getrange,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Returns part of a string',
     since: '2.4.0',
     complexity: 'O(N) where N is the length of the reply.',
@@ -137,19 +143,22 @@ export const stringRangeCommands: readonly Command[] = [
     name: 'substr',
     arity: 4,
     flags: READONLY,
-    keys: FIRST_KEY,
+    keySpecs: READS_KEY,
     group: 'string',
     run: getrange,
+    replyCache: 'key',
+    replicaRead: 'touches',
     summary: 'Returns part of a string; the old name of GETRANGE',
     since: '1.0.0',
     complexity: 'O(N) where N is the length of the reply.',
     syntax: 'key start end',
+    deprecated: { since: '2.0.0', replacedBy: '`GETRANGE`' },
   },
   {
     name: 'setrange',
     arity: 4,
     flags: WRITE | DENYOOM,
-    keys: FIRST_KEY,
+    keySpecs: UPDATES_KEY,
     group: 'string',
     effect: 'self',
     run: setrange,

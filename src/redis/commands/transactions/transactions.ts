@@ -10,7 +10,6 @@ import { denyAllUser } from '../../users/user.ts'
 import type { Call } from '../call.ts'
 import {
   ADMIN,
-  ALL_KEYS,
   ALLOW_BUSY,
   type Command,
   FAST,
@@ -22,6 +21,7 @@ import {
   WRITE,
 } from '../command.ts'
 import type { CommandSpec } from '../command-spec.ts'
+import { keysFrom } from '../key-specs.ts'
 import { holdUntilCountsPropagate } from '../mesh-scope.ts'
 
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.'
@@ -110,8 +110,8 @@ function rolledBackError(transaction: Transaction): string {
   return `${ROLLED_BACK} No key was changed, but these commands ran before the script and were not rolled back: ${[...new Set(names)].join(', ')}. Fix the script.`
 }
 
-function mayChangeMoreThanKeys({ changesCatalog, flags, fullName }: CommandSpec): boolean {
-  return changesCatalog || (flags & ADMIN) !== 0 || fullName === 'script|load' || fullName === 'script|flush'
+function mayChangeMoreThanKeys({ changesCatalog, changesScriptCache, flags }: CommandSpec): boolean {
+  return changesCatalog || changesScriptCache || (flags & ADMIN) !== 0
 }
 
 /** Drops the open transaction, its queue and its watched keys. */
@@ -160,6 +160,7 @@ export const transactionCommands: readonly Command[] = [
     group: 'transactions',
     serve: multi,
     isForwardable: true,
+    isNeverQueued: true,
     summary: 'Starts a transaction: queues the following commands until EXEC or DISCARD',
     since: '1.2.0',
     complexity: 'O(1)',
@@ -172,6 +173,7 @@ export const transactionCommands: readonly Command[] = [
     group: 'transactions',
     serve: exec,
     isForwardable: true,
+    isNeverQueued: true,
     summary: 'Runs the queued commands atomically, unless a watched key was changed',
     since: '1.2.0',
     complexity: 'Depends on commands in the transaction',
@@ -183,6 +185,7 @@ export const transactionCommands: readonly Command[] = [
     flags: FLAGS | FAST | ALLOW_BUSY,
     group: 'transactions',
     serve: discard,
+    isNeverQueued: true,
     summary: 'Drops the queued commands and all watches',
     since: '2.0.0',
     complexity: 'O(N), when N is the number of queued commands',
@@ -192,9 +195,11 @@ export const transactionCommands: readonly Command[] = [
     name: 'watch',
     arity: -2,
     flags: FLAGS | FAST | ALLOW_BUSY,
-    keys: ALL_KEYS,
+    keySpecs: [keysFrom(1, 'RO')],
     group: 'transactions',
     serve: watch,
+    isNeverQueued: true,
+    copiesNoValues: true,
     summary: 'Makes the next EXEC fail if one of the keys changes before it',
     since: '2.2.0',
     complexity: 'O(1) for every key.',

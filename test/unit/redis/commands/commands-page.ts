@@ -5,7 +5,6 @@
 import type { Group } from '../../../../src/redis/commands/command.ts'
 import type { CommandSpec } from '../../../../src/redis/commands/command-spec.ts'
 import type { CommandTable } from '../../../../src/redis/commands/command-table.ts'
-import { deprecationOf } from '../../../../src/redis/commands/documentation/command-tips.ts'
 
 const TITLES: readonly (readonly [group: Group, title: string])[] = [
   ['string', 'Strings'],
@@ -59,7 +58,7 @@ function linesOf(spec: CommandSpec): string[] {
 function lineOf(spec: CommandSpec): string {
   const commandName = spec.fullName.toUpperCase().replace('|', ' ')
   const call = spec.syntax === '' ? commandName : `${commandName} ${spec.syntax}`
-  const replaced = deprecationOf(spec.fullName)?.replacedBy.replace('`!GET`', '`GET`')
+  const replaced = spec.deprecated?.replacedBy.replace('`!GET`', '`GET`')
   const summary =
     replaced === undefined ? spec.summary : `${spec.summary}. Deprecated in favor of ${replaced}`
   return `| \`${call.replaceAll('|', '\\|')}\` | ${cell(summary)} | ${cell(spec.complexity)} | ${spec.since} |`

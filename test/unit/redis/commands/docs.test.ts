@@ -27,7 +27,7 @@ test('the page has a line for every command', () => {
 })
 
 test('every syntax line can be parsed', () => {
-  for (const row of table.byNumber) if (row.subcommands.length === 0) parseSyntax(row.syntax, row.fullName)
+  for (const row of table.byNumber) if (row.subcommands.length === 0) parseSyntax(row.syntax)
 })
 
 test('every summary is one sentence without a trailing period', () => {

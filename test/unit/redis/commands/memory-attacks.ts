@@ -174,7 +174,7 @@ export function attacksOn(spec: CommandSpec, { shape }: Target, sizes: Sizes): R
   // The syntax parser supports multi-token alternatives only inside square brackets.
   const syntax = parseSyntax(
     spec.syntax.replace(/<FROMMEMBER.*>/, 'FROMMEMBER member BYRADIUS radius M'),
-    spec.fullName,
+    spec.argumentTypes,
   )
   const repeats = { huge: sizes.repeats, tiny: 1, missing: sizes.manyRepeats }[shape]
   const paths = {

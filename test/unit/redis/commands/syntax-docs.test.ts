@@ -40,16 +40,22 @@ const READINGS: readonly (readonly [syntax: string, reading: string])[] = [
 
 for (const [syntax, reading] of READINGS) {
   test(`'${syntax}' is parsed as ${reading === '' ? 'nothing' : reading}`, () => {
-    assert.equal(parseSyntax(syntax, 'x').map(line).join(' '), reading)
+    assert.equal(parseSyntax(syntax).map(line).join(' '), reading)
   })
 }
 
 test('the same argument name can have another type in some commands', () => {
-  assert.equal(parseSyntax('key increment', 'incrby').map(line).join(' '), 'key:key increment:integer')
-  assert.equal(parseSyntax('key increment', 'incrbyfloat').map(line).join(' '), 'key:key increment:double')
+  assert.equal(
+    parseSyntax('key increment', { increment: 'integer' }).map(line).join(' '),
+    'key:key increment:integer',
+  )
+  assert.equal(
+    parseSyntax('key increment', { increment: 'double' }).map(line).join(' '),
+    'key:key increment:double',
+  )
 })
 
 test('unbalanced brackets are refused', () => {
   for (const syntax of ['[key', 'key]', '[a [b]', '<A|B'])
-    assert.throws(() => parseSyntax(syntax, 'x'), /do not match/)
+    assert.throws(() => parseSyntax(syntax), /do not match/)
 })

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../../resp/index.ts'
+import { CommandTable } from '../../../../src/redis/commands/command-table.ts'
+import { families } from '../../../../src/redis/commands/families.ts'
 import { memoryOf } from '../../../../src/redis/session/client-line.ts'
 import { monitorLine } from '../../../../src/redis/session/monitors.ts'
 import { isSecretArgument } from '../../../../src/redis/stats/secret-arguments.ts'
@@ -256,7 +258,7 @@ test('MONITOR shows requests with escaped bytes and without passwords', () => {
 
 test('a MONITOR entry is always one line', () => {
   const lineOf = (arg: Buffer | string): string =>
-    String(monitorLine(3, 'lua', Args.from('GET', arg), 1000.5))
+    String(monitorLine(3, 'lua', {}, Args.from('GET', arg), 1000.5))
   assert.match(lineOf(Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))), /^[ -~]+\r\n$/)
   assert.equal(lineOf('a'), '+1.000500 [3 lua] "GET" "a"\r\n')
   assert.equal(
@@ -266,9 +268,10 @@ test('a MONITOR entry is always one line', () => {
 })
 
 test('secret arguments are recognized for each command', () => {
+  const table = new CommandTable(families)
   const secrets = (...words: string[]) => {
     const args = Args.from(...words)
-    return words.filter((_, i) => isSecretArgument(args, i)).join(' ')
+    return words.filter((_, i) => isSecretArgument(table.specOf(args)!, args, i)).join(' ')
   }
   assert.equal(secrets('AUTH', 'p'), 'p')
   assert.equal(secrets('hello', '3', 'SETNAME', 'n', 'AUTH', 'u', 'p'), 'u p')

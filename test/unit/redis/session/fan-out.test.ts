@@ -146,7 +146,7 @@ test('other nodes get only the beginning of a huge MONITOR line', () => {
   const relayed: string[] = []
   const monitors = new Monitors((line) => relayed.push(line))
   monitors.remoteCount = 1
-  monitors.feed(new NodeHarness().session, Args.from('ECHO', Buffer.alloc(8 * MB, 1)), 0)
+  monitors.feed(new NodeHarness().session, {}, Args.from('ECHO', Buffer.alloc(8 * MB, 1)), 0)
   assert.ok(relayed[0]!.length < 2 * KB)
   assert.match(relayed[0]!, /"ECHO" "\\x01.*\.\.\. \(\d+ more bytes\)$/)
 })
