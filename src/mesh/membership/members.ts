@@ -48,6 +48,8 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
   readonly canonicalAddress?: (address: Address) => string
   /** True if `host` is an address of this machine. Defaults to false. */
   isThisMachine?(host: string): boolean
+  /** Assigns the slots to the members. By default that is the hash ring, through a cache that all nodes of a process share. */
+  readonly placements?: Pick<PlacementCache, 'of'> | undefined
   readonly onError: OnError
 }
 
@@ -124,8 +126,7 @@ export const CONSOLIDATION_EPOCH = 'gathering-epoch'
 
 const NO_MEMBERS: ReadonlyMap<string, StateMember> = new Map()
 
-/** Shared by all nodes of one process. */
-const placements = new PlacementCache()
+const sharedPlacements = new PlacementCache()
 
 export class MeshMembers {
   readonly membership: Membership
@@ -699,6 +700,7 @@ export class MeshMembers {
     if (isSinglePrimary) owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
     let members = placementMembersOf(owning)
     if (!isSinglePrimary) members = withGroups(members, owning)
+    const { placements = sharedPlacements } = this.#ports
     return placements.of(members, {
       replicationFactor,
       isSinglePrimary,

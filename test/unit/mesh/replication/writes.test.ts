@@ -39,8 +39,8 @@ test('with three owners, one ack satisfies QUORUM and two satisfy ALL', () => {
   primary.dropsEntriesTo.add(second.id).add(third.id)
   for (const client of clients) client.send(`SET ${KEY} new`)
   const replies = [[], [second], [third]].map((reachable) => {
-    for (const { id } of reachable) harness.relink(0, harness.ids.indexOf(id))
     for (const { id } of reachable) primary.dropsEntriesTo.delete(id)
+    for (const { id } of reachable) harness.relink(0, harness.ids.indexOf(id))
     harness.advance(300)
     return clients.map((client) => client.read())
   })
@@ -137,8 +137,8 @@ for (const [removal, request] of [
     harness.advance(200)
     assert.equal(client.request(`GET ${KEY}`), NIL)
     for (let i = 0; i < 50; i++) assert.equal(client.request(`SET {${KEY}}other ${'x'.repeat(100)}`), OK)
-    primary.skewMs = third.skewMs = 5 * 3_600_000
-    harness.advance(200)
+    primary.configure('tombstones-min-age', 1)
+    harness.advance(1200)
     assert.equal(primary.node.space.tombstones!.count, 0)
     assert.notEqual(versionAt(second), 0)
     harness.rejoin(1)

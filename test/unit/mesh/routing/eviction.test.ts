@@ -67,12 +67,16 @@ test('with noeviction, a write is refused as soon as one owner is full and succe
   for (const node of harness.nodes) limit(node, 'noeviction', node.id === 'node-2' ? 20_000 : 10_000_000)
   const client = harness.nodes[0]!.client()
   let stored = 0
-  while (stored < 1000 && client.request(`SET ${tag}:${stored} ${VALUE}`) === OK) stored++
+  while (stored < 1000 && client.request(`SET ${tag}:${stored} ${VALUE}`) === OK) {
+    harness.awaitReplicas()
+    stored++
+  }
   assert.ok(stored > 10 && stored < 100, `${stored}`)
   assert.match(client.request(`SET ${tag} v`), OUT_OF_MEMORY)
   assert.match(harness.nodes[1]!.client().request(`SET ${tag} v`), OUT_OF_MEMORY)
   assert.match(client.request(`GET ${tag}:1`), /^\$500/)
   for (let i = 0; i < 10; i++) client.request(`DEL ${tag}:${i}`)
+  harness.awaitReplicas()
   assert.equal(client.request(`SET ${tag} v`), OK)
 })
 

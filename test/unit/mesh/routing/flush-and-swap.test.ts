@@ -49,6 +49,7 @@ test('a flush removes what the client wrote before it, and keeps what it writes 
     'DBSIZE',
   )
   assert.equal(replies, '+OK\r\n+OK\r\n+OK\r\n+OK\r\n:0\r\n+OK\r\n:1\r\n')
+  harness.awaitReplicas()
   for (const node of harness.nodes) assert.equal(node.keyCount, 1)
 })
 
@@ -59,6 +60,7 @@ test('a flush by a node whose clock is behind removes all old keys and no new on
   const client = harness.nodes[2]!.client()
   client.request(`MSET ${A} 1 ${B} 2 ${C} 3`)
   assert.equal(client.request('FLUSHALL', `SET ${C} 4`), '+OK\r\n+OK\r\n')
+  harness.awaitReplicas()
   for (const node of harness.nodes) assert.equal(node.keyCount, 1)
 })
 
@@ -108,6 +110,7 @@ test('SWAPDB swaps the databases of all nodes, whichever node gets the request',
     const harness = filled(SINGLE_PRIMARY)
     const client = harness.nodes[number]!.client()
     assert.equal(client.request('SWAPDB 0 1', 'DBSIZE', 'SELECT 1', 'DBSIZE'), '+OK\r\n:2\r\n+OK\r\n:3\r\n')
+    harness.awaitReplicas()
     const orders = harness.nodes.map((node) => node.node.space.databaseMap.join())
     assert.equal(new Set(orders).size, 1)
     assert.equal(client.request('SWAPDB 1 0', 'DBSIZE'), '+OK\r\n:2\r\n')

@@ -25,9 +25,9 @@ function forward(harnessNode: HarnessNode, args: readonly string[]): string {
   new Forwarded(host, 0, (bytes, length) => {
     reply = bytes!.toString('latin1', 8, length)
   })
-    .begin('stranger', body)
+    .begin(harnessNode.id, body)
     .run()
-  harnessNode.flush()
+  harnessNode.mesh.flush()
   return reply
 }
 

@@ -1,7 +1,6 @@
 /*
- * Test harness for a mesh whose nodes run the production `MeshRouting` and `MeshReplication`, without gossip or real links. The
- * test controls which nodes are alive, the placement, and which frames arrive. Frames share one FIFO queue, and time advances
- * only when that queue is empty.
+ * Test harness for a mesh of production nodes on an in-memory network. The test controls which nodes are alive, the placement, and
+ * which frames arrive. All events share one FIFO queue, and time advances only when that queue is empty.
  *
  * By default there is one shard for each node. Shard N has the Nth range of slots, and node N is its primary.
  */
@@ -9,18 +8,18 @@
 import assert from 'node:assert/strict'
 import { Placement } from '../../../../src/mesh/placement/placement.ts'
 import { uniformPlacement } from '../../../../src/mesh/placement/single-primary.ts'
-import { LEASE_MS } from '../../../../src/runtime/scheduling/timings.ts'
+import { LEASE_MS, TICK_MS } from '../../../../src/runtime/scheduling/timings.ts'
 import { SLOT_COUNT, slotOf } from '../../../../src/store/index/hash-slot.ts'
-import { type VerbSpec, verbs } from '../../../../src/transport/verbs.ts'
-import type { MessageNetwork, MessagePool } from '../../../support/message-pool.ts'
+import { InProcessNetwork } from '../../../support/in-process-wires.ts'
 import { HarnessNode } from './harness-node.ts'
 
 const SETTLE_TIMEOUT_MS = 30_000
 const STEPS_MAX = 200_000
-const TICK_MS = 100
 
-export class MeshHarness implements MessageNetwork {
-  readonly isSinglePrimary: boolean
+export class MeshHarness {
+  /** The directives of every node. */
+  readonly flags: readonly string[]
+  readonly network: InProcessNetwork
   readonly copies: number
   readonly ids: readonly string[]
   nowMs = 1_750_000_000_000
@@ -32,13 +31,19 @@ export class MeshHarness implements MessageNetwork {
   placement: Placement
   /** A primary that is elected while this is set gets no acks, so its slots stay PENDING until `releaseAcks`. */
   holdsAcks = false
-  #nextTickMs = 0
+  /** The addresses that no connection attempt reaches. */
+  readonly #cutOff = new Set<string>()
   readonly #queue: (() => void)[] = []
   readonly #timers: { readonly atMs: number; readonly run: () => void }[] = []
 
   constructor(count: number, copies = count, { isSinglePrimary = false } = {}) {
     const ids = Array.from({ length: count }, (_, i) => `node-${i}`)
-    this.isSinglePrimary = isSinglePrimary
+    this.flags = [
+      `--placement=${isSinglePrimary ? 'single-primary' : 'sharded'}`,
+      `--replication-factor=${copies}`,
+      `--bootstrap-expect=${count}`,
+    ]
+    this.network = new InProcessNetwork(this, { latencyMs: (_from, to) => (this.#cutOff.has(to) ? -1 : 0) })
     this.copies = copies
     this.ids = ids
     this.alive = new Set(ids)
@@ -46,48 +51,55 @@ export class MeshHarness implements MessageNetwork {
       ? uniformPlacement(ids.slice(0, copies))
       : this.#placementOf([...ids.keys()])
     this.nodes = ids.map((id, i) => new HarnessNode(this, id, i + 1))
-    for (const node of this.nodes) for (const id of ids) if (id !== node.id) node.onLinkUp(id)
-    this.settle(() => true)
-    this.nodes[0]!.found()
+    const seeds = this.nodes.map(({ address }) => address)
+    for (const { mesh } of this.nodes) mesh.start(seeds)
     this.#awaitPlacement()
+  }
+
+  /** Makes `primaries[N]` the preferred primary of shard N. Any other primary hands over to it as soon as it can. */
+  prefer(primaries: readonly number[]): void {
+    this.placement = this.#placementOf(primaries)
+    for (const { mesh } of this.#running) mesh.members.onAgreed()
   }
 
   /** Makes `primaries[N]` the primary of shard N, and waits until every node knows that. */
   place(primaries: readonly number[]): void {
-    this.placement = this.#placementOf(primaries)
-    for (const node of this.#running) node.replication.onMembers()
+    this.prefer(primaries)
     this.#awaitPlacement()
   }
 
   /** Ends the node's process. Its peers notice that at once. */
   kill(number: number): void {
-    this.isolate(number)
-    for (const node of this.#running) node.blockingRequests.undelivered.onRefused(this.ids[number]!)
-  }
-
-  /** Freezes the node, and closes its links. */
-  isolate(number: number): void {
-    const id = this.ids[number]!
+    const { address, id } = this.nodes[number]!
     this.alive.delete(id)
-    for (const node of this.#running) node.onLinkDown(id)
-    for (const node of this.#running) node.flush()
+    this.network.kill(address)
+    for (const { pool } of this.#running) for (const link of pool.linksTo(id)) link.close('reset')
+    for (const { mesh } of this.#running) mesh.flush()
   }
 
-  /** Resumes a node that was isolated, with new links. */
+  /** Freezes the node, and closes its links. Its peers cannot tell whether it still runs. */
+  isolate(number: number): void {
+    this.#cutOff.add(this.nodes[number]!.address)
+    this.kill(number)
+  }
+
+  /** Resumes a node that was isolated, and waits for its new links. */
   rejoin(number: number): void {
-    const others = this.#running
     const node = this.nodes[number]!
+    this.#cutOff.delete(node.address)
     this.alive.add(node.id)
-    for (const other of others) node.onLinkDown(other.id)
-    for (const other of others) this.#link(node, other)
+    node.listen()
+    node.thaw()
+    node.pool.closeLinks()
+    this.#await(() => this.#running.every((other) => other === node || areLinked(node, other)))
   }
 
-  /** Closes the link between two nodes and opens a new one. */
+  /** Closes the link between two nodes, and waits until they have opened a new one. */
   relink(firstIndex: number, secondIndex: number): void {
     const [first, second] = [this.nodes[firstIndex]!, this.nodes[secondIndex]!]
-    first.onLinkDown(second.id)
-    second.onLinkDown(first.id)
-    this.#link(first, second)
+    for (const link of [...first.pool.linksTo(second.id), ...second.pool.linksTo(first.id)])
+      link.close('closed')
+    this.#await(() => areLinked(first, second))
   }
 
   /** Lets the primaries that `holdsAcks` has held up serve. Parked requests then run. */
@@ -97,15 +109,12 @@ export class MeshHarness implements MessageNetwork {
     this.awaitPrimaries()
   }
 
-  poolOf(id: string): MessagePool | undefined {
-    return this.alive.has(id) ? this.node(id).pool : undefined
-  }
-
-  transmit(from: string, to: string, verb: VerbSpec | 'ping' | undefined, arrive: () => void): void {
-    if (verb === verbs.publish) this.messageFrames++
-    // `HarnessNode` filters the messages of the shards before they are encoded.
-    const isExempt = verb === undefined || verb === verbs.shard
-    if (isExempt || !this.node(from).dropsFramesTo.has(to)) this.deliver(arrive)
+  sendDatagram(from: string, to: string, bytes: Buffer): void {
+    this.deliver(() => {
+      const mesh = this.#running.find(({ address }) => address === to)?.mesh
+      mesh?.membership.onTurn()
+      mesh?.onDatagram(from, bytes)
+    })
   }
 
   node(id: string): HarnessNode {
@@ -125,13 +134,10 @@ export class MeshHarness implements MessageNetwork {
   /** Delivers all queued frames and advances time until `isDone` returns true or the timeout expires. */
   settle(isDone: () => boolean = () => false): void {
     const endMs = this.nowMs + SETTLE_TIMEOUT_MS
-    for (const node of this.#running) node.flush()
     for (let steps = 0; ; steps++) {
       if (steps > STEPS_MAX) throw new Error('the nodes never become idle')
-      for (const node of this.nodes) if (node.needsFlush && node.isAlive) node.flush()
       const next = this.#queue.shift()
       if (next !== undefined) next()
-      else if (this.nodes.some((node) => node.isAlive && node.needsFlush)) continue
       else if (isDone() || this.nowMs >= endMs) return
       else this.#advanceTime()
     }
@@ -144,6 +150,11 @@ export class MeshHarness implements MessageNetwork {
     this.settle(() => this.nowMs >= untilMs)
   }
 
+  /** Waits for the replicas that the quorum did not need, which get their entries a few milliseconds later. */
+  awaitReplicas(): void {
+    this.advance(TICK_MS)
+  }
+
   /** Waits until all running nodes agree on a running primary for each shard, and that primary serves. */
   awaitPrimaries(): void {
     this.#await(() => this.#isServedBy((slot) => this.#running[0]!.roles.primaryId(slot)))
@@ -153,11 +164,6 @@ export class MeshHarness implements MessageNetwork {
     return this.nodes.filter((node) => node.isAlive)
   }
 
-  #link(first: HarnessNode, second: HarnessNode): void {
-    first.onLinkUp(second.id)
-    second.onLinkUp(first.id)
-  }
-
   #await(isDone: () => boolean): void {
     this.settle(isDone)
     assert.ok(isDone(), 'the shards did not settle')
@@ -165,7 +171,8 @@ export class MeshHarness implements MessageNetwork {
 
   #awaitPlacement(): void {
     const { placement } = this
-    const isPlaced = ({ replication }: HarnessNode): boolean =>
+    const isPlaced = ({ replication, mesh }: HarnessNode): boolean =>
+      mesh.readiness.isSteady &&
       replication.isSettled &&
       replication.migratingCount + replication.droppingCount === 0 &&
       replication.host.shards.all.every(({ state }) => state.configuration.isCommitted)
@@ -199,12 +206,14 @@ export class MeshHarness implements MessageNetwork {
   }
 
   #advanceTime(): void {
-    const next = this.#timers[0]
-    this.nowMs = Math.max(this.nowMs, Math.min(next?.atMs ?? this.#nextTickMs, this.#nextTickMs))
-    if (next !== undefined && next.atMs <= this.nowMs) return this.#timers.shift()!.run()
-    this.#nextTickMs = this.nowMs + TICK_MS
-    for (const node of this.#running) node.tick()
+    const { atMs, run } = this.#timers.shift()!
+    this.nowMs = Math.max(this.nowMs, atMs)
+    run()
   }
+}
+
+function areLinked(first: HarnessNode, second: HarnessNode): boolean {
+  return first.pool.isUp(second.id) && second.pool.isUp(first.id)
 }
 
 function shardOf(slot: number, count: number): number {

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import type { HarnessNode } from './harness-node.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key')) as [string, string, string]
@@ -50,15 +51,16 @@ test('MONITOR shows no refused requests, and parked requests only once', () => {
   assert.deepEqual(shown(), [`GET ${A}`, 'DBSIZE'])
 })
 
+function makeFull(node: HarnessNode): void {
+  node.configure('maxmemory-policy', 'noeviction')
+  node.configure('maxmemory', 1)
+}
+
 test('a full node forwards writes for other nodes, and refuses those for its own keys', () => {
   const harness = new MeshHarness(3, 1)
   const client = harness.nodes[0]!.client()
-  client.request(
-    `SADD ${A} 1`,
-    `SADD ${B} 2`,
-    'CONFIG SET maxmemory-policy noeviction',
-    'CONFIG SET maxmemory 1',
-  )
+  client.request(`SADD ${A} 1`, `SADD ${B} 2`)
+  makeFull(harness.nodes[0]!)
   assert.match(client.request(`SET ${A} v`), FULL)
   assert.equal(client.request(`SET ${C} v`), '+OK\r\n')
   assert.match(client.request(`MSET ${A} v ${B}x v`), /OOM command not allowed/, 'its own part has no room')
@@ -69,7 +71,7 @@ test('a full node forwards writes for other nodes, and refuses those for its own
 
 test('a full primary refuses forwarded writes', () => {
   const harness = new MeshHarness(3, 1)
-  harness.nodes[1]!.client().request('CONFIG SET maxmemory-policy noeviction', 'CONFIG SET maxmemory 1')
+  makeFull(harness.nodes[1]!)
   const client = harness.nodes[0]!.client()
   assert.match(client.request(`SET ${B} v`), FULL)
   assert.match(client.request('MULTI', `SET ${B} v`, 'EXEC'), /\+QUEUED\r\n-EXECABORT/)

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../../resp/index.ts'
 import { FRAME_BYTES, readMessages } from '../../../../src/mesh/replication/writes/message-codec.ts'
-import type { HarnessNode } from './harness-node.ts'
+import { HarnessNode } from './harness-node.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'shard')) as [string, string, string]
@@ -201,7 +201,7 @@ test('a relay that has ended its stream leaves no gap, even if it gets one more 
   const listener = receiver.client()
   listener.request('SUBSCRIBE news')
   relay.client().request('PUBLISH news last')
-  relay.relay.setLeaving(true)
+  relay.mesh.pubsub.prepareExit(() => {})
   harness.advance(100)
   harness.relink(0, 1)
   harness.kill(0)
@@ -211,8 +211,8 @@ test('a relay that has ended its stream leaves no gap, even if it gets one more 
 
 test('a node that is still starting acknowledges no message, which only its own subscribers would get', () => {
   const harness = new MeshHarness(3)
-  const { node, router } = harness.nodes[0]!
-  router.isClosed = true
-  node.state.relay = null
-  assert.match(harness.nodes[0]!.client().request('PUBLISH news early'), /^-CLUSTERDOWN/)
+  const starting = new HarnessNode(harness, 'starting', 9)
+  harness.alive.add(starting.id)
+  starting.mesh.start([])
+  assert.match(starting.client().request('PUBLISH news early'), /^-CLUSTERDOWN/)
 })

@@ -60,18 +60,12 @@ function bounds({ entries }: HarnessNode['node']['space'], ref: number): [number
 }
 
 /** Elects the second node and lets it write KEY, without the primary hearing of that. Returns a function that ends its deafness. */
-function replacePrimary({ harness, primary, second }: Scenario): () => void {
-  const transmit = harness.transmit.bind(harness)
-  const delayed: (() => void)[] = []
-  harness.transmit = (from, to, verb, arrive) =>
-    to === primary.id ? void delayed.push(arrive) : transmit(from, to, verb, arrive)
+function replacePrimary({ primary, second }: Scenario): () => void {
+  const deliverInput = primary.holdInput()
   second.standFor(SLOT)
   assert.equal(second.client().request(`SET ${KEY} new`), '+OK\r\n')
   assert.equal(primary.roles.primaryId(SLOT), primary.id)
-  return () => {
-    harness.transmit = transmit
-    for (const arrive of delayed) harness.deliver(arrive)
-  }
+  return deliverInput
 }
 
 test('the reply to a command that changed nothing waits until a quorum has confirmed the primary', () => {
@@ -167,16 +161,14 @@ test('a primary that does not know it was deposed serves no reads', () => {
 
 test('an acknowledgment sent before the command ran does not count as a vote', () => {
   const { client, harness, primary, second, third } = scenario(`SET ${KEY} old`)
-  const transmit = harness.transmit.bind(harness)
-  const acks: (() => void)[] = []
-  harness.transmit = (from, to, verb, arrive) =>
-    to === primary.id ? void acks.push(arrive) : transmit(from, to, verb, arrive)
+  const deliverAcks = primary.holdInput()
   const writer = primary.client()
   writer.send(`SET ${KEY} own`)
   harness.advance(20)
   silence(primary, second, third)
   client.send(`SET ${KEY} other NX`)
-  for (const arrive of acks) harness.deliver(arrive)
+  deliverAcks()
+  primary.holdInput()
   harness.advance(BRIEF_MS)
   assert.deepEqual([writer.read(), client.read()], ['+OK\r\n', ''])
 })

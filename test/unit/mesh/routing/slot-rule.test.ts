@@ -84,7 +84,10 @@ test('in single-primary mode, a request waits until the new primary has committe
 test('in single-primary mode, a flush in a transaction reaches all owners', () => {
   const harness = singlePrimaryHarness()
   const client = harness.nodes[3]!.client()
-  const keyCounts = () => harness.nodes.map(({ keyCount }) => keyCount)
+  const keyCounts = () => {
+    harness.awaitReplicas()
+    return harness.nodes.map(({ keyCount }) => keyCount)
+  }
   client.request('MSET a 1 b 2 c 3', 'SELECT 1', 'MSET a 1 b 2', 'MULTI', 'FLUSHDB', 'SET d 4', 'EXEC')
   assert.deepEqual(keyCounts(), [4, 4, 4, 0])
   client.request('MULTI', 'FLUSHALL', 'EXEC')
@@ -96,6 +99,7 @@ test('SWAPDB in a transaction moves the keys on all owners, whatever their size'
   const client = harness.nodes[3]!.client()
   client.request('MSET a 1 b 2', 'SELECT 1', 'RPUSH a x', 'MULTI', 'SWAPDB 0 1', 'SET c 3', 'EXEC')
   const assertSwapped = (): void => {
+    harness.awaitReplicas()
     for (const node of harness.nodes.slice(0, 3)) {
       const replies = node.client().request('READONLY', 'LLEN a', 'EXISTS b', 'SELECT 1', 'GET a', 'GET c')
       assert.equal(replies, '+OK\r\n:1\r\n:0\r\n+OK\r\n$1\r\n1\r\n$1\r\n3\r\n')

@@ -189,6 +189,8 @@ test('a transaction follows its slots to their new primary', () => {
   const harness = new MeshHarness(3)
   const client = harness.nodes[0]!.client()
   client.request(`SET ${B} 1`)
+  harness.awaitReplicas()
+  harness.prefer([0, 2, 1])
   harness.nodes[2]!.standFor(slotOfKey(B!))
   assert.equal(harness.nodes[0]!.roles.primaryId(slotOfKey(B!)), 'node-1')
   client.send('MULTI', `INCR ${B}`, 'EXEC')
@@ -255,6 +257,7 @@ for (const mode of ['ALL', 'WRITE']) {
     const harness = new MeshHarness(3)
     const [entry, primary] = harness.nodes
     const [operator, writer] = [primary!.client(), primary!.client()]
+    operator.session.isNodeScope = true
     const [plain, watching] = [entry!.client(), harness.nodes[2]!.client()]
     const watched = `{${B}}watched`
     assert.equal(watching.request(`WATCH ${watched}`), '+OK\r\n')

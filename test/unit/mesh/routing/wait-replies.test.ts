@@ -2,10 +2,13 @@
 
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
+import type { Pool } from '../../../../src/transport/pool.ts'
 import { verbs } from '../../../../src/transport/verbs.ts'
 import type { HarnessClient } from './harness-client.ts'
 import type { HarnessNode } from './harness-node.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
+
+type Request = (...args: Parameters<Pool['request']>) => void
 
 const KEY = keyOf(1, 'key', 2)
 const VALUE = 'x'.repeat(1000)
@@ -27,8 +30,8 @@ function sendFromMany(node: HarnessNode, line: string): HarnessClient[] {
 /** Records the largest number of final replies that were unacknowledged at the same time. */
 function watchReplies(t: TestContext, { pool }: HarnessNode): { countMax: number } {
   const seen = { count: 0, countMax: 0 }
-  const send = pool.request.bind(pool)
-  const request: typeof send = (id, verb, fields, body, deadlineMs, callback, ...range) => {
+  const send: Request = pool.request.bind(pool)
+  const request: Request = (id, verb, fields, body, deadlineMs, callback, ...range) => {
     const isFinal = verb === verbs.waitResult && fields[1] === true && fields[2] === 0
     if (isFinal) seen.countMax = Math.max(seen.countMax, ++seen.count)
     const done: typeof callback = (outcome) => {
@@ -85,9 +88,9 @@ test('a popped element is sent again if the link was overloaded', (t) => {
   client.send(`BLPOP ${KEY} 0`)
   mesh.settle(() => true)
   const { pool } = far
-  const send = pool.request.bind(pool)
+  const send: Request = pool.request.bind(pool)
   const untilMs = mesh.nowMs + 500
-  const request: typeof send = (id, verb, fields, body, deadlineMs, callback, ...range) => {
+  const request: Request = (id, verb, fields, body, deadlineMs, callback, ...range) => {
     if (verb === verbs.waitResult && mesh.nowMs < untilMs) pool.context.fail(callback, 'overload', '')
     else send(id, verb, fields, body, deadlineMs, callback, ...range)
   }
