@@ -14,7 +14,7 @@ cache.on('error', (error) => console.error(`no connection: ${error}`))
 const cities = ['Lima', 'Oslo', 'Rome', 'Kyiv', 'Cairo', 'Quito']
 await Promise.all(cities.map((city, i) => cache.set(`city:${i}`, city, 'EX', 60)))
 
-// There is one primary until the mesh switches to sharded mode.
+// There is one primary unless the mesh is sharded.
 const primaries = cache.nodes('master').map(({ options }) => options.port)
 console.log(`primaries: ${primaries.sort().join(', ')}`)
 

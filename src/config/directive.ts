@@ -33,6 +33,8 @@ export interface Directive {
   readonly values?: readonly string[]
   /** Other accepted spellings of enum values. They are never printed. */
   readonly valueAliases?: Readonly<Record<string, string>>
+  /** Former enum values, each with what to do instead. */
+  readonly removedValues?: ReadonlyMap<string, string>
   readonly unit?: Unit
   readonly itemsMax?: number
   readonly separator?: ','

@@ -43,6 +43,9 @@ export const directives: readonly Directive[] = [
   ...networkCompatDirectives,
 ]
 
+const NO_AUTOMATIC_SHARDING =
+  'this directive was removed after 0.3.0, because a mesh no longer shards itself. Delete the line, and set placement sharded if you want to shard'
+
 /** Lines of a configuration file that are not directives with a value, and why they are refused. */
 export const refusedLines: ReadonlyMap<string, string> = new Map([
   [
@@ -58,6 +61,8 @@ export const refusedLines: ReadonlyMap<string, string> = new Map([
     'hints-max-bytes-per-node',
     'this directive was removed after 0.2.0. Delete the line, or use hints-max-bytes',
   ],
+  ['shard-after', NO_AUTOMATIC_SHARDING],
+  ['spread-after', NO_AUTOMATIC_SHARDING],
 ])
 
 const byName = new Map<string, Directive>()

@@ -103,6 +103,8 @@ function invalidChoice(values: readonly string[]): Parsed {
 
 function parseChoice(directive: Directive, text: string): Parsed {
   const values = directive.values!
+  const advice = directive.removedValues?.get(text.toLowerCase())
+  if (advice !== undefined) return refusal(`this value was removed. ${advice}`)
   const choice = choiceOf(directive, text)
   return choice === undefined ? invalidChoice(values) : accepted(choice, values.indexOf(choice))
 }

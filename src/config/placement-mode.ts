@@ -1,7 +1,7 @@
 /** The values of `placement`. Every input is resolved here, so the rest of the code never sees an alias. */
 import { choiceOf } from './directive.ts'
 
-export const PLACEMENT_MODES = ['auto', 'single-primary', 'sharded'] as const
+export const PLACEMENT_MODES = ['single-primary', 'sharded'] as const
 
 export type PlacementMode = (typeof PLACEMENT_MODES)[number]
 

@@ -8,7 +8,6 @@
  * - The nodes get only the given seeds. Together with its siblings, a node would have a majority of its seeds on its own host,
  *   and each host could bootstrap a mesh.
  * - Without `id`, they are identified by their addresses, because every host has a node-1.
- * - A new mesh is sharded. With a single primary, all but three nodes would stand by, with their shares of the memory.
  */
 
 import { joinAddress } from '../../gossip/index.ts'
@@ -111,7 +110,6 @@ function discoveryFlags(config: Config, count: number): Flags {
   return {
     seeds: texts.join(','),
     ...(awaitsHosts && { 'bootstrap-expect': `${Math.min(2 * count + 1, EXPECTED_NODES_MAX)}` }),
-    ...(count > 1 && config.source('placement') === 'default' && { placement: 'sharded' }),
   }
 }
 

@@ -38,7 +38,7 @@ export class SmallMesh {
   }
 
   /** The nodes and their files are removed when the test ends. */
-  static async start(t: TestContext, placement: 'auto' | 'sharded'): Promise<SmallMesh> {
+  static async start(t: TestContext, placement: 'single-primary' | 'sharded'): Promise<SmallMesh> {
     const root = mkdtempSync(join(tmpdir(), 'hypercache-small-'))
     const directories = [1, 2, 3].map((number) => mkdtempSync(join(root, `${number}-`)))
     const flags = ['--placement', placement, '--maxmemory', '128mb', '--appendonly', 'yes']

@@ -42,6 +42,7 @@ import {
   withAliases,
 } from '../../node/management/schema.ts'
 import type { NamedNode } from '../../redis/session/mesh-interface.ts'
+import { SWITCH_WARNINGS } from '../../runtime/log/placement-messages.ts'
 import { BUSY, badRequest, outcomeUnknown, type Problem, problem } from '../problem.ts'
 import type { HttpContext } from '../route.ts'
 import { type DescribedRoute, operation } from './operation.ts'
@@ -171,24 +172,21 @@ const replicationFactor = operation('POST', '/cluster/replication-factor', 'admi
 
 const placement = operation('POST', '/cluster/placement', 'admin', {
   summary: 'Switches between single-primary mode and sharded mode without downtime',
-  input: object(
-    {
-      mode: withAliases(
-        oneOf(PLACEMENT_MODES),
-        Object.keys(PLACEMENT_ALIASES),
-        'The former names of single-primary and sharded.',
-      ),
-    },
-    { force: flag('Switch to sharded mode even if clients have sent requests that need a single primary.') },
-  ),
+  input: object({
+    mode: withAliases(
+      oneOf(PLACEMENT_MODES),
+      Object.keys(PLACEMENT_ALIASES),
+      'The former names of single-primary and sharded.',
+    ),
+  }),
   output: MESSAGE,
-  run: ({ mesh }, { force = false, mode: name }, done) => {
+  run: ({ mesh }, { mode: name }, done) => {
     if (mesh === undefined) return done(NO_MESH)
     const mode = parsePlacementMode(name)!
-    mesh.placementController.request(mode, force, (refusal) =>
+    mesh.placementController.request(mode, (refusal) =>
       done(
         refusal === undefined
-          ? { message: `The placement is changing to ${mode}.` }
+          ? { message: `The placement is changing to ${mode}. ${SWITCH_WARNINGS[mode]}` }
           : problem(409, 'UNSAFE', refusal),
       ),
     )

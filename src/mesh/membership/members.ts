@@ -121,8 +121,6 @@ const [FACTOR, TARGET_FACTOR] = ['replication-factor', 'wanted-replication-facto
 const POSSIBLE_LOSS = 'possible-loss'
 /** Mesh-wide settings: the requested placement mode, and the mode at bootstrap. */
 export const [MODE, BOOTSTRAP_MODE] = ['placement', 'founding-placement']
-/** The placement epoch in which a mesh with `placement auto` returns to `single-primary`. */
-export const CONSOLIDATION_EPOCH = 'gathering-epoch'
 
 const NO_MEMBERS: ReadonlyMap<string, StateMember> = new Map()
 
@@ -258,17 +256,9 @@ export class MeshMembers {
     return parsePlacementMode(modeName) ?? this.#settings.placement
   }
 
-  /** The placement mode, or `single-primary` while a mesh in `auto` mode is returning to single-primary mode. */
-  get targetPlacement(): PlacementMode {
-    const mode = this.placementMode
-    return mode === 'auto' && this.setting(CONSOLIDATION_EPOCH) === String(this.epoch)
-      ? 'single-primary'
-      : mode
-  }
-
   /** True if all slots have the same owners. When returning to single-primary mode, this holds before the epoch changes. */
   get #hasUniformOwners(): boolean {
-    return !isShardedEpoch(this.epoch) || this.targetPlacement === 'single-primary'
+    return !isShardedEpoch(this.epoch) || this.placementMode === 'single-primary'
   }
 
   /** The nodes that would own the slots in single-primary mode. */

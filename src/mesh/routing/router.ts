@@ -54,7 +54,13 @@ import {
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
 import { refuseOrSignal } from './forwarding/signals.ts'
-import { findCrossSlotPattern, isOneSlot, isSinglePrimary, needsOneSlot } from './forwarding/slot-rule.ts'
+import {
+  countedRefusal,
+  findCrossSlotPattern,
+  isOneSlot,
+  isSinglePrimary,
+  needsOneSlot,
+} from './forwarding/slot-rule.ts'
 import { populateItem, TurnBarriers } from './forwarding/turn-barriers.ts'
 import { wrapRequest } from './forwarding/user-wrapper.ts'
 import { checkShardChannels, isPublishCommand } from './pubsub/shard-channels.ts'
@@ -464,7 +470,10 @@ export class Router implements RequestRouter {
     if (!mayUseOtherSlots && isOneSlot(keys.slots, first)) return this.#admitSlot(session, spec, args, first)
     if (!this.isSinglePrimary) {
       if (needsOneSlot(spec, keys))
-        return this.#refuse(session, crossSlot(keys.crossSlotExamples(args, patternAt)))
+        return this.#refuse(
+          session,
+          countedRefusal(this.#deps, crossSlot(keys.crossSlotExamples(args, patternAt))),
+        )
       if (mayUseOtherSlots || !this.#areTogether(keys.slots)) return this.#admitManyNodes(session, spec, args)
     }
     for (let i = 0; i < keys.count; i++) {
@@ -503,7 +512,7 @@ export class Router implements RequestRouter {
       if (count === 0) return this.#deps.relaysMessages || this.#admitSlot(session, spec, args, 0)
       return isOneSlot(slots, slot)
         ? this.#admitSlot(session, spec, args, slot)
-        : this.#refuse(session, crossSlot(this.#keys.crossSlotExamples(args)))
+        : this.#refuse(session, countedRefusal(this.#deps, crossSlot(this.#keys.crossSlotExamples(args))))
     }
     const { pendingSlot } = this.#deps.roles
     return pendingSlot === -1

@@ -13,7 +13,7 @@ import { SERVING } from '../replication/roles/slot-roles.ts'
 import { quoted, SINGLE_PRIMARY_ADVICE, SINGLE_SLOT_ADVICE } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RoutingDeps } from './forwarding/routing-deps.ts'
-import { findCrossSlotPattern, isSinglePrimary, slotOfScan } from './forwarding/slot-rule.ts'
+import { countedRefusal, findCrossSlotPattern, isSinglePrimary, slotOfScan } from './forwarding/slot-rule.ts'
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node'
 const NO_QUORUM = 'ERR Script attempted to execute a command while the cluster is down'
@@ -57,7 +57,7 @@ export class ScriptRouting {
       // Libraries use KEYS and SCAN to find their own keys. If a hash tag or a configured prefix (key group) maps the
       // pattern to the script's slot, all matches are on this primary.
       const isInSlot = roles.roles[script.slot] === SERVING && slotOfScan(call, spec, args) === script.slot
-      return hasAllKeys || isInSlot ? undefined : allNodesError(spec)
+      return hasAllKeys || isInSlot ? undefined : countedRefusal(this.#deps, allNodesError(spec))
     }
     const keys = this.#keys
     keys.read(spec, args)
@@ -67,7 +67,7 @@ export class ScriptRouting {
     }
     const pattern =
       hasAllKeys || keys.count === 0 ? 0 : findCrossSlotPattern(spec, call, args, keys.slots[0]!)
-    return pattern === 0 ? undefined : crossSlotError(args.copy(pattern), script)
+    return pattern === 0 ? undefined : countedRefusal(this.#deps, crossSlotError(args.copy(pattern), script))
   }
 
   /**
@@ -83,7 +83,8 @@ export class ScriptRouting {
     at: number,
   ): string | undefined {
     const { replicaView, roles } = this.#deps
-    if (slot !== script.slot && !isSinglePrimary(roles)) return crossSlotError(args.copy(at), script)
+    if (slot !== script.slot && !isSinglePrimary(roles))
+      return countedRefusal(this.#deps, crossSlotError(args.copy(at), script))
     if (roles.roles[slot] !== SERVING) {
       const readsReplica = acceptsStaleReads(session) && (script.flags & NO_WRITES) !== 0
       return readsReplica && roles.owns(slot) && replicaView.isReadable(slot) ? undefined : NOT_LOCAL

@@ -116,8 +116,7 @@ export class MeshEventLog implements OperatorLog {
     const own = this.#deps.settings.placement
     if (this.#hasMode) return
     this.#hasMode = true
-    if (own !== 'auto' && own !== mode)
-      this.report('warning', 'placement', placementMismatch('this node', own, mode))
+    if (own !== mode) this.report('warning', 'placement', placementMismatch('this node', own, mode))
   }
 
   #reportPause(): void {

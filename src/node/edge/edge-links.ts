@@ -77,7 +77,7 @@ export class EdgeLinks {
       this.#databaseOrder.version,
       this.#databaseOrder.bytes,
       members.epoch,
-      members.targetPlacement,
+      members.placementMode,
       members.preferredId,
     ]
     const list = encodeMembers(members.listMembers())

@@ -76,6 +76,9 @@ export const AGENT_REQUESTS = {
       silentSeeds: listOf(text(), 'Empty once the node is a member.'),
       replicationFactor: count('The configured value.'),
       placement: text('The configured value.'),
+      crossSlotRefusals: count(
+        'Requests refused because they span slots, since the start or CONFIG RESETSTAT.',
+      ),
       unsaved: listOf(text(), 'Directives that CONFIG SET has changed, and that a restart would revert.'),
       overridden: listOf(
         text(),

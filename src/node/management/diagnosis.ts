@@ -151,7 +151,7 @@ function disks(_nodes: readonly ExaminedNode[], { nodes }: Overview): string {
 }
 
 function* placements({ examined }: Diagnostics, overview: Overview): Iterable<Problem> {
-  const { nodes, placement, replicationFactor } = overview
+  const { nodes, placement } = overview
   const regrouping = regroupingAdvice(overview)
   if (regrouping !== undefined) yield ['warning', regrouping.text, regrouping.advice]
   const paused = nodes.filter(({ stats }) => stats?.isRebalancePaused)
@@ -161,18 +161,13 @@ function* placements({ examined }: Diagnostics, overview: Overview): Iterable<Pr
       `Rebalancing is paused on ${namesOf(paused)}, so joins and drains may not finish.`,
       'Send CONFIG SET rebalance yes to each, and remove "rebalance no" from its configuration.',
     ]
-  const { advice, text } = placementText(placement)
-  const dataNodes = nodes.filter(isDataNode)
-  if (placement.mode === 'auto' && placement.phase === 'sharded' && dataNodes.length <= replicationFactor)
+  const refusals = examined.reduce((sum, { facts }) => sum + facts.crossSlotRefusals, 0)
+  if (placement.phase === 'sharded' && refusals > 0)
     yield [
       'warning',
-      `The mesh is sharded, although it has no more nodes than copies. ${text}`,
-      'After planned departures it returns to single-primary mode automatically, in shard-after seconds. After a failure, replace the node, or run hypercache placement single-primary.',
+      `The mesh has refused ${pluralize(refusals, 'request')} with keys in several slots (CROSSSLOT), because it is sharded.`,
+      'Give the keys of each a common {tag} or a key-groups rule, or run hypercache placement single-primary. See docs/troubleshooting/crossslot.md.',
     ]
-  // Standbys stay unused because recorded requests need a single primary. A full restart
-  // would lose that record.
-  if (placement.mode === 'auto' && placement.standbys.length > 0 && placement.requests.length > 0)
-    yield ['warning', text, advice]
   for (const { facts, name } of examined.filter(isDataNode)) {
     if (facts.placement === placement.mode) continue
     yield [

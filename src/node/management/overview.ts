@@ -20,6 +20,7 @@ import { faultToleranceOf } from './fault-tolerance.ts'
 import { meshHealthOf } from './health.ts'
 import { outputOf, type Replies, type Reply } from './management.ts'
 import { isDataNode, type Member, type NodeOverview, type Overview } from './reports.ts'
+import { shardingSuggestion } from './sharding-suggestion.ts'
 
 const EVENTS_SHOWN = 20
 const EDGE_KEY_NOTE =
@@ -115,6 +116,8 @@ export function overviewOf(
   const sentences = [meshHealth.summary]
   if (possibleLossMs > 0) sentences.push(possibleLoss(possibleLossMs).text)
   if (showsPlacement) sentences.push(placementText(placement).text)
+  const suggestion = shardingSuggestion({ nodes, placement })
+  if (showsPlacement && suggestion !== undefined) sentences.push(suggestion)
   if (users.edgeUser !== undefined) sentences.push(EDGE_KEY_NOTE)
   return {
     name: config.text('mesh-name'),

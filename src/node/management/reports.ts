@@ -28,6 +28,7 @@ export const NODE_STATS = object({
   usedBytes: count('Memory that counts toward maxmemory.'),
   maxBytes: count('maxmemory; 0: no limit.'),
   residentBytes: count('Memory of the whole process.'),
+  cpuPercent: count('CPU usage of the process over ten seconds; 100: one core.'),
   clients: count(),
   opsPerSecond: count(
     'Commands that ran on the node, and hits of edge nodes on its keys. Requests of the web UI are left out.',
@@ -181,9 +182,6 @@ const PLACEMENT = object({
   phase: oneOf(PLACEMENT_PHASES, 'The current mode, or the switch that is in progress.'),
   primary: orNull(text(), 'The primary of all keys.'),
   standbys: listOf(text(), 'Data nodes without keys.'),
-  shardingInMs: orNull(count(), 'null: no automatic switch to sharded mode is scheduled.'),
-  requests: listOf(text(), 'Examples of requests that need a single primary.'),
-  lastRequestAtMs: count('Time of the last such request, to the hour; 0: none recently.'),
 })
 
 const FAULT_TOLERANCE = object({

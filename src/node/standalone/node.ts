@@ -266,6 +266,7 @@ export class Node {
     if (space.isExpirySuspended) this.updateImportMode(nowMs)
     this.#activeExpiry.beginCycle(nowMs)
     state.statistics.sample(nowMs, state.connectionStats.bytesIn, state.connectionStats.bytesOut)
+    state.statistics.cpu.onCycle(monotonicMs, state.ports)
     state.statistics.notePeak(space.usedBytes())
     state.history.onCycle(nowMs)
     if (state.hotKeys.isOn) state.hotKeys.onCycle(nowMs, state.statistics.opsPerSecond)

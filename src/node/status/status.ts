@@ -236,9 +236,9 @@ export class MeshStatus implements MeshInterface {
     resetNode({ clock, management, members, membership, node: node.state }, done)
   }
 
-  setPlacement(session: Session, mode: PlacementMode, isForced: boolean): void {
+  setPlacement(session: Session, mode: PlacementMode): void {
     const placeholder = new ReplyPlaceholder(session)
-    this.#mesh.placementController.request(mode, isForced, (refusal) =>
+    this.#mesh.placementController.request(mode, (refusal) =>
       placeholder.fill(refusal === undefined ? OK : errorReply(`ERR ${refusal}`)),
     )
     placeholder.hold()

@@ -534,7 +534,6 @@ export class MeshNode {
     this.directives.onMeshChanged(nowMs)
     this.forgetOrderedCatalogs()
     this.otherMeshes.onMeshChanged()
-    this.placementController.onMeshChanged()
     this.readiness.onMeshChanged()
   }
 

@@ -186,9 +186,10 @@ function addManagementCommands(add: AddCommand): void {
     '<ID>',
   )
   overHttp(add('replication-factor', 'Change the number of copies of each key')).argument('<NUMBER>')
-  overHttp(add('placement', 'Show or change the placement mode'))
-    .argument('[MODE]', 'auto, single-primary or sharded')
-    .option('--force', 'Switch to sharded mode even if clients have sent requests that need a single primary')
+  overHttp(add('placement', 'Show or change the placement mode')).argument(
+    '[MODE]',
+    'single-primary or sharded',
+  )
 }
 
 function addDataCommands(add: AddCommand): void {

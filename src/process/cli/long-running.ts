@@ -176,23 +176,21 @@ export async function changeFactor({ api, operand, terminal }: Invocation): Prom
   })
 }
 
-export async function placement({ api, flags, operand, terminal }: Invocation): Promise<Result> {
+export async function placement({ api, operand, terminal }: Invocation): Promise<Result> {
   // The node rejects an unknown mode.
   const mode = parsePlacementMode(operand) ?? operand
-  if (mode !== '') await api.request('/cluster/placement', MESSAGE, { mode, force: flags.has('force') })
+  if (mode !== '') {
+    const { message } = await api.request('/cluster/placement', MESSAGE, { mode })
+    terminal.err.write(`${message}\n`)
+  }
   return pollUntilDone(terminal.err, async () => {
     const json = await api.overview()
     const { advice, text } = placementText(json.placement)
-    const { phase, requests } = json.placement
     const slots = importingCountOf(json.nodes)
-    if ((mode === 'sharded' || mode === 'single-primary') && (phase !== mode || isMoving(json)))
+    if (mode !== '' && (json.placement.phase !== mode || isMoving(json)))
       return `the mesh is switching to ${mode} mode, and the nodes have yet to fetch ${pluralize(slots, 'slot')}`
     if (mode !== '' && isInTransition(json)) return json.summary
-    const details =
-      advice === '' && requests.length > 0
-        ? `Requests that need a single primary: ${requests.join('; ')}.`
-        : advice
-    const lines = [`The placement is ${json.placement.mode}. ${text}`, details]
+    const lines = [`The placement is ${json.placement.mode}. ${text}`, advice]
     return { json: json.placement, text: lines.filter(Boolean).join('\n'), isOk: json.state !== 'down' }
   })
 }

@@ -16,7 +16,6 @@ import {
 } from '../../node/management/reports.ts'
 import { humanBytes } from '../../redis/commands/server/memory-stats.ts'
 import { formatDuration, formatList, pluralize } from '../../runtime/log/operator-log.ts'
-import { placementText } from '../../runtime/log/placement-messages.ts'
 
 /** A cell without a value shows a dash. */
 type Columns<Row> = Readonly<Record<string, (row: Row) => string | number | null | undefined>>
@@ -35,7 +34,6 @@ export function statusText({
   name,
   nodes,
   opsPerSecond,
-  placement,
   state,
   summary,
   problems,
@@ -60,7 +58,7 @@ export function statusText({
   return paragraphs(
     [
       `Mesh ${name} is ${state}. ${summary}`,
-      ...[...problems, placementText(placement)].flatMap(({ advice }) => advice || []),
+      ...problems.flatMap(({ advice }) => advice || []),
       ...(areKeysCounted
         ? [`${pluralize(keys, 'key')}, ${pluralize(opsPerSecond, 'operation')} per second.`]
         : []),

@@ -93,8 +93,6 @@ export class CommandSpec {
   readonly isSelfEffect: boolean
   /** Cheap and constant-time: consecutive calls are timed together instead of one by one. */
   readonly isTimedInBatches: boolean
-  /** One request may use keys of several slots, and cannot be split by slot. */
-  readonly maySpanSlots: boolean
 
   constructor(command: Command, parent: Command | undefined, numbers: { next: number }) {
     this.name = command.name
@@ -151,8 +149,6 @@ export class CommandSpec {
     this.isSystem = command.isSystem === true
     this.isSelfEffect = command.effect === 'self'
     this.isTimedInBatches = command.isTimedInBatches ?? (command.flags & FAST) !== 0
-    const hasSeveralKeys = this.keys.first !== this.keys.last || this.findKeys !== undefined
-    this.maySpanSlots = (hasSeveralKeys && this.crossNode !== 'by-slot') || this.fullName === 'exec'
     this.handler = command.run ?? command.serve ?? noHandler
     this.#validate()
   }

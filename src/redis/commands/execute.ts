@@ -131,7 +131,6 @@ export class Executor {
     const { hotKeys, tracking } = this.#node
     if (hotKeys.isOn && hotKeys.shouldSample()) this.#recordHotKeys(session, spec, args, 0)
     if (tracking.isOn) tracking.writer = session.caller ?? session
-    if (spec.maySpanSlots || isNested) this.#node.guard?.onCommand(session, spec, args, isNested)
     try {
       if (spec.isTimedInBatches && this.#depth === 0 && this.#isSmall(args))
         this.#executeBatchTimed(call, spec, args)

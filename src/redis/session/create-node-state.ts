@@ -44,7 +44,6 @@ const WITHOUT_MESH = {
   directivePeers: null,
   catalogOrder: null,
   router: null,
-  guard: null,
   replicas: null,
   relay: null,
   others: null,

@@ -195,8 +195,6 @@ export type FailoverResult = { readonly primaryId: string } | { readonly refusal
 
 export interface PlacementStatus extends PlacementFacts {
   readonly mode: PlacementMode
-  /** When a request last needed a single primary, rounded to the hour. 0 if none has recently. */
-  readonly lastRequestAtMs: number
 }
 
 export const PROBLEM_CAUSES = ['starting', 'draining', 'quorum', 'link', 'disk', 'script', 'refusal'] as const
@@ -340,7 +338,7 @@ export interface MeshInterface {
   /** CLUSTER RESET. Calls `done` once, possibly synchronously: with an error reply, or when the node has left. */
   reset(done: (error: string | undefined) => void): void
   /** Implements MESH PLACEMENT with a mode. May reply asynchronously, after querying the memory of the other nodes. */
-  setPlacement(session: Session, mode: PlacementMode, isForced: boolean): void
+  setPlacement(session: Session, mode: PlacementMode): void
   /** Moves the primary role. Calls `done` once, possibly synchronously, when the target serves or the attempt has failed. */
   failover(request: FailoverRequest, done: (result: FailoverResult) => void): void
   /** True while a failover that was requested at this node is in progress. */

@@ -35,7 +35,7 @@ import type { MeshInterface } from './mesh-interface.ts'
 import type { Monitors } from './monitors.ts'
 import type { OtherNodes } from './other-nodes.ts'
 import type { RequestLimits } from './request-limits.ts'
-import type { ReplicaCounter, RequestGuard, RequestRouter } from './request-router.ts'
+import type { ReplicaCounter, RequestRouter } from './request-router.ts'
 import type { Scripting } from './scripting.ts'
 import type { Session } from './session.ts'
 import type { SyncTokens } from './sync-tokens.ts'
@@ -202,11 +202,6 @@ export interface NodeState {
   directivePeers: DirectivePeers | null
   /** Decides on which node a request runs; null on a single node. */
   router: RequestRouter | null
-  /**
-   * Detects cross-slot requests that would break in sharded mode. Null while no request could affect the switch to that
-   * mode.
-   */
-  guard: RequestGuard | null
   /** Null on a node without a mesh. */
   replicas: ReplicaCounter | null
   readonly requestLimits: RequestLimits

@@ -13,16 +13,6 @@ export interface RoutedCommand {
   readonly crossNode: string | undefined
 }
 
-/** Sees the commands that may use keys of several slots, before they run (routing/placement-guard.ts). */
-export interface RequestGuard {
-  /** `isInner` means that the command runs inside a transaction or script. */
-  onCommand(session: Session, spec: RoutedCommand, args: Args, isInner: boolean): void
-  /** Reports keys that were watched through another node for the next EXEC. */
-  onWatched(keys: readonly Buffer[]): void
-  /** Reports a read whose reply another node will cache. */
-  onFill(): void
-}
-
 /** WAIT: how many replicas have the writes so far (src/mesh/services/replica-waits.ts). */
 export interface ReplicaCounter {
   /** Returns the count from local state, without querying other nodes. */

@@ -76,8 +76,7 @@ export class SingleNodeMesh implements MeshInterface {
   }
 
   placement(): PlacementStatus {
-    const none = { standbys: NOTHING, shardingInMs: null, requests: NOTHING, lastRequestAtMs: 0 }
-    return { mode: 'single-primary', phase: 'single-primary', primary: this.#name, ...none }
+    return { mode: 'single-primary', phase: 'single-primary', primary: this.#name, standbys: NOTHING }
   }
 
   nodes(): readonly NodeInfo[] {

@@ -3,6 +3,7 @@
  * additions. Cheap commands are timed in batches: consecutive calls of one command share a pair of clock reads.
  */
 
+import { CpuUsage } from './cpu-usage.ts'
 import { type HistogramStep, LatencyBuckets } from './latency-buckets.ts'
 import { ResponseTimes } from './response-times.ts'
 
@@ -35,6 +36,9 @@ export class Statistics {
   readonly responseTimes = new ResponseTimes()
   /** Error counts by code for INFO errorstats. Limited to 128 codes, because clients can generate arbitrary ones. */
   readonly errors = new Map<string, number>()
+  /** Requests that this node has refused for spanning slots. Scripts and EXEC report that under other error codes than CROSSSLOT. */
+  crossSlotRefusals = 0
+  readonly cpu = new CpuUsage()
   /** Commands executed on this node, including forwarded ones. All other stats cover only this node's own clients. */
   commandsProcessed = 0
   /**
@@ -165,7 +169,7 @@ export class Statistics {
     this.#latency.reset()
     this.responseTimes.reset()
     this.errors.clear()
-    this.commandsProcessed = this.errorReplies = 0
+    this.commandsProcessed = this.errorReplies = this.crossSlotRefusals = 0
     Object.assign(this.corrections, { operations: 0, hits: 0, misses: 0 })
     this.#sampledCommands = this.#sampledMs = 0
   }

@@ -58,7 +58,7 @@ async function attackTarget(small: SmallMesh, target: attacks.Target): Promise<v
 }
 
 test('no attack on any command kills a node, and all nodes restart afterwards', async (t) => {
-  const small = await SmallMesh.start(t, 'auto')
+  const small = await SmallMesh.start(t, 'single-primary')
   for (let i = 0; i < BALLAST_MB; i++) await small.call('SET', `ballast:${i}`, 'b'.repeat(MB))
   for (const target of attacks.targets(SIZES)) {
     await attackTarget(small, target)

@@ -79,7 +79,7 @@ for (const [name, splitMs] of [
 ] as const) {
   // The minority has two of the three owners, so every node must refuse every key until it is back. Only that time is bounded.
   seeded(`all nodes serve within two seconds after ${name} heals: single-primary`, [1], (seed) => {
-    failedAfterSplit(seed, splitMs, 'auto')
+    failedAfterSplit(seed, splitMs, 'single-primary')
   })
 
   seeded(`all nodes serve within two seconds after ${name} heals: sharded`, [1], (seed) => {

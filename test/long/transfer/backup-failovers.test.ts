@@ -41,7 +41,7 @@ for (const isPersistent of [false, true]) {
     const disks = folders.map((directory) =>
       isPersistent ? ['--appendonly', 'yes', '--dir', directory] : [],
     )
-    const mesh = await MeshProcesses.start(3, ['--placement', 'auto'], disks)
+    const mesh = await MeshProcesses.start(3, ['--placement', 'single-primary'], disks)
     t.after(async () => {
       await mesh.kill()
       for (const directory of folders) rmSync(directory, { recursive: true })

@@ -21,7 +21,7 @@ async function assertRoundTrip(
   fill: (client: Client) => Promise<void>,
   queries: readonly string[],
 ): Promise<void> {
-  const small = await SmallMesh.start(t, 'auto')
+  const small = await SmallMesh.start(t, 'single-primary')
   const [primary] = await small.mesh.byRank()
   const client = await clientOf(t, primary!)
   await fill(client)
@@ -94,7 +94,7 @@ test(
   'RESTORE accepts the dump of the longest string, but SET refuses a longer string',
   OPTIONS,
   async (t) => {
-    const small = await SmallMesh.start(t, 'auto')
+    const small = await SmallMesh.start(t, 'single-primary')
     const [primary, replica] = await small.mesh.byRank()
     const [direct, forwarded] = [await clientOf(t, primary!), await clientOf(t, replica!)]
     await direct.call('SETRANGE', 'k', 16 * MB - 1, 'x')

@@ -28,7 +28,7 @@ const keyCount = Number(process.argv[2] ?? 1_000_000)
 process.env.HYPERCACHE_NODE = 'dist'
 const cleanups: (() => unknown)[] = []
 const cleanup = { after: (run: () => unknown) => void cleanups.push(run) }
-const mesh = await MeshProcesses.start(3, ['--placement', 'auto'], [], MALLOC_ENVIRONMENT)
+const mesh = await MeshProcesses.start(3, ['--placement', 'single-primary'], [], MALLOC_ENVIRONMENT)
 const [primary, replica] = await mesh.byRank()
 const random = new Prng(1)
 

@@ -4,7 +4,7 @@
  */
 import { LEASE_MS } from '../../../src/runtime/scheduling/timings.ts'
 import { eventually } from '../../support/eventually.ts'
-import { type MeshMember, MeshProcesses } from '../../support/mesh-processes.ts'
+import { type MeshMember, MeshProcesses, until } from '../../support/mesh-processes.ts'
 import { Prng } from '../../support/prng.ts'
 import { loadKeys } from '../bench/load.ts'
 import { pause } from '../soak/workload.ts'
@@ -90,7 +90,8 @@ async function leave({ server }: MeshMember): Promise<void> {
   await server.waitForExit()
 }
 
-async function untilPlacement(member: MeshMember, phase: 'sharded' | 'single-primary'): Promise<void> {
+async function switchPlacement(member: MeshMember, phase: 'sharded' | 'single-primary'): Promise<void> {
+  await until(member, ['MESH', 'PLACEMENT', phase], ({ value }) => value === 'OK')
   const isReached = async (): Promise<boolean> => {
     await pause(POLL_INTERVAL_MS)
     return (await meshStats(member, 'PLACEMENT')).get('phase') === phase
@@ -111,15 +112,16 @@ async function growth(cache: Cache): Promise<KpiResult> {
   const first = [...mesh.members]
   const growMs = await cache.waitDuring(first, async () => {
     await Promise.all([mesh.add(), mesh.add()])
-    await untilPlacement(mesh.at(4), 'sharded')
+    await cache.settled()
+    await switchPlacement(mesh.at(4), 'sharded')
     await cache.settled()
     await untilBalanced(cache)
   })
   const imbalance = await imbalanceOf(mesh)
   const shrinkMs = await cache.waitDuring(first, async () => {
     for (const member of mesh.members.slice(first.length)) await leave(member)
-    // A mesh that is scaled down to three nodes returns to a single primary, so balance no longer applies.
-    await untilPlacement(mesh.at(0), 'single-primary')
+    await cache.settled()
+    await switchPlacement(mesh.at(0), 'single-primary')
     await cache.settled()
   })
   const { failed, wrongNils } = cache
@@ -259,10 +261,10 @@ async function frozenLeaseHolder(task: Task): Promise<KpiResult> {
 export const rows: readonly Kpi[] = [
   {
     name: 'growth',
-    question: 'A cache of 1 M keys under load grows from 3 nodes to 5 and back, with automatic placement',
+    question: 'A cache of 1 M keys under load grows from 3 nodes to 5 and back, and is sharded meanwhile',
     target: '0 failed, 0 wrong nils, wait < 1 s, balance <= 2 %',
     placements: ['single-primary'],
-    measure: (task) => withCache(task, 3, task.isQuick ? ['--shard-after', '1'] : [], growth),
+    measure: (task) => withCache(task, 3, [], growth),
   },
   {
     name: 'failovers',

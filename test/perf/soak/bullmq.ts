@@ -42,7 +42,7 @@ const PROGRESS_MIN = 5
 const { values: flags } = parseArgs({
   options: {
     minutes: { type: 'string', default: '10' },
-    placement: { type: 'string', default: 'auto' },
+    placement: { type: 'string', default: 'single-primary' },
     rate: { type: 'string', default: '60' },
     'primary-kills': { type: 'string', default: '0' },
     blackouts: { type: 'string', default: '0' },

@@ -25,7 +25,7 @@ const QUIET_MS = 15_000
  * tests idle nodes, which are also much cheaper to simulate. Every Nth seed keeps up the load.
  */
 const [PAUSE_AFTER_MS, RESUME_BEFORE_MS, CONSTANT_LOAD_EVERY] = [3000, 1000, 5]
-/** Leaves time for the planned changes that follow a fault: a removal, a placement switch and an automatic failover. */
+/** Leaves time for the planned changes that follow a fault: a removal and an automatic failover. */
 const SETTLE_MS_MAX = 120_000
 /** A removal that was due when a node regained its majority may still take effect for this long. */
 const REMOVAL_GRACE_MS = 15_000

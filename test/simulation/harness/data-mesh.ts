@@ -348,7 +348,7 @@ export class DataMesh {
       const ownerCount = mesh.roles.isSinglePrimary ? Math.min(replicationFactor, up.length) : up.length
       const { mode, phase } = mesh.placementController.status
       const isWaitingToMerge = phase === 'switching-to-single-primary' && isMergeBlocked(mesh)
-      const isSwitching = mode !== 'auto' && mode !== phase && !isWaitingToMerge
+      const isSwitching = mode !== phase && !isWaitingToMerge
       if (replicationFactor !== wantedFactor || isSwitching || mesh.peerStatuses.isLocalSlow) return false
       if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
         return false

@@ -5,18 +5,13 @@
  */
 import { SimulatedRandom } from '../../support/simulated-random.ts'
 
-const PLACEMENTS = ['auto', 'single-primary', 'sharded'] as const
+const PLACEMENTS = ['single-primary', 'sharded'] as const
 export type PlacementMode = (typeof PLACEMENTS)[number]
 
 const PLACEMENT_SALT = -30
 const PERSISTENCE_SALT = -31
 const SHAPE_SALT = -32
 const SINGLE_PRIMARY_SHARE = 0.7
-/**
- * Fraction of single-primary runs that use the default, `auto`. Those with more nodes than copies may become sharded
- * later.
- */
-const AUTO_SHARE = 0.75
 const PERSISTENT_SHARE = 0.3
 const LARGE_SHARE = 0.1
 const [LARGE_SIZE_MIN, LARGE_SIZE_MAX] = [7, 12]
@@ -28,9 +23,7 @@ export function isPlacementMode(name: string): name is PlacementMode {
 }
 
 export function drawPlacement(seed: number, singlePrimaryShare = SINGLE_PRIMARY_SHARE): PlacementMode {
-  const rng = new SimulatedRandom(seed, PLACEMENT_SALT)
-  if (!rng.chance(singlePrimaryShare)) return 'sharded'
-  return rng.chance(AUTO_SHARE) ? 'auto' : 'single-primary'
+  return new SimulatedRandom(seed, PLACEMENT_SALT).chance(singlePrimaryShare) ? 'single-primary' : 'sharded'
 }
 
 export function drawPersistence(seed: number): boolean {

@@ -4,7 +4,7 @@
  *   npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
  *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--edges 4 [--balancer]] [--brief] [--json] [--workers 2] [--slots 1024]
- *                       [--placement auto|single-primary|sharded] [--appendonly yes|no]    by default both are drawn from the seed
+ *                       [--placement single-primary|sharded] [--appendonly yes|no]    by default both are drawn from the seed
  *                       [--any-shape]    also draws 1 or 2 copies, and 7 to 12 nodes
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
@@ -166,7 +166,7 @@ function runMembership(args: readonly string[]): void {
 
 function configurationOf(placement: string | undefined, appendonly: string | undefined): Partial<RunOptions> {
   if (placement !== undefined && !isPlacementMode(placement))
-    throw new Error(`--placement must be auto, single-primary or sharded, not ${placement}`)
+    throw new Error(`--placement must be single-primary or sharded, not ${placement}`)
   if (appendonly !== undefined && appendonly !== 'yes' && appendonly !== 'no')
     throw new Error(`--appendonly must be yes or no, not ${appendonly}`)
   return { placement, isPersistent: appendonly === undefined ? undefined : appendonly === 'yes' }
@@ -328,7 +328,7 @@ else if (command === 'measure') {
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
       '                      [--scenario swizzle-clog] [--edges 4 [--balancer]] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
-      '                      [--placement auto|single-primary|sharded] [--appendonly yes|no]\n' +
+      '                      [--placement single-primary|sharded] [--appendonly yes|no]\n' +
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
       'npm run sim -- power|lost-machine [--without RULE] [the options of data]\n' +
       'npm run sim -- liveness|graphs|local-reads|hosts --slots 32 [the options of data]\n' +

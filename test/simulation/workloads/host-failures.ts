@@ -23,6 +23,8 @@ const SETUP_SALT = -40
 /** The host of each node, oldest node first. */
 const LAYOUTS = ['aabbc', 'aabcd', 'aabbcc', 'aaabbcc', 'aaabbbccc']
 const FAULTS = ['crash', 'power loss', 'partition', 'freeze'] as const
+/** In these runs, hosts of a single-primary mesh also fail around a switch to sharded mode. */
+const SHARDED_LATER_SHARE = 0.75
 const ROUNDS = 2
 const POLL_INTERVAL_MS = 100
 const CHECK_INTERVAL_MS = 10
@@ -36,19 +38,29 @@ export function runHostFailures(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const hosts = [...LAYOUTS[rng.below(LAYOUTS.length)]!]
   const zoneRole = rng.chance(0.5) ? ',zone-z' : ''
+  const shardAfterMs = 1000 * (1 + rng.below(30))
+  const isShardedLater = rng.chance(SHARDED_LATER_SHARE)
   return runData(
     {
       ...options,
       size: hosts.length,
       replicationFactor: 3,
       placement: options.placement ?? drawPlacement(options.seed, 0.6),
-      // With `placement auto`, hosts also fail around the switch to sharded mode.
-      directives: { 'shard-after': String(1 + rng.below(30)) },
       directivesOf: (number) => ({ roles: `host-${hosts[number]}${zoneRole}` }),
-      createInjector: (mesh) => new HostFailures(mesh, hosts),
+      createInjector: (mesh) => {
+        if (isShardedLater) shardAfter(mesh, shardAfterMs)
+        return new HostFailures(mesh, hosts)
+      },
     },
     new ColdKeys(['transaction', 'change'], false, 2),
   )
+}
+
+function shardAfter(mesh: DataMesh, delayMs: number): void {
+  mesh.world.at(mesh.world.nowMs + delayMs, () => {
+    const node = mesh.nodes.find((_, number) => mesh.isUp(number) && !mesh.isPaused(number))
+    node?.mesh.placementController.setMode('sharded')
+  })
 }
 
 /** Quorums overlap, so this also proves that no host has one by itself. `hosts` has the host of each node. */

@@ -34,7 +34,7 @@ const GRAPH_SERVE_WITHIN_MS = 5000
 const CACHE_LOG_BYTES = 500_000
 const CLIENT_OPTIONS = { thinkMsMax: 1500, unknownWritesMax: 4 }
 /** The defaults would only lengthen each run. The scrub starts after healing, so that nodes can become idle. */
-const DIRECTIVES = { 'busy-timeout': '8', 'shard-after': '10', 'scrub-interval': '0' }
+const DIRECTIVES = { 'busy-timeout': '8', 'scrub-interval': '0' }
 
 interface Graph {
   readonly size: number

@@ -63,7 +63,11 @@ export async function assertFreezesUndoNothing(
     const dir = mkdtempSync(join(root, `node-${number}-`))
     return isPersistent ? ['--appendonly', 'yes', '--dir', dir] : []
   })
-  const mesh = await MeshProcesses.start(3, ['--placement', 'auto', '--read-consistency', 'quorum'], disks)
+  const mesh = await MeshProcesses.start(
+    3,
+    ['--placement', 'single-primary', '--read-consistency', 'quorum'],
+    disks,
+  )
   try {
     for (const [round, frozenMs] of freezesMs.entries()) {
       await freezeOnce(mesh, round, frozenMs)

@@ -135,7 +135,13 @@ export class ThreeHosts {
     const port = firstPort ?? (await freePorts(count))
     for (const host of ADDRESSES)
       this.supervisors.push(
-        new Supervised(host, port, count, ['--seeds', this.#seeds, ...this.#flagsOf(host)]),
+        new Supervised(host, port, count, [
+          '--seeds',
+          this.#seeds,
+          '--placement',
+          'sharded',
+          ...this.#flagsOf(host),
+        ]),
       )
     await this.settled()
   }

@@ -72,7 +72,7 @@ test('libraries work on one node', SIDE_BY_SIDE, async (context) => {
 })
 
 for (const [setup, size] of [
-  ['auto', sized(3, 5)],
+  ['single-primary', sized(3, 5)],
   ['sharded', 3],
 ] as const) {
   test(

@@ -29,7 +29,7 @@ export const LIBRARIES: readonly Library[] = [
   upstashAtTheEdge,
 ]
 
-export const SETUPS = ['one node', 'auto', 'sharded'] as const
+export const SETUPS = ['one node', 'single-primary', 'sharded'] as const
 export type Setup = (typeof SETUPS)[number]
 export type Outcome = 'yes' | 'needs one slot' | 'FAILS'
 

@@ -310,14 +310,10 @@ test('startMesh, the CLI and the HTTP API accept the placement aliases', async (
   await using mesh = await startMesh({ placement: 'together', ...NO_EVICTION })
   const [node] = mesh.nodes
   assert.match((await hypercache(node, 'placement')).out, /^The placement is single-primary\./)
-  assert.match(
-    (await hypercache(node, 'placement spread')).out,
-    /^The placement is sharded\. The keys are sharded/,
-  )
-  assert.match(
-    (await hypercache(node, 'placement nonsense')).err,
-    /must be auto or single-primary or sharded(?! or)/,
-  )
+  const switched = await hypercache(node, 'placement spread')
+  assert.match(switched.err, /In sharded mode, transactions.* fail with CROSSSLOT/)
+  assert.match(switched.out, /^The placement is sharded\. The keys are sharded/)
+  assert.match((await hypercache(node, 'placement nonsense')).err, /must be single-primary or sharded(?! or)/)
   await callApi(node, 'POST /cluster/placement', { mode: 'together' })
   await overviewWhen(node, ({ placement }) => placement.mode === 'single-primary')
 })

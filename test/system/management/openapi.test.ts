@@ -87,7 +87,7 @@ test('every documented operation responds as described', async () => {
     '/cluster/join': { address: other.busAddress },
     '/cluster/failover': {},
     '/cluster/replication-factor': { factor: 3 },
-    '/cluster/placement': { mode: 'auto' },
+    '/cluster/placement': { mode: 'single-primary' },
     '/cluster/repair': { slot: 1 },
     '/cluster/scrub': { slot: 1 },
     '/cluster/rebalance': { bytesPerSecond: 0 },

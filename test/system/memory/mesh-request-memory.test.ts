@@ -18,7 +18,7 @@ test(
   'one SETRANGE when a snapshot is nearly due kills no node, and neither do other short requests',
   OPTIONS,
   async (t) => {
-    const small = await SmallMesh.start(t, 'auto')
+    const small = await SmallMesh.start(t, 'single-primary')
     await small.send(
       'filling the log',
       times(63, () => ['SET', 'k', ONE_MB]),
@@ -51,7 +51,7 @@ test(
   'nearly full nodes replicate, save, transfer and load the largest values that they accept',
   OPTIONS,
   async (t) => {
-    const small = await SmallMesh.start(t, 'auto')
+    const small = await SmallMesh.start(t, 'single-primary')
     await small.send(
       'RPUSH',
       times(70, () => ['RPUSH', 'list', ONE_MB]),
@@ -91,7 +91,7 @@ test(
 )
 
 test('several exports of the largest collections kill no node', OPTIONS, async (t) => {
-  const small = await SmallMesh.start(t, 'auto')
+  const small = await SmallMesh.start(t, 'single-primary')
   for (const key of ['a', 'b'])
     await small.send(
       'RPUSH',
@@ -104,7 +104,7 @@ test('several exports of the largest collections kill no node', OPTIONS, async (
 })
 
 test('requests that would copy a whole collection of the maximum size are refused', OPTIONS, async (t) => {
-  const small = await SmallMesh.start(t, 'auto')
+  const small = await SmallMesh.start(t, 'single-primary')
   const fields = times(60, String)
   const collections: [add: (i: number) => string[], ...requests: string[]][] = [
     [

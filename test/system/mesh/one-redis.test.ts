@@ -22,7 +22,7 @@ let mesh: MeshProcesses
 let entries: MeshMember[]
 
 before(async () => {
-  const flags = ['--shard-after', '86400', '--busy-reply-threshold', '10']
+  const flags = ['--busy-reply-threshold', '10']
   mesh = await MeshProcesses.start(3, flags)
   await mesh.add()
   await mesh.formed(4)

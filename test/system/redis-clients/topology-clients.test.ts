@@ -102,7 +102,7 @@ test('plain clients and cluster clients work with one default mesh', { timeout: 
   )
   await t.test('/primaryz returns 200 on every node in sharded mode', async () => {
     const admin = await replica.connect()
-    assert.equal((await admin.call('MESH', 'PLACEMENT', 'SHARDED', 'FORCE')).value, 'OK')
+    assert.equal((await admin.call('MESH', 'PLACEMENT', 'SHARDED')).value, 'OK')
     admin.destroy()
     await eventually('all are primaries', async () => (await probe()).every((status) => status === 200))
   })

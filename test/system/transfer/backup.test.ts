@@ -19,7 +19,7 @@ import { type Cleanup, clientOf, launch, outputOf, scratchFile } from './servers
 const OPTIONS = { skip: !hasServer('redis-7') }
 const cleanups: (() => unknown)[] = []
 const untilEnd: Cleanup = { after: (run) => void cleanups.push(run) }
-const mesh = await MeshProcesses.start(3, ['--placement', 'auto'])
+const mesh = await MeshProcesses.start(3, ['--placement', 'single-primary'])
 after(() => Promise.all([...cleanups.map((run) => run()), mesh.kill()]))
 const [primary, replica] = await mesh.byRank()
 const bank = await BusyBank.open(untilEnd, [primary!, replica!], 10_000)

@@ -111,6 +111,13 @@ test('a directive of 0.2.0 that was removed is not reported as a typo', () => {
   assert.match(errors.join('\n'), /^--hints-max-count-per-node: this directive was removed after 0.2.0.*$/)
 })
 
+test('the removed settings of automatic sharding name the alternative', () => {
+  const { errors } = load({ argv: ['--shard-after', '10', '--placement', 'auto'] })
+  assert.equal(errors.length, 2)
+  assert.match(errors[0]!, /^--shard-after: this directive was removed.* set placement sharded/)
+  assert.match(errors[1]!, /^--placement: .*this value was removed\. Use single-primary/)
+})
+
 test('--rename-command gets one error, which names the alternative', () => {
   const { errors, config } = load({ argv: ['--rename-command', 'CONFIG', 'hunter2', '--hz', '20'] })
   assert.match(errors.join('\n'), /^--rename-command: commands cannot be renamed.* ACL rule .*$/)

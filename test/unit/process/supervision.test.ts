@@ -49,10 +49,10 @@ test('a dns:// seed means the first bus port for all nodes, and bootstrapping wa
   assert.deepEqual(valuesOf('--seeds dns://cache --bootstrap-expect 4', 'bootstrap-expect'), ['4', '4'])
 })
 
-test('several nodes with seeds bootstrap a sharded mesh, unless placement is set', () => {
+test('several nodes with seeds bootstrap a sharded mesh only if placement says so', () => {
   const placementOf = (commandLine: string): string => configsOf(commandLine)[0]!.text('placement')
-  const commandLines = [`--nodes 2 ${SEEDS}`, `--nodes 1 ${SEEDS}`, '--nodes 4', `${SEEDS} --placement auto`]
-  assert.deepEqual(commandLines.map(placementOf), ['sharded', 'auto', 'auto', 'auto'])
+  const commandLines = [`--nodes 2 ${SEEDS}`, `--nodes 2 ${SEEDS} --placement sharded`]
+  assert.deepEqual(commandLines.map(placementOf), ['single-primary', 'sharded'])
 })
 
 test('nodes that peers on other hosts may join do not advertise loopback, and each announces its own ports', () => {

@@ -7,6 +7,7 @@ import type { Args } from '../../../../resp/index.ts'
 import type { Call } from '../../../redis/commands/call.ts'
 import { READONLY } from '../../../redis/commands/command.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import type { RequestKeys } from './request-keys.ts'
 
@@ -30,6 +31,12 @@ export function isOneSlot(slots: readonly number[], slot: number): boolean {
 export function needsOneSlot(spec: CommandSpec, keys: RequestKeys): boolean {
   if (spec.crossNode === 'by-slot') return false
   return spec.crossNode === 'one-slot' || !isReadOnlyRequest(spec, keys)
+}
+
+/** Counts a refusal under the slot rule, so that `hypercache doctor` can explain it. Returns `error`. */
+export function countedRefusal({ node }: { readonly node: NodeState }, error: string): string {
+  node.statistics.crossSlotRefusals++
+  return error
 }
 
 /** Whether the request is read-only. This includes SORT without STORE, recognized by having only one key argument. */

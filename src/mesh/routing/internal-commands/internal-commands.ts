@@ -45,7 +45,7 @@ import {
 import { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isSignalError, refuseOrSignal } from '../forwarding/signals.ts'
-import { findCrossSlotPattern, isSinglePrimary } from '../forwarding/slot-rule.ts'
+import { countedRefusal, findCrossSlotPattern, isSinglePrimary } from '../forwarding/slot-rule.ts'
 import { CATALOG, runCatalogRequest } from './catalog-requests.ts'
 import { FETCHED_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
 import { IN_SHARD, runInShard } from './shard-requests.ts'
@@ -184,15 +184,16 @@ export class InternalCommands {
   checkCrossSlot(session: Session, slots: readonly number[], watched: () => Buffer[]): string | undefined {
     const { roles, space } = this.#deps
     if (isSinglePrimary(roles)) return undefined
-    if (this.queued.allNodesCommand !== undefined) return allNodesError(this.queued.allNodesCommand)
+    if (this.queued.allNodesCommand !== undefined)
+      return countedRefusal(this.#deps, allNodesError(this.queued.allNodesCommand))
     if (this.queued.catalogCommand !== undefined && slots.length > 1)
-      return catalogError(this.queued.catalogCommand)
+      return countedRefusal(this.#deps, catalogError(this.queued.catalogCommand))
     const queued =
       slots.length > 1 || this.queued.hasUndeclaredKeys ? this.queued.crossSlotKeys(session.transaction!) : []
     if (slots.length <= 1 && queued.length < 2) return undefined
     const bySlot = new Map(watched().map((key) => [space.groups.slotOf(key, 0, key.length), key]))
     if (queued.length === 1) bySlot.delete(this.queued.slots[0]!)
-    return crossSlot([...queued, ...bySlot.values()].slice(0, 2))
+    return countedRefusal(this.#deps, crossSlot([...queued, ...bySlot.values()].slice(0, 2)))
   }
 
   /** `checkAdmission` for the transaction loaded in `queued`. If it may access undeclared keys, it waits for all slots. */
@@ -339,7 +340,6 @@ export class InternalCommands {
     if (blocker === 'parked') return
     if (blocker !== undefined) return void refuseOrSignal(session, execAbortError(blocker))
     if (session.transaction === null) return writer.nilArray()
-    if (requestsAt > 1) this.#deps.node.guard?.onWatched(watchedKeysOf(args, requestsAt))
     dispatch.onRequest(session, EXEC)
   }
 

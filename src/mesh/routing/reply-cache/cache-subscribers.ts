@@ -108,7 +108,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
 
   /** The read has passed the ACL check, so a subscriber only ever receives the names of keys that it may read. */
   onFill(session: Session, spec: CommandSpec, args: Args, replyStart: number): void {
-    const { node, space } = this.#deps
+    const { space } = this.#deps
     const { connection, writer } = session
     if (!isCacheableRead(spec, args) || writer.bytes[replyStart] === ERROR_PREFIX) return
     if (writer.length - replyStart > REPLY_BYTES_MAX) return
@@ -122,7 +122,6 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
       writeLifetime(this.lifetimeOf(session, spec, args, at), writer)
     }
     endTrailer(keyCount, writer)
-    node.guard?.onFill()
   }
 
   /**

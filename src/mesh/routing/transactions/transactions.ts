@@ -30,7 +30,7 @@ import { tryAwaitPrimary } from '../forwarding/parking.ts'
 import { allNodesError, crossSlot, MALFORMED, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import { isOneSlot, isSinglePrimary, referencesOtherSlots } from '../forwarding/slot-rule.ts'
+import { countedRefusal, isOneSlot, isSinglePrimary, referencesOtherSlots } from '../forwarding/slot-rule.ts'
 import type { SubRequest, SubRequestDeps, SubRequestReceiver } from '../forwarding/sub-request-sender.ts'
 import { wrapRequest } from '../forwarding/user-wrapper.ts'
 import { queryKeys } from '../internal-commands/fetch-keys.ts'
@@ -63,17 +63,26 @@ export class Transactions {
     const isSharded = !isSinglePrimary(roles)
     const transaction = session.transaction!
     if (spec.crossNode === 'all-nodes')
-      return isSharded ? recordRefusal(transaction, allNodesError(spec.upperName)) : undefined
+      return isSharded ? this.#refuseQueued(transaction, allNodesError(spec.upperName)) : undefined
     if (!isSharded && transaction.slot !== -1 && !settings.redirects) return undefined
     keys.read(spec, args)
     if (keys.count === 0) return undefined
     const first = transaction.slot === -1 ? keys.slots[0]! : transaction.slot
     if (isSharded && (!isOneSlot(keys.slots, first) || referencesOtherSlots(spec, call, args, first)))
-      return recordRefusal(transaction, crossSlot(queued.crossSlotKeys(transaction, { spec: spec, args })))
+      return this.#refuseQueued(
+        transaction,
+        crossSlot(queued.crossSlotKeys(transaction, { spec: spec, args })),
+      )
     transaction.slot = first
     return settings.redirects && !session.isHttp && !keys.hasGroupedKey(args)
       ? this.#redirection(session, first)
       : undefined
+  }
+
+  /** Saves the error so that EXEC can repeat it, because most libraries surface only the EXEC error. */
+  #refuseQueued(transaction: Transaction, refusal: string): string {
+    transaction.refusal ??= countedRefusal(this.#deps, refusal)
+    return refusal
   }
 
   /** Returns true if EXEC should run locally now. */
@@ -198,12 +207,6 @@ function watchRemote(deps: TransactionsDeps, session: Session, args: Args): void
     }
     placeholder.fill(OK)
   })
-}
-
-/** Saves the error so that EXEC can repeat it, because most libraries surface only the EXEC error. */
-function recordRefusal(transaction: Transaction, refusal: string): string {
-  transaction.refusal ??= refusal
-  return refusal
 }
 
 /**

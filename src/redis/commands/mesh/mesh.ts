@@ -72,9 +72,9 @@ const HELP: readonly string[] = [
   '    Return the id of this node, also before AUTH.',
   'OWNERS <key>',
   '    Return the owners of <key> in order of rank.',
-  'PLACEMENT [AUTO|SINGLE-PRIMARY|SHARDED [FORCE]]',
+  'PLACEMENT [SINGLE-PRIMARY|SHARDED]',
   '    Return whether one node is the primary of all keys, or switch the mesh.',
-  '    FORCE shards it even if clients have sent requests that need a single primary.',
+  '    SHARDED restricts transactions, scripts and most multi-key writes to one slot.',
   ...REBALANCE_HELP,
   ...REPAIR_HELP,
   'RING',
@@ -143,20 +143,16 @@ function ring(call: Call): void {
 function placement({ args, node, reply, session }: Call): void {
   if (args.count > 2) {
     const mode = parsePlacementMode(PLACEMENT_NAMES.find((name) => args.is(2, name.toUpperCase())))
-    const isForced = mode === 'sharded' && args.count === 4 && args.is(3, 'FORCE')
-    if (mode === undefined || (args.count > 3 && !isForced)) return reply.error(SYNTAX_ERROR)
-    return node.mesh.setPlacement(session, mode, isForced)
+    if (mode === undefined || args.count > 3) return reply.error(SYNTAX_ERROR)
+    return node.mesh.setPlacement(session, mode)
   }
   const status = node.mesh.placement()
   const { advice, text } = placementText(status)
-  reply.map(8)
+  reply.map(5)
   writeValue(reply, 'mode', status.mode)
   writeValue(reply, 'phase', status.phase)
   writeValue(reply, 'primary', status.primary ?? 'none')
   writeStrings(reply, 'standbys', status.standbys)
-  writeValue(reply, 'sharding-in-ms', status.shardingInMs ?? -1)
-  writeStrings(reply, 'requests', status.requests)
-  writeValue(reply, 'last-request-at-ms', status.lastRequestAtMs)
   writeValue(reply, 'explanation', `${text} ${advice}`.trimEnd())
 }
 

@@ -37,7 +37,7 @@ function setUp(placement: string, coordinator: 'first replica' | 'second replica
   }
 }
 
-for (const placement of ['auto', 'sharded']) {
+for (const placement of ['single-primary', 'sharded']) {
   for (const coordinator of ['first replica', 'second replica', 'edge node'] as const) {
     const configuration = `${placement}, at the ${coordinator}`
 
@@ -97,7 +97,7 @@ for (const placement of ['auto', 'sharded']) {
 }
 
 test('if the partition lasts, the outcome is reported as unknown and the primary discards the reply', () => {
-  const { cut, key, mesh, producer, undelivered, worker } = setUp('auto', 'edge node')
+  const { cut, key, mesh, producer, undelivered, worker } = setUp('single-primary', 'edge node')
   withoutRelays(mesh)
   worker.send(`BLPOP ${key} 1`)
   mesh.world.runFor(200)
@@ -112,7 +112,7 @@ test('if the partition lasts, the outcome is reported as unknown and the primary
 
 for (const coordinator of ['first replica', 'second replica', 'edge node'] as const) {
   test(`a client blocked at the ${coordinator} follows the failover of a killed primary without an error`, () => {
-    const { key, mesh, primary, worker } = setUp('auto', coordinator)
+    const { key, mesh, primary, worker } = setUp('single-primary', coordinator)
     worker.send(`BLPOP ${key} 0`)
     mesh.world.runFor(200)
     mesh.crash(primary, false)
@@ -123,7 +123,7 @@ for (const coordinator of ['first replica', 'second replica', 'edge node'] as co
 }
 
 test('a pop that a deposed primary may have run takes effect once', () => {
-  const { key, mesh, primary, producer, worker } = setUp('auto', 'first replica')
+  const { key, mesh, primary, producer, worker } = setUp('single-primary', 'first replica')
   producer.call(`RPUSH ${key} first second`)
   const address = mesh.addresses[primary]!
   for (const other of mesh.addresses) if (other !== address) mesh.world.cut(address, other)

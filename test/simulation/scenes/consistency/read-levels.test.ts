@@ -12,9 +12,9 @@ const KEYS = Array.from({ length: 20 }, (_, number) => `key${number}`)
 
 test('a read level above ONE overrides READONLY, even in a pipeline', () => {
   const setups = [
-    { placement: 'auto', 'read-consistency': 'quorum' },
+    { placement: 'single-primary', 'read-consistency': 'quorum' },
     { placement: 'sharded', 'read-consistency': 'all' },
-    { placement: 'auto', 'consistency-policy': 'key* READ quorum' },
+    { placement: 'single-primary', 'consistency-policy': 'key* READ quorum' },
   ]
   for (const directives of setups) {
     const { at, replica } = createClientFixture(() => directives as Record<string, string>)

@@ -88,7 +88,7 @@ test('a node that restarts with an old file accepts no edge key until it has rec
   assert.notEqual(refusals.starting, 0)
 })
 
-for (const placement of ['auto', 'sharded']) {
+for (const placement of ['single-primary', 'sharded']) {
   test(`a rolling restart causes no error for the clients of a node with an edge key (placement ${placement})`, () => {
     const { mesh, startEdge } = shopScenario({ placement })
     const client = connect(mesh, startEdge())

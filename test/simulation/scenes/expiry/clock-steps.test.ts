@@ -1,6 +1,6 @@
 /*
  * Tests wall clock steps on full nodes (docs/internals/clocks.md). Unless a test says otherwise, the mesh has three nodes
- * and the default `placement auto`.
+ * and a single primary.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -20,7 +20,7 @@ function meshOf(directives: Readonly<Record<string, string>> = {}, lines: string
     size: 3,
     replicationFactor: 3,
     areDatagramsBlocked: false,
-    directivesOf: () => ({ placement: 'auto', ...directives }),
+    directivesOf: () => ({ placement: 'single-primary', ...directives }),
     onLine: (node, line) => lines.push(`${node} ${line}`),
   })
   runUntilStable(mesh)
@@ -128,7 +128,7 @@ test('a mesh started in 1970 or 2200 works before and after its clocks are corre
 })
 
 test('a replica whose clock is a year ahead removes no key and no field', () => {
-  for (const placement of ['auto', 'sharded']) {
+  for (const placement of ['single-primary', 'sharded']) {
     const mesh = meshOf({ placement, ...DISK })
     const [primary, replica, other] = ownersOf(mesh, '{a}')
     assert.equal(send(mesh, primary, 'SET {a}key v EX 3600'), 'OK')

@@ -126,8 +126,6 @@ class Isolation implements Workload {
     const paddingCount = features.includes('eviction') ? fullCount : 0
     this.firstRequests = Array.from({ length: paddingCount }, () => this.#padding())
     this.directives = {
-      // With `placement auto`, a mesh must not shard under transactions that span slots.
-      'shard-after': '86400',
       'repair-interval': String(REPAIR_INTERVAL_SECONDS),
       ...directivesOf(limits),
     }

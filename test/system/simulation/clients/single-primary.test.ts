@@ -68,7 +68,7 @@ class Client {
 function fourNodes(seed = Number(process.env.SEED ?? 1)) {
   const mesh = new DataMesh({
     ...{ seed, size: 4, replicationFactor: 3, areDatagramsBlocked: false },
-    directivesOf: () => ({ placement: 'auto', 'shard-after': '3600' }),
+    directivesOf: () => ({ placement: 'single-primary' }),
   })
   runUntilStable(mesh)
   return rolesIn(mesh)
@@ -402,7 +402,7 @@ test('with one copy, a former owner brings no deleted key back', () => {
 test('nodes that join learn of a SWAPDB from the time when the primary was alone', () => {
   const mesh = new DataMesh({
     ...{ seed: 1, size: 1, replicationFactor: 3, areDatagramsBlocked: false },
-    directivesOf: () => ({ placement: 'auto' }),
+    directivesOf: () => ({ placement: 'single-primary' }),
   })
   runUntilStable(mesh)
   new Client(mesh, 0).say('SET k v', 'SWAPDB 0 1')

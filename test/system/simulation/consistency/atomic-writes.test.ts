@@ -28,7 +28,10 @@ class Scenario {
   constructor(isSinglePrimary = false) {
     this.bank = new Bank({ isSinglePrimary, hasSmallFrames: true })
     this.accounts = this.bank.branches[1]!
-    const directivesOf = () => ({ ...this.bank.directives, placement: isSinglePrimary ? 'auto' : 'sharded' })
+    const directivesOf = () => ({
+      ...this.bank.directives,
+      placement: isSinglePrimary ? 'single-primary' : 'sharded',
+    })
     this.mesh = new DataMesh({
       seed: 1,
       size: 3,

@@ -78,7 +78,6 @@ test('edge nodes, standbys and replicas cache all data types, and every kind of 
       for (const reply of replies) assert.equal(reply, after, write)
     }
   }
-  assert.ok(primaryNode.mesh.placementController.status.requests.includes('cached reads (max-staleness)'))
 })
 
 test('in sharded mode, an MGET across primaries is cached, and clients read their own writes and flushes', () => {

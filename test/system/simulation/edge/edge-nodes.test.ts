@@ -350,7 +350,13 @@ test('edge nodes beyond the limit are refused, and data nodes still join', () =>
 })
 
 test('a malformed member list is refused', () => {
-  const rules = { ringSize: 0, replicationFactor: 3, epoch: 0, placementMode: 'auto', preferredId: '' }
+  const rules = {
+    ringSize: 0,
+    replicationFactor: 3,
+    epoch: 0,
+    placementMode: 'single-primary',
+    preferredId: '',
+  }
   const sound = encodeMembers(createScenario(1).mesh.up[0]!.mesh.members.listMembers())
   assert.equal(decodeMemberList(rules, sound)?.servingCount, 3)
   assert.equal(decodeMemberList({ ...rules, replicationFactor: 0 }, sound), undefined)

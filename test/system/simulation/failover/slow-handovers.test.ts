@@ -72,7 +72,7 @@ test('a new owner does not wait for a primary that waits for its acknowledgement
       size: 3,
       replicationFactor: 1,
       areDatagramsBlocked: false,
-      directivesOf: () => ({ placement: seed % 2 === 0 ? 'sharded' : 'auto' }),
+      directivesOf: () => ({ placement: seed % 2 === 0 ? 'sharded' : 'single-primary' }),
     })
     runUntilStable(mesh)
     const clients = KEYS.slice(0, 4).map((key) => repeat(mesh, 0, `INCR ${key}`))

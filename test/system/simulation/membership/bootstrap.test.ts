@@ -78,7 +78,7 @@ test('a second mesh stops when a disk lists its nodes, and dissolve reports the 
 
 for (const name of ['readme', 'systemd', 'compose', 'kubernetes', 'fly', 'render'] as const) {
   test(`the deployment ${name} bootstraps with disks when its last node has started`, () => {
-    const directivesOf = () => ({ placement: 'auto', appendonly: 'yes' })
+    const directivesOf = () => ({ placement: 'single-primary', appendonly: 'yes' })
     const mesh = new DataMesh({ ...SHAPE, deployment: deploymentNamed(name), directivesOf })
     mesh.crash(2, false)
     mesh.world.runFor(20_000)

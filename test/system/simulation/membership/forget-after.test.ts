@@ -19,7 +19,7 @@ function createCache(forgetAfterSeconds: number, size = 3, directives = {}) {
     ...{ seed: Number(process.env.SEED ?? 1), size, replicationFactor: 3, areDatagramsBlocked: false },
     deployment: deploymentNamed('fly'),
     directivesOf: () => ({
-      placement: 'auto',
+      placement: 'single-primary',
       'maxmemory-policy': 'allkeys-lru',
       'forget-after': String(forgetAfterSeconds),
       ...directives,

@@ -51,7 +51,7 @@ function runStarvedStart(seed: number): number {
     size: 3,
     replicationFactor: 3,
     areDatagramsBlocked: false,
-    directivesOf: () => ({ placement: 'auto' }),
+    directivesOf: () => ({ placement: 'single-primary' }),
     onLine(_name, line) {
       if (line.includes('has bootstrapped a new mesh')) bootstrapCount++
     },

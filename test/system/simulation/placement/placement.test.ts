@@ -1,14 +1,12 @@
 /*
- * Tests `placement auto` on full nodes: when the mesh switches to sharded mode, what keeps it in single-primary mode,
- * and faults at chosen steps of a switch.
+ * Tests the placement modes on full nodes: the switch and its warnings, when sharding is suggested, what a sharded mesh
+ * refuses, and faults at chosen steps of a switch.
  */
 // runner: slots 1024
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FIRST_SHARDED_EPOCH } from '../../../../src/mesh/placement/epoch.ts'
 import { SERVING } from '../../../../src/mesh/replication/roles/slot-roles.ts'
-import { connect } from '../../../simulation/fixtures/client-fixture.ts'
 import { DataClient, transactionOf } from '../../../simulation/harness/data-client.ts'
 import {
   ignoreMessages,
@@ -22,8 +20,6 @@ import { DataMesh, type DataMeshOptions } from '../../../simulation/harness/data
 import { status, warningsOf } from '../../../simulation/harness/operator.ts'
 import { show } from '../../../support/reply.ts'
 
-const DAY_MS = 86_400_000
-
 function meshOf(
   size: number,
   directives: Record<string, string> = {},
@@ -35,7 +31,11 @@ function meshOf(
     replicationFactor: 3,
     areDatagramsBlocked: false,
   }
-  const mesh = new DataMesh({ ...shape, directivesOf: () => ({ placement: 'auto', ...directives }), ...more })
+  const mesh = new DataMesh({
+    ...shape,
+    directivesOf: () => ({ placement: 'single-primary', ...directives }),
+    ...more,
+  })
   runUntilStable(mesh)
   return mesh
 }
@@ -74,7 +74,7 @@ function switchTo(mesh: DataMesh, mode: string): void {
   runUntilStable(mesh)
 }
 
-test('a cache scales from three nodes to five and back without an operator command or a client error', () => {
+test('a cache scales from three nodes to five, shards only when asked, and scales back without a client error', () => {
   const lines: string[] = []
   const mesh = meshOf(3, {}, { onLine: (name, line) => void (name === 'n3' && lines.push(line)) })
   assert.equal(send(mesh, 0, 'MSET a 1 b 2 c 3 d 4'), 'OK')
@@ -84,14 +84,14 @@ test('a cache scales from three nodes to five and back without an operator comma
   const roles = status(mesh, 0).nodes.map(({ role }) => role)
   assert.equal(roles.indexOf('primary'), primaryOf(mesh))
   assert.deepEqual(roles.sort(), ['primary', 'replica', 'replica', 'standby', 'standby'])
-  assert.match(
-    status(mesh, 0).summary,
-    /n3 and n4 stand by\. The mesh will shard its keys across all nodes in \d+ s/,
-  )
-  runUntil(mesh, 'the time is nearly over', () => placementAt(mesh, primaryOf(mesh)).shardingInMs! < 500)
+  mesh.world.runFor(70_000)
+  assert.match(status(mesh, 0).summary, /n3 and n4 stand by\.$/)
   const requests = ['MSET a 1 b 2 c 3 d 4', 'MGET a b c d', 'INCR n', 'DEL x y z']
   const clients = requests.flatMap((request) => [0, 1, 3].map((number) => repeat(mesh, number, request)))
-  mesh.world.runFor(1500)
+  mesh.world.runFor(500)
+  assert.equal(say(mesh, 3, 'MESH PLACEMENT SHARDED'), '+OK')
+  assert.match(lines.join('\n'), /In sharded mode, transactions.* CROSSSLOT .*MSET/)
+  mesh.world.runFor(1000)
   for (const client of clients) client.isStopped = true
   runUntil(mesh, 'all replies', () => clients.every(({ isDone }) => isDone))
   const history = clients.flatMap((client) => client.history)
@@ -108,48 +108,48 @@ test('a cache scales from three nodes to five and back without an operator comma
   }
   runUntilStable(mesh)
   assert.deepEqual([placementAt(mesh, 0).phase, say(mesh, 1, 'MGET a d')], ['sharded', '["1", "4"]'])
-  runUntil(mesh, 'the mesh is single-primary again', () => placementAt(mesh, 1).phase === 'single-primary')
+  switchTo(mesh, 'SINGLE-PRIMARY')
   assert.equal(say(mesh, 1, 'MSETNX a 5 d 6'), ':0')
 })
 
-test('a five-node mesh stays single-primary until its first write is old enough, and a replacement is not an additional node', () => {
-  const five = meshOf(5, { 'shard-after': '10' })
-  five.world.runFor(30_000)
-  assert.match(status(five, 0).summary, /some time after its first write/)
-  send(five, 4, 'SET k v')
-  five.world.runFor(9000)
-  assert.equal(placementAt(five, 0).phase, 'single-primary')
-  five.world.runFor(4000)
-  assert.equal(placementAt(five, 0).phase, 'sharded')
+test('status suggests sharding only while standbys idle beside a full or busy primary', () => {
+  const mesh = meshOf(3, { maxmemory: '4mb', 'maxmemory-policy': 'allkeys-lru' })
+  const suggestion = (): string | undefined =>
+    /The primary uses \d+ % of (.*?)\. .*run hypercache placement sharded/.exec(status(mesh, 1).summary)?.[1]
+  const value = 'v'.repeat(20_000)
+  say(mesh, 0, ...Array.from({ length: 250 }, (_, at) => `SET k${at} ${value}`))
+  assert.equal(suggestion(), undefined, 'without a standby, sharding adds no memory')
+  mesh.addNode()
+  runUntilStable(mesh)
+  assert.equal(suggestion(), 'its maxmemory')
+  say(mesh, 0, 'FLUSHALL')
+  mesh.world.runFor(1000)
+  assert.equal(suggestion(), undefined)
 
-  const three = meshOf(3, { 'shard-after': '10' })
-  send(three, 0, 'SET k v')
-  three.crash(2, true)
-  three.addNode()
-  three.world.runFor(40_000)
-  assert.deepEqual([placementAt(three, 3).phase, placementAt(three, 3).standbys], ['single-primary', []])
+  const { ports } = mesh.nodes[primaryOf(mesh)]!.node.state
+  const startMs = mesh.world.nowMs
+  ports.readCpuTime = () => ({
+    cpuSystemSeconds: 0,
+    cpuUserSeconds: (0.9 * (mesh.world.nowMs - startMs)) / 1000,
+  })
+  mesh.world.runFor(21_000)
+  assert.equal(suggestion(), 'a core')
 })
 
 const script = (code: string, ...keys: string[]): string[] => ['EVAL', code, String(keys.length), ...keys]
 
-const NEED_ONE_PRIMARY: readonly (readonly [example: string, ...requests: (string | string[])[]])[] = [
-  ['EXEC a b', transactionOf(['SET a 1', 'SET b 1'])],
-  ['EXEC a b', transactionOf(['MSET a 1 b 1'])],
-  ['EXEC a b', 'WATCH a', transactionOf(['SET b 1'])],
-  ['EXEC DBSIZE', transactionOf(['DBSIZE'])],
-  ['EVAL a b', script('return 1', 'a', 'b')],
-  ['EVAL a b', script("return redis.call('get', 'b')", 'a')],
-  ['EVAL b', script("return redis.call('get', 'b')")],
-  ['EXEC a', transactionOf(['SET a 1', "EVAL return(redis.call('get','a')) 0"])],
-  ['EXEC a b', transactionOf(['SET a 1', 'SPUBLISH b c'])],
-  ['EVAL KEYS', script("return redis.call('keys', 'a*')", 'a')],
-  ['BRPOP x y', 'BRPOP x y 0.01'],
-  ['RENAMENX a b', 'SET a 1', 'RENAMENX a b'],
-  ['SINTER x y', 'SINTER x y'],
-  ['SORT l', 'SORT l BY w*'],
+const REFUSED_IF_SHARDED: readonly (readonly (string | string[])[])[] = [
+  [transactionOf(['SET a 1', 'SET b 1', 'SET c 1'])],
+  ['WATCH a', transactionOf(['SET b 1'])],
+  [transactionOf(['DBSIZE'])],
+  [script('return 1', 'a', 'b')],
+  [script("return redis.call('get', 'b')", 'a')],
+  [script("return redis.call('keys', 'a*')", 'a')],
+  ['BRPOP x y 0.01'],
+  ['RENAMENX a b'],
 ]
 
-const NEED_NONE = [
+const ALLOWED_IF_SHARDED = [
   ...[
     'MSET a 1 b 1',
     'MGET a b',
@@ -165,54 +165,24 @@ const NEED_NONE = [
   script("redis.call('keys', 'bull:q:*') return redis.call('get', 'bull:q:{id}')", 'bull:q:a', 'bull:q:b'),
 ]
 
-for (const size of [1, 3]) {
-  test(`the guard finds exactly the requests that need one primary: ${size} nodes`, () => {
-    const mesh = meshOf(size)
-    const entry = Math.max(0, replicaOf(mesh))
-    assert.doesNotMatch(say(mesh, entry, ...NEED_NONE), /^-/)
-    mesh.world.runFor(2000)
-    assert.deepEqual(placementAt(mesh, entry).requests, [])
-    for (const [example, ...requests] of NEED_ONE_PRIMARY) {
-      assert.doesNotMatch(say(mesh, entry, ...requests), /^-/)
-      mesh.world.runFor(1500)
-      assert.deepEqual(placementAt(mesh, entry).requests, [example])
-      mesh.nodes[entry]!.mesh.membership.generation.agreement.set('needs-one-primary', '0')
-      mesh.world.runFor(1500)
-    }
-  })
-}
-
-test('a transaction keeps the mesh in single-primary mode for 35 days, even across a rolling restart', () => {
-  const mesh = meshOf(3, { 'shard-after': '5' })
-  say(mesh, 1, transactionOf(['LPUSH celery 1', 'HSET unacked f 1']))
-  mesh.world.runFor(1000)
-  for (const number of [0, 1, 2]) {
-    mesh.crash(number, false)
-    mesh.start(number)
-    runUntilStable(mesh)
+test('doctor explains CROSSSLOT once a sharded mesh has refused a request, until it has a single primary again', () => {
+  const mesh = meshOf(3, { placement: 'sharded' })
+  const warning = (): string => String(warningsOf(mesh, 0, 'placement'))
+  say(mesh, 1, ...ALLOWED_IF_SHARDED)
+  assert.equal(warning(), '')
+  for (const [at, requests] of REFUSED_IF_SHARDED.entries()) {
+    assert.match(say(mesh, at % 3, ...requests), /^-/)
+    assert.match(warning(), new RegExp(`refused ${at + 1} requests? .*CROSSSLOT`), String(requests))
   }
-  mesh.addNode()
-  mesh.world.runFor(20_000)
-  assert.match(
-    status(mesh, 3).summary,
-    /n3 stands by, because clients send requests .*: EXEC celery unacked\./,
-  )
-  assert.match(say(mesh, 3, 'MESH PLACEMENT SHARDED'), /^-ERR .*EXEC celery unacked.*force/)
-  for (const [days, phase] of [
-    [34, 'single-primary'],
-    [36, 'sharded'],
-  ] as const) {
-    for (const { mesh: node } of mesh.up) node.meshTime.observe(node.clock.wallMs() + days * DAY_MS)
-    mesh.world.runFor(10_000)
-    assert.equal(placementAt(mesh, 3).phase, phase)
-  }
+  switchTo(mesh, 'SINGLE-PRIMARY')
+  assert.doesNotMatch(warning(), /CROSSSLOT/)
 })
 
 test('a sharded mesh refuses cross-slot requests with a specific error, even those blocked or queued before the switch', () => {
   const mesh = meshOf(3)
   const waiting = [0, 1, 2].map((number) => begin(mesh, number, 'BLMOVE a b LEFT LEFT 0'))
   mesh.world.runFor(100)
-  switchTo(mesh, 'SHARDED FORCE')
+  switchTo(mesh, 'SHARDED')
   const keys =
     /CROSSSLOT Keys in request don't hash to the same slot \('a' and 'b'\): give the keys a common \{tag\}/
   for (const client of waiting) assert.match(lastReplyOf(mesh, client), keys)
@@ -234,7 +204,7 @@ test('a sharded mesh refuses cross-slot requests with a specific error, even tho
         say(mesh, number, script(`return redis.call('get', '${key}')`, 'a')),
         /is not in the slot of the declared/,
       )
-    for (const request of NEED_NONE) assert.doesNotMatch(say(mesh, number, request), /^-/)
+    for (const request of ALLOWED_IF_SHARDED) assert.doesNotMatch(say(mesh, number, request), /^-/)
   }
 })
 
@@ -352,71 +322,10 @@ const phasesOf = (mesh: DataMesh): string[] => [
   ...new Set(mesh.up.map((node) => node.mesh.placementController.status.phase)),
 ]
 
-/** Creates a mesh that has switched to sharded mode automatically. */
-function autoShardedMesh(size: number, directives: Record<string, string> = {}): DataMesh {
-  const mesh = meshOf(size, { 'shard-after': '10', ...directives })
-  begin(mesh, 0, 'SET a 1', 'SET b 2')
-  runUntil(mesh, 'the mesh is sharded', () => String(phasesOf(mesh)) === 'sharded' && mesh.isStable)
-  return mesh
-}
-
-function drain(mesh: DataMesh, number: number): void {
-  mesh.leave(number, 60_000)
-  runUntil(mesh, 'the node has left', () => !mesh.isUp(number))
-}
-
-test('planned departures return an auto mesh to single-primary mode, even if the leader leaves and all nodes restart', () => {
-  const mesh = autoShardedMesh(5, { appendonly: 'yes' })
-  drain(mesh, 4)
-  mesh.world.runFor(20_000)
-  assert.deepEqual(phasesOf(mesh), ['sharded'])
-  const { leaderId } = mesh.up[0]!.mesh.membership.generation.agreement
-  drain(
-    mesh,
-    mesh.nodes.findIndex((node) => node?.mesh.settings.id === leaderId),
-  )
-  mesh.world.runFor(2000)
-  const rest = [...mesh.nodes.keys()].filter((number) => mesh.isUp(number))
-  for (const number of rest) mesh.crash(number, true)
-  for (const number of rest) mesh.start(number)
-  runUntil(mesh, 'the mesh is sharded', () => mesh.isStable && String(phasesOf(mesh)) === 'sharded')
-  runUntil(
-    mesh,
-    'the mesh is single-primary',
-    () => mesh.isStable && String(phasesOf(mesh)) === 'single-primary',
-  )
-  assert.equal(placementAt(mesh, rest[0]!).mode, 'auto')
-  assert.equal(connect(mesh, mesh.up[1]!).call('MSETNX a 3 b 4'), ':0')
-})
-
-test('an auto mesh stays sharded during a restart, and while a failed or forgotten node awaits replacement', () => {
-  const mesh = autoShardedMesh(4)
-  mesh.terminate(0, () => mesh.start(0))
-  mesh.world.runFor(30_000)
-  assert.deepEqual(phasesOf(mesh), ['sharded'])
-  assert.equal(mesh.up[0]!.mesh.replication.modeSwitch.epoch, FIRST_SHARDED_EPOCH)
-  const { id } = mesh.nodes[3]!.mesh.settings
-  mesh.crash(3, false)
-  runUntil(mesh, 'the node is removed', () => mesh.up.every((node) => node.mesh.members.agreed.size === 3))
-  mesh.world.runFor(20_000)
-  mesh.up[0]!.mesh.management.forgetEverywhere(id, () => {})
-  // Each node in turn leaves and returns, the leader among them.
-  for (const number of [0, 1, 2]) {
-    mesh.terminate(number, () => mesh.start(number))
-    mesh.world.runFor(15_000)
-  }
-  assert.deepEqual(phasesOf(mesh), ['sharded'])
-  assert.match(String(warningsOf(mesh, 0, 'placement')), /no more nodes than copies/)
-  const replacement = mesh.addNode()
-  runUntil(mesh, 'the replacement serves', () => mesh.nodes[replacement]!.mesh.isReady)
-  drain(mesh, 0)
-  runUntil(mesh, 'the mesh is single-primary', () => String(phasesOf(mesh)) === 'single-primary')
-})
-
 test('the directive and MESH PLACEMENT accept together and spread, and report the current names', () => {
   const mesh = meshOf(3, { placement: 'Together' })
   assert.match(say(mesh, 0, 'CONFIG GET placement'), /"single-primary"/)
-  switchTo(mesh, 'SPREAD FORCE')
+  switchTo(mesh, 'SPREAD')
   assert.match(say(mesh, 0, 'MESH PLACEMENT'), /"mode", "sharded"/)
   switchTo(mesh, 'together')
   assert.match(say(mesh, 0, 'MESH PLACEMENT'), /"mode", "single-primary"/)
