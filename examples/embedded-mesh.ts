@@ -7,7 +7,8 @@
 import { Redis } from 'ioredis'
 import { startMesh } from '../src/index.ts'
 
-const mesh = await startMesh()
+// `await using` closes the mesh at the end of the scope.
+await using mesh = await startMesh()
 const [first, second] = mesh.nodes
 
 const writer = new Redis(first.url)
@@ -20,5 +21,3 @@ console.log(`${first.name} is killed`)
 const reader = new Redis(second.url)
 console.log(`${second.name} says: order 1 is ${await reader.get('order:1')}`)
 await reader.quit()
-
-await mesh.close()

@@ -7,19 +7,17 @@
 import { type MembershipMessage, startMesh } from '../src/index.ts'
 
 // Shorter timeouts than a real network needs, so that the example runs quickly.
-const mesh = await startMesh({ heartbeatInterval: 200, suspectTimeout: 300, deadTimeout: 1000 })
+await using mesh = await startMesh({ heartbeatInterval: 200, suspectTimeout: 300, deadTimeout: 1000 })
 const [first, , third] = mesh.nodes
 
 const stopPrinting = first.onMembership(({ event, name }) => console.log(`${name}: ${event}`))
 
 function next(wanted: MembershipMessage['event']): Promise<void> {
-  return new Promise((resolve) => {
-    const stop = first.onMembership(({ event }) => {
-      if (event !== wanted) return
-      stop()
-      resolve()
-    })
+  const { promise, resolve } = Promise.withResolvers<void>()
+  const stop = first.onMembership(({ event }) => {
+    if (event === wanted) resolve()
   })
+  return promise.finally(stop)
 }
 
 const [fourth] = await Promise.all([mesh.add(), next('member_up')])
@@ -27,4 +25,3 @@ await Promise.all([next('member_removed'), fourth.close()])
 await Promise.all([next('peer_dead'), third.kill()])
 
 stopPrinting()
-await mesh.close()

@@ -311,7 +311,7 @@ export class BootstrapPolicy {
   /** True if this is the abandoned mesh: no member has since joined or changed status, other than to down. */
   hasEnded({ members }: MeshState): boolean {
     if (this.#ended.size === 0) return false
-    return [...members.values()].every(({ generation, id, status }) => {
+    return members.values().every(({ generation, id, status }) => {
       const last = this.#ended.get(id)
       return status === 'down' || (last?.generation === generation && last.status === status)
     })

@@ -183,9 +183,7 @@ export function admit(
   const mayAdmitByDc = new Map<string, boolean>()
   const isResponsibleFor = (member: { readonly roles: readonly string[] }) => {
     const dc = memberDc(member)
-    let isAllowed = mayAdmitByDc.get(dc)
-    if (isAllowed === undefined) mayAdmitByDc.set(dc, (isAllowed = mayAdmit(state, selfId, dc, hasRestarted)))
-    return isAllowed
+    return mayAdmitByDc.getOrInsertComputed(dc, () => mayAdmit(state, selfId, dc, hasRestarted))
   }
   const put: StateMember[] = []
   let capacity = membersCountMax - state.members.size

@@ -24,12 +24,13 @@ interface CachedViews {
 const viewCache = new WeakMap<Members, CachedViews>()
 
 function viewsOf(members: Members): CachedViews {
-  let views = viewCache.get(members)
-  if (views === undefined) {
-    views = { ids: undefined, byDc: undefined, byAddress: undefined, rings: undefined, agedByDc: undefined }
-    viewCache.set(members, views)
-  }
-  return views
+  return viewCache.getOrInsertComputed(members, () => ({
+    ids: undefined,
+    byDc: undefined,
+    byAddress: undefined,
+    rings: undefined,
+    agedByDc: undefined,
+  }))
 }
 
 /** Sorted lexicographically. An id's index is its bit position in a SeenSet. */
@@ -69,16 +70,8 @@ export function membersByAddress(members: Members): readonly StateMember[] {
 /** Groups members by data center, sorted by address. Data centers are ordered by their first member. */
 export function membersByDc(members: Members): ReadonlyMap<string, readonly StateMember[]> {
   const views = viewsOf(members)
-  if (views.byDc !== undefined) return views.byDc
-  const byDc = new Map<string, StateMember[]>()
-  for (const member of membersByAddress(members)) {
-    const dc = memberDc(member)
-    const found = byDc.get(dc)
-    if (found === undefined) byDc.set(dc, [member])
-    else found.push(member)
-  }
-  views.byDc = byDc
-  return byDc
+  views.byDc ??= Map.groupBy(membersByAddress(members), memberDc)
+  return views.byDc
 }
 
 export function membersOfDc(members: Members, dc: string): readonly StateMember[] {
@@ -89,26 +82,20 @@ export function membersOfDc(members: Members, dc: string): readonly StateMember[
 export function ringOf(members: Members, dc: string): readonly string[] {
   const views = viewsOf(members)
   views.rings ??= new Map()
-  let ring = views.rings.get(dc)
-  if (ring === undefined) {
-    ring = ringOrder(membersOfDc(members, dc).map((member) => member.id))
-    views.rings.set(dc, ring)
-  }
-  return ring
+  return views.rings.getOrInsertComputed(dc, () =>
+    ringOrder(membersOfDc(members, dc).map((member) => member.id)),
+  )
 }
 
 /** The members of a data center that have ever been `up`, oldest first. */
 export function dcMembersByAge(members: Members, dc: string): readonly StateMember[] {
   const views = viewsOf(members)
   views.agedByDc ??= new Map()
-  let aged = views.agedByDc.get(dc)
-  if (aged === undefined) {
-    aged = membersOfDc(members, dc)
+  return views.agedByDc.getOrInsertComputed(dc, () =>
+    membersOfDc(members, dc)
       .filter((member) => member.upNumber > 0)
-      .sort(compareAges)
-    views.agedByDc.set(dc, aged)
-  }
-  return aged
+      .sort(compareAges),
+  )
 }
 
 /** Returns a list with members added, replaced or removed, reusing an identical list from `pool` if there is one. */

@@ -38,7 +38,7 @@ function mostInvolved(records: readonly ReachabilityRecord[]): string {
   const subjects = new Set(records.map(({ subjectId }) => subjectId))
   const compare = (a: string, b: string): number =>
     counts.get(a)! - counts.get(b)! || Number(subjects.has(a)) - Number(subjects.has(b)) || (a < b ? -1 : 1)
-  return [...counts.keys()].reduce((most, id) => (compare(id, most) > 0 ? id : most))
+  return counts.keys().reduce((most, id) => (compare(id, most) > 0 ? id : most))
 }
 
 /** Rule 2: tracks since when each member has been unreachable without seeing any version. */

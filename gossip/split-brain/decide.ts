@@ -60,9 +60,10 @@ export function downedAfterCrash(
   const downed = new Set<string>()
   for (const survivor of survivors) {
     const dc = memberDc(survivor)
-    if (!decisionByDc.has(dc))
-      decisionByDc.set(dc, decide({ selfId: survivor.id, members, records: [], seen }, settings))
-    if (decisionByDc.get(dc)!.action === 'down-self') downed.add(survivor.id)
+    const { action } = decisionByDc.getOrInsertComputed(dc, () =>
+      decide({ selfId: survivor.id, members, records: [], seen }, settings),
+    )
+    if (action === 'down-self') downed.add(survivor.id)
   }
   for (const { ids } of decisionByDc.values()) for (const id of ids) downed.add(id)
   return downed

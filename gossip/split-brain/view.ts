@@ -44,22 +44,13 @@ const viewedMembers = new WeakMap<StateMember, ViewedMember>()
 const allReachableLists = new WeakMap<MeshState['members'], readonly ViewedMember[]>()
 
 function asAllReachable(members: MeshState['members']): readonly ViewedMember[] {
-  let allReachable = allReachableLists.get(members)
-  if (allReachable === undefined) {
-    const present = [...members.values()].filter((member) => member.status !== 'removed')
-    allReachable = present.map(viewedOf)
-    allReachableLists.set(members, allReachable)
-  }
-  return allReachable
+  return allReachableLists.getOrInsertComputed(members, () =>
+    [...members.values()].filter((member) => member.status !== 'removed').map(viewedOf),
+  )
 }
 
 function viewedOf(member: StateMember): ViewedMember {
-  let viewed = viewedMembers.get(member)
-  if (viewed === undefined) {
-    viewed = { ...member, isReachable: true }
-    viewedMembers.set(member, viewed)
-  }
-  return viewed
+  return viewedMembers.getOrInsertComputed(member, () => ({ ...member, isReachable: true }))
 }
 
 function isAccepted(record: ReachabilityRecord, state: MeshState, ruleSet: RuleSet): boolean {

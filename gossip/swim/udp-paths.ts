@@ -32,8 +32,7 @@ export class UdpPaths {
 
   /** Records a probe acked only by stream. Returns true if the member has just become blocked. */
   onStreamAck(id: string, missesMax: number): boolean {
-    const path = this.#paths.get(id) ?? { misses: 0, isBlocked: false, probes: 0 }
-    this.#paths.set(id, path)
+    const path = this.#paths.getOrInsert(id, { misses: 0, isBlocked: false, probes: 0 })
     path.misses++
     if (path.isBlocked || path.misses < missesMax) return false
     path.isBlocked = true

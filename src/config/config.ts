@@ -341,7 +341,7 @@ export class Config {
       .filter(({ previous, value }) => previous.text !== value.text)
     for (const { entry, value } of changed) entry.value = value
     let [problem] = changed.length === 0 ? [] : constraintViolations(this)
-    for (const apply of new Set([...requested.keys()].map((entry) => entry.apply))) problem ??= apply?.()
+    for (const apply of new Set(requested.keys().map((entry) => entry.apply))) problem ??= apply?.()
     if (problem !== undefined) {
       for (const { previous, entry } of changed) entry.value = previous
       return problem

@@ -203,7 +203,7 @@ export class HttpAdapter {
   }
 
   #dropSlowestReader(): void {
-    const slowest = [...this.#connections].reduce((a, b) => (b.unreadBytes > a.unreadBytes ? b : a))
+    const slowest = this.#connections.values().reduce((a, b) => (b.unreadBytes > a.unreadBytes ? b : a))
     this.#context.node.state.connectionStats.outputLimitDisconnections++
     slowest.destroy()
   }

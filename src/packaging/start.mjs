@@ -6,10 +6,11 @@
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { hasNpmExited } from './npm-parent.mjs'
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROOT = join(import.meta.dirname, '../../')
 const DIRECTORIES = ['src', 'resp', 'gossip']
 const FILES = ['package.json', 'package-lock.json', 'tsconfig.json']
 const MAIN = `${ROOT}dist/src/main.js`

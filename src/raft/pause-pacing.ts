@@ -17,7 +17,7 @@ export class PausePacing {
 
   /** Returns true if the caller may pause a shard now. A shard that is down for good must not block the others for good. */
   admit(nowMs: number): boolean {
-    if (nowMs - this.#admittedMs < TIMINGS.pauseTurnMsMax && [...this.#shards.values()].some(isPaused))
+    if (nowMs - this.#admittedMs < TIMINGS.pauseTurnMsMax && this.#shards.values().some(isPaused))
       return false
     this.#admittedMs = nowMs
     return true

@@ -303,8 +303,7 @@ export class ShardTable {
   }
 
   #adoptConfigurations(from: Member, descriptors: readonly Descriptor[]): void {
-    const report = this.#reports.get(from) ?? new Map<ShardId, Configuration>()
-    this.#reports.set(from, report)
+    const report = this.#reports.getOrInsert(from, new Map())
     for (const { configuration, id } of descriptors) {
       const shard = this.#shards.get(id)
       if (shard === undefined) continue
@@ -396,7 +395,7 @@ export class ShardTable {
   #isWidelyKnown(shardId: ShardId, nodeId: NodeId): boolean {
     const { membership, self } = this.#host
     // A node with another history would be a voter that never acknowledges anything.
-    if ([...this.conflicts.keys()].some((member) => nodeOf(member) === nodeId)) return false
+    if (this.conflicts.keys().some((member) => nodeOf(member) === nodeId)) return false
     const namesNode = (configuration: Configuration | undefined): boolean =>
       configuration !== undefined && membersOf(configuration).some((member) => nodeOf(member) === nodeId)
     const reporters = [...this.#reports]

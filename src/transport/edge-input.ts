@@ -23,7 +23,7 @@ export class EdgeInput {
     this.bytes += pendingBytes
     const bytesMax = this.#policy.inputBytesMax()
     if (this.bytes <= bytesMax) return
-    const [largest] = [...this.#bytesByLink].reduce((a, b) => (b[1] > a[1] ? b : a))
+    const [largest] = this.#bytesByLink.entries().reduce((a, b) => (b[1] > a[1] ? b : a))
     this.closedCount++
     largest.onInputOverflow()
     // During a long script a link only stops reading, and keeps its buffer until the script ends.

@@ -125,8 +125,7 @@ export class Faults {
   }
 
   #onChange(): void {
-    this.isOn =
-      !isFaultFree(this.#forAll) || [...this.#byAddress.values()].some((fault) => !isFaultFree(fault))
+    this.isOn = !isFaultFree(this.#forAll) || this.#byAddress.values().some((fault) => !isFaultFree(fault))
     // Deferred, because ports must never invoke callbacks synchronously.
     this.ports.after(0, () => {
       for (const wire of [...this.wires]) wire.onFaultsChanged()

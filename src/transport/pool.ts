@@ -289,9 +289,9 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
 
   #hasUseFor(link: Link, id: string): boolean {
     if (!link.isRenewal) return !this.isRedundant(link, id)
-    const isRenewing = [...this.#links].some(
-      (other) => other !== link && !other.isUp && other.claimedId === id,
-    )
+    const isRenewing = this.#links
+      .values()
+      .some((other) => other !== link && !other.isUp && other.claimedId === id)
     return this.wantsRenewal(id) && !isRenewing
   }
 
@@ -508,7 +508,7 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
    */
   isRedundant(link: Link, id: string): boolean {
     if (!this.context.identity.isEdge) return false
-    return [...this.#links].some((other) => other !== link && other.claimedId === id)
+    return this.#links.values().some((other) => other !== link && other.claimedId === id)
   }
 
   onUp(peer: Peer, link: Link): void {

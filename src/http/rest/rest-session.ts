@@ -305,7 +305,7 @@ export class UnsentReplies {
     this.#bytes += bytes
     if (this.#bytes <= this.bytesMax) return
     // Aborting one is enough: the largest holds at least as many bytes as were just added.
-    const [largest] = [...this.#bytesOf].reduce((a, b) => (b[1] > a[1] ? b : a))
+    const [largest] = this.#bytesOf.entries().reduce((a, b) => (b[1] > a[1] ? b : a))
     this.release(largest)
     largest.onBufferLimitExceeded()
   }

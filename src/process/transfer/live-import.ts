@@ -311,7 +311,7 @@ export class LiveImport {
       })
     }
     const meshSizes = await sizesOfMesh(target.mesh)
-    return [...databases].every((database) => {
+    return databases.values().every((database) => {
       const missingCount = (sizes.get(database) ?? 0) - (meshSizes.get(database) ?? 0)
       return missingCount >= 0 && missingCount <= uncertainCount
     })

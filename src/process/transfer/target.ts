@@ -68,8 +68,7 @@ export class SkippedKeys {
     if (this.names.size === NAMES_MAX)
       throw new TransferError(`the mesh cannot hold ${this}. That is too many to skip`)
     this.names.add(text)
-    const kind = this.#kinds.get(reason) ?? { count: 0, example: formatKeyName(name) }
-    this.#kinds.set(reason, kind)
+    const kind = this.#kinds.getOrInsertComputed(reason, () => ({ count: 0, example: formatKeyName(name) }))
     kind.count++
   }
 

@@ -329,7 +329,7 @@ export class Primary implements Appender, MemberHealth {
   }
 
   get #hasAdvancingSync(): boolean {
-    return [...this.#followers.values()].some(({ advancingSync }) => advancingSync !== null)
+    return this.#followers.values().some(({ advancingSync }) => advancingSync !== null)
   }
 
   flush(): void {

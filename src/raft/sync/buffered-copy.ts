@@ -118,9 +118,7 @@ export class BufferedCopy {
     this.#changes.push(change)
     if (!this.#versions.has(key)) {
       const slot = slotAt(this.#store.pointOf(key))
-      const keys = this.#keysBySlot.get(slot) ?? []
-      keys.push(key)
-      this.#keysBySlot.set(slot, keys)
+      this.#keysBySlot.getOrInsert(slot, []).push(key)
     }
     this.#versions.set(key, version)
     this.bytes += CHANGE_BYTES + key.length

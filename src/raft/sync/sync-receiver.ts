@@ -206,7 +206,7 @@ export class SyncReceiver {
     const state = this.#state
     if (comparePositions(this.#log.last, state.log.last) < 0) return 'aborted'
     if (this.#missingKeys.size > 0) {
-      needs.missingKeys.push(...[...this.#missingKeys].slice(0, state.host.limits.keysPerMessage))
+      needs.missingKeys.push(...this.#missingKeys.values().take(state.host.limits.keysPerMessage))
       return undefined
     }
     this.#copy.apply()

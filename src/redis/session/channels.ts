@@ -101,10 +101,12 @@ export class Channels {
     if (subscriptions[kind].has(name)) return
     subscriptions[kind].add(name)
     subscriptions.nameBytes += name.length
-    const byName = this.#listeners[kind]
-    if (!byName.has(name))
-      byName.set(name, { text: name, name: Buffer.from(name, 'latin1'), sessions: new Set() })
-    byName.get(name)!.sessions.add(session)
+    const { sessions } = this.#listeners[kind].getOrInsertComputed(name, () => ({
+      text: name,
+      name: Buffer.from(name, 'latin1'),
+      sessions: new Set(),
+    }))
+    sessions.add(session)
     this.onChange(kind, name)
   }
 

@@ -122,7 +122,7 @@ function mayStayConnected({ users }: NodeState, { isMonitor, subscriptions }: Se
   const { channel, pattern, shard } = subscriptions
   return (
     [...channel, ...shard].every((name) => mayAccessChannel(user, name, false)) &&
-    [...pattern].every((name) => mayAccessChannel(user, name, true))
+    pattern.values().every((name) => mayAccessChannel(user, name, true))
   )
 }
 

@@ -126,7 +126,7 @@ export class Tracking {
     for (const prefix of prefixes) {
       tracker.prefixes.add(prefix)
       if (!this.prefixes.has(prefix)) this.#countPrefix(prefix, 1)
-      this.prefixes.set(prefix, (this.prefixes.get(prefix) ?? new Set()).add(session))
+      this.prefixes.getOrInsert(prefix, new Set()).add(session)
     }
     this.#onSessionsChanged()
     return tracker

@@ -353,7 +353,7 @@ export class Users {
       hasCertificates || user.needsNoPassword || user.passwords.length > 0
     const canAdminister = (user: User): boolean =>
       user.isOn && canLogIn(user) && this.may(user, 'acl|setuser')
-    return [...this.#all.values()].some(canAdminister) && ![...users.values()].some(canAdminister)
+    return this.#all.values().some(canAdminister) && !users.values().some(canAdminister)
   }
 
   /** Loads the users from the `user` and `aclfile` directives. Errors never quote a rule, since it may be a password. */

@@ -165,13 +165,10 @@ export class MemberMessages {
   }
 
   #entryOf(id: string, name: string, generation: number, nowMs: number): Entry {
-    let entry = this.#entries.get(id)
-    if (entry === undefined) {
+    return this.#entries.getOrInsertComputed(id, () => {
       const fresh = { next: undefined, nextMs: 0, returnedMs: 0, keysSentBefore: 0, removedBy: '' }
-      entry = { id, name, generation, state: 'met', sinceMs: nowMs, hasServed: false, ...fresh }
-      this.#entries.set(id, entry)
-    }
-    return entry
+      return { id, name, generation, state: 'met', sinceMs: nowMs, hasServed: false, ...fresh }
+    })
   }
 
   #observe({ generation, id, name, state }: SeenNode, view: MemberView, nowMs: number): void {

@@ -33,7 +33,7 @@ export class KeyGroups {
   use(patterns: readonly string[]): void {
     this.patterns = patterns
     this.#byFirstByte.fill(null)
-    for (const pattern of [...patterns].reverse()) {
+    for (const pattern of patterns.toReversed()) {
       const bytes = Buffer.from(pattern, 'latin1')
       this.#byFirstByte[bytes[0]!] = { pattern, bytes, next: this.#byFirstByte[bytes[0]!]! }
     }

@@ -35,7 +35,7 @@ export class SliceEncoders {
 
   /** Does one step for a value that somebody waits for. Returns true if nobody has to wait any longer. */
   encodeAhead(): boolean {
-    const findAwaited = () => [...this.open].find(({ isAwaited }) => isAwaited)
+    const findAwaited = () => this.open.values().find(({ isAwaited }) => isAwaited)
     findAwaited()?.encodeAhead(SLICES_PER_STEP)
     return findAwaited() === undefined
   }

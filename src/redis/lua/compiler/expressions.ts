@@ -190,8 +190,7 @@ export class Expressions {
   }
 
   #constant(value: Value): string {
-    if (!this.constants.has(value)) this.constants.set(value, this.constants.size)
-    return `k${this.constants.get(value)}`
+    return `k${this.constants.getOrInsert(value, this.constants.size)}`
   }
 
   /** Resolves a global such as `tonumber`, or a library member such as `redis.call`, at compile time. */
