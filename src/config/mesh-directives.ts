@@ -143,7 +143,7 @@ export const meshDirectives = [
     values: ['never', 'moved'],
     default: 'never',
     isMutable: true,
-    doc: 'Whether to redirect clients when another node is the primary of a key. With `never`, this node forwards the request and relays the reply. With `moved`, it returns a -MOVED redirect, as Redis Cluster does.',
+    doc: 'Whether to redirect clients when another node is the primary of a key. With `never`, this node forwards the request and returns the reply. With `moved`, it returns a -MOVED redirect, as Redis Cluster does.',
   },
   {
     name: 'command-scope',

@@ -38,6 +38,7 @@ const REGISTRY_HOST = /\bregistry\.(?:[a-z0-9-]+\.)*[a-z]{2,}\b(?!\()|npmjs\.(?:
 const LOCAL_PATH = /(?:^|[\s'"`(=])\/(?:home|root|work|Users)\/[A-Za-z.]/m
 /** A call with three or more arguments, which may contain one level of brackets. */
 const RANGED_COMPARE = /\.compare\((?:(?:[^(){},]|\([^()]*\))+,){2}\s*[^\s)]/
+const CLASS_DECLARATION = /^(?:export )?(?:abstract )?class (\w+)/gm
 const TEXT_FILE = /\.(?:ts|js|mjs|json|md|yml|yaml|conf|sh)$|^\.ci\/|^[^/]+$/
 
 function textFiles(): string[] {
@@ -68,6 +69,17 @@ test('every source file except a test begins with a comment', () => {
   const sources = textFiles().filter((file) => file.endsWith('.ts') && !file.endsWith('.test.ts'))
   assert.deepEqual(
     sources.filter((file) => !/^(?:#!.*\n)?\/[*/]/.test(readText(file))),
+    [],
+  )
+})
+
+test('no two classes in src/ have the same name', () => {
+  const classes = filesBelow('src')
+    .filter((file) => file.endsWith('.ts'))
+    .flatMap((file) => [...readText(file).matchAll(CLASS_DECLARATION)].map(([, name]) => ({ file, name })))
+  const byName = Map.groupBy(classes, ({ name }) => name)
+  assert.deepEqual(
+    [...byName.values()].filter(({ length }) => length > 1),
     [],
   )
 })

@@ -419,15 +419,15 @@ export class Router implements RequestRouter {
 
   /**
    * In single-primary mode, the primary also publishes, so that a message follows the preceding writes on every link. So it
-   * does for a node that relays no messages itself (pubsub-broadcaster.ts).
+   * does for a node that broadcasts no messages itself (pubsub-broadcaster.ts).
    */
   #admitPublish(session: Session, spec: CommandSpec, args: Args): boolean {
-    const { heldLeases, node, parking, relaysMessages, roles } = this.#deps
-    if (roles.isSinglePrimary || !relaysMessages) {
+    const { heldLeases, node, parking, broadcastsMessages, roles } = this.#deps
+    if (roles.isSinglePrimary || !broadcastsMessages) {
       const role = roles.roles[0]
       if (role === ELSEWHERE) {
         if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
-        node.relay?.onForwarded(session, args, roles.primaryId(0)!)
+        node.broadcaster?.onForwarded(session, args, roles.primaryId(0)!)
         return this.#forwardToPrimary(session, spec, args, 0)
       }
       if (role === PENDING) return this.#park(session, args, 0)
@@ -437,8 +437,8 @@ export class Router implements RequestRouter {
       // A subscriber may read from a replica with a read lease and expect to see this client's earlier writes.
       return false
     }
-    if (node.relay === null || node.relay.tryAcquireLease()) return true
-    const slot = node.relay.witnessSlot
+    if (node.broadcaster === null || node.broadcaster.tryRegister()) return true
+    const slot = node.broadcaster.witnessSlot
     if (slot === undefined) return this.#refuse(session, session.isProxied ? NOT_PRIMARY : DOWN)
     return parking.park(session, args, slot, DOWN) ? false : this.#refuse(session, TOO_MANY_WAITING)
   }
@@ -509,7 +509,7 @@ export class Router implements RequestRouter {
     this.#deps.logWriter.requestSlot = count === 0 ? -1 : slot
     if (!this.isSinglePrimary) {
       // The script may publish.
-      if (count === 0) return this.#deps.relaysMessages || this.#admitSlot(session, spec, args, 0)
+      if (count === 0) return this.#deps.broadcastsMessages || this.#admitSlot(session, spec, args, 0)
       return isOneSlot(slots, slot)
         ? this.#admitSlot(session, spec, args, slot)
         : this.#refuse(session, countedRefusal(this.#deps, crossSlot(this.#keys.crossSlotExamples(args))))

@@ -54,7 +54,7 @@ export interface MeshBusyDeps
   > {
   readonly datagrams: MeshDatagrams
   readonly pausableClock: PausableClock
-  readonly edgeLinks: { readonly count: number; relayBusyNotice(notice: BusyNotice): void }
+  readonly edgeLinks: { readonly count: number; forwardBusyNotice(notice: BusyNotice): void }
 }
 
 export class MeshBusy {
@@ -99,7 +99,7 @@ export class MeshBusy {
     membership.onPeerActivity(notice.id)
     pool.onPeerActivity(notice.id)
     pool.relays.forwardBusyNotice(notice)
-    edgeLinks.relayBusyNotice(notice)
+    edgeLinks.forwardBusyNotice(notice)
   }
 
   #notifySoon(): void {

@@ -29,15 +29,15 @@ import { SlowClients } from './slow-clients.ts'
 export interface MeshObserversDeps
   extends SlowClientsDeps,
     Pick<MeshServices, 'clock' | 'effects' | 'forwards' | 'space' | 'wake'> {
-  readonly edge: { readonly relayId: string | undefined } | undefined
+  readonly edge: { readonly gatewayId: string | undefined } | undefined
   readonly dispatch: Dispatch
   readonly table: CommandTable
 }
 
 type AwaitReply = (done: (reply: Buffer) => void) => void
 
-/** How long a command waits for an unresponsive node. A relaying node must reply before the original sender times out. */
-const [WAIT_MS, RELAY_WAIT_MS] = [1000, 500]
+/** How long a command waits for an unresponsive node. A gateway must reply before the original sender times out. */
+const [WAIT_MS, GATEWAY_WAIT_MS] = [1000, 500]
 /** With a shorter deadline, these requests could trip the circuit breaker and block client requests. */
 const DEADLINE_MS = 5000
 /** Each reply gets a buffer of its own. At the default slab size, collecting them costs more than the commands. */
@@ -56,7 +56,7 @@ export class MeshObservers implements OtherNodes {
     const { edge, handlers, node, pool, wake } = deps
     this.#deps = deps
     this.#waits = new BriefWaits(after)
-    const relayId = (): string | undefined => edge?.relayId
+    const gatewayId = (): string | undefined => edge?.gatewayId
     this.counts = new SubscriberCounts({
       node,
       peers: pool,
@@ -64,7 +64,7 @@ export class MeshObservers implements OtherNodes {
       after,
       monotonicMs: deps.clock.monotonicMs,
       roundTripMs: () => pool.context.slowestRoundTripMs,
-      relayId,
+      gatewayId,
       wake,
     })
     handlers.bind('node-command', (from, frame) => this.#onCommand(from, frame))
@@ -120,7 +120,7 @@ export class MeshObservers implements OtherNodes {
       pool.request(
         id,
         verbs.nodeCommand,
-        [isResp3, id === edge?.relayId],
+        [isResp3, id === edge?.gatewayId],
         request,
         DEADLINE_MS,
         (outcome) => {
@@ -132,13 +132,13 @@ export class MeshObservers implements OtherNodes {
   }
 
   #onCommand(from: PeerChannel, { body, correlation, fields }: FrameOf<'node-command'>): void {
-    const [isResp3, shouldRelay] = fields
+    const [isResp3, isGateway] = fields
     const awaitLocalReply = this.#runLocally(body, isResp3, this.#deps.forwardProtocol.userOf(from.peer.id))
     if (awaitLocalReply === undefined) return from.fail(correlation, 'unknown command')
     // Forward the requests that local clients sent before a CLIENT PAUSE before acknowledging the pause.
     this.#deps.forwards.flush()
-    const ids = shouldRelay ? this.linkedEdgeIds.filter((id) => id !== from.peer.id) : []
-    this.#request(ids, body, isResp3, RELAY_WAIT_MS, (replies) => {
+    const ids = isGateway ? this.linkedEdgeIds.filter((id) => id !== from.peer.id) : []
+    this.#request(ids, body, isResp3, GATEWAY_WAIT_MS, (replies) => {
       awaitLocalReply((reply) => from.reply(correlation, [], Buffer.concat([reply, ...replies])))
     })
   }

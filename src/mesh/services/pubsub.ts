@@ -1,5 +1,5 @@
 /**
- * Pub/sub across the mesh. Relays messages between publishers and subscribers on different nodes, and publishes this
+ * Pub/sub across the mesh. Carries messages between publishers and subscribers on different nodes, and publishes this
  * node's view of each member on the membership channels.
  */
 
@@ -14,7 +14,7 @@ import type { LoggedMessages } from '../replication/writes/logged-messages.ts'
 import type { Message } from '../replication/writes/message-codec.ts'
 import type { Parking } from '../routing/forwarding/parking.ts'
 import { MessageGate } from '../routing/pubsub/message-gate.ts'
-import { PubsubRelay } from '../routing/pubsub/pubsub-broadcaster.ts'
+import { PubsubBroadcaster } from '../routing/pubsub/pubsub-broadcaster.ts'
 import type { SubscriberCounts } from '../routing/pubsub/subscriber-counts.ts'
 import type { MeshServices } from './services.ts'
 
@@ -35,7 +35,7 @@ export interface MeshPubsubDeps
     | 'settings'
     | 'wake'
   > {
-  readonly relaysMessages: boolean
+  readonly broadcastsMessages: boolean
   readonly counts: SubscriberCounts
   readonly log: LoggedMessages
   readonly routing: { readonly parking: Parking; readonly replyCache: { onDataFrom(peerId: string): void } }
@@ -45,7 +45,7 @@ export interface MeshPubsubDeps
 }
 
 export class MeshPubsub {
-  readonly relay: PubsubRelay
+  readonly broadcaster: PubsubBroadcaster
   readonly channel: MeshChannel
   readonly #gate: MessageGate
   readonly #deps: MeshPubsubDeps
@@ -57,7 +57,7 @@ export class MeshPubsub {
       deps
     const { channels, config } = node
     channels.gate = this.#gate = new MessageGate(grantedLeases)
-    this.relay = new PubsubRelay({
+    this.broadcaster = new PubsubBroadcaster({
       ...deps,
       monitors: node.monitors,
       self: pool.context.identity,
@@ -66,11 +66,11 @@ export class MeshPubsub {
         pool.isTrusted(peerId) || node.users.may(forwardProtocol.userOf(peerId), 'monitor'),
       // A subscriber may react to a message by reading a cached key.
       onDelivered: (peerId) => routing.replyCache.onDataFrom(peerId),
-      onLeaseAcquired: () => routing.parking.releaseWhere((slot) => roles.isServed(slot)),
+      onRegistered: () => routing.parking.releaseWhere((slot) => roles.isServed(slot)),
       report: (...args) => node.log.report(...args),
     })
     const applyBacklogSize = (): void => {
-      this.relay.streams.backlog.limits.sizeBytes = config.number('pubsub-backlog-size')
+      this.broadcaster.streams.backlog.limits.sizeBytes = config.number('pubsub-backlog-size')
     }
     applyBacklogSize()
     config.onChange('pubsub-backlog-size', applyBacklogSize)
@@ -85,43 +85,43 @@ export class MeshPubsub {
   }
 
   onDataLinkUp(link: Link): void {
-    this.relay.onDataLinkUp(link.peer)
+    this.broadcaster.onDataLinkUp(link.peer)
     this.onMembers()
   }
 
   onEdgeLinkUp(link: Link): void {
-    this.relay.onEdgeLinkUp(link.peer)
+    this.broadcaster.onEdgeLinkUp(link.peer)
     this.onMembers()
   }
 
   /** Called when the peers have changed, and when streams may have expired. */
   onMembers(): void {
-    const { clock, node, peerStatuses, relaysMessages } = this.#deps
-    const { streams } = this.relay
-    const isAlone = relaysMessages && streams.count === 0 && peerStatuses.all().next().done === true
-    // Without a relay, publishing is as cheap as on a standalone node.
-    node.relay = isAlone ? null : this.relay
-    if (!node.channels.hasUnrelayedMessages) return
-    node.channels.hasUnrelayedMessages = false
+    const { clock, node, peerStatuses, broadcastsMessages } = this.#deps
+    const { streams } = this.broadcaster
+    const isAlone = broadcastsMessages && streams.count === 0 && peerStatuses.all().next().done === true
+    // Without a broadcaster, publishing is as cheap as on a standalone node.
+    node.broadcaster = isAlone ? null : this.broadcaster
+    if (!node.channels.hasLocalOnlyMessages) return
+    node.channels.hasLocalOnlyMessages = false
     streams.backlog.recordGap(clock.monotonicMs())
   }
 
   /** Ends the message streams, so that the exit of this node disconnects no subscriber. `done` waits for frozen peers too. */
   prepareExit(done: () => void): void {
     this.#isExiting = true
-    this.relay.setLeaving(true)
-    this.relay.streams.whenDelivered(done)
+    this.broadcaster.setLeaving(true)
+    this.broadcaster.streams.whenDelivered(done)
   }
 
   /** Called at the end of each event loop iteration, after the log entries were sent. */
   flush(): void {
-    this.relay.flush()
+    this.broadcaster.flush()
     this.#gate.flush()
   }
 
   onTick(nowMs: number): void {
-    this.relay.setLeaving(this.#isExiting || this.#deps.members.decommission.state === 'left')
-    this.relay.onTick(nowMs)
+    this.broadcaster.setLeaving(this.#isExiting || this.#deps.members.decommission.state === 'left')
+    this.broadcaster.onTick(nowMs)
     this.onMembers()
     this.channel.onTick(nowMs)
   }

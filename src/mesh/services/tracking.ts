@@ -39,7 +39,7 @@ export interface MeshTrackingDeps
   > {
   readonly routing: { readonly replyCache: { onData(): void } }
   readonly observers: { readonly linkedIds: readonly string[]; readonly linkedEdgeIds: readonly string[] }
-  readonly edge: { readonly relayId: string | undefined } | undefined
+  readonly edge: { readonly gatewayId: string | undefined } | undefined
 }
 
 /** A primary's state for one subscriber. */
@@ -67,10 +67,10 @@ const HOLD_MS = 3000
 const DEADLINE_MS = 3 * HOLD_MS
 /** How long CLIENT TRACKING waits for an unresponsive node. */
 const WAIT_MS = 1000
-/** A relaying node must reply before the original sender stops waiting. */
-const RELAY_WAIT_MS = 500
+/** A gateway must reply before the original sender stops waiting. */
+const GATEWAY_WAIT_MS = 500
 /** Values of the `edgeId` field of the `invalidate` verb. */
-const [NO_RELAY, ANY_EDGE] = ['', '*']
+const [NO_EDGE, ANY_EDGE] = ['', '*']
 
 export class MeshTracking implements TrackingPeers {
   readonly #deps: MeshTrackingDeps
@@ -157,15 +157,15 @@ export class MeshTracking implements TrackingPeers {
     let found: string | undefined
     const onEnded = this.#waits.begin(peerIds, waitMs, () => done(found))
     for (const id of peerIds) {
-      const isRelay = id === edge?.relayId
+      const isGateway = id === edge?.gatewayId
       pool.request(
         id,
         verbs.invalidate,
-        [publicId, isRelay ? ANY_EDGE : NO_RELAY],
+        [publicId, isGateway ? ANY_EDGE : NO_EDGE],
         EMPTY_BODY,
         DEADLINE_MS,
         (outcome) => {
-          if (outcome.kind === 'reply' && outcome.fields[0] !== '') found = isRelay ? outcome.fields[0] : id
+          if (outcome.kind === 'reply' && outcome.fields[0] !== '') found = isGateway ? outcome.fields[0] : id
           onEnded(id)
         },
       )
@@ -180,9 +180,9 @@ export class MeshTracking implements TrackingPeers {
     const reply = (nodeId = ''): void => from.reply(correlation, [nodeId])
     const mayReach = (id: string): boolean =>
       id !== from.peer.id && (edgeUser === undefined || pool.edgeUserOf(id) === edgeUser)
-    if (edgeId !== NO_RELAY && edgeId !== ANY_EDGE) {
+    if (edgeId !== NO_EDGE && edgeId !== ANY_EDGE) {
       if (!mayReach(edgeId)) return from.fail(correlation, 'no link to that edge node')
-      return pool.request(edgeId, verbs.invalidate, [publicId, NO_RELAY], body, DEADLINE_MS, (outcome) => {
+      return pool.request(edgeId, verbs.invalidate, [publicId, NO_EDGE], body, DEADLINE_MS, (outcome) => {
         if (outcome.kind === 'reply') reply(outcome.fields[0] && edgeId)
         else from.fail(correlation, 'that edge node did not reply')
       })
@@ -192,8 +192,8 @@ export class MeshTracking implements TrackingPeers {
       const messages = decodeInvalidations(new ByteReader(body, 0, body.length))
       if (this.#tracking.sendRedirected(publicId, messages)) return reply(selfId)
     }
-    if (edgeId === NO_RELAY) reply()
-    else this.#findAmong(observers.linkedEdgeIds.filter(mayReach), publicId, RELAY_WAIT_MS, reply)
+    if (edgeId === NO_EDGE) reply()
+    else this.#findAmong(observers.linkedEdgeIds.filter(mayReach), publicId, GATEWAY_WAIT_MS, reply)
   }
 
   /** If the messages may be lost, the client is disconnected: that is the only way left to make it drop its cache. */
@@ -207,10 +207,17 @@ export class MeshTracking implements TrackingPeers {
       else if (outcome.fields[0] === '') this.#tracking.onRedirectBroken(session)
     }
     const targetId = redirectPeerId!
-    const relayId = observers.linkedIds.includes(targetId) ? undefined : edge?.relayId
-    const edgeId = relayId === undefined ? NO_RELAY : targetId
+    const gatewayId = observers.linkedIds.includes(targetId) ? undefined : edge?.gatewayId
+    const edgeId = gatewayId === undefined ? NO_EDGE : targetId
     grantedLeases.whenVisible(() =>
-      pool.request(relayId ?? targetId, verbs.invalidate, [redirectId, edgeId], body, DEADLINE_MS, onOutcome),
+      pool.request(
+        gatewayId ?? targetId,
+        verbs.invalidate,
+        [redirectId, edgeId],
+        body,
+        DEADLINE_MS,
+        onOutcome,
+      ),
     )
   }
 

@@ -124,7 +124,7 @@ export class EdgeLinks {
     return this.#listed !== members.listed || this.#unadmittedCount !== members.unadmitted.length
   }
 
-  relayBusyNotice({ generation, id, sentMs }: BusyNotice): void {
+  forwardBusyNotice({ generation, id, sentMs }: BusyNotice): void {
     for (const link of this.#links.values()) link.send(verbs.busyNotice, [id, generation, sentMs])
   }
 }

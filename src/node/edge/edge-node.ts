@@ -121,7 +121,7 @@ export class EdgeNode implements MemberLiveness, MemberSource {
   }
 
   /** The data node through which this node learns of the clients of other edge nodes. It stays the same while its link is up. */
-  get relayId(): string | undefined {
+  get gatewayId(): string | undefined {
     return this.#lists.keys().next().value
   }
 
@@ -138,7 +138,7 @@ export class EdgeNode implements MemberLiveness, MemberSource {
     return ownerIds.length > 0
   }
 
-  /** Only data nodes know who is alive, and they check that before they relay a busy notice. */
+  /** Only data nodes know who is alive, and they check that before they forward a busy notice. */
   liveGenerationOf(id: string): number | undefined {
     return this.#deps.peerStatuses.get(id)?.record.generation
   }

@@ -147,7 +147,7 @@ export class EdgeReports extends EdgeListCollector {
 }
 
 export interface EdgeReporterDeps extends Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'settings'> {
-  readonly edge: Pick<EdgeNode, 'relayId'>
+  readonly edge: Pick<EdgeNode, 'gatewayId'>
   cacheReport(): CacheReport
   missCounts(): MissCount[]
 }
@@ -174,7 +174,7 @@ export class EdgeReporter extends EdgeListCollector {
 
   protected request(finish: (list?: EdgeList) => void): void {
     const { edge, pool, settings } = this.#deps
-    const link = edge.relayId === undefined ? undefined : pool.upLink(edge.relayId)
+    const link = edge.gatewayId === undefined ? undefined : pool.upLink(edge.gatewayId)
     if (link === undefined || settings.edgeUser !== undefined || this.#isListInFlight) return finish()
     this.#isListInFlight = true
     this.#clock.after(LIST_TIMEOUT_MS, () => finish())

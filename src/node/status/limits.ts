@@ -224,7 +224,7 @@ const LIMITS: readonly LimitDefinition[] = [
     whenExceeded:
       'a node that is this far behind disconnects its subscribers; fast publishers are throttled before the limit',
     read: ({ pubsub }) => {
-      const { bytes, limits, overflowCount } = pubsub.relay.streams.backlog
+      const { bytes, limits, overflowCount } = pubsub.broadcaster.streams.backlog
       return [bytes, limits.bytesMax, overflowCount]
     },
   },
@@ -233,7 +233,7 @@ const LIMITS: readonly LimitDefinition[] = [
     whenExceeded:
       'messages no longer wait for those of a previous primary, and the subscribers are disconnected',
     read: ({ pubsub }) => {
-      const { bytes, limits, overflowCount } = pubsub.relay.inbox.order
+      const { bytes, limits, overflowCount } = pubsub.broadcaster.inbox.order
       return [bytes, limits.bytesMax, overflowCount]
     },
   },

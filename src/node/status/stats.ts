@@ -106,7 +106,7 @@ function rebalanceStats({ replication }: MeshNode): Stat[] {
 
 function requestStats({ replication, eviction, forwards, pool, pubsub, routing }: MeshNode): Stat[] {
   const { heldLeases, grantedLeases } = replication
-  const messages = { ...pubsub.relay.streams.counters, ...pubsub.relay.inbox.counters }
+  const messages = { ...pubsub.broadcaster.streams.counters, ...pubsub.broadcaster.inbox.counters }
   const { circuitsOpened, silentLinks } = pool.context.counters
   return [
     ['mesh_requests_forwarded', forwards.counters.forwarded, metrics.requests_forwarded_total, 'forwarded'],

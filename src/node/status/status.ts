@@ -132,7 +132,7 @@ export class MeshStatus implements MeshInterface {
     const { swim } = this.#mesh.membership.generation
     const { counters: gossip } = this.#mesh.membership.messenger
     const { counters: links } = this.#mesh.pool.context
-    const { inbox, streams } = this.#mesh.pubsub.relay
+    const { inbox, streams } = this.#mesh.pubsub.broadcaster
     const messages = { ...streams.counters, ...inbox.counters }
     return [
       { kind: 'ping', sent: swim.counters.probes, received: 0 },

@@ -124,7 +124,7 @@ export function linkEvents(deps: LinkDeps): PoolEvents {
     onLinkDown: (peerId, ...details) => {
       expectLinked(peerId, true)
       linkedIds.delete(peerId)
-      deps.pubsub.relay.onLinkDown(peerId)
+      deps.pubsub.broadcaster.onLinkDown(peerId)
       deps.replication.onLinkDown(peerId)
       deps.announcements.onLinkDown(peerId)
       events.onLinkDown(peerId, ...details)
@@ -222,7 +222,7 @@ function onDialFailed(deps: LinkDeps, address: string, peerId: string, wasRefuse
   deps.peerStatuses.onDialFailed(peerId, wasRefused, deps.clock.pausableMs())
   if (wasRefused) {
     deps.membership.onLinkDown(peerId)
-    deps.pubsub.relay.witnesses.onRefused(peerId)
+    deps.pubsub.broadcaster.witnesses.onRefused(peerId)
     deps.routing.blockingRequests.undelivered.onRefused(peerId)
   }
   deps.onMembers(false)

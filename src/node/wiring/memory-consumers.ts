@@ -23,7 +23,7 @@ interface MeshComponents {
 export function registerMeshMemoryConsumers(node: NodeState, mesh: MeshComponents): void {
   const { memory, pause } = node
   const { observers, pool, pubsub, routing } = mesh
-  const { inbox, streams } = pubsub.relay
+  const { inbox, streams } = pubsub.broadcaster
   // The limit applies to each link, so that one peer that does not read cannot take the others' space.
   memory.register(
     'links',

@@ -370,7 +370,7 @@ export class MeshNode {
 
   stop(): void {
     this.#isStopped = true
-    this.pubsub.relay.setLeaving(true)
+    this.pubsub.broadcaster.setLeaving(true)
     this.membership.stop()
     this.pool.close()
   }
@@ -378,7 +378,7 @@ export class MeshNode {
   /** Called once for each group commit (group-commit.ts). */
   flush(): void {
     this.observers.counts.flush()
-    this.pubsub.relay.monitorLines.flush()
+    this.pubsub.broadcaster.monitorLines.flush()
     // `pause` is on while a long script runs. Its effects are sent together once it ends.
     if (this.node.state.pause.isOn) return this.pool.flush()
     if (this.node.state.idleMode.isOn) this.#checkIdleMode()

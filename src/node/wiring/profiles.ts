@@ -10,7 +10,7 @@ export interface NodeProfile {
   /** Whether the node opens a bus port, so that peers can dial it. */
   readonly acceptsLinks: boolean
   /** Whether the node runs PUBLISH itself, and sends the messages to the nodes that have subscribers. */
-  readonly relaysMessages: boolean
+  readonly broadcastsMessages: boolean
   /** Whether SCRIPT and FUNCTION wait for the links, as requests with keys do. */
   readonly scriptsNeedLinks: boolean
   /** Whether a forwarded request may be queued on a link that is still being dialed. Otherwise it is retried. */
@@ -27,7 +27,7 @@ export interface NodeProfile {
 
 export const DATA_NODE: NodeProfile = {
   acceptsLinks: true,
-  relaysMessages: true,
+  broadcastsMessages: true,
   scriptsNeedLinks: false,
   queuesWhileDialing: true,
   sharesConfiguration: true,
@@ -41,7 +41,7 @@ export const EDGE_NODE: NodeProfile = {
   // It may be behind NAT, or share its address with other edge nodes.
   acceptsLinks: false,
   // Subscribers would be disconnected whenever it is frozen.
-  relaysMessages: false,
+  broadcastsMessages: false,
   // Without its links, it would reply from a stale script cache.
   scriptsNeedLinks: true,
   // A peer's advertised address may be unreachable, and no failure detector ends the dial. The request would miss the next primary.

@@ -35,7 +35,7 @@ import { verbs } from '../../transport/verbs.ts'
 export interface MeshRoutingDeps
   extends Omit<ProtocolDeps, 'tracer'>,
     Pick<InternalCommandsDeps, 'watchHistory'>,
-    Pick<RouterDeps, 'evictionSettings' | 'relaysMessages' | 'scriptsNeedLinks'>,
+    Pick<RouterDeps, 'evictionSettings' | 'broadcastsMessages' | 'scriptsNeedLinks'>,
     Pick<RoutingDeps, 'logWriter' | 'readRounds'> {
   readonly members: MeshMembers
   readonly eviction: FullOwners

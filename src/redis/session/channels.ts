@@ -17,10 +17,10 @@ const TOO_LONG = 'ERR the names of all subscriptions of one client are too long'
 const LINE_END = Buffer.from('\r\n')
 
 /** Passes published messages to subscribers on other nodes. */
-export interface MessageRelay {
-  /** Whether this node may acknowledge a PUBLISH now. If not, it asks for the lease that allows this. */
-  tryAcquireLease(): boolean
-  /** A slot whose owners can grant that lease, or undefined if there is none. */
+export interface Broadcaster {
+  /** Whether this node may acknowledge a PUBLISH now. If not, it asks to be registered as a broadcaster. */
+  tryRegister(): boolean
+  /** A slot whose owners can witness that registration, or undefined if there is none. */
   readonly witnessSlot: number | undefined
   /** Returns an error if the message cannot be published. */
   refusalOf(args: Args, isLogged: boolean): string | undefined
@@ -28,14 +28,14 @@ export interface MessageRelay {
    * Arguments 1 and 2 are the channel and the message. `isLogged` means that it is part of a write, and must be delivered only if
    * that takes effect. A client that publishes faster than other nodes can deliver is throttled.
    *
-   * Returns true if the message must wait. The relay then delivers it to the subscribers on this node too.
+   * Returns true if the message must wait. The broadcaster then delivers it to the subscribers on this node too.
    */
   publish(session: Session, args: Args, isShard: boolean, isLogged: boolean): boolean
   /** Drops the logged messages of the running request, which is being rolled back. */
   discardDeferred(): void
-  /** Relays a keyspace event, which the subscribers on this node have already received. No client is throttled. */
+  /** Broadcasts a keyspace event, which the subscribers on this node have already received. No client is throttled. */
   publishEvent(channel: string, message: Uint8Array, start: number, end: number): void
-  /** Relays a MONITOR line to other nodes. */
+  /** Broadcasts a MONITOR line to other nodes. */
   show(line: string): void
   /** Called when a publish is forwarded to another node. Throttles the client if that node cannot keep up. */
   onForwarded(session: Session, args: Args, primaryId: string): void
@@ -54,8 +54,8 @@ export class Channels {
   subscriberCount = 0
   readonly slow = new SlowSubscribers()
   readonly remote = new RemoteSubscribers()
-  /** Messages have been published while this node had no relay. */
-  hasUnrelayedMessages = false
+  /** Messages have been published while this node had no broadcaster. */
+  hasLocalOnlyMessages = false
   /** Called when the subscriber count for a name has changed. */
   onChange: (kind: Kind, name: string) => void = () => {}
   /** Called for each subscriber before a message is written to it. */

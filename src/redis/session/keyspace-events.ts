@@ -3,7 +3,7 @@
  * and on `__keyevent@<db>__:<event>` (the message is the key). notify-keyspace-events selects the event classes; its
  * letters are defined in src/config/keyspace-events.ts.
  *
- * Only the key's primary publishes an event. It is relayed if a client on another node has subscribed to it.
+ * Only the key's primary publishes an event. It is broadcast if a client on another node has subscribed to it.
  */
 import { EVENT_KEYEVENT, EVENT_KEYSPACE } from '../../config/keyspace-events.ts'
 import type { NodeState } from './node-state.ts'
@@ -32,12 +32,12 @@ export function publishKeyspaceEvent(
 }
 
 function publish(
-  { channels, relay }: NodeState,
+  { channels, broadcaster }: NodeState,
   channel: string,
   bytes: Uint8Array,
   start: number,
   end: number,
 ): void {
   channels.publish(channel, bytes, start, end)
-  if (channels.remote.mayReceive(channel)) relay?.publishEvent(channel, bytes, start, end)
+  if (channels.remote.mayReceive(channel)) broadcaster?.publishEvent(channel, bytes, start, end)
 }

@@ -1,6 +1,6 @@
 /**
  * Implements MONITOR: tracks the monitoring sessions and formats a line for each request, with secrets redacted.
- * Command definitions determine which commands are shown. A client's own node formats its requests, and relays the
+ * Command definitions determine which commands are shown. A client's own node formats its requests, and broadcasts the
  * lines while another node has a monitor.
  */
 import { type Args, longReplyBytesMin } from '../../../resp/index.ts'
@@ -9,20 +9,20 @@ import type { Session } from './session.ts'
 
 /**
  * A line is copied for each other node. A longer one would exceed the default output limit of its monitors anyway, so only
- * its beginning is relayed.
+ * its beginning is broadcast.
  */
-const RELAYED_BYTES_MAX = 32 * 2 ** 20
-const RELAYED_PREFIX_BYTES = 1024
+const BROADCAST_BYTES_MAX = 32 * 2 ** 20
+const BROADCAST_PREFIX_BYTES = 1024
 
 export class Monitors {
   /** Number of monitors on other nodes. */
   remoteCount = 0
   onChange: () => void = () => {}
   readonly #sessions = new Set<Session>()
-  readonly #relay: (line: string) => void
+  readonly #broadcast: (line: string) => void
 
-  constructor(relay: (line: string) => void = () => {}) {
-    this.#relay = relay
+  constructor(broadcast: (line: string) => void = () => {}) {
+    this.#broadcast = broadcast
   }
 
   get count(): number {
@@ -58,7 +58,7 @@ export class Monitors {
   ): void {
     if (!this.isWatched) return
     const line = monitorLine(session.database, address, command, args, nowMs)
-    if (this.remoteCount !== 0) this.#relay(relayedText(line))
+    if (this.remoteCount !== 0) this.#broadcast(broadcastText(line))
     this.#send(line, false)
   }
 
@@ -156,10 +156,10 @@ function writeEscaped(bytes: Uint8Array, output: Buffer, at: number): number {
 }
 
 /** The line without its RESP framing. */
-function relayedText(line: Buffer): string {
+function broadcastText(line: Buffer): string {
   const end = line.length - 2
-  if (line.length <= RELAYED_BYTES_MAX) return line.toString('latin1', 1, end)
-  const cut = 1 + RELAYED_PREFIX_BYTES
+  if (line.length <= BROADCAST_BYTES_MAX) return line.toString('latin1', 1, end)
+  const cut = 1 + BROADCAST_PREFIX_BYTES
   return `${line.toString('latin1', 1, cut)}... (${end - cut} more bytes)`
 }
 

@@ -25,7 +25,7 @@ import type { LatencyMonitor } from '../stats/latency-monitor.ts'
 import type { SlowLog } from '../stats/slow-log.ts'
 import type { Statistics } from '../stats/statistics.ts'
 import type { Users } from '../users/users.ts'
-import type { Channels, MessageRelay } from './channels.ts'
+import type { Broadcaster, Channels } from './channels.ts'
 import type { ClientHandoff } from './client-handoff.ts'
 import type { Clients } from './clients.ts'
 import type { NodeDisk } from './disk.ts'
@@ -208,7 +208,7 @@ export interface NodeState {
   /** min-replicas-to-write, or 0 if disabled. */
   replicasMin: number
   /** Passes published messages to subscribers on other nodes; null while there are no other nodes. */
-  relay: MessageRelay | null
+  broadcaster: Broadcaster | null
   /** Null while no other node is linked. */
   others: OtherNodes | null
   /** Mask of the slots that this node includes in commands over all keys. Null means every slot. */

@@ -44,14 +44,14 @@ export const HEALTH_GRACE_MS = 2000
 
 // Pub/sub (pubsub-broadcaster.ts)
 
-/** How long a node may acknowledge published messages after it has told the witnesses that it relays some. */
-export const RELAY_LEASE_MS = 10_000
-/** How long subscribers wait for an unreachable relay: an outage of ten seconds, and the time to dial again. */
+/** How long a node may acknowledge published messages after it has told the witnesses that it broadcasts some. */
+export const REGISTRATION_MS = 10_000
+/** How long subscribers wait for an unreachable broadcaster: an outage of ten seconds, and the time to dial again. */
 export const MESSAGE_GAP_MS = 15_000
-/** How long a relay keeps messages for replay. */
+/** How long a broadcaster keeps messages for replay. */
 export const MESSAGE_BACKLOG_MS = 20_000
-/** How long a witness remembers a relay. */
-export const RELAY_RECORD_MS = 30_000
+/** How long a witness remembers a broadcaster. */
+export const WITNESS_MEMORY_MS = 30_000
 
 // Raft. There is no heartbeat interval: a follower trusts its primary for as long as the link to it is up.
 
@@ -129,16 +129,20 @@ const INEQUALITIES: readonly (readonly [shorter: number, longer: number, why: st
     FORWARD_DEADLINE_MS,
     'a write must be unable to start by the time that its frame is given up',
   ],
-  [RELAY_LEASE_MS, MESSAGE_GAP_MS, 'a relay that is cut off must stop before the subscribers give it up'],
+  [
+    REGISTRATION_MS,
+    MESSAGE_GAP_MS,
+    'a broadcaster that is cut off must stop before the subscribers give it up',
+  ],
   [
     MESSAGE_GAP_MS + LINK_SILENCE_MS,
     MESSAGE_BACKLOG_MS,
-    'the backlog must cover the longest wait for a relay',
+    'the backlog must cover the longest wait for a broadcaster',
   ],
   [
-    RELAY_LEASE_MS + MESSAGE_GAP_MS + 2 * LINK_SILENCE_MS,
-    RELAY_RECORD_MS,
-    'a node that was cut off must still learn who has relayed meanwhile',
+    REGISTRATION_MS + MESSAGE_GAP_MS + 2 * LINK_SILENCE_MS,
+    WITNESS_MEMORY_MS,
+    'a node that was cut off must still learn who has broadcast meanwhile',
   ],
 ]
 

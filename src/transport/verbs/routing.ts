@@ -16,8 +16,8 @@ import { contexts, isFingerprint, values } from './shapes.ts'
 
 const isIdOrEmpty = (value: unknown): value is string => value === '' || isId(value)
 
-/** What a witness knows of a node that relays pub/sub messages. */
-export type RelayRecord = readonly [
+/** What a witness knows of a node that broadcasts pub/sub messages. */
+export type BroadcasterRecord = readonly [
   id: string,
   generation: number,
   renewalAgeMs: number,
@@ -26,23 +26,20 @@ export type RelayRecord = readonly [
 ]
 
 /** So many records fit in the header of a frame. */
-export const RELAYS_MAX = 512
-const areRelayRecords = isListOf(
+export const BROADCASTERS_MAX = 512
+const areBroadcasterRecords = isListOf(
   isTupleOf(isId, isCount, isCount, isFlag, isCount),
-  RELAYS_MAX,
-) as FieldCheck<readonly RelayRecord[]>
+  BROADCASTERS_MAX,
+) as FieldCheck<readonly BroadcasterRecord[]>
 
-const relayQuery = {
+const witnessQuery = {
   ...notice,
   fields: [],
   reply: {
     ...empty,
-    fields: tuple<[epoch: number, term: number, uptimeMs: number, relays: readonly RelayRecord[]]>(
-      isCount,
-      isCount,
-      isCount,
-      areRelayRecords,
-    ),
+    fields: tuple<
+      [epoch: number, term: number, uptimeMs: number, broadcasters: readonly BroadcasterRecord[]]
+    >(isCount, isCount, isCount, areBroadcasterRecords),
   },
 } as const
 
@@ -160,7 +157,7 @@ export const routingVerbs = {
   },
   /**
    * Invalidation messages for the client with this public ID. An edge node has no links to other edge nodes, so it can name
-   * one to which the receiver relays them, or `*` for any. Reply: the ID of the client's node, or empty if it was not found.
+   * one to which the receiver passes them on, or `*` for any. Reply: the ID of the client's node, or empty if it was not found.
    */
   invalidate: {
     number: 63,
@@ -231,7 +228,7 @@ export const routingVerbs = {
       ]
     >(isOneOf('more', 'gap', 'end'), isCount, isCount, isCount, isText(16), isCount, isU32),
   },
-  /** Asks a relay to send its messages in a new epoch, starting with those that the sender may have missed. Times are the relay's. */
+  /** Asks a broadcaster to send its messages in a new epoch, starting with those that the sender may have missed. Times are the broadcaster's. */
   resumeMessages: {
     number: 24,
     name: 'resume-messages',
@@ -245,10 +242,15 @@ export const routingVerbs = {
     bodyBytesMax: 0,
     reply: empty,
   },
-  /** Asks which nodes relay messages (broadcaster-witnesses.ts). */
-  relayStatus: { ...relayQuery, number: 25, name: 'relay-status', isForEdgeKeys: true },
+  /** Asks which nodes broadcast messages (broadcaster-witnesses.ts). */
+  broadcasters: { ...witnessQuery, number: 25, name: 'broadcasters', isForEdgeKeys: true },
   /** The same, after adding the sender to them. */
-  renewRelay: { ...relayQuery, number: 26, name: 'renew-relay', isForDataNodesOnly: true },
+  registerBroadcaster: {
+    ...witnessQuery,
+    number: 26,
+    name: 'register-broadcaster',
+    isForDataNodesOnly: true,
+  },
   /** The receiver replies once all earlier messages have been delivered, with the epoch whose frames it has accepted. */
   delivered: {
     number: 40,
@@ -269,7 +271,7 @@ export const routingVerbs = {
     name: 'subscribers',
     isForEdgeKeys: true,
     kind: 'control',
-    fields: tuple<[isFullSync: boolean, requestsResync: boolean, isRelay: boolean]>(isFlag, isFlag, isFlag),
+    fields: tuple<[isFullSync: boolean, requestsResync: boolean, isGateway: boolean]>(isFlag, isFlag, isFlag),
     reply: { ...empty, fields: tuple<[nowMs: number]>(isCount) },
   },
   /**
@@ -282,7 +284,7 @@ export const routingVerbs = {
     name: 'node-command',
     isForEdgeKeys: true,
     kind: 'control',
-    fields: tuple<[isResp3: boolean, shouldRelay: boolean]>(isFlag, isFlag),
+    fields: tuple<[isResp3: boolean, isGateway: boolean]>(isFlag, isFlag),
     reply: values,
   },
   /** Looks up one of the receiver's clients by number. Reply: its address and name, empty if it has disconnected. */

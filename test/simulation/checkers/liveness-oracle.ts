@@ -20,7 +20,7 @@ import { hexIdOf } from '../../../src/redis/session/hex-id.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { type DataMesh, nameOf } from '../harness/data-mesh.ts'
 
-const RELAYS_MAX = 3
+const BROADCASTERS_MAX = 3
 /** A set of nodes fits into 16 bits. */
 const NUMBERS_BY_ID = new Map(Array.from({ length: 16 }, (_, number) => [hexIdOf(nameOf(number)), number]))
 
@@ -156,7 +156,7 @@ export class LivenessOracle {
 
   #reachableFrom(start: number, healthy: readonly number[]): NodeSet {
     let reached = 1 << start
-    for (let relays = 0; relays <= RELAYS_MAX; relays++) {
+    for (let relays = 0; relays <= BROADCASTERS_MAX; relays++) {
       for (const from of numbersOf(reached))
         for (const to of healthy) if (this.#truth.hasLink(from, to)) reached |= 1 << to
     }

@@ -86,7 +86,7 @@ test('an edge node with the mesh secret cannot send the message types of data no
     verbs.announcement,
     verbs.catalog,
     verbs.invalidations,
-    verbs.renewRelay,
+    verbs.registerBroadcaster,
     verbs.shardPrimary,
   ]) {
     const world = new TransportHarness()

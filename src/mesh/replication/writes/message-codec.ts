@@ -32,7 +32,7 @@ export interface FramePosition extends MessagePosition {
 
 /** The messages of one event loop iteration, or a part of them. */
 export interface MessageFrame {
-  /** The term that the relay knew when the messages were published (term-order.ts). */
+  /** The term that the broadcaster knew when the messages were published (term-order.ts). */
   readonly term: number
   readonly messages: Buffer
   /** Set if the messages are in the log. */

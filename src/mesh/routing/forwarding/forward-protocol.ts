@@ -209,7 +209,7 @@ export class ForwardProtocol {
         ] as const
         // A fetch may have to wait for the earlier fetches of its client.
         const deadlineMs = FORWARD_DEADLINE_MS * fetchDepthFor(pool.distanceMs(peerId))
-        pool.request(peerId, verbs.fetch, fields, EMPTY_BODY, deadlineMs, relayTo(callback))
+        pool.request(peerId, verbs.fetch, fields, EMPTY_BODY, deadlineMs, asPeerCallback(callback))
         deps.wake()
       },
       distanceMs: (peerId) => pool.distanceMs(peerId),
@@ -362,7 +362,7 @@ export class ForwardProtocol {
     const callback = call.callback!
     call.callback = null
     this.#calls.release(call)
-    if (outcome.kind === 'failed') return relayTo(callback)(outcome)
+    if (outcome.kind === 'failed') return asPeerCallback(callback)(outcome)
     const { bytes, end, fields } = outcome
     this.#listeners.onReplies(peerId, bytes, outcome.start, end)
     const { 0: requiredIndex, 1: visibleIndex } = fields
@@ -393,7 +393,7 @@ export class ForwardProtocol {
     early: Buffer,
     callback: (outcome: ForwardOutcome) => void,
   ): void {
-    const onOutcome = relayTo((outcome) => {
+    const onOutcome = asPeerCallback((outcome) => {
       if (outcome.kind !== 'reply') callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
       else if (outcome.start < outcome.end) callback(outcome)
       else callback({ kind: 'reply', bytes: early, start: 0, end: early.length })
@@ -429,7 +429,7 @@ export class ForwardProtocol {
   }
 }
 
-function relayTo(callback: (outcome: ForwardOutcome) => void): Callback {
+function asPeerCallback(callback: (outcome: ForwardOutcome) => void): Callback {
   return (outcome) => {
     if (outcome.kind === 'reply') {
       const { bytes, end, start } = outcome

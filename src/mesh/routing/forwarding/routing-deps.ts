@@ -35,7 +35,7 @@ export interface RoutingDeps extends MeshContext {
   readonly host: ForwardedHost
   readonly settings: RouterSettings
   /** If false, whatever may publish a message is forwarded to a primary. */
-  readonly relaysMessages: boolean
+  readonly broadcastsMessages: boolean
   /** Runs a request that had to wait, with the hooks that normally surround a connection's batch of requests. */
   run(session: Session, args: Args): void
   /** Calls `run` after the current event loop iteration. */

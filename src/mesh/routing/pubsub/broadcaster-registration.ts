@@ -1,51 +1,51 @@
 /**
- * This node's permission to acknowledge published messages. It lasts for RELAY_LEASE_MS from the moment at which the node has told
- * a majority of the witnesses that it relays messages (broadcaster-witnesses.ts). A node that publishes nothing lets it lapse.
+ * This node's permission to acknowledge published messages. It lasts for REGISTRATION_MS from the moment at which the node has told
+ * a majority of the witnesses that it broadcasts messages (broadcaster-witnesses.ts). A node that publishes nothing lets it lapse.
  */
 import type { Clock } from '../../../runtime/scheduling/clock.ts'
-import { RELAY_LEASE_MS } from '../../../runtime/scheduling/timings.ts'
-import type { RelayWitnesses } from './broadcaster-witnesses.ts'
+import { REGISTRATION_MS } from '../../../runtime/scheduling/timings.ts'
+import type { BroadcasterWitnesses } from './broadcaster-witnesses.ts'
 
-/** Short, so that a relay that is cut off has most of its lease left, and so that new voters soon know of it. */
+/** Short, so that a broadcaster that is cut off has most of its time left, and so that new voters soon know of it. */
 const RENEW_AFTER_MS = 1000
 
-export class RelayLease {
+export class BroadcasterRegistration {
   readonly #clock: Clock
-  readonly #witnesses: RelayWitnesses
-  readonly #onAcquired: () => void
+  readonly #witnesses: BroadcasterWitnesses
+  readonly #onRegistered: () => void
   /** When the last successful renewal was sent, and the last attempt. */
   #renewedMs = Number.NEGATIVE_INFINITY
   #attemptedMs = Number.NEGATIVE_INFINITY
 
-  /** `onAcquired` is never called synchronously. */
-  constructor(clock: Clock, witnesses: RelayWitnesses, onAcquired: () => void) {
+  /** `onRegistered` is never called synchronously. */
+  constructor(clock: Clock, witnesses: BroadcasterWitnesses, onRegistered: () => void) {
     this.#clock = clock
     this.#witnesses = witnesses
-    this.#onAcquired = onAcquired
+    this.#onRegistered = onRegistered
   }
 
-  get isHeld(): boolean {
-    return this.#isHeldAt(this.#clock.monotonicMs())
+  get isValid(): boolean {
+    return this.#isValidAt(this.#clock.monotonicMs())
   }
 
-  /** Renews the lease if that is due. Returns whether it is held now. */
+  /** Renews the registration if that is due. Returns whether it is valid now. */
   use(nowMs: number): boolean {
     if (nowMs - this.#attemptedMs >= RENEW_AFTER_MS) this.#renew(nowMs)
-    return this.#isHeldAt(nowMs)
+    return this.#isValidAt(nowMs)
   }
 
-  #isHeldAt(nowMs: number): boolean {
-    return nowMs - this.#renewedMs < RELAY_LEASE_MS
+  #isValidAt(nowMs: number): boolean {
+    return nowMs - this.#renewedMs < REGISTRATION_MS
   }
 
   #renew(sentMs: number): void {
     let isSynchronous = true
     this.#attemptedMs = sentMs
     this.#witnesses.askMajority(true, (reports) => {
-      const wasHeld = this.isHeld
+      const wasValid = this.isValid
       if (reports !== undefined) this.#renewedMs = Math.max(this.#renewedMs, sentMs)
-      else if (!wasHeld) this.#attemptedMs = Number.NEGATIVE_INFINITY
-      if (reports !== undefined && !wasHeld && !isSynchronous) this.#onAcquired()
+      else if (!wasValid) this.#attemptedMs = Number.NEGATIVE_INFINITY
+      if (reports !== undefined && !wasValid && !isSynchronous) this.#onRegistered()
     })
     isSynchronous = false
   }

@@ -7,46 +7,46 @@ import type { Clock } from '../../../runtime/scheduling/clock.ts'
 import {
   LINK_SILENCE_MS,
   MESSAGE_GAP_MS,
-  RELAY_LEASE_MS,
-  RELAY_RECORD_MS,
+  REGISTRATION_MS,
   TICK_MS,
+  WITNESS_MEMORY_MS,
 } from '../../../runtime/scheduling/timings.ts'
-import type { RelayWitnesses, WitnessReport } from './broadcaster-witnesses.ts'
+import type { BroadcasterWitnesses, WitnessReport } from './broadcaster-witnesses.ts'
 import type { InboundStream, InboundStreams, ProcessId } from './inbound-streams.ts'
 import type { TermOrder } from './term-order.ts'
 
-export interface RelayWatcherDeps {
+export interface BroadcasterWatcherDeps {
   readonly clock: Clock
   readonly order: TermOrder
   readonly self: ProcessId
   readonly streams: InboundStreams
-  readonly witnesses: RelayWitnesses
+  readonly witnesses: BroadcasterWitnesses
   /** This node has passed all its own frames of lower terms to `order`. */
   ownTerm(): number
   /** Must disconnect the subscribers. */
-  onGap(cause: GapCause, relayId: string): void
+  onGap(cause: GapCause, broadcasterId: string): void
 }
 
-/** What the witnesses know of a relay, on this node's clock. */
+/** What the witnesses know of a broadcaster, on this node's clock. */
 interface Testimony {
-  leaseEndMs: number
+  registeredUntilMs: number
   /** Infinity unless all of them have found it dead. */
   deadMs: number
 }
 
 const QUERY_INTERVAL_MS_MAX = 1000
 
-export class RelayWatcher {
-  readonly #deps: RelayWatcherDeps
+export class BroadcasterWatcher {
+  readonly #deps: BroadcasterWatcherDeps
   /** The streams whose link was lost, and the last time at which each was known to owe nothing. */
   readonly #lost = new Map<InboundStream, number>()
-  /** From the last query: the held term that it was made for, and the relays that may have frames of lower terms. */
+  /** From the last query: the held term that it was made for, and the broadcasters that may have frames of lower terms. */
   #barrier: { readonly term: number; readonly streams: readonly InboundStream[] } | undefined
   #queriedMs = Number.NEGATIVE_INFINITY
   /** When the latest question arose. The interval between queries grows from then on. */
   #questionMs = Number.NEGATIVE_INFINITY
 
-  constructor(deps: RelayWatcherDeps) {
+  constructor(deps: BroadcasterWatcherDeps) {
     this.#deps = deps
   }
 
@@ -130,18 +130,20 @@ export class RelayWatcher {
     this.#trySettle()
   }
 
-  /** Errs toward a longer lease, and toward an earlier death, which the witness has noticed late anyway. */
+  /** Errs toward a longer registration, and toward an earlier death, which the witness has noticed late anyway. */
   #testimoniesOf(reports: readonly WitnessReport[], askedMs: number): Map<InboundStream, Testimony> {
     const { clock, self, streams } = this.#deps
     const testimonies = new Map<InboundStream, Testimony>()
-    for (const [id, generation, renewalAgeMs, isDead, deadForMs] of reports.flatMap(({ relays }) => relays)) {
+    for (const [id, generation, renewalAgeMs, isDead, deadForMs] of reports.flatMap(
+      ({ broadcasters }) => broadcasters,
+    )) {
       if (id === self.id) continue
       const stream = streams.of({ id, generation })
-      const leaseEndMs = clock.monotonicMs() - renewalAgeMs + RELAY_LEASE_MS
+      const registeredUntilMs = clock.monotonicMs() - renewalAgeMs + REGISTRATION_MS
       const deadMs = isDead ? askedMs - deadForMs : Number.POSITIVE_INFINITY
-      const other = testimonies.get(stream) ?? { leaseEndMs, deadMs }
+      const other = testimonies.get(stream) ?? { registeredUntilMs, deadMs }
       testimonies.set(stream, {
-        leaseEndMs: Math.max(leaseEndMs, other.leaseEndMs),
+        registeredUntilMs: Math.max(registeredUntilMs, other.registeredUntilMs),
         deadMs: Math.max(deadMs, other.deadMs),
       })
     }
@@ -163,12 +165,12 @@ export class RelayWatcher {
     const doubtfulSinceMs = Math.max(listeningSinceMs, stream.interruptedMs - 2 * LINK_SILENCE_MS)
     const mayOwe =
       testimony !== undefined &&
-      testimony.leaseEndMs >= doubtfulSinceMs &&
+      testimony.registeredUntilMs >= doubtfulSinceMs &&
       testimony.deadMs >= listeningSinceMs
     if (stream.isLinked) return mayOwe
     if (mayOwe && testimony.deadMs === Number.POSITIVE_INFINITY) return true
-    // Witnesses that have all restarted since cannot tell what was relayed.
-    const isForgotten = oldestWitnessMs > Math.max(doubtfulSinceMs, askedMs - RELAY_RECORD_MS)
+    // Witnesses that have all restarted since cannot tell what was broadcast.
+    const isForgotten = oldestWitnessMs > Math.max(doubtfulSinceMs, askedMs - WITNESS_MEMORY_MS)
     if (mayOwe || (stream.epoch !== 0 && isForgotten)) onGap('failed', stream.id)
     if (askedMs - stream.interruptedMs >= MESSAGE_GAP_MS) this.#lost.delete(stream)
     else this.#lost.set(stream, Math.max(askedMs, this.#lost.get(stream) ?? askedMs))

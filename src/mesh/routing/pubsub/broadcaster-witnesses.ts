@@ -1,18 +1,18 @@
 /**
- * Records which nodes relay pub/sub messages, so that others can still find that out after such a node has failed.
+ * Records which nodes broadcast pub/sub messages, so that others can still find that out after such a node has failed.
  *
- * The witnesses are the voters of the lowest slot whose majority can be reached. A relay renews its lease with a majority of them,
- * and a node with subscribers asks a majority, so it learns of every relay. Both get the same reply.
+ * The witnesses are the voters of the lowest slot whose majority can be reached. A broadcaster registers with a majority of them,
+ * and a node with subscribers asks a majority, so it learns of every broadcaster. Both get the same reply.
  */
 
 import { hasMajority, majorityOf } from '../../../raft/majority.ts'
 import { setBounded } from '../../../runtime/scheduling/bounded-map.ts'
 import type { Clock } from '../../../runtime/scheduling/clock.ts'
-import { RELAY_RECORD_MS } from '../../../runtime/scheduling/timings.ts'
+import { WITNESS_MEMORY_MS } from '../../../runtime/scheduling/timings.ts'
 import { EMPTY_BODY, type PeerIdentity } from '../../../transport/link-ports.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { Verbs } from '../../../transport/verb-handlers.ts'
-import { RELAYS_MAX, type RelayRecord } from '../../../transport/verbs/routing.ts'
+import { BROADCASTERS_MAX, type BroadcasterRecord } from '../../../transport/verbs/routing.ts'
 import { type ReplyFields, verbs } from '../../../transport/verbs.ts'
 import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import type { ProcessId } from './inbound-streams.ts'
@@ -23,10 +23,10 @@ export interface WitnessReport {
   readonly epoch: number
   readonly term: number
   readonly uptimeMs: number
-  readonly relays: readonly RelayRecord[]
+  readonly broadcasters: readonly BroadcasterRecord[]
 }
 
-export interface RelayWitnessesDeps {
+export interface BroadcasterWitnessesDeps {
   readonly clock: Clock
   readonly handlers: Verbs
   readonly pool: Pick<Pool, 'isUp' | 'request'>
@@ -37,7 +37,7 @@ export interface RelayWitnessesDeps {
   wake(): void
 }
 
-interface Relay extends ProcessId {
+interface KnownBroadcaster extends ProcessId {
   readonly renewedMs: number
   /** When its port was found closed, or another process had taken its place. */
   deadMs: number | undefined
@@ -46,19 +46,19 @@ interface Relay extends ProcessId {
 /** How long a query waits for more than a majority. That matters if one of the witnesses has restarted. */
 const STRAGGLER_WAIT_MS = 100
 
-export class RelayWitnesses {
-  readonly #deps: RelayWitnessesDeps
+export class BroadcasterWitnesses {
+  readonly #deps: BroadcasterWitnessesDeps
   /** By process. */
-  readonly #relays = new Map<string, Relay>()
+  readonly #broadcasters = new Map<string, KnownBroadcaster>()
   readonly #startedMs: number
 
-  constructor(deps: RelayWitnessesDeps) {
+  constructor(deps: BroadcasterWitnessesDeps) {
     this.#deps = deps
     this.#startedMs = deps.clock.monotonicMs()
-    deps.handlers.bind('relay-status', (from, { correlation }) =>
+    deps.handlers.bind('broadcasters', (from, { correlation }) =>
       from.reply(correlation, this.#statusFor(from.peer)),
     )
-    deps.handlers.bind('renew-relay', (from, { correlation }) => {
+    deps.handlers.bind('register-broadcaster', (from, { correlation }) => {
       this.#register(from.peer)
       from.reply(correlation, this.#statusFor(from.peer))
     })
@@ -78,15 +78,15 @@ export class RelayWitnesses {
 
   onLinkUp({ generation, id }: ProcessId): void {
     const nowMs = this.#deps.clock.monotonicMs()
-    for (const relay of this.#relays.values())
-      if (relay.id === id)
-        relay.deadMs = relay.generation === generation ? undefined : (relay.deadMs ?? nowMs)
+    for (const broadcaster of this.#broadcasters.values())
+      if (broadcaster.id === id)
+        broadcaster.deadMs = broadcaster.generation === generation ? undefined : (broadcaster.deadMs ?? nowMs)
   }
 
   onRefused(peerId: string): void {
     if (this.#deps.pool.isUp(peerId)) return
-    for (const relay of this.#relays.values())
-      if (relay.id === peerId) relay.deadMs ??= this.#deps.clock.monotonicMs()
+    for (const broadcaster of this.#broadcasters.values())
+      if (broadcaster.id === peerId) broadcaster.deadMs ??= this.#deps.clock.monotonicMs()
   }
 
   /** `done` is called once, possibly synchronously: with the reports of a majority, or with undefined. */
@@ -118,15 +118,15 @@ export class RelayWitnesses {
 
   ask(witnessId: string, isRenewal: boolean, done: (report: WitnessReport | undefined) => void): void {
     const { pool, self, wake } = this.#deps
-    const onStatus = ([epoch, term, uptimeMs, relays]: ReplyFields<'relay-status'>): void =>
-      done({ witnessId, epoch, term, uptimeMs, relays })
+    const onStatus = ([epoch, term, uptimeMs, broadcasters]: ReplyFields<'broadcasters'>): void =>
+      done({ witnessId, epoch, term, uptimeMs, broadcasters })
     if (witnessId === self.id) {
       if (isRenewal) this.#register(self)
       return onStatus(this.#statusFor(undefined))
     }
     pool.request(
       witnessId,
-      isRenewal ? verbs.renewRelay : verbs.relayStatus,
+      isRenewal ? verbs.registerBroadcaster : verbs.broadcasters,
       [],
       EMPTY_BODY,
       Number.POSITIVE_INFINITY,
@@ -138,16 +138,16 @@ export class RelayWitnesses {
   readonly #isReachable = (id: string): boolean => id === this.#deps.self.id || this.#deps.pool.isUp(id)
 
   #register({ generation, id }: ProcessId): void {
-    const relay = { id, generation, renewedMs: this.#deps.clock.monotonicMs(), deadMs: undefined }
-    setBounded(this.#relays, `${id} ${generation}`, relay, RELAYS_MAX)
+    const broadcaster = { id, generation, renewedMs: this.#deps.clock.monotonicMs(), deadMs: undefined }
+    setBounded(this.#broadcasters, `${id} ${generation}`, broadcaster, BROADCASTERS_MAX)
   }
 
-  #statusFor(peer: PeerIdentity | undefined): ReplyFields<'relay-status'> {
+  #statusFor(peer: PeerIdentity | undefined): ReplyFields<'broadcasters'> {
     const nowMs = this.#deps.clock.monotonicMs()
     const ageOf = (timeMs: number): number => Math.floor(nowMs - timeMs)
-    const records: RelayRecord[] = []
-    for (const [key, { deadMs, generation, id, renewedMs }] of this.#relays) {
-      if (ageOf(renewedMs) > RELAY_RECORD_MS) this.#relays.delete(key)
+    const records: BroadcasterRecord[] = []
+    for (const [key, { deadMs, generation, id, renewedMs }] of this.#broadcasters) {
+      if (ageOf(renewedMs) > WITNESS_MEMORY_MS) this.#broadcasters.delete(key)
       else records.push([id, generation, ageOf(renewedMs), deadMs !== undefined, ageOf(deadMs ?? nowMs)])
     }
     return [...this.#deps.streamTo(peer), ageOf(this.#startedMs), records]

@@ -1,6 +1,6 @@
 /**
  * The receiving ends of the message streams from the data nodes. Interrupts a stream when frames may have been lost, or selected
- * by outdated subscriptions, and then asks the relay to resume it. pubsub-broadcaster.ts has the rules.
+ * by outdated subscriptions, and then asks the broadcaster to resume it. pubsub-broadcaster.ts has the rules.
  */
 import { setBounded } from '../../../runtime/scheduling/bounded-map.ts'
 import type { Clock } from '../../../runtime/scheduling/clock.ts'
@@ -24,7 +24,7 @@ export interface InboundStream extends ProcessId {
   term: number
   /** Messages from this time on may be missing. Undefined while the stream is running. */
   interruptedMs: number | undefined
-  /** The relay has said that it sends nothing more. That outlasts the link, because one more may come up while it exits. */
+  /** The broadcaster has said that it sends nothing more. That outlasts the link, because one more may come up while it exits. */
   hasEnded: boolean
 }
 
@@ -35,9 +35,9 @@ export interface InboundStreamsDeps {
   readonly pauses: PauseDetector
   readonly pool: Pick<Pool, 'request'>
   /** `frame.messages` is valid only during the call. */
-  onFrame(relayId: string, frame: MessageFrame): void
-  /** The relay no longer has some of the messages that this node needs. */
-  onGap(relayId: string): void
+  onFrame(broadcasterId: string, frame: MessageFrame): void
+  /** The broadcaster no longer has some of the messages that this node needs. */
+  onGap(broadcasterId: string): void
   onLost(stream: InboundStream): void
   wake(): void
 }
@@ -107,7 +107,7 @@ export class InboundStreams {
     this.#deps.onLost(stream)
   }
 
-  /** Resumes the stream from the present position, once the relay has this node's current subscriptions. */
+  /** Resumes the stream from the present position, once the broadcaster has this node's current subscriptions. */
   restart(peerId: string): void {
     const stream = this.#linked.get(peerId)
     if (stream === undefined) return
@@ -129,7 +129,7 @@ export class InboundStreams {
     stream.interruptedMs ??= this.#deps.clock.monotonicMs()
   }
 
-  /** The relay's clock showed `peerMs` a moment ago, so a time that is converted with it can only be too early. */
+  /** The broadcaster's clock showed `peerMs` a moment ago, so a time that is converted with it can only be too early. */
   #requestResume(stream: InboundStream, peerMs: number): void {
     const { clock, pool, wake } = this.#deps
     const nowMs = clock.monotonicMs()

@@ -1,5 +1,5 @@
 /**
- * The frames of messages that this node has relayed recently, numbered from 1. Like the replication backlog of Redis, it is shared
+ * The frames of messages that this node has broadcast recently, numbered from 1. Like the replication backlog of Redis, it is shared
  * by all receivers, each of which only has a position in it (outbound-stream.ts).
  *
  * It also has the messages that nobody seemed to want, because a client may have subscribed at a node that could not report that.

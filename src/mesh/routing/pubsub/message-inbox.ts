@@ -1,6 +1,6 @@
 /**
- * Delivers relayed messages to this node's subscribers, and disconnects those if some messages may be missing. pubsub-broadcaster.ts has
- * the rules.
+ * Delivers broadcast messages to this node's subscribers, and disconnects those if some messages may be missing.
+ * pubsub-broadcaster.ts has the rules.
  */
 
 import type { NodeState } from '../../../redis/session/node-state.ts'
@@ -13,13 +13,13 @@ import {
   type MessageFrame,
   readMessages,
 } from '../../replication/writes/message-codec.ts'
-import { RelayWatcher, type RelayWatcherDeps } from './broadcaster-watcher.ts'
+import { BroadcasterWatcher, type BroadcasterWatcherDeps } from './broadcaster-watcher.ts'
 import { InboundStreams, type InboundStreamsDeps } from './inbound-streams.ts'
 import { TermOrder } from './term-order.ts'
 
 export interface MessageInboxDeps
   extends Omit<InboundStreamsDeps, 'onFrame' | 'onGap' | 'onLost'>,
-    Pick<RelayWatcherDeps, 'ownTerm' | 'self' | 'witnesses'>,
+    Pick<BroadcasterWatcherDeps, 'ownTerm' | 'self' | 'witnesses'>,
     OperatorLog {
   readonly node: Pick<NodeState, 'channels' | 'clients'>
   nameOf(peerId: string): string
@@ -34,10 +34,10 @@ const LOCAL_NAME = /^(?:__system\.|\+switch-master$|__redis__:invalidate$)/
 
 export class MessageInbox {
   readonly counters = { received: 0, shardReceived: 0, disconnected: 0 }
-  readonly order = new TermOrder((relayId, frame) => this.#deliver(relayId, frame))
+  readonly order = new TermOrder((broadcasterId, frame) => this.#deliver(broadcasterId, frame))
   readonly streams: InboundStreams
   readonly #deps: MessageInboxDeps
-  readonly #watcher: RelayWatcher
+  readonly #watcher: BroadcasterWatcher
   /** By shard, the last frame of logged messages that this node has delivered. The least recent shard comes first. */
   readonly #delivered = new Map<string, FramePosition>()
 
@@ -45,24 +45,25 @@ export class MessageInbox {
     this.#deps = deps
     this.streams = new InboundStreams({
       ...deps,
-      onFrame: (relayId, frame) => this.accept(relayId, frame),
-      onGap: (relayId) => this.#onGap('overflow', relayId),
+      onFrame: (broadcasterId, frame) => this.accept(broadcasterId, frame),
+      onGap: (broadcasterId) => this.#onGap('overflow', broadcasterId),
       onLost: (stream) => this.#watcher.onLost(stream),
     })
-    const onGap = (cause: GapCause, relayId: string): void => this.#onGap(cause, relayId)
-    this.#watcher = new RelayWatcher({ ...deps, order: this.order, streams: this.streams, onGap })
+    const onGap = (cause: GapCause, broadcasterId: string): void => this.#onGap(cause, broadcasterId)
+    this.#watcher = new BroadcasterWatcher({ ...deps, order: this.order, streams: this.streams, onGap })
   }
 
-  /** Whether the subscribers must not get a frame of this relay and term yet. */
-  mustHold(relayId: string, term: number): boolean {
-    return this.streams.listeningSinceMs !== undefined && this.order.mustHold(relayId, term)
+  /** Whether the subscribers must not get a frame of this broadcaster and term yet. */
+  mustHold(broadcasterId: string, term: number): boolean {
+    return this.streams.listeningSinceMs !== undefined && this.order.mustHold(broadcasterId, term)
   }
 
   /** `frame.messages` is not retained. */
-  accept(relayId: string, frame: MessageFrame): void {
-    if (!this.mustHold(relayId, frame.term)) return this.#deliver(relayId, frame)
+  accept(broadcasterId: string, frame: MessageFrame): void {
+    if (!this.mustHold(broadcasterId, frame.term)) return this.#deliver(broadcasterId, frame)
     const isNewTerm = frame.term > this.order.highestTerm
-    if (!this.order.hold(relayId, frame, this.#deps.clock.monotonicMs())) this.#onGap('unordered', relayId)
+    if (!this.order.hold(broadcasterId, frame, this.#deps.clock.monotonicMs()))
+      this.#onGap('unordered', broadcasterId)
     else if (isNewTerm) this.#watcher.onNewTerm()
   }
 
@@ -80,18 +81,18 @@ export class MessageInbox {
     this.#watcher.onTick(nowMs)
   }
 
-  #deliver(relayId: string, { messages: bytes, position }: MessageFrame): void {
+  #deliver(broadcasterId: string, { messages: bytes, position }: MessageFrame): void {
     if (position !== undefined && !this.#tryAdvance(position)) return
     const { node, onDelivered, self } = this.#deps
     const { channels } = node
-    const isRemote = relayId !== self.id
+    const isRemote = broadcasterId !== self.id
     for (const { channel, end, kind, payloadStart } of readMessages(bytes)) {
       if (isRemote) this.counters[kind === 'shard' ? 'shardReceived' : 'received']++
       if (kind === 'shard') channels.publishToShard(channel, bytes, payloadStart, end)
       else if (kind === 'event') channels.publishRemoteEvent(channel, bytes, payloadStart, end)
       else channels.publish(channel, bytes, payloadStart, end)
     }
-    if (isRemote && bytes.length > 0) onDelivered(relayId)
+    if (isRemote && bytes.length > 0) onDelivered(broadcasterId)
   }
 
   /** Returns false for logged messages that another primary has already sent. */
@@ -103,10 +104,10 @@ export class MessageInbox {
   }
 
   /** Any channel may be affected, because this node does not know what the missing messages were. */
-  #onGap(cause: GapCause, relayId: string): void {
+  #onGap(cause: GapCause, broadcasterId: string): void {
     const { clock, nameOf, node, report } = this.#deps
     const affected = [...node.clients.all()].filter(
-      ({ subscriptions }) => subscriptions && needsRelay(subscriptions),
+      ({ subscriptions }) => subscriptions && needsBroadcasts(subscriptions),
     )
     for (const session of affected) {
       node.channels.forget(session)
@@ -116,11 +117,11 @@ export class MessageInbox {
     this.order.settle(this.order.highestTerm)
     if (affected.length === 0) return
     this.counters.disconnected += affected.length
-    const text = subscribersDisconnected(affected.length, cause, nameOf(relayId))
+    const text = subscribersDisconnected(affected.length, cause, nameOf(broadcasterId))
     report('warning', 'subscribers-disconnected', text, { clients: affected.length, cause })
   }
 }
 
-function needsRelay({ channel, pattern, shard }: Subscriptions): boolean {
+function needsBroadcasts({ channel, pattern, shard }: Subscriptions): boolean {
   return shard.size > 0 || [...channel, ...pattern].some((name) => !LOCAL_NAME.test(name))
 }

@@ -13,8 +13,8 @@ import { verbs } from '../../../transport/verbs.ts'
 import { FRAME_BYTES } from '../../replication/writes/message-codec.ts'
 import type { SubscriberCounts } from './subscriber-counts.ts'
 
-export interface MonitorRelayDeps {
-  readonly counts: Pick<SubscriberCounts, 'dataNodeIds' | 'edgeIds' | 'hasMonitors' | 'relaysFor'>
+export interface MonitorBroadcasterDeps {
+  readonly counts: Pick<SubscriberCounts, 'dataNodeIds' | 'edgeIds' | 'hasMonitors' | 'isGatewayFor'>
   readonly handlers: Verbs
   readonly monitors: Monitors
   readonly pool: Pick<Pool, 'isTrusted' | 'upLink'>
@@ -24,18 +24,18 @@ export interface MonitorRelayDeps {
   wake(): void
 }
 
-export class MonitorRelay {
-  readonly #deps: MonitorRelayDeps
+export class MonitorBroadcaster {
+  readonly #deps: MonitorBroadcasterDeps
   readonly #lines = new ByteWriter()
   #count = 0
 
-  constructor(deps: MonitorRelayDeps) {
+  constructor(deps: MonitorBroadcasterDeps) {
     this.#deps = deps
     deps.handlers.bind('monitor-lines', ({ peer }, { body, fields: [count] }) => {
       // A node with an edge key could forge lines. Its requests are shown by the nodes that run them.
       if (!deps.pool.isTrusted(peer.id)) return
       this.#show(count, body)
-      if (!deps.counts.relaysFor(peer.id)) return
+      if (!deps.counts.isGatewayFor(peer.id)) return
       this.#sendToEdges(count, body, peer.id)
       deps.wake()
     })

@@ -1,5 +1,5 @@
 /**
- * The messages that this node relays to one process of a peer: a position in the backlog, from which the frames that the peer has
+ * The messages that this node broadcasts to one process of a peer: a position in the backlog, from which the frames that the peer has
  * subscribers for are sent. pubsub-broadcaster.ts has the rules.
  *
  * A stream is suspended until the peer resumes it, and again when its link closes or it starts to resend its subscriptions.
@@ -22,7 +22,7 @@ export interface StreamSource {
   readonly unreleasedSequence: number
   /** For each shard, the last frame of logged messages in the backlog. Replaced rather than modified. */
   readonly lastPositions: readonly FramePosition[]
-  /** This node is leaving, and will relay nothing more. */
+  /** This node is leaving, and will broadcast nothing more. */
   readonly isFinished: boolean
   term(): number
   hasSubscribers(peerId: string): boolean
@@ -208,7 +208,7 @@ export class OutboundStream {
     this.#wantsPositions = false
   }
 
-  /** Sends a frame without messages. Its term is 0, unless it must be processed in order with the frames of other relays. */
+  /** Sends a frame without messages. Its term is 0, unless it must be processed in order with the frames of other broadcasters. */
   #signal(signal: Signal, position?: FramePosition): boolean {
     const fields = this.#fieldsOf(signal, 0, position === undefined ? 0 : this.sentTerm, position)
     const isSent = this.#source.pool.send(this.peerId, verbs.publish, fields)

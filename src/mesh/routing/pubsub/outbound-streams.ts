@@ -183,7 +183,7 @@ export class OutboundStreams implements StreamSource {
     session.connection.hold()
   }
 
-  /** Counts a message that is forwarded as a request against the peer's window, like a relayed one. */
+  /** Counts a message that is forwarded as a request against the peer's window, like a broadcast one. */
   onForwarded(session: Session, bytes: number, peerId: string): void {
     const stream = this.#streams.get(peerId)
     if (stream === undefined || stream.unlinkedMs !== undefined) return

@@ -1,34 +1,35 @@
 /**
- * Relays pub/sub messages to subscribers on other nodes. The data node that runs a PUBLISH is its *relay*: the primary in
+ * Broadcasts pub/sub messages to subscribers on other nodes. The data node that runs a PUBLISH is its *broadcaster*: the primary in
  * single-primary mode, and otherwise the publisher's node. Edge nodes forward the command to the primary of slot 0.
  *
  * PROBLEM. A Redis subscriber gets every message, or loses its connection, and applications rely on that to know when to reload
- * their state. Here the messages cross a second link, which can fail without the subscriber noticing. So can the relay itself,
+ * their state. Here the messages cross a second link, which can fail without the subscriber noticing. So can the broadcaster itself,
  * along with messages that it has acknowledged and not yet sent.
  *
  * RULES.
- *   1. Each node tells the data nodes what its clients subscribe to (subscriber-counts.ts). A relay sends it only those messages,
+ *   1. Each node tells the data nodes what its clients subscribe to (subscriber-counts.ts). A broadcaster sends it only those messages,
  *      in one numbered frame per event loop iteration.
- *   2. The relay keeps all frames for a while (message-backlog.ts). After a link failure, the receiver resends its subscriptions
- *      and resumes the stream after its last frame. It does the same if a SUBSCRIBE has returned before the relay has confirmed
- *      it. If the backlog does not reach back far enough, the relay reports a gap.
- *   3. A relay acknowledges a PUBLISH only under a lease, which it renews with a majority of witnesses (broadcaster-registration.ts). A node
- *      that cannot reach a peer can therefore ask them whether it may be missing messages (broadcaster-watcher.ts).
- *   4. There is a gap if such a relay is dead, or stays away for MESSAGE_GAP_MS, or if the witnesses cannot be asked for that
- *      long. A relay that shuts down ends its streams first, and so leaves no gap.
+ *   2. The broadcaster keeps all frames for a while (message-backlog.ts). After a link failure, the receiver resends its subscriptions
+ *      and resumes the stream after its last frame. It does the same if a SUBSCRIBE has returned before the broadcaster has confirmed
+ *      it. If the backlog does not reach back far enough, the broadcaster reports a gap.
+ *   3. A broadcaster acknowledges a PUBLISH only while it is registered with a majority of witnesses, which it must renew
+ *      (broadcaster-registration.ts). A node that cannot reach a peer can therefore ask them whether it may be missing messages
+ *      (broadcaster-watcher.ts).
+ *   4. There is a gap if such a broadcaster is dead, or stays away for MESSAGE_GAP_MS, or if the witnesses cannot be asked for that
+ *      long. A broadcaster that shuts down ends its streams first, and so leaves no gap.
  *   5. On a gap, the receiver disconnects its subscribers (message-inbox.ts).
  *   6. The frames of a new primary wait for those of its predecessors (term-order.ts).
- *   7. Messages in the log need no lease, because the next primary sends them again (src/mesh/replication/writes/pending-messages.ts).
- *      The log does not reach back far, however, so a relay also takes the lease while any subscriber's node is overdue.
+ *   7. Messages in the log need no registration, because the next primary sends them again (pending-messages.ts).
+ *      The log does not reach back far, however, so a broadcaster also registers while any subscriber's node is overdue.
  *
- * EXAMPLE. The edge node E has a subscriber, and loses its links after frame 7 of the primary A. A relays frame 8, and hands over
- * to B, which relays a frame in the next term. E reaches B first, holds that frame, and learns from the witnesses that A has a
- * lease. It reaches A, resumes after frame 7, and delivers frame 8 and then B's. Had A crashed, E would have disconnected its
- * subscriber. Had the third node crashed, which has no lease, nobody would have noticed.
+ * EXAMPLE. The edge node E has a subscriber, and loses its links after frame 7 of the primary A. A broadcasts frame 8, and hands over
+ * to B, which broadcasts a frame in the next term. E reaches B first, holds that frame, and learns from the witnesses that A is
+ * registered. It reaches A, resumes after frame 7, and delivers frame 8 and then B's. Had A crashed, E would have disconnected its
+ * subscriber. Had the third node crashed, which is not registered, nobody would have noticed.
  */
 
 import type { Args } from '../../../../resp/index.ts'
-import type { MessageRelay } from '../../../redis/session/channels.ts'
+import type { Broadcaster } from '../../../redis/session/channels.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { PeerIdentity } from '../../../transport/link-ports.ts'
@@ -43,34 +44,34 @@ import {
   writeMessage,
 } from '../../replication/writes/message-codec.ts'
 import { DOWN } from '../forwarding/refusals.ts'
-import { RelayLease } from './broadcaster-registration.ts'
-import { RelayWitnesses, type RelayWitnessesDeps } from './broadcaster-witnesses.ts'
+import { BroadcasterRegistration } from './broadcaster-registration.ts'
+import { BroadcasterWitnesses, type BroadcasterWitnessesDeps } from './broadcaster-witnesses.ts'
 import { MessageInbox, type MessageInboxDeps } from './message-inbox.ts'
-import { MonitorRelay, type MonitorRelayDeps } from './monitor-broadcaster.ts'
+import { MonitorBroadcaster, type MonitorBroadcasterDeps } from './monitor-broadcaster.ts'
 import { OutboundStreams, type OutboundStreamsDeps } from './outbound-streams.ts'
 import type { SubscriberCounts } from './subscriber-counts.ts'
 
-export type PubsubRelayDeps = Omit<OutboundStreamsDeps, 'counts'> &
+export type PubsubBroadcasterDeps = Omit<OutboundStreamsDeps, 'counts'> &
   Omit<MessageInboxDeps, 'counts' | 'ownTerm' | 'witnesses'> &
-  Omit<RelayWitnessesDeps, 'streamTo'> &
-  Omit<MonitorRelayDeps, 'counts' | 'edgeBytesMax'> & {
+  Omit<BroadcasterWitnessesDeps, 'streamTo'> &
+  Omit<MonitorBroadcasterDeps, 'counts' | 'edgeBytesMax'> & {
     readonly counts: SubscriberCounts
-    /** If false, this node only receives messages, and never has the lease. */
-    readonly relaysMessages: boolean
+    /** If false, this node only receives messages, and never registers. */
+    readonly broadcastsMessages: boolean
     readonly log: LoggedMessages
-    /** Resumes the requests that have waited for the lease. */
-    onLeaseAcquired(): void
+    /** Resumes the requests that have waited for the registration. */
+    onRegistered(): void
   }
 
 const TOO_MANY_MESSAGES = 'ERR a script or transaction cannot publish more than 64 MB: split it'
 
-export class PubsubRelay implements MessageRelay {
+export class PubsubBroadcaster implements Broadcaster {
   readonly inbox: MessageInbox
-  readonly monitorLines: MonitorRelay
+  readonly monitorLines: MonitorBroadcaster
   readonly streams: OutboundStreams
-  readonly witnesses: RelayWitnesses
-  readonly #deps: PubsubRelayDeps
-  readonly #lease: RelayLease
+  readonly witnesses: BroadcasterWitnesses
+  readonly #deps: PubsubBroadcasterDeps
+  readonly #registration: BroadcasterRegistration
   /** The messages of the next frame. */
   readonly #open = new ByteWriter()
   /** Whether this node's own subscribers have yet to get them. */
@@ -79,21 +80,21 @@ export class PubsubRelay implements MessageRelay {
   #term = 0
   #isLeaving = false
 
-  constructor(deps: PubsubRelayDeps) {
+  constructor(deps: PubsubBroadcasterDeps) {
     this.#deps = deps
     const { clock, counts, handlers, log, node } = deps
     const streams = (this.streams = new OutboundStreams({ ...deps, term: () => this.#term }))
-    const witnesses = (this.witnesses = new RelayWitnesses({
+    const witnesses = (this.witnesses = new BroadcasterWitnesses({
       ...deps,
       streamTo: (peer) => this.#streamTo(peer),
     }))
-    const ownTerm = (): number => (deps.relaysMessages ? this.#updateTerm() : Number.POSITIVE_INFINITY)
+    const ownTerm = (): number => (deps.broadcastsMessages ? this.#updateTerm() : Number.POSITIVE_INFINITY)
     const inbox = (this.inbox = new MessageInbox({ ...deps, ownTerm, witnesses }))
-    this.monitorLines = new MonitorRelay({
+    this.monitorLines = new MonitorBroadcaster({
       ...deps,
       edgeBytesMax: () => streams.edgeFlowControl.windowBytes(),
     })
-    this.#lease = new RelayLease(clock, witnesses, deps.onLeaseAcquired)
+    this.#registration = new BroadcasterRegistration(clock, witnesses, deps.onRegistered)
     log.onReady = (messages, position) => this.#onReleased(messages, position)
     counts.listener = {
       onLocalChange: () => inbox.onSubscriptionsChanged(),
@@ -107,7 +108,7 @@ export class PubsubRelay implements MessageRelay {
       const epoch = inbox.streams.epochOf(from.peer.id)
       const reply = (): void => from.reply(correlation, [epoch])
       node.channels.slow.whenCaughtUp(() =>
-        this.#relaysFor(from.peer) ? streams.whenWritable(reply) : reply(),
+        this.#broadcastsFor(from.peer) ? streams.whenWritable(reply) : reply(),
       )
     })
   }
@@ -141,7 +142,7 @@ export class PubsubRelay implements MessageRelay {
     this.streams.onTick(nowMs)
     this.inbox.onTick(nowMs)
     this.#updateUnknownSubscribers()
-    if (this.#deps.relaysMessages && this.streams.isOverdue(nowMs)) this.#lease.use(nowMs)
+    if (this.#deps.broadcastsMessages && this.streams.isOverdue(nowMs)) this.#registration.use(nowMs)
   }
 
   /** Called at the end of each event loop iteration. */
@@ -150,23 +151,23 @@ export class PubsubRelay implements MessageRelay {
     if (open.length === 0) return
     const messages = open.copy()
     open.clear()
-    this.#relay(messages, undefined, this.#isOpenDeferred)
+    this.#broadcast(messages, undefined, this.#isOpenDeferred)
   }
 
-  // MessageRelay implementation.
+  // Broadcaster implementation.
 
-  tryAcquireLease(): boolean {
-    return this.#mayRelay && this.#lease.use(this.#deps.clock.monotonicMs())
+  tryRegister(): boolean {
+    return this.#mayBroadcast && this.#registration.use(this.#deps.clock.monotonicMs())
   }
 
   get witnessSlot(): number | undefined {
-    return this.#mayRelay ? this.witnesses.slot : undefined
+    return this.#mayBroadcast ? this.witnesses.slot : undefined
   }
 
-  /** A script or transaction cannot wait for the lease, so it is enough that the lease is about to be granted. */
+  /** A script or transaction cannot wait for the registration, so it is enough that it is about to be granted. */
   refusalOf(args: Args, isLogged: boolean): string | undefined {
     if (isLogged && !this.#deps.log.hasRoomFor(messageBytesOf(args))) return TOO_MANY_MESSAGES
-    const mayPublish = this.#lease.isHeld && !this.#isLeaving
+    const mayPublish = this.#registration.isValid && !this.#isLeaving
     return mayPublish || this.witnessSlot !== undefined ? undefined : DOWN
   }
 
@@ -175,7 +176,7 @@ export class PubsubRelay implements MessageRelay {
     const bytes = messageBytesOf(args)
     const term = this.#updateTerm()
     const pending = log.writerFor(isLogged, bytes)
-    if (!isLogged || pending === null) this.tryAcquireLease()
+    if (!isLogged || pending === null) this.tryRegister()
     const isDeferred = pending !== null || this.inbox.mustHold(self.id, term) || this.#hasDeferred
     writeMessage(pending ?? this.#writerFor(bytes, isDeferred), args, isShard)
     this.streams.onPublished(session, bytes)
@@ -184,7 +185,7 @@ export class PubsubRelay implements MessageRelay {
 
   publishEvent(channel: string, message: Uint8Array, start: number, end: number): void {
     this.#updateTerm()
-    this.tryAcquireLease()
+    this.tryRegister()
     writeEvent(this.#writerFor(channel.length + end - start, false), channel, message, start, end)
   }
 
@@ -200,16 +201,16 @@ export class PubsubRelay implements MessageRelay {
     this.monitorLines.add(line)
   }
 
-  get #mayRelay(): boolean {
-    return this.#deps.relaysMessages && !this.#isLeaving
+  get #mayBroadcast(): boolean {
+    return this.#deps.broadcastsMessages && !this.#isLeaving
   }
 
   get #hasDeferred(): boolean {
     return this.#isOpenDeferred && this.#open.length > 0
   }
 
-  /** If so, the peer's publishers must also feel the backpressure from the nodes that this one relays to. */
-  #relaysFor({ id }: PeerIdentity): boolean {
+  /** If so, the peer's publishers must also feel the backpressure from the nodes that this one broadcasts to. */
+  #broadcastsFor({ id }: PeerIdentity): boolean {
     const { roles, self } = this.#deps
     return (roles.isSinglePrimary || this.streams.linkedEdges.has(id)) && roles.primaryId(0) === self.id
   }
@@ -246,18 +247,22 @@ export class PubsubRelay implements MessageRelay {
     this.flush()
     if (position !== undefined) this.#updateTerm()
     let [start, part] = [0, 0]
-    const relayUpTo = (end: number): void => {
-      this.#relay(Buffer.from(bytes.subarray(start, end)), position && { ...position, part: part++ }, true)
+    const broadcastUpTo = (end: number): void => {
+      this.#broadcast(
+        Buffer.from(bytes.subarray(start, end)),
+        position && { ...position, part: part++ },
+        true,
+      )
       start = end
     }
     if (bytes.length > FRAME_BYTES)
       for (const message of readMessages(bytes))
-        if (message.start > start && message.end - start > FRAME_BYTES) relayUpTo(message.start)
-    relayUpTo(bytes.length)
+        if (message.start > start && message.end - start > FRAME_BYTES) broadcastUpTo(message.start)
+    broadcastUpTo(bytes.length)
     this.#deps.wake()
   }
 
-  #relay(messages: Buffer, position: FramePosition | undefined, isDeferred: boolean): void {
+  #broadcast(messages: Buffer, position: FramePosition | undefined, isDeferred: boolean): void {
     const frame = { term: this.#term, messages, position }
     this.streams.append(frame)
     if (isDeferred) this.inbox.accept(this.#deps.self.id, frame)

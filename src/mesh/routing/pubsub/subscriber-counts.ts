@@ -31,7 +31,7 @@ export interface SubscriberCountsDeps {
   /** The longest round trip to a data node. */
   roundTripMs(): number
   /** On an edge node, returns the data node that passes on the counts of the other edge nodes. */
-  relayId(): string | undefined
+  gatewayId(): string | undefined
   wake(): void
 }
 
@@ -63,8 +63,8 @@ class LinkedNode {
   isFullSync = true
   /** The next frame requests a full resync from the peer. */
   requestsResync = true
-  /** Whether the last frame designated the peer as this edge node's relay. */
-  isRelay = false
+  /** Whether the last frame designated the peer as this edge node's gateway. */
+  isGateway = false
   /** A frame was lost: nothing is sent before the next tick. */
   hasFailed = false
   inFlightFrames = 0
@@ -171,7 +171,7 @@ export class SubscriberCounts {
   }
 
   /** Whether the peer is an edge node that reaches the other edge nodes through this one. */
-  relaysFor(peerId: string): boolean {
+  isGatewayFor(peerId: string): boolean {
     return this.#linked.get(peerId)?.wantsEdges === true
   }
 
@@ -188,10 +188,10 @@ export class SubscriberCounts {
   }
 
   onTick(): void {
-    const relayId = this.#deps.relayId()
+    const gatewayId = this.#deps.gatewayId()
     for (const peer of this.#linked.values()) {
       if (peer.hasFailed) this.#resync(peer)
-      else if (peer.isRelay !== (peer.id === relayId)) this.#wake()
+      else if (peer.isGateway !== (peer.id === gatewayId)) this.#wake()
       peer.hasFailed = false
     }
   }
@@ -255,8 +255,8 @@ export class SubscriberCounts {
   }
 
   #hasUpdates(peer: LinkedNode): boolean {
-    const isRelay = peer.id === this.#deps.relayId()
-    return peer.isFullSync || peer.changed.size > 0 || peer.waiting.length > 0 || peer.isRelay !== isRelay
+    const isGateway = peer.id === this.#deps.gatewayId()
+    return peer.isFullSync || peer.changed.size > 0 || peer.waiting.length > 0 || peer.isGateway !== isGateway
   }
 
   #send(peer: LinkedNode): void {
@@ -268,9 +268,9 @@ export class SubscriberCounts {
       frame.u32(this.#countFor(peer, key))
     }
     const waiting = peer.changed.size === 0 ? peer.waiting.splice(0) : []
-    peer.isRelay = peer.id === this.#deps.relayId()
+    peer.isGateway = peer.id === this.#deps.gatewayId()
     const { requestsResync } = peer
-    const fields = [peer.isFullSync, requestsResync, peer.isRelay] as const
+    const fields = [peer.isFullSync, requestsResync, peer.isGateway] as const
     peer.isFullSync = peer.requestsResync = false
     peer.inFlightFrames++
     const onOutcome: CallbackOf<typeof verbs.subscribers> = (outcome) => {
@@ -303,10 +303,10 @@ export class SubscriberCounts {
   /** Applies a frame. Returns false if it is malformed, in which case the counts before the error are still applied. */
   #applyFrame(
     peer: LinkedNode,
-    [isFullSync, requestsResync, isRelay]: VerbFields<'subscribers'>,
+    [isFullSync, requestsResync, isGateway]: VerbFields<'subscribers'>,
     body: Buffer,
   ): boolean {
-    const wantsEdges = peer.isEdge && isRelay === true
+    const wantsEdges = peer.isEdge && isGateway === true
     const isChanged = wantsEdges !== peer.wantsEdges
     peer.wantsEdges = wantsEdges
     if (requestsResync || isChanged) this.#resync(peer)

@@ -102,7 +102,7 @@ export class Transactions {
     if (queued.followsWrites && roles.isSinglePrimary && roles.roles[0] !== SERVING) queued.addSlot(0)
     // The transaction may publish.
     if (
-      !this.#deps.relaysMessages &&
+      !this.#deps.broadcastsMessages &&
       slots.length === 0 &&
       (queued.followsWrites || queued.hasUndeclaredKeys)
     )

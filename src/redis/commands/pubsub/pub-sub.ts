@@ -103,13 +103,13 @@ function publishToShard(call: Call): void {
 function publish(call: Call, isShard: boolean): void {
   const { args, reply } = call
   const session = call.session.caller ?? call.session
-  const { channels, relay } = call.node
+  const { channels, broadcaster } = call.node
   const isLogged = isPartOfWrite(call)
-  const refusal = relay?.refusalOf(args, isLogged)
+  const refusal = broadcaster?.refusalOf(args, isLogged)
   if (refusal !== undefined) return reply.error(refusal)
   call.budget.countOutput(channelAndPayloadBytesOf(args))
-  if (relay === null) channels.hasUnrelayedMessages = true
-  const isDeferred = relay?.publish(session, args, isShard, isLogged) === true
+  if (broadcaster === null) channels.hasLocalOnlyMessages = true
+  const isDeferred = broadcaster?.publish(session, args, isShard, isLogged) === true
   reply.integer(isShard ? deliverToShard(call, isDeferred) : deliver(call, isDeferred))
   channels.slow.holdBack(session)
 }

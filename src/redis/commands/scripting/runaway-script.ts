@@ -20,8 +20,8 @@ export function timeoutMsOf({ config, router }: NodeState): number {
 
 /** Rolls back the writes of a killed script and of its enclosing transaction. */
 export function rollBack(executor: Executor, session: Session, script: Script): void {
-  const { log, relay, router, scripting, waiters } = executor.call.node
-  relay?.discardDeferred()
+  const { log, broadcaster, router, scripting, waiters } = executor.call.node
+  broadcaster?.discardDeferred()
   router!.forgetWritten()
   waiters.forgetReady()
   scripting.peers!.rollback.run(executor.call.versionBeforeRequest)

@@ -65,7 +65,7 @@ class Scenario {
   }
 
   get relayedCount(): number {
-    return this.nodes.reduce((sum, { mesh }) => sum + mesh.pubsub.relay.streams.counters.sent, 0)
+    return this.nodes.reduce((sum, { mesh }) => sum + mesh.pubsub.broadcaster.streams.counters.sent, 0)
   }
 }
 
@@ -297,7 +297,7 @@ test("subscribers are counted until their node dies, and a restarted node receiv
   scenario.atEach('SUBSCRIBE news')
   // This node also passes on the counts of the first edge node.
   const number = mesh.up.findIndex(
-    (node) => node.mesh.settings.id === scenario.edges.nodes[0]!.mesh.edge!.relayId,
+    (node) => node.mesh.settings.id === scenario.edges.nodes[0]!.mesh.edge!.gatewayId,
   )
   mesh.crash(number, false)
   scenario.pass(3000)

@@ -140,7 +140,7 @@ test('MONITOR shows what data nodes ran for an edge key, but no lines supplied b
   const monitor = at(other)
   monitor.call('MONITOR')
   mesh.world.runFor(50)
-  edge.mesh.pubsub.relay.show('1.000000 [0 10.0.0.9:5000] "FLUSHALL"')
+  edge.mesh.pubsub.broadcaster.show('1.000000 [0 10.0.0.9:5000] "FLUSHALL"')
   const client = connect(mesh, edge)
   for (const request of ['SET shop:a 1', 'MULTI', 'INCR shop:a', 'EXEC']) client.call(request)
   client.call(['EVAL', 'return 1', '1', 'shop:a'])

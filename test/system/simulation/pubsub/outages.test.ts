@@ -39,7 +39,7 @@ for (const placement of ['single-primary', 'sharded']) {
       scene.keepPublishing(scene.dataNodes[0])
       scene.isolateFor(node, 30_000)
       assert.equal(subscriber.isConnected, false)
-      assert.equal(node.mesh.pubsub.relay.inbox.counters.disconnected, 1)
+      assert.equal(node.mesh.pubsub.broadcaster.inbox.counters.disconnected, 1)
       assert.match(
         scene.logLines.join(),
         /disconnected 1 subscriber that may have missed messages: \S+ is unreachable/,
@@ -76,7 +76,7 @@ for (const placement of ['single-primary', 'sharded']) {
   for (const isPowerLost of [false, true]) {
     const end = isPowerLost ? 'power loss' : 'crash'
 
-    test(`the ${end} of a node that has relayed nothing disconnects nobody else: ${placement}`, () => {
+    test(`the ${end} of a node that has broadcast nothing disconnects nobody else: ${placement}`, () => {
       const scene = new PubsubScene(options)
       const [, , atVictim] = subscribeEverywhere(scene)
       scene.keepPublishing(scene.dataNodes[0])
@@ -84,7 +84,7 @@ for (const placement of ['single-primary', 'sharded']) {
       scene.finish(atVictim!)
     })
 
-    test(`the ${end} of a relay disconnects the subscribers, who may have missed its last messages: ${placement}`, () => {
+    test(`the ${end} of a broadcaster disconnects the subscribers, who may have missed its last messages: ${placement}`, () => {
       const scene = new PubsubScene(options)
       const [primary, other] = scene.dataNodes
       const subscribers = [other, scene.edge].map((node) => scene.subscribe(node))
@@ -153,7 +153,7 @@ test("a publisher's order holds at a node that hears the new primary before the 
   scene.mesh.world.cut(primary.address, scene.edge.address)
   scene.runFor(300)
   assert.equal(scene.call(scene.mesh.nodes.indexOf(other), 'CLUSTER FAILOVER'), '+OK')
-  scene.runUntil('messages are held', () => scene.edge.mesh.pubsub.relay.inbox.order.bytes > 0)
+  scene.runUntil('messages are held', () => scene.edge.mesh.pubsub.broadcaster.inbox.order.bytes > 0)
   scene.mesh.world.mend(primary.address, scene.edge.address)
   scene.finish()
   assert.ok(subscriber.inbox.length > 200)
@@ -162,7 +162,7 @@ test("a publisher's order holds at a node that hears the new primary before the 
 test('the messages that wait for those of a previous primary are limited', () => {
   const scene = new PubsubScene()
   const [primary, other] = scene.dataNodes
-  const { order } = scene.edge.mesh.pubsub.relay.inbox
+  const { order } = scene.edge.mesh.pubsub.broadcaster.inbox
   const subscriber = scene.subscribe(scene.edge)
   scene.call(scene.primary, 'PUBLISH news last')
   Object.defineProperty(order.limits, 'bytesMax', { get: () => 50_000, set() {} })
@@ -220,7 +220,7 @@ test('plain messages keep their order while those of scripts wait for the commit
 test('edge nodes and data nodes of a mesh with several replica groups choose the same witnesses', () => {
   const scene = new PubsubScene({ size: 6, directives: { placement: 'sharded' } })
   const slotsOf = (): unknown[] =>
-    [...scene.mesh.up, scene.edge].map(({ mesh }) => mesh.pubsub.relay.witnesses.slot)
+    [...scene.mesh.up, scene.edge].map(({ mesh }) => mesh.pubsub.broadcaster.witnesses.slot)
   assert.deepEqual(slotsOf(), Array(7).fill(0))
   const [primary] = scene.dataNodes
   const subscriber = scene.subscribe(scene.edge)

@@ -22,7 +22,7 @@ import { sized } from '../../../support/thorough.ts'
 const FAULT_COUNT = 4
 const CHANNELS = ['news', 'sport']
 const BRIDGED_OUTAGE_MS = 10_000
-/** Longer than a subscriber can be kept waiting for a relay. */
+/** Longer than a subscriber can be kept waiting for a broadcaster. */
 const SETTLE_MS = 17_000
 
 class Run {
@@ -30,7 +30,7 @@ class Run {
   readonly edges: EdgeNodes
   readonly audience: Audience
   readonly random: SimulatedRandom
-  /** This node has no publishers, and so relays nothing unless it is the primary of slot 0. */
+  /** This node has no publishers, and so broadcasts nothing unless it is the primary of slot 0. */
   readonly quietNode: number
   readonly history: string[] = []
 
@@ -150,10 +150,10 @@ const FAULTS: Record<string, Fault> = {
     restart(run, run.pick([run.firstPrimary, run.random.below(run.scene.mesh.size)]), run.random.chance(0.5))
     return run.addresses
   },
-  'a node that relays nothing is killed': (run) => {
+  'a node that broadcasts nothing is killed': (run) => {
     const { quietNode, scene } = run
     // Scripts publish at the primary of their key.
-    if (scene.nodeAt(quietNode).mesh.pubsub.relay.streams.backlog.bytes > 0) return []
+    if (scene.nodeAt(quietNode).mesh.pubsub.broadcaster.streams.backlog.bytes > 0) return []
     restart(run, quietNode, run.random.chance(0.5))
     return [run.addresses[quietNode]!]
   },

@@ -10,7 +10,7 @@ const MESSAGE_BYTES = 100_000
 const FLOOD = { bytes: MESSAGE_BYTES, intervalMs: 1 }
 
 function receivedCountOf({ mesh }: DataNode): number {
-  const { received, shardReceived } = mesh.pubsub.relay.inbox.counters
+  const { received, shardReceived } = mesh.pubsub.broadcaster.inbox.counters
   return received + shardReceived
 }
 
@@ -51,7 +51,7 @@ test('a client that publishes faster than a data node takes the messages is paus
     publisher.acknowledgedCount > 30 && publisher.acknowledgedCount < 100,
     `${publisher.acknowledgedCount}`,
   )
-  assert.ok(primary.mesh.pubsub.relay.streams.backlog.bytes < 10 * MESSAGE_BYTES)
+  assert.ok(primary.mesh.pubsub.broadcaster.streams.backlog.bytes < 10 * MESSAGE_BYTES)
   scene.audience.stop()
   scene.finish()
   assert.equal(subscriber.inbox.length, publisher.messages.length)
@@ -61,7 +61,7 @@ test('each of many publishers may exceed the window by one message, within the l
   for (const bytesMax of [2 ** 28, 2 ** 21]) {
     const scene = new PubsubScene({ directives: { 'pubsub-backlog-size': '100kb' } })
     const [primary, other] = scene.dataNodes
-    const { backlog } = primary.mesh.pubsub.relay.streams
+    const { backlog } = primary.mesh.pubsub.broadcaster.streams
     Object.defineProperty(backlog.limits, 'bytesMax', { get: () => bytesMax, set() {} })
     const subscriber = scene.subscribe(other)
     delayAcks(scene, other, primary, 100)
@@ -91,7 +91,10 @@ test('a frozen data node delays publishers only briefly, and catches up', () => 
 test('a frozen edge node delays nobody, takes bounded memory, and then disconnects its subscribers', () => {
   const scene = new PubsubScene({ size: 1, directives: { 'pubsub-backlog-size': '1mb' } }, 2)
   const [{ mesh }] = scene.dataNodes
-  Object.defineProperty(mesh.pubsub.relay.streams.limits, 'edgeBytes', { get: () => 2_000_000, set() {} })
+  Object.defineProperty(mesh.pubsub.broadcaster.streams.limits, 'edgeBytes', {
+    get: () => 2_000_000,
+    set() {},
+  })
   const [frozen, healthy] = scene.edges.nodes.map((node) => scene.subscribe(node))
   scene.mesh.world.pause(scene.edge.address)
   const publisher = scene.keepPublishing(scene.dataNodes[0], { bytes: MESSAGE_BYTES, intervalMs: 5 })
@@ -100,7 +103,7 @@ test('a frozen edge node delays nobody, takes bounded memory, and then disconnec
   assert.ok(publisher.acknowledgedCount >= 119)
   assert.ok(mesh.pool.linkHealth(scene.edge.mesh.settings.id)!.queuedBytes < 1_200_000)
   scene.runFor(3000)
-  assert.ok(mesh.pubsub.relay.streams.backlog.bytes <= 2 ** 20)
+  assert.ok(mesh.pubsub.broadcaster.streams.backlog.bytes <= 2 ** 20)
   scene.mesh.world.resume(scene.edge.address)
   scene.finish(frozen!)
   assert.equal(healthy!.inbox.length, publisher.acknowledgedCount)

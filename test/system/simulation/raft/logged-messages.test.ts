@@ -21,7 +21,7 @@ function subscribe(scene: Scene, number: number): () => string {
   return () => client.replies.map((reply) => /"news", "(.)/.exec(reply)![1]).join('')
 }
 
-function takeRelayLease(scene: Scene): void {
+function registerBroadcaster(scene: Scene): void {
   scene.call(scene.primary, 'PUBLISH unheard x')
   scene.runFor(20)
 }
@@ -148,7 +148,7 @@ test('a plain message waits behind an uncommitted one only until the primary has
   const { primary } = scene
   const inbox = subscribe(scene, primary)
   const [client, publisher] = [scene.connect(primary), scene.connect(primary)]
-  takeRelayLease(scene)
+  registerBroadcaster(scene)
   scene.mesh.isolate(scene.mesh.addresses[primary]!, true)
   client.send(publishing('a'))
   scene.runFor(10)
@@ -164,7 +164,7 @@ test('a plain message that joins an entry is not acknowledged if that entry is r
   const { primary } = scene
   const inbox = subscribe(scene, primary)
   const [client, publisher] = [scene.connect(primary), scene.connect(primary)]
-  takeRelayLease(scene)
+  registerBroadcaster(scene)
   scene.mesh.isolate(scene.mesh.addresses[primary]!, true)
   // Both requests are read in the same event loop iteration.
   scene.mesh.world.pause(scene.mesh.addresses[primary]!)
@@ -185,7 +185,7 @@ test('too many plain messages do not wait behind an uncommitted one', () => {
   const [primary, replica, other] = scene.roles
   const inbox = subscribe(scene, primary)
   const [client, publisher] = [scene.connect(primary), scene.connect(primary)]
-  takeRelayLease(scene)
+  registerBroadcaster(scene)
   for (const number of [replica, other]) scene.mesh.world.pause(scene.mesh.addresses[number]!)
   client.send(publishing('a'))
   scene.runFor(10)

@@ -80,8 +80,8 @@ export class HarnessNode {
     return this.mesh.routing
   }
 
-  get relay() {
-    return this.mesh.pubsub.relay
+  get broadcaster() {
+    return this.mesh.pubsub.broadcaster
   }
 
   get backlog() {

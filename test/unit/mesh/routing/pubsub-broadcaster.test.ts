@@ -13,8 +13,8 @@ function bulks(kind: string, ...args: string[]): string {
   return `*${args.length + 1}\r\n${[kind, ...args].map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
 }
 
-/** The first node holds the lease already, so that its first message does not wait for it. */
-function leasedHarness(count: number): MeshHarness {
+/** The first node is registered already, so that its first message does not wait for it. */
+function registeredHarness(count: number): MeshHarness {
   const harness = new MeshHarness(count)
   harness.nodes[0]!.client().request('PUBLISH unheard x')
   harness.messageFrames = 0
@@ -36,7 +36,7 @@ test('a message reaches subscribers and patterns at every node once, and PUBLISH
 })
 
 test('messages from one event loop iteration are sent in one frame, and only where they have subscribers', () => {
-  const harness = leasedHarness(3)
+  const harness = registeredHarness(3)
   const listener = harness.nodes[2]!.client()
   listener.request('SUBSCRIBE a b')
   const publisher = harness.nodes[0]!.client()
@@ -47,12 +47,12 @@ test('messages from one event loop iteration are sent in one frame, and only whe
     listener.read(),
     bulks('message', 'a', '1') + bulks('message', 'b', '2') + bulks('message', 'a', '3'),
   )
-  assert.equal(harness.nodes[2]!.relay.inbox.counters.received, 3)
-  assert.equal(harness.nodes[0]!.relay.streams.counters.sent, 3)
+  assert.equal(harness.nodes[2]!.broadcaster.inbox.counters.received, 3)
+  assert.equal(harness.nodes[0]!.broadcaster.streams.counters.sent, 3)
 })
 
 test('channels and messages can contain any bytes', () => {
-  const harness = leasedHarness(2)
+  const harness = registeredHarness(2)
   const [here, there] = [harness.nodes[0]!.client(), harness.nodes[1]!.client()]
   const odd = Buffer.from([0, 255, 13, 10, 128])
   there.session.writer.reset(false)
@@ -87,7 +87,7 @@ test('clients can subscribe to a shard channel at any node, and SPUBLISH at any 
 })
 
 test('replies of SPUBLISH keep their order, and its messages are sent in one frame', () => {
-  const harness = leasedHarness(3)
+  const harness = registeredHarness(3)
   harness.nodes[1]!.client().request(`SSUBSCRIBE ${A} ${B}`)
   const publisher = harness.nodes[0]!.client()
   const replies = publisher.request(`SPUBLISH ${A} 1`, 'PING', `SPUBLISH ${C} 2`, `SPUBLISH ${B} 3`, 'PING')
@@ -173,11 +173,11 @@ test('a node without peers does not encode messages', () => {
   const harness = new MeshHarness(1)
   harness.nodes[0]!.client().request('PUBLISH c x', 'SPUBLISH c x')
   assert.equal(harness.messageFrames, 0)
-  assert.equal(harness.nodes[0]!.relay.streams.backlog.bytes, 0)
+  assert.equal(harness.nodes[0]!.broadcaster.streams.backlog.bytes, 0)
 })
 
 test('a large burst of messages is sent in several frames', () => {
-  const harness = leasedHarness(2)
+  const harness = registeredHarness(2)
   const listener = harness.nodes[1]!.client()
   listener.request('SUBSCRIBE c')
   const message = 'x'.repeat(FRAME_BYTES / 4)
@@ -195,18 +195,18 @@ test('a malformed frame yields the messages that precede the corruption', () => 
   ])
 })
 
-test('a relay that has ended its stream leaves no gap, even if it gets one more link before it exits', () => {
-  const harness = leasedHarness(3)
-  const [relay, receiver] = harness.nodes as [HarnessNode, HarnessNode]
+test('a broadcaster that has ended its stream leaves no gap, even if it gets one more link before it exits', () => {
+  const harness = registeredHarness(3)
+  const [broadcaster, receiver] = harness.nodes as [HarnessNode, HarnessNode]
   const listener = receiver.client()
   listener.request('SUBSCRIBE news')
-  relay.client().request('PUBLISH news last')
-  relay.mesh.pubsub.prepareExit(() => {})
+  broadcaster.client().request('PUBLISH news last')
+  broadcaster.mesh.pubsub.prepareExit(() => {})
   harness.advance(100)
   harness.relink(0, 1)
   harness.kill(0)
   harness.advance(20_000)
-  assert.equal(receiver.relay.inbox.counters.disconnected, 0)
+  assert.equal(receiver.broadcaster.inbox.counters.disconnected, 0)
 })
 
 test('a node that is still starting acknowledges no message, which only its own subscribers would get', () => {
